@@ -185,7 +185,7 @@ func (a *Agent) Self() api.AgentSelf {
 func (a *Agent) Health() api.AgentHealth {
 	var h api.AgentHealth
 	if a.server != nil {
-		h.Server = &api.RoleHealth{OK: true, Message: "ok"}
+		h.Server = &api.RoleHealth{OK: true}
 		if _, _, known := a.Leader(); !known {
 			h.Server = &api.RoleHealth{Message: a.server.NoLeader()}
 		} else if err := a.server.Outdated(); err != nil {
@@ -193,7 +193,7 @@ func (a *Agent) Health() api.AgentHealth {
 		}
 	}
 	if a.client != nil {
-		h.Client = &api.RoleHealth{OK: true, Message: "ok"}
+		h.Client = &api.RoleHealth{OK: true}
 		if err := a.client.Health(); err != nil {
 			h.Client = &api.RoleHealth{Message: err.Error()}
 		} else if problem := a.client.NamesProblem(); problem != "" {
@@ -202,15 +202,21 @@ func (a *Agent) Health() api.AgentHealth {
 			h.Client.Message = "ok, but ingress is degraded on this node: " + problem
 		}
 	}
-	if role, problem := cmp.Or(h.Client, h.Server), a.certificateProblem(); problem != "" && role.Message == "ok" {
+	if role, problem := cmp.Or(h.Client, h.Server), a.certificateProblem(); problem != "" && role.Message == "" {
 		role.Message = "ok, but " + problem
 	}
-	if role, problem := cmp.Or(h.Client, h.Server), a.catalogPorts.Fault(); problem != "" && role.Message == "ok" {
+	if role, problem := cmp.Or(h.Client, h.Server), a.catalogPorts.Fault(); problem != "" && role.Message == "" {
 		role.Message = "ok, but the Consul catalog is not fully available: " + problem
 	}
 	a.addConditions(h)
 	if a.Removed() {
 		*cmp.Or(h.Client, h.Server) = api.RoleHealth{Message: "this node was removed from its cluster"}
+	}
+
+	for _, role := range []*api.RoleHealth{h.Server, h.Client} {
+		if role != nil && role.OK {
+			role.Message = cmp.Or(role.Message, "ok")
+		}
 	}
 	return h
 }
@@ -224,7 +230,7 @@ func (a *Agent) addConditions(h api.AgentHealth) {
 		case c.Code == state.ConditionNotReplicating: // concerns another server
 		case condition.VolumeOf(c) != "": // this route needs no token, so it must not name a namespace's volume
 		case c.Code == state.ConditionRequestsLimited: // nor a client
-		case condition.KindOf(c.Code).InFingerprint && role.Message != "ok": // the role already describes it
+		case condition.KindOf(c.Code).InFingerprint && role.Message != "": // the role already describes it
 		case c.Code == state.ConditionRaftLogFailing:
 			*h.Server = api.RoleHealth{Message: message}
 		case role.OK:

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/upper/preflight"
 	"github.com/drover-io/drover/state"
@@ -60,6 +61,7 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		probes[0] = probes[0].With(api.FindingFailed, preflight.DetailUnresponsive)
+		probes[0].Cause = cause.AgentUnresponsive
 		err = errUnresponsive
 	}
 	if err != nil {
@@ -141,6 +143,7 @@ func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rp
 	case ctx.Err() != nil:
 		return p.With(api.FindingSkipped, preflight.DetailOutOfTime)
 	case err == nil, pinged:
+		p.Cause = cause.NoResponse
 		return p.With(api.FindingFailed, preflight.DetailNoDatagram)
 	}
 	return p.With(api.FindingSkipped, skipReason(err))

@@ -31,7 +31,7 @@ func parseFile(ctx context.Context, source, variables string) (*state.Job, []api
 			text = api.VariablesText
 		}
 		notes = append(notes, api.TextNote{Text: text, Line: d.Line, Column: d.Column, Width: max(1, d.Width),
-			Message: d.Message, Detail: d.Detail})
+			Message: d.Message, Detail: d.Detail, Cause: d.Cause})
 	}
 	return result.Job, notes, nil
 }

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"reflect"
 	"time"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Statuses of a Finding and of a PortProbe.
@@ -43,6 +45,8 @@ type PortProbe struct {
 	Purpose      string // a Purpose constant
 	Status       string // FindingOK, FindingFailed or FindingSkipped
 	Detail       string `json:",omitempty"` // why it failed or was skipped
+
+	Cause cause.Code `json:",omitempty"` // the code for Detail, if it has one
 }
 
 // With returns the probe with a result.

@@ -3,6 +3,8 @@ package api
 import (
 	"fmt"
 	"net/http"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Error codes. Scripts can rely on them, whereas messages may change.
@@ -55,6 +57,9 @@ type Error struct {
 	RequestID string `json:",omitempty"` // ID of the failed write; reuse it to retry
 
 	Notes []TextNote `json:",omitempty"` // all diagnostics of a file that could not be parsed
+
+	Cause         cause.Code `json:",omitempty"` // distinguishes errors that have the same Code
+	RequiredLevel int        `json:",omitempty"` // the feature level that the request needs, if the cluster is below it
 }
 
 // NewError returns an error with a code, a suggested next step (which may be empty) and a formatted message.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,6 +60,8 @@ type TextNote struct {
 	Width   int    // length of the range in characters
 	Message string
 	Detail  string `json:",omitempty"` // how to fix it
+
+	Cause cause.Code `json:",omitempty"` // the code for Message, if it has one
 }
 
 // Values of TextNote.Text.

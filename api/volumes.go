@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -79,6 +80,8 @@ type VolumeMember struct {
 	Usable   bool   `json:",omitempty"` // it is a replica that a failover could use
 	// LossText describes what a failover to this replica would lose. Lists omit it.
 	LossText string `json:",omitempty"`
+	// Cause is the code for a Status other than "ready".
+	Cause cause.Code `json:",omitempty"`
 }
 
 // VolumeUser is an allocation that uses a volume.

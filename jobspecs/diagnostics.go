@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/termtext"
 )
 
@@ -36,6 +37,8 @@ type Diagnostic struct {
 	Source   string `json:",omitempty"` // the source line, or an excerpt of a long one
 	Caret    int    `json:",omitempty"` // start of the highlighted range in Source, in characters from 0
 	Width    int    `json:",omitempty"` // length of the highlighted range in characters
+
+	Cause cause.Code `json:",omitempty"` // the code for Message, if it has one
 }
 
 // Diagnostics is a list of errors and warnings in source order.

@@ -6,6 +6,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // declaration is the declaration of an input variable.
@@ -161,9 +163,13 @@ func (ev *evaluator) variable(d *declaration, g *inputValue) (cty.Value, bool) {
 			return cty.NilVal, false // the value may be in the variable file that could not be read
 		}
 		if d.defaultExpr == nil {
+			n := len(ev.list)
 			ev.error(d.at, "Set it with -var "+d.name+"=…, in a -var-file, as the environment variable DROVER_VAR_"+
 				d.name+
 				", or with a default.", "variable %q has no value", d.name)
+			if len(ev.list) > n {
+				ev.list[n].Cause = cause.UnsetVariable
+			}
 			return cty.NilVal, false
 		}
 		return defaultValue, true

@@ -1,6 +1,10 @@
 package runtime
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/internal/cause"
+)
 
 // outdatedReason is the reason for the restart of a task that was started with another allocation's IP address. Servers
 // up to feature level 4 could send one address for several allocations.
@@ -38,7 +42,7 @@ func (a *alloc) restartOutdated() {
 	a.saveBestEffort(func(rec *record) {
 		for name, t := range rec.Tasks {
 			if due(t) {
-				rec.setTask(name, func(t *taskRecord) { t.beginRestart(outdatedReason, true) })
+				rec.setTask(name, func(t *taskRecord) { t.beginRestart(cause.Other, outdatedReason, true) })
 			}
 		}
 	})

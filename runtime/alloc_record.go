@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -92,6 +93,7 @@ type taskRecord struct {
 	Restart           string         `json:",omitempty"` // the reason for the restart in progress
 	NoShutdownDelay   bool           `json:",omitempty"` // of the restart in progress
 	VoluntaryRestarts int            `json:",omitempty"`
+	RestartCause      cause.Code     `json:",omitempty"` // the code for Restart; read it with restartCause
 }
 
 // recordEnvelope is the content of a record file. The checksum detects corruption.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -109,10 +110,10 @@ func (t *taskRecord) resetAfterReboot(spec *state.Task) {
 	if t.Phase != phaseDead && hasSecretArtifacts(spec) {
 		t.Fetched = 0
 	}
-	if t.Phase != phaseStarting && t.Phase != phaseRunning && t.Restart != shutdownReason {
+	if t.Phase != phaseStarting && t.Phase != phaseRunning && t.restartCause() != cause.NodeShutdown {
 		return
 	}
-	if t.Restart == shutdownReason {
+	if t.restartCause() == cause.NodeShutdown {
 		t.Restart = ""
 	}
 	t.Phase, t.DueAt = phasePending, 0

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,11 +32,11 @@ func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []
 // the allocation. It does not block.
 func (r *Runner) RestartUnwell(allocID, task, reason string) {
 	if a, err := r.alloc(allocID); err == nil {
-		a.restartUnhealthy(task, reason)
+		a.restartUnhealthy(task, cause.Other, reason)
 	}
 }
 
-func (a *alloc) restartUnhealthy(task, reason string) {
+func (a *alloc) restartUnhealthy(task string, c cause.Code, reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.tasks {
@@ -43,7 +44,7 @@ func (a *alloc) restartUnhealthy(task, reason string) {
 			continue
 		}
 		select {
-		case t.unhealthy <- reason:
+		case t.unhealthy <- stopRequest{reason: reason, cause: c}:
 		default: // a restart is already requested
 		}
 	}
@@ -56,8 +57,8 @@ func (t *task) forwardUnhealthy(ctx context.Context, requests chan<- stopRequest
 	default:
 	}
 	select {
-	case reason := <-t.unhealthy:
-		requests <- stopRequest{reason: reason}
+	case req := <-t.unhealthy:
+		requests <- req
 	case <-ctx.Done():
 	}
 }
@@ -66,13 +67,14 @@ func (t *task) forwardUnhealthy(ctx context.Context, requests chan<- stopRequest
 type stopRequest struct {
 	reason string
 	failed bool // the task has failed permanently; otherwise its restart policy decides
+	cause  cause.Code
 }
 
 // handleStopRequest terminates the task and records the outcome.
 func (t *task) handleStopRequest(ctx context.Context, result <-chan waitResult, req stopRequest) {
 	var events []state.TaskEvent
 	if !req.failed {
-		events = append(events, newEvent(EventRestartSignaled, "%s", req.reason))
+		events = append(events, newCodedEvent(EventRestartSignaled, req.cause, req.reason))
 	}
 	x, ok := t.terminate(ctx, result, req.reason, events...)
 	exited := exitEvent(x)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/domain/checkstatus"
 	"github.com/drover-io/drover/state"
 )
@@ -181,8 +182,9 @@ func (m *checkMonitor) observe(r probeResult) {
 		m.record(c, before.Status, known)
 	}
 	if restart {
-		m.a.restartUnhealthy(c.Task, fmt.Sprintf("check %q failed %d times in a row: %s", c.Name,
-			c.CheckRestart.Limit, firstLine(r.output)))
+		reason := fmt.Sprintf("check %q failed %d times in a row: %s", c.Name,
+			c.CheckRestart.Limit, firstLine(r.output))
+		m.a.restartUnhealthy(c.Task, cause.CheckFailing, reason)
 	}
 }
 

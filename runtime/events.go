@@ -9,6 +9,7 @@ import (
 	"github.com/moby/sys/signal"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,6 +60,13 @@ func newEvent(kind, format string, args ...any) state.TaskEvent {
 	return state.TaskEvent{Type: kind, Time: time.Now().UnixNano(),
 		Message: truncateMessage(fmt.Sprintf(format, args...),
 			maxMessage)}
+}
+
+// newCodedEvent is like newEvent, for an event whose type does not imply its cause.
+func newCodedEvent(kind string, c cause.Code, message string) state.TaskEvent {
+	e := newEvent(kind, "%s", message)
+	e.Cause = c
+	return e
 }
 
 // truncateMessage puts a message on one line and truncates it to about limit bytes.

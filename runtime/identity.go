@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/state"
@@ -328,7 +329,8 @@ func (t *task) enforceRenewalRestart(wait time.Duration) time.Duration {
 	case request.valid():
 		return min(wait, time.Until(time.Unix(0, request.Until)))
 	default:
-		t.a.saveBestEffort(t.change(func(tr *taskRecord) { tr.beginRestart(request.Reason, false) }))
+		restart := func(tr *taskRecord) { tr.beginRestart(cause.InputChanged, request.Reason, false) }
+		t.a.saveBestEffort(t.change(restart))
 	}
 	return wait
 }

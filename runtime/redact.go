@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
@@ -120,8 +120,8 @@ func needsRedaction(e state.TaskEvent) bool {
 	case EventReceived, EventSetup, EventStarted, EventReattached, EventTerminated, EventSignaling, EventCheckPassing,
 		state.TaskEventMissing:
 		return false
-	case EventTemplate: // the prefix is shared with prepareFiles and notify
-		return !strings.HasPrefix(e.Message, "rendered ")
+	case EventTemplate:
+		return e.Cause != cause.Rendered
 	}
 	return true
 }

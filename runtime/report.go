@@ -226,7 +226,7 @@ func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
 			s.Checks = checks[name]
 		}
 		s.Variables = tr.dependencies()
-		s.RestartPending = tr.pendingRestart()
+		s.RestartCause, s.RestartPending = tr.pendingRestart()
 		s.Restarting = tr.Restart != ""
 		s.SizeIndex = sizeIndex(rec.Alloc)
 		if rec.needsResize(name) {

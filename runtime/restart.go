@@ -1,12 +1,12 @@
 package runtime
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,7 +33,12 @@ type restartRequest struct {
 	Reason          string `json:",omitempty"` // set for a renewed token, whose restart begins at Until at the latest
 }
 
-func (q restartRequest) reason() string { return cmp.Or(q.Reason, state.RestartByUser) }
+func (q restartRequest) reason() (cause.Code, string) {
+	if q.Reason != "" {
+		return cause.InputChanged, q.Reason
+	}
+	return cause.UserRequest, state.RestartByUser
+}
 
 func (q restartRequest) valid() bool { return time.Now().UnixNano() < q.Until }
 
@@ -78,7 +83,7 @@ func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) erro
 					}
 					tr.Requested.NoShutdownDelay = o.NoShutdownDelay
 				} else {
-					tr.beginRestart(state.RestartByUser, o.NoShutdownDelay)
+					tr.beginRestart(cause.UserRequest, state.RestartByUser, o.NoShutdownDelay)
 				}
 			})
 		}
@@ -113,12 +118,12 @@ func (t *task) awaitRestart(ctx context.Context) error {
 
 // beginRestart starts the procedure for a running task, and cancels the delay of one that is waiting to be restarted.
 // Any other task is about to start anyway, or has finished.
-func (tr *taskRecord) beginRestart(reason string, noDelay bool) {
+func (tr *taskRecord) beginRestart(c cause.Code, reason string, noDelay bool) {
 	if tr.Phase != phaseRunning && (tr.Phase != phasePending || tr.DueAt == 0) {
 		return
 	}
 	if tr.Restart == "" {
-		tr.Restart = reason
+		tr.Restart, tr.RestartCause = reason, c
 		tr.VoluntaryRestarts++
 	}
 	tr.NoShutdownDelay = tr.NoShutdownDelay || noDelay
@@ -126,12 +131,21 @@ func (tr *taskRecord) beginRestart(reason string, noDelay bool) {
 	tr.Requested, tr.TemplateRestart = restartRequest{}, ""
 }
 
+// restartCause returns the cause of the voluntary restart in progress, or "".
+func (tr taskRecord) restartCause() cause.Code {
+	if tr.Restart == "" {
+		return ""
+	}
+	return cause.OfRestart(tr.RestartCause, tr.Restart)
+}
+
 // grantRestarts starts the restarts that users have queued. Templates use the grant in templateWatcher.update.
 func (r *record) grantRestarts() {
 	for name, t := range r.Tasks {
 		r.setTask(name, func(tr *taskRecord) {
 			if t.Requested.valid() || t.Requested.Reason != "" {
-				tr.beginRestart(t.Requested.reason(), t.Requested.NoShutdownDelay)
+				c, reason := t.Requested.reason()
+				tr.beginRestart(c, reason, t.Requested.NoShutdownDelay)
 			}
 			tr.Requested = restartRequest{}
 		})
@@ -139,23 +153,23 @@ func (r *record) grantRestarts() {
 }
 
 // pendingRestart returns the reason why the task is waiting for a grant, or "".
-func (tr *taskRecord) pendingRestart() string {
+func (tr *taskRecord) pendingRestart() (cause.Code, string) {
 	switch {
 	case tr.Phase != phaseRunning || tr.Restart != "":
-		return ""
+		return "", ""
 	case tr.TemplateRestart != "":
-		return tr.TemplateRestart
+		return cause.InputChanged, tr.TemplateRestart
 	case tr.Requested.valid():
 		return tr.Requested.reason()
 	}
-	return ""
+	return "", ""
 }
 
 // handleRestart stops a running task whose voluntary restart has begun.
 func (t *task) handleRestart(ctx context.Context, result <-chan waitResult) {
 	tr := t.record()
-	reason := &killReason{kind: EventRestartSignaled, message: tr.Restart}
-	if tr.Restart == shutdownReason {
+	reason := &killReason{kind: EventRestartSignaled, message: tr.Restart, cause: tr.restartCause()}
+	if tr.restartCause() == cause.NodeShutdown {
 		reason.kind = EventNodeShutdown
 	}
 	if !tr.NoShutdownDelay && tr.LeftAt == 0 {

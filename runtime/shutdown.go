@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -17,8 +18,7 @@ import (
 // A node shutdown is a voluntary restart of every task whose last step, the start, is left to the next agent. The
 // allocations stay assigned to the node, so poststop tasks do not run and nothing counts as a failure.
 
-// shutdownReason is taskRecord.Restart of a task that stops because its node shuts down. The text must not change,
-// because it is compared with records that earlier versions wrote.
+// shutdownReason is taskRecord.Restart of a task that stops because its node shuts down.
 const shutdownReason = "the node is shutting down"
 
 const (
@@ -146,7 +146,7 @@ func (r *record) startedTasks(boot string) (n int) {
 // stoppedForShutdown reports whether a task has been stopped by a node shutdown and has not begun to start again.
 func (r *record) stoppedForShutdown() bool {
 	return slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool {
-		return r.Tasks[t.Name].Restart == shutdownReason && r.Tasks[t.Name].Phase == phasePending
+		return r.Tasks[t.Name].restartCause() == cause.NodeShutdown && r.Tasks[t.Name].Phase == phasePending
 	})
 }
 
@@ -220,7 +220,7 @@ func (a *alloc) handleNodeShutdown() {
 	a.saveBestEffort(func(rec *record) {
 		for name, tr := range rec.Tasks {
 			if tr.Phase == phaseRunning {
-				rec.setTask(name, func(tr *taskRecord) { tr.beginRestart(shutdownReason, false) })
+				rec.setTask(name, func(tr *taskRecord) { tr.beginRestart(cause.NodeShutdown, shutdownReason, false) })
 			}
 		}
 	})

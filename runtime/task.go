@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/runtime/internal/taskapi"
@@ -30,13 +31,13 @@ type task struct {
 	// killCtx is canceled with a *killReason when the task is killed, and when the Runner's context is canceled.
 	killCtx           context.Context
 	cancel            context.CancelCauseFunc
-	done              chan struct{} // closed when the goroutine returns
-	unhealthy         chan string   // capacity 1; the reason to restart the running task
-	gate              gate          // enforces the lifecycle order
-	needsConfirmation bool          // must not start before the leader has confirmed the allocation
-	startRetries      int           // consecutive start failures that the restart policy does not count
-	firstRetryAt      time.Time     // time of the first of those failures
-	stateKnown        atomic.Bool   // the task's actual state has been determined since the agent started
+	done              chan struct{}    // closed when the goroutine returns
+	unhealthy         chan stopRequest // capacity 1; the reason to restart the running task
+	gate              gate             // enforces the lifecycle order
+	needsConfirmation bool             // must not start before the leader has confirmed the allocation
+	startRetries      int              // consecutive start failures that the restart policy does not count
+	firstRetryAt      time.Time        // time of the first of those failures
+	stateKnown        atomic.Bool      // the task's actual state has been determined since the agent started
 
 	launching atomic.Bool     // the driver is starting the task
 	lapsed    <-chan struct{} // closed once the lease of the current run lapses; nil unless it is a singleton
@@ -49,7 +50,8 @@ type task struct {
 func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *task {
 	t := &task{
 		a: a, name: name, id: TaskID{AllocID: a.id, Task: name}, driver: driver,
-		done: make(chan struct{}), unhealthy: make(chan string, 1), gate: gate{changed: make(chan struct{}, 1)},
+		done: make(chan struct{}), unhealthy: make(chan stopRequest, 1),
+		gate:      gate{changed: make(chan struct{}, 1)},
 		variables: variableReader{a: a, task: name},
 		services:  serviceReader{table: a.r.cfg.Services, digests: &a.r.serviceDigests},
 	}
@@ -395,7 +397,7 @@ func (t *task) applyRestartPolicy(ctx context.Context, reason string, finish fun
 		finish(tr)
 		tr.Phase, tr.Window, tr.DueAt = phasePending, decision.window, time.Now().Add(decision.delay).UnixNano()
 		tr.State.Restarts++
-	}, append(events, newEvent(EventRestarting, "%s", decision.reason))...)
+	}, append(events, newCodedEvent(EventRestarting, cause.Other, decision.reason))...)
 }
 
 // recordExit records an exit and the task's next phase. kill is set if the task was killed, and restartReason if it was
@@ -427,19 +429,20 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 		tr.Phase, tr.DueAt = phasePending, 0
 	}
 
+	restartCause := t.record().restartCause()
 	switch lost := t.a.checkVolumes(t.name); {
 	case kill != nil:
 		t.persist(ctx, markDead, exited, newEvent(EventKilled, "%s", kill.message))
 	case lost != nil:
 		t.persist(ctx, markPending, exited)
 		t.handleStartFailure(ctx, EventSetupFailure, lost)
-	case restartReason == shutdownReason:
+	case restartReason != "" && restartCause == cause.NodeShutdown:
 		t.persist(ctx, markPending, exited)
 	case restartReason != "":
 		t.persist(ctx, func(tr *taskRecord) {
 			markPending(tr)
 			tr.State.Restarts++
-		}, exited, newEvent(EventRestarting, "%s", restartReason))
+		}, exited, newCodedEvent(EventRestarting, restartCause, restartReason))
 	case t.leaseLapsed():
 		t.persist(ctx, markPending, exited, newEvent(EventLeaseLapsed, "%s", leaseLapsedReason))
 	case x.Success() && !t.a.record().restartsOnSuccess(t.name):

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -24,7 +25,7 @@ func (t *task) stop(ctx context.Context, result <-chan waitResult, reason *killR
 func (t *task) shutDown(ctx context.Context, result <-chan waitResult, reason *killReason, noDelay bool) (Exit, bool) {
 	var events []state.TaskEvent
 	if reason.kind != "" {
-		events = append(events, newEvent(reason.kind, "%s", reason.message))
+		events = append(events, reason.event())
 	}
 	if group, own := t.shutdownDelay(reason); group+own > 0 && !noDelay && !isClosed(t.a.skipDelay) {
 		if w, ok := t.awaitShutdownDelay(ctx, result, reason, group, own, events); ok {
@@ -119,7 +120,10 @@ const killGrace = 5 * time.Second
 type killReason struct {
 	kind    string // type of the event that reports the reason; "" for no event
 	message string
+	cause   cause.Code
 }
+
+func (r *killReason) event() state.TaskEvent { return newCodedEvent(r.kind, r.cause, r.message) }
 
 func (k *killReason) Error() string { return k.message }
 
@@ -136,7 +140,7 @@ func (t *task) killed() *killReason {
 func (t *task) markDead(ctx context.Context, reason *killReason) {
 	var events []state.TaskEvent
 	if reason.kind != "" {
-		events = append(events, newEvent(reason.kind, "%s", reason.message))
+		events = append(events, reason.event())
 	}
 	t.persist(ctx, func(tr *taskRecord) { tr.Phase = phaseDead }, append(events, newEvent(EventKilled,
 		"killed before it started: %s", reason.message))...)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
@@ -216,7 +217,7 @@ func (t *task) prepareFiles(ctx context.Context) error {
 	}
 	var events []state.TaskEvent
 	if len(written) > 0 {
-		events = append(events, newEvent(EventTemplate, "rendered %s", strings.Join(written, ", ")))
+		events = append(events, newCodedEvent(EventTemplate, cause.Rendered, "rendered "+strings.Join(written, ", ")))
 	}
 	scripts := firstRenderScripts(r.task, tr, digests)
 	if len(written) == 0 && slices.Equal(scripts, tr.Changed) && tr.ReadAt == index && sameReads(reads, tr.Reads) {

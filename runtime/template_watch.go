@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -291,7 +292,8 @@ func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpd
 		}
 	}
 	if reason, restarts := restartReason(r.task, u.changed); restarts {
-		return t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) { tr.beginRestart(reason, false) }))
+		restart := func(tr *taskRecord) { tr.beginRestart(cause.InputChanged, reason, false) }
+		return t.a.saveOrFail(ctx, t.change(restart))
 	}
 	if err := t.notify(ctx, r.task, u.changed); err != nil {
 		return err
@@ -362,8 +364,8 @@ func (t *task) notify(ctx context.Context, spec *state.Task, changed []int) erro
 		}
 	}
 	if len(noop) > 0 && len(noop) == len(changed) {
-		t.a.saveBestEffort(t.change(nil, newEvent(EventTemplate, "rendered %s again; the task is not notified",
-			strings.Join(noop, ", "))))
+		message := fmt.Sprintf("rendered %s again; the task is not notified", strings.Join(noop, ", "))
+		t.a.saveBestEffort(t.change(nil, newCodedEvent(EventTemplate, cause.Rendered, message)))
 	}
 	return ctx.Err()
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,7 +41,7 @@ func (u *certificateUsage) remaining(namespace string) int {
 }
 
 func withinLimit(c *state.Certificate) bool {
-	return c.Service != "" && c.Skipped != state.SkippedOverLimit
+	return c.Service != "" && cause.OfSkippedOrder(c.SkipCause, c.Skipped) != cause.OverLimit
 }
 
 // limitCertificates marks or removes the new names in wanted that exceed a limit, and returns their number. Names that
@@ -68,7 +69,7 @@ func limitCertificates(snap *state.Snapshot, wanted map[string]state.Certificate
 
 		left++
 		listed[w.Namespace]++
-		w.Skipped = state.SkippedOverLimit
+		w.Skipped, w.SkipCause = state.SkippedOverLimit, cause.OverLimit.AtLevel(snap.Level())
 		wanted[host] = w
 		if listed[w.Namespace] > maxListedOverLimit || snap.Level() < 4 {
 			delete(wanted, host)

@@ -78,7 +78,7 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 		view.JobModifyIndex = old.JobModifyIndex
 	}
 	for _, s := range out.diff.stops {
-		view.Stops = append(view.Stops, p.stopped(s.alloc, s.description))
+		view.Stops = append(view.Stops, p.stopped(s.alloc, s.description.text))
 	}
 	blocked := false
 	for i := range out.groups {
@@ -137,11 +137,11 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		}
 		if r.alongside != nil {
 			c.AllocID = r.alongside.ID
-			c.Reason = r.description + "; the old allocation runs until the new one is healthy"
+			c.Reason = r.description.text + "; the old allocation runs until the new one is healthy"
 		}
 		if r.stop != nil {
-			c.AllocID, c.Reason = r.stop.ID, r.description
-			view.Stops = append(view.Stops, p.stopped(r.stop, r.description))
+			c.AllocID, c.Reason = r.stop.ID, r.description.text
+			view.Stops = append(view.Stops, p.stopped(r.stop, r.description.text))
 		}
 		view.Placements = append(view.Placements, c)
 		for _, a := range r.evicts {
@@ -150,7 +150,7 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		gp.Preempt += len(r.evicts)
 	}
 	for _, r := range g.stopFirst {
-		reason := r.description + "; the replacement is placed after it has stopped"
+		reason := r.description.text + "; the replacement is placed after it has stopped"
 		view.Stops = append(view.Stops, p.stopped(cmp.Or(r.alongside, r.stop), reason))
 	}
 	for _, h := range g.unmet {
@@ -168,7 +168,7 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	}
 	gp.Resizing = g.describeResizing(out.diff)
 	for _, r := range later {
-		view.Later = append(view.Later, p.stopped(r.alongside, r.description))
+		view.Later = append(view.Later, p.stopped(r.alongside, r.description.text))
 	}
 	return gp
 }

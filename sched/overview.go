@@ -3,6 +3,7 @@ package sched
 import (
 	"sync"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/sched/internal/health"
 	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
@@ -63,7 +64,7 @@ func (s *healthScheduler) UpToDate(j *state.Job) func(*state.Alloc) bool {
 }
 
 func (s *healthScheduler) StoppedWithJob(a *state.Alloc) bool {
-	return a.DesiredDescription == jobWasStopped
+	return a.StopCause().Code == cause.JobStopped
 }
 
 func (s *healthScheduler) CannotWake(j *state.Job) map[string]string {

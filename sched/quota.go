@@ -2,9 +2,9 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -72,7 +72,8 @@ func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc 
 	}
 	var out []*state.Alloc
 	for k, a := range last {
-		unwanted := a.DesiredDescription == jobWasStopped || a.DesiredDescription == countWasLowered(a.TaskGroup)
+		why := a.StopCause().Code
+		unwanted := why == cause.JobStopped || why == cause.CountLowered
 		withdrawn := job.AddsSuccessor(a.TaskGroup) && job.Rollout.Failed() // its predecessors need the quota
 		if !taken[k] && a.DesiredStatus == state.DesiredStop && !unwanted && !withdrawn && snap.WantsSlot(job, a) {
 			out = append(out, a)
@@ -268,7 +269,7 @@ func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool
 	}
 	g.disrupt(out.diff, s, old)
 	r.alongside = old
-	r.description = fmt.Sprintf("stopped to fit a canary into quota %q", q.quota.Name)
+	r.description = because("stopped to fit a canary into quota %q", q.quota.Name)
 	g.stopFirst = append(g.stopFirst, r)
 	p.builder.stop(out.diff.job, []stop{{old, r.description}})
 	return true

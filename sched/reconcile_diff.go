@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -53,7 +52,7 @@ type versionPair struct {
 // stop is an allocation to stop without a replacement in the same step.
 type stop struct {
 	alloc       *state.Alloc
-	description string
+	description stopReason
 }
 
 // groupDiff is the part of a jobDiff for one group.
@@ -92,7 +91,7 @@ type request struct {
 	kind        requestKind
 	stop        *state.Alloc // stopped in the same step; may be nil
 	alongside   *state.Alloc // runs until the new allocation is healthy; may be nil
-	description string       // reason for the stop
+	description stopReason   // reason for the stop
 	stopping    *state.Alloc // the slot's previous allocation, if it is still stopping
 	event       state.RescheduleEvent
 	avoid       []string // nodes on which previous allocations failed
@@ -115,7 +114,7 @@ type replacement struct {
 	*slot
 	old       *state.Alloc
 	to        *groupSpec
-	reason    string
+	reason    stopReason
 	outdated  bool // its tasks or checks have changed
 	migrates  bool // it must leave its node
 	inPlace   bool // only its checks have changed, so it is updated in place
@@ -226,14 +225,6 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	return g
 }
 
-// jobWasStopped is the DesiredDescription of the allocations of a stopped job. Stored descriptions are compared with
-// this text, so it must not change.
-const jobWasStopped = "job was stopped"
-
-// countWasLowered returns the DesiredDescription of allocations beyond a group's count. Stored descriptions are
-// compared with this text, so it must not change.
-func countWasLowered(group string) string { return fmt.Sprintf("count of group %s was lowered", group) }
-
 // stopSurplus stops an allocation that belongs to no desired slot. Allocations that have exited are marked too, so that
 // they do not count when the job runs again.
 func (d *jobDiff) stopSurplus(a *state.Alloc) {
@@ -243,9 +234,9 @@ func (d *jobDiff) stopSurplus(a *state.Alloc) {
 	reason := countWasLowered(a.TaskGroup)
 	switch {
 	case d.job.Stop:
-		reason = jobWasStopped
+		reason = jobWasStopped()
 	case d.job.Group(a.TaskGroup) == nil:
-		reason = fmt.Sprintf("group %s was removed from the job", a.TaskGroup)
+		reason = because("group %s was removed from the job", a.TaskGroup)
 	}
 	d.noteOrderedSurplus(a)
 	d.stops = append(d.stops, stop{a, reason})
@@ -279,7 +270,7 @@ func (s *slot) addCanary(d *jobDiff, a *state.Alloc, live bool) {
 	case !live:
 		s.terminalCanary = a
 	case s.canary != nil:
-		d.stops = append(d.stops, stop{s.canary, fmt.Sprintf("duplicate of %s", a.ID)})
+		d.stops = append(d.stops, stop{s.canary, because("duplicate of %s", a.ID)})
 		s.canary = a
 	default:
 		s.canary = a
@@ -403,32 +394,33 @@ func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
 	return g.spec
 }
 
-// migrationReason returns why an allocation cannot stay as it is even if it runs the slot's target version to, or "".
-func (d *jobDiff) migrationReason(a *state.Alloc, to *groupSpec) string {
+// migrationReason returns why an allocation cannot stay as it is even if it runs the slot's target version to, or no
+// reason.
+func (d *jobDiff) migrationReason(a *state.Alloc, to *groupSpec) stopReason {
 	reason := d.moveReason(a, to)
-	if reason == "" && d.missesScaledSize(a, to) {
-		return "resized by vertical scaling"
+	if !reason.stops() && d.missesScaledSize(a, to) {
+		return because("resized by vertical scaling")
 	}
 	return reason
 }
 
-// moveReason returns why an allocation must leave its node, or "" if it may stay.
-func (d *jobDiff) moveReason(a *state.Alloc, to *groupSpec) string {
+// moveReason returns why an allocation must leave its node, or no reason if it may stay.
+func (d *jobDiff) moveReason(a *state.Alloc, to *groupSpec) stopReason {
 	if a.Migrate {
-		return "migrated at a user's request"
+		return because("migrated at a user's request")
 	}
 	if len(d.evacuations.overflow) > 0 && d.evacuations.overflow[a.ID] {
-		return "no longer fits on its node"
+		return because("no longer fits on its node")
 	}
 	// Batch allocations may finish, and the move of a volume stops its allocations.
 	if drain := d.evacuations.drains[a.NodeID]; drain != nil && d.job.Type != state.JobTypeBatch &&
 		!d.keepsPlugin(a, drain) && !d.awaitsMove(to, a.Index, false) {
-		return "its node is draining"
+		return because("its node is draining")
 	}
 	if d.misplaced(a, to) {
 		return replacedBy(to.job)
 	}
-	return ""
+	return stopReason{}
 }
 
 // misplaced reports whether an allocation has the tasks of a version, but another version placed it on a node that this
@@ -442,5 +434,3 @@ func (d *jobDiff) misplaced(a *state.Alloc, to *groupSpec) bool {
 	n := d.snap.Node(a.NodeID)
 	return n != nil && !to.admits(n)
 }
-
-func replacedBy(v *state.Job) string { return fmt.Sprintf("replaced by job version %d", v.Version) }

@@ -18,7 +18,7 @@ const cutOffGrace = 45 * time.Second
 // is down. Only an allocation that is autoscale.Stranded is stopped at once.
 func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool {
 	if autoscale.Stranded(d.snap, g.spec.group, a) {
-		d.stops = append(d.stops, stop{a, "its node became unreachable before it started"})
+		d.stops = append(d.stops, stop{a, because("its node became unreachable before it started")})
 		s.hadStop = true
 		return true
 	}
@@ -66,16 +66,16 @@ func (g *groupDiff) expireDisconnected(d *jobDiff) {
 			case due > d.now && (s.awaited == nil || newer(s.awaited, a)):
 				if s.awaited != nil {
 					d.stops = append(d.stops,
-						stop{s.awaited, "replacement for " + a.ID + ", and its node is also unreachable"})
+						stop{s.awaited, because("replacement for %s, and its node is also unreachable", a.ID)})
 				}
 				s.awaited, d.due = a, earlier(d.due, due)
 			case due > d.now:
 				d.stops = append(d.stops,
-					stop{a, "replacement for " + s.awaited.ID + ", and its node is also unreachable"})
+					stop{a, because("replacement for %s, and its node is also unreachable", s.awaited.ID)})
 			case len(s.live) == 0 && (s.terminal == nil || newer(a, s.terminal)):
 				s.terminal = a // it will be replaced
 			default:
-				d.stops = append(d.stops, stop{a, "its node was unreachable for longer than lost_after"})
+				d.stops = append(d.stops, stop{a, because("its node was unreachable for longer than lost_after")})
 			}
 		}
 	}

@@ -168,7 +168,7 @@ func waitsForStopOf(a *state.Alloc) string {
 }
 
 // stopNow adds a stop that was not part of the diff.
-func (p *pass) stopNow(d *jobDiff, a *state.Alloc, description string) {
+func (p *pass) stopNow(d *jobDiff, a *state.Alloc, description stopReason) {
 	d.stops = append(d.stops, stop{a, description})
 	p.builder.stop(d.job, []stop{{a, description}})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,6 +41,7 @@ type planBuilder struct {
 	bytes     int
 	maxAllocs int
 	unlimited bool // a dry run has no size limits
+	level     int  // the cluster's feature level
 
 	preemptedJobs map[state.JobKey]bool // jobs with allocations that the plan preempts
 }
@@ -63,7 +65,7 @@ func (b *planBuilder) withinLimits(allocs, bytes int) bool {
 func (b *planBuilder) admitStops(stops []stop) int {
 	bytes := b.bytes + 2*recordBytes
 	for i, s := range stops {
-		bytes += placeBytes + stopCost(s.alloc, s.description)
+		bytes += placeBytes + stopCost(s.alloc, s.description.text)
 		if !b.withinLimits(b.allocs+i, bytes) {
 			return i
 		}
@@ -96,7 +98,7 @@ func (b *planBuilder) fitsAtomically(f *fleet, spec *groupSpec, reqs []request) 
 func requestCost(spec *groupSpec, r *request) int {
 	n := placeBytes + portBytes*spec.dynamicPorts + spec.hardwareBytes
 	if r.stop != nil {
-		n += stopCost(r.stop, r.description)
+		n += stopCost(r.stop, r.description.text)
 	}
 	if r.reschedules() {
 		n += eventBytes
@@ -142,14 +144,18 @@ func (b *planBuilder) stop(job *state.Job, stops []stop) {
 		}
 		rec.Index = append(rec.Index, -1)
 		rec.Node = append(rec.Node, -1)
-		rec.Stop = append(rec.Stop, stopRef(s.alloc, s.description))
+		rec.Stop = append(rec.Stop, b.stopRef(s.alloc, s.description))
 		b.allocs++
-		b.bytes += placeBytes + stopCost(s.alloc, s.description)
+		b.bytes += placeBytes + stopCost(s.alloc, s.description.text)
 	}
 }
 
-func stopRef(a *state.Alloc, reason string) state.StopRef {
-	return state.StopRef{AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: state.DesiredStop, Description: reason}
+func (b *planBuilder) stopRef(a *state.Alloc, why stopReason) state.StopRef {
+	ref := state.StopRef{AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: state.DesiredStop, Description: why.text}
+	if b.level >= cause.Level {
+		ref.Cause = why.cause
+	}
+	return ref
 }
 
 // placement is a request that has been assigned a node.
@@ -245,7 +251,7 @@ func (b *planBuilder) add(rec *state.PlanRecord, f *fleet, r *placement, s shape
 	if s.stops {
 		var ref state.StopRef
 		if r.stop != nil {
-			ref = stopRef(r.stop, r.description)
+			ref = b.stopRef(r.stop, r.description)
 		}
 		rec.Stop = append(rec.Stop, ref)
 	}

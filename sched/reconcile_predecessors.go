@@ -100,15 +100,15 @@ func (g *groupDiff) withdraw(d *jobDiff) {
 		complete := g.peersHealthy(d, i)
 		for _, a := range s.live {
 			unpromoted := g.rollout.Canarying() && d.runsVersion(a, d.job)
-			if complete && !unpromoted && d.healthy(a) && d.moveReason(a, g.spec) == "" {
+			if complete && !unpromoted && d.healthy(a) && !d.moveReason(a, g.spec).stops() {
 				d.live = append(d.live, a)
 				g.keep++
 			} else {
-				d.stops = append(d.stops, stop{a, "its deployment failed"})
+				d.stops = append(d.stops, stop{a, because("its deployment failed")})
 			}
 		}
 		if a := s.terminal; a != nil && !a.TerminalClient() {
-			d.stops = append(d.stops, stop{a, "its node was lost"})
+			d.stops = append(d.stops, stop{a, because("its node was lost")})
 		}
 	}
 }
@@ -159,9 +159,9 @@ func (g *groupDiff) postponeRequests(d *jobDiff) {
 
 // skipDisplacedSlots leaves the slots of a retained group empty whose allocations were stopped for the current version.
 func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
-	displaced, description := map[int]bool{}, replacedBy(d.job)
+	displaced, replaced := map[int]bool{}, replacedBy(d.job).cause
 	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
-		if a.TaskGroup == g.spec.group.Name && a.DesiredDescription == description {
+		if a.TaskGroup == g.spec.group.Name && a.StopCause() == replaced {
 			displaced[a.Index] = true
 		}
 	}

@@ -200,7 +200,7 @@ func (d *jobDiff) resizable(a *state.Alloc, to *groupSpec) bool {
 		return false
 	}
 	n := d.snap.Node(a.NodeID)
-	return n != nil && to.admits(n) && d.moveReason(a, to) == ""
+	return n != nil && to.admits(n) && !d.moveReason(a, to).stops()
 }
 
 // missesScaledSize reports whether an allocation runs a version but lacks the size that vertical scaling gives it.

@@ -291,7 +291,7 @@ func (g *groupDiff) requiredCanaries() int {
 // promoted.
 func (g *groupDiff) awaitsPromotion(d *jobDiff, s *slot, a *state.Alloc, to *groupSpec) bool {
 	return g.rollout.Canarying() && !s.canaryNode && s.onlySpec == nil && d.healthy(a) && !d.runsVersion(a, d.job) &&
-		d.migrationReason(a, to) == ""
+		!d.migrationReason(a, to).stops()
 }
 
 // failureReason returns why an unfinished group has failed. If it has not, failureReason returns "" and schedules an

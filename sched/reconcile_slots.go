@@ -49,7 +49,7 @@ func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *gr
 		slot: s, old: old, to: to,
 		reason: d.migrationReason(old, to), outdated: !d.runsVersion(old, to.job),
 	}
-	if rep.migrates = rep.reason != ""; !rep.migrates {
+	if rep.migrates = rep.reason.stops(); !rep.migrates {
 		rep.reason = replacedBy(to.job)
 	}
 	if to != g.spec || !g.startedAsFallback(d, old) {
@@ -123,7 +123,7 @@ func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
 		if d.keepsPlugin(a, drain) {
 			return false
 		}
-		d.stops = append(d.stops, stop{a, "the drain deadline of its node has passed"})
+		d.stops = append(d.stops, stop{a, because("the drain deadline of its node has passed")})
 		return true
 	}
 	for i := range g.slots {
@@ -144,14 +144,14 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 	for i := range g.slots {
 		s := &g.slots[i]
 		if c := s.canary; c != nil {
-			reason := ""
+			var reason stopReason
 			switch {
 			case i >= desired || !d.runsVersion(c, d.job):
-				reason = "no longer a canary"
+				reason = because("no longer a canary")
 			case !d.unreachable[c]:
 				reason = d.migrationReason(c, g.spec)
 			}
-			if reason == "" {
+			if !reason.stops() {
 				d.live = append(d.live, c)
 				continue
 			}
@@ -162,7 +162,7 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 		case i < desired && g.status == state.RolloutRunning:
 			g.addRequest(d, request{index: i, spec: g.spec, canary: true}, s.terminalCanary)
 		case i >= desired && s.terminalCanary != nil:
-			d.stops = append(d.stops, stop{s.terminalCanary, "no longer a canary"})
+			d.stops = append(d.stops, stop{s.terminalCanary, because("no longer a canary")})
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 // best allocation that may stay and the best of the others.
 func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, other *state.Alloc) {
 	for _, a := range s.live {
-		if d.runsVersion(a, to.job) && d.migrationReason(a, to) == "" {
+		if d.runsVersion(a, to.job) && !d.migrationReason(a, to).stops() {
 			current = g.chooseSurvivor(d, a, current)
 		} else {
 			other = g.betterOutdated(d, a, other)
@@ -199,14 +199,14 @@ func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, othe
 }
 
 // pruneReason returns why an allocation is stopped in favor of kept.
-func (d *jobDiff) pruneReason(a, kept *state.Alloc, to *groupSpec) string {
-	if reason := d.migrationReason(a, to); reason != "" {
+func (d *jobDiff) pruneReason(a, kept *state.Alloc, to *groupSpec) stopReason {
+	if reason := d.migrationReason(a, to); reason.stops() {
 		return reason
 	}
 	if !d.runsVersion(a, to.job) {
 		return replacedBy(to.job)
 	}
-	return fmt.Sprintf("duplicate of %s", kept.ID)
+	return because("duplicate of %s", kept.ID)
 }
 
 // better returns which of two allocations to keep; b may be nil.
@@ -269,9 +269,9 @@ func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 			g.finished++
 			return
 		}
-		r.description = fmt.Sprintf("run again with job version %d", d.job.Version)
+		r.description = because("run again with job version %d", d.job.Version)
 	case !last.TerminalClient():
-		r.description = "its node was lost"
+		r.description = because("its node was lost")
 	case !same:
 		r.description = replacedBy(r.spec.job)
 	case !g.reschedule(d, &r, last):
@@ -294,7 +294,7 @@ func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool
 		return false
 	}
 	r.stop = failed
-	r.description = "failed, rescheduled"
+	r.description = because("failed, rescheduled")
 	r.avoid = []string{failed.NodeID}
 	r.event = state.RescheduleEvent{
 		Time: d.now, PrevAllocID: r.stop.ID, PrevNodeID: r.stop.NodeID, Delay: int64(delay),

@@ -134,7 +134,7 @@ func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 	if a.TerminalDesired() {
 		return
 	}
-	if reason := g.slotlessStopReason(d, a); reason != "" {
+	if reason := g.slotlessStopReason(d, a); reason.stops() {
 		d.stops = append(d.stops, stop{a, reason})
 	} else {
 		g.system.slotless = append(g.system.slotless, a)
@@ -144,29 +144,29 @@ func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 	}
 }
 
-func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) string {
+func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 	n := d.snap.Node(a.NodeID)
 	switch {
 	case g.spec.group.Count == 0:
 		return countWasLowered(a.TaskGroup)
 	case n == nil:
-		return "its node was removed from the cluster"
+		return because("its node was removed from the cluster")
 	case n.Status == state.NodeStatusDown && d.now >= n.StatusUpdatedAt+int64(garbageNodeAfter):
-		return fmt.Sprintf("its node has been down for %s", garbageNodeAfter)
+		return because("its node has been down for %s", garbageNodeAfter)
 	case a.TerminalClient() || n.Status != state.NodeStatusReady: // keep it until the node returns
 		if n.Status == state.NodeStatusDown {
 			d.due = earlier(d.due, n.StatusUpdatedAt+int64(garbageNodeAfter))
 		}
-		return ""
+		return stopReason{}
 	case a.Migrate:
-		return "stopped at a user's request"
+		return because("stopped at a user's request")
 	case n.Drain != nil:
 		return d.drainStopReason(a, n.Drain)
 	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.stable == nil || g.rolling()) && !g.spec.admits(n),
 		g.leftBehind(d, a):
-		return fmt.Sprintf("its node does not match job version %d", d.job.Version)
+		return because("its node does not match job version %d", d.job.Version)
 	}
-	return ""
+	return stopReason{}
 }
 
 // leftBehind reports whether an allocation has outdated tasks, and its node lacks a volume or a device for the version
@@ -177,30 +177,30 @@ func (g *groupDiff) leftBehind(d *jobDiff, a *state.Alloc) bool {
 	return deployed && pos >= 0 && !d.sameTasks(a, g.spec.job) && !g.spec.providedBy(d.candidateAt(pos))
 }
 
-// drainStopReason returns why a system allocation on a draining node must stop now, or "". System allocations stop
-// after all others, and sysbatch allocations may run until the deadline.
-func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) string {
+// drainStopReason returns why a system allocation on a draining node must stop now, or no reason. System allocations
+// stop after all others, and sysbatch allocations may run until the deadline.
+func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) stopReason {
 	switch {
 	case drain.Spares(a):
-		return ""
+		return stopReason{}
 	case state.RunsToEnd(a.JobType) && drain.Deadline != 0 && drain.Deadline <= d.now:
-		return "the drain deadline of its node has passed"
+		return because("the drain deadline of its node has passed")
 	case state.RunsToEnd(a.JobType):
 		if drain.Deadline != 0 {
 			d.due = earlier(d.due, drain.Deadline)
 		}
-		return ""
+		return stopReason{}
 	}
 	for other := range d.snap.AllocsByNode(a.NodeID) {
 		if other.JobType != state.JobTypeSystem && !other.TerminalClient() && d.snap.AllocPlugins(other) == nil {
 			d.awaitsDrain = true
-			return ""
+			return stopReason{}
 		}
 	}
 	if d.keepsPlugin(a, drain) {
-		return ""
+		return stopReason{}
 	}
-	return "its node is draining"
+	return because("its node is draining")
 }
 
 // keepsPlugin reports whether an allocation on a draining node must keep running because it is a CSI plugin that has

@@ -3,6 +3,7 @@ package sched
 import (
 	"slices"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,7 +31,7 @@ func (g *groupDiff) noteWaking(d *jobDiff) {
 		}
 	}
 
-	g.waking = last == nil || last.DesiredDescription == countWasLowered(name)
+	g.waking = last == nil || last.StopCause().Code == cause.CountLowered
 	if g.waking && g.stable == nil { // the versions have the same tasks, but may have different constraints
 		g.stable = versionSpec(d.snap, d.job, stable, name)
 	}

@@ -41,7 +41,31 @@ func TestStories(t *testing.T) {
 			if !bytes.Equal(got, want) {
 				t.Errorf("output differs (update with -rewrite):\n%s", got)
 			}
+			checkStopCauses(t, string(want))
 		})
+	}
+}
+
+// checkStopCauses checks that a story makes the same decisions if the descriptions of its stops are reworded, and if
+// its stops have no codes, as in older rows.
+func checkStopCauses(t *testing.T, want string) {
+	if !strings.Contains(want, "> stop ") {
+		return
+	}
+
+	const marker = "(reworded) "
+	for name, edit := range map[string]func(*state.StopRef){
+		"without codes": func(r *state.StopRef) { r.Cause = state.StopCause{} },
+		"reworded": func(r *state.StopRef) {
+			if r.Description != "" {
+				r.Description = marker + r.Description
+			}
+		},
+	} {
+		got := (&story{t: t, editStop: edit}).play(want)
+		if strings.ReplaceAll(string(got), marker, "") != want {
+			t.Errorf("%s: output differs:\n%s", name, got)
+		}
 	}
 }
 
@@ -51,6 +75,7 @@ type story struct {
 	w *world
 
 	calendar Calendar
+	editStop func(*state.StopRef) // see world
 }
 
 func (s *story) play(text string) []byte {
@@ -68,6 +93,7 @@ func (s *story) play(text string) []byte {
 		}
 		if s.w == nil {
 			s.w = newWorld(s.t, s.options(words))
+			s.w.editStop = s.editStop
 			if words[0] == "options" {
 				continue
 			}

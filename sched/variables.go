@@ -115,12 +115,12 @@ const (
 )
 
 func needOf(snap *state.Snapshot, a *state.Alloc, variablesChanged func(*state.Alloc) bool) need {
-	switch reason := a.RestartPending(); {
+	switch {
 	case !a.IsToRun() || snap.Updating(a):
 		return needsNothing
-	case reason != "" && reason != state.RestartByUser, variablesChanged(a):
+	case a.ChangePending(), variablesChanged(a):
 		return needsChange
-	case reason != "":
+	case a.RestartPending() != "":
 		return needsRestart
 	}
 	return needsNothing

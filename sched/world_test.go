@@ -29,6 +29,8 @@ type world struct {
 	shrunk map[string]bool // nodes that may be overcommitted
 	broken map[string]bool // images that can no longer start
 	heals  bool            // unhealthy allocations with a good image recover
+
+	editStop func(*state.StopRef) // if set, changes the stops of each plan before it is applied
 }
 
 func newWorld(t rapid.TB, opts Options) *world {
@@ -58,6 +60,14 @@ func (w *world) must(cmd state.Command) any {
 // try is like must, but returns the error of a rejected command.
 func (w *world) try(cmd state.Command) any {
 	w.t.Helper()
+	if plan, ok := cmd.(state.ApplyPlan); ok && w.editStop != nil {
+		for _, rec := range plan.Records {
+			for i := range rec.Stop {
+				w.editStop(&rec.Stop[i])
+			}
+		}
+	}
+
 	data, err := state.Encode(cmd)
 	if err != nil {
 		w.t.Fatalf("encode %T: %v", cmd, err)

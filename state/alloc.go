@@ -1,5 +1,7 @@
 package state
 
+import "github.com/drover-io/drover/internal/cause"
+
 // Desired statuses of an allocation. The leader sets them.
 const (
 	DesiredRun   = "run"
@@ -63,6 +65,26 @@ type Alloc struct {
 	// from them. From level 4 on.
 	DesiredTime int64 `json:",omitempty"`
 	RestartTime int64 `json:",omitempty"`
+
+	// DesiredCause is the code for DesiredDescription, if it has one. Read it with StopCause. From level 5 on.
+	DesiredCause *StopCause `json:",omitempty"`
+}
+
+// StopCause identifies why an allocation is stopped.
+type StopCause struct {
+	Code    cause.Code
+	Version uint64 `json:",omitempty"` // the job version that replaces the allocation
+}
+
+// StopCause returns why the allocation was marked for stopping, or the zero value if the reason has no code.
+func (a *Alloc) StopCause() (c StopCause) {
+	if a.DesiredCause != nil {
+		return *a.DesiredCause
+	}
+	if a.TerminalDesired() {
+		c.Code, c.Version = cause.OfStop(a.DesiredDescription, a.TaskGroup)
+	}
+	return c
 }
 
 // AllocGroup describes the task group of an allocation and the resources that it uses. Allocations that were placed
@@ -159,6 +181,8 @@ type TaskState struct {
 	ResizeError string `json:",omitempty"`
 	// OOMMemoryMB is the memory that the task had reserved when it was last killed for lack of memory.
 	OOMMemoryMB int `json:",omitempty"`
+	// RestartCause is the code for RestartPending. From level 5 on.
+	RestartCause cause.Code `json:",omitempty"`
 }
 
 // MaxTaskEvents limits the length of TaskState.Events.
@@ -174,6 +198,8 @@ type TaskEvent struct {
 	Signal   int  `json:",omitempty"`
 	OOM      bool `json:",omitempty"`
 	Unknown  bool `json:",omitempty"` // the exit code was lost
+	// Cause is the code for Message, if Type does not imply it. From level 5 on.
+	Cause cause.Code `json:",omitempty"`
 }
 
 // TerminalClient reports whether the node has reported the allocation as complete or failed. These states are final.

@@ -53,6 +53,9 @@ func (a *Alloc) hash() uint64 {
 	if a.DesiredTime != 0 || a.RestartTime != 0 {
 		b = hashText(hashNumber(b, a.DesiredTime, a.RestartTime), "times")
 	}
+	if c := a.DesiredCause; c != nil {
+		b = hashNumber(hashText(b, string(c.Code)), int64(c.Version))
+	}
 	if p := a.Preemption; p != nil {
 		b = hashNumber(b, int64(len(p.PreemptedAllocations)), int64(len(p.AwaitedAllocations)))
 		b = hashText(b, p.PreemptedAllocations...)

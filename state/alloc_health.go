@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Health is the health of an allocation, as reported by its node. It can change in both directions. From level 3 on.
@@ -126,7 +128,7 @@ func (s *Snapshot) Ready(a *Alloc) bool { return s.NotReady(a) == "" }
 
 // NotReady returns the reason why an allocation is not ready, or "" if it is.
 func (s *Snapshot) NotReady(a *Alloc) string {
-	if reason := s.notRunning(a); reason != "" {
+	if reason, _ := s.notRunning(a); reason != "" {
 		return reason
 	}
 	offer := s.servicesOf(a)
@@ -137,7 +139,7 @@ func (s *Snapshot) NotReady(a *Alloc) string {
 		return reason
 	}
 	for i := range offer.services {
-		if reason := serviceNotReady(a, offer.group, &offer.services[i], offer.checks); reason != "" {
+		if reason, _ := serviceNotReady(a, offer.group, &offer.services[i], offer.checks); reason != "" {
 			return reason
 		}
 	}
@@ -166,28 +168,28 @@ func (s *Snapshot) Healthy(a *Alloc) bool {
 }
 
 // notRunning returns the reason why an allocation as a whole cannot take traffic, or "".
-func (s *Snapshot) notRunning(a *Alloc) string {
+func (s *Snapshot) notRunning(a *Alloc) (string, cause.Code) {
 	switch n := s.Node(a.NodeID); {
 	case n == nil || n.Status == NodeStatusDown:
-		return "its node " + a.NodeName + " is down"
+		return "its node " + a.NodeName + " is down", cause.NodeDown
 	case a.TerminalClient():
-		return "it has stopped"
+		return "it has stopped", cause.Other
 	case a.TerminalDesired():
-		return "it is about to stop"
+		return "it is about to stop", cause.Other
 	case a.ClientStatus != ClientRunning && a.TaskStates.Restarts() > 0:
-		return "it is restarting"
+		return "it is restarting", cause.Other
 	case a.ClientStatus != ClientRunning:
-		return "it has not started yet"
+		return "it has not started yet", cause.Other
 	case !n.Reaches(a):
-		return "its network on node " + a.NodeName + " is down"
+		return "its network on node " + a.NodeName + " is down", cause.NodeDown
 	}
-	return ""
+	return "", ""
 }
 
 // serviceNotReady returns the reason why a running allocation is not ready for one of its services, or "".
-func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupCheck) string {
+func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupCheck) (string, cause.Code) {
 	if reason := tasksNotReady(a, g, g.targetTask(service, nil)); reason != "" {
-		return reason
+		return reason, cause.Other
 	}
 	for i := range checks {
 		c := &checks[i]
@@ -197,12 +199,13 @@ func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupChe
 		switch status, output := c.statusIn(a); status {
 		case CheckPassing, CheckWarning:
 		case CheckPending:
-			return fmt.Sprintf("its check %q has no result yet", c.Name)
+			return fmt.Sprintf("its check %q has no result yet", c.Name), cause.CheckPending
 		default:
-			return strings.TrimSuffix(fmt.Sprintf("its check %q is %s: %s", c.Name, status, output), ": ")
+			reason := fmt.Sprintf("its check %q is %s: %s", c.Name, status, output)
+			return strings.TrimSuffix(reason, ": "), cause.CheckFailing
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // tasksNotReady returns the reason why the named task cannot take traffic, or "". An empty name means the group: its

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Report is the command that stores the allocation states reported by one or more nodes. See PackReports.
@@ -17,7 +19,8 @@ type Report struct {
 func (c Report) info() commandInfo {
 	level := levelIf(len(c.Runs) > 0 || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel2),
 		slices.ContainsFunc(c.Runs, ReportRun.needsLevel3) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel3),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel4) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel4))
+		slices.ContainsFunc(c.Runs, ReportRun.needsLevel4) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel4),
+		slices.ContainsFunc(c.Runs, ReportRun.needsLevel5) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel5))
 	return commandInfo{kind: "Report", level: level, at: c.Time}
 }
 
@@ -253,10 +256,12 @@ func truncateTasks(in map[string]TaskState) map[string]TaskState {
 		ts.Checks = truncateChecks(ts.Checks)
 		ts.Variables = BoundDependencies(ts.Variables)
 		ts.RestartPending = truncate(ts.RestartPending, maxTextBytes)
+		ts.RestartCause = cause.Code(truncate(string(ts.RestartCause), maxNameBytes))
 		ts.ResizeError = truncate(ts.ResizeError, maxTextBytes)
 		for i := range ts.Events {
 			ts.Events[i].Type = truncate(ts.Events[i].Type, maxNameBytes)
 			ts.Events[i].Message = truncate(ts.Events[i].Message, maxTextBytes)
+			ts.Events[i].Cause = cause.Code(truncate(string(ts.Events[i].Cause), maxNameBytes))
 		}
 		out[name] = ts
 	}

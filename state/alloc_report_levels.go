@@ -7,8 +7,11 @@ import (
 
 // AtLevel returns the report without the fields that a cluster at the given level cannot store.
 func (r NodeReport) AtLevel(level int) NodeReport {
+	if level < 5 && r.needsLevel5() {
+		r = r.withTasks(tasksWithoutLevel5)
+	}
 	if level < 4 && r.needsLevel4() {
-		r = r.withoutLevel4()
+		r = r.withTasks(tasksWithoutLevel4)
 	}
 	if level < 3 && r.needsLevel3() {
 		if slices.ContainsFunc(r.Runs, func(run ReportRun) bool { return haveChecks(run.Tasks) }) {
@@ -77,16 +80,16 @@ func tasksNeedLevel4(tasks map[string]TaskState) bool {
 	return false
 }
 
-// withoutLevel4 returns a copy of the report without the fields that level 4 added. None of them is a time, so the
-// columns of runs stay valid.
-func (r NodeReport) withoutLevel4() NodeReport {
+// withTasks returns a copy of the report with converted task states. convert must keep all times, so that the columns
+// of runs stay valid.
+func (r NodeReport) withTasks(convert func(map[string]TaskState) map[string]TaskState) NodeReport {
 	r.Runs = slices.Clone(r.Runs)
 	r.Allocs = slices.Clone(r.Allocs)
 	for i := range r.Runs {
-		r.Runs[i].Tasks = tasksWithoutLevel4(r.Runs[i].Tasks)
+		r.Runs[i].Tasks = convert(r.Runs[i].Tasks)
 	}
 	for i := range r.Allocs {
-		r.Allocs[i].Tasks = tasksWithoutLevel4(r.Allocs[i].Tasks)
+		r.Allocs[i].Tasks = convert(r.Allocs[i].Tasks)
 	}
 	return r
 }
@@ -102,6 +105,35 @@ func tasksWithoutLevel4(tasks map[string]TaskState) map[string]TaskState {
 		ts.Checks = slices.Clone(ts.Checks)
 		for i := range ts.Checks {
 			ts.Checks[i].ID, ts.Checks[i].Restarting = "", false
+		}
+		out[name] = ts
+	}
+	return out
+}
+
+func (r NodeReport) needsLevel5() bool {
+	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel5) ||
+		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool { return tasksNeedLevel5(a.Tasks) })
+}
+
+func (r ReportRun) needsLevel5() bool { return tasksNeedLevel5(r.Tasks) }
+
+func tasksNeedLevel5(tasks map[string]TaskState) bool {
+	for _, ts := range tasks {
+		if ts.RestartCause != "" || slices.ContainsFunc(ts.Events, func(e TaskEvent) bool { return e.Cause != "" }) {
+			return true
+		}
+	}
+	return false
+}
+
+func tasksWithoutLevel5(tasks map[string]TaskState) map[string]TaskState {
+	out := maps.Clone(tasks)
+	for name, ts := range out {
+		ts.RestartCause = ""
+		ts.Events = slices.Clone(ts.Events)
+		for i := range ts.Events {
+			ts.Events[i].Cause = ""
 		}
 		out[name] = ts
 	}

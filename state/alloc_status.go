@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/internal/cause"
+)
 
 // nodeMayBeUp reports whether the node exists and is not down, so that its allocations may still be running.
 func (s *Snapshot) nodeMayBeUp(id string) bool {
@@ -170,8 +174,7 @@ func (j *Job) HasSleepingGroup() bool {
 	return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return j.Sleeps(&g) })
 }
 
-// RestartByUser is the TaskState.RestartPending of a restart that a user has requested. Agents report this text and
-// servers compare it, so it must not change.
+// RestartByUser is the TaskState.RestartPending of a restart that a user has requested.
 const RestartByUser = "restart requested by a user"
 
 // RestartPending returns the reason for a restart that is waiting for the group's disruption budget, or "". A
@@ -181,9 +184,16 @@ func (a *Alloc) RestartPending() (reason string) {
 		if t.RestartPending != "" {
 			reason = t.RestartPending
 		}
-		return reason != "" && reason != RestartByUser
+		return t.awaitsChange()
 	})
 	return reason
+}
+
+// ChangePending reports whether a task is waiting for a restart that no user has requested.
+func (a *Alloc) ChangePending() bool { return a.TaskStates.any((*TaskState).awaitsChange) }
+
+func (t *TaskState) awaitsChange() bool {
+	return t.RestartPending != "" && cause.OfRestart(t.RestartCause, t.RestartPending) != cause.UserRequest
 }
 
 // Updating reports whether an allocation is being restarted voluntarily, or holds a grant from the leader that it has

@@ -27,7 +27,7 @@ func fullAlloc() *Alloc {
 			Events: []TaskEvent{{Type: "Started", Time: 7, Message: "m"}}}}),
 		ReportBoot: 1, ReportSeq: 2, ClientModifyTime: 3, PreviousAllocation: "p", NextAllocation: "x",
 		RescheduleEvents: []RescheduleEvent{{Time: 1, PrevAllocID: "p", PrevNodeID: "n", Delay: 2}}, CreateTime: 1,
-		CreateIndex: 2, ModifyIndex: 3,
+		CreateIndex: 2, ModifyIndex: 3, DesiredCause: &StopCause{Code: "c"},
 		Preemption: &Preemption{PreemptedAllocations: []string{"q"}, PreemptedByAllocation: "b",
 			AwaitedAllocations: []string{"w"}},
 	}

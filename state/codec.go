@@ -106,7 +106,7 @@ func Decode(data []byte) (Command, error) {
 	if env.Level > MaxLevel {
 		// Released clients match on "needs level", so that text must not change.
 		return nil, fmt.Errorf("command %s needs level %d, but this version supports only %d: %w",
-			env.Kind, env.Level, MaxLevel, ErrLevel)
+			env.Kind, env.Level, MaxLevel, LevelError{env.Level})
 	}
 	if env.Level < 1 {
 		return nil, fmt.Errorf("command %s has feature level %d: %w", env.Kind, env.Level, ErrInvalid)

@@ -80,8 +80,11 @@ func sameOutsideColumns(a, b *Alloc) bool {
 	return sameShape && sameGroup(a.AllocGroup, b.AllocGroup) && a.Health == b.Health &&
 		a.DesiredStatus == b.DesiredStatus && a.DesiredDescription == b.DesiredDescription && a.Migrate == b.Migrate &&
 		a.NoShutdownDelay == b.NoShutdownDelay && a.DesiredTime == b.DesiredTime && a.RestartTime == b.RestartTime &&
-		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription && a.Fenced == b.Fenced
+		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription && a.Fenced == b.Fenced &&
+		sameStopCause(a.DesiredCause, b.DesiredCause)
 }
+
+func sameStopCause(a, b *StopCause) bool { return a == b || a != nil && b != nil && *a == *b }
 
 // sameGroup reports whether two AllocGroups without reserved cores or devices are equal.
 func sameGroup(a, b *AllocGroup) bool {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Actions that a user can perform on a rollout.
@@ -221,16 +223,8 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	return true
 }
 
-// reasonAutoReverted is the Reason of a version that revert registers. It is stored and compared, so its wording must
-// not change.
-const reasonAutoReverted = "version %d failed, version %d was restored"
-
 // AutoReverted reports whether the cluster registered this version because the deployment of the previous one failed.
-func (j *Job) AutoReverted() bool {
-	var failed, restored uint64
-	_, err := fmt.Sscanf(j.Reason, reasonAutoReverted, &failed, &restored)
-	return err == nil && failed+1 == j.Version && j.SubmittedBy == ""
-}
+func (j *Job) AutoReverted() bool { return j.cause() == cause.AutoReverted && j.SubmittedBy == "" }
 
 // revert rolls a failed job back to its last stable version, with the counts that currently apply.
 func (t *tx) revert(old *Job) bool {
@@ -246,10 +240,10 @@ func (t *tx) revert(old *Job) bool {
 			g.Count = r.Count
 		}
 	}
-	j.Reason = fmt.Sprintf(reasonAutoReverted, old.Version, stable.Version)
+	j.Reason = fmt.Sprintf("version %d failed, version %d was restored", old.Version, stable.Version)
 
 	source := t.next.Submission(j.Namespace, j.ID, stable.Version) // registering may prune that version
-	t.registerVersion(old, &j, false)
+	t.registerVersion(old, &j, false, cause.AutoReverted)
 	if t.next.meta.Level >= 5 {
 		t.putSubmission(RegisterJobResult{Namespace: j.Namespace, JobID: j.ID, Version: old.Version + 1}, source)
 	}

@@ -79,3 +79,12 @@ func (a *Alloc) nameFor(namespace string) string {
 	}
 	return fmt.Sprintf("allocation %.8s of another namespace", a.ID)
 }
+
+// LevelError is the ErrLevel of a command that needs a higher feature level.
+type LevelError struct{ Required int }
+
+// Error returns the text of ErrLevel.
+func (LevelError) Error() string { return ErrLevel.Error() }
+
+// Unwrap returns ErrLevel.
+func (LevelError) Unwrap() error { return ErrLevel }

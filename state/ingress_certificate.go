@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/rule"
 )
 
@@ -25,6 +26,8 @@ type Certificate struct {
 	API bool `json:",omitempty"`
 	// Orders records the recent orders. From level 4 on.
 	Orders *OrderHistory `json:",omitempty"`
+	// ProblemCause is the code for Problem. From level 5 on.
+	ProblemCause cause.Code `json:",omitempty"`
 }
 
 // Wanted reports whether the certificate is in use and is therefore renewed.
@@ -39,6 +42,8 @@ type CertificateWish struct {
 	Base bool `json:",omitempty"`
 	// Skipped is the reason why no certificate is ordered. From level 4 on.
 	Skipped string `json:",omitempty"`
+	// SkipCause is the code for Skipped, if it has one. From level 5 on.
+	SkipCause cause.Code `json:",omitempty"`
 }
 
 // ServiceConfigured is the CertificateWish.Service of a wildcard that is listed in the servers' configuration.
@@ -178,8 +183,9 @@ type WantCertificates struct {
 
 func (c WantCertificates) info() commandInfo {
 	wildcards := slices.ContainsFunc(c.Wishes, func(w CertificateWish) bool { return w.Base || w.Skipped != "" })
-	return commandInfo{kind: "WantCertificates", level: levelIf(true, true, wildcards), at: c.Time, leader: true,
-		term: c.Term}
+	causes := slices.ContainsFunc(c.Wishes, func(w CertificateWish) bool { return w.SkipCause != "" })
+	return commandInfo{kind: "WantCertificates", level: levelIf(true, true, wildcards, causes), at: c.Time,
+		leader: true, term: c.Term}
 }
 
 func (c WantCertificates) apply(t *tx) (any, error) {

@@ -3,6 +3,7 @@ package state
 import (
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state/internal/orders"
 )
 
@@ -123,11 +124,14 @@ type NoteOrder struct {
 	Unvalidated bool  `json:",omitempty"` // the order failed before the CA was asked to validate a name
 	RetryAfter  int64 `json:",omitempty"` // the CA has asked for no new order before this date
 	Account     bool  `json:",omitempty"` // RetryAfter applies to all certificates
+
+	Cause cause.Code `json:",omitempty"` // the code for Problem; from level 5 on
 }
 
 func (c NoteOrder) info() commandInfo {
 	limits := c.Unvalidated || c.RetryAfter != 0 || c.Account || c.Issued != nil && c.Issued.Base
-	return commandInfo{kind: "NoteOrder", level: levelIf(true, true, limits), at: c.Time, leader: true, term: c.Term}
+	level := levelIf(true, true, limits, c.Cause != "")
+	return commandInfo{kind: "NoteOrder", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c NoteOrder) apply(t *tx) (any, error) {
@@ -136,7 +140,7 @@ func (c NoteOrder) apply(t *tx) (any, error) {
 	}
 	return t.changeCertificate(c.Host, func(row *Certificate) {
 		row.Orders = row.Orders.Finish(c.Date, c.Issued != nil, !c.Unvalidated, c.RetryAfter)
-		row.Problem = truncate(c.Problem, maxTextBytes)
+		row.Problem, row.ProblemCause = truncate(c.Problem, maxTextBytes), c.Cause
 		row.Tried = c.Date
 		row.Renew = false
 		row.Failures++

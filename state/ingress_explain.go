@@ -161,12 +161,15 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 		for _, tags := range [][]string{def.Tags, def.CanaryTags} {
 			tags = j.interpolateTags(g, def, tags)
 			_, reported := tagContext{budget: new(share)}.routes(def.Name, tags)
-			tagged, _ := r.tagContext(j, new(false)).routes(def.Name, tags)
+			var undefined []string
+			parser := r.tagContext(j, new(false))
+			parser.undefinedReasons = &undefined
+			tagged, _ := parser.routes(def.Name, tags)
 			tagged = slices.DeleteFunc(tagged, func(route serviceRoute) bool { return route.command != "" })
 			for _, route := range tagged {
 				reason := route.Closed()
-				if reason != "" && !slices.Contains(reported, rejectionWarning(reason)) && !isUndefined(reason) &&
-					!strings.Contains(reason, "${") {
+				known := slices.Contains(reported, rejectionWarning(reason)) || slices.Contains(undefined, reason)
+				if reason != "" && !known && !strings.Contains(reason, "${") {
 					out = append(out, fmt.Sprintf("service %q: %s", def.Name, rejectionWarning(reason)))
 				}
 			}

@@ -42,6 +42,8 @@ type tagContext struct {
 
 	level4    bool // charge the budget as level 4 does, because the claims depend on it
 	rulesOnly bool // the caller does not need the middlewares of TCP routers
+
+	undefinedReasons *[]string // if set, collects the Middleware.Missing of references to undefined objects
 }
 
 // serviceRoute is a route that a service's ingress block or tags define.

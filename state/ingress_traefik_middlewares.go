@@ -83,10 +83,6 @@ func undefinedMiddleware(name string) string {
 	return fmt.Sprintf("middleware %q: %s", name, notInTags)
 }
 
-func isUndefined(reason string) bool {
-	return strings.HasSuffix(reason, notInTags) || strings.HasSuffix(reason, notStored)
-}
-
 func rejectionWarning(reason string) string {
 	return reason + "; requests that depend on it are rejected"
 }
@@ -101,6 +97,9 @@ func (t *tagParser) missing(reason string) Middleware {
 
 // undefined is like missing for a name that was not found. It warns only if the cluster's definitions are known.
 func (t *tagParser) undefined(reason string) Middleware {
+	if t.undefinedReasons != nil {
+		*t.undefinedReasons = append(*t.undefinedReasons, reason)
+	}
 	if t.lent == nil {
 		return Middleware{Missing: reason}
 	}

@@ -1,6 +1,10 @@
 package state
 
-import "time"
+import (
+	"time"
+
+	"github.com/drover-io/drover/internal/cause"
+)
 
 // Job types. The type determines what happens when a task exits successfully: a service is restarted, and a batch job
 // is complete.
@@ -80,6 +84,9 @@ type Job struct {
 
 	// Replaces lists the pruned jobs whose singletons or data this job takes over. Set by the cluster. From level 5 on.
 	Replaces []string `json:",omitempty"`
+
+	// Cause is the code for Reason, if it has one. Set by the cluster. From level 5 on.
+	Cause cause.Code `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -369,7 +376,7 @@ func (j *Job) ClearClusterFields() {
 	j.JobModifyIndex = 0
 	j.Blocked = nil
 	j.Rollout = nil
-	j.Reason = ""
+	j.Reason, j.Cause = "", ""
 	j.VersionTag = nil
 	j.Runs = nil
 	j.StartIndex = 0

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // RegisterJob stores a new version of a job, or restarts a stopped one. The result is a RegisterJobResult.
@@ -195,24 +197,23 @@ func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 		return t.registerStopped(old, c.Job)
 	case same && old.Rollout.unsuccessful() && !c.Scales:
 		return t.retryVersion(old, c.Job)
-	case same && old.Reason != reasonRegisteredStopped: // otherwise the first start needs a version with a rollout
+	case same && old.cause() != cause.RegisteredStopped: // otherwise the first start needs a version with a rollout
 		return t.restartJob(old)
 	}
-	return t.registerVersion(old, c.Job, c.Scales)
+	return t.registerVersion(old, c.Job, c.Scales, "")
 }
-
-// reasonRegisteredStopped is the Reason of a version that was stored without being started. It is stored and compared,
-// so its wording must not change.
-const reasonRegisteredStopped = "registered as stopped"
 
 // NeverStarted reports whether the job was registered as stopped, and has not been started or purged since. Such a job
 // is not garbage collected.
-func (j *Job) NeverStarted() bool { return j.Stop && !j.Purge && j.Reason == reasonRegisteredStopped }
+func (j *Job) NeverStarted() bool { return j.Stop && !j.Purge && j.cause() == cause.RegisteredStopped }
+
+func (j *Job) cause() cause.Code { return cause.OfVersion(j.Cause, j.Reason, j.Version) }
 
 // registerStopped stores a stopped version of a job. It has no rollout and claims no host names.
 func (t *tx) registerStopped(old, spec *Job) RegisterJobResult {
 	j := t.newVersion(old, spec)
-	j.Stop, j.Reason = true, reasonRegisteredStopped
+	j.Stop = true
+	j.Reason, j.Cause = "registered as stopped", cause.RegisteredStopped.AtLevel(t.next.meta.Level)
 	j.Runs = t.nextRuns(nil, &j)
 	t.putJob(&j)
 	t.ensureNamespace(j.Namespace)
@@ -247,8 +248,9 @@ func (t *tx) newVersion(old, spec *Job) Job {
 
 // registerVersion stores a new version of a job. The description of the cancelled rollout is stored, so its wording
 // must not change.
-func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
+func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) RegisterJobResult {
 	j := t.newVersion(old, spec)
+	j.Cause = why.AtLevel(t.next.meta.Level)
 	j.StartIndex = t.startIndex(old, &j)
 	old = t.recordProgress(old)
 	j.Runs = t.nextRuns(old, &j)
@@ -481,7 +483,7 @@ func (t *tx) retryVersion(old, spec *Job) RegisterJobResult {
 		outcome = RolloutFailed
 	}
 	j.Reason = fmt.Sprintf("version %d %s and is tried again", old.Version, outcome)
-	result := t.registerVersion(old, &j, false)
+	result := t.registerVersion(old, &j, false, "")
 	t.releaseTerminalAllocs(&j)
 	return result
 }

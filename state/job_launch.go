@@ -105,7 +105,7 @@ func (t *tx) startRun(parent *Job, run Job) RegisterJobResult {
 		maps.Copy(meta, run.Meta)
 		j.Meta = meta
 	}
-	return t.registerVersion(nil, &j, false)
+	return t.registerVersion(nil, &j, false, "")
 }
 
 // DispatchJob starts a run of a parameterized job, or forces a run of a periodic job. The result is the

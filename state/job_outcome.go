@@ -2,7 +2,8 @@ package state
 
 import (
 	"slices"
-	"strings"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Outcome is what status reports show of one allocation.
@@ -106,15 +107,13 @@ func (t TaskStates) running() (n int) {
 }
 
 // CheckRestart reports whether the event starts a restart that a check_restart block caused. Unlike other signaled
-// restarts, it counts as a task failure. The prefix matches what released agents send, so it must not change.
+// restarts, it counts as a task failure.
 func (e TaskEvent) CheckRestart() bool {
-	return e.Type == TaskEventRestartSignaled && strings.HasPrefix(e.Message, `check "`)
+	return e.Type == TaskEventRestartSignaled && cause.OfRestart(e.Cause, e.Message) == cause.CheckFailing
 }
 
-// VoluntaryRestart reports whether the event is a restart that a user or a template requested. The event that started
-// it may have been dropped, so this inspects the message: a restart policy always announces its delay. The texts match
-// what released agents send, so they must not change.
+// VoluntaryRestart reports whether the event is a restart that a user or a template requested.
 func (e TaskEvent) VoluntaryRestart() bool {
-	return e.Type == TaskEventRestarting && (strings.HasPrefix(e.Message, RestartByUser) ||
-		!strings.HasPrefix(e.Message, "restarting in ") && strings.HasSuffix(e.Message, " changed"))
+	c := cause.OfRestart(e.Cause, e.Message)
+	return e.Type == TaskEventRestarting && (c == cause.UserRequest || c == cause.InputChanged)
 }

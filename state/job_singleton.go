@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // An allocation of a singleton group runs only while its node holds a lease for it. The node measures the lease from
@@ -23,10 +25,6 @@ const AttrNoFencing = "fencing.unavailable"
 // maxSingletonCount limits the count of a singleton group, because each placement is checked against all of the job's
 // allocations.
 const maxSingletonCount = 1000
-
-// fencedDescription is the DesiredDescription of an allocation that was fenced while it should run. It is stored, so
-// the text must not change.
-const fencedDescription = "fenced because its lease expired"
 
 // Leased reports whether the allocation belongs to a singleton group and its node may hold a lease for it.
 func (a *Alloc) Leased() bool { return a.Singleton && !a.Fenced && !a.TerminalClient() }
@@ -99,7 +97,10 @@ func (c FenceAllocs) apply(t *tx) (any, error) {
 		a := *old
 		a.Fenced = true
 		if !a.TerminalDesired() {
-			a.DesiredStatus, a.DesiredDescription = DesiredStop, fencedDescription
+			a.DesiredStatus, a.DesiredDescription = DesiredStop, "fenced because its lease expired"
+			if t.next.meta.Level >= cause.Level {
+				a.DesiredCause = &StopCause{Code: cause.Fenced}
+			}
 		}
 		t.putAlloc(&a)
 		t.markUnplanned(&a)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Offer is an instance of a service: one allocation that provides it, whether or not it is ready.
@@ -15,7 +17,8 @@ type Offer struct {
 	Service *Service   // of the group, or of one of its tasks
 	Why     string     // why the allocation is not ready for this service; "" if it is ready
 
-	written string // the service's name before interpolation
+	written string     // the service's name before interpolation
+	cause   cause.Code // the code for Why
 }
 
 // Endpoints returns the allocations that are ready for a service, see Snapshot.Ready.
@@ -94,8 +97,8 @@ func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
 	for i := range defs.services {
 		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i], written: defs.services[i].Name}
 		s.interpolateOffer(&o)
-		if o.Why = s.notRunning(a); o.Why == "" {
-			o.Why = serviceNotReady(a, defs.group, o.Service, defs.checks)
+		if o.Why, o.cause = s.notRunning(a); o.Why == "" {
+			o.Why, o.cause = serviceNotReady(a, defs.group, o.Service, defs.checks)
 		}
 		out = append(out, o)
 	}

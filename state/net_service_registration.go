@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // ServiceRegistration is one instance of a service as external clients discover it. Field names are those of Nomad's
@@ -26,6 +28,7 @@ type ServiceRegistration struct {
 	Why         string `json:",omitempty"` // why the instance is not ready; "" if it is ready
 	CreateIndex uint64
 	ModifyIndex uint64
+	Cause       cause.Code `json:",omitempty"` // the code for Why
 }
 
 // Registration converts an offer to a ServiceRegistration.
@@ -39,7 +42,7 @@ func (s *Snapshot) Registration(o *Offer) ServiceRegistration {
 			o.Service.PortLabel),
 		ServiceName: o.Service.Name, Namespace: o.Namespace, NodeID: o.NodeID, NodeName: n.Name,
 		Datacenter: n.Datacenter, JobID: o.JobID, AllocID: o.ID, AllocName: o.Name, Tags: []string{}, Why: o.Why,
-		CreateIndex: o.CreateIndex, ModifyIndex: o.ModifyIndex,
+		CreateIndex: o.CreateIndex, ModifyIndex: o.ModifyIndex, Cause: o.cause,
 	}
 	r.Tags = append(r.Tags, s.tagsOf(o)...)
 	lookup, meta := o.tagVariables(s, n), o.Service.Meta

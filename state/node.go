@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Node statuses. Only the leader sets them.
@@ -76,6 +78,8 @@ type Node struct {
 	CSIPlugins []CSIPluginInfo `json:",omitempty"`
 	// Conditions lists the work that is failing on the node. From level 5 on.
 	Conditions []Condition `json:",omitempty"`
+	// StatusCause is the code for the StatusDescription of a node that is down. From level 5 on.
+	StatusCause cause.Code `json:",omitempty"`
 }
 
 // Drain configures a node drain. Allocations migrate according to their group's MigrateStrategy.

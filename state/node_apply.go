@@ -1,6 +1,10 @@
 package state
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/drover-io/drover/internal/cause"
+)
 
 // RegisterNode stores the node that an agent reports. The cluster manages Status, Generation, Eligibility and Returns,
 // and ignores the submitted values. The result is a RegisterNodeResult.
@@ -138,8 +142,7 @@ func nodeTable() tableSpec[Node] {
 // maxReturns limits the length of Node.Returns.
 const maxReturns = 4
 
-// lostByOperator is the status description of a node that an operator has declared lost. It is stored and compared, so
-// its text must not change.
+// lostByOperator is the status description of a node that an operator has declared lost.
 const lostByOperator = "declared lost by an operator"
 
 func (c RegisterNode) apply(t *tx) (any, error) {
@@ -192,7 +195,7 @@ func (t *tx) admitNode(n *Node) {
 	n.Boot = max(n.Boot, 1)
 	n.Generation = t.index
 	n.Status = NodeStatusReady
-	n.StatusDescription = ""
+	n.StatusDescription, n.StatusCause = "", ""
 	n.StatusUpdatedAt = t.now
 	n.Eligibility = NodeEligible
 	n.Returns, n.Drain = nil, nil
@@ -210,7 +213,7 @@ func (t *tx) mergeRegistration(old, n *Node) {
 		n.Boot = old.Boot + 1
 	}
 	n.Status = old.Status
-	n.StatusDescription = old.StatusDescription
+	n.StatusDescription, n.StatusCause = old.StatusDescription, old.StatusCause
 	n.StatusUpdatedAt = old.StatusUpdatedAt
 	n.Eligibility = old.Eligibility
 	n.Returns = old.Returns
@@ -241,7 +244,10 @@ func (t *tx) setNodeStatus(n *Node, status, description string) bool {
 		t.requeueForFloatingIP(n)
 	}
 	n.Status = status
-	n.StatusDescription = truncate(description, maxTextBytes)
+	n.StatusDescription, n.StatusCause = truncate(description, maxTextBytes), ""
+	if status == NodeStatusDown {
+		n.StatusCause = cause.Other.AtLevel(t.next.meta.Level)
+	}
 	n.StatusUpdatedAt = t.now
 	return true
 }
@@ -277,7 +283,7 @@ func (c DeclareNodeLost) apply(t *tx) (any, error) {
 	}
 	n := *old
 	if t.setNodeStatus(&n, NodeStatusDown, lostByOperator) || t.next.meta.Level >= claimsLevel && !n.declaredLost() {
-		n.StatusDescription = lostByOperator
+		n.StatusDescription, n.StatusCause = lostByOperator, cause.DeclaredLost.AtLevel(t.next.meta.Level)
 		t.putNode(&n)
 	}
 	return Done{Index: t.index}, nil

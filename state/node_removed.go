@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // RemovedNode is the tombstone of a node that an operator has removed. The cluster rejects its ID until it joins with a
@@ -20,9 +22,6 @@ type RemovedNode struct {
 
 // maxRemovedNodes limits the number of tombstones. The oldest is deleted first.
 const maxRemovedNodes = 10_000
-
-// removedByOperator is the description of a removed node. It is stored and compared, so its text must not change.
-const removedByOperator = "removed by an operator"
 
 func removedNodeTable() tableSpec[RemovedNode] {
 	return tableSpec[RemovedNode]{
@@ -60,8 +59,10 @@ func (s *Snapshot) WasRemoved(id string) bool {
 
 // Removed reports whether the node was removed. Its row stays until garbage collection because allocations and volumes
 // refer to it: a job whose data is on this node must not start without that data on another.
-func (n *Node) Removed() bool {
-	return n.Status == NodeStatusDown && n.StatusDescription == removedByOperator
+func (n *Node) Removed() bool { return n.downBecause(cause.Removed) }
+
+func (n *Node) downBecause(c cause.Code) bool {
+	return n.Status == NodeStatusDown && cause.OfNode(n.StatusCause, n.StatusDescription) == c
 }
 
 // PresentNodes yields the nodes that were not removed, in ID order.
@@ -110,7 +111,7 @@ func (c RemoveNode) apply(t *tx) (any, error) {
 	if old := t.next.Node(c.NodeID); old != nil && !old.Removed() {
 		n := *old
 		n.Status = NodeStatusDown
-		n.StatusDescription = removedByOperator
+		n.StatusDescription, n.StatusCause = "removed by an operator", cause.Removed.AtLevel(t.next.meta.Level)
 		n.StatusUpdatedAt = t.now
 		n.Drain = nil
 		n.Eligibility = NodeEligible

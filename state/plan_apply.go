@@ -27,9 +27,11 @@ func (c ApplyPlan) info() commandInfo {
 	needsLevel3 := func(r PlanRecord) bool {
 		return r.JobVersion != nil || r.Canary || len(r.Beside) > 0 || len(r.Evict) > 0
 	}
+	needsLevel5 := func(r PlanRecord) bool { return slices.ContainsFunc(r.Stop, StopRef.hasCause) }
 	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, needsLevel2),
 		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, needsLevel3),
-		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4))
+		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4),
+		slices.ContainsFunc(c.Records, needsLevel5))
 	return commandInfo{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
@@ -69,7 +71,10 @@ type StopRef struct {
 	ModifyIndex uint64
 	Desired     string // DesiredStop or DesiredEvict
 	Description string
+	Cause       StopCause `json:",omitzero"` // from level 5 on
 }
+
+func (r StopRef) hasCause() bool { return r.Cause != StopCause{} }
 
 // BlockedChange sets or, with nil, clears Job.Blocked.
 type BlockedChange struct {

@@ -158,6 +158,9 @@ func (v *planVerifier) stop(victim *Alloc, ref StopRef, next string) {
 	if !victim.TerminalDesired() {
 		a.DesiredStatus = ref.Desired
 		a.DesiredDescription = truncate(ref.Description, maxTextBytes)
+		if ref.hasCause() {
+			a.DesiredCause = new(ref.Cause)
+		}
 		v.result.Stopped++
 		if w := v.groups[groupKey{JobKey{a.Namespace, a.JobID}, a.TaskGroup}]; w != nil {
 			id, _ := parseID(a.ID)

@@ -103,7 +103,7 @@ func (s *Snapshot) adoptNodes(from *Snapshot, owner string) {
 		if f.Status != NodeStatusDown {
 			f.Status, f.StatusUpdatedAt = NodeStatusDown, at
 		}
-		f.StatusDescription = fmt.Sprintf(foreignNode, owner)
+		f.StatusDescription, f.StatusCause = fmt.Sprintf(foreignNode, owner), ""
 		s.nodes.insert(&f)
 	}
 	for n := range from.nodes.all() {

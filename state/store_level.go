@@ -130,9 +130,9 @@ func (n *Node) needsLevel3() bool {
 // AtLevel returns the node without the fields that a cluster at the given level cannot store. The leader registers
 // newer agents in this form, and they register again once the level is raised.
 func (n *Node) AtLevel(level int) *Node {
-	if level < conditionsLevel && len(n.Conditions) > 0 {
+	if level < conditionsLevel && (len(n.Conditions) > 0 || n.StatusCause != "") {
 		old := *n
-		old.Conditions = nil
+		old.Conditions, old.StatusCause = nil, ""
 		return old.AtLevel(level)
 	}
 	if level < csiLevel && len(n.CSIPlugins) > 0 {

@@ -58,7 +58,7 @@ func (t *tx) run(cmd Command) (any, error) {
 func (t *tx) admit(info *commandInfo) error {
 	meta := t.next.meta
 	if info.level > meta.Level {
-		return fmt.Errorf("needs level %d, the cluster is at %d: %w", info.level, meta.Level, ErrLevel)
+		return fmt.Errorf("needs level %d, the cluster is at %d: %w", info.level, meta.Level, LevelError{info.level})
 	}
 	if info.leader {
 		if info.term != meta.LeadTerm {

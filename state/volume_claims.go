@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
@@ -14,7 +15,7 @@ const claimsLevel = 4
 
 // declaredLost reports whether an operator has confirmed that nothing runs on the node any more.
 func (n *Node) declaredLost() bool {
-	return n.Status == NodeStatusDown && n.StatusDescription == lostByOperator || n.Removed()
+	return n.downBecause(cause.DeclaredLost) || n.Removed()
 }
 
 // mayRun reports whether the allocation may still be running. A node that is down may only be partitioned, so that

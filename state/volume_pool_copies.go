@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // copiesLevel is the feature level from which the errors and the age of a pool volume's copies restrict their use, and
@@ -158,7 +160,7 @@ func (s *Snapshot) writersEnded(v *Volume) (at int64, known bool) {
 		}
 
 		end := a.ClientModifyTime
-		if a.Fenced && a.DesiredDescription == fencedDescription {
+		if a.Fenced && a.StopCause().Code == cause.Fenced {
 			end = a.DesiredTime
 		} else if !a.TerminalClient() {
 			return 0, false

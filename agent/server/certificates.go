@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -153,6 +154,9 @@ func (t *term) order(ctx context.Context, session *acme.Session, host string, pr
 		result.Problem = err.Error()
 		if failure, ok := errors.AsType[*acme.Error](err); ok && t.s.store.Snapshot().Level() >= 4 {
 			result.Unvalidated, result.Account = !failure.Validated, failure.Account
+			if failure.HTTP01 {
+				result.Cause = cause.HTTPChallenge.AtLevel(t.s.store.Snapshot().Level())
+			}
 			if failure.RetryAfter > 0 {
 				result.RetryAfter = t.s.cfg.Clock().Add(failure.RetryAfter).UnixNano()
 			}

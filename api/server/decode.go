@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/fields"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
 )
@@ -63,8 +64,8 @@ func badBody(err error, t reflect.Type) *api.Error {
 	// encoding/json has no type for this error.
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		name = strings.Trim(name, `"`)
-		return api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, fields.Names(t))),
-			"the body has an unknown field %q", name)
+		return withCause(cause.UnknownField, api.NewError(api.CodeInvalid,
+			fields.DidYouMean(nearest.Name(name, fields.Names(t))), "the body has an unknown field %q", name))
 	}
 	return api.NewError(api.CodeInvalid, "", "cannot decode the request body: %s", err)
 }

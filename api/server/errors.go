@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -17,6 +18,12 @@ import (
 func internalError() *api.Error {
 	return api.NewError(api.CodeInternal, "see the log of the agent that responded",
 		"internal error while handling the request")
+}
+
+// withCause sets the cause of a new error.
+func withCause(c cause.Code, e *api.Error) *api.Error {
+	e.Cause = c
+	return e
 }
 
 // asError converts a handler's error into an API error. known is false for unexpected errors, which should be logged.
@@ -30,11 +37,15 @@ func asError(err error) (e *api.Error, known bool) {
 	case errors.Is(err, state.ErrNotInvited):
 		return api.NewError(api.CodeForbidden, "", "%s", trimErrorKind(err)), true
 	case errors.Is(err, state.ErrIndexMismatch):
-		return api.NewError(api.CodeConflict, "read the object again and retry with the new index", "%s",
-			trimErrorKind(err)), true
+		return withCause(cause.IndexMismatch, api.NewError(api.CodeConflict,
+			"read the object again and retry with the new index", "%s", trimErrorKind(err))), true
 	case errors.Is(err, state.ErrLevel):
-		return api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
-			"%s", err), true
+		e = api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
+			"%s", err)
+		if level, ok := errors.AsType[state.LevelError](err); ok {
+			e.RequiredLevel = level.Required
+		}
+		return e, true
 	case errors.Is(err, state.ErrConflict), errors.Is(err, state.ErrStaleTerm):
 		return api.NewError(api.CodeConflict, "", "%s", trimErrorKind(err)), true
 	case errors.Is(err, state.ErrLimit), errors.Is(err, state.ErrInvalid), errors.Is(err, state.ErrCorrupt):

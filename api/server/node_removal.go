@@ -61,10 +61,12 @@ func (c *call) checkRemovable(snap *state.Snapshot, m *knownAgent) error {
 		return api.NewError(api.CodeConflict, "wait until `drover operator ca status` shows that it is secure",
 			"cannot remove %s while the cluster is being secured", m.name)
 	case !snap.Secured() && snap.Level() < tombstoneLevel:
-		return api.NewError(api.CodeConflict,
+		e := api.NewError(api.CodeConflict,
 			"upgrade all servers first; until then use `drover agent leave --drain` or `drover node lost`",
 			"cannot remove %s: an open cluster needs level %d to prevent the node from rejoining", m.name,
 			tombstoneLevel)
+		e.RequiredLevel = tombstoneLevel
+		return e
 	case c.s.b.CheckQuorum != nil:
 		return c.s.b.CheckQuorum(c.ctx, m.id)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/identity"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
@@ -254,8 +255,8 @@ func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.H
 	for _, m := range []*http.ServeMux{m, pools, csi} {
 		m.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 			// Released clients match the start of this message to detect an older agent, so it must not change.
-			writeError(w, api.NewError(api.CodeNoRoute, "GET /v1/openapi.json describes all paths",
-				"there is no path %s", r.URL.Path))
+			writeError(w, withCause(cause.UnknownPath, api.NewError(api.CodeNoRoute,
+				"GET /v1/openapi.json describes all paths", "there is no path %s", r.URL.Path)))
 		})
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/state"
 )
@@ -175,8 +176,8 @@ func describePoolVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	for i := range p.Members {
 		m := &p.Members[i]
 		member := api.VolumeMember{NodeID: m.NodeID, NodeName: r.NodeNames[m.NodeID], Role: m.Role,
-			Status: memberStatus(snap, p, m), Usable: m.Role == state.PoolReplica &&
-				snap.CopyState(view.Volume, m, c.s.clusterTime(snap)).Intact()}
+			Usable: m.Role == state.PoolReplica && snap.CopyState(view.Volume, m, c.s.clusterTime(snap)).Intact()}
+		member.Status, member.Cause = memberStatus(snap, p, m)
 		if member.Usable {
 			r.Verified++
 		}
@@ -251,40 +252,40 @@ func poolStatus(snap *state.Snapshot, v *state.Volume) string {
 	return api.VolumeReady
 }
 
-func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember) string {
+func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember) (string, cause.Code) {
 	switch s := &m.Status; {
 	case !isReady(snap, m.NodeID):
-		return "node is " + cmp.Or(snap.Node(m.NodeID), &state.Node{Status: "removed"}).Status
+		return "node is " + cmp.Or(snap.Node(m.NodeID), &state.Node{Status: "removed"}).Status, cause.NodeDown
 	case s.Missing:
-		return "its data is missing"
+		return "its data is missing", cause.DataFault
 	case s.Conflict:
-		return "has newer data than the cluster knows of"
+		return "has newer data than the cluster knows of", cause.DataFault
 	case s.Problem != "":
-		return "failing: " + s.Problem
+		return "failing: " + s.Problem, cause.DataFault
 	case m.Role == state.PoolRemoved:
-		return "deleting its data"
+		return "deleting its data", cause.Other
 	case p.HasPrimaryImage(m):
-		return "has the primary's image"
+		return "has the primary's image", cause.Other
 	case m.Role == state.PoolRetained:
-		return "keeps snapshots that the primary lacks"
+		return "keeps snapshots that the primary lacks", cause.Other
 	case m.KeepAs != "":
-		return "saving its data as snapshot " + m.KeepAs
+		return "saving its data as snapshot " + m.KeepAs, cause.Other
 	case p.ImageFound:
-		return "waiting for a decision"
+		return "waiting for a decision", cause.Other
 	case !p.Created:
-		return "creating"
+		return "creating", cause.Other
 	case !m.Verified() && s.Total > 0:
-		return fmt.Sprintf("syncing, %d%%", 100*s.Copied/s.Total)
+		return fmt.Sprintf("syncing, %d%%", 100*s.Copied/s.Total), cause.Other
 	case !m.Verified():
-		return "syncing"
+		return "syncing", cause.Other
 	case p.Successor() != nil:
-		return "another node has newer data"
+		return "another node has newer data", cause.DataFault
 	case s.Mismatch:
-		return "differs from the primary"
+		return "differs from the primary", cause.Other
 	case m.Lagging:
-		return "lagging"
+		return "lagging", cause.Other
 	}
-	return api.VolumeReady
+	return api.VolumeReady, cause.Other
 }
 
 // lossText describes a loss, rounded up.

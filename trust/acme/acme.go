@@ -169,6 +169,7 @@ func (s *Session) Obtain(ctx context.Context, r Request) (*Issued, error) {
 		return nil, newError("order from "+s.Directory, err, false)
 	}
 	if err := s.authorize(ctx, order, r); err != nil {
+		err.HTTP01 = r.DNS == nil
 		return nil, err
 	}
 	issued, err := finalize(ctx, s.c, order, r.Names)
@@ -209,7 +210,7 @@ func (a Authority) client(account []byte) (*acme.Client, error) {
 }
 
 // authorize completes the challenges of an order. It stops at the first failure, because CAs count each one.
-func (s *Session) authorize(ctx context.Context, order *acme.Order, r Request) error {
+func (s *Session) authorize(ctx context.Context, order *acme.Order, r Request) *Error {
 	kind, step := "http-01", "validate that http://"+r.Names[0]+" reaches this cluster"
 	if r.DNS != nil {
 		kind, step = "dns-01", "DNS-01 challenge"

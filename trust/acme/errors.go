@@ -23,6 +23,7 @@ type Error struct {
 	Validated  bool          // the CA was asked to validate a name, so the failure may count against its limits
 	RetryAfter time.Duration // how long the CA has asked to wait; 0 if it has not
 	Account    bool          // RetryAfter applies to all orders of the account
+	HTTP01     bool          // the order failed during an HTTP-01 challenge
 	err        error
 }
 

@@ -36,6 +36,8 @@ export class ApiError extends Error {
     readonly next = "",
     /** Diagnostics for submitted text, such as a job file, with their positions. */
     readonly notes: TextNote[] = [],
+    /** Distinguishes errors that have the same code. */
+    readonly causeCode = "",
   ) {
     super(message);
   }
@@ -76,6 +78,7 @@ export async function request(path: string, init: RequestInit = {}): Promise<Res
     body.Message ?? `the agent responded with status ${res.status}`,
     body.Next,
     body.Notes,
+    body.Cause,
   );
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // connectTimeout allows for two lost SYNs. The peer's kernel responds no matter how busy its agent is.
@@ -33,6 +34,7 @@ func ProbeTCP(
 	case ctx.Err() != nil:
 		return p.With(api.FindingSkipped, DetailOutOfTime)
 	case limited.Err() != nil, errors.Is(err, os.ErrDeadlineExceeded):
+		p.Cause = cause.NoResponse
 		return p.With(api.FindingFailed, "timed out")
 	case errors.As(err, &errno):
 		return p.With(api.FindingFailed, errno.Error())
@@ -40,7 +42,7 @@ func ProbeTCP(
 	return p.With(api.FindingFailed, err.Error())
 }
 
-// Values of api.PortProbe.Detail. Agents send them to each other and compare them, so they must not change.
+// Values of api.PortProbe.Detail.
 const (
 	DetailOutOfTime    = "the time for probes ran out"
 	DetailUnresponsive = "it accepts connections, but its agent does not respond"
@@ -102,9 +104,7 @@ func groupProbes(probes []api.PortProbe, status string) []*probeGroup {
 	return out
 }
 
-// noResponse reports whether the probes of g got no response. The details that it compares may come from agents of
-// other versions, so they must not change.
-func noResponse(g *probeGroup) bool { return g.Detail == "timed out" || g.Detail == DetailNoDatagram }
+func noResponse(g *probeGroup) bool { return cause.OfProbe(g.Cause, g.Detail) == cause.NoResponse }
 
 // DetailNoDatagram is the detail of a UDP probe that did not arrive.
 const DetailNoDatagram = "no packet arrived"
@@ -154,7 +154,7 @@ func (g *probeGroup) failure(responds bool) api.Finding {
 	f := finding(NameReachability, api.FindingFailed, "%s cannot reach %s at %s: %s", List(g.from), List(g.ports), host,
 		g.Detail)
 	f.Node = g.To
-	if g.Detail == DetailUnresponsive {
+	if cause.OfProbe(g.Cause, g.Detail) == cause.AgentUnresponsive {
 		return withFix(f, "Check the load on "+g.To+" and the log of its agent:", "journalctl -u drover")
 	}
 	fix := fmt.Sprintf("Allow %s in the firewall of %s and in any cloud firewall on the path. `drover doctor` on "+

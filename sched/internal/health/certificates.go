@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -23,7 +24,7 @@ func (o *overview) checkCertificates() {
 		p := state.Problem{Kind: state.ProblemCertificate,
 			Subject: state.Subject{Type: "certificate", ID: c.Host, Name: c.Host, Namespace: c.Namespace}}
 		switch next := o.snap.NextAttempt(c, o.out.Now); {
-		case c.Skipped == state.SkippedOverLimit:
+		case cause.OfSkippedOrder(c.SkipCause, c.Skipped) == cause.OverLimit:
 			overLimit[c.Namespace] = append(overLimit[c.Namespace], c.Host)
 		case c.Skipped != "":
 			p.What, p.Why = "gets no certificate", "No order is placed, because "+c.Skipped+"."
@@ -63,7 +64,7 @@ func (o *overview) failedOrder(p state.Problem, c *state.Certificate, next state
 		fix = state.Suggested{Command: suggest.Command("operator certificate add", "", c.Host),
 			Text: "Make sure that the name resolves to the servers and port 80 is reachable, then retry"}
 	}
-	if !strings.Contains(c.Problem, "http://"+c.Host) { // not an HTTP-01 failure
+	if cause.OfFailedOrder(c.ProblemCause, c.Problem, c.Host) != cause.HTTPChallenge {
 		fix.Text = "Correct the cause, then retry"
 	}
 	if next.Reason == "" {

@@ -199,7 +199,7 @@ export function JobEditor(p: {
           </Panel>
           <details
             class="panel"
-            open={draft.variables !== "" || notes.some((n) => /^variable .* has no value/.test(n.Message))}
+            open={draft.variables !== "" || notes.some((n) => n.Cause === "unset_variable")}
           >
             <summary class="head">
               Input variables <span class="dim">one name = value per line</span>

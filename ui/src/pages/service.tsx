@@ -26,7 +26,9 @@ const columns: Column<ServiceRegistration>[] = [
     tooltip: (r) => withCheckDisplayNames(r.Why ?? "healthy"),
     cell: (r) =>
       r.Why ? (
-        <Status state={/check .* is |down/.test(r.Why) ? "failed" : "pending"}>{withCheckDisplayNames(r.Why)}</Status>
+        <Status state={r.Cause === "check_failing" || r.Cause === "node_down" ? "failed" : "pending"}>
+          {withCheckDisplayNames(r.Why)}
+        </Status>
       ) : (
         <Status state="running">healthy</Status>
       ),
@@ -165,7 +167,7 @@ function FailingChecks({ path }: { name: string; path: string }) {
   const { data } = useQuery<ServiceRegistration[]>(path);
   const byReason = new Map<string, ServiceRegistration[]>();
   for (const r of data ?? []) {
-    if (/\bcheck .* is /.test(r.Why ?? "")) byReason.set(r.Why!, [...(byReason.get(r.Why!) ?? []), r]);
+    if (r.Cause === "check_failing") byReason.set(r.Why!, [...(byReason.get(r.Why!) ?? []), r]);
   }
   if (byReason.size === 0) return null;
   return (

@@ -56,8 +56,8 @@ export function VolumePage({ id }: { id: string }) {
 
 function memberState(m: VolumeMember): State {
   if (m.Status === "ready") return "running";
-  if (m.Status.startsWith("node is")) return "lost";
-  return /^failing|missing|newer/.test(m.Status) ? "failed" : "pending";
+  if (m.Cause === "node_down") return "lost";
+  return m.Cause === "data_fault" ? "failed" : "pending";
 }
 
 const memberColumns: Column<VolumeMember>[] = [

@@ -43,7 +43,7 @@ async function save(v: VariableRef, items: Item[], cas: number, conflict: [messa
   try {
     await write(variablePath("var", v, { cas }), { Items });
   } catch (e) {
-    const modified = e instanceof ApiError && e.code === "conflict" && !/\block/.test(e.message);
+    const modified = e instanceof ApiError && e.causeCode === "index_mismatch";
     throw modified ? new ApiError("conflict", ...conflict) : e;
   }
 }

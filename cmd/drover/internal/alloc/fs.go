@@ -26,7 +26,7 @@ func NewFSCommand(a *cli.App) *cobra.Command {
 	), "files", "file", "dir")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := cli.RunGroup(cmd, args)
-		if err == nil || strings.Contains(err.Error(), "did you mean") {
+		if err == nil || errors.As(err, new(cli.MisspelledError)) {
 			return err
 		}
 		return cli.ExitError{Err: fmt.Errorf("%w\n  Use `%s ls %s` to list files, or `%s cat %s` to print a file",

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/trust"
 )
@@ -52,11 +53,11 @@ func missingPortHint(addr string) string {
 		port, u.Scheme, u.Host, port)
 }
 
-// fromOlderAgent reports whether the agent rejected a request because of an unknown path or field. The prefixes must
-// match the messages of released agents.
+// fromOlderAgent reports whether the agent rejected a request because of an unknown path or field.
 func fromOlderAgent(e *api.Error) bool {
-	return e.Code == api.CodeNoRoute && strings.HasPrefix(e.Message, "there is no path ") ||
-		e.Code == api.CodeInvalid && e.Next == "" && strings.HasPrefix(e.Message, "the body has an unknown field ")
+	c := cause.OfRejection(e.Cause, e.Message)
+	newField := c == cause.UnknownField && e.Next == "" // a misspelled field comes with a suggestion
+	return c == cause.UnknownPath || newField
 }
 
 // certificateError returns the message of the x509 error in err, without details of mismatched signatures. For other

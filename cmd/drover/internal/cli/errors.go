@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ func FormatError(a *App, err error) string {
 	if url := a.Target.URL; url != "" && strings.Contains(e.Message, url) {
 		text = strings.Replace(text, url, fmt.Sprintf("%s (%s)", url, a.Target.Source), 1)
 	}
-	if next := errorHint(a, e); next != "" {
+	if next := errorHint(a, e, err); next != "" {
 		text += "\n  " + humanize.UpperFirst(next)
 	}
 	return text
@@ -44,10 +45,10 @@ func rewriteExclusiveFlagsError(text string) string {
 	return "--" + strings.Join(flags, " and --") + " cannot be used together"
 }
 
-// errorHint returns the suggested next step for an API error, phrased for command line users.
-func errorHint(a *App, e *api.Error) string {
+// errorHint returns the suggested next step for the API error e in err, phrased for command line users.
+func errorHint(a *App, e *api.Error, err error) string {
 	switch {
-	case strings.Contains(e.Message, "HTTP response to HTTPS client"):
+	case errors.Is(err, http.ErrSchemeMismatch):
 		return "this agent does not use TLS: use http:// instead of https://"
 	case e.Code == api.CodeUnreachable && a.Target.URL != "" && strings.Contains(e.Message, a.Target.URL):
 		return cmp.Or(missingPortHint(a.Target.URL), a.Target.Hint)
@@ -63,6 +64,9 @@ func errorHint(a *App, e *api.Error) string {
 	next, _, _ := strings.Cut(e.Next, " or GET /v1/") // drop the API path; the command is enough
 	return next
 }
+
+// MisspelledError is the error for an unknown command if it suggests a similar one.
+type MisspelledError struct{ error }
 
 // UnknownCommandError returns the error for a word that is not a subcommand of cmd.
 func UnknownCommandError(cmd *cobra.Command, word string) error {
@@ -83,12 +87,18 @@ func UnknownCommandError(cmd *cobra.Command, word string) error {
 	if near == "" && foreignHint != "" {
 		return ExitError{fmt.Errorf("%s\n  %s", text, humanize.UpperFirst(foreignHint)), ExitUnknownCommand}
 	}
-	if matches := commandsNamed(cmd, word); near == "" && len(matches) > 0 {
+	matches := commandsNamed(cmd, word)
+	if near == "" && len(matches) > 0 {
 		text += fmt.Sprintf("; did you mean %s?", strings.Join(matches, " or "))
 	} else if near = cmp.Or(near, nearest.Name(word, names)); near != "" {
 		text += fmt.Sprintf("; did you mean `%s %s`?", cmd.CommandPath(), near)
 	}
-	return ExitError{fmt.Errorf("%s\n  See `%s --help`", text, cmd.CommandPath()), ExitUnknownCommand}
+
+	err := fmt.Errorf("%s\n  See `%s --help`", text, cmd.CommandPath())
+	if near != "" || len(matches) > 0 {
+		err = MisspelledError{err}
+	}
+	return ExitError{err, ExitUnknownCommand}
 }
 
 // FlagError explains a flag parsing error and suggests the correct flag.

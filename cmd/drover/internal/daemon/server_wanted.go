@@ -76,7 +76,9 @@ func explainWantedError(err error) error {
 	if !errors.Is(err, api.ErrConflict) || !cli.IsUpgradePending(err) {
 		return err
 	}
-	return api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
+	e := api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
 		"setting the desired number of servers needs level %d, and the cluster is at a lower feature level",
 		wantedServersLevel)
+	e.RequiredLevel = wantedServersLevel
+	return e
 }

@@ -256,7 +256,7 @@ func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProg
 func (m *versionMonitor) runDurationSuffix(t groupProgress) string {
 	n := 0
 	for _, s := range slotsOf(m.allocs) {
-		if strings.HasPrefix(s.alloc.ClientDescription, state.ExceededRunDuration) {
+		if s.alloc.ClientStatus == state.ClientComplete && anyTimedOut(s.alloc.TaskStates) {
 			n++
 		}
 	}
@@ -267,6 +267,15 @@ func (m *versionMonitor) runDurationSuffix(t groupProgress) string {
 		return "; it was stopped because it exceeded max_run_duration"
 	}
 	return fmt.Sprintf("; %d of them were stopped because they exceeded max_run_duration", n)
+}
+
+func anyTimedOut(tasks map[string]state.TaskState) bool {
+	for _, t := range tasks {
+		if slices.ContainsFunc(t.Events, func(e state.TaskEvent) bool { return e.Type == state.TaskEventTimedOut }) {
+			return true
+		}
+	}
+	return false
 }
 
 // allocSubject returns the subject of a sentence about n of total allocations.

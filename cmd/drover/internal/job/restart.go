@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -276,8 +277,7 @@ func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
 	}
 	for _, task := range tasks {
 		_, err := r.Client.QueueRestart(ctx, x.ID, task, min(r.timeout, api.MaxRestartQueue), w)
-		if errors.Is(err, api.ErrInvalid) && (strings.Contains(err.Error(), "Queue") ||
-			strings.Contains(err.Error(), "no_shutdown_delay")) {
+		if errors.Is(err, api.ErrInvalid) && cause.LacksRestartOptions(err.Error()) {
 			r.logf("%s  %s  the agent runs an older version; restarting without the disruption budget",
 				humanize.ShortID(x.ID, r.verbose), x.Name)
 			_, err = r.Client.RestartAllocation(ctx, x.ID, task, api.WriteOptions{Namespace: x.Namespace})
@@ -336,7 +336,7 @@ func (r *Restarter) pendingTasks(before, after map[string]state.TaskState) strin
 		prev, cur := before[name], after[name]
 		switch {
 		case len(r.tasks) > 0 && !slices.Contains(r.tasks, name):
-		case cur.RestartPending == state.RestartByUser:
+		case cause.OfRestart(cur.RestartCause, cur.RestartPending) == cause.UserRequest:
 			return "the restart is waiting for the disruption budget because other allocations in the group are not " +
 				"ready"
 		case prev.State != state.TaskRunning, cur.State == state.TaskDead && !cur.Failed:

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -84,7 +85,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 			alloc.SimplifyCheckNames(e.Why))
 	}
 	subcommand := "status"
-	if strings.Contains(notReady[0].Why, "check") {
+	if c := cause.OfNotReady(notReady[0].Cause, notReady[0].Why); c == cause.CheckFailing || c == cause.CheckPending {
 		subcommand = "checks"
 	}
 	_, err := fmt.Fprintf(w, "Details: %s\n",

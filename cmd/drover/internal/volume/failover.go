@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -115,7 +116,7 @@ func (m *volumeMonitor) promoted(v *api.VolumeView) (done bool, err error) {
 		return true, fmt.Errorf("volume %q is being deleted", m.name)
 	case v.Pool.Current(primary):
 	case primary.Confirmed() && (primary.Status.Problem != "" || primary.Status.Missing),
-		strings.HasPrefix(v.Replication.Members[0].Status, "node is"):
+		cause.OfVolumeMember(v.Replication.Members[0].Cause, v.Replication.Members[0].Status) == cause.NodeDown:
 		return true, fmt.Errorf("node %s is the primary of volume %q, but is not ready: %s", v.NodeName, m.name,
 			v.Replication.Members[0].Status)
 	default:

@@ -1,0 +1,74 @@
+package cause
+
+// Code identifies why something happened. Codes are stored and sent, so their values must not change.
+type Code string
+
+// Level is the feature level from which rows and commands may contain codes.
+const Level = 5
+
+// AtLevel returns the code, or "" if a cluster at the given feature level cannot store it.
+func (c Code) AtLevel(level int) Code {
+	if level < Level {
+		return ""
+	}
+	return c
+}
+
+// Other is a cause that no decision distinguishes.
+const Other Code = "other"
+
+// Why a node is down.
+const (
+	DeclaredLost Code = "declared_lost"
+	Removed      Code = "removed"
+)
+
+// Why an allocation was stopped.
+const (
+	JobStopped   Code = "job_stopped"
+	CountLowered Code = "count_lowered"
+	Replaced     Code = "replaced" // by another version of its job
+	Fenced       Code = "fenced"   // while it should run
+)
+
+// Why a version of a job was created.
+const (
+	RegisteredStopped Code = "registered_stopped"
+	AutoReverted      Code = "auto_reverted"
+)
+
+// Why a task restarts, or has an event.
+const (
+	UserRequest  Code = "user_request"
+	InputChanged Code = "input_changed" // a template or a token
+	NodeShutdown Code = "node_shutdown"
+	Rendered     Code = "rendered" // a template was written
+)
+
+// Why a task, an instance of a service or a copy of a volume is not ready.
+const (
+	CheckFailing Code = "check_failing"
+	CheckPending Code = "check_pending"
+	NodeDown     Code = "node_down" // the node, or its network
+	DataFault    Code = "data_fault"
+)
+
+// Why a host has no certificate.
+const (
+	OverLimit     Code = "over_limit"
+	HTTPChallenge Code = "http_challenge"
+)
+
+// Why the probe of a port failed.
+const (
+	NoResponse        Code = "no_response"
+	AgentUnresponsive Code = "agent_unresponsive" // but the port accepts connections
+)
+
+// Why a request or a job file was rejected.
+const (
+	UnknownPath   Code = "unknown_path"
+	UnknownField  Code = "unknown_field"
+	IndexMismatch Code = "index_mismatch"
+	UnsetVariable Code = "unset_variable"
+)

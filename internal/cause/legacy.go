@@ -1,0 +1,126 @@
+package cause
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// The texts in this file are those of released versions, so they never change. Each function that takes a code returns
+// it if it is set, whatever the text says.
+
+// OfNode returns why a node is down.
+func OfNode(c Code, description string) Code {
+	switch {
+	case c != "":
+	case description == "declared lost by an operator":
+		return DeclaredLost
+	case description == "removed by an operator":
+		return Removed
+	}
+	return c
+}
+
+// OfStop returns why an allocation without a code was stopped and, for Replaced, the version that replaces it.
+func OfStop(description, group string) (c Code, version uint64) {
+	switch description {
+	case "job was stopped":
+		return JobStopped, 0
+	case "fenced because its lease expired":
+		return Fenced, 0
+	case "count of group " + group + " was lowered":
+		return CountLowered, 0
+	}
+
+	if number, ok := strings.CutPrefix(description, "replaced by job version "); ok {
+		if version, err := strconv.ParseUint(number, 10, 64); err == nil {
+			return Replaced, version
+		}
+	}
+	return "", 0
+}
+
+// OfVersion returns why a version of a job was created.
+func OfVersion(c Code, reason string, version uint64) Code {
+	if c != "" || reason == "" {
+		return c
+	}
+	if reason == "registered as stopped" {
+		return RegisteredStopped
+	}
+
+	var failed, restored uint64
+	_, err := fmt.Sscanf(reason, "version %d failed, version %d was restored", &failed, &restored)
+	if err == nil && failed+1 == version {
+		return AutoReverted
+	}
+	return ""
+}
+
+// OfRestart returns why a task restarts.
+func OfRestart(c Code, reason string) Code {
+	switch {
+	case c != "", reason == "":
+		return c
+	case reason == "the node is shutting down":
+		return NodeShutdown
+	case strings.HasPrefix(reason, "restart requested by a user"):
+		return UserRequest
+	case strings.HasPrefix(reason, `check "`):
+		return CheckFailing
+	case strings.HasSuffix(reason, " changed") && !strings.HasPrefix(reason, "restarting in "):
+		return InputChanged
+	}
+	return Other
+}
+
+// OfNotReady returns why an instance of a service is not ready. Without a code, it reports any check as failing.
+func OfNotReady(c Code, why string) Code {
+	return orIf(c, CheckFailing, strings.Contains(why, "check"))
+}
+
+// OfVolumeMember returns why a copy of a volume is not ready.
+func OfVolumeMember(c Code, status string) Code {
+	return orIf(c, NodeDown, strings.HasPrefix(status, "node is"))
+}
+
+// OfSkippedOrder returns why no certificate is ordered.
+func OfSkippedOrder(c Code, reason string) Code {
+	return orIf(c, OverLimit, reason == "the namespace has used its share of the certificates")
+}
+
+// OfFailedOrder returns why the order of a certificate for host failed.
+func OfFailedOrder(c Code, problem, host string) Code {
+	return orIf(c, HTTPChallenge, strings.Contains(problem, "http://"+host))
+}
+
+// OfProbe returns why the probe of a port failed.
+func OfProbe(c Code, detail string) Code {
+	c = orIf(c, NoResponse, detail == "timed out" || detail == "no packet arrived")
+	return orIf(c, AgentUnresponsive, detail == "it accepts connections, but its agent does not respond")
+}
+
+// OfRejection returns why an agent rejected a request.
+func OfRejection(c Code, message string) Code {
+	c = orIf(c, UnknownPath, strings.HasPrefix(message, "there is no path "))
+	return orIf(c, UnknownField, strings.HasPrefix(message, "the body has an unknown field "))
+}
+
+// NeedsLevel reports whether an older agent rejected a request because the feature level is too low.
+func NeedsLevel(message string) bool { return strings.Contains(message, "needs level") }
+
+// LacksSubmissions reports whether an older agent rejected a job because its source text was attached.
+func LacksSubmissions(message string) bool { return strings.Contains(message, `"Submission"`) }
+
+// LacksRestartOptions reports whether an older agent rejected a restart because of its options.
+func LacksRestartOptions(message string) bool {
+	return strings.Contains(message, "Queue") || strings.Contains(message, "no_shutdown_delay")
+}
+
+// orIf returns derived if c is empty and the text matches, and otherwise c.
+func orIf(c, derived Code, matches bool) Code {
+	if c == "" && matches {
+		return derived
+	}
+	return c
+}
