@@ -6,7 +6,7 @@
 #
 # Put both files on a web server that the nodes can reach, and pass the URL of their directory:
 #
-#   drover job run -var releases=<url> artifact.nomad.hcl
+#   drover job run --var releases=<url> artifact.nomad.hcl
 #   drover alloc logs artifact
 
 variable "releases" {

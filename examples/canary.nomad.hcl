@@ -2,7 +2,7 @@
 # Requires the image hello:1 (see README.md).
 #
 #   drover job run canary.nomad.hcl
-#   drover job run -var version=2 canary.nomad.hcl
+#   drover job run --var version=2 canary.nomad.hcl
 #
 # About one response in twenty now reports version 2. After the promotion, all of them do:
 #

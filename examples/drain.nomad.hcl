@@ -1,7 +1,7 @@
 # A service that stays available while its nodes are drained for maintenance.
-# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
+# Requires the image hello:1 (see README.md). Without --var image, it runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var image=hello:1 drain.nomad.hcl
+#   drover job run --var image=hello:1 drain.nomad.hcl
 #   drover node drain <node>                  # moves the node's allocations; you can then patch or reboot it
 #   drover node eligibility --enable <node>   # allows new allocations on the node again
 

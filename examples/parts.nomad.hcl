@@ -2,7 +2,7 @@
 # A replacement allocation keeps the index.
 #
 #   drover job run --detach parts.nomad.hcl
-#   drover job run -var at_once=6 parts.nomad.hcl   # raises the parallelism without repeating any part
+#   drover job run --var at_once=6 parts.nomad.hcl   # raises the parallelism without repeating any part
 
 variable "at_once" {
   default = 3

@@ -9,8 +9,8 @@
 # a high-priority job would evict:
 #
 #   memory=$(($(drover node status -t '{{.Resources.MemoryMB}}' <node>) * 6 / 10))
-#   drover job run -var name=reports -var priority=20 -var count=3 -var memory=$memory preemption.nomad.hcl
-#   drover job plan -var name=shop -var memory=$memory preemption.nomad.hcl
+#   drover job run --var name=reports --var priority=20 --var count=3 --var memory=$memory preemption.nomad.hcl
+#   drover job plan --var name=shop --var memory=$memory preemption.nomad.hcl
 #
 # Restore the default:
 #

@@ -1,16 +1,16 @@
 # A deployment with a canary and automatic rollback.
-# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
+# Requires the image hello:1 (see README.md). Without --var image, it runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var image=hello:1 rollout.nomad.hcl
+#   drover job run --var image=hello:1 rollout.nomad.hcl
 #
 # An update starts one canary alongside the three old allocations. Promote it to replace the rest:
 #
-#   drover job run -var image=hello:1 -var version=2 rollout.nomad.hcl
+#   drover job run --var image=hello:1 --var version=2 rollout.nomad.hcl
 #   drover job promote rollout
 #
 # If the canary crashes, the deployment fails and the job is rolled back to the previous version:
 #
-#   drover job run -var image=hello:1 -var version=3 -var crash=1s rollout.nomad.hcl
+#   drover job run --var image=hello:1 --var version=3 --var crash=1s rollout.nomad.hcl
 
 variable "image" {
   type    = string

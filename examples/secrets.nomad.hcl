@@ -1,9 +1,9 @@
 # A web server that reads its password from a cluster variable, so that the job file contains no secret. If the variable
 # does not exist yet, the task waits for it.
-# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
+# Requires the image hello:1 (see README.md). Without --var image, it runs /usr/local/bin/hello as a native process.
 #
 #   head -c 18 /dev/urandom | base64 | drover var put app/db user=bob password=-
-#   drover job run -var image=hello:1 secrets.nomad.hcl
+#   drover job run --var image=hello:1 secrets.nomad.hcl
 #
 # Changing the variable restarts the tasks with the new value, one at a time:
 #

@@ -1,8 +1,8 @@
 # Templates: the node renders configuration files and environment variables before the task starts, with values that are
 # known only after placement, such as ports and the node's name.
-# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
+# Requires the image hello:1 (see README.md). Without --var image, it runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var image=hello:1 templates.nomad.hcl
+#   drover job run --var image=hello:1 templates.nomad.hcl
 #   drover alloc fs cat templates server/local/site.json
 
 variable "image" {

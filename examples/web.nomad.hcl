@@ -1,9 +1,9 @@
 # A web server with three replicas on three different nodes, each on a dynamic port.
-# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
+# Requires the image hello:1 (see README.md). Without --var image, it runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var image=hello:1 web.nomad.hcl
+#   drover job run --var image=hello:1 web.nomad.hcl
 #   drover alloc status web                                          # shows the address of one allocation
-#   drover job run -var image=hello:1 -var version=2 web.nomad.hcl   # a rolling update, one allocation at a time
+#   drover job run --var image=hello:1 --var version=2 web.nomad.hcl   # a rolling update, one allocation at a time
 
 variable "image" {
   type    = string

@@ -8,8 +8,8 @@
 # To run it in a container, set an image that has a shell, either from a registry or from a file on every node
 # (docker save busybox -o /srv/busybox.tar):
 #
-#   drover job run -var image=docker.io/library/busybox:1.36 hello.nomad.hcl
-#   drover job run -var image=file:///srv/busybox.tar hello.nomad.hcl
+#   drover job run --var image=docker.io/library/busybox:1.36 hello.nomad.hcl
+#   drover job run --var image=file:///srv/busybox.tar hello.nomad.hcl
 #
 # For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 

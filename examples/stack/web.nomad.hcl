@@ -6,7 +6,7 @@
 #
 # Change both jobs, and then roll both back to their versions before that apply:
 #
-#   drover apply -f stack/ --stack shop --prune --wait -var version=2
+#   drover apply -f stack/ --stack shop --prune --wait --var version=2
 #   drover stack revert shop
 
 variable "program" {

@@ -48,7 +48,7 @@ Exit codes:
   0    no allocations would be placed or stopped
   1    allocations would be placed or stopped, or cannot be placed
   255  an error occurred`,
-		Example:    "  drover job plan hello.nomad.hcl\n  drover job plan -var count=3 hello.nomad.hcl",
+		Example:    "  drover job plan hello.nomad.hcl\n  drover job plan --var count=3 hello.nomad.hcl",
 		SuggestFor: []string{"diff", "dry-run"},
 		Args:       planArguments,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -52,7 +52,7 @@ Exit codes:
      the timeout expired
   2  an allocation cannot be placed; the reasons are printed`,
 		Example: `  drover job run hello.nomad.hcl
-  drover job run -var count=3 hello.nomad.hcl
+  drover job run --var count=3 hello.nomad.hcl
   drover job run --detach - < hello.nomad.hcl`,
 		SuggestFor: []string{"start", "apply", "create", "submit", "up"},
 		Args:       cli.RangeArgs(1, 1),
