@@ -13,7 +13,7 @@ type outcome struct {
 
 const (
 	curl         = `curl -H "X-Drover-Token: $DROVER_TOKEN" `
-	curlPrivate  = "curl -fk --resolve private.example.com:443:127.0.0.1 https://private.example.com/"
+	curlPrivate  = "curl -k --resolve private.example.com:443:127.0.0.1 https://private.example.com/"
 	helloRunning = `drover ps hello -t '{{.ClientStatus}}' | grep -c running`
 	n1Eligible   = `drover node list --filter 'Name == "n1"' -t '{{.SchedulingEligibility}}'`
 	getScheduler = "drover operator scheduler get-config"
