@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -23,8 +24,6 @@ const (
 	dialBackTimeout = 2 * time.Second
 	// maxLinkTesters is how many members must agree that a test has failed.
 	maxLinkTesters = 5
-	// dialBackLevel is the first feature level whose agents implement DialBack.
-	dialBackLevel = 5
 )
 
 // links tests the peer port in both directions, and implements apiserver.Links.
@@ -67,7 +66,7 @@ func (l links) interval(failing bool) time.Duration {
 // testers returns some of the other live servers, or workers if this is the only one.
 func (l links) testers() []gossip.Member {
 	unsuitable := func(m gossip.Member) bool {
-		return m.ID == l.NodeID() || m.Status != gossip.Alive || m.Level < dialBackLevel
+		return m.ID == l.NodeID() || m.Status != gossip.Alive || m.Level < feature.DialBack
 	}
 	all := slices.DeleteFunc(l.members.AliveServers(), unsuitable)
 	if len(all) == 0 && l.server != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // ACLPolicy is a named set of permissions. Its fields match those of Nomad's policy files.
@@ -40,9 +42,6 @@ const (
 	SemanticsDrover = "drover"
 	SemanticsNomad  = "nomad" // host volumes need a rule, and patterns have Nomad's precedence
 )
-
-// semanticsLevel is the level from which policies have Semantics and apply to templates.
-const semanticsLevel = 5
 
 // JobACL selects the tasks that a policy applies to. Each empty field matches everything within the previous one.
 type JobACL struct {
@@ -220,13 +219,13 @@ func (c PutACLPolicy) info() commandInfo {
 	if c.Policy != nil {
 		s.object = "policy " + c.Policy.Name
 		if c.Policy.ExplicitNodeExec {
-			s.level = nodeExecLevel
+			s.level = feature.NodeExec
 		}
 		if len(c.Policy.HostVolumes) > 0 || c.Policy.Rules != "" || c.Policy.JobACL != nil {
-			s.level = ownersLevel
+			s.level = feature.VolumeOwners
 		}
 		if c.Policy.Semantics != "" || c.Policy.WrittenAtLevel != 0 {
-			s.level = semanticsLevel
+			s.level = feature.PolicySemantics
 		}
 	}
 	return s
@@ -251,8 +250,8 @@ func (c PutACLPolicy) apply(t *tx) (any, error) {
 			ErrLimit)
 	}
 	p := *c.Policy
-	p.ExplicitNodeExec = t.next.meta.Level >= nodeExecLevel
-	if t.next.meta.Level >= semanticsLevel {
+	p.ExplicitNodeExec = t.next.meta.Level >= feature.NodeExec
+	if t.next.meta.Level >= feature.PolicySemantics {
 		p.WrittenAtLevel = t.next.meta.Level
 	}
 	return upsert(t, &p)
@@ -276,9 +275,6 @@ func (c DeleteACLPolicy) apply(t *tx) (any, error) {
 	tableOf[ACLPolicy](t.next).remove(t, c.Name)
 	return Done{Index: t.index}, nil
 }
-
-// nodeExecLevel is the level from which alloc-exec no longer includes alloc-node-exec.
-const nodeExecLevel = 4
 
 const capExec, capNodeExec = "alloc-exec", "alloc-node-exec"
 

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // ACLRole is a named set of policies.
@@ -73,7 +75,7 @@ func (c PutACLRole) info() commandInfo {
 	if c.Role != nil {
 		s.object = "role " + c.Role.Name
 		if c.Role.NomadID != "" {
-			s.level = semanticsLevel
+			s.level = feature.PolicySemantics
 		}
 	}
 	return s

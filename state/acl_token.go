@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // ACLToken identifies a caller and lists its permissions. Requests are authenticated by the hash of its secret.
@@ -185,7 +187,7 @@ func (c DeleteACLToken) apply(t *tx) (any, error) {
 }
 
 // RenewalLevel is the cluster level from which login tokens expire and can be renewed.
-const RenewalLevel = 4
+const RenewalLevel = feature.TokenRenewal
 
 // MaxTokenPeriod limits the lifetime of a login token.
 const MaxTokenPeriod = 10 * 366 * 24 * time.Hour

@@ -3,11 +3,13 @@ package state
 import (
 	"fmt"
 	"iter"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 const (
 	// AlertsLevel is the feature level from which the cluster stores alerts and their settings.
-	AlertsLevel = 5
+	AlertsLevel = feature.Alerts
 	// MaxAlerts limits the stored alerts.
 	MaxAlerts = 1000
 )

@@ -40,7 +40,7 @@
 // A route that writes also needs an entry in api/server/admission.go.
 //
 // The new commands need a new feature level. Raise MaxLevel in state/store_tables.go, unless it has already been raised
-// since the last release.
+// since the last release, and add the feature to internal/feature/levels.go.
 //
 // The tests are state/node_pool_test.go, api/server/nodepools_test.go with a request for every route, and a story in
 // cmd/drover/testdata that runs every command successfully, with wrong usage and, where supported, with --json.

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // inheritedImages lists the images that a namespace's jobs referred to when the cluster reached feature level 4. Below
@@ -69,7 +71,7 @@ type ImageScope struct {
 
 // ImageScope returns the scope for the allocations of a group, or nil below level 4.
 func (s *Snapshot) ImageScope(j *Job, g *TaskGroup) *ImageScope {
-	if s.meta.Level < ownersLevel {
+	if s.meta.Level < feature.VolumeOwners {
 		return nil
 	}
 	scope := &ImageScope{Confined: s.ConfinesDownloads(j.Namespace)}

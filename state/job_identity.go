@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // IdentityLevel is the feature level from which tasks have workload identities.
-const IdentityLevel = 4
+const IdentityLevel = feature.WorkloadIdentity
 
 const (
 	// DefaultIdentity is the name of the identity with which a task calls the cluster's API.

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // NamespaceDefault is the namespace of jobs that do not specify one. It exists in every cluster.
@@ -87,7 +89,7 @@ func (c PutNamespace) info() commandInfo {
 			s.level = 4
 		}
 		if c.Namespace.Isolated {
-			s.level = isolationLevel
+			s.level = feature.Isolation
 		}
 	}
 	return s

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-)
 
-const isolationLevel = 5
+	"github.com/drover-io/drover/internal/feature"
+)
 
 // NetIsolation lists the allocations of the isolated namespaces. It is immutable.
 type NetIsolation struct {
@@ -100,7 +100,7 @@ func (s *Snapshot) IsolationGaps(namespace string) (nodes, jobs []string) {
 	}
 
 	for n := range s.Nodes() {
-		if n.Level < isolationLevel && n.Status != NodeStatusDown && len(nodes) < maxListed {
+		if n.Level < feature.Isolation && n.Status != NodeStatusDown && len(nodes) < maxListed {
 			nodes = append(nodes, fmt.Sprintf("the agent on %s is too old to isolate namespaces; upgrade it", n.Name))
 		}
 	}

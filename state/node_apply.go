@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // RegisterNode stores the node that an agent reports. The cluster manages Status, Generation, Eligibility and Returns,
@@ -282,7 +283,8 @@ func (c DeclareNodeLost) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("declare node %q lost: %w", c.NodeID, ErrNotFound)
 	}
 	n := *old
-	if t.setNodeStatus(&n, NodeStatusDown, lostByOperator) || t.next.meta.Level >= claimsLevel && !n.declaredLost() {
+	if t.setNodeStatus(&n, NodeStatusDown, lostByOperator) ||
+		t.next.meta.Level >= feature.VolumeClaims && !n.declaredLost() {
 		n.StatusDescription, n.StatusCause = lostByOperator, cause.DeclaredLost.AtLevel(t.next.meta.Level)
 		t.putNode(&n)
 	}

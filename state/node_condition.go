@@ -57,7 +57,6 @@ const (
 )
 
 const (
-	conditionsLevel = 5
 	// maxConditions limits the conditions of a node, and maxConditionBytes the text of each.
 	maxConditions     = 64
 	maxConditionBytes = 8 << 10

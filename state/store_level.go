@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // levelIf returns the feature level that a command needs. uses[i] is true if the command uses a feature of level i+2.
@@ -130,17 +132,17 @@ func (n *Node) needsLevel3() bool {
 // AtLevel returns the node without the fields that a cluster at the given level cannot store. The leader registers
 // newer agents in this form, and they register again once the level is raised.
 func (n *Node) AtLevel(level int) *Node {
-	if level < conditionsLevel && (len(n.Conditions) > 0 || n.StatusCause != "") {
+	if level < feature.Conditions && (len(n.Conditions) > 0 || n.StatusCause != "") {
 		old := *n
 		old.Conditions, old.StatusCause = nil, ""
 		return old.AtLevel(level)
 	}
-	if level < csiLevel && len(n.CSIPlugins) > 0 {
+	if level < feature.CSI && len(n.CSIPlugins) > 0 {
 		old := *n
 		old.CSIPlugins = nil
 		return old.AtLevel(level)
 	}
-	if level < ownersLevel && (len(n.NamedVolumes) > 0 || n.Resources.PoolMB != 0) {
+	if level < feature.VolumeOwners && (len(n.NamedVolumes) > 0 || n.Resources.PoolMB != 0) {
 		old := *n
 		old.NamedVolumes, old.Resources.PoolMB = nil, 0
 		return old.AtLevel(level)

@@ -7,43 +7,7 @@ import (
 )
 
 // MaxLevel is the highest feature level that this version supports. A new field or kind of command requires a new
-// level.
-//
-// Level 1 is the first release.
-//
-// Level 2 adds:
-//   - affinities, spreads, reserved cores, millicores, memory_max and devices
-//   - the scheduler configuration, node pools and images
-//   - the cluster's epoch, and nodes that change their address
-//   - the last output of failed tasks
-//   - columnar reports and plans, packed registrations, and several registrations in one entry
-//   - the check of a leader's command against the term of its own entry
-//
-// Level 3 adds Unicode names for jobs, groups and tasks, and the fields that zero-downtime updates need. Those fields
-// are marked "from level 3 on".
-//
-// Level 4 adds the fields marked "from level 4 on", and:
-//   - check IDs, template dependencies, and in-place rollouts of check updates
-//   - restarts within the disruption budget
-//   - ownership of host names, ingress ports and volumes by namespaces (ingress_claims.go, volume_owner.go)
-//   - interpolated service names and networks, and one static port on several host networks (net_service_name.go)
-//   - stored Traefik configurations, entry points and tag prefixes (ingress_traefik_config.go, ingress_entry_points.go)
-//   - tombstones for removed nodes (node_removed.go)
-//   - the replacement of a failed server by a joining machine (store_wanted_servers.go)
-//   - web UI logins for all users, and login tokens that expire and can be renewed (acl_login.go, acl_token.go)
-//   - scaling blocks, and counts that change without a new version (job_scaling.go)
-//   - resizing in place and vertical scaling (plan_resize.go, job_task_scaling.go)
-//   - pool volumes, network shares, and CSI plugins and volumes (volume_pool.go, volume_network.go, volume_csi.go)
-//   - singletons with their fencing, and ordered groups (job_singleton.go)
-//   - actions, and slashes in volume names
-//   - locks on variables, the source of policies, and tokens with a stored secret (variable_lock.go, acl_token.go)
-//   - workload identities, their signing keys and their policies (job_identity.go, trust_signing_keys.go)
-//   - ACME certificates for the API (ingress_certificate_api.go)
-//
-// Level 4 also changes existing commands: allocations on a down node keep their volumes (volume_claims.go), garbage
-// collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
-//
-// Level 5 adds the fields and behavior marked "from level 5 on".
+// level. Package internal/feature lists what each level adds.
 const MaxLevel = 5
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.

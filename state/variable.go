@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Variable is one version of a cluster variable. Its value is encrypted, and servers decrypt it only for authorized
@@ -26,7 +28,7 @@ type Variable struct {
 }
 
 // LockOnlyLevel is the feature level from which a variable's lock can change without a new version.
-const LockOnlyLevel = 5
+const LockOnlyLevel = feature.LockOnly
 
 // LastIndex returns the Raft index of the last write of the items or the lock. Clients see it as the ModifyIndex.
 func (v *Variable) LastIndex() uint64 { return max(v.ModifyIndex, v.LockIndex) }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/aclrule"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/varref"
 )
 
@@ -48,7 +49,7 @@ func (s *Snapshot) TemplateAccess(j *Job, g *TaskGroup, t *Task) *TemplateAccess
 
 // attachedPolicies returns the policies that apply to the templates of some task.
 func (s *Snapshot) attachedPolicies() (attached []*ACLPolicy) {
-	if s.Level() < semanticsLevel { // an older server would respond differently
+	if s.Level() < feature.PolicySemantics { // an older server would respond differently
 		return nil
 	}
 	for p := range s.ACLPolicies() {
@@ -71,7 +72,7 @@ func (s *Snapshot) templateAccess(j *Job, g *TaskGroup, t *Task, policies []*ACL
 			continue
 		}
 		p.AddVariableRules(&x.grants)
-		if p.WrittenAtLevel >= semanticsLevel {
+		if p.WrittenAtLevel >= feature.PolicySemantics {
 			p.AddVariableRules(&x.recent)
 			x.changedAt = max(x.changedAt, p.ModifyIndex)
 		}

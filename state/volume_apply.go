@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
@@ -187,7 +188,7 @@ func (c CreateVolume) createOnNode(t *tx) (any, error) {
 	if err := t.next.checkVolumeQuota(&v); err != nil {
 		return nil, fail(err)
 	}
-	if t.next.meta.Level >= ownersLevel {
+	if t.next.meta.Level >= feature.VolumeOwners {
 		t.ensureNamespace(v.Namespace)
 		t.claimVolume(v.Key(), v.Namespace)
 	}
@@ -197,7 +198,7 @@ func (c CreateVolume) createOnNode(t *tx) (any, error) {
 
 // scopeVolume sets the namespace and scope of a new volume, which determine its key.
 func (t *tx) scopeVolume(v *Volume) error {
-	if t.next.meta.Level < ownersLevel {
+	if t.next.meta.Level < feature.VolumeOwners {
 		return nil
 	}
 	v.Namespace = cmp.Or(v.Namespace, NamespaceDefault)
@@ -212,10 +213,10 @@ func (t *tx) scopeVolume(v *Volume) error {
 
 // checkVolumeTarget returns an error if v cannot be placed on the node.
 func (t *tx) checkVolumeTarget(v *Volume, nodeID string) error {
-	if n := t.next.Node(nodeID); n != nil && v.Scoped && n.Level < ownersLevel {
+	if n := t.next.Node(nodeID); n != nil && v.Scoped && n.Level < feature.VolumeOwners {
 		return fmt.Errorf("the agent of node %s is too old for volumes of namespace %q; upgrade it or choose another "+
 			"node: %w", n.Name, v.Namespace, ErrConflict)
-	} else if n != nil && strings.Contains(v.Name, "/") && n.Level < ownersLevel {
+	} else if n != nil && strings.Contains(v.Name, "/") && n.Level < feature.VolumeOwners {
 		return fmt.Errorf("the agent of node %s is too old for a volume name with a slash; upgrade it or choose "+
 			"another node: %w", n.Name, ErrConflict)
 	}

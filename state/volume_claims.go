@@ -7,11 +7,9 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 )
-
-// claimsLevel is the feature level from which allocations on a down node keep their volumes.
-const claimsLevel = 4
 
 // declaredLost reports whether an operator has confirmed that nothing runs on the node any more.
 func (n *Node) declaredLost() bool {
@@ -20,9 +18,9 @@ func (n *Node) declaredLost() bool {
 
 // mayRun reports whether the allocation may still be running. A node that is down may only be partitioned, so that
 // lasts until the node confirms the stop or an operator declares it lost. A singleton may run until it is fenced.
-// Below claimsLevel it equals Holds.
+// Below feature.VolumeClaims it equals Holds.
 func (s *Snapshot) mayRun(a *Alloc) bool {
-	if a.TerminalClient() || s.meta.Level < claimsLevel {
+	if a.TerminalClient() || s.meta.Level < feature.VolumeClaims {
 		return s.Holds(a)
 	}
 	n := s.Node(a.NodeID)
@@ -85,7 +83,7 @@ func (s *Snapshot) localWriters(nodeID, volume string) (writers []VolumeWriter) 
 // SharedWriters lists the writers of a volume on all nodes that have it on a network file system. It scans every job,
 // so callers should cache the result.
 func (s *Snapshot) SharedWriters(volume string) (writers []VolumeWriter) {
-	if s.meta.Level < claimsLevel {
+	if s.meta.Level < feature.VolumeClaims {
 		return nil
 	}
 	for k := range s.JobsOfAllocs() {
@@ -203,7 +201,7 @@ func modeTrouble(v *Volume, name, mode string, r *VolumeRequest) *VolumeTrouble 
 
 // scopeConflict returns why a node cannot mount the volume that a name resolves to in a namespace, or nil.
 func (s *Snapshot) scopeConflict(n *Node, namespace, key string, r *VolumeRequest) *VolumeTrouble {
-	if s.meta.Level < ownersLevel {
+	if s.meta.Level < feature.VolumeOwners {
 		return nil
 	}
 	name, v := volumeName(key), s.Volume(key)
@@ -214,7 +212,7 @@ func (s *Snapshot) scopeConflict(n *Node, namespace, key string, r *VolumeReques
 			fmt.Sprintf("ask its owner to run: drover volume share %s --with %s", suggest.Quote(name), namespace)}
 	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", name), "wait for the deletion to finish"}
-	case n.Level < ownersLevel && r.Named() && s.needsScope(namespace, key, r):
+	case n.Level < feature.VolumeOwners && r.Named() && s.needsScope(namespace, key, r):
 		return &VolumeTrouble{fmt.Sprintf("the agent is too old to isolate volume %q from other namespaces", name),
 			"upgrade the agent"}
 	}
@@ -229,9 +227,9 @@ func (s *Snapshot) writerConflict(n *Node, name string, exclusive bool, k JobKey
 		offered = true
 	}
 	switch {
-	case s.meta.Level >= claimsLevel && offered:
+	case s.meta.Level >= feature.VolumeClaims && offered:
 		return s.WriterTrouble(k.Namespace, name, exclusive, s.localWriters(n.ID, name), stopping...)
-	case s.meta.Level < claimsLevel && exclusive:
+	case s.meta.Level < feature.VolumeClaims && exclusive:
 		if a := s.legacyWriter(n.ID, name, k, own, stopping); a != nil {
 			return s.describeWriter(k.Namespace, name, a)
 		}
@@ -240,7 +238,7 @@ func (s *Snapshot) writerConflict(n *Node, name string, exclusive bool, k JobKey
 }
 
 // legacyWriter returns an allocation that may write to a volume on a node, ignoring the given slot and stopping
-// allocations. It implements the rule below claimsLevel.
+// allocations. It implements the rule below feature.VolumeClaims.
 func (s *Snapshot) legacyWriter(nodeID, volume string, k JobKey, own slot, stopping []*Alloc) *Alloc {
 	for a := range s.AllocsByNode(nodeID) {
 		if !s.Holds(a) || k == (JobKey{a.Namespace, a.JobID}) && own == (slot{a.TaskGroup, a.Index}) ||
@@ -416,7 +414,7 @@ func (s *Snapshot) remoteTrouble(n *Node, v *Volume, r *VolumeRequest, stopping 
 	if v.Deleted {
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", v.Name), "wait for the deletion to finish"}
 	}
-	if n.Level < remoteLevel {
+	if n.Level < feature.RemoteVolumes {
 		return &VolumeTrouble{fmt.Sprintf("the agent is too old to mount volume %q", v.Name), "upgrade the agent"}
 	}
 	if conflict := modeTrouble(v, v.Name, r.RemoteAccessMode(v), r); conflict != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // PutCSIVolume adds a CSI volume, or updates the one with the same key. Fields that the cluster sets are ignored.
@@ -17,7 +18,7 @@ type PutCSIVolume struct {
 }
 
 func (c PutCSIVolume) info() commandInfo {
-	s := commandInfo{kind: "PutCSIVolume", level: csiLevel, at: c.Time, request: c.RequestID}
+	s := commandInfo{kind: "PutCSIVolume", level: feature.CSI, at: c.Time, request: c.RequestID}
 	if c.Volume != nil {
 		s.object = "volume " + c.Volume.Name
 	}
@@ -49,7 +50,7 @@ func (c PutCSIVolume) apply(t *tx) (any, error) {
 			Sealed: spec.Sealed, DataKey: spec.DataKey, HasMountFlags: spec.HasMountFlags,
 		},
 	}
-	if t.next.Level() >= csiRecoveryLevel {
+	if t.next.Level() >= feature.CSIRecovery {
 		v.GID = in.GID
 	}
 	t.forgetUnusedLoss(v.Namespace, v.Name)
@@ -99,7 +100,7 @@ func (t *tx) addCSIVolume(v *Volume) error {
 		c.Step, c.StorageName = CSIStepCreate, CSIStorageName(v.Namespace, c.Name)
 		c.ExternalID, c.Context = "", nil
 	}
-	if t.next.Level() >= csiRecoveryLevel {
+	if t.next.Level() >= feature.CSIRecovery {
 		c.SourceTopologies, c.CreatedOn = t.next.sourceLocation(c)
 	}
 	if err := errs.First(t.next.checkSoleOwner(v), t.next.checkVolumeQuota(v)); err != nil {
@@ -244,7 +245,7 @@ type DeleteCSIVolume struct {
 }
 
 func (c DeleteCSIVolume) info() commandInfo {
-	return commandInfo{kind: "DeleteCSIVolume", level: csiLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "DeleteCSIVolume", level: feature.CSI, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Key}
 }
 
@@ -311,9 +312,9 @@ type FinishCSIStep struct {
 }
 
 func (c FinishCSIStep) info() commandInfo {
-	s := commandInfo{kind: "FinishCSIStep", level: csiLevel, at: c.Time, leader: true, term: c.Term}
+	s := commandInfo{kind: "FinishCSIStep", level: feature.CSI, at: c.Time, leader: true, term: c.Term}
 	if c.CreatedOn != "" {
-		s.level = csiRecoveryLevel
+		s.level = feature.CSIRecovery
 	}
 	return s
 }
@@ -406,7 +407,7 @@ type NoteCSISnapshot struct {
 }
 
 func (c NoteCSISnapshot) info() commandInfo {
-	return commandInfo{kind: "NoteCSISnapshot", level: csiLevel, at: c.Time}
+	return commandInfo{kind: "NoteCSISnapshot", level: feature.CSI, at: c.Time}
 }
 
 func (c NoteCSISnapshot) apply(t *tx) (any, error) {

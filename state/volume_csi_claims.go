@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // CSIClaim is the attachment of a volume to a node. It contains everything that releasing it needs, so it outlives the
@@ -142,7 +144,7 @@ type ClaimCSIVolume struct {
 }
 
 func (c ClaimCSIVolume) info() commandInfo {
-	return commandInfo{kind: "ClaimCSIVolume", level: csiLevel, at: c.Time}
+	return commandInfo{kind: "ClaimCSIVolume", level: feature.CSI, at: c.Time}
 }
 
 func (c ClaimCSIVolume) apply(t *tx) (any, error) {
@@ -216,7 +218,7 @@ type AdvanceCSIClaim struct {
 }
 
 func (c AdvanceCSIClaim) info() commandInfo {
-	return commandInfo{kind: "AdvanceCSIClaim", level: csiLevel, at: c.Time, leader: true, term: c.Term}
+	return commandInfo{kind: "AdvanceCSIClaim", level: feature.CSI, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c AdvanceCSIClaim) apply(t *tx) (any, error) {
@@ -245,7 +247,7 @@ func (c AdvanceCSIClaim) apply(t *tx) (any, error) {
 
 // noteAbandoned keeps a copy of a claim that is released although the controller has not detached it.
 func (c AdvanceCSIClaim) noteAbandoned(t *tx, v *CSIVolume, claim CSIClaim) {
-	if c.Problem != "" && t.next.Level() >= csiRecoveryLevel {
+	if c.Problem != "" && t.next.Level() >= feature.CSIRecovery {
 		claim.State, claim.Problem = CSIClaimAbandoned, truncate(c.Problem, maxTextBytes)
 		claim.Allocs, claim.ForcedAt = nil, 0
 		v.Abandoned = append(v.Abandoned, claim)
@@ -327,7 +329,7 @@ type DetachCSIVolume struct {
 }
 
 func (c DetachCSIVolume) info() commandInfo {
-	return commandInfo{kind: "DetachCSIVolume", level: csiLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "DetachCSIVolume", level: feature.CSI, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Key}
 }
 
@@ -351,7 +353,7 @@ func (c DetachCSIVolume) apply(t *tx) (any, error) {
 		t.putVolume(v)
 	}
 	if claim != nil {
-		if c.Force && claim.ForcedAt == 0 && t.next.Level() >= csiRecoveryLevel {
+		if c.Force && claim.ForcedAt == 0 && t.next.Level() >= feature.CSIRecovery {
 			claim.ForcedAt = c.Time
 		}
 		claim.Allocs = sortedAllocIDs(append(t.next.ClaimAllocs(claim), users...))
@@ -365,7 +367,7 @@ func (c DetachCSIVolume) check(t *tx, v *Volume, users []*Alloc) error {
 	n := t.next.Node(c.NodeID)
 	for _, a := range users {
 		switch {
-		case c.Force && t.next.Level() >= csiRecoveryLevel && a.blockedByVolume():
+		case c.Force && t.next.Level() >= feature.CSIRecovery && a.blockedByVolume():
 		case n.Status == NodeStatusReady && (!a.TerminalDesired() || !c.Force):
 			return t.checkIdle([]*Alloc{a})
 		case !c.Force && (n.Status != NodeStatusDown || !v.CSI.Attaches):

@@ -11,13 +11,6 @@ import (
 	"time"
 )
 
-// csiLevel is the feature level from which the cluster supports CSI.
-const csiLevel = 4
-
-// csiRecoveryLevel is the feature level from which a forced detach is recorded and timed, and volumes have
-// SourceTopologies and a group.
-const csiRecoveryLevel = 5
-
 // Types of CSI plugin tasks.
 const (
 	CSIPluginController = "controller" // creates volumes and attaches them to nodes

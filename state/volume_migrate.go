@@ -14,7 +14,7 @@ type volumeCensus struct {
 	patterns map[string][]string
 }
 
-// adoptVolumes assigns every volume to the namespaces that use it when the cluster reaches ownersLevel. The keys remain
+// adoptVolumes assigns every volume to the namespaces that use it when the cluster reaches level 4. The keys remain
 // the bare names, so no data moves.
 func (t *tx) adoptVolumes() {
 	c := t.next.takeVolumeCensus()

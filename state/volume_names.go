@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Placeholders in the Source of a named volume whose name is interpolated. Docker's volume names contain neither.
@@ -21,7 +23,7 @@ func (j *Job) VolumeRequests(g *TaskGroup) []VolumeRequest { return j.volumeRequ
 
 // VolumeRequests returns the volumes of a group according to the rules of the cluster's feature level.
 func (s *Snapshot) VolumeRequests(j *Job, g *TaskGroup) []VolumeRequest {
-	if s.meta.Level < ownersLevel {
+	if s.meta.Level < feature.VolumeOwners {
 		return g.VolumeRequests()
 	}
 	return j.VolumeRequests(g)

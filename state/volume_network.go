@@ -7,9 +7,6 @@ import (
 	"github.com/drover-io/drover/internal/netshare"
 )
 
-// remoteLevel is the feature level from which volumes can be on file servers and other storage systems.
-const remoteLevel = 4
-
 // Node attributes about network shares.
 const (
 	// AttrNoShareClient, followed by a volume type, is "true" if the node's kernel cannot mount that type.

@@ -6,10 +6,9 @@ import (
 	"path"
 	"slices"
 	"strings"
-)
 
-// ownersLevel is the feature level from which volumes belong to namespaces.
-const ownersLevel = 4
+	"github.com/drover-io/drover/internal/feature"
+)
 
 // VolumeOwner records which namespaces may use a volume of any kind: a created one, a host_volume of agents, or one
 // that containers create by name. From level 4 on.
@@ -187,7 +186,7 @@ func (s *Snapshot) scopeOf(namespace string, rows iter.Seq[*VolumeOwner]) *Volum
 
 // VolumeScope returns the scope for the allocations of a group, or nil below level 4.
 func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
-	if s.meta.Level < ownersLevel {
+	if s.meta.Level < feature.VolumeOwners {
 		return nil
 	}
 	if !g.mayMountVolumes() {
@@ -208,7 +207,7 @@ func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
 
 // VolumeKey returns the key of the volume that a name resolves to in a namespace. named is set for a Docker volume.
 func (s *Snapshot) VolumeKey(namespace, name string, named bool) string {
-	if s.meta.Level < ownersLevel {
+	if s.meta.Level < feature.VolumeOwners {
 		return name
 	}
 	return s.scopeOf(namespace, tableOf[VolumeOwner](s).prefixed(rowKey(name, ""))).Key(namespace, name, named)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // ClaimVolumes assigns the volumes with the given bare names to a namespace, if they are still unowned.
@@ -14,7 +16,7 @@ type ClaimVolumes struct {
 }
 
 func (c ClaimVolumes) info() commandInfo {
-	return commandInfo{kind: "ClaimVolumes", level: ownersLevel, at: c.Time, object: "volumes of namespace " +
+	return commandInfo{kind: "ClaimVolumes", level: feature.VolumeOwners, at: c.Time, object: "volumes of namespace " +
 		c.Namespace}
 }
 
@@ -45,7 +47,7 @@ type ShareVolume struct {
 }
 
 func (c ShareVolume) info() commandInfo {
-	return commandInfo{kind: "ShareVolume", level: ownersLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "ShareVolume", level: feature.VolumeOwners, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Key}
 }
 
@@ -91,7 +93,7 @@ type AssignVolume struct {
 }
 
 func (c AssignVolume) info() commandInfo {
-	return commandInfo{kind: "AssignVolume", level: ownersLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "AssignVolume", level: feature.VolumeOwners, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Key}
 }
 
@@ -218,7 +220,7 @@ func (t *tx) claimVolume(key, namespace string) {
 // claimDefaultVolumes records the bare keys that a job in the default namespace uses, so that no other namespace can
 // claim them.
 func (t *tx) claimDefaultVolumes(j *Job) {
-	if t.next.meta.Level < ownersLevel || j.Namespace != NamespaceDefault {
+	if t.next.meta.Level < feature.VolumeOwners || j.Namespace != NamespaceDefault {
 		return
 	}
 	for _, use := range j.VolumeUses() {
@@ -233,7 +235,7 @@ func (t *tx) claimDefaultVolumes(j *Job) {
 // releaseKey deletes the ownership of a deleted volume, unless a job still refers to it.
 func (t *tx) releaseKey(key string) {
 	o := t.next.VolumeOwner(key)
-	if t.next.meta.Level < ownersLevel || t.next.VolumeExists(key) || o.DataLost || o.FoundImage != "" {
+	if t.next.meta.Level < feature.VolumeOwners || t.next.VolumeExists(key) || o.DataLost || o.FoundImage != "" {
 		return
 	}
 	for _, namespace := range o.Namespaces() {
@@ -248,7 +250,7 @@ func (t *tx) releaseKey(key string) {
 
 // recordNamedVolumes records which Docker volumes exist on a node.
 func (t *tx) recordNamedVolumes(n *Node, keys []string) {
-	if t.next.meta.Level < ownersLevel || n.Level < ownersLevel {
+	if t.next.meta.Level < feature.VolumeOwners || n.Level < feature.VolumeOwners {
 		return
 	}
 	keys = sortedSet(keys)

@@ -10,12 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
-
-// poolLevel is the feature level from which volumes can be in storage pools.
-const poolLevel = 4
 
 // The stored state of a volume in a storage pool. Its times are dates, see Snapshot.Date.
 type (
@@ -190,7 +188,7 @@ func (s *Snapshot) PrimaryFault(v *Volume) string {
 		return fmt.Sprintf("its primary node %s has newer data than the cluster knows of", n.Name)
 	case n.Resources.PoolMB == 0:
 		return fmt.Sprintf("its primary node %s has lost its storage pool", n.Name)
-	case s.meta.Level >= copiesLevel:
+	case s.meta.Level >= feature.PoolCopies:
 		return s.imageFault(v, n)
 	}
 	return ""
@@ -203,11 +201,11 @@ func (s *Snapshot) poolTrouble(n *Node, v *Volume, r *VolumeRequest) *VolumeTrou
 	switch m := p.Member(n.ID); {
 	case v.Deleted:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", v.Name), "wait for the deletion to finish"}
-	case n.Level < poolLevel:
+	case n.Level < feature.PoolVolumes:
 		return &VolumeTrouble{"the agent is too old for pool volumes", "upgrade the agent"}
 	case r.At != "" && (m == nil || !m.Verified()):
 		return &VolumeTrouble{fmt.Sprintf("the node has no verified replica of volume %q", v.Name), "see " + status}
-	case r.At != "" && s.meta.Level >= copiesLevel && s.CopyState(v, m, s.meta.LatestTime) != CopyUsable:
+	case r.At != "" && s.meta.Level >= feature.PoolCopies && s.CopyState(v, m, s.meta.LatestTime) != CopyUsable:
 		return &VolumeTrouble{fmt.Sprintf("the node's copy of volume %q is not up to date", v.Name), "see " + status}
 	case r.At != "":
 		return nil
@@ -255,7 +253,7 @@ func (s *Snapshot) PrimaryMayBeWritten(v *Volume) bool {
 func (n *Node) StoragePoolTrouble() *VolumeTrouble {
 	const doctor = "run `drover doctor` on the node"
 	switch reason := n.Attributes[AttrNoStoragePool]; {
-	case n.Level < poolLevel:
+	case n.Level < feature.PoolVolumes:
 		return &VolumeTrouble{"the agent is too old for a storage pool", "upgrade the agent"}
 	case n.Resources.PoolMB == 0 && reason != "":
 		return &VolumeTrouble{"the node has no storage pool: " + truncate(reason, maxTextBytes), doctor}
@@ -302,7 +300,7 @@ func (s *Snapshot) checkPoolCapacity(nodeID string, mb int64) error {
 // NewPoolVolume returns the volume that placing an allocation would create for a request, or nil. Nothing is created if
 // there is data of any kind under the name. The result has neither an ID nor a node.
 func (s *Snapshot) NewPoolVolume(namespace string, r *VolumeRequest, index int) *Volume {
-	if r.CapacityMB == 0 || s.meta.Level < poolLevel {
+	if r.CapacityMB == 0 || s.meta.Level < feature.PoolVolumes {
 		return nil
 	}
 	name := r.SourceOf(index)
@@ -375,7 +373,7 @@ func (s *Snapshot) VolumeQuotaTrouble(namespace string, mb int) *VolumeTrouble {
 // A setting is left alone unless the job or its previous version states it, so a job that states no replicas never
 // removes those that an operator added. A volume never shrinks.
 func (t *tx) configureVolumes(old, j *Job) error {
-	if t.next.meta.Level < poolLevel {
+	if t.next.meta.Level < feature.PoolVolumes {
 		return nil
 	}
 	for i := range j.TaskGroups {
@@ -422,7 +420,7 @@ func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
 		return nil
 	}
 
-	if r.CapacityMB > v.Pool.CapacityMB && t.next.Level() >= recoveryLevel {
+	if r.CapacityMB > v.Pool.CapacityMB && t.next.Level() >= feature.VolumeRecovery {
 		if err := t.next.CheckVolumeNode(v, v.NodeID); err != nil {
 			return err
 		}

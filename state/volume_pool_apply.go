@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -49,7 +50,7 @@ type FailoverVolume struct {
 }
 
 func (c FailoverVolume) info() commandInfo {
-	return commandInfo{kind: "FailoverVolume", level: poolLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "FailoverVolume", level: feature.PoolVolumes, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Name}
 }
 
@@ -91,9 +92,9 @@ type ChangePoolVolumesResult struct {
 }
 
 func (c ChangePoolVolumes) info() commandInfo {
-	level := poolLevel
+	level := feature.PoolVolumes
 	if c.Op == PoolFence {
-		level = copiesLevel
+		level = feature.PoolCopies
 	}
 	return commandInfo{kind: "ChangePoolVolumes", level: level, at: c.Time, leader: true, term: c.Term}
 }
@@ -107,7 +108,7 @@ type ReportPoolVolumes struct {
 }
 
 func (c ReportPoolVolumes) info() commandInfo {
-	return commandInfo{kind: "ReportPoolVolumes", level: poolLevel, at: c.Time, leader: true, term: c.Term}
+	return commandInfo{kind: "ReportPoolVolumes", level: feature.PoolVolumes, at: c.Time, leader: true, term: c.Term}
 }
 
 func volumeError(action, key string) func(error) error {

@@ -6,18 +6,15 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 )
-
-// copiesLevel is the feature level from which the errors and the age of a pool volume's copies restrict their use, and
-// a singleton is the only writer of its pool volumes.
-const copiesLevel = 5
 
 // policyLevel returns the feature level that a policy needs. p may be nil.
 func policyLevel(p *VolumePolicy) int {
 	if p != nil && p.MaxLoss != nil {
-		return copiesLevel
+		return feature.PoolCopies
 	}
-	return poolLevel
+	return feature.PoolVolumes
 }
 
 // CopyState says whether a node's copy of a pool volume can be used, or why not.
@@ -106,7 +103,7 @@ func (s *Snapshot) RecoveredCopy(v *Volume) *PoolMember {
 
 // noteCopyFaults acts on a report that has changed a volume from old to v.
 func (t *tx) noteCopyFaults(old, v *Volume) {
-	if t.next.meta.Level < copiesLevel {
+	if t.next.meta.Level < feature.PoolCopies {
 		return
 	}
 
@@ -191,7 +188,7 @@ func (s *Snapshot) lastWriteByNode(v *Volume, date int64) int64 {
 	for a := range s.AllocsByNode(n.ID) {
 		switch {
 		case a.TerminalClient() || !s.usesImage(a, v.Key()):
-		case s.meta.Level >= copiesLevel && len(s.appendWriter(nil, a, v.Key())) == 0: // it only reads
+		case s.meta.Level >= feature.PoolCopies && len(s.appendWriter(nil, a, v.Key())) == 0: // it only reads
 		case s.Fenced(a):
 			last = max(last, s.Date(a.DesiredTime))
 		default:

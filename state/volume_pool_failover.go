@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -19,7 +20,8 @@ func (s *Snapshot) PrimaryLost(v *Volume) (since int64, lost bool) {
 		return 0, true
 	case n.Status == NodeStatusDown:
 		return n.StatusUpdatedAt, true
-	case n.Status == NodeStatusReady && n.Resources.PoolMB == 0 && !m.Status.ImageLost() && s.meta.Level >= copiesLevel:
+	case n.Status == NodeStatusReady && n.Resources.PoolMB == 0 && !m.Status.ImageLost() &&
+		s.meta.Level >= feature.PoolCopies:
 		return s.writersEnded(v) // tasks may still have a working mount
 	}
 	return m.MissingSince, n.Status == NodeStatusReady && m.Status.ImageLost()
@@ -41,7 +43,7 @@ func (s *Snapshot) UnitFailoverDue(volumes []*Volume) (due int64, lost bool) {
 	for _, v := range volumes {
 		if _, isLost := s.PrimaryLost(v); isLost {
 			due, lost = max(due, s.FailoverDue(v)), true
-		} else if s.meta.Level < copiesLevel {
+		} else if s.meta.Level < feature.PoolCopies {
 			return 0, false
 		}
 	}
@@ -52,7 +54,7 @@ func (s *Snapshot) UnitFailoverDue(volumes []*Volume) (due int64, lost bool) {
 func (s *Snapshot) AwaitsFencing(v *Volume) bool {
 	n := s.Node(v.NodeID)
 	ready := n != nil && n.Status == NodeStatusReady
-	return (!ready || s.meta.Level >= copiesLevel) && s.PrimaryMayBeWritten(v)
+	return (!ready || s.meta.Level >= feature.PoolCopies) && s.PrimaryMayBeWritten(v)
 }
 
 // checkFailover tests the preconditions of PoolFence and PoolFailOver.
@@ -74,7 +76,7 @@ func (c ChangePoolVolumes) checkFailover(t *tx, volumes []*Volume) error {
 		return errors.New("the primary has not been lost for long enough")
 	case slices.ContainsFunc(volumes, s.AwaitsFencing):
 		return errors.New("an allocation may still be using the volume")
-	case s.meta.Level >= copiesLevel && slices.ContainsFunc(volumes, unusable):
+	case s.meta.Level >= feature.PoolCopies && slices.ContainsFunc(volumes, unusable):
 		return errors.New("the node has no usable replica within max_loss")
 	}
 	return nil
@@ -83,7 +85,7 @@ func (c ChangePoolVolumes) checkFailover(t *tx, volumes []*Volume) error {
 // PoolUnit returns v, followed by the other pool volumes on its node that are used together with it.
 func (s *Snapshot) PoolUnit(v *Volume) []*Volume {
 	unit := []*Volume{v}
-	if s.meta.Level < copiesLevel {
+	if s.meta.Level < feature.PoolCopies {
 		return unit
 	}
 
@@ -158,7 +160,7 @@ func (s *Snapshot) FailoverTarget(v *Volume) (nodeID string) {
 		return v.NodeID
 	}
 
-	legacy := s.meta.Level < copiesLevel
+	legacy := s.meta.Level < feature.PoolCopies
 	if m := s.RecoveredCopy(v); m != nil && !legacy {
 		return m.NodeID
 	}
@@ -172,7 +174,8 @@ func (s *Snapshot) FailoverTarget(v *Volume) (nodeID string) {
 		}
 
 		rank := 2 * len(s.FailsOverWith(v, m.NodeID))
-		if rank > 0 && s.Node(m.NodeID).Level >= copiesLevel { // an older agent replicates each volume separately
+		// An older agent replicates each volume separately.
+		if rank > 0 && s.Node(m.NodeID).Level >= feature.PoolCopies {
 			rank++
 		}
 		if rank > best || rank == best && m.Newer(newest) {
@@ -245,7 +248,7 @@ func (t *tx) failOver(v *Volume, nodeID string, manual bool) error {
 
 	s, at := t.next, t.poolStep()
 	until, resumed := s.lastWriteByNode(v, at.Date), false
-	if m := v.Pool.Member(nodeID); m != nil && s.meta.Level >= copiesLevel {
+	if m := v.Pool.Member(nodeID); m != nil && s.meta.Level >= feature.PoolCopies {
 		until, resumed = s.lastWrite(v, at.Date), nodeID != v.NodeID && v.Pool.HasPrimaryImage(m)
 	}
 

@@ -1,11 +1,15 @@
 package state
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
+)
 
 // SingletonExcludes reports whether a singleton that makes a request for a volume is its only writer. It is for a pool
 // volume, unless the access mode allows several. v may be nil.
 func (s *Snapshot) SingletonExcludes(v *Volume, r *VolumeRequest) bool {
-	if s.meta.Level < copiesLevel || v == nil || v.Pool == nil || r.ReadOnly {
+	if s.meta.Level < feature.PoolCopies || v == nil || v.Pool == nil || r.ReadOnly {
 		return false
 	}
 	return !strings.HasSuffix(r.accessMode(v), "-multi-writer")

@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
-
-// recoveryLevel is the feature level from which jobs wait for a volume's data instead of starting without it.
-const recoveryLevel = 5
 
 // AwaitsData reports whether no job may use the volume with a key, because it would be empty by accident. The volume
 // need not exist.
@@ -82,7 +80,7 @@ func (s *Snapshot) interpolatedImageTrouble(n *Node, k JobKey, group string, ind
 // noteDataLoss makes the jobs of a volume that is being deleted wait, if it is deleted because its data is unavailable.
 func (t *tx) noteDataLoss(v *Volume) {
 	s := t.next
-	if s.meta.Level < recoveryLevel || v == nil || v.NodeID == "" {
+	if s.meta.Level < feature.VolumeRecovery || v == nil || v.NodeID == "" {
 		return
 	}
 
@@ -101,7 +99,7 @@ func (t *tx) noteDataLoss(v *Volume) {
 // Its allocations then wait for it indefinitely.
 func (s *Snapshot) lostOnLiveNode(v *Volume) bool {
 	n, primary := s.Node(v.NodeID), v.Pool.Primary()
-	if s.meta.Level < recoveryLevel || n == nil || n.Status != NodeStatusReady || primary == nil {
+	if s.meta.Level < feature.VolumeRecovery || n == nil || n.Status != NodeStatusReady || primary == nil {
 		return false
 	}
 
@@ -144,7 +142,7 @@ type NoteVolumeDir struct {
 }
 
 func (c NoteVolumeDir) info() commandInfo {
-	return commandInfo{kind: "NoteVolumeDir", level: recoveryLevel, at: c.Time, leader: true, term: c.Term}
+	return commandInfo{kind: "NoteVolumeDir", level: feature.VolumeRecovery, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c NoteVolumeDir) apply(t *tx) (any, error) {
@@ -257,7 +255,7 @@ type ResumeVolume struct {
 }
 
 func (c ResumeVolume) info() commandInfo {
-	return commandInfo{kind: "ResumeVolume", level: recoveryLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "ResumeVolume", level: feature.VolumeRecovery, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Key}
 }
 
@@ -295,14 +293,14 @@ type AdoptVolume struct {
 }
 
 func (c AdoptVolume) info() commandInfo {
-	return commandInfo{kind: "AdoptVolume", level: recoveryLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "AdoptVolume", level: feature.VolumeRecovery, at: c.Time, request: c.RequestID,
 		object: "volume " + c.Name}
 }
 
 func (c AdoptVolume) apply(t *tx) (any, error) {
 	v := &Volume{Name: c.Name, Namespace: c.Namespace, Pool: &PoolVolume{}}
 	key := t.next.VolumeKey(c.Namespace, c.Name, true)
-	if n := t.next.Node(c.NodeID); n != nil && n.Level < recoveryLevel {
+	if n := t.next.Node(c.NodeID); n != nil && n.Level < feature.VolumeRecovery {
 		return nil, volumeError("adopt", key)(fmt.Errorf("the agent of node %s is too old; upgrade it: %w", n.Name,
 			ErrConflict))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -174,13 +175,10 @@ func (l *Link) checkFresh(resp *api.PollResponse) (registered bool, err error) {
 	return true, nil
 }
 
-// podsLevel is the feature level from which nodes are assigned pod subnets.
-const podsLevel = 3
-
 // needsReregister reports whether the feature level has risen since the node registered, such that the cluster can now
 // store more of the fingerprint or assign a pod subnet.
 func (l *Link) needsReregister(level int) bool {
-	getsSubnet := l.cfg.Given != nil && l.session.level < podsLevel && level >= podsLevel
+	getsSubnet := l.cfg.Given != nil && l.session.level < feature.PodSubnets && level >= feature.PodSubnets
 	return l.registered != nil && level > l.session.level && (getsSubnet ||
 		l.registered.AtLevel(l.session.level) != l.registered)
 }

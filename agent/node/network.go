@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
@@ -69,7 +70,7 @@ func (c *Client) AccessLog() (*os.File, error) {
 }
 
 // hasDNS reports whether this node provides DNS service discovery to its tasks.
-func (c *Client) hasDNS() bool { return c.edge != nil && c.clusterLevel() >= podsLevel }
+func (c *Client) hasDNS() bool { return c.edge != nil && c.clusterLevel() >= feature.PodSubnets }
 
 // NamesProblem returns why DNS resolution fails on this node, or "" if it works or is not needed.
 func (c *Client) NamesProblem() string {

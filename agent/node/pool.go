@@ -11,15 +11,13 @@ import (
 	"github.com/drover-io/drover/agent/node/internal/poolvol"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
 )
-
-// poolLevel is the feature level that introduced pool volumes.
-const poolLevel = 4
 
 func (c Config) poolConfig() pool.Config {
 	return pool.Config{Dir: c.StoragePoolDir(), Size: int64(c.Client.StoragePool.SizeMB) << 20,
@@ -41,7 +39,7 @@ func (c *Client) openPool(ctx context.Context) (err error) {
 }
 
 func (c *Client) poolSession() (poolvol.Session, bool) {
-	if c.clusterLevel() < poolLevel || c.pollCtx.Err() != nil {
+	if c.clusterLevel() < feature.PoolVolumes || c.pollCtx.Err() != nil {
 		return poolvol.Session{}, false
 	}
 	_, leader := c.Leader()

@@ -6,19 +6,17 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
-// budgetLevel is the feature level from which the leader grants restarts.
-const budgetLevel = 4
-
 // budgeted reports whether restarts must wait for the leader's grant. It returns true while the feature level is
 // unknown.
 func (c *Client) budgeted() bool {
 	level := c.clusterLevel()
-	return level == 0 || level >= budgetLevel
+	return level == 0 || level >= feature.RestartBudget
 }
 
 // readVariables fetches the variables that a task reads from the servers.

@@ -4,20 +4,17 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// duplicateLifetime is how long a copy is reported after its last attempt to start.
-	duplicateLifetime = time.Minute
-	// duplicateLevel is the first feature level whose agents understand api.RegisterResponse.Duplicate.
-	duplicateLevel = 5
-)
+// duplicateLifetime is how long a copy is reported after its last attempt to start.
+const duplicateLifetime = time.Minute
 
 // superseded reports whether n registers from another machine than old, with a data directory that has not seen old's
 // last start.
 func superseded(old, n *state.Node) bool {
-	return old != nil && n.Level >= duplicateLevel && n.PeerAddr != old.PeerAddr && n.BootID != old.BootID &&
+	return old != nil && n.Level >= feature.DuplicateNodes && n.PeerAddr != old.PeerAddr && n.BootID != old.BootID &&
 		n.Boot <= old.Boot
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -190,7 +191,7 @@ func (s *Server) Keys() *api.KeysView {
 // because a node that gets no keys is locked out.
 func (s *Server) NewKeys() (*state.Keyring, error) {
 	snap := s.store.Snapshot()
-	if snap.Level() < trustLevel {
+	if snap.Level() < feature.Trust {
 		return nil, api.NewError(api.CodeConflict, "upgrade all servers first",
 			"the servers are running an older version")
 	}
@@ -204,7 +205,7 @@ func (s *Server) NewKeys() (*state.Keyring, error) {
 		}
 	}
 	for n := range snap.Nodes() {
-		if n.Status == state.NodeStatusReady && n.Level < trustLevel {
+		if n.Status == state.NodeStatusReady && n.Level < feature.Trust {
 			return nil, api.NewError(api.CodeConflict, "upgrade that agent first",
 				"the agent on node %s is running an older version that does not support secure clusters", n.Name)
 		}
@@ -216,9 +217,6 @@ func (s *Server) NewKeys() (*state.Keyring, error) {
 	gossip, err := trust.NewGossipKey()
 	return &state.Keyring{Certificate: authority.Certificate, Key: authority.Key, GossipKey: gossip}, err
 }
-
-// trustLevel is the first feature level that supports secure clusters.
-const trustLevel = 3
 
 // NextKeys generates the CA and gossip key for the next rotation.
 func (s *Server) NextKeys(distrust bool) (*state.KeyTurn, error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -53,7 +54,7 @@ func (s *Server) MayBeRemoved() bool {
 // back or because they were removed below feature level 4.
 func (t *term) completeRemovals(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
-	if snap.Level() < wantedLevel {
+	if snap.Level() < feature.WantedServers {
 		return nil
 	}
 	for n := range snap.PresentNodes() {

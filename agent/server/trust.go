@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -18,7 +19,7 @@ const maxSeedServers = 5
 // initTrust stores the keys that the bootstrapping server generated, once the feature level allows it.
 func (t *term) initTrust(ctx context.Context) error {
 	own, snap := t.s.cfg.Trust, t.s.store.Snapshot()
-	if own == nil || snap.Keyring() != nil || snap.Level() < trustLevel {
+	if own == nil || snap.Keyring() != nil || snap.Level() < feature.Trust {
 		return nil
 	}
 	if founding, fromToken := trust.FoundingOf(own); fromToken {

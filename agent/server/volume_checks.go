@@ -8,16 +8,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// dirCheckInterval is the time between two checks of all directory volumes.
-	dirCheckInterval = 15 * time.Second
-	// dirCheckLevel is the feature level that those checks require of the servers and the node.
-	dirCheckLevel = 5
-)
+// dirCheckInterval is the time between two checks of all directory volumes.
+const dirCheckInterval = 15 * time.Second
 
 // checkVolumeDirs records which directory volumes have disappeared from their nodes, until ctx is canceled.
 func (t *term) checkVolumeDirs(ctx context.Context) error {
@@ -31,7 +28,8 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 		g.SetLimit(maxVolumeOps)
 		for v := range snap.Volumes() {
 			n := snap.Node(v.NodeID)
-			canCheck := n != nil && n.Status == state.NodeStatusReady && min(n.Level, snap.Level()) >= dirCheckLevel
+			canCheck := n != nil && n.Status == state.NodeStatusReady &&
+				min(n.Level, snap.Level()) >= feature.VolumeDirChecks
 			if canCheck && v.Pool == nil && v.Dir != "" {
 				g.Go(func() error { return t.checkVolumeDir(ctx, v, n) })
 			}

@@ -6,20 +6,17 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// wantedLevel is the first feature level that stores the wanted number of servers and replaces failed ones.
-	wantedLevel = 4
-	// startTimeout is how long a machine that has joined as a server may take to start its agent.
-	startTimeout = 2 * time.Minute
-)
+// startTimeout is how long a machine that has joined as a server may take to start its agent.
+const startTimeout = 2 * time.Minute
 
 // failedServers returns the IDs of the servers that a joining machine may replace.
 func (s *Server) failedServers(ctx context.Context) (failed []string) {
 	snap := s.store.Snapshot()
-	if snap.Level() < wantedLevel {
+	if snap.Level() < feature.WantedServers {
 		return nil
 	}
 	peers := map[string]consensus.Peer{}
@@ -61,7 +58,7 @@ func (s *Server) hasFailed(ctx context.Context, m *state.TrustedNode, p consensu
 func (t *term) initWantedServers(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	expect := t.s.cfg.Server.BootstrapExpect
-	if snap.Level() < wantedLevel || snap.WantedServersSet() || expect <= state.DefaultWantedServers {
+	if snap.Level() < feature.WantedServers || snap.WantedServersSet() || expect <= state.DefaultWantedServers {
 		return nil
 	}
 	_, _, err := t.s.commit(ctx, state.SetWantedServers{

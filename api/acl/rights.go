@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/aclrule"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -162,9 +163,6 @@ func (r *Rights) add(p *state.ACLPolicy, rule *state.NamespaceRule) {
 	}
 }
 
-// logsWithFilesLevel is the feature level from which read-fs includes read-logs in the policies that are written.
-const logsWithFilesLevel = 5
-
 // grantedBy returns the capabilities that a rule of a policy names or implies.
 func grantedBy(p *state.ACLPolicy, rule *state.NamespaceRule) capabilities {
 	nomad := p.Semantics == state.SemanticsNomad
@@ -184,7 +182,7 @@ func grantedBy(p *state.ACLPolicy, rule *state.NamespaceRule) capabilities {
 	if granted[api.CapSubmitJob] {
 		granted[api.CapScaleJob], granted[api.CapParseJob] = true, true
 	}
-	if granted[api.CapReadFS] && (nomad || p.WrittenAtLevel >= logsWithFilesLevel) {
+	if granted[api.CapReadFS] && (nomad || p.WrittenAtLevel >= feature.LogsWithFiles) {
 		granted[api.CapReadLogs] = true
 	}
 	if granted[api.CapCSIListVolume] || granted[api.CapCSIReadVolume] || granted[api.CapCSIWriteVolume] {

@@ -15,15 +15,12 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
 const (
-	// csiLevel is the feature level from which the cluster supports CSI.
-	csiLevel = 4
-	// csiGroupLevel is the feature level from which a CSI volume has a group.
-	csiGroupLevel = 5
 	// csiMountWait is how long a node's request waits for a volume to be attached.
 	csiMountWait = 10 * time.Second
 	// csiPluginWait is how long a user's request waits for a plugin. It is below the timeout of the routes.
@@ -223,11 +220,11 @@ func (c *call) expandCSIVolume(old *state.Volume, capacityMB int64) (*api.WriteR
 }
 
 func checkCSILevel(snap *state.Snapshot, what string) error {
-	if snap.Level() >= csiLevel {
+	if snap.Level() >= feature.CSI {
 		return nil
 	}
 	return api.NewError(api.CodeConflict, "upgrade all servers first; see `drover server members`",
-		"%s requires feature level %d, but the cluster is at level %d", what, csiLevel, snap.Level())
+		"%s requires feature level %d, but the cluster is at level %d", what, feature.CSI, snap.Level())
 }
 
 // checkCSISources returns an error unless the caller may use the data that a volume refers to, and resolves the name of

@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -57,9 +58,9 @@ func (c *call) checkMountGroup(snap *state.Snapshot, v *state.Volume) error {
 	}
 	switch p := c.csiPlugins(snap)[v.CSI.PluginID]; {
 	case v.GID == 0:
-	case snap.Level() < csiGroupLevel:
+	case snap.Level() < feature.CSIRecovery:
 		return api.NewError(api.CodeConflict, "upgrade all servers first; see `drover server members`",
-			"volume %s: gid requires feature level %d", v.Name, csiGroupLevel)
+			"volume %s: gid requires feature level %d", v.Name, feature.CSIRecovery)
 	case p != nil && slices.ContainsFunc(p.Nodes, unable):
 		return api.NewError(api.CodeInvalid, "remove gid, and change the files' group in a prestart task",
 			"volume %s: plugin %s does not have the capability VOLUME_MOUNT_GROUP", v.Name, p.ID)

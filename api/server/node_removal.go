@@ -4,11 +4,9 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
-
-// tombstoneLevel is the feature level from which a removed node leaves a tombstone.
-const tombstoneLevel = 4
 
 func removalHandlers() handlers {
 	return handlers{
@@ -60,12 +58,12 @@ func (c *call) checkRemovable(snap *state.Snapshot, m *knownAgent) error {
 	case !snap.Secured() && snap.Keyring() != nil:
 		return api.NewError(api.CodeConflict, "wait until `drover operator ca status` shows that it is secure",
 			"cannot remove %s while the cluster is being secured", m.name)
-	case !snap.Secured() && snap.Level() < tombstoneLevel:
+	case !snap.Secured() && snap.Level() < feature.NodeRemoval:
 		e := api.NewError(api.CodeConflict,
 			"upgrade all servers first; until then use `drover agent leave --drain` or `drover node lost`",
 			"cannot remove %s: an open cluster needs level %d to prevent the node from rejoining", m.name,
-			tombstoneLevel)
-		e.RequiredLevel = tombstoneLevel
+			feature.NodeRemoval)
+		e.RequiredLevel = feature.NodeRemoval
 		return e
 	case c.s.b.CheckQuorum != nil:
 		return c.s.b.CheckQuorum(c.ctx, m.id)
@@ -74,7 +72,7 @@ func (c *call) checkRemovable(snap *state.Snapshot, m *knownAgent) error {
 }
 
 func (c *call) commitRemoval(snap *state.Snapshot, m *knownAgent) (*api.WriteResponse, error) {
-	if snap.Level() >= tombstoneLevel {
+	if snap.Level() >= feature.NodeRemoval {
 		return c.commit(state.RemoveNode{
 			RequestID: c.requestID, NodeID: m.id, Name: m.name, Server: m.server, Time: c.s.b.Now(),
 		})

@@ -5,16 +5,14 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
-// ownersLevel is the feature level from which volumes belong to namespaces.
-const ownersLevel = 4
-
 // checkVolumeWrite returns an error unless the caller may change volumes in all of the namespaces.
 func (c *call) checkVolumeWrite(snap *state.Snapshot, namespaces ...string) error {
-	if snap.Level() < ownersLevel { // volumes belong to the whole cluster
+	if snap.Level() < feature.VolumeOwners { // volumes belong to the whole cluster
 		return c.checkNamespace("")
 	}
 	for _, namespace := range namespaces {
@@ -132,7 +130,7 @@ func (c *call) withClaims(snap *state.Snapshot, job *state.Job) *state.Snapshot 
 
 // claimableVolumes returns the names of the volumes that claimVolumes would claim, and its notes.
 func (c *call) claimableVolumes(snap *state.Snapshot, job *state.Job) (names, notes []string) {
-	if snap.Level() < ownersLevel {
+	if snap.Level() < feature.VolumeOwners {
 		return nil, nil
 	}
 	for _, use := range job.VolumeUses() {

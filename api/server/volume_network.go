@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/netshare"
 	"github.com/drover-io/drover/state"
 )
@@ -35,7 +36,7 @@ func createNetworkVolume(c *call, snap *state.Snapshot, req *api.VolumeCreateReq
 	if req.NodeID != "" || req.NodePool != "" || len(req.Constraints) > 0 || req.Policy != nil {
 		err = errors.New("a network share is not on a node, so it has no node, constraints, replicas or snapshots")
 	}
-	if err == nil && snap.Level() >= ownersLevel {
+	if err == nil && snap.Level() >= feature.VolumeOwners {
 		_, err = c.s.shareLogin(snap, v.Network)
 	}
 	if err != nil {

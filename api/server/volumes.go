@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -127,7 +128,7 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	if err := c.checkVolumeWrite(snap, namespace); err != nil {
 		return nil, err
 	}
-	if snap.Level() >= ownersLevel {
+	if snap.Level() >= feature.VolumeOwners {
 		v.Namespace = namespace
 	} else { // this feature level cannot store the capacity, and has no quota to count it against
 		v.CapacityMinMB, v.CapacityMaxMB = 0, 0

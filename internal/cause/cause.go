@@ -1,10 +1,12 @@
 package cause
 
+import "github.com/drover-io/drover/internal/feature"
+
 // Code identifies why something happened. Codes are stored and sent, so their values must not change.
 type Code string
 
 // Level is the feature level from which rows and commands may contain codes.
-const Level = 5
+const Level = feature.Causes
 
 // AtLevel returns the code, or "" if a cluster at the given feature level cannot store it.
 func (c Code) AtLevel(level int) Code {

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	grantsLevel = 5  // the feature level from which a node's templates can read other namespaces
-	maxRefusals = 50 // the number of refused reads that are reported for a job
-)
+const maxRefusals = 50 // the number of refused reads that are reported for a job
 
 // checkAccess reports the required variables that a job's tasks may not read, and returns the others. Whether the
 // former exist is not for the submitter to know.
@@ -78,7 +76,7 @@ func describeRefusal(job *state.Job, t *state.Task, v jobspecs.RequiredVariable)
 
 func oldNodeWarning(snap *state.Snapshot) []string {
 	for n := range snap.PresentNodes() {
-		if n.Level < grantsLevel {
+		if n.Level < feature.VariableGrants {
 			return []string{"templates that read another namespace fail on older agents, such as that of node " +
 				n.Name + "; upgrade them"}
 		}

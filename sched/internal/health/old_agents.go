@@ -4,17 +4,15 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
-
-// From this level on, an agent corrects shared IP addresses and sends a route only to the block that declares it.
-const separateBackendsLevel = 5
 
 // checkOldAgents warns about faults that remain on a node until its agent is upgraded.
 func (o *overview) checkOldAgents(routes []state.IngressRoute) {
 	var old []*state.Node
 	for n := range o.snap.Nodes() {
-		if n.Level < separateBackendsLevel && n.Status == state.NodeStatusReady {
+		if n.Level < feature.SeparateBackends && n.Status == state.NodeStatusReady {
 			old = append(old, n)
 		}
 	}

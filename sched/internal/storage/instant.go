@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
-
-// instantLevel is the feature level of agents that snapshot and replicate the volumes of an allocation at one instant.
-const instantLevel = 5
 
 // writtenWithOthers reports whether an allocation writes to a volume and to another one.
 func (u *unit) writtenWithOthers(v *state.Volume) bool {
@@ -19,7 +17,7 @@ func (u *unit) writtenWithOthers(v *state.Volume) bool {
 
 // separates reports whether a node's agent is too old to keep the volumes of a unit at one instant. n may be nil.
 func (u *unit) separates(n *state.Node) bool {
-	return n != nil && n.Level < instantLevel && u.any(u.writtenWithOthers)
+	return n != nil && n.Level < feature.PoolInstant && u.any(u.writtenWithOthers)
 }
 
 // inspectInstant warns of nodes that replicate or snapshot the volume apart from those that are written with it.

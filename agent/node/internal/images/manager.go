@@ -16,14 +16,13 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
 const (
-	// minLevel is the feature level that the cluster requires to store images.
-	minLevel = 2
 	// failureCooldown is how long to wait before retrying an image that could not be fetched or announced.
 	failureCooldown = time.Minute
 	// maxFetches limits concurrent background fetches. Fetches that tasks are waiting for do not count.
@@ -300,12 +299,12 @@ func (m *Manager) Import(
 func (m *Manager) waitForLevel(ctx context.Context) error {
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		level := m.cfg.Level()
-		if level >= minLevel {
+		if level >= feature.Images {
 			return nil
 		}
 		if time.Now().After(deadline) {
 			return api.NewError(api.CodeUnavailable, "upgrade every server, then try again",
-				"the cluster is at feature level %d, but storing images requires level %d", level, minLevel)
+				"the cluster is at feature level %d, but storing images requires level %d", level, feature.Images)
 		}
 		if err := pause.For(ctx, 100*time.Millisecond); err != nil {
 			return err

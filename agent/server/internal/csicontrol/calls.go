@@ -6,15 +6,13 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/csivolumes"
 	"github.com/drover-io/drover/state"
 )
 
 // Dialer returns a client for the controller that a task runs.
 type Dialer func(t *state.CSIPluginTask) csi.Controller
-
-// createdOnLevel is the feature level of state.CSIVolume.CreatedOn.
-const createdOnLevel = 5
 
 var errControllerLost = errors.New("the controller has become unavailable")
 
@@ -119,7 +117,7 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 	case c.Step == state.CSIStepCreate:
 		err = create(ctx, controller, v, row, &result)
 		mayBeLocal := snap.CSIPlugins()[row.CSI.PluginID].ControllerScope(c.Controller) != ""
-		if mayBeLocal && len(result.Topologies) == 0 && snap.Level() >= createdOnLevel {
+		if mayBeLocal && len(result.Topologies) == 0 && snap.Level() >= feature.CSICreatedOn {
 			result.CreatedOn = c.Controller.HostID
 		}
 	case c.Step == state.CSIStepValidate:

@@ -3,17 +3,15 @@ package pools
 import (
 	"slices"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
-// damageLevel is the feature level from which reports of damage and of units are stored.
-const damageLevel = 5
-
-// limitDamageReport reduces the fields from damageLevel to what a cluster of some level can store.
+// limitDamageReport reduces the fields from feature.PoolDamage to what a cluster of some level can store.
 func limitDamageReport(s *state.PoolStatus, level int) {
 	unit := s.Unit[:min(len(s.Unit), state.MaxPoolVolumes)]
 	s.Unit, s.Repaired = nil, clip(s.Repaired, maxNameBytes)
-	if level < damageLevel {
+	if level < feature.PoolDamage {
 		s.DiskFailed, s.Damaged, s.Unrepairable = false, false, false
 		s.Repaired, s.Mismatch, s.NearlyFull = "", false, false
 		s.SnapshotsMB = 0
@@ -25,7 +23,7 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 	}
 }
 
-// damageDiffers compares the fields from damageLevel.
+// damageDiffers compares the fields from feature.PoolDamage.
 func damageDiffers(a, b *state.PoolStatus) bool {
 	return a.DiskFailed != b.DiskFailed || a.Damaged != b.Damaged || a.Unrepairable != b.Unrepairable ||
 		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit) ||

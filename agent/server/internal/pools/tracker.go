@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -87,7 +88,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date int64) state.PoolReport {
 	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore}
 	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
-	r.Foreign = s.Foreign && snap.Level() >= damageLevel
+	r.Foreign = s.Foreign && snap.Level() >= feature.PoolDamage
 	limitDamageReport(&r.Status, snap.Level())
 	r.Status.Keeps = nil
 	for _, name := range s.Keeps[:min(len(s.Keeps), maxKeeps)] {

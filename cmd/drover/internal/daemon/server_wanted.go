@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,9 +68,6 @@ voters. Changing the number does not add or remove servers.`,
 	return cmd
 }
 
-// wantedServersLevel is the feature level that introduced the desired number of servers.
-const wantedServersLevel = 4
-
 // explainWantedError replaces the state machine's error for a cluster whose feature level is too low. It returns other
 // errors unchanged.
 func explainWantedError(err error) error {
@@ -78,7 +76,7 @@ func explainWantedError(err error) error {
 	}
 	e := api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
 		"setting the desired number of servers needs level %d, and the cluster is at a lower feature level",
-		wantedServersLevel)
-	e.RequiredLevel = wantedServersLevel
+		feature.WantedServers)
+	e.RequiredLevel = feature.WantedServers
 	return e
 }

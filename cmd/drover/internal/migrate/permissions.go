@@ -7,19 +7,17 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 )
 
-// policiesLevel is the feature level from which policies keep Nomad's meaning, and roles their IDs.
-const policiesLevel = 5
-
-// findOldServer records a server that keeps the cluster below policiesLevel.
+// findOldServer records a server that keeps the cluster below feature.PolicySemantics.
 func (m *migration) findOldServer(ctx context.Context) error {
 	all, err := m.drover.AgentMembers(ctx)
 	if err != nil {
 		return err
 	}
 	for _, a := range all.Members {
-		if a.Server && a.Status == api.MemberAlive && a.Level < policiesLevel {
+		if a.Server && a.Status == api.MemberAlive && a.Level < feature.PolicySemantics {
 			m.oldServer = a.Name
 		}
 	}
@@ -36,7 +34,7 @@ func (m *migration) checkWrite(kind string) error {
 		return fmt.Errorf("permission denied: writing it requires %s; use a management token of Drover", needed)
 	case kind == kindPolicy && m.oldServer != "":
 		return fmt.Errorf("keeping its meaning requires feature level %d; upgrade the servers, including %s",
-			policiesLevel, m.oldServer)
+			feature.PolicySemantics, m.oldServer)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
@@ -24,8 +25,6 @@ const (
 	// removalTimeout limits the wait for a removal. Key rotation waits a minute for a node that has just become
 	// unreachable.
 	removalTimeout = 3 * time.Minute
-	// stopsTasksLevel is the lowest feature level at which a removed agent stops its tasks.
-	stopsTasksLevel = 4
 )
 
 // remover holds the flags and the state of `drover node remove`.
@@ -117,7 +116,7 @@ func (r *remover) prepare(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.oldAgent = n.Node.Level < stopsTasksLevel
+		r.oldAgent = n.Node.Level < feature.NodeRemoval
 	}
 	steps, err := r.planDrain(ctx)
 	if err != nil {

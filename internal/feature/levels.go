@@ -1,0 +1,68 @@
+package feature
+
+// Level 2 adds:
+//   - affinities, spreads, reserved cores, millicores, memory_max and devices
+//   - the scheduler configuration and node pools
+//   - the cluster's epoch, and nodes that change their address
+//   - the last output of failed tasks
+//   - columnar reports and plans, packed registrations, and several registrations in one entry
+//   - the check of a leader's command against the term of its own entry
+const (
+	Images = 2 // the cluster stores imported images
+)
+
+// Level 3 adds Unicode names for jobs, groups and tasks, and the fields that zero-downtime updates need. Those fields
+// are marked "from level 3 on".
+const (
+	PodSubnets = 3 // nodes are assigned pod subnets
+	Trust      = 3 // secure clusters
+)
+
+// Level 4 adds the fields marked "from level 4 on", and:
+//   - check IDs, template dependencies, and in-place rollouts of check updates
+//   - ownership of host names and ingress ports by namespaces (ingress_claims.go)
+//   - interpolated service names and networks, and one static port on several host networks (net_service_name.go)
+//   - stored Traefik configurations, entry points and tag prefixes (ingress_traefik_config.go, ingress_entry_points.go)
+//   - web UI logins for all users (acl_login.go)
+//   - scaling blocks, and counts that change without a new version (job_scaling.go)
+//   - resizing in place and vertical scaling (plan_resize.go, job_task_scaling.go)
+//   - singletons with their fencing, and ordered groups (job_singleton.go)
+//   - actions, and slashes in volume names
+//   - locks on variables, the source of policies, and tokens with a stored secret (variable_lock.go, acl_token.go)
+//   - ACME certificates for the API (ingress_certificate_api.go)
+//   - garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping
+const (
+	CSI              = 4 // CSI plugins and volumes
+	NodeExec         = 4 // alloc-exec no longer includes alloc-node-exec
+	NodeRemoval      = 4 // a removed node leaves a tombstone, and its agent stops its tasks
+	PoolVolumes      = 4 // volumes in storage pools
+	RemoteVolumes    = 4 // volumes on file servers and other storage systems
+	RestartBudget    = 4 // the leader grants restarts within the disruption budget
+	TokenRenewal     = 4 // login tokens expire and can be renewed
+	VolumeClaims     = 4 // allocations on a down node keep their volumes
+	VolumeOwners     = 4 // volumes belong to namespaces
+	WantedServers    = 4 // the wanted number of servers is stored, and a joining machine replaces a failed one
+	WorkloadIdentity = 4 // workload identities, their signing keys and their policies
+)
+
+// Level 5 adds the fields and behavior marked "from level 5 on".
+const (
+	Alerts           = 5 // the cluster stores alerts and their settings
+	Causes           = 5 // rows store a code next to the messages that decisions depend on
+	Conditions       = 5 // nodes register their conditions
+	CSICreatedOn     = 5 // state.CSIVolume.CreatedOn
+	CSIRecovery      = 5 // a forced detach is recorded and timed, and volumes have SourceTopologies and a group
+	DialBack         = 5 // agents implement DialBack
+	DuplicateNodes   = 5 // agents understand api.RegisterResponse.Duplicate
+	Isolation        = 5 // network isolation of namespaces
+	LockOnly         = 5 // a variable's lock can change without a new version
+	LogsWithFiles    = 5 // read-fs includes read-logs in the policies that are written
+	PolicySemantics  = 5 // policies have Semantics and apply to templates, and imported roles keep their IDs
+	PoolCopies       = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer
+	PoolDamage       = 5 // reports of damage and of units are stored
+	PoolInstant      = 5 // agents snapshot and replicate the volumes of an allocation at one instant
+	SeparateBackends = 5 // agents correct shared IP addresses and send a route only to the block that declares it
+	VariableGrants   = 5 // a node's templates can read other namespaces
+	VolumeDirChecks  = 5 // the leader has nodes check the directories of volumes
+	VolumeRecovery   = 5 // jobs wait for a volume's data instead of starting without it
+)
