@@ -8,12 +8,11 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/miekg/dns"
-	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/gauge"
@@ -145,13 +144,13 @@ func (n *networkBench) measureConnections(calls int) error {
 	return nil
 }
 
-// measureThroughput compares the throughput between two nodes over the overlay and over plain routes. It alternates
+// measureThroughput compares the throughput between two pods with that between their nodes. It alternates
 // between the two, so that other load on the host affects both.
 func (n *networkBench) measureThroughput(ctx context.Context, size int64) error {
 	const rounds = 5
 	overlay := n.newResult("overlay", "MB/s")
-	plain := n.newResult("plain-routes", "MB/s")
-	ratio := n.newTarget("overlay-to-plain-routes", "×", atLeast, 0.85)
+	plain := n.newResult("host-network", "MB/s")
+	ratio := n.newTarget("overlay-to-host-network", "×", atLeast, 0.85)
 	from, to := n.pods[0], n.pods[1]
 	for range n.runs {
 		var overlayRates, plainRates []float64
@@ -161,12 +160,9 @@ func (n *networkBench) measureThroughput(ctx context.Context, size int64) error 
 				return err
 			}
 			overlayRates = append(overlayRates, rate)
-			undo, err := n.addPlainRoutes(from, to)
+
+			rate, err = send(ctx, n.onHost(from), n.onHost(to), size/rounds)
 			if err != nil {
-				return err
-			}
-			rate, err = send(ctx, from, to, size/rounds)
-			if err := errors.Join(err, undo()); err != nil {
 				return err
 			}
 			plainRates = append(plainRates, rate)
@@ -243,32 +239,12 @@ func (n *networkBench) measurePodSetup() error {
 	return net.Close()
 }
 
-// addPlainRoutes routes the packets between two pods without encapsulation, until undo is called.
-func (n *networkBench) addPlainRoutes(a, b testbed.Pod) (undo func() error, err error) {
-	var undos []func() error
-	undo = func() (err error) {
-		for _, u := range undos {
-			err = errors.Join(err, u())
-		}
-		return err
-	}
-	for _, pair := range [][2]testbed.Pod{{a, b}, {b, a}} {
-		ns, err := netns.GetFromPath(n.bed.Node(pair[0].NodeName).NetNS())
-		if err != nil {
-			return nil, errors.Join(err, undo())
-		}
-		h, err := netlink.NewHandleAt(ns)
-		if err := errors.Join(err, ns.Close()); err != nil {
-			return nil, errors.Join(err, undo())
-		}
-		route := &netlink.Route{Gw: n.bed.Node(pair[1].NodeName).IP,
-			Dst: &net.IPNet{IP: net.ParseIP(pair[1].Address).To4(), Mask: net.CIDRMask(32, 32)}}
-		if err := h.RouteAdd(route); err != nil {
-			return nil, errors.Join(err, undo())
-		}
-		undos = append(undos, func() error { defer h.Close(); return h.RouteDel(route) })
-	}
-	return undo, nil
+// onHost returns a pod as if it used the network of its node.
+func (n *networkBench) onHost(p testbed.Pod) testbed.Pod {
+	node := n.bed.Node(p.NodeName)
+	p.NetNS, p.Ports = node.NetNS(), slices.Clone(p.Ports)
+	p.Ports[0].AllocIP = node.IP.String()
+	return p
 }
 
 // send sends size bytes from one allocation to another and returns the throughput in MB/s.
