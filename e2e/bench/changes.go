@@ -84,8 +84,7 @@ func (w *ruleWatcher) watch(ctx context.Context, i int, m *testbed.Machine) erro
 		if err != nil {
 			return err
 		}
-		var watching sync.WaitGroup // never waited for; the goroutine exits with ctx
-		watching.Go(func() {
+		go func() { // exits with ctx
 			for range transactions {
 				w.mu.Lock()
 				w.latest = time.Now()
@@ -94,7 +93,7 @@ func (w *ruleWatcher) watch(ctx context.Context, i int, m *testbed.Machine) erro
 				}
 				w.mu.Unlock()
 			}
-		})
+		}()
 		return nil
 	})
 }

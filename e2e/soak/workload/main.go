@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -39,8 +38,7 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		var serving sync.WaitGroup // never waited for; exits with the process
-		serving.Go(func() { log.Fatal((&http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}).Serve(ln)) })
+		go func() { log.Fatal((&http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}).Serve(ln)) }() // exits with the process
 	}
 	for <-signals == syscall.SIGHUP {
 		p.Reload()
