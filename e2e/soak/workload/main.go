@@ -38,7 +38,8 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		go func() { log.Fatal((&http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}).Serve(ln)) }() // exits with the process
+		server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
+		go func() { log.Fatal(server.Serve(ln)) }() // exits with the process
 	}
 	for <-signals == syscall.SIGHUP {
 		p.Reload()
