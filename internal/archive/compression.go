@@ -13,6 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
+
+	"github.com/drover-io/drover/internal/capped"
 )
 
 const (
@@ -33,6 +35,9 @@ func Detect(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 		if err := claim.Grow(ctx, readerMemory+window, wait); err != nil {
 			return fmt.Errorf("%w: %w", ErrBusy, err)
 		}
+		if window > maxWindow/8 { // the window of the previous archive may not be collected yet
+			capped.MakeRoom(window)
+		}
 		return nil
 	}
 	if err := reserve(0, memoryWait); err != nil {
@@ -44,7 +49,7 @@ func Detect(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 		claim.Release()
 		return nil, err
 	}
-	return claimed{plain, claim}, nil
+	return &claimed{plain, claim}, nil
 }
 
 func detect(r io.Reader, reserve reserveFunc) (io.ReadCloser, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/bits"
 	"time"
 
@@ -55,10 +56,12 @@ type claimed struct {
 	claim *limit.Claim
 }
 
-// Close implements io.Closer.
-func (c claimed) Close() error {
-	defer c.claim.Release()
-	return c.ReadCloser.Close()
+// Close implements io.Closer. It drops the decoder, which keeps its window, before the next archive gets that memory.
+func (c *claimed) Close() error {
+	err := c.ReadCloser.Close()
+	c.ReadCloser = io.NopCloser(readerFunc(func([]byte) (int, error) { return 0, fs.ErrClosed }))
+	c.claim.Release()
+	return err
 }
 
 // reserveFunc raises the memory of an archive by the size of a window, waiting at most the given time.

@@ -39,6 +39,18 @@ func target(limit, live int64) int64 {
 	return max(limit/2, usable-childBytes, min(live+minGarbage, usable-minChildBytes))
 }
 
+// MakeRoom collects garbage now if allocating n bytes would bring the process close to its memory limit. The collector
+// would start only after the allocation, and a large buffer can be filled before it finishes.
+func MakeRoom(n int) {
+	sizes := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(sizes)
+	used := int(sizes[0].Value.Uint64() - sizes[1].Value.Uint64())
+
+	if limit := min(int(debug.SetMemoryLimit(-1)), AvailableMemory()); used+2*n > limit {
+		debug.FreeOSMemory()
+	}
+}
+
 // AvailableMemory returns the bytes of the machine's memory, or the limit of this process's cgroup if that is lower.
 func AvailableMemory() int {
 	var info unix.Sysinfo_t

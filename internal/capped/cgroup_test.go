@@ -2,8 +2,10 @@ package capped
 
 import (
 	"math"
+	"runtime/debug"
 	"testing"
 	"testing/fstest"
+	"weak"
 )
 
 func TestCgroupLimit(t *testing.T) {
@@ -25,5 +27,20 @@ func TestTargetStaysAboveALargeHeap(t *testing.T) {
 		if got := target(512<<20, live<<20) >> 20; got != want {
 			t.Errorf("%d MiB live: the target is %d MiB, want %d", live, got, want)
 		}
+	}
+}
+
+func TestMakeRoomCollectsOnlyNearTheLimit(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(512 << 20))
+	previous := weak.Make(new([1 << 20]byte))
+
+	MakeRoom(1 << 20)
+	if previous.Value() == nil {
+		t.Error("a small allocation caused a collection")
+	}
+	MakeRoom(256 << 20)
+	if previous.Value() != nil {
+		t.Error("the previous buffer was not collected")
 	}
 }
