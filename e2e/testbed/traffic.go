@@ -37,7 +37,7 @@ func GetFrom(ctx context.Context, netns, addr string) (Reply, error) {
 	return GetVia(ctx, &http.Transport{DisableKeepAlives: true, DialContext: dial}, addr, "")
 }
 
-// GetVia is like Get, with the given transport and no timeout of its own.
+// GetVia is like Get, with the given transport and no timeout.
 func GetVia(ctx context.Context, transport http.RoundTripper, addr, host string) (r Reply, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr, nil)
 	if err != nil {

@@ -13,7 +13,8 @@ func TestLikelyPort(t *testing.T) {
 }
 
 func TestClassDoesNotAllocate(t *testing.T) {
-	if allocs := testing.AllocsPerRun(10, func() { Class(HTTPS) }); allocs > 0 {
-		t.Errorf("got %v allocations, want none", allocs)
+	var class string
+	if allocs := testing.AllocsPerRun(10, func() { class = Class(HTTPS) }); allocs > 0 || class != HTTPS {
+		t.Errorf("got %q with %v allocations, want %q with none", class, allocs, HTTPS)
 	}
 }
