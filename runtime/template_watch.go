@@ -333,7 +333,7 @@ func splayOf(spec *state.Task, changed []int) time.Duration {
 }
 
 // restartReason names the changed templates and reports whether one of them restarts the task. The suffix " changed"
-// must stay: state.TaskEvent.VoluntaryRestart matches it.
+// must stay: cause.OfRestart matches it below level 5.
 func restartReason(spec *state.Task, changed []int) (reason string, restarts bool) {
 	var names []string
 	for _, i := range changed {

@@ -317,7 +317,7 @@ func (r *Runner) RestartForVolume(use VolumeUse, reason string) {
 	a.saveBestEffort(func(rec *record) {
 		for _, t := range rec.group().Tasks {
 			if t.Name == use.Task || slices.Contains(rec.taskVolumeKeys(&t), use.Key) {
-				rec.setTask(t.Name, func(tr *taskRecord) { tr.beginRestart(cause.InputChanged, reason, false) })
+				rec.setTask(t.Name, func(tr *taskRecord) { tr.beginRestart(cause.Other, reason, false) })
 			}
 		}
 	})

@@ -104,6 +104,10 @@ func TestTaskWaitsForItsVolumeAndReleasesItLast(t *testing.T) {
 			b.mounts != 2 {
 			t.Errorf("%d mounts, and the tasks are %+v", b.mounts, tasks)
 		}
+		events = h.view(allocID).Tasks["user"].Events
+		if slices.ContainsFunc(events, state.TaskEvent.VoluntaryRestart) {
+			t.Errorf("the restart counts as requested by a user or a template: %+v", events)
+		}
 
 		h.stop(allocID)
 		h.sleep(time.Hour)
