@@ -235,6 +235,22 @@ func describeField(parent jobField, owner, name string) (f jobField, listed bool
 	return jobField{}, false
 }
 
+// TestUIKnowsClusterFields checks that the web UI's editor does not offer a field that the cluster sets.
+func TestUIKnowsClusterFields(t *testing.T) {
+	source, err := os.ReadFile("../ui/src/components/submission.ts")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, entry := range jobFields {
+		for name := range strings.FieldsSeq(entry.names) {
+			if entry.owner == "Job" && entry.effect == setByCluster && !strings.Contains(string(source), `"`+name+`"`) {
+				t.Errorf("nonSpecFields lacks %s", name)
+			}
+		}
+	}
+}
+
 func readFieldRows(t *testing.T) map[string]fieldRow {
 	t.Helper()
 	data, err := os.ReadFile("../jobspecs/fields.txt")

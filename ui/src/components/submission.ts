@@ -35,6 +35,7 @@ const nonSpecFields = new Set([
   "Warnings",
   "Scaled",
   "Replaces",
+  "Cause",
 ]);
 
 /** Returns the specification part of a job from the API. Scaled groups get the counts that the job declared. */

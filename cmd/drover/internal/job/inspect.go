@@ -50,6 +50,7 @@ func NewInspectCommand(a *cli.App) *cobra.Command {
 			if !s.MachineReadable() {
 				s.JSON = true
 			}
+			job.Cause = "" // older versions reject a job file that has this field
 			return s.PrintNamed(a.Out, job, job.ID, nil)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
