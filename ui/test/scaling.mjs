@@ -71,6 +71,7 @@ describe("scaling", () => {
 
   test("a count within the bounds overrides the autoscaler, until autoscaling is resumed", async () => {
     await page.getByRole("button", { name: "Scale…" }).click();
+    await expectText("Count (currently 3)", "dialog[open]"); // the job may load later than the scaling panel
     assert.equal(await dialog().getByRole("spinbutton").inputValue(), "3");
     for (const count of ["0", "4"]) {
       await dialog().getByRole("spinbutton").fill(count);

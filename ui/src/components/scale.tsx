@@ -16,7 +16,8 @@ const scaleCommand = (job: JobView, group: TaskGroup, count: number | string) =>
 
 /** Changes the count of a group. */
 export function Scale({ job, group }: { job: JobView; group: TaskGroup }) {
-  const [count, setCount] = useState(group.Count);
+  const [entered, setEntered] = useState<number>();
+  const count = entered ?? group.Count; // the autoscaler may change it while the dialog is open
   const bounds = group.Scaling;
   const valid = Number.isInteger(count) && count >= (bounds?.Min ?? 0) && count <= (bounds?.Max ?? Infinity);
   const changed = valid && count !== group.Count;
@@ -28,7 +29,7 @@ export function Scale({ job, group }: { job: JobView; group: TaskGroup }) {
       title={`Scale group ${group.Name}`}
       ready={changed}
       command={scaleCommand(job, group, valid ? count : "…")}
-      onOpen={() => setCount(group.Count)}
+      onOpen={() => setEntered(undefined)}
       run={() => write(jobPath(job, "/scale"), { Count: count, Target: { Group: group.Name } })}
     >
       <label class="form-row">
@@ -40,7 +41,7 @@ export function Scale({ job, group }: { job: JobView; group: TaskGroup }) {
           max={bounds?.Max}
           aria-invalid={!valid}
           value={count}
-          onInput={(e) => setCount(e.currentTarget.valueAsNumber)}
+          onInput={(e) => setEntered(e.currentTarget.valueAsNumber)}
         />
       </label>
       {bounds && (
