@@ -85,12 +85,14 @@ func TestNamedPagesExist(t *testing.T) {
 	}
 }
 
-// TestNamedFilesExist checks that the Go files named in ARCHITECTURE.md exist.
+// TestNamedFilesExist checks that the Go files named in the descriptions of the code exist.
 func TestNamedFilesExist(t *testing.T) {
-	for _, m := range regexp.MustCompile("`([a-z_/]+\\.go)`").FindAllStringSubmatch(markdown(t)["ARCHITECTURE.md"],
-		-1) {
-		if _, err := os.Stat(filepath.Join(root(t), m[1])); err != nil && m[1] != "doc.go" {
-			t.Error("ARCHITECTURE.md:", err)
+	goFile, texts := regexp.MustCompile("`([a-z_/]+\\.go)`"), markdown(t)
+	for _, page := range []string{"ARCHITECTURE.md", "docs/internals/data-flows.md"} {
+		for _, m := range goFile.FindAllStringSubmatch(texts[page], -1) {
+			if _, err := os.Stat(filepath.Join(root(t), m[1])); err != nil && m[1] != "doc.go" {
+				t.Errorf("%s: %v", page, err)
+			}
 		}
 	}
 }
