@@ -56,6 +56,8 @@ func senderOf(body any) string {
 		return req.NodeID
 	case *api.VariablesRequest:
 		return req.NodeID
+	case *api.LogDestinationRequest:
+		return req.NodeID
 	case *api.IdentityRequest:
 		return req.NodeID
 	case *api.ProbeMeRequest:
