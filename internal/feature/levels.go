@@ -49,6 +49,7 @@ const (
 const (
 	Alerts           = 5 // the cluster stores alerts and their settings
 	Causes           = 5 // rows store a code next to the messages that decisions depend on
+	CIPolicy         = 5 // the built-in policy ci
 	Conditions       = 5 // nodes register their conditions
 	CSICreatedOn     = 5 // state.CSIVolume.CreatedOn
 	CSIRecovery      = 5 // a forced detach is recorded and timed, and volumes have SourceTopologies and a group
