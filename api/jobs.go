@@ -135,6 +135,8 @@ type JobSummary struct {
 	JobID     string
 	Summary   map[string]GroupSummary
 	Children  *RunCounts `json:",omitempty"` // set for periodic and parameterized jobs
+	// Condition is empty if the server is too old to derive it.
+	Condition state.JobCondition `json:",omitzero"`
 }
 
 // JobListItem is an entry in a list of jobs.

@@ -15,8 +15,8 @@ func jobHandlers() handlers {
 	return handlers{
 		"job.list":         read(listJobs, watchJobs),
 		"job.statuses":     read(listStatuses, watchJobs),
-		"job.read":         readCachedObject(readJob, watchJob),
-		"job.summary":      read(readSummary, watchJob),
+		"job.read":         readCachedObject(readJob, watchJobAndRuns),
+		"job.summary":      read(readSummary, watchJobAndRuns),
 		"job.allocations":  read(listJobAllocs, watchJob),
 		"job.versions":     read(readJobVersions, watchJob),
 		"job.why":          read(explainJob, nil),
@@ -279,6 +279,6 @@ func readSummary(c *call, snap *state.Snapshot) (*api.JobSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := Summarize(snap, j)
+	s := summaryWithCondition(snap, j)
 	return &s, nil
 }

@@ -125,8 +125,12 @@ func dropColumns(headers []string, rows [][]string, dropOrder []int, limit int) 
 		total, drop := -columnGap, 0
 		for i, head := range headers {
 			width := utf8.RuneCountInString(head)
+			readable := readableColumnWidth
+			if head == "Condition" { // its end matters most, as in "serving v3; v4 failed"
+				readable *= 2
+			}
 			for _, r := range rows {
-				width = max(width, minCellWidth(r[i], readableColumnWidth))
+				width = max(width, minCellWidth(r[i], readable))
 			}
 			total += width + columnGap
 			if dropOrder[i] > dropOrder[drop] {

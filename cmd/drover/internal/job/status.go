@@ -180,6 +180,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
 		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
 		"Status", formatJobStatus(withSleep(st.Status, st.JobSummary), st.Stop, queuedCount(st.JobSummary)),
+		"Condition", formatCondition(st.JobSummary),
 		"Version", strconv.FormatUint(st.Version, 10),
 		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
 	}, slices.Concat(st.outcomeFields(), progressFields(st.JobSummary), st.stackFields(), st.scheduleFields(),
