@@ -209,7 +209,8 @@ func TestHealthNamesAStuckUpdate(t *testing.T) {
 		}
 
 		p := all[0]
-		if p.What != c.what || !strings.Contains(p.Why, c.why) || !strings.Contains(p.Suggestions[0].Command, c.command) {
+		if p.What != c.what || !strings.Contains(p.Why, c.why) ||
+			!strings.Contains(p.Suggestions[0].Command, c.command) {
 			t.Errorf("%s: %+v", c.why, p)
 		}
 	}

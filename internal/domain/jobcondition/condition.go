@@ -110,7 +110,7 @@ func needsPromotion(r *state.Rollout) bool {
 	return false
 }
 
-// servingVersions returns the versions of the ready allocations. During a change, a group that it leaves as it is counts
+// servingVersions returns the versions of the ready allocations. During a change, an unchanged group counts
 // for the stable version, so that a broken version is not said to serve.
 func (s *survey) servingVersions(changing bool) (versions []uint64) {
 	var stable *state.Job
