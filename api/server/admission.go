@@ -41,7 +41,7 @@ func admissions() map[admission]string {
 			csi.volume.create csi.volume.register`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
 		admitVariables: `variable.put variable.revert`,
-		admitDownloads: `image.resolve job.parse job.convert`,
+		admitDownloads: `image.resolve job.parse job.convert job.generate`,
 		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag
 			deployment.promote deployment.fail deployment.pause deployment.health
 			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -62,6 +63,8 @@ type Backend struct {
 
 	// ConvertCompose converts a Compose file to a job file. Every agent, optional.
 	ConvertCompose func(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error)
+	// GenerateJob writes or changes a job file. Every agent, optional.
+	GenerateJob func(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error)
 
 	// ParsePolicy parses an ACL policy file, and FormatPolicy writes one. Servers only, optional.
 	ParsePolicy  func(rules string) (*state.ACLPolicy, error)

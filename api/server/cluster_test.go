@@ -110,7 +110,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.Images = imagesFake{a}
 	b.ResolveImages = imagesFake{a}.resolve
 	b.Volumes, b.ParseFile = volumesFake{}, fakeParseFile
-	b.ConvertCompose = fakeConvertCompose
+	b.ConvertCompose, b.GenerateJob = fakeConvertCompose, fakeGenerateJob
 	b.SendPoolDelta = volumesFake{}.sendPoolDelta
 	b.SyncPool = func(context.Context, *api.PoolSyncRequest) (*api.PoolSyncResponse, error) {
 		return &api.PoolSyncResponse{}, nil

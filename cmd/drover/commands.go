@@ -28,6 +28,7 @@ func commands(a *cli.App) []*cobra.Command {
 		access.NewInviteCommand(a),
 		access.NewLoginCommand(a),
 		daemon.NewAgentCommand(a),
+		job.NewDeployCommand(a),
 		job.NewCommand(a),
 		manifest.NewStackCommand(a),
 		job.NewDeploymentCommand(a),

@@ -10,7 +10,7 @@
 //   - cli: global flags, the API client, contexts, output formats and queries
 //   - access: acl, audit, context, invite, login, ui
 //   - alloc: alloc
-//   - job: job, deployment, ps
+//   - job: job, deploy, deployment, ps
 //   - node: node
 //   - resource: image, ingress, namespace, quota, service, var
 //   - volume: plugin, volume
