@@ -6,11 +6,14 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
@@ -37,7 +40,7 @@ func (t *task) crashTail(ctx context.Context, x Exit) *state.CrashTail {
 		t.awaitOutput(ctx, c.OutputLag())
 	}
 	from := t.a.logIndex(t.name).runStart(t.record().Runs)
-	e := exitEvent(x)
+	e := t.exitEvent(x)
 	tail := state.CrashTail{Time: e.Time, Reason: e.Message, ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM,
 		Unknown: x.Unknown}
 	for i, kind := range []LogKind{Stdout, Stderr} {
@@ -55,6 +58,20 @@ func (t *task) crashTail(ctx context.Context, x Exit) *state.CrashTail {
 		}
 	}
 	return tail.Bound()
+}
+
+// explainExecFormat adds the cause to an exit if the kernel could not execute the task's program. runc and shells
+// report that only in the task's output, after it has started.
+func explainExecFormat(exited *state.TaskEvent, crash *state.CrashTail) {
+	n := len(crash.Stderr)
+	if n == 0 || !strings.HasSuffix(strings.ToLower(crash.Stderr[n-1]), syscall.ENOEXEC.Error()) {
+		return
+	}
+
+	exited.Cause = cause.ExecFormat
+	exited.Message += ": wrong architecture: the program is not built for linux/" + runtime.GOARCH +
+		`, or is a script without "#!"`
+	crash.Reason = exited.Message
 }
 
 // awaitOutput waits until the log files of an exited task stop growing, for at most limit.

@@ -55,6 +55,7 @@ func commonParameters() map[string]queryParameter {
 		"snapshot":     {text, "name of a volume's snapshot"},
 		"volume":       {text, "a VolumeDataRequest as JSON"},
 		"variable":     {text, "also report whether the caller may write the variable with this path"},
+		"reason":       {text, "why the deployment failed; stored from feature level 5 on"},
 		"tag":          {text, "name of a tag"},
 		"version":      {number, "version of the job; defaults to the current version"},
 		"filter": {object{"type": "string", "maxLength": listing.MaxFilterLength},

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,15 +32,25 @@ type versionMonitor struct {
 	revertReason   string                // why the original version failed, if it was reverted
 	waitReason     string                // the dependency wait that was last reported
 	pruned         []state.JobKey        // see MonitorOptions.Pruned
+	createIndex    uint64                // of the job, whose versions start again if it is purged
+
+	failFast   bool
+	faultSince map[string]time.Time // when each current fault was first seen
+	failReason string               // why this monitor failed the deployment; older servers do not store it
 }
 
 // run prints progress until the version reaches an outcome.
 func (m *versionMonitor) run(ctx context.Context) error {
+	m.onCrash = func(x api.AllocListItem) { m.printCrash(ctx, x) }
+
 	var wait time.Duration
 	for {
 		allocs, err := m.poll(ctx, wait)
 		if err != nil {
 			return m.abort(ctx, err, m.detachMessage())
+		}
+		if m.createIndex = cmp.Or(m.createIndex, m.job.CreateIndex); m.createIndex != m.job.CreateIndex {
+			return m.finishSuperseded()
 		}
 		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) {
 			return m.finishSuperseded()
@@ -49,6 +60,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		}
 		m.summaryOnly = totalCount(m.job) > cli.ManyAllocs || m.systemPlan != nil && len(allocs) > cli.ManyAllocs
 		m.printAllocs(allocs)
+		m.printCauses()
 		m.printDependencyWait()
 		m.printPaused()
 		m.extendTimeout()
@@ -58,8 +70,16 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		groups := obs.count()
 		total := sum(groups)
 		m.progress(total.bar(20) + " " + total.summary())
+
 		var result outcome
-		if result, wait = m.evaluate(ctx, groups, total); result != outcomeInProgress {
+		result, wait = m.evaluate(ctx, groups, total)
+		if m.failFast {
+			wait = cmp.Or(wait, stableAfter) // faults age without a change to the job
+			if result, err = m.applyFailFast(ctx, result, total); err != nil {
+				return err
+			}
+		}
+		if result != outcomeInProgress {
 			return m.finish(ctx, result, total)
 		}
 	}
@@ -248,7 +268,12 @@ func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProg
 	case result == outcomeNeedsPromotion:
 		return m.finishCanaries()
 	}
-	return m.finishReady(t)
+
+	err := m.finishReady(t)
+	if !t.batch {
+		m.printURLs(ctx)
+	}
+	return err
 }
 
 // runDurationSuffix returns a clause that reports how many complete allocations were stopped for exceeding
@@ -324,7 +349,7 @@ func (m *versionMonitor) writeFailed(ctx context.Context, failed []api.AllocList
 	for i := range failed {
 		failed[i].ClientDescription = m.deduper.Abbreviate(alloc.SimplifyCheckNames(failed[i].ClientDescription))
 	}
-	writeFailed(m.app.Out, failed, last)
+	writeFailed(m.app.Out, failed, m.unreported(last))
 }
 
 func (m *versionMonitor) finishFailed(ctx context.Context, t groupProgress) error {
