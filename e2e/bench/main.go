@@ -51,6 +51,9 @@ func subcommands() []subcommand {
 			"failover", "the time from a node's loss of power until its allocation runs on another node",
 			"--runs 1", true, failoverFlags,
 		}, {
+			"mistakes", "how soon `drover deploy` names and rolls back each of eight ordinary mistakes",
+			"--only port,crash --verbose", true, mistakesFlags,
+		}, {
 			"services", "the load on a server from 5,000 simulated nodes that watch 10,000 services",
 			"--nodes 100 --services 200", false, servicesFlags,
 		}, {
