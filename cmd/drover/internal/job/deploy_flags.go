@@ -63,6 +63,7 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 
 	f.BoolVar(&o.print, "print", false, "print the job file instead of running it")
 	o.pin.AddFlags(cmd)
+	o.monitor.FailFast = true
 	o.monitor.AddFlags(cmd)
 }
 
