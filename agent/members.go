@@ -35,6 +35,8 @@ type members struct {
 	log    hclog.Logger
 	gossip *gossip.Gossip
 
+	changingTags chan struct{} // semaphore held by changeTags
+
 	// logged records when a conflict was last logged for each node ID, and a missing key under "". It is owned by run.
 	logged        map[string]time.Time
 	conflictSince time.Time // when this node's ID was first reported as taken; owned by run
@@ -70,6 +72,7 @@ func (a *Agent) openGossip() error {
 		return a.cfg.ExplainBind("serf", fmt.Errorf("open gossip: %w", err))
 	}
 	a.members = &members{a: a, log: a.log.Named("members"), gossip: g, logged: map[string]time.Time{}}
+	a.members.changingTags = make(chan struct{}, 1)
 	a.closers = append(a.closers, g.Close)
 	a.addrs.gossip = g.Addr() // the configured port may have been 0
 	a.self.advertiseCluster = a.members.setCluster
@@ -255,24 +258,28 @@ func (m *members) NameOf(id string) string {
 // Ping reports whether a node responds to a gossip ping.
 func (m *members) Ping(id string) bool { return m.gossip.Ping(id) }
 
-// SetBootstrapped advertises whether this server has a Raft log.
-func (m *members) SetBootstrapped(has bool) error {
-	t := m.gossip.Tags()
-	if t.Bootstrapped == has {
+// changeTags advertises a change of this agent's tags, without undoing a concurrent one.
+func (m *members) changeTags(change func(*gossip.Tags)) error {
+	m.changingTags <- struct{}{}
+	defer func() { <-m.changingTags }()
+
+	old := m.gossip.Tags()
+	next := old
+	change(&next)
+	if next == old {
 		return nil
 	}
-	t.Bootstrapped = has
-	return m.gossip.UpdateTags(t)
+	return m.gossip.UpdateTags(next)
+}
+
+// SetBootstrapped advertises whether this server has a Raft log.
+func (m *members) SetBootstrapped(has bool) error {
+	return m.changeTags(func(t *gossip.Tags) { t.Bootstrapped = has })
 }
 
 // SetHistory advertises the epoch and restore generation of this server's state.
 func (m *members) SetHistory(epoch string, generation uint64) error {
-	t := m.gossip.Tags()
-	if t.Epoch == epoch && t.Generation == generation {
-		return nil
-	}
-	t.Epoch, t.Generation = epoch, generation
-	return m.gossip.UpdateTags(t)
+	return m.changeTags(func(t *gossip.Tags) { t.Epoch, t.Generation = epoch, generation })
 }
 
 // advertiseDiskFull advertises whether this agent's disk is nearly full, so that a server with free space can take over
@@ -285,11 +292,9 @@ func (m *members) advertiseDiskFull() {
 	if t.Full == full || t.Full != "" && full != "" {
 		return
 	}
-	t.Full = full
-	err := m.gossip.UpdateTags(t)
+	err := m.changeTags(func(t *gossip.Tags) { t.Full = full })
 	if errors.Is(err, gossip.ErrTagsTooLong) {
-		t.Full = "its data directory"
-		err = m.gossip.UpdateTags(t)
+		err = m.changeTags(func(t *gossip.Tags) { t.Full = "its data directory" })
 	}
 	if err != nil {
 		m.log.Warn("cannot advertise this node's disk status", "error", err)
@@ -302,29 +307,23 @@ func (m *members) advertiseACME() {
 	if !t.Server || t.ACME == digest {
 		return
 	}
-	t.ACME = digest
-	if err := m.gossip.UpdateTags(t); err != nil {
+	if err := m.changeTags(func(t *gossip.Tags) { t.ACME = digest }); err != nil {
 		m.log.Warn("cannot advertise this server's ACME settings", "error", err)
 	}
 }
 
 // advertiseLeadership lets a server that only gossip reaches tell that the cluster continues without it.
 func (m *members) advertiseLeadership() {
-	t, leads := m.gossip.Tags(), m.a.IsLeader()
-	if t.Leads == leads {
-		return
-	}
-	t.Leads = leads
-	if err := m.gossip.UpdateTags(t); err != nil { // no condition: such a server then acts as in a partition
+	leads := m.a.IsLeader()
+	err := m.changeTags(func(t *gossip.Tags) { t.Leads = leads })
+	if err != nil { // no condition: such a server then acts as in a partition
 		m.log.Debug("cannot advertise this server's leadership", "error", err)
 	}
 }
 
 // setCluster advertises the ID of this agent's cluster.
 func (m *members) setCluster(id string) error {
-	t := m.gossip.Tags()
-	t.ClusterID = id
-	return m.gossip.UpdateTags(t)
+	return m.changeTags(func(t *gossip.Tags) { t.ClusterID = id })
 }
 
 // count returns the number of members by status.

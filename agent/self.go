@@ -59,6 +59,16 @@ func (s *self) ClusterID() string {
 // JoinCluster stores the cluster ID permanently. It returns an error, which must stop the agent, if the agent belongs
 // to another cluster.
 func (s *self) JoinCluster(id string) error {
+	if s.ClusterID() == id {
+		return nil
+	}
+	if err := s.storeCluster(id); err != nil {
+		return err
+	}
+	return s.advertiseCluster(id) // waits for gossip, so it must not hold the mutex
+}
+
+func (s *self) storeCluster(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch s.id.ClusterID {
@@ -67,9 +77,6 @@ func (s *self) JoinCluster(id string) error {
 	case "":
 		// Persist first: an agent that forgot its cluster would let another cluster stop its allocations.
 		if err := s.dir.Remember(func(i *Identity) { i.ClusterID = id }); err != nil {
-			return err
-		}
-		if err := s.advertiseCluster(id); err != nil {
 			return err
 		}
 		s.id.ClusterID = id
