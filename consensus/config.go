@@ -51,6 +51,9 @@ type Config struct {
 	// Vanished reports whether a quorum of voters finds a server's host unreachable. It may block for half of
 	// HeartbeatTimeout. If it is nil, failover after the loss of the leader's host takes longer.
 	Vanished func(ctx context.Context, id string) bool
+	// AcceptNonMember reports whether to handle the requests of a server that is not in this server's configuration.
+	// It may have joined while this server was down, or have been left out of a recovery. nil accepts all of them.
+	AcceptNonMember func(id string) bool
 
 	HeartbeatTimeout time.Duration // time without contact after which a follower starts an election
 	// ElectionTimeout is the time after which a candidate starts a new election. It is at least HeartbeatTimeout.

@@ -24,9 +24,10 @@ type ContextDialer interface {
 // progress, which Raft does not expose.
 type transport struct {
 	*raft.NetworkTransport
-	cfg     Config
-	streams *streamLayer
-	raft    atomic.Pointer[raft.Raft] // nil while raft is starting
+	cfg      Config
+	streams  *streamLayer
+	requests chan raft.RPC
+	raft     atomic.Pointer[raft.Raft] // nil while raft is starting
 	// set while Raft restarts on this transport, so that its shutdown does not close it
 	keepOpen     atomic.Bool
 	heartbeatSem chan struct{} // semaphore that is held while a heartbeat is handled
@@ -60,12 +61,63 @@ func newTransport(cfg Config) *transport {
 		MaxPool:               maxPooledConns,
 		Timeout:               cfg.RPCTimeout,
 	})
+	t.requests = make(chan raft.RPC)
+	go t.filterRequests() // ends when the transport is closed
 	return t
+}
+
+// Consumer returns the requests that Raft may handle.
+func (t *transport) Consumer() <-chan raft.RPC { return t.requests }
+
+func (t *transport) filterRequests() {
+	closed := t.streams.closing.Done()
+	for {
+		select {
+		case <-closed:
+			return
+		case rpc := <-t.NetworkTransport.Consumer():
+			if t.refuse(rpc) {
+				continue
+			}
+			select {
+			case t.requests <- rpc:
+			case <-closed:
+			}
+		}
+	}
+}
+
+// refuse responds with an error and returns true if the sender must not affect this server. Raft itself follows any
+// leader with a high enough term, and lets it replace the log.
+func (t *transport) refuse(rpc raft.RPC) bool {
+	request, ok := rpc.Command.(raft.WithRPCHeader)
+	if !ok || t.cfg.AcceptNonMember == nil {
+		return false
+	}
+
+	sender := raft.ServerID(request.GetRPCHeader().ID)
+	isMember := slices.ContainsFunc(t.servers(), func(s raft.Server) bool { return s.ID == sender })
+	if isMember || t.cfg.AcceptNonMember(string(sender)) {
+		return false
+	}
+	rpc.Respond(nil, fmt.Errorf("server %s: %w", sender, ErrNoSuchServer))
+	return true
+}
+
+// servers returns the latest configuration, which is empty while Raft is starting.
+func (t *transport) servers() []raft.Server {
+	if r := t.raft.Load(); r != nil {
+		return r.GetConfiguration().Configuration().Servers
+	}
+	return nil
 }
 
 // SetHeartbeatHandler sets the fast path for heartbeats, which runs concurrently with Raft's main goroutine.
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if t.refuse(rpc) {
+			return
+		}
 		t.heartbeatSem <- struct{}{}
 		defer func() { <-t.heartbeatSem }()
 		handle(rpc)
@@ -100,10 +152,7 @@ func (t *transport) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 		return addr, nil
 	}
 
-	var servers []raft.Server
-	if r := t.raft.Load(); r != nil {
-		servers = r.GetConfiguration().Configuration().Servers
-	}
+	servers := t.servers()
 	for _, s := range servers {
 		if s.ID != id {
 			continue

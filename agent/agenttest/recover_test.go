@@ -181,7 +181,7 @@ func TestStaleServersAfterRecovery(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitSettled(c.Nodes[4], 9, time.Minute)
-		starts := c.Starts()
+		starts, term := c.Starts(), c.survey(survivor).LastTerm
 		for _, n := range lost {
 			n.Restart()
 		}
@@ -201,6 +201,9 @@ func TestStaleServersAfterRecovery(t *testing.T) {
 		})
 		if got := c.Starts(); got != starts {
 			t.Errorf("%d tasks were started", got-starts)
+		}
+		if got := c.survey(survivor).LastTerm; got != term {
+			t.Errorf("the stale servers caused an election: the term rose from %d to %d", term, got)
 		}
 		for _, n := range lost { // follow the advice in the health message
 			n.Stop()
@@ -306,5 +309,40 @@ func TestCloneAtAnotherAddressIsRefused(t *testing.T) {
 			t.Errorf("%d tasks are running on the clone", got)
 		}
 		copied.Stop()
+	})
+}
+
+// TestLoneStaleServerIsNotAdded restarts one server with its old log after a recovery. It has no Raft snapshot and no
+// leader, so its state has no epoch. As one of two voters, it would end the quorum when its log is moved away.
+func TestLoneStaleServerIsNotAdded(t *testing.T) {
+	inBubble(t, Options{Servers: 3, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
+		survivor, late := c.Nodes[0], c.Nodes[1]
+		time.Sleep(5 * time.Second)
+		late.Crash()
+		c.Nodes[2].Crash()
+		time.Sleep(20 * time.Second)
+		if err := survivor.recover(c.survey(survivor), false); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitLeader(10 * time.Second)
+
+		late.Restart()
+		c.Always(20*time.Second, func() error {
+			conf, _, err := survivor.API.RaftConfiguration(t.Context(), api.QueryOptions{})
+			if err == nil && len(conf.Servers) != 1 {
+				err = fmt.Errorf("the servers are %+v, want only the survivor", conf.Servers)
+			}
+			return err
+		})
+		if h := late.agent.Health().Server; h.OK || !strings.Contains(h.Message, "recovered") {
+			t.Errorf("the stale server reports %q", h.Message)
+		}
+
+		late.Stop()
+		if err := os.RemoveAll(filepath.Join(late.Dir, "raft")); err != nil {
+			t.Fatal(err)
+		}
+		late.Start()
+		c.WaitVoters(survivor, time.Minute, survivor, late)
 	})
 }

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -69,15 +71,65 @@ func newEpoch() (string, error) {
 	return hex.EncodeToString(b[:]), nil
 }
 
+// loggedEpoch returns the epoch that the start of the Raft log assigns, or "". A server that restarts without a Raft
+// snapshot applies nothing until it has a leader, so its state does not yet tell which history the log belongs to.
+func (s *Server) loggedEpoch() (string, error) {
+	const searched = 1000 // the first leader assigns the epoch as soon as all servers have announced their level
+	if s.store.Snapshot().Epoch() != "" {
+		return "", nil
+	}
+
+	for after := range uint64(searched) {
+		entries, err := s.raft.Entries(after, 1)
+		if err != nil || len(entries) == 0 {
+			return "", err
+		}
+		for _, e := range entries {
+			cmd, _ := state.Decode(e.Data) // applying the entry reports the error
+			if init, ok := cmd.(state.InitCluster); ok && init.Epoch != "" {
+				return init.Epoch, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// hasOtherHistory reports whether the log of a server may be from before a recovery of the cluster. Every recovery
+// starts with a snapshot, so a server that has taken part in the cluster since then always knows its epoch.
+func hasOtherHistory(snap *state.Snapshot, server gossip.Tags) bool {
+	if snap.Epoch() == "" || server.Epoch == snap.Epoch() {
+		return false
+	}
+	return server.Epoch != "" || snap.Generation() > 0
+}
+
+// sharesHistory reports whether a server outside the Raft configuration may send Raft requests to this one. Servers
+// that were left out of a recovery can elect a leader among themselves, which would overwrite the recovered state.
+func (s *Server) sharesHistory(id string) bool {
+	snap := s.store.Snapshot()
+	if snap.Generation() == 0 {
+		return true
+	}
+	return slices.ContainsFunc(s.members.AliveServers(), func(m gossip.Member) bool {
+		return m.Tags.ID == id && !hasOtherHistory(snap, m.Tags)
+	})
+}
+
 // watchHistory advertises this server's history through gossip, and leaves Raft if another server has a newer one.
 func (s *Server) watchHistory(ctx context.Context) error {
+	logged, err := s.loggedEpoch()
+	if err != nil { // the leader treats an unknown epoch as outdated
+		s.log.Warn("cannot read the epoch from the Raft log", "error", err)
+	}
+
 	for {
 		w := s.store.Watch(state.KeyMeta())
 		snap := s.store.Snapshot()
-		if err := s.members.SetHistory(snap.Epoch(), snap.Generation()); err != nil {
+		epoch := cmp.Or(snap.Epoch(), logged)
+		if err := s.members.SetHistory(epoch, snap.Generation()); err != nil {
 			s.log.Warn("cannot advertise this server's epoch and generation", "error", err)
 		}
-		if m, found := s.findNewerHistory(ctx, snap); found && s.leftReason.Load() == nil {
+		if m, found := s.findNewerHistory(ctx, epoch, snap.Generation()); found && s.leftReason.Load() == nil {
 			s.leaveStaleCluster(m)
 		}
 		select {
@@ -94,12 +146,12 @@ func (s *Server) watchHistory(ctx context.Context) error {
 
 // findNewerHistory returns a server whose history began after this server's, which means that the cluster was recovered
 // without this server.
-func (s *Server) findNewerHistory(ctx context.Context, snap *state.Snapshot) (gossip.Member, bool) {
+func (s *Server) findNewerHistory(ctx context.Context, epoch string, generation uint64) (gossip.Member, bool) {
 	for _, m := range s.members.AliveServers() {
 		t := m.Tags
-		if t.ID != s.cfg.NodeID && t.Bootstrapped && t.ClusterID == snap.ClusterID() && t.Epoch != "" &&
-			snap.Epoch() != "" &&
-			t.Epoch != snap.Epoch() && t.Generation > snap.Generation() && s.confirmsHistory(ctx, t) {
+		isPeer := t.ID != s.cfg.NodeID && t.Bootstrapped && t.ClusterID == s.agent.ClusterID()
+		otherEpoch := t.Epoch != "" && epoch != "" && t.Epoch != epoch
+		if isPeer && otherEpoch && t.Generation > generation && s.confirmsHistory(ctx, t) {
 			return m, true
 		}
 	}

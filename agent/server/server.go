@@ -179,6 +179,7 @@ func (s *Server) raftConfig() consensus.Config {
 	c.FSM = s.fsm
 	c.Logger = s.log
 	c.Vanished = s.serverUnreachable
+	c.AcceptNonMember = s.sharesHistory
 	c.CheckSnapshot = state.NewStore().Restore
 	return c
 }

@@ -114,7 +114,7 @@ func (t *term) addServers(ctx context.Context) error {
 				errors.New("its agent is too old for the cluster; upgrade it"))
 			continue
 		}
-		if epoch := m.Tags.Epoch; epoch != "" && snap.Epoch() != "" && epoch != snap.Epoch() {
+		if hasOtherHistory(snap, m.Tags) {
 			t.warnOnce("server "+m.Tags.ID,
 				"rejected a server whose Raft log is from an earlier incarnation of the cluster; stop its agent, "+
 					"move raft/ out of its data directory and restart it to join as a new server",

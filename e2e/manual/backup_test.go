@@ -92,7 +92,6 @@ func quorumLost(l *lab, s section) {
 	survivor.follow(s.blockOf(l.t, "drover operator recover")...)
 	late.sh("systemctl start drover")
 	late.follow(s.blockOf(l.t, "systemctl stop")...)
-	// If the late server had become a voter, its restart causes an election.
 	survivor.shows("drover operator raft list-peers", `(?s)(\btrue\b.*){2}`)
 	survivor.shows("drover node remove --dry-run "+dead.Name, dead.Name)
 	fresh := replace(s, survivor, dead)
