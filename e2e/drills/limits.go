@@ -34,7 +34,7 @@ const teamNamespace = "team"
 
 func limitDrills() []drill {
 	return []drill{{
-		name: "limits", driver: testbed.DriverContainerd, servers: 1, lane: 2, runTime: 3 * time.Minute, once: true,
+		name: "limits", driver: testbed.DriverContainerd, servers: 1, lane: 2, runTime: 6 * time.Minute, once: true,
 		memoryMB: 512, limit: maxRequestCPU, minAcked: 1, run: sendInputs,
 		prepare: func(ctx context.Context, r *rig) error {
 			n := r.bed.Nodes[0]
@@ -230,7 +230,7 @@ func (c *rawClient) send(ctx context.Context, rt *api.Route, in input, body []by
 
 	transport := &http.Transport{TLSClientConfig: c.tls, ExpectContinueTimeout: time.Minute}
 	defer transport.CloseIdleConnections()
-	res, err := (&http.Client{Transport: transport, Timeout: time.Minute}).Do(req)
+	res, err := (&http.Client{Transport: transport, Timeout: 5 * time.Minute}).Do(req)
 	if err != nil {
 		return 0, err
 	}

@@ -21,7 +21,8 @@ func craftedInputs(route string) []input {
 	}
 	lines := func(n int, line string) string { return strings.ReplaceAll(repeat(n, line), "\n,", "\n") }
 	numbers := func(n int) string { return "[" + repeat(n, "1") + "]" }
-	large := tar.Header{Size: 100_000_000}
+	const maxEntries = 20_000 // of an image archive
+	small, large := tar.Header{Size: 8}, tar.Header{Size: 100_000_000}
 
 	switch route {
 	case "job.register", "job.plan":
@@ -65,14 +66,24 @@ func craftedInputs(route string) []input {
 			file("too many TOML dots", "Files", dotted(10_000)),
 		}
 	case "volume.import":
-		return archiveInputs(input{name: "full window", status: http.StatusOK, body: archiveOf(4, large)})
+		return archiveInputs(
+			input{name: "full window", status: http.StatusOK, body: archiveOf(4, large)},
+			input{name: "many files", status: http.StatusOK, body: archiveOf(maxEntries, small)},
+			input{name: "deepest path", body: archiveOf(1, tar.Header{Name: strings.Repeat("d/", 2047)})},
+			input{name: "too deep a path", status: http.StatusBadRequest,
+				body: archiveOf(1, tar.Header{Name: strings.Repeat("d/", 2048)})},
+		)
 	case "image.import": // refused at their end, where the manifest would be
 		const refused = http.StatusBadRequest
+		link := tar.Header{Typeflag: tar.TypeSymlink, Linkname: "a"}
 		skipped := tar.Header{Typeflag: tar.TypeCont, Size: large.Size}
 		return archiveInputs(
 			input{name: "full window, skipped", status: refused, body: archiveOf(4, skipped)},
 			input{name: "full window, stored", status: refused, body: archiveOf(4, large), files: 4, megabytes: 400},
-			input{name: "many files", status: refused, body: archiveOf(500, tar.Header{Size: 1}), files: 500},
+			input{name: "many files", status: refused, body: archiveOf(500, small), files: 500},
+			input{name: "most files", status: refused, body: archiveOf(maxEntries, small), files: maxEntries},
+			input{name: "most links", status: refused, body: archiveOf(maxEntries, link)},
+			input{name: "too many links", status: refused, body: archiveOf(maxEntries+1, link)},
 		)
 	}
 	return nil
@@ -85,6 +96,11 @@ func archiveInputs(more ...input) []input {
 		{name: "long links", copies: 8, body: archiveOf(400, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
 		{name: "long headers", status: http.StatusBadRequest,
 			body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
+		{name: "too large a file", body: func() []byte {
+			var out bytes.Buffer // writing to it cannot fail
+			_ = tar.NewWriter(&out).WriteHeader(&tar.Header{Name: "a", Size: 1 << 50})
+			return append(out.Bytes(), long...)
+		}},
 	}, more...)
 }
 
@@ -95,9 +111,12 @@ func archiveOf(n int, h tar.Header) func() []byte {
 		z, _ := zstd.NewWriter(&out, zstd.WithWindowSize(128<<20))
 		w := tar.NewWriter(z)
 		for i := range n {
-			h.Name, h.Mode = strconv.Itoa(i), 0o755
-			_ = w.WriteHeader(&h)
-			_, _ = w.Write(make([]byte, h.Size))
+			entry := h
+			entry.Name, entry.Mode = h.Name+strconv.Itoa(i), 0o755
+			content := make([]byte, h.Size)
+			copy(content, entry.Name) // containerd stores equal files once
+			_ = w.WriteHeader(&entry)
+			_, _ = w.Write(content)
 		}
 		_, _ = w.Close(), z.Close()
 		return out.Bytes()

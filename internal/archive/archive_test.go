@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"io"
@@ -154,4 +155,14 @@ func FuzzReader(f *testing.F) {
 			_, err = tr.Next()
 		}
 	})
+}
+
+func TestOversizedFileIsRefusedBeforeItIsRead(t *testing.T) {
+	var header bytes.Buffer
+	if err := tar.NewWriter(&header).WriteHeader(&tar.Header{Name: "large", Size: 1<<30 + 1}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := NewReader(&header, Limits{Bytes: 1 << 30}).Next(); !errors.Is(err, ErrLimit) {
+		t.Errorf("got %v, want ErrLimit", err)
+	}
 }

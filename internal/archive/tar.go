@@ -59,6 +59,9 @@ func (r *Reader) Next() (*tar.Header, error) {
 	if r.maxEntries > 0 && r.entries > r.maxEntries {
 		return nil, fmt.Errorf("%w: the archive has more than %d files", ErrLimit, r.maxEntries)
 	}
+	if limit := r.in.maxBytes; limit > 0 && h.Size > limit {
+		return nil, fmt.Errorf("%w: the file %.200q has more than %d bytes", ErrLimit, h.Name, limit)
+	}
 	return h, nil
 }
 

@@ -3,13 +3,16 @@ package images
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"path"
+	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
@@ -41,6 +44,9 @@ const (
 	maxJSONElements = 50_000
 )
 
+// chunkBytes is the size of one write to containerd. With its header, it fits into the largest pooled buffer of gRPC.
+const chunkBytes = 1<<20 - 4096
+
 // ReadArchive stores the content of an archive, which may be compressed, and returns its index.
 func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Descriptor, error) {
 	plain, err := archive.Detect(ctx, r)
@@ -53,6 +59,7 @@ func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Des
 	defer plain.Close()
 
 	a := &archiveReader{cs: in, files: map[string]ocispec.Descriptor{}, links: map[string]string{}}
+	a.buffer = make([]byte, chunkBytes)
 	limits := archive.Limits{Entries: MaxArchiveEntries, Bytes: runtime.MaxImageBytes}
 	err = a.store(ctx, archive.NewReader(plain, limits))
 	var top ocispec.Descriptor
@@ -71,7 +78,8 @@ func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Des
 
 // archiveReader reads an OCI layout or the output of docker save.
 type archiveReader struct {
-	cs content.Store
+	cs     content.Store
+	buffer []byte
 
 	files  map[string]ocispec.Descriptor // by path in the archive
 	links  map[string]string             // link targets by path
@@ -139,13 +147,58 @@ func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Rea
 	case "manifest.json":
 		return readJSON(r, hdr.Size, &a.saved)
 	}
-	hash := digest.SHA256.Digester()
-	err := content.WriteBlob(ctx, a.cs, "tar-"+name, io.TeeReader(r, hash.Hash()), ocispec.Descriptor{Size: hdr.Size})
+	id, err := a.storeBlob(ctx, name, hdr.Size, r)
+	a.files[name] = ocispec.Descriptor{Digest: id, Size: hdr.Size}
+	return err
+}
+
+// storeBlob stores the content of a file and returns its digest.
+func (a *archiveReader) storeBlob(ctx context.Context, name string, size int64, r io.Reader) (digest.Digest, error) {
+	want := digestInName(name)
+	w, err := a.cs.Writer(ctx, content.WithDescriptor(ocispec.Descriptor{Size: size}))
 	if err != nil {
-		return err
+		return "", err
 	}
-	a.files[name] = ocispec.Descriptor{Digest: hash.Digest(), Size: hdr.Size}
-	return nil
+	defer w.Close()
+
+	// containerd verifies a known digest, but does not return the digest of content that it already has.
+	hash := digest.SHA256.Digester()
+	if want == "" {
+		r = io.TeeReader(r, hash.Hash())
+	}
+	for left := size; left > 0; {
+		chunk := a.buffer[:min(left, chunkBytes)]
+		if _, err := io.ReadFull(r, chunk); err != nil {
+			return "", err
+		}
+		if _, err := w.Write(chunk); err != nil {
+			return "", err
+		}
+		left -= int64(len(chunk))
+	}
+
+	want = cmp.Or(want, hash.Digest())
+	err = w.Commit(ctx, size, want)
+	switch {
+	case errdefs.IsAlreadyExists(err):
+		return want, nil
+	case errdefs.IsFailedPrecondition(err):
+		return "", fmt.Errorf("%w: the file is damaged: its digest does not match", runtime.ErrBadImage)
+	}
+	return want, err
+}
+
+// digestName matches the file names that archives derive from a digest.
+var digestName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
+})
+
+// digestInName returns the digest that a file's name states, or "".
+func digestInName(name string) digest.Digest {
+	if m := digestName().FindStringSubmatch(name); m != nil {
+		return digest.NewDigestFromEncoded(digest.SHA256, m[1]+m[2]+m[3])
+	}
+	return ""
 }
 
 func readJSON(r io.Reader, size int64, into any) error {

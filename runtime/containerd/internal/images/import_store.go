@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/containerd/containerd/v2/core/content"
@@ -25,9 +22,10 @@ type ImportStore struct {
 	Prefix string
 
 	mu     sync.Mutex
-	refs   []string
-	bytes  int64 // total written
-	failed error // first error of the store, as opposed to an invalid archive
+	opened int      // writers
+	refs   []string // of writes that are not committed
+	bytes  int64    // total written
+	failed error    // first error of the store, as opposed to an invalid archive
 }
 
 // grow counts n written bytes against the size limit.
@@ -40,36 +38,26 @@ func (i *ImportStore) grow(n int) error {
 	return nil
 }
 
-// digestName matches the file names that archives derive from a digest.
-var digestName = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
-})
-
 // Writer returns a writer for one file of the archive.
 func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
-	var o content.WriterOpts
-	for _, opt := range opts {
-		if err := opt(&o); err != nil {
-			return nil, err
-		}
-	}
 	i.mu.Lock()
-	n := len(i.refs)
-	ref := fmt.Sprintf("%s%d", i.Prefix, n)
+	ref := fmt.Sprintf("%s%d", i.Prefix, i.opened)
+	i.opened++
 	i.refs = append(i.refs, ref)
 	i.mu.Unlock()
-	if n >= MaxArchiveEntries {
-		return nil, fmt.Errorf("%w: the archive has more than %d files", runtime.ErrBadImage, MaxArchiveEntries)
-	}
+
 	w, err := i.Store.Writer(ctx, append(opts, content.WithRef(ref))...)
 	if err != nil {
 		return nil, i.recordFailure(err)
 	}
-	out := &importWriter{Writer: w, store: i, file: strings.TrimPrefix(o.Ref, "tar-")}
-	if m := digestName().FindStringSubmatch(path.Clean(out.file)); m != nil {
-		out.want = digest.NewDigestFromEncoded(digest.SHA256, m[1]+m[2]+m[3])
-	}
-	return out, nil
+	return &importWriter{Writer: w, store: i, ref: ref}, nil
+}
+
+// committed records that a write needs no abort, which would cost containerd a transaction.
+func (i *ImportStore) committed(ref string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.refs = slices.DeleteFunc(i.refs, func(r string) bool { return r == ref })
 }
 
 // recordFailure records the store's first error and returns err.
@@ -104,7 +92,7 @@ func (i *ImportStore) AbortAll(ctx context.Context) {
 	refs := slices.Clone(i.refs)
 	i.mu.Unlock()
 	for _, ref := range refs {
-		_ = i.Abort(ctx, ref) // most refs are already committed
+		_ = i.Abort(ctx, ref) // otherwise it is removed with the import's lease
 	}
 }
 
@@ -112,8 +100,7 @@ func (i *ImportStore) AbortAll(ctx context.Context) {
 type importWriter struct {
 	content.Writer
 	store *ImportStore
-	file  string
-	want  digest.Digest // taken from the file name
+	ref   string
 }
 
 // Write writes to the store, enforcing the size limit and recording the store's errors.
@@ -125,18 +112,14 @@ func (w *importWriter) Write(p []byte) (int, error) {
 	return n, w.store.recordFailure(err)
 }
 
-// Commit rejects a file whose content does not match the digest in its name.
+// Commit records the store's errors. A digest that does not match is an error of the archive.
 func (w *importWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
-	if expected == "" {
-		expected = w.want
-	}
 	err := w.Writer.Commit(ctx, size, expected, opts...)
-	if err == nil || errdefs.IsAlreadyExists(err) {
+	switch {
+	case err == nil:
+		w.store.committed(w.ref)
+	case errdefs.IsFailedPrecondition(err):
 		return err
-	}
-	if w.want != "" && errdefs.IsFailedPrecondition(err) {
-		return fmt.Errorf("%w: the file %s in the archive is damaged: its digest does not match", runtime.ErrBadImage,
-			w.file)
 	}
 	return w.store.recordFailure(err)
 }
