@@ -205,6 +205,9 @@ func (a *alloc) cleanup(ctx context.Context) bool {
 			return false
 		}
 	}
+	for _, t := range rec.group().Tasks {
+		a.taskLog(t.Name).flush()
+	}
 	_ = a.trimLogs(func(string, int64, logLimit) {}) // final trim; the files no longer grow
 	ok := a.saveOrKeepInMemory(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, time.Now().UnixNano() })
 	if ok && rec.group().CoreCount() > 0 {

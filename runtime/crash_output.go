@@ -39,12 +39,13 @@ func (t *task) crashTail(ctx context.Context, x Exit) *state.CrashTail {
 	if c, ok := t.driver.driver.(OutputCopier); ok {
 		t.awaitOutput(ctx, c.OutputLag())
 	}
-	from := t.a.logIndex(t.name).runStart(t.record().Runs)
+	base, _ := t.a.taskLog(t.name).sample()
+	from, _ := t.a.taskLog(t.name).latestRun()
 	e := t.exitEvent(x)
 	tail := state.CrashTail{Time: e.Time, Reason: e.Message, ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM,
 		Unknown: x.Unknown}
 	for i, kind := range []LogKind{Stdout, Stderr} {
-		lines, err := lastLines(t.a.dir, logPath(t.name, kind), from[i])
+		lines, err := lastLines(t.a.dir, logPath(t.name, kind), from[i]-base[i])
 		if err != nil {
 			t.a.log.Warn("cannot read the last output of a task", "task", t.name, "stream", kind, "error", err)
 		}
@@ -76,9 +77,9 @@ func explainExecFormat(exited *state.TaskEvent, crash *state.CrashTail) {
 
 // awaitOutput waits until the log files of an exited task stop growing, for at most limit.
 func (t *task) awaitOutput(ctx context.Context, limit time.Duration) {
-	sizes := t.a.logSizes(t.name)
+	_, sizes := t.a.taskLog(t.name).sample()
 	for waited := time.Duration(0); waited < limit && pause.For(ctx, outputQuiet) == nil; waited += outputQuiet {
-		now := t.a.logSizes(t.name)
+		_, now := t.a.taskLog(t.name).sample()
 		if now == sizes {
 			return
 		}
@@ -101,7 +102,7 @@ func lastLines(dir, rel string, from int64) ([]string, error) {
 		return nil, err
 	}
 	if from > end {
-		from = 0 // the file was truncated because its file system cannot punch holes
+		from = 0 // the file was truncated
 	}
 	begin := max(first, from)
 	at := max(begin, end-crashTailRead)

@@ -150,6 +150,8 @@ type Runner struct {
 	wakeCh  chan struct{} // capacity 1; wakes the dispatch loop
 	reports chan struct{} // capacity 1; signals that there is something to report
 
+	runStarted chan struct{} // capacity 1; wakes sampleLogsLoop
+
 	mu     sync.Mutex // acquired before any alloc.mu
 	allocs map[string]*alloc
 	outbox outbox
@@ -188,7 +190,7 @@ func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
 		cfg: cfg, log: cfg.Logger.Named("runner"),
 		drivers: map[string]*inventory{}, allocs: map[string]*alloc{},
-		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1),
+		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1), runStarted: make(chan struct{}, 1),
 	}
 	r.node, r.values = &nodeValues{node: cfg.Node}, cfg.Values
 	if r.values == nil {
@@ -235,6 +237,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer r.sampler.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() { r.sampleLogsLoop(ctx) })
 	wg.Go(func() { r.trimLogsLoop(ctx) })
 	wg.Go(func() { r.enforceDiskLimits(ctx) })
 	wg.Go(func() { r.tidyLoop(ctx) })

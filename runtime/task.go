@@ -341,7 +341,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 		<-t.killCtx.Done()
 		return Started{}, "", t.killCtx.Err()
 	}
-	t.a.logIndex(t.name).add(logMark{At: time.Now().UnixNano(), Sizes: t.a.logSizes(t.name), Run: t.record().Runs})
+	t.markRunStart()
 	if t.leaseLapsed() {
 		return Started{}, "", errNoLease
 	}

@@ -102,6 +102,9 @@ func (j *jobLogs) finished() bool {
 	}
 	snap := j.state.Snapshot()
 	for _, id := range j.req.Allocs {
+		if a := snap.Alloc(id); a != nil && a.TaskStates.Get(j.req.Task).State == state.TaskDead {
+			continue
+		}
 		if a := snap.Alloc(id); a != nil && !a.TerminalClient() {
 			return false
 		}
@@ -232,7 +235,7 @@ func (j *jobLogs) requestFor(p *nodeLogs) *api.JobLogsRequest {
 		req.Since = time.Time{}
 	}
 	if p.since > 0 {
-		req.Since = time.Unix(0, p.since)
+		req.Since = time.Unix(0, p.since).Add(-time.Second) // another task's older lines may not have been sampled yet
 	}
 	return &req
 }
@@ -336,7 +339,8 @@ func (j *jobLogs) markFailed(p *nodeLogs, reason string) error {
 		return nil
 	}
 	j.unreachable[p.node.ID] = true
-	return j.out.add(api.LogLine{Note: fmt.Sprintf("node %s %s: its logs are missing", p.node.Name, reason)})
+	note := fmt.Sprintf("node %s %s: its logs are missing", p.node.Name, reason)
+	return j.out.add(api.LogLine{Note: note, Incomplete: true})
 }
 
 // retry reopens the failed parts whose allocations should still be running.

@@ -35,6 +35,8 @@ type Line struct {
 	Stream Stream
 	Text   []byte // without the line terminator
 	End    int64  // offset after the line in its stream
+
+	Approximate bool // the line may be more than a second older than Time
 }
 
 // Batch holds consecutive lines of a task in the order in which they were written.
@@ -42,4 +44,6 @@ type Batch struct {
 	Lines   []Line
 	Next    Offsets // where to continue
 	Skipped Offsets // bytes before Lines that are no longer on the node
+
+	Finished bool // the log no longer grows, so a batch without lines is the last
 }
