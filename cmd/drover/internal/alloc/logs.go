@@ -83,7 +83,7 @@ line is prefixed with the task name.
 
 If you specify a job, "drover logs" reads all its current allocations, including
 those that keep crashing. "drover alloc logs" reads one allocation of the newest
-version, as do --stdout, --stderr, --bytes and --previous.`,
+version, as do --stdout, --stderr, --bytes, --previous and redirecting one stream.`,
 		Example: `  drover alloc logs 8f3c
   drover alloc logs -f --stderr 8f3c web
   drover alloc logs --timestamps --tail 20 hello
@@ -93,7 +93,7 @@ version, as do --stdout, --stderr, --bytes and --previous.`,
 			if len(args) == 2 {
 				o.task = args[1]
 			}
-			o.allReplicas = cmd.Parent() == cmd.Root() && len(o.streams()) > 1 && o.bytes == 0
+			o.allReplicas = cmd.Parent() == cmd.Root() && o.interleaves(a) && o.bytes == 0
 			return printLogs(cmd.Context(), a, o, args[0])
 		},
 		ValidArgsFunction: a.CompleteTasks,
@@ -121,14 +121,18 @@ func printLogs(ctx context.Context, a *cli.App, o LogOptions, ref string) error 
 		return err
 	}
 
-	oneAtATime := len(o.streams()) == 1 || separateOutputs(a)
-	if oneAtATime && len(allocs) == 1 && !o.timestamps {
+	if !o.interleaves(a) && !o.timestamps {
 		return o.printBytes(ctx, a, c, allocs[0])
 	}
 	return o.printLines(ctx, a, c, allocs)
 }
 
-// separateOutputs reports whether stdout and stderr go to different files, so that there is nothing to interleave.
+// interleaves reports whether both streams are printed to the same place. Otherwise a script may be reading one.
+func (o *LogOptions) interleaves(a *cli.App) bool {
+	return len(o.streams()) > 1 && !separateOutputs(a)
+}
+
+// separateOutputs reports whether stdout and stderr go to different files.
 func separateOutputs(a *cli.App) bool {
 	stdout, outIsFile := cli.RawWriter(a.Out).(*os.File)
 	stderr, errIsFile := cli.RawWriter(a.Err).(*os.File)
@@ -175,7 +179,7 @@ func (o *LogOptions) printLines(ctx context.Context, a *cli.App, c *api.Client, 
 	for _, x := range allocs {
 		p.Request.Allocs = append(p.Request.Allocs, x.ID)
 	}
-	if len(allocs) == 1 || separateOutputs(a) { // the format that a script reads must not depend on the count
+	if len(allocs) == 1 {
 		p.label = o.taskLabel
 	}
 

@@ -1,6 +1,7 @@
 package alloc
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -28,6 +29,20 @@ func TestLinePrinter(t *testing.T) {
 		p.label, c.line.Alloc = o.taskLabel, "id"
 		if err := p.print(c.line); err != nil || out.String() != c.want {
 			t.Errorf("printed %.200q, %v; want %.200q", out.String(), err, c.want)
+		}
+	}
+}
+
+func TestRedirectedStreamIsNotInterleaved(t *testing.T) {
+	file, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+
+	for stderr, want := range map[*os.File]bool{file: true, os.Stderr: false} {
+		if got := new(LogOptions).interleaves(&cli.App{Out: file, Err: stderr}); got != want {
+			t.Errorf("with stderr at %s: got %t, want %t", stderr.Name(), got, want)
 		}
 	}
 }
