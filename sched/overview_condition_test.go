@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/domain/jobcondition"
 	"github.com/drover-io/drover/state"
 )
@@ -183,12 +184,16 @@ func TestHealthNamesAStuckUpdate(t *testing.T) {
 		return task
 	}
 
+	wrongPort := checked(state.CheckCritical)
+	wrongPort.Checks[0].Cause = cause.ListensElsewhere
+
 	for _, c := range []struct {
 		task               state.TaskState
 		problems           int
 		what, why, command string
 	}{
 		{checked(state.CheckCritical), 0, "version 1 is not ready yet", `Check "up" is failing`, "logs"},
+		{wrongPort, 1, "its allocation is not ready", `Check "up" is failing`, "logs"},
 		{pending(0, state.TaskEventDownloading), 0, "version 1 is not ready yet", "Downloading", "status"},
 		{pending(0, state.TaskEventMissing), 1, "its allocation is not ready", "Missing Variable", "status"},
 		{pending(1, state.TaskEventDriverFailure, state.TaskEventRestarting, state.TaskEventDownloading), 1,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/domain/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
@@ -17,15 +18,30 @@ const (
 	maxUpdateWarnings = 20
 )
 
-// mayBeSlow reports whether a slow start can explain why a replacement is not ready. A failing check looks the same
-// for a wrong port as for a task that is still loading, so only healthy_deadline makes it a problem.
+// mayBeSlow reports whether a slow start can explain why a replacement is not ready. A task that is still loading
+// fails its checks, so that alone is no problem before healthy_deadline.
 func (o *overview) mayBeSlow(a *state.Alloc) bool {
-	if a.Health == state.HealthUnhealthy {
+	if a.Health == state.HealthUnhealthy || o.listensElsewhere(a) {
 		return false
 	}
 
 	fault := jobcondition.FaultOf(a)
 	return fault == "" || fault == state.AllocCheckFailing || o.within(a.CreateTime, criticalGrace)
+}
+
+// listensElsewhere reports whether a task has had time to start, but listens on other addresses than a check probes.
+func (o *overview) listensElsewhere(a *state.Alloc) bool {
+	j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if j == nil || j.Group(a.TaskGroup) == nil || o.within(a.CreateTime, startGrace) {
+		return false
+	}
+
+	tasks := a.TaskStates.Map()
+	return slices.ContainsFunc(j.Group(a.TaskGroup).Checks(), func(c state.GroupCheck) bool {
+		s := c.StateIn(tasks[c.Home].Checks)
+		inGrace := c.CheckRestart != nil && o.within(a.CreateTime, c.CheckRestart.Grace)
+		return s != nil && s.Cause == cause.ListensElsewhere && !inGrace
+	})
 }
 
 // warnOfSlowUpdate reports the replacements that a deployment is waiting for while their predecessors serve.

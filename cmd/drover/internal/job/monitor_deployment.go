@@ -174,7 +174,9 @@ func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) 
 	for _, x := range m.allocs {
 		if alloc.IsHealthy(x) && !x.Canary {
 			v := x.JobVersion
-			if older := m.versions[v]; older != nil && upToDate(older, m.job, x.TaskGroup) {
+			if len(m.condition.Serving) == 1 {
+				v = m.condition.Serving[0]
+			} else if older := m.versions[v]; older != nil && upToDate(older, m.job, x.TaskGroup) {
 				v = m.job.Version // the current version retains this allocation
 			}
 			healthy[v]++

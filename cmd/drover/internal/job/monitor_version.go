@@ -32,6 +32,7 @@ type versionMonitor struct {
 	revertReason   string                // why the original version failed, if it was reverted
 	waitReason     string                // the dependency wait that was last reported
 	pruned         []state.JobKey        // see MonitorOptions.Pruned
+	condition      state.JobCondition    // after an update; older servers have none
 	createIndex    uint64                // of the job, whose versions start again if it is purged
 
 	failFast   bool
@@ -254,6 +255,23 @@ func (m *versionMonitor) finishSuperseded() error {
 // finish prints the final result and returns the corresponding exit code as an error.
 func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProgress) error {
 	m.clearProgress()
+	if m.replacesOlderVersion() {
+		if job, _, err := m.client.Job(ctx, m.id, api.QueryOptions{Namespace: m.namespace}); err == nil {
+			m.condition = job.JobSummary.Condition // the outcome is reported even without it
+		}
+	}
+
+	err := m.printOutcome(ctx, result, t)
+	if m.condition.Summary != "" {
+		_ = m.printf("Condition: %s\n", cli.OneLine(m.condition.Summary))
+	}
+	if err == nil && result != outcomeNeedsPromotion && !t.batch {
+		m.printURLs(ctx)
+	}
+	return err
+}
+
+func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {
 	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
 		(t.Overdue == 0 || m.job.Rollout.Failed())
 	switch {
@@ -268,12 +286,7 @@ func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProg
 	case result == outcomeNeedsPromotion:
 		return m.finishCanaries()
 	}
-
-	err := m.finishReady(t)
-	if !t.batch {
-		m.printURLs(ctx)
-	}
-	return err
+	return m.finishReady(t)
 }
 
 // runDurationSuffix returns a clause that reports how many complete allocations were stopped for exceeding
