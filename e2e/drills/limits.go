@@ -114,6 +114,9 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 			} else {
 				slowest = max(slowest, cpu)
 			}
+			if rt.Name == "volume.import" && status == http.StatusOK {
+				err = errors.Join(err, c.replaceVolume(ctx))
+			}
 			if err != nil {
 				failures = append(failures, fmt.Errorf("%s: %w", name, err))
 			}
@@ -191,6 +194,15 @@ func (c *rawClient) objectOf(ctx context.Context, rt *api.Route) (string, error)
 		return d.ID, nil
 	}
 	return objectID, nil
+}
+
+// replaceVolume provides an empty volume for the next import.
+func (c *rawClient) replaceVolume(ctx context.Context) error {
+	if _, err := c.node.Drover(ctx, "volume", "delete", "--yes", objectID); err != nil {
+		return err
+	}
+	_, err := c.node.Drover(ctx, "volume", "create", objectID, "--node", c.node.Name)
+	return err
 }
 
 // measure sends an input, and returns the CPU time of the machine for each copy.

@@ -3,16 +3,13 @@ package images
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 	"strings"
-	"sync"
 
 	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
@@ -43,9 +40,6 @@ const (
 	// maxJSONElements limits the list elements of a metadata file. It may have four times as many values.
 	maxJSONElements = 50_000
 )
-
-// chunkBytes is the size of one write to containerd. With its header, it fits into the largest pooled buffer of gRPC.
-const chunkBytes = 1<<20 - 4096
 
 // ReadArchive stores the content of an archive, which may be compressed, and returns its index.
 func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Descriptor, error) {
@@ -150,55 +144,6 @@ func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Rea
 	id, err := a.storeBlob(ctx, name, hdr.Size, r)
 	a.files[name] = ocispec.Descriptor{Digest: id, Size: hdr.Size}
 	return err
-}
-
-// storeBlob stores the content of a file and returns its digest.
-func (a *archiveReader) storeBlob(ctx context.Context, name string, size int64, r io.Reader) (digest.Digest, error) {
-	want := digestInName(name)
-	w, err := a.cs.Writer(ctx, content.WithDescriptor(ocispec.Descriptor{Size: size}))
-	if err != nil {
-		return "", err
-	}
-	defer w.Close()
-
-	// containerd verifies a known digest, but does not return the digest of content that it already has.
-	hash := digest.SHA256.Digester()
-	if want == "" {
-		r = io.TeeReader(r, hash.Hash())
-	}
-	for left := size; left > 0; {
-		chunk := a.buffer[:min(left, chunkBytes)]
-		if _, err := io.ReadFull(r, chunk); err != nil {
-			return "", err
-		}
-		if _, err := w.Write(chunk); err != nil {
-			return "", err
-		}
-		left -= int64(len(chunk))
-	}
-
-	want = cmp.Or(want, hash.Digest())
-	err = w.Commit(ctx, size, want)
-	switch {
-	case errdefs.IsAlreadyExists(err):
-		return want, nil
-	case errdefs.IsFailedPrecondition(err):
-		return "", fmt.Errorf("%w: the file is damaged: its digest does not match", runtime.ErrBadImage)
-	}
-	return want, err
-}
-
-// digestName matches the file names that archives derive from a digest.
-var digestName = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
-})
-
-// digestInName returns the digest that a file's name states, or "".
-func digestInName(name string) digest.Digest {
-	if m := digestName().FindStringSubmatch(name); m != nil {
-		return digest.NewDigestFromEncoded(digest.SHA256, m[1]+m[2]+m[3])
-	}
-	return ""
 }
 
 func readJSON(r io.Reader, size int64, into any) error {

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/containerd/v2/plugins/content/local"
+	"github.com/opencontainers/go-digest"
+
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -31,5 +34,31 @@ func TestArchiveMetadataIsLimited(t *testing.T) {
 		if !errors.Is(err, runtime.ErrBadImage) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestStoredBlobIsVerifiedButNotWrittenAgain(t *testing.T) {
+	store, err := local.NewStore(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := &ImportStore{Store: store, Prefix: "test-"}
+	a := &archiveReader{cs: in, buffer: make([]byte, chunkBytes)}
+	layer := strings.Repeat("a", chunkBytes+1)
+	size, want := int64(len(layer)), digest.FromString(layer)
+	name := "blobs/sha256/" + want.Encoded()
+
+	for range 2 {
+		if got, err := a.storeBlob(t.Context(), name, size, strings.NewReader(layer)); got != want || err != nil {
+			t.Fatalf("got %s, %v, want %s", got, err, want)
+		}
+	}
+	if in.bytes != size {
+		t.Errorf("wrote %d bytes, want %d", in.bytes, size)
+	}
+
+	other := strings.NewReader(strings.ToUpper(layer))
+	if _, err := a.storeBlob(t.Context(), name, size, other); !errors.Is(err, errDamaged) {
+		t.Errorf("other content under the same digest: got %v, want %v", err, errDamaged)
 	}
 }

@@ -1,0 +1,101 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"sync"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/drover-io/drover/runtime"
+)
+
+// chunkBytes is the size of one write to containerd. With its header, it fits into the largest pooled buffer of gRPC.
+const chunkBytes = 1<<20 - 4096
+
+var errDamaged = fmt.Errorf("%w: the file is damaged: its digest does not match", runtime.ErrBadImage)
+
+// storeBlob stores the content of a file and returns its digest.
+func (a *archiveReader) storeBlob(ctx context.Context, name string, size int64, r io.Reader) (digest.Digest, error) {
+	file := ocispec.Descriptor{Digest: digestInName(name), Size: size}
+	if file.Digest == "" || !a.leaseExisting(ctx, file) {
+		return a.writeBlob(ctx, file, r)
+	}
+
+	// Knowing a digest must not give access to its content.
+	verifier := file.Digest.Verifier()
+	if _, err := io.CopyBuffer(verifier, r, a.buffer); err != nil {
+		return "", err
+	}
+	if !verifier.Verified() {
+		return "", errDamaged
+	}
+	return file.Digest, nil
+}
+
+// leaseExisting reports whether the store has a blob, and if so protects it with the import's lease.
+func (a *archiveReader) leaseExisting(ctx context.Context, file ocispec.Descriptor) bool {
+	if _, err := a.cs.Info(ctx, file.Digest); err != nil {
+		return false
+	}
+	w, err := a.cs.Writer(ctx, content.WithDescriptor(file))
+	if err == nil {
+		_ = w.Close() // the blob has just been collected; the empty write ends with the lease
+	}
+	return errdefs.IsAlreadyExists(err)
+}
+
+// writeBlob writes a file, whose digest may be unknown, and returns its digest.
+func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, r io.Reader) (digest.Digest, error) {
+	want, size := file.Digest, file.Size
+	w, err := a.cs.Writer(ctx, content.WithDescriptor(ocispec.Descriptor{Size: size}))
+	if err != nil {
+		return "", err
+	}
+	defer w.Close()
+
+	// containerd verifies a known digest, but does not return the digest of content that it already has.
+	hash := digest.SHA256.Digester()
+	if want == "" {
+		r = io.TeeReader(r, hash.Hash())
+	}
+	for left := size; left > 0; {
+		chunk := a.buffer[:min(left, chunkBytes)]
+		if _, err := io.ReadFull(r, chunk); err != nil {
+			return "", err
+		}
+		if _, err := w.Write(chunk); err != nil {
+			return "", err
+		}
+		left -= int64(len(chunk))
+	}
+
+	want = cmp.Or(want, hash.Digest())
+	err = w.Commit(ctx, size, want)
+	switch {
+	case errdefs.IsAlreadyExists(err):
+		return want, nil
+	case errdefs.IsFailedPrecondition(err):
+		return "", errDamaged
+	}
+	return want, err
+}
+
+// digestName matches the file names that archives derive from a digest.
+var digestName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
+})
+
+// digestInName returns the digest that a file's name states, or "".
+func digestInName(name string) digest.Digest {
+	if m := digestName().FindStringSubmatch(name); m != nil {
+		return digest.NewDigestFromEncoded(digest.SHA256, m[1]+m[2]+m[3])
+	}
+	return ""
+}
