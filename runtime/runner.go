@@ -95,6 +95,9 @@ type Config struct {
 	// rendered in this process, whose memory a hostile template can exhaust.
 	ConfineTemplates bool
 
+	// BeforeRemove is called once an allocation's tasks have ended, and delays the removal of its logs. It may be nil.
+	BeforeRemove func(ctx context.Context, allocID string)
+
 	HoldSecrets    bool              // keep secrets directories in memory; requires root
 	HostEnv        map[string]string // environment that tasks outside containers inherit
 	MaxKillTimeout time.Duration     // upper limit for a task's kill_timeout

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/node/internal/images"
+	"github.com/drover-io/drover/agent/node/internal/logexport"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/agent/node/internal/poolvol"
 	"github.com/drover-io/drover/agent/node/internal/shares"
@@ -90,6 +91,7 @@ type Client struct {
 	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
 	routing       routing
+	logForwarder  *logexport.Forwarder
 	csi           *manager.Manager
 	closers       []func() error
 	prober        *prober
@@ -174,6 +176,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
+	c.logForwarder = c.newLogForwarder()
 	c.registerGauges(cfg.Metrics)
 	return c, nil
 }
@@ -201,6 +204,7 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.pool.Run(ctx) })
 	g.Go(func() error { return c.volumeData.Run(ctx) })
 	g.Go(func() error { return c.shares.Run(ctx) })
+	g.Go(func() error { return c.logForwarder.Run(ctx) })
 	g.Go(func() error { return c.disconnectLoop(ctx) })
 	g.Go(func() error { return c.historyLoop(ctx) })
 	if c.pods != nil {

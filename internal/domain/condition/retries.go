@@ -23,6 +23,11 @@ func retryKinds() []Kind {
 			Advice:  "Requests are served, but not logged. Free up space, or repair the disk.",
 		},
 		{
+			Code: state.ConditionLogForwardingFailing, RaiseAfter: 15 * time.Second, OnNode: true, Combined: true,
+			Summary: "cannot forward task logs",
+			Advice:  "Nodes retry, and resume with the lines that their log files still hold.",
+		},
+		{
 			Code: state.ConditionCertificatesFailing, RaiseAfter: time.Minute, ExpireAfter: 3 * time.Minute,
 			OnNode: true, NeedsLeader: true,
 			Summary: "cannot update its certificates",
