@@ -70,6 +70,7 @@ type scheduler struct {
 
 func newScheduler(t *term) *scheduler {
 	opts := t.s.schedOptions()
+	opts.Algorithm = sched.Algorithm(t.algorithm)
 	return &scheduler{term: t, opts: opts, cursor: sched.NewCursor(opts),
 		launcher: launcher{share: capped.JobShare()},
 		backoff:  pause.Backoff{Initial: minRejectBackoff, Max: maxRejectBackoff}}

@@ -40,7 +40,7 @@ func admissions() map[admission]string {
 		admitVolumes: `volume.create volume.move volume.update volume.convert volume.assign volume.adopt
 			csi.volume.create csi.volume.register`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
-		admitVariables: `variable.put variable.revert`,
+		admitVariables: `variable.put variable.patch variable.revert`,
 		admitDownloads: `image.resolve job.parse job.convert job.generate`,
 		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag
 			deployment.promote deployment.fail deployment.pause deployment.health
@@ -93,6 +93,9 @@ func (c *call) admit(cmd state.Command) error {
 	if v, nodeID := spaceTaken(snap, cmd); v != nil {
 		return snap.CheckVolumeNode(v, nodeID)
 	}
+	if err := c.admitConfined(snap, cmd); err != nil {
+		return err
+	}
 	return c.admitJobMemory(snap, cmd)
 }
 
@@ -141,7 +144,7 @@ func (c *call) downloadContext() context.Context {
 		return c.ctx
 	}
 	snap := c.s.b.State.Snapshot()
-	if !snap.ConfinesDownloads(c.opts.namespace) {
+	if !snap.ConfinesDownloads(c.opts.namespace) && !c.grant.Confined(api.CapSubmitJob, c.opts.namespace) {
 		return c.ctx
 	}
 

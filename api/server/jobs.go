@@ -142,7 +142,11 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	job.NodePool = c.jobSnapshot().PoolFor(job)
 	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
 	job, warnings = c.dropIdentities(job, warnings)
-	return c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
+	job, warnings, err = c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
+	if err != nil {
+		return nil, nil, err
+	}
+	return job, warnings, c.checkConfined(c.s.b.State.Snapshot(), job)
 }
 
 func stopJob(c *call) (*api.WriteResponse, error) {

@@ -51,6 +51,7 @@ type Server struct {
 	signing              identity.Keys
 	firstSigningKey      chan struct{} // capacity 1; held while the cluster's first signing key is created
 	routeChanges         keylock.Set   // by namespace; see admitRoutes
+	variablePatches      keylock.Set   // by namespace and path
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	limitedLog           limit.Log            // rate-limits log entries that clients can trigger
