@@ -301,7 +301,7 @@ func (s *Server) Decider() apiserver.Decider {
 	opts := s.schedOptions()
 	return apiserver.Decider{
 		Plan: opts.DryRun, Explain: sched.Explain, ExplainAlloc: opts.ExplainAlloc, ExplainNode: sched.ExplainNode,
-		Warnings: s.jobWarnings, Overview: s.overview, Standings: sched.Standings,
+		Warnings: s.jobWarnings, Caveats: sched.Caveats, Overview: s.overview, Standings: sched.Standings,
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
 		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume, Orphans: s.orphans,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll,

@@ -285,6 +285,8 @@ type Decider struct {
 	Standings func(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing
 	// Warnings returns the settings of a job that the cluster cannot satisfy.
 	Warnings func(snap *state.Snapshot, job *state.Job) []string
+	// Caveats returns the warnings that only a plan shows. It may be nil.
+	Caveats func(snap *state.Snapshot, job *state.Job) []string
 	// Garbage returns the commands that remove finished rows regardless of their age, or none if nothing is left.
 	Garbage func(snap *state.Snapshot, now int64) []state.Command
 	// PlaceVolume chooses the node of a new volume.

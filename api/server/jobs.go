@@ -191,6 +191,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 		return nil, fmt.Errorf("plan job %s: the scheduler returned no plan", job.ID)
 	}
 	c.redactPlan(view)
+	warnings = append(warnings, c.caveats(snap, job)...)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
 		Pins: pins, NextRuns: nextRuns(job)}
 	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {

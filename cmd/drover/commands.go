@@ -75,6 +75,7 @@ func commands(a *cli.App) []*cobra.Command {
 	}
 	other := []*cobra.Command{
 		cluster.NewHealthCommand(a),
+		cluster.NewWhyCommand(a),
 		daemon.NewDoctorCommand(a),
 		cluster.NewTopCommand(a),
 		cluster.NewRebalanceCommand(a),

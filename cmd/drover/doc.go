@@ -16,7 +16,7 @@
 //   - volume: plugin, volume
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
 //   - operator: alert, operator, system
-//   - cluster: events, health, status, top
+//   - cluster: events, health, status, top, why
 //   - manifest: apply, convert, explain, fmt, stack
 //   - migrate: migrate, config convert
 //

@@ -37,7 +37,7 @@ func runRules() []rule {
 		{`waiting [0-9.]+s,`, "waiting 0s,"},
 		{`(?i)(index[ :=]+|modify index is |check-index )\d+`, "${1}N"},
 		{`(?m)^(Level +=) \d+$`, "${1} N"},                          // increases with new releases
-		{`(?s)(\nCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
+		{`(?s)(\bCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
 		{`\d+ bytes`, "N bytes"},
 		{`127\.0\.0\.1:\d+`, "127.0.0.1:PORT_"},
 		{`127\.0\.0\.1  \d+ `, "127.0.0.1  PORT_ "},

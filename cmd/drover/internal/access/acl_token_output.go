@@ -19,6 +19,8 @@ type createdToken struct {
 	api.NewACLToken
 	Address string // for DROVER_ADDR: the servers' URLs, separated by commas
 	CACert  string // for DROVER_CACERT, as PEM; empty if the servers do not use the cluster's CA
+	// Namespace is for DROVER_NAMESPACE, if all policies of the token are limited to the same one.
+	Namespace string `json:",omitempty"`
 
 	customCert bool // the servers present an operator-provided certificate
 }
@@ -27,6 +29,10 @@ type createdToken struct {
 // a failed lookup only prints a warning.
 func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.NewACLToken) *createdToken {
 	out := &createdToken{NewACLToken: *t}
+	if scopes := slices.Compact(cli.Names(t.Policies, api.PolicyScope)); len(scopes) == 1 && len(t.Roles) == 0 {
+		out.Namespace = scopes[0]
+	}
+
 	info, err := c.AccessInfo(ctx)
 	if err != nil {
 		fmt.Fprintf(a.Err, "Warning: cannot get the servers' addresses and the CA certificate: %s.\n",
@@ -68,6 +74,9 @@ func writeNewToken(w io.Writer, t *createdToken) error {
 	var text strings.Builder
 	if t.Address != "" {
 		text.WriteString("\nOn another machine, such as a CI runner, also set:\n  DROVER_ADDR=" + t.Address + "\n")
+	}
+	if t.Namespace != "" {
+		text.WriteString("  DROVER_NAMESPACE=" + t.Namespace + "\n")
 	}
 	switch {
 	case t.customCert:

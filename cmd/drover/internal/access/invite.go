@@ -29,7 +29,7 @@ expires or is revoked.
 
 With --user, the invitation is for a user, who exchanges it for a personal token
 with "drover login". With --namespace, that token is limited to one namespace: the
-policy (developer by default, or deployer or viewer) applies to that namespace and
+policy (developer by default, or ci, deployer or viewer) applies to that namespace and
 also allows reading nodes. The token expires when it has not been used for
 --token-ttl. With --no-renew, it expires that long after the login.
 

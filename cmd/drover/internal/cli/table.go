@@ -41,6 +41,14 @@ func Colorize(w io.Writer, code, text string) string {
 	return termtext.Control("\033["+code+"m") + text + termtext.Control("\033[0m")
 }
 
+// Header returns the header of a column or field that has a clearer title on a terminal. Scripts get the stable one.
+func Header(w io.Writer, stable, title string) string {
+	if s, ok := w.(*Screen); ok && s.terminal && title != "" {
+		return title
+	}
+	return stable
+}
+
 // statusColumns lists the columns whose cells are colored.
 const statusColumns = "|Status|State|Client Status|Eligibility|Healthy|Desired|"
 

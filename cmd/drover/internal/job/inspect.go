@@ -83,10 +83,10 @@ func writeSource(a *cli.App, text *state.Submission) error {
 		fmt.Fprintln(a.Err, `Warning: the file contains control characters, which are shown as \uXXXX.`)
 	}
 	if text.Variables != "" {
-		fmt.Fprintf(a.Err, "The job was submitted with this -var-file:\n%s", text.Variables)
+		fmt.Fprintf(a.Err, "The job was submitted with this --var-file:\n%s", text.Variables)
 	}
 	for _, name := range slices.Sorted(maps.Keys(text.VariableFlags)) {
-		fmt.Fprintf(a.Err, "The job was submitted with -var %s\n",
+		fmt.Fprintf(a.Err, "The job was submitted with --var %s\n",
 			humanize.ShellQuote(name+"="+text.VariableFlags[name]))
 	}
 	return nil
