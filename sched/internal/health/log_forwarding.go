@@ -29,7 +29,7 @@ func (o *overview) checkLogForwarding() {
 
 	oldest.Message = fmt.Sprintf("on %s: %s", machineNames(ids, nodes), oldest.Message)
 	p := describe(state.ProblemNode, clusterSubject(), oldest)
-	p.NodeIDs = ids
+	p.What, p.NodeIDs = "task logs are not being forwarded", ids
 	p.Suggestions = []state.Suggested{
 		{Text: "View the destination", Command: suggest.Command("operator logs get-config", "")},
 	}
