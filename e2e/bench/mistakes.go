@@ -40,7 +40,7 @@ func mistakes() []mistake {
 		{"loopback", "1", "--env HELLO_ADDR=127.0.0.1:8080", "127.0.0.1:8080 (loopback only)"},
 		{"secret", "1", "--secret PASSWORD", "does not exist"},
 		{"oom", "1", "--memory 32 --env HELLO_MEMORY=100", "memory limit of 32 MiB"},
-		{"crash", "1", "--env HELLO_CRASH=soon", `invalid duration "soon"`},
+		{"crash", "1", "--env HELLO_CRASH=soon", `parse HELLO_CRASH "soon"`},
 		{"memory", "1", "--memory 4000000", "memory"},
 		{"architecture", "foreign", "", "wrong architecture"},
 		{"architecture-index", "foreign-index", "", "wrong architecture"},

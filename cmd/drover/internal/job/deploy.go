@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -169,6 +170,10 @@ func (o *deployOptions) register(
 	}
 	resp.Pins = pins
 	WriteRegistration(a.Out, resp)
+	if names := o.Settings.Secrets; len(names) > 0 {
+		fmt.Fprintf(a.Out, "The task reads %s from variable %s.\n", strings.Join(names, ", "),
+			deploy.SecretPath(o.Name))
+	}
 	if s := o.Settings; o.Job == nil && s.Volume != "" && s.VolumeReplicas == nil {
 		fmt.Fprintf(a.Out, "To keep a copy of the volume on another node, run: %s\n",
 			suggest.Command("deploy --name "+o.Name+" --volume-replicas 1", o.Namespace))

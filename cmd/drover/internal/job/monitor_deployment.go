@@ -88,6 +88,15 @@ func (m *versionMonitor) awaitingAutoRevert() bool {
 	return time.Now().Before(m.revertDeadline)
 }
 
+// awaitsRollback reports whether a reverted version has allocations that the scheduler has not stopped yet. They may
+// run beside those that fill every slot.
+func (m *versionMonitor) awaitsRollback() bool {
+	o := observation{systemPlan: m.systemPlan}
+	return m.revertReason != "" && slices.ContainsFunc(m.allocs, func(x api.AllocListItem) bool {
+		return shouldRun(x) && !m.runsVersion(x) && !o.onUntargetedNode(x)
+	})
+}
+
 // detectAutoRevert reports whether the monitored version failed and the leader reverted it. If so, it prints the
 // failure and switches to monitoring the new version.
 func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {

@@ -70,3 +70,14 @@ func TestRouteURLs(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestRollbackIncludesStoppingTheCanary(t *testing.T) {
+	canary := api.AllocListItem{JobVersion: 1, DesiredStatus: state.DesiredRun, ClientStatus: state.ClientPending}
+	m := &versionMonitor{version: 2, revertReason: "failed",
+		jobWatcher: &jobWatcher{job: &state.Job{Version: 2}, allocs: []api.AllocListItem{canary}}}
+	restored := groupProgress{Wanted: 1, Running: 1}
+
+	if got, _ := m.evaluate(t.Context(), []groupProgress{restored}, restored); got != outcomeInProgress {
+		t.Errorf("the outcome is %d, want %d", got, outcomeInProgress)
+	}
+}

@@ -125,7 +125,7 @@ func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
 			return outcomeInProgress, stableAfter
 		}
 	case outcomeReady:
-		if !m.confirmRetained(ctx, total) {
+		if m.awaitsRollback() || !m.confirmRetained(ctx, total) {
 			return outcomeInProgress, stableAfter
 		}
 	}
