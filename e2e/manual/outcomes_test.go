@@ -57,7 +57,7 @@ var outcomes = []outcome{
 	{command: "curl --unix-socket /run/drover.sock 'http://localhost/v1/event", prints: `"Topic":"Job"`},
 	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
 	{command: curl + "-X DELETE", then: "! drover job status docs"},
-	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"web"`},
+	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"app"`},
 	{command: "drover operator certificate list", prints: `drover\.example\.com.*valid`},
 	{command: "drover ui", prints: `https://\S+#\S+`},
 
