@@ -67,6 +67,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Wake, b.RenewSingletons = s.Wake, s.RenewSingletons
 		b.CSISnapshots = s.CSISnapshots()
 		b.SyncPool = s.SyncPool
+		b.StoreLogs, b.LogCopies = s.StoreLogs, s.LogCopies
 		b.Advice = s.Advice
 		b.ExplainName = explainName
 		b.Meets = stickyBackend

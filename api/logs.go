@@ -43,6 +43,7 @@ type JobLogsRequest struct {
 	Group       string   `json:",omitempty"` // only this task group
 	Allocs      []string `json:",omitempty"` // only these allocations; by default the running and, with Follow, new ones
 	All         bool     `json:",omitempty"` // include stopped and replaced allocations
+	Stale       bool     `json:"-"`          // any server may respond, even without a leader
 	// Match holds case-insensitive substrings, or regular expressions between slashes. A line must match all of them.
 	Match []string `json:",omitempty"`
 }
@@ -108,6 +109,9 @@ func (r *JobLogsRequest) query() url.Values {
 	}
 	if r.Group != "" {
 		q.Set("group", r.Group)
+	}
+	if r.Stale {
+		q.Set("stale", "true")
 	}
 	if r.All {
 		q.Set("all", strconv.FormatBool(r.All))

@@ -210,6 +210,7 @@ func Routes() []Route {
 		recoveryRoutes(),
 		peerNodeRoutes(),
 		peerNetworkRoutes(),
+		peerLogRoutes(),
 		peerImageRoutes(),
 		peerVolumeRoutes(),
 		peerServerRoutes(),

@@ -196,6 +196,8 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.pool.delta":  {id: "pool-volume", body: api.PoolDeltaRequest{}, atServer: no, atWorker: no},
 		"node-protocol.disk":        {id: own.alloc.ID, atServer: no, atWorker: no},
 		"node-protocol.logs":        refused(api.JobLogsRequest{}),
+		"node-protocol.logs.store":  refused(api.StoreLogsRequest{NodeID: victim}),
+		"node-protocol.logs.copies": refused(api.LogCopiesRequest{}),
 
 		"node-protocol.pool":             refused(api.PoolSyncRequest{NodeID: victim}),
 		"node-protocol.volume.snapshots": refused(api.VolumeDataRequest{}),

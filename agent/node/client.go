@@ -55,6 +55,7 @@ type Config struct {
 	PeerAddr, HTTPAddr string                    // advertised addresses
 	HostIP             string                    // address on which task ports are published
 	Dial               checks.Dial               // used by health checks to connect to tasks
+	DialServer         peers.Dial                // used to copy task logs to a server; nil copies none
 	Index, Generation  uint64                    // of the newest state that this node applied before it restarted
 	Epoch              string                    // of the same state
 	Secured            func() bool               // reports whether agents authenticate each other
@@ -199,6 +200,7 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.table.Run(ctx) })
 	g.Go(func() error { return c.csi.Run(ctx) })
 	g.Go(func() error { return c.fingerprintLoop(ctx) })
+	g.Go(func() error { return c.copyLogs(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error { return c.volumes.run(ctx) })
 	g.Go(func() error { return c.pool.Run(ctx) })

@@ -135,6 +135,9 @@ type Backend struct {
 	CallCSI func(ctx context.Context, req *api.CSICall) *api.CSIResult
 	// Load returns the counters that the autoscaler requests. Agents that run allocations, optional.
 	Load func(ctx context.Context, req *api.LoadRequest) (*api.LoadResponse, error)
+	// StoreLogs and LogCopies write and read this server's copies of task logs. Servers only, optional.
+	StoreLogs func(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error)
+	LogCopies func(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCopiesResponse, error)
 	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
 }

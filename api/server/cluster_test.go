@@ -126,6 +126,12 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.RenewSingletons = func(context.Context, *api.SingletonRequest) (*api.SingletonResponse, error) {
 		return &api.SingletonResponse{}, nil
 	}
+	b.StoreLogs = func(context.Context, *api.StoreLogsRequest) (*api.StoreLogsResponse, error) {
+		return &api.StoreLogsResponse{}, nil
+	}
+	b.LogCopies = func(context.Context, *api.LogCopiesRequest) (*api.LogCopiesResponse, error) {
+		return &api.LogCopiesResponse{}, nil
+	}
 	b.Load = func(context.Context, *api.LoadRequest) (*api.LoadResponse, error) {
 		return &api.LoadResponse{Boot: 1}, nil
 	}

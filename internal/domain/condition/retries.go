@@ -34,6 +34,11 @@ func retryKinds() []Kind {
 			Advice:  "It uses the ones that it has until they expire.",
 		},
 		{
+			Code: state.ConditionLogRetentionFailing, RaiseAfter: 30 * time.Second, OnNode: true, NeedsLeader: true,
+			Summary: "cannot copy its task logs to a server",
+			Advice:  "Its newest logs would be lost with it. Check the servers' disks and its connection to them.",
+		},
+		{
 			Code: state.ConditionControllerFailing, RaiseAfter: 30 * time.Second, ExpireAfter: 40 * time.Second,
 			NeedsLeader: true,
 			Summary:     "cannot complete some of the leader's work",

@@ -21,6 +21,7 @@ type LogOptions struct {
 	timestamps                       bool
 	job, verbose, allReplicas        bool // `alloc logs` only
 	task                             string
+	stale                            bool // there is no leader
 	tail, lines                      int
 	bytes                            int64
 	since                            cli.SinceFlag
@@ -175,7 +176,7 @@ func (o *LogOptions) printBytes(ctx context.Context, a *cli.App, c *api.Client, 
 func (o *LogOptions) printLines(ctx context.Context, a *cli.App, c *api.Client, allocs []api.AllocListItem) error {
 	first := allocs[0]
 	p := o.LinePrinter(a, first.Namespace, first.JobID)
-	p.retryTimeout = cli.RetryTimeout
+	p.retryTimeout, p.Request.Stale = cli.RetryTimeout, o.stale
 	for _, x := range allocs {
 		p.Request.Allocs = append(p.Request.Allocs, x.ID)
 	}
@@ -238,7 +239,7 @@ func previousOf(
 			humanize.ShortID(x.ID, false))
 	}
 	o.previous = false
-	prev, err := c.FindAllocation(ctx, x.PreviousAllocation, api.QueryOptions{Namespace: x.Namespace})
+	prev, err := c.FindAllocation(ctx, x.PreviousAllocation, api.QueryOptions{Namespace: x.Namespace, Stale: o.stale})
 	if err == nil {
 		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s, which was replaced by %s:\n",
 			humanize.ShortID(prev.ID, false), prev.Name, prev.NodeName, humanize.ShortID(x.ID, false))

@@ -1,6 +1,7 @@
 package alloc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type logMerger struct {
 	mu        sync.Mutex
 	out, err  io.Writer
 	nextColor int
+	firstNote string
 }
 
 // newLogMerger returns a logMerger that prints to the output of a.
@@ -91,18 +93,29 @@ func uniqueErrors(errs []error) []error {
 func (m *logMerger) printStream(ctx context.Context, c *api.Client, s logStream) error {
 	w := &prefixWriter{merger: m, to: m.writer(s.req.Type), prefix: s.prefix}
 	defer w.finish()
+	f := &logFollower{req: s.req, to: w, warn: m.warn}
 	if s.req.Follow {
-		return (&logFollower{req: s.req, to: w}).run(ctx, c, s.allocID)
+		return f.run(ctx, c, s.allocID)
 	}
-	body, err := c.Logs(ctx, s.req)
-	if err != nil {
+
+	err := c.LogFrames(ctx, s.req, f.write)
+	switch {
+	case !f.opened:
 		return err
-	}
-	defer func() { _ = body.Close() }() // read-only, so the error is irrelevant
-	if _, err = io.Copy(w, body); err != nil && ctx.Err() == nil {
+	case err != nil && ctx.Err() == nil:
 		return fmt.Errorf("lost the connection while reading the logs of %s: %w; try again", s.allocID, err)
 	}
 	return nil
+}
+
+// warn prints a note about a server's copy of a log. Every stream starts with the same note, which is printed once.
+func (m *logMerger) warn(note string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if note != m.firstNote {
+		fmt.Fprintf(m.app.Err, "Warning: %s\n", note)
+	}
+	m.firstNote = cmp.Or(m.firstNote, note)
 }
 
 // MaxLogLine limits how many bytes of an incomplete line are buffered.

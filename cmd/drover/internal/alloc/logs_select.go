@@ -21,15 +21,17 @@ const maxReplicas = 20
 func (o *LogOptions) selectAllocs(
 	ctx context.Context, a *cli.App, c *api.Client, ref string,
 ) ([]api.AllocListItem, error) {
-	x, err := a.ResolveAlloc(ctx, c, ref, o.job)
+	r := &cli.Query{App: a}
+	x, err := r.ResolveAlloc(ctx, c, ref, o.job)
 	if err != nil {
 		return nil, err
 	}
+	o.stale = r.Stale
 	allocs := []api.AllocListItem{x}
 
 	byJob := x.JobID == ref || !strings.HasPrefix(x.ID, ref)
 	if byJob {
-		all, _, err := api.All(ctx, cli.JobAllocs(c, x.JobID), api.QueryOptions{Namespace: x.Namespace})
+		all, _, err := api.All(ctx, cli.JobAllocs(c, x.JobID), api.QueryOptions{Namespace: x.Namespace, Stale: o.stale})
 		if err != nil {
 			return nil, err
 		}

@@ -37,14 +37,15 @@ the job stops.`,
 			if err := o.Validate(); err != nil {
 				return err
 			}
-			job, err := c.FindJob(ctx, args[0], api.QueryOptions{})
+			r := &cli.Query{App: a}
+			job, err := cli.Find(ctx, r, api.QueryOptions{}, args[0], c.FindJob)
 			if err != nil {
 				return err
 			}
 
 			p := o.LinePrinter(a, job.Namespace, job.ID)
 			p.Request.Group, p.Request.All = group, all
-			p.Request.Match = match
+			p.Request.Match, p.Request.Stale = match, r.Stale
 			if err := p.Run(ctx, c); err != nil {
 				return err
 			}
@@ -71,7 +72,8 @@ func explainEmptyLogs(ctx context.Context, c *api.Client, p *alloc.LinePrinter) 
 	if p.Warning != "" {
 		return errors.New(p.Warning)
 	}
-	allocs, _, err := api.All(ctx, cli.JobAllocs(c, req.JobID), api.QueryOptions{Namespace: req.Namespace})
+	q := api.QueryOptions{Namespace: req.Namespace, Stale: req.Stale}
+	allocs, _, err := api.All(ctx, cli.JobAllocs(c, req.JobID), q)
 	if err != nil || slices.ContainsFunc(allocs, func(x api.AllocListItem) bool {
 		return x.DesiredStatus == state.DesiredRun && !alloc.IsTerminal(x)
 	}) {
