@@ -75,7 +75,7 @@ func (a *Agent) backend() apiserver.Backend {
 	if a.client != nil {
 		b.Owner, b.Inside, b.Images = a.client, a.client, a.client.Images()
 		b.Volumes, b.Load = a.client.Volumes(), a.client.Load
-		b.CallCSI = a.client.CallCSI
+		b.CallCSI, b.Usage = a.client.CallCSI, a.client.JobUsage
 		b.NodeLevel = a.client.ClusterLevel
 		b.SendPoolDelta = a.client.SendPoolDelta
 		b.VolumeData = a.client.VolumeData()

@@ -189,6 +189,7 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.log-destination": refused(api.LogDestinationRequest{NodeID: victim}),
 
 		"node-protocol.load":        refused(api.LoadRequest{}),
+		"node-protocol.usage":       refused(api.UsageRequest{}),
 		"node-protocol.volume":      refused(api.VolumeOrder{Name: own.volume.Name, Dir: own.volume.Dir, Remove: true}),
 		"node-protocol.csi.call":    refused(api.CSICall{PluginID: "ebs"}),
 		"node-protocol.csi.mount":   refused(api.CSIMountRequest{NodeID: own.alloc.NodeID, AllocID: own.alloc.ID}),

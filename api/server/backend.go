@@ -133,8 +133,9 @@ type Backend struct {
 	Advice func(ctx context.Context, snap *state.Snapshot, jobs []*state.Job) []api.TaskAdvice
 	// CallCSI calls a CSI controller plugin on this node. Agents that run allocations, optional.
 	CallCSI func(ctx context.Context, req *api.CSICall) *api.CSIResult
-	// Load returns the counters that the autoscaler requests. Agents that run allocations, optional.
-	Load func(ctx context.Context, req *api.LoadRequest) (*api.LoadResponse, error)
+	// Load returns the autoscaler's counters, and Usage a job's history. Agents that run allocations, optional.
+	Load  func(ctx context.Context, req *api.LoadRequest) (*api.LoadResponse, error)
+	Usage func(req *api.UsageRequest) (*api.JobUsage, error)
 	// StoreLogs and LogCopies write and read this server's copies of task logs. Servers only, optional.
 	StoreLogs func(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error)
 	LogCopies func(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCopiesResponse, error)

@@ -132,6 +132,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.LogCopies = func(context.Context, *api.LogCopiesRequest) (*api.LogCopiesResponse, error) {
 		return &api.LogCopiesResponse{}, nil
 	}
+	b.Usage = func(*api.UsageRequest) (*api.JobUsage, error) { return &api.JobUsage{Step: 10}, nil }
 	b.Load = func(context.Context, *api.LoadRequest) (*api.LoadResponse, error) {
 		return &api.LoadResponse{Boot: 1}, nil
 	}

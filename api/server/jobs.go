@@ -51,7 +51,12 @@ func (c *call) visibleJobs(snap *state.Snapshot) iter.Seq[*state.Job] {
 }
 
 func listJobs(c *call, snap *state.Snapshot) ([]api.JobListItem, error) {
-	return page(c, c.visibleJobs(snap), jobKeyOf, c.jobItem(snap))
+	p := parser{values: c.query}
+	items, err := page(c, c.visibleJobs(snap), jobKeyOf, c.jobItem(snap))
+	if p.flag("details") {
+		c.addJobDetails(snap, items)
+	}
+	return items, errs.First(err, p.err)
 }
 
 func readJob(c *call, snap *state.Snapshot) (*api.JobView, error) {

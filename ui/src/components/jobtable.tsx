@@ -119,7 +119,10 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
         job.Periodic || job.ParameterizedJob ? (
           <RunsLink job={job} />
         ) : (
-          <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />
+          <AllocStrip
+            maxSegments={16}
+            states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))}
+          />
         ),
     },
     {

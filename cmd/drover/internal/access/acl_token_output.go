@@ -42,9 +42,7 @@ func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.N
 	var addrs []string
 	if a.Conn != nil { // keep a load balancer or public address: the servers' own addresses may be unreachable
 		addrs = slices.DeleteFunc(slices.Clone(a.Conn.URLs), func(addr string) bool {
-			u, err := url.Parse(addr)
-			return err != nil || u.Scheme != "https" || slices.Contains(info.Addresses, addr) ||
-				u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() || addr != a.AgentURL()
+			return !isRemoteURL(addr) || slices.Contains(info.Addresses, addr) || addr != a.AgentURL()
 		})
 	}
 	out.Address = strings.Join(append(addrs, info.Addresses...), ",")
@@ -52,6 +50,12 @@ func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.N
 		out.CACert = info.CACert
 	}
 	return out
+}
+
+// isRemoteURL reports whether an agent's URL can also work on other machines.
+func isRemoteURL(addr string) bool {
+	u, err := url.Parse(addr)
+	return err == nil && u.Scheme == "https" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback()
 }
 
 // revokeUnprinted deletes a new token whose secret could not be printed, and adds the outcome to cause. The token is
