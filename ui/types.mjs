@@ -68,6 +68,8 @@ const rootTypes = [
   "IngressTest",
   "InvitationView",
   "JobConvertAnswer",
+  "JobGenerateAnswer",
+  "JobGenerateRequest",
   "NamespaceView",
   "NewInvitation",
   "QuotaView",
