@@ -64,6 +64,9 @@ func keepResolved(parsed, current *state.Job) {
 func keepResolvedConfig(parsed, current *state.Task) {
 	if current.Config["network_mode"] == state.NetworkBridge && parsed.Config["network_mode"] == nil {
 		parsed.Config["network_mode"] = state.NetworkBridge
+		if ports := current.Config["ports"]; ports != nil { // the default mode adds to them
+			parsed.Config["ports"] = ports
+		}
 	}
 
 	written, ok := parsed.TaskImage()
