@@ -45,9 +45,7 @@ var outcomes = []outcome{
 	{command: "drover context use --none", then: "! drover context show"},
 
 	// The tutorial.
-	{command: "drover job plan web.nomad.hcl", code: 1, prints: "web"},
-	{command: "curl https://www.example.com/private", code: 22, prints: "Access denied"},
-	{command: `curl -H "X-API-Key`, prints: "Access granted"},
+	{command: "drover deploy --name web --port 8080", code: 1, prints: `listens .*\b80\b`},
 
 	// The API.
 	{command: curl + "'http://127.0.0.1:4646/v1/jobs?p", prints: `"ID": ?"web"`},
