@@ -27,7 +27,8 @@ async function sourceOf(job: JobView): Promise<Submission | undefined> {
   if (!job.HasSubmission) return undefined;
   const path = `v1/job/${encodeURIComponent(job.ID)}/submission`;
   const text = (await read<JobSubmission>(query(path, { namespace: job.Namespace, version: job.Version }))).data!;
-  return { Source: text.Source, Format: text.Format, Variables: text.Variables, VariableFlags: text.VariableFlags };
+  const { Source, Format, Variables = "", VariableFlags } = text;
+  return { Source, Format, Variables, VariableFlags };
 }
 
 export function ChangeImageTag(p: { job: JobView }) {
@@ -46,7 +47,7 @@ export function ChangeImageTag(p: { job: JobView }) {
     base && c && valid
       ? {
           Namespace: job.Namespace,
-          Job: { ...jobSpec(job), Version: job.Version, CreateIndex: job.CreateIndex, Stack: job.Stack },
+          Job: { ...jobSpec(job), Version: job.Version, CreateIndex: job.CreateIndex, Stack: job.Stack ?? "" },
           Submission: base.source,
           Settings: { Group: c.group, Task: c.task, Image: image },
         }
@@ -55,6 +56,7 @@ export function ChangeImageTag(p: { job: JobView }) {
   if (!c || job.ParentID) return null;
 
   const flag = namespaceFlag(job.Namespace);
+  const batch = job.Type.endsWith("batch");
   const severalTasks = job.TaskGroups!.flatMap((g) => g.Tasks).length > 1;
   const target = `--name ${shellQuote(job.ID)}${severalTasks ? ` --task ${shellQuote(c.id)}` : ""}`;
   const warnings = [...(result?.Warnings ?? []), ...(job.Stop ? ["The job is stopped, and will be started."] : [])];
@@ -65,9 +67,7 @@ export function ChangeImageTag(p: { job: JobView }) {
       capability="submit-job"
       namespace={job.Namespace}
       title={`Change the image tag of ${job.Name}?`}
-      command={
-        job.Type.endsWith("batch") ? `drover job run${flag} FILE` : `drover deploy${flag} ${shellQuote(image)} ${target}`
-      }
+      command={batch ? `drover job run${flag} FILE` : `drover deploy${flag} ${shellQuote(image)} ${target}`}
       ready={current && result !== undefined}
       onOpen={() => {
         setChosen({});

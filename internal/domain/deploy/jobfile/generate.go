@@ -115,6 +115,10 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 		return nil, err
 	}
 
+	if r := req.Job.Rollout; r != nil && r.Failed() && !r.Fresh {
+		e.warnf("version %d failed and was not rolled back, so the new version keeps its other changes",
+			req.Job.Version)
+	}
 	if req.Job.Stack != "" {
 		e.warnf("the job belongs to stack %q: make the same change in its files, or the next apply undoes it",
 			req.Job.Stack)
