@@ -149,10 +149,8 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
                 hint={same?.length ? `The job ${name} exists. This will replace it.` : undefined}
                 {...field("name")}
               />
-              <div class="pair">
-                <TextField label="Count" {...field("count")} />
-                <TextField label="Memory" {...field("memory")} />
-              </div>
+              <TextField label="Count" {...field("count")} />
+              <TextField label="Memory" {...field("memory")} />
             </div>
             <div class="pair">
               <TextField
