@@ -17,7 +17,7 @@ import (
 )
 
 // header starts every generated file.
-const header = "# Written by `drover deploy`, which keeps your edits once you have run this file.\n"
+const header = "// Written by `drover deploy`, which keeps your edits once you have run this file.\n"
 
 const skeleton = header + `job %[1]q {%[2]s
   group %[1]q {
