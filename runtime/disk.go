@@ -134,8 +134,7 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 	return u, err
 }
 
-// diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points, and the log index,
-// which is the agent's data.
+// diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points.
 func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 	isMountPoint, err := safefs.MountPoints(dir)
 	if err != nil {
@@ -156,7 +155,7 @@ func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 			return nil // deleted concurrently
 		case err != nil:
 			return err
-		case mounted, d.IsDir() && path == filepath.Join(dir, marksName):
+		case mounted:
 			return fs.SkipDir
 		}
 		info, err := d.Info()

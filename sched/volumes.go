@@ -90,10 +90,7 @@ func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
 	}
 	spec, n := p.specs[u.Group], p.snap.Node(nodeID)
 	return spec.admits(n) && fitsIn(spec.resourcesOn(n), nodeResources(&n.Resources)) &&
-		!slices.ContainsFunc(spec.drivers, func(name string) bool {
-			problem := driverProblem(n, name)
-			return problem == driverDisabled || problem == driverMissing
-		})
+		!slices.ContainsFunc(spec.drivers, func(name string) bool { return driverProblem(n, name) == "missing" })
 }
 
 func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {

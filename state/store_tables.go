@@ -50,7 +50,6 @@ func tables() []anyTable {
 		newTable(traefikConfigTable()),
 		newTable(alertTable()),
 		newTable(alertReceiverTable()),
-		newTable(logSettingsTable()),
 	}
 }
 

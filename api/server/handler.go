@@ -40,7 +40,6 @@ func routes() ([]route, error) {
 		nodeHandlers(),
 		nodePoolHandlers(),
 		alertHandlers(),
-		logConfigHandlers(),
 		deploymentHandlers(),
 		evaluationHandlers(),
 		imageHandlers(),

@@ -16,9 +16,6 @@ func logHandlers() handlers {
 	return handlers{
 		"job.logs":           readJobLogs,
 		"node-protocol.logs": readNodeLogs,
-
-		"node-protocol.logs.store":  respond(storeLogs),
-		"node-protocol.logs.copies": withPeerBody(readLogCopies),
 	}
 }
 
@@ -158,7 +155,7 @@ func readJobLogs(c *call) error {
 		return err
 	}
 	j := &jobLogs{
-		call: c, req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
+		req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
 		offsets:     map[stream]int64{},
 		unreachable: map[string]bool{}, events: make(chan logEvent, maxPendingLogEvents),
 	}

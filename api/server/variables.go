@@ -17,7 +17,6 @@ func variableHandlers() handlers {
 		"variable.list":           read(listVariables, watchVariables),
 		"variable.read":           read(readVariable, watchVariable),
 		"variable.put":            withBody(putVariable),
-		"variable.patch":          withBody(patchVariable),
 		"variable.delete":         respond(deleteVariable),
 		"variable.history":        read(variableHistory, nil),
 		"variable.info":           read(variableInfo, nil),
@@ -214,7 +213,6 @@ const maxEncryptAttempts = 20
 type variableWrite struct {
 	items      map[string]string
 	keepItems  bool // write the stored items again, to change only the lock
-	always     bool // add a version even if the items are the same
 	checkIndex *uint64
 	lockID     string              // the lock that the caller holds
 	lock       *state.VariableLock // the lock after the write
@@ -224,11 +222,6 @@ type variableWrite struct {
 func (w variableWrite) isPlain(old *state.Variable) bool {
 	indexMatches := w.checkIndex == nil || *w.checkIndex == old.LastIndex()
 	return indexMatches && w.lock == nil && old.Lock == nil
-}
-
-// keeps reports whether the write needs no new version of a variable that has the given items.
-func (w variableWrite) keeps(items map[string]string) bool {
-	return w.keepItems || !w.always && maps.Equal(items, w.items)
 }
 
 // writeVariable writes the next version of a variable, unless nothing would change.
@@ -256,11 +249,10 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 	items := map[string]string{}
 	maps.Copy(items, w.items)
 	var lockOnlyAt uint64
-	var dropped []string
 	if old := snap.Variable(next.Namespace, next.Path); old != nil {
 		next.Version = old.Version + 1
 		current, err := c.s.decryptVariable(snap, old)
-		sameItems := err == nil && w.keeps(current.Items)
+		sameItems := err == nil && (w.keepItems || maps.Equal(current.Items, items))
 		switch {
 		case w.keepItems && err != nil:
 			return nil, err
@@ -269,7 +261,6 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 		case sameItems && w.isPlain(old):
 			return current, nil
 		}
-		dropped = c.droppedItems(snap, old, items)
 		if sameItems && snap.Level() >= state.LockOnlyLevel {
 			lockOnlyAt = old.ModifyIndex
 		}
@@ -290,17 +281,7 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 	if w.keepItems && !c.grant.Variable(next.Namespace, next.Path, state.VariableRead) {
 		items = map[string]string{}
 	}
-	out := c.writtenVariable(items, cmp.Or(w.lock, &state.VariableLock{}).ID)
-	out.Dropped = dropped
-	return out, nil
-}
-
-// droppedItems returns the names that a variable has and items lacks, if the caller may read them.
-func (c *call) droppedItems(snap *state.Snapshot, old *state.Variable, items map[string]string) []string {
-	return slices.DeleteFunc(c.readableItemNames(snap, old), func(name string) bool {
-		_, kept := items[name]
-		return kept
-	})
+	return c.writtenVariable(items, cmp.Or(w.lock, &state.VariableLock{}).ID), nil
 }
 
 // writtenVariable returns the response to a write that was committed at c.index.

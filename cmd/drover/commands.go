@@ -28,7 +28,6 @@ func commands(a *cli.App) []*cobra.Command {
 		access.NewInviteCommand(a),
 		access.NewLoginCommand(a),
 		daemon.NewAgentCommand(a),
-		job.NewDeployCommand(a),
 		job.NewCommand(a),
 		manifest.NewStackCommand(a),
 		job.NewDeploymentCommand(a),
@@ -75,7 +74,6 @@ func commands(a *cli.App) []*cobra.Command {
 	}
 	other := []*cobra.Command{
 		cluster.NewHealthCommand(a),
-		cluster.NewWhyCommand(a),
 		daemon.NewDoctorCommand(a),
 		cluster.NewTopCommand(a),
 		cluster.NewRebalanceCommand(a),

@@ -10,13 +10,13 @@
 //   - cli: global flags, the API client, contexts, output formats and queries
 //   - access: acl, audit, context, invite, login, ui
 //   - alloc: alloc
-//   - job: job, deploy, deployment, ps
+//   - job: job, deployment, ps
 //   - node: node
 //   - resource: image, ingress, namespace, quota, service, var
 //   - volume: plugin, volume
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
 //   - operator: alert, operator, system
-//   - cluster: events, health, status, top, why
+//   - cluster: events, health, status, top
 //   - manifest: apply, convert, explain, fmt, stack
 //   - migrate: migrate, config convert
 //

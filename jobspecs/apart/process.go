@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -55,11 +54,10 @@ const (
 	VariablesName = "variables"
 )
 
-// request is the input of the child process: a job file to parse or to generate, or a Compose file to convert.
+// request is the input of the child process: a job file to parse, or a Compose file to convert.
 type request struct {
 	Order
-	Compose  *ComposeRequest            `json:",omitempty"`
-	Generate *deploy.JobGenerateRequest `json:",omitempty"`
+	Compose *ComposeRequest `json:",omitempty"`
 }
 
 // Parse parses a job file in a child process.
@@ -122,12 +120,9 @@ func Main(check jobspecs.Check) int {
 		return exitFailure
 	}
 	var result any
-	switch {
-	case o.Compose != nil:
+	if o.Compose != nil {
 		result = o.Compose.convert()
-	case o.Generate != nil:
-		result = generate(o.Generate, check)
-	default:
+	} else {
 		result = o.parse(check)
 	}
 	if err := json.NewEncoder(os.Stdout).Encode(result); err != nil {

@@ -127,18 +127,7 @@ async function readStream(path: string, signal: AbortSignal, onLine: (l: LogLine
   }
 }
 
-const emptyLine: LogLine = {
-  Time: 0,
-  Alloc: "",
-  Name: "",
-  Task: "",
-  Stream: "",
-  Line: "",
-  Offset: 0,
-  Note: "",
-  Approximate: false,
-  Incomplete: false,
-};
+const emptyLine: LogLine = { Time: 0, Alloc: "", Name: "", Task: "", Stream: "", Line: "", Offset: 0, Note: "" };
 
 const whenVisible = () =>
   new Promise<void>((done) => {

@@ -178,9 +178,8 @@ type List[T any] struct {
 // Column is one column of a List.
 type Column[T any] struct {
 	Header    string
-	Title     string // replaces Header on a terminal
-	Wide      bool   // only shown with -o wide
-	DropOrder int    // a narrow terminal drops the highest value first; 0 is never dropped
+	Wide      bool // only shown with -o wide
+	DropOrder int  // a narrow terminal drops the highest value first; 0 is never dropped
 	Cell      func(T) string
 	Time      func(T) int64 // replaces Cell with a time in Unix nanoseconds, shown as an age
 }
@@ -220,7 +219,7 @@ func (l List[T]) WriteTable(w io.Writer, wide bool) error {
 	var dropOrder []int
 	for _, c := range l.Columns {
 		if wide || !c.Wide {
-			headers = append(headers, Header(w, c.Header, c.Title))
+			headers = append(headers, c.Header)
 			dropOrder = append(dropOrder, c.DropOrder)
 		}
 	}

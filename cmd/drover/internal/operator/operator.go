@@ -34,7 +34,6 @@ func NewOperatorCommand(a *cli.App) *cobra.Command {
 			newKeyringRotate(a)),
 		newScheduler(a),
 		newOperatorNetwork(a),
-		newOperatorLogs(a),
 		newOperatorAPI(a),
 		newOperatorMetrics(a),
 		newOperatorDebug(a),
