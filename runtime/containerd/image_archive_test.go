@@ -229,7 +229,7 @@ func TestArchiveLimits(t *testing.T) {
 		"a long manifest": {saved(`[` + strings.Repeat(" ", images.MaxArchiveJSON) + `]`), "the limit is 4194304"},
 		"links": {tarOf(t, append(links, entry{name: "one more", data: "x"})...),
 			"more than 20000 files"},
-		"a sparse file":       {sparse(t, 1<<40), "sparse"},
+		"a sparse file":       {sparse(t, 32<<30), "sparse"},
 		"a small sparse file": {sparse(t, 1<<20), "sparse"},
 		"a zstd window":       {window, "window"},
 	} {
