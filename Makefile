@@ -12,7 +12,7 @@ export CGO_ENABLED := 0
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-manual properties check man package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-mistakes bench-logs bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -114,6 +114,9 @@ test-peers: deps-test build peers ## run Nomad's command line, Traefik, Promethe
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover PEERS_BIN=$(abspath $(PEERS))/bin \
 	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/peers -run '$(RUN)'
 
+test-otlp: build ## forward a real agent's task logs to the OpenTelemetry Collector's OTLP receiver
+	cd e2e/otlp && DROVER_BIN=$(CURDIR)/$(BIN)/drover $(GO) test -count=1 ./...
+
 test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manual on secure clusters (RUN=Procedures/install)
 	@WITH_NGINX=1 bash dist/deps.sh
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello \
@@ -165,6 +168,12 @@ bench-scaling: deps bench-binary $(BIN)/hello ## measure a load step, waking fro
 
 bench-failover: deps bench-binary $(BIN)/hello ## measure how soon the work of a dead node runs elsewhere, beside the last release (FAILOVER="--runs 1")
 	@$(BIN)/bench failover $(FAILOVER)
+
+bench-mistakes: deps bench-binary $(BIN)/hello ## measure how soon drover deploy names and rolls back eight mistakes (MISTAKES="--only port --verbose")
+	@$(BIN)/bench mistakes $(MISTAKES)
+
+bench-logs: deps bench-binary ## measure the CPU time of the logs of 100 tasks, and check their copy on a server (LOGS="--for 20s")
+	@$(BIN)/bench logs $(LOGS)
 
 bench-growth: deps bench-binary ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
 	@$(BIN)/bench growth $(GROWTH)

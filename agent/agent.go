@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/internal/consulports"
+	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/agent/peers"
@@ -233,7 +234,7 @@ func (a *Agent) serverConfig() server.Config {
 		Config: cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
 		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
-		Identify: a.identifyPeer, Conditions: &a.conditions,
+		Identify: a.identifyPeer, Conditions: &a.conditions, OptionalSpace: datadir.OptionalSpace,
 	}
 }
 
@@ -242,7 +243,7 @@ func (a *Agent) nodeConfig() node.Config {
 	return node.Config{
 		Config: a.cfg, NodeID: id.NodeID, BootID: id.BootID, Version: a.opts.Version,
 		PeerAddr: a.addrs.peer, HTTPAddr: a.addrs.http, HostIP: a.addrs.hostIP,
-		Dial: a.network.Dial, Secured: a.Secured,
+		DialServer: a.dialServer, Dial: a.network.Dial, Secured: a.Secured,
 		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers, Proxy: a.opts.Proxy,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,

@@ -31,6 +31,7 @@ var (
 func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
 		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile, ConvertCompose: convertCompose,
+		GenerateJob: generateJob,
 		ParsePolicy: parsePolicy, FormatPolicy: jobspecs.PolicyText,
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow, Links: links{a},
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
@@ -66,6 +67,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Wake, b.RenewSingletons = s.Wake, s.RenewSingletons
 		b.CSISnapshots = s.CSISnapshots()
 		b.SyncPool = s.SyncPool
+		b.StoreLogs, b.LogCopies = s.StoreLogs, s.LogCopies
 		b.Advice = s.Advice
 		b.ExplainName = explainName
 		b.Meets = stickyBackend
@@ -73,7 +75,7 @@ func (a *Agent) backend() apiserver.Backend {
 	if a.client != nil {
 		b.Owner, b.Inside, b.Images = a.client, a.client, a.client.Images()
 		b.Volumes, b.Load = a.client.Volumes(), a.client.Load
-		b.CallCSI = a.client.CallCSI
+		b.CallCSI, b.Usage = a.client.CallCSI, a.client.JobUsage
 		b.NodeLevel = a.client.ClusterLevel
 		b.SendPoolDelta = a.client.SendPoolDelta
 		b.VolumeData = a.client.VolumeData()

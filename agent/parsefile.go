@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -34,6 +35,19 @@ func parseFile(ctx context.Context, source, variables string) (*state.Job, []api
 			Message: d.Message, Detail: d.Detail, Cause: d.Cause})
 	}
 	return result.Job, notes, nil
+}
+
+// generateJob writes or changes a job file for the API.
+func generateJob(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
+	result, problem, err := apart.Generate(ctx, req)
+	if errors.Is(err, apart.ErrTooMuch) {
+		return nil, api.NewError(api.CodeInvalid, "use `drover deploy`",
+			"the agent cannot change the job file: %v", err)
+	}
+	if problem != "" {
+		return nil, api.NewError(api.CodeInvalid, "", "%s", problem)
+	}
+	return result, err
 }
 
 // convertCompose converts a Compose file submitted through the API.

@@ -37,7 +37,7 @@ type LogsRequest struct {
 	Offset  int64  // bytes
 	Tail    int    // number of lines from the end; 0 for all lines from Offset
 
-	Since    time.Time     // approximate time of the oldest output; zero for no limit
+	Since    time.Time     // time of the oldest output; zero for no limit
 	Ago      time.Duration // like Since, but relative to the node's clock; 0 for no limit
 	Previous bool          // read the log of the run before the last restart
 }

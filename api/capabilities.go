@@ -20,6 +20,8 @@ const (
 	CapVariables      Capability = "variables"  // access depends on the path of each variable
 	// CapAllocNodeExec is needed in addition to CapAllocExec for a raw_exec task.
 	CapAllocNodeExec Capability = "alloc-node-exec"
+	// CapDeployContainers grants CapSubmitJob and CapDispatchJob, but only for jobs that have no access to the nodes.
+	CapDeployContainers Capability = "deploy-containers"
 
 	CapCSIRegisterPlugin Capability = "csi-register-plugin" // submit a job with a csi_plugin block
 	CapCSIMountVolume    Capability = "csi-mount-volume"    // submit a job that mounts a CSI volume
@@ -58,7 +60,7 @@ const (
 // controlled by separate rules.
 func NamespaceCapabilities() []Capability {
 	return []Capability{CapListJobs, CapParseJob, CapReadJob, CapSubmitJob, CapScaleJob, CapDispatchJob,
-		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec,
+		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec, CapDeployContainers,
 		CapCSIListVolume, CapCSIReadVolume, CapCSIWriteVolume, CapCSIMountVolume, CapCSIRegisterPlugin}
 }
 

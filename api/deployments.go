@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"net/url"
 	"reflect"
 )
 
@@ -66,6 +67,9 @@ func deploymentRoutes() []Route {
 			Request: request, Response: reflect.TypeFor[WriteResponse](), Doc: doc,
 		}
 	}
+	fail := writeRoute("deployment.fail", "/v1/deployment/fail/{id}", nil, "mark a deployment as failed")
+	fail.Query = []string{"reason"}
+
 	return []Route{
 		{
 			Name: "deployment.list", Method: get, Path: "/v1/deployments",
@@ -96,7 +100,7 @@ func deploymentRoutes() []Route {
 			"promote the canaries of a deployment"),
 		writeRoute("deployment.pause", "/v1/deployment/pause/{id}", reflect.TypeFor[PauseRequest](),
 			"pause or resume a deployment"),
-		writeRoute("deployment.fail", "/v1/deployment/fail/{id}", nil, "mark a deployment as failed"),
+		fail,
 		writeRoute("deployment.health", "/v1/deployment/allocation-health/{id}", reflect.TypeFor[AllocHealthRequest](),
 			"set the health of allocations when health_check is manual"),
 	}
@@ -155,6 +159,14 @@ func (c *Client) PauseDeployment(ctx context.Context, id string, pause bool, w W
 // FailDeployment marks a deployment as failed.
 func (c *Client) FailDeployment(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "deployment.fail", id, w, nil, nil)
+}
+
+// FailDeploymentWithReason is like FailDeployment. From feature level 5 on, the reason becomes the deployment's
+// StatusDescription.
+func (c *Client) FailDeploymentWithReason(
+	ctx context.Context, id, reason string, w WriteOptions,
+) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "deployment.fail", id, w, url.Values{"reason": {reason}}, nil)
 }
 
 // SetAllocHealth sets the health of a deployment's allocations when health_check is "manual".

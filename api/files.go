@@ -31,6 +31,7 @@ type StreamFrame struct {
 	Data      []byte `json:",omitempty"` // base64
 	File      string `json:",omitempty"`
 	FileEvent string `json:",omitempty"` // "file truncated" if the stream restarts from the beginning
+	Note      string `json:",omitempty"` // set instead of Data to describe a server's copy of a log, or a gap in it
 }
 
 // FileInfo describes a file of an allocation.

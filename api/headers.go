@@ -22,6 +22,7 @@ const (
 	HeaderClient      = "X-Drover-Client"        // sent by Client to disable translation to Nomad's format
 	HeaderWantDigest  = "Want-Digest"            // requests the Digest header for a snapshot
 	HeaderRecovery    = "X-Drover-Recovery-Code" // decrypts the keys in a snapshot that is being restored
+	HeaderLogCopy     = "X-Drover-Log-Copy"      // says that a log is a server's copy, and how recent it is
 	HeaderTry         = "X-Drover-Try"           // peer address to try instead, in responses to forwarded requests
 )
 

@@ -135,6 +135,8 @@ type JobSummary struct {
 	JobID     string
 	Summary   map[string]GroupSummary
 	Children  *RunCounts `json:",omitempty"` // set for periodic and parameterized jobs
+	// Condition is empty if the server is too old to derive it.
+	Condition state.JobCondition `json:",omitzero"`
 }
 
 // JobListItem is an entry in a list of jobs.
@@ -161,6 +163,11 @@ type JobListItem struct {
 	ParameterizedJob  bool              `json:",omitempty"`
 	Stack             string            `json:",omitempty"` // the stack that the job belongs to
 	Standing          state.Standing    // health summary; jobs that need attention sort first
+
+	// Images and Routes have up to 8 entries each. They are set with ?details, if the caller may read the job, and
+	// after the list has been filtered and sorted.
+	Images []string             `json:",omitempty"`
+	Routes []state.IngressRoute `json:",omitempty"`
 }
 
 // JobView is a job with its derived status.
@@ -178,6 +185,7 @@ func jobRoutes() []Route {
 		{
 			Name: "job.list", Method: get, Path: "/v1/jobs",
 			Capability: CapListJobs, Scope: ScopeFilter, Where: AtLeader, Stale: true, Blocking: true, List: true,
+			Query:    []string{"details"},
 			Response: reflect.TypeFor[[]JobListItem](), Doc: "list jobs with their status and allocation counts",
 		},
 		{

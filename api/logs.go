@@ -19,8 +19,7 @@ import (
 // LogLine is a line of task output. The first empty LogLine signals that all existing output has been sent; later ones
 // are heartbeats.
 type LogLine struct {
-	// Time is when the line was written, in nanoseconds on the node's wall clock. After a pause in the output it can be
-	// up to 10 s early.
+	// Time is when the line was written, in nanoseconds on the node's wall clock.
 	Time   int64  `json:",omitempty"`
 	Alloc  string `json:",omitempty"`
 	Name   string `json:",omitempty"` // allocation name, plus the task if there are several: "web[0] proxy"
@@ -29,6 +28,11 @@ type LogLine struct {
 	Line   string `json:",omitempty"`
 	Offset int64  `json:",omitempty"` // offset of the end of the line in its stream, for resuming
 	Note   string `json:",omitempty"` // set instead of Line to explain missing output
+
+	// Approximate means that the line may be more than a second older than Time, as when the node's agent was down.
+	Approximate bool `json:",omitempty"`
+	// Incomplete is set with a Note that reports a failure to read from a node.
+	Incomplete bool `json:",omitempty"`
 }
 
 // JobLogsRequest selects the logs of a job to merge into one stream.
@@ -39,6 +43,7 @@ type JobLogsRequest struct {
 	Group       string   `json:",omitempty"` // only this task group
 	Allocs      []string `json:",omitempty"` // only these allocations; by default the running and, with Follow, new ones
 	All         bool     `json:",omitempty"` // include stopped and replaced allocations
+	Stale       bool     `json:"-"`          // any server may respond, even without a leader
 	// Match holds case-insensitive substrings, or regular expressions between slashes. A line must match all of them.
 	Match []string `json:",omitempty"`
 }
@@ -104,6 +109,9 @@ func (r *JobLogsRequest) query() url.Values {
 	}
 	if r.Group != "" {
 		q.Set("group", r.Group)
+	}
+	if r.Stale {
+		q.Set("stale", "true")
 	}
 	if r.All {
 		q.Set("all", strconv.FormatBool(r.All))

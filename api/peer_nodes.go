@@ -112,6 +112,9 @@ type PollResponse struct {
 	Keyring      uint64 `json:",omitempty"` // version of the cluster's keys; higher is newer
 	Certificates uint64 `json:",omitempty"` // Raft index at which the ACME certificates last changed
 	Removals     uint64 `json:",omitempty"` // Raft index at which a machine was last removed; 0 if none was
+
+	LogRetentionOff bool   `json:",omitempty"` // see state.LogSettings
+	LogDestination  uint64 `json:",omitempty"` // changes with the LogDestination; 0 if logs are not forwarded
 }
 
 // RunOrder is one allocation to start, or several whose rows differ only in ID, index and name.

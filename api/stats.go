@@ -171,6 +171,18 @@ func statsRoutes() []Route {
 			Doc:      "read the CPU, memory and disk usage of up to 100 ?nodes",
 		},
 		{
+			Name: "job.usage", Method: get, Path: "/v1/job/{id}/usage",
+			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Concurrency: 16,
+			Query: []string{"since"}, Response: reflect.TypeFor[JobUsage](),
+			Doc: "read the history of a job's resource usage and ingress requests, by default for an hour",
+		},
+		{
+			Name: "node-protocol.usage", Method: put, Path: "/v1/node-protocol/usage", Peer: PeerServer,
+			Capability: CapServer, Where: Here,
+			Request: reflect.TypeFor[UsageRequest](), Response: reflect.TypeFor[JobUsage](),
+			Doc: "read this node's history of some allocations and services",
+		},
+		{
 			Name: "node-protocol.stats", Method: get, Path: "/v1/node-protocol/stats", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Response: reflect.TypeFor[HostStats](),
 			Doc: "read the CPU, memory and disk usage of this node",
@@ -178,7 +190,7 @@ func statsRoutes() []Route {
 	}
 }
 
-// MaxStatsNodes limits the nodes in one call of NodesStats.
+// MaxStatsNodes limits the nodes in one call of NodesStats or JobUsage.
 const MaxStatsNodes = 100
 
 // NodeStats is the usage of a node, or the reason why it is unknown.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -95,6 +96,14 @@ func submissionRoutes() []Route {
 			Where: Here, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 512 << 10,
 			Request: reflect.TypeFor[JobConvertRequest](), Response: reflect.TypeFor[JobConvertResponse](),
 			Doc: "convert a Docker Compose file to a job file, and list the differences",
+		},
+		{
+			Name: "job.generate", Method: put, Path: "/v1/jobs/generate",
+			Capability: CapParseJob, Scope: ScopeNamespace,
+			Where: Here, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 1 << 20,
+			Request:  reflect.TypeFor[deploy.JobGenerateRequest](),
+			Response: reflect.TypeFor[deploy.JobGenerateResponse](),
+			Doc:      "write the job file for a container, or change settings of a given job; nothing is registered",
 		},
 	}
 }

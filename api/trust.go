@@ -123,6 +123,9 @@ type NewInvitation struct {
 	Token  string
 	Server string // peer address to join at
 	Web    string // API address for users
+
+	// BrowserURL is the URL of an agent whose web UI accepts a user's invitation. Older servers omit it.
+	BrowserURL string `json:",omitempty"`
 }
 
 // LoginRequest exchanges a user invitation for a token.

@@ -34,6 +34,14 @@ type Variable struct {
 	// StaleAllocations lists allocations that still use an older value. It is set when a caller who may read jobs reads
 	// the latest version.
 	StaleAllocations []StaleAllocation `json:",omitempty"`
+	// Dropped lists the names of the items that a write removed, if the caller may read the variable.
+	Dropped []string `json:",omitempty"`
+}
+
+// VariablePatch changes some items of a variable and keeps the others.
+type VariablePatch struct {
+	Set    map[string]string `json:",omitempty"`
+	Remove []string          `json:",omitempty"` // names that the variable does not have are an error
 }
 
 // StaleAllocation is an allocation that has not applied the current value of a variable.
@@ -77,6 +85,13 @@ func variableRoutes() []Route {
 			Query:   []string{"cas", "lock-acquire", "lock-renew", "lock-release"},
 			Request: reflect.TypeFor[Variable](), Response: reflect.TypeFor[Variable](),
 			Doc: "write a variable; ?cas requires a matching ModifyIndex, or 0 for a new variable",
+		},
+		{
+			Name: "variable.patch", Method: put, Path: "/v1/vars/patch/{id}",
+			Capability: CapVariables, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"cas"},
+			Request: reflect.TypeFor[VariablePatch](), Response: reflect.TypeFor[VariableMetadata](),
+			Doc: "set or remove items of a variable and keep the others; requires only write access",
 		},
 		{
 			Name: "variable.delete", Method: del, Path: "/v1/var/{id}",
@@ -137,6 +152,13 @@ func (c *Client) PutVariable(ctx context.Context, path string, items map[string]
 	*Variable, error,
 ) {
 	return writeInto[Variable](ctx, c, "variable.put", path, w, uintQuery("cas", cas), Variable{Items: items})
+}
+
+// PatchVariable changes items of a variable atomically, and creates it if necessary. cas is as for PutVariable.
+func (c *Client) PatchVariable(ctx context.Context, path string, patch VariablePatch, cas *uint64, w WriteOptions) (
+	*VariableMetadata, error,
+) {
+	return writeInto[VariableMetadata](ctx, c, "variable.patch", path, w, uintQuery("cas", cas), patch)
 }
 
 // DeleteVariable deletes a variable and all its versions.

@@ -139,7 +139,7 @@ func (s *isolation) prepare(t *testing.T) {
 
 	command(t, s.server, 0, "namespace", "apply", "--restricted", "shop")
 	login := strings.Fields(command(t, s.server, 0, "invite", "--user", "mallory", "--namespace", "shop"))
-	wantOutput(t, s.tenant(t, 0, login[1:]...), "developer@shop")
+	wantOutput(t, s.tenant(t, 0, login[1:5]...), "developer@shop")
 	s.tenant(t, 0, "job", "run", s.file(t, container{ID: "site", Config: `volumes = ["data:/data"]`,
 		Group: routed("site", "",
 			"routers.all.rule=Host(`"+tenantHost+"`)",

@@ -72,10 +72,11 @@ func (d Diagnostic) String() string {
 // position formats the diagnostic's position. Values from the command line or the environment have no line number,
 // because the source line shows the whole value.
 func (d Diagnostic) position() string {
-	for _, prefix := range []string{"-var", "DROVER_VAR_", "NOMAD_VAR_"} {
-		if d.File == prefix || strings.HasPrefix(d.File, prefix) && !strings.HasPrefix(d.File, "-var-") {
-			return d.File + ":"
-		}
+	switch {
+	case d.File == "-var", strings.HasPrefix(d.File, "-var "): // File keeps one dash, because programs read it
+		return "-" + d.File + ":"
+	case strings.HasPrefix(d.File, "DROVER_VAR_"), strings.HasPrefix(d.File, "NOMAD_VAR_"):
+		return d.File + ":"
 	}
 	return fmt.Sprintf("%s:%d:%d:", d.File, d.Line, d.Column)
 }

@@ -241,7 +241,7 @@ func (c *collector) rejectOtherKind(body *hclsyntax.Body, source hcltext.File) b
 	kind := hcltext.KindOf(body)
 	if len(body.Blocks) == 0 && len(body.Attributes) > 0 && kind == "" {
 		kind = "a variable file"
-		source.Help = "Pass it with -var-file, together with a job file."
+		source.Help = "Pass it with --var-file, together with a job file."
 	}
 	if kind == "" || kind == hcltext.JobFile {
 		return false

@@ -2,6 +2,7 @@ package jobspecs
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -59,4 +60,27 @@ func Submission(src Source, in Inputs) *state.Submission {
 	}
 	out.Variables = file.String()
 	return out
+}
+
+// SubmissionParser returns a function that parses a stored job file with its input variables. The file cannot read
+// other files or the environment. Errors have no positions. check may be nil.
+func SubmissionParser(check Check) func(*state.Submission) (*state.Job, error) {
+	return func(s *state.Submission) (*state.Job, error) {
+		in := Inputs{Check: check}
+		if s.Variables != "" {
+			in.VarFiles = []Source{{Name: "variables", Data: []byte(s.Variables)}}
+		}
+		for name, value := range s.VariableFlags {
+			in.Vars = append(in.Vars, name+"="+value)
+		}
+
+		job, diags := Parse(Source{Data: []byte(s.Source)}, in)
+		var problems []error
+		for _, d := range diags {
+			if d.Severity == Error {
+				problems = append(problems, errors.New(d.Message))
+			}
+		}
+		return job, errors.Join(problems...)
+	}
 }

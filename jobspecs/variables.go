@@ -164,7 +164,7 @@ func (ev *evaluator) variable(d *declaration, g *inputValue) (cty.Value, bool) {
 		}
 		if d.defaultExpr == nil {
 			n := len(ev.list)
-			ev.error(d.at, "Set it with -var "+d.name+"=…, in a -var-file, as the environment variable DROVER_VAR_"+
+			ev.error(d.at, "Set it with --var "+d.name+"=…, in a --var-file, as the environment variable DROVER_VAR_"+
 				d.name+
 				", or with a default.", "variable %q has no value", d.name)
 			if len(ev.list) > n {

@@ -65,7 +65,7 @@ type alloc struct {
 	lastError    string                 // error that blocks progress, shown to users
 	tasks        map[string]*task       // set while the task goroutines run
 	probeOutputs map[string]probeOutput // by check ID
-	logIndexes   map[string]*logIndex
+	taskLogs     map[string]*taskLog
 	volumePaths  map[string]string // see mountedVolumes
 }
 

@@ -205,6 +205,9 @@ func (a *alloc) cleanup(ctx context.Context) bool {
 			return false
 		}
 	}
+	for _, t := range rec.group().Tasks {
+		a.taskLog(t.Name).flush()
+	}
 	_ = a.trimLogs(func(string, int64, logLimit) {}) // final trim; the files no longer grow
 	ok := a.saveOrKeepInMemory(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, time.Now().UnixNano() })
 	if ok && rec.group().CoreCount() > 0 {
@@ -277,7 +280,14 @@ func (a *alloc) stopDriverOrphans(ctx context.Context, inv *inventory) error {
 
 // destroy removes the directory of a finished allocation and drops the allocation from the Runner.
 func (a *alloc) destroy(ctx context.Context) {
-	ok := a.unmountVolumes(ctx) && a.retry(ctx, "cannot remove the allocation's directory",
+	if !a.unmountVolumes(ctx) {
+		return
+	}
+	if wait := a.r.cfg.BeforeRemove; wait != nil {
+		wait(ctx, a.id)
+	}
+
+	ok := ctx.Err() == nil && a.retry(ctx, "cannot remove the allocation's directory",
 		func(context.Context) error {
 			return safefs.RemoveTree(a.dir)
 		})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"slices"
 
@@ -41,6 +42,9 @@ type StepInput struct {
 	Checks func(task string) []state.CheckState
 	// Event adds an event to a task, or to all tasks if task is "".
 	Event func(task, kind, message string)
+	// Refused is set for Config.Probe. A probe calls it if its connection is refused, so that the Runner adds to its
+	// output where the tasks listen.
+	Refused func(netip.AddrPort)
 }
 
 // stepInput returns the StepInput for a record.

@@ -77,7 +77,7 @@ func (t *task) handleStopRequest(ctx context.Context, result <-chan waitResult, 
 		events = append(events, newCodedEvent(EventRestartSignaled, req.cause, req.reason))
 	}
 	x, ok := t.terminate(ctx, result, req.reason, events...)
-	exited := exitEvent(x)
+	exited := t.exitEvent(x)
 	switch {
 	case !ok:
 	case req.failed:

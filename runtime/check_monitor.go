@@ -44,16 +44,18 @@ type activeCheck struct {
 	restarts  int // voluntary restarts before that run
 	startedAt time.Time
 	tracker   *checkstatus.Tracker
-	probe     Probe
+	probe     *diagnosingProbe
 	next      time.Time          // when the next probe is due
 	cancel    context.CancelFunc // cancels the probe in flight; nil if there is none
 	last      probeResult
+	failure   checkFailure
 }
 
 type probeResult struct {
 	check          *activeCheck
 	started        time.Time
 	status, output string
+	diagnosis      diagnosis
 }
 
 func newCheckMonitor(a *alloc) *checkMonitor {
@@ -102,7 +104,7 @@ func (m *checkMonitor) reconfigure(rec *record) {
 		}
 		c.GroupCheck = m.checks[i]
 		c.tracker.Configure(c.ServiceCheck)
-		c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), c.GroupCheck)
+		c.probe = m.a.newProbe(rec, c.GroupCheck)
 		if latest := time.Now().Add(c.tracker.Next()); c.next.After(latest) {
 			c.next = latest
 		}
@@ -113,7 +115,7 @@ func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
 	c := &activeCheck{GroupCheck: def, run: run, startedAt: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
 	c.tracker.SetGroup(rec.group())
 	c.restarts = rec.voluntaryRestarts(def.Task)
-	c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), def)
+	c.probe = m.a.newProbe(rec, def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
 		c.tracker.Restore(result.Status, result.Output)
 	}
@@ -150,7 +152,7 @@ func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
 	probe := c.probe
 	result := probeResult{check: c, started: time.Now()}
 	m.probes.Go(func() {
-		result.status, result.output = probe(ctx)
+		result.status, result.output, result.diagnosis = probe.run(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -175,12 +177,18 @@ func (m *checkMonitor) observe(r probeResult) {
 	restart := c.tracker.Observe(r.status, r.output, time.Since(c.startedAt))
 	c.last, c.next = r, time.Now().Add(c.tracker.Next())
 	r.output = c.tracker.Output()
-	m.a.setProbeOutput(c.ID, c.run, r.output)
+	diagnosed := c.failure.diagnosis
+	failureChanged := c.updateFailure(time.Now())
+	m.a.setProbeOutput(c, r.output)
 
 	before, known := m.a.record().resultOf(m.a.r.cfg.BootID, &c.GroupCheck)
-	if c.tracker.Decided() && (!known || before.Status != c.tracker.Status() || c.tracker.Held() && !held) {
-		m.record(c, before.Status, known)
+	statusChanged := !known || before.Status != c.tracker.Status() || c.tracker.Held() && !held
+	if c.tracker.Decided() && (statusChanged || c.failure.diagnosis != diagnosed) {
+		m.record(c, before, known)
+	} else if failureChanged {
+		m.a.markDirty()
 	}
+
 	if restart {
 		reason := fmt.Sprintf("check %q failed %d times in a row: %s", c.Name,
 			c.CheckRestart.Limit, firstLine(r.output))
@@ -188,16 +196,20 @@ func (m *checkMonitor) observe(r probeResult) {
 	}
 }
 
-// record writes a check's new status, with an event unless it passes at the first attempt.
-func (m *checkMonitor) record(c *activeCheck, previous string, known bool) {
+// record writes a check's new status or diagnosis, with an event unless it passes at the first attempt.
+func (m *checkMonitor) record(c *activeCheck, previous checkResult, known bool) {
 	result := checkResult{Run: c.run, Status: c.tracker.Status(), Since: time.Now().UnixNano()}
 	result.Restarts = c.restarts
+	if known && previous.Status == result.Status {
+		result.Since = previous.Since
+	}
+
 	var events []state.TaskEvent
 	switch {
 	case result.Status != state.CheckPassing:
 		result.Output = state.PlainText(c.tracker.Output(), state.MaxCheckOutput)
 		events = append(events, newEvent(EventCheckFailing, "%s", describeCheck(c.Name, result.Status, result.Output)))
-	case known && previous != state.CheckPassing:
+	case known && previous.Status != state.CheckPassing:
 		events = append(events, newEvent(EventCheckPassing, "check %q is passing again", c.Name))
 	}
 	m.a.saveBestEffort(func(rec *record) {
@@ -225,18 +237,19 @@ func (m *checkMonitor) confirmedSince(since time.Time) bool {
 
 // probeOutput is the output of a check's latest probe. It is kept in memory, so a steady check causes no writes.
 type probeOutput struct {
-	run  runID
-	text string
-	at   int64
+	run     runID
+	text    string
+	at      int64
+	failure checkFailure
 }
 
-func (a *alloc) setProbeOutput(id string, run runID, output string) {
+func (a *alloc) setProbeOutput(c *activeCheck, output string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.probeOutputs == nil {
 		a.probeOutputs = map[string]probeOutput{}
 	}
-	a.probeOutputs[id] = probeOutput{run: run, text: output, at: time.Now().UnixNano()}
+	a.probeOutputs[c.ID] = probeOutput{run: c.run, text: output, at: time.Now().UnixNano(), failure: c.failure}
 }
 
 // Checks returns the status of an allocation's checks, in the order of the job file. An allocation that has stopped has

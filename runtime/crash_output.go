@@ -6,11 +6,14 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
@@ -36,12 +39,13 @@ func (t *task) crashTail(ctx context.Context, x Exit) *state.CrashTail {
 	if c, ok := t.driver.driver.(OutputCopier); ok {
 		t.awaitOutput(ctx, c.OutputLag())
 	}
-	from := t.a.logIndex(t.name).runStart(t.record().Runs)
-	e := exitEvent(x)
+	base, _ := t.a.taskLog(t.name).sample()
+	from, _ := t.a.taskLog(t.name).latestRun()
+	e := t.exitEvent(x)
 	tail := state.CrashTail{Time: e.Time, Reason: e.Message, ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM,
 		Unknown: x.Unknown}
 	for i, kind := range []LogKind{Stdout, Stderr} {
-		lines, err := lastLines(t.a.dir, logPath(t.name, kind), from[i])
+		lines, err := lastLines(t.a.dir, logPath(t.name, kind), from[i]-base[i])
 		if err != nil {
 			t.a.log.Warn("cannot read the last output of a task", "task", t.name, "stream", kind, "error", err)
 		}
@@ -57,11 +61,25 @@ func (t *task) crashTail(ctx context.Context, x Exit) *state.CrashTail {
 	return tail.Bound()
 }
 
+// explainExecFormat adds the cause to an exit if the kernel could not execute the task's program. runc and shells
+// report that only in the task's output, after it has started.
+func explainExecFormat(exited *state.TaskEvent, crash *state.CrashTail) {
+	n := len(crash.Stderr)
+	if n == 0 || !strings.HasSuffix(strings.ToLower(crash.Stderr[n-1]), syscall.ENOEXEC.Error()) {
+		return
+	}
+
+	exited.Cause = cause.ExecFormat
+	exited.Message += ": wrong architecture: the program is not built for linux/" + runtime.GOARCH +
+		`, or is a script without "#!"`
+	crash.Reason = exited.Message
+}
+
 // awaitOutput waits until the log files of an exited task stop growing, for at most limit.
 func (t *task) awaitOutput(ctx context.Context, limit time.Duration) {
-	sizes := t.a.logSizes(t.name)
+	_, sizes := t.a.taskLog(t.name).sample()
 	for waited := time.Duration(0); waited < limit && pause.For(ctx, outputQuiet) == nil; waited += outputQuiet {
-		now := t.a.logSizes(t.name)
+		_, now := t.a.taskLog(t.name).sample()
 		if now == sizes {
 			return
 		}
@@ -84,7 +102,7 @@ func lastLines(dir, rel string, from int64) ([]string, error) {
 		return nil, err
 	}
 	if from > end {
-		from = 0 // the file was truncated because its file system cannot punch holes
+		from = 0 // the file was truncated
 	}
 	begin := max(first, from)
 	at := max(begin, end-crashTailRead)

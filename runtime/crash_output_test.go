@@ -222,3 +222,15 @@ func TestReportOfALargeAllocation(t *testing.T) {
 		}
 	}
 }
+
+func TestOOMKillNamesTheLimit(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		limited := task("a", nil)
+		limited.Resources.MemoryMB = 64
+		h.run(withHealth(limited))
+
+		h.exit("a", runtime.Exit{Code: 137, OOM: true})
+		h.wantCrash("a", &state.CrashTail{ExitCode: 137, OOM: true,
+			Reason: "exit code 137: out of memory, killed at its memory limit of 64 MiB"})
+	})
+}

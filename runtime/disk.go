@@ -134,7 +134,8 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 	return u, err
 }
 
-// diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points.
+// diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points, and the log index,
+// which is the agent's data.
 func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 	isMountPoint, err := safefs.MountPoints(dir)
 	if err != nil {
@@ -155,7 +156,7 @@ func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 			return nil // deleted concurrently
 		case err != nil:
 			return err
-		case mounted:
+		case mounted, d.IsDir() && path == filepath.Join(dir, marksName):
 			return fs.SkipDir
 		}
 		info, err := d.Info()

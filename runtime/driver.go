@@ -60,6 +60,18 @@ type PullWatcher interface {
 	PullProgress(ctx context.Context, spec TaskSpec) (done, total int64, ok bool)
 }
 
+// PullRetrier is implemented by an ImagePuller that retries a failed pull before it returns.
+type PullRetrier interface {
+	// PullError returns the last error of the pull of spec's image that is in progress, or nil.
+	PullError(spec TaskSpec) error
+}
+
+// ProcessLister is implemented by drivers whose tasks are processes of the node.
+type ProcessLister interface {
+	// Processes returns the PIDs of all processes of a running task, in the agent's PID namespace.
+	Processes(ctx context.Context, id TaskID) ([]int, error)
+}
+
 // Tidier is implemented by drivers that garbage collect unused resources, such as images.
 type Tidier interface {
 	// Tidy removes the unused resources that the driver's configuration allows it to. It is called periodically.

@@ -99,32 +99,42 @@ func addEvents(old []state.TaskEvent, added ...state.TaskEvent) []state.TaskEven
 }
 
 // exitEvent returns the event for a task's exit.
-func exitEvent(x Exit) state.TaskEvent {
+func (t *task) exitEvent(x Exit) state.TaskEvent {
 	at := x.At
 	if at.IsZero() {
 		at = time.Now()
 	}
 	return state.TaskEvent{
-		Type: EventTerminated, Time: at.UnixNano(), Message: exitMessage(x),
+		Type: EventTerminated, Time: at.UnixNano(), Message: exitMessage(x, t.describeMemoryLimit(x)),
 		ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM, Unknown: x.Unknown,
 	}
 }
 
+// describeMemoryLimit returns a suffix such as " of 64 MiB" after an OOM kill. The limit is unknown during a resize.
+func (t *task) describeMemoryLimit(x Exit) string {
+	rec := t.a.record()
+	spec := rec.task(t.name)
+	if !x.OOM || spec == nil || spec.Resources.MemoryMB == 0 || rec.needsResize(t.name) {
+		return ""
+	}
+	return fmt.Sprintf(" of %d MiB", t.a.limits(rec, spec).MemoryMB)
+}
+
 // exitMessage returns a short description of an exit. Scripts match its prefix "exit code ".
-func exitMessage(x Exit) string {
+func exitMessage(x Exit, limit string) string {
 	code := fmt.Sprintf("exit code %d", x.Code)
 	switch {
 	case x.Unknown && x.OOM:
-		return "exit code unknown: out of memory, killed at its memory limit"
+		return "exit code unknown: out of memory, killed at its memory limit" + limit
 	case x.Unknown:
 		return "exit code unknown: the task exited while the agent was not watching it"
 	case x.OutOfMemory():
-		return code + ": out of memory, killed at its memory limit"
+		return code + ": out of memory, killed at its memory limit" + limit
 	case x.Signal != 0:
 		code += ", signal " + signalName(syscall.Signal(x.Signal))
 	}
 	if x.OOM {
-		code += "; another process of the task was killed at the memory limit"
+		code += "; another process of the task was killed at the memory limit" + limit
 	}
 	return code
 }

@@ -16,11 +16,24 @@ func (c *Config) SetFault(f func(op string) error) { c.fault = f }
 
 // TrimFile trims a log file. If holes is false, it simulates a file system without hole punching.
 func TrimFile(dir, rel string, keep, cut int64, holes bool) (int64, error) {
-	punch := punchHole
-	if !holes {
-		punch = func(*os.File, int64, int64) error { return errNoHoles }
+	return trimFile(dir, rel, logLimit{maxSize: keep, extra: cut}, puncher(holes))
+}
+
+// TrimStdout trims a task's stdout and its index like TrimFile.
+func (r *Runner) TrimStdout(allocID, task string, keep int64, holes bool) error {
+	a, err := r.alloc(allocID)
+	if err != nil {
+		return err
 	}
-	return trimFile(dir, rel, logLimit{maxSize: keep, extra: cut}, punch)
+	_, err = a.taskLog(task).trim(0, logLimit{maxSize: keep}, puncher(holes))
+	return err
+}
+
+func puncher(holes bool) func(*os.File, int64, int64) error {
+	if holes {
+		return punchHole
+	}
+	return func(*os.File, int64, int64) error { return errNoHoles }
 }
 
 // FileReader returns a LogReader for an arbitrary file.

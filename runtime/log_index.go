@@ -1,261 +1,255 @@
 package runtime
 
 import (
-	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
+	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/runtime/internal/logindex"
 )
 
 const (
-	// markInterval is how often the size of a growing log file is sampled. It is the precision of log timestamps.
-	markInterval = time.Second
-	// maxMarks limits the marks of one task. Older marks are thinned out.
-	maxMarks = 512
-	// maxRunMarks is the number of runs whose start offsets are kept.
-	maxRunMarks = 16
+	// quietSampleInterval is how often all logs are sampled. It is the largest error of a line's time.
+	quietSampleInterval = 400 * time.Millisecond
+	// activePeriod is how long a log is sampled more often after its task has started or written.
+	activePeriod = 5 * time.Second
+	// activeSamples is the number of samples per quietSampleInterval that the active logs share. Each gets between
+	// minActiveSamples and maxActiveSamples.
+	activeSamples, minActiveSamples, maxActiveSamples = 160, 2, 8
+	// indexSaveInterval is the shortest interval between writes of a task's new marks.
+	indexSaveInterval = time.Second
 )
 
-// logMark records the sizes of a task's log files at a point in time. Log files contain no timestamps, but data past a
-// mark's offset was written after the mark's time.
-type logMark struct {
-	At    int64    // Unix nanoseconds by the node's clock
-	Sizes [2]int64 // stdout and stderr
-	Run   int      // the run that started here; 0 for a periodic mark
+// taskLog is the pair of log files of a task, with their index.
+type taskLog struct {
+	dir   string    // of the allocation
+	rel   [2]string // by tasklog.Stream
+	paths [2]string
+
+	mu       sync.Mutex // also held while a file is trimmed
+	index    *logindex.Index
+	activeAt time.Time
+	savedAt  time.Time
+	saveErr  error
+	statErr  error
+	trimmed  tasklog.Offsets // up to where the index has been trimmed
 }
 
-// logIndex holds the marks of one task, oldest first. It is persisted in a file next to the allocation's record.
-type logIndex struct {
-	path string
-
-	mu     sync.Mutex
-	loaded bool // the file has been read
-	marks  []logMark
-}
-
-// logIndex returns the log index of a task, creating it if necessary.
-func (a *alloc) logIndex(task string) *logIndex {
+// taskLog returns the log of a task. The first call loads the index and adds the output that it lacks.
+func (a *alloc) taskLog(task string) *taskLog {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.logIndexes == nil {
-		a.logIndexes = map[string]*logIndex{}
+	if l := a.taskLogs[task]; l != nil {
+		return l
 	}
-	m := a.logIndexes[task]
-	if m == nil {
-		m = &logIndex{path: filepath.Join(a.dir, marksName, task)}
-		a.logIndexes[task] = m
+
+	l := &taskLog{dir: a.dir, rel: [2]string{logPath(task, Stdout), logPath(task, Stderr)}}
+	l.paths = [2]string{filepath.Join(a.dir, l.rel[0]), filepath.Join(a.dir, l.rel[1])}
+	files, statErr := l.stat()
+	index, err := logindex.Open(filepath.Join(a.dir, marksName), task, files)
+	if err := errors.Join(statErr, err); err != nil {
+		a.log.Warn("cannot read a log index; earlier output gets approximate times", "task", task, "error", err)
 	}
-	return m
+	l.index = index
+	l.sampleLocked()
+
+	if a.taskLogs == nil {
+		a.taskLogs = map[string]*taskLog{}
+	}
+	a.taskLogs[task] = l
+	return l
 }
 
-// logSizes returns the current sizes of a task's log files.
-func (a *alloc) logSizes(task string) [2]int64 {
-	var sizes [2]int64
-	for i, kind := range []LogKind{Stdout, Stderr} {
-		if info, err := os.Lstat(filepath.Join(a.dir, logPath(task, kind))); err == nil && info.Mode().IsRegular() {
-			sizes[i] = info.Size()
-		}
-	}
-	return sizes
-}
+// eachLog calls visit for every task on this node that has a log.
+func (r *Runner) eachLog(visit func(rec *record, task string, l *taskLog)) {
+	r.mu.Lock()
+	allocs := slices.AppendSeq(make([]*alloc, 0, len(r.allocs)), maps.Values(r.allocs))
+	r.mu.Unlock()
 
-// add appends a mark. If the sizes are unchanged, it only advances the time of the last mark. Write errors are ignored,
-// because they only lose the marks after an agent restart.
-func (x *logIndex) add(mark logMark) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.load()
-	if n := len(x.marks); n > 0 {
-		last := &x.marks[n-1]
-		switch {
-		// The log was truncated because its file system cannot punch holes, so the old offsets are invalid.
-		case mark.Sizes[0] < last.Sizes[0] || mark.Sizes[1] < last.Sizes[1]:
-			x.marks = nil
-			_ = os.Remove(x.path) // rewritten below in any case
-		case mark.Run == 0 && mark.Sizes == last.Sizes:
-			last.At = mark.At
-			return
-		}
-	}
-	if mark.Run > 0 && x.mergeRunStart(mark) {
-		return
-	}
-	x.marks = append(x.marks, mark)
-	if len(x.marks) > maxMarks {
-		x.thin()
-		_ = x.write(x.marks, os.O_TRUNC)
-		return
-	}
-	_ = x.write(x.marks[len(x.marks)-1:], os.O_APPEND)
-}
-
-// mergeRunStart reports whether the start of mark's run is already marked. That is the case after a reattach, or if the
-// previous run wrote nothing, in which case its mark is reused.
-func (x *logIndex) mergeRunStart(mark logMark) bool {
-	for i, k := range slices.Backward(x.marks) {
-		if k.Run == 0 {
+	for _, a := range allocs {
+		rec := a.record()
+		if rec == nil {
 			continue
 		}
-		if k.Sizes == mark.Sizes {
-			x.marks[i].Run = mark.Run
+		for i := range rec.group().Tasks {
+			if t := &rec.group().Tasks[i]; rec.Tasks[t.Name].Runs > 0 && !t.LogConfig.Disabled {
+				visit(rec, t.Name, a.taskLog(t.Name))
+			}
 		}
-		return k.Run == mark.Run || k.Sizes == mark.Sizes
-	}
-	return false
-}
-
-// thin drops every second periodic mark in the older half, and the start marks of all but the latest runs.
-func (x *logIndex) thin() {
-	runs := 0
-	for _, k := range x.marks {
-		if k.Run > 0 {
-			runs++
-		}
-	}
-	n, half := 0, len(x.marks)/2
-	x.marks = slices.DeleteFunc(x.marks, func(k logMark) bool {
-		n++
-		if k.Run > 0 {
-			runs--
-			return runs >= maxRunMarks
-		}
-		return n < half && n%2 == 0
-	})
-}
-
-func (x *logIndex) write(marks []logMark, flag int) error {
-	if err := os.Mkdir(filepath.Dir(x.path), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	f, err := os.OpenFile(x.path, os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW|flag, 0o600)
-	if err != nil {
-		return err
-	}
-	var b strings.Builder
-	for _, k := range marks {
-		fmt.Fprintln(&b, k.At, k.Sizes[0], k.Sizes[1], k.Run)
-	}
-	_, err = f.WriteString(b.String())
-	return errors.Join(err, f.Close())
-}
-
-// load reads the marks that a previous agent process wrote. It stops at the first truncated or invalid line.
-func (x *logIndex) load() {
-	if x.loaded {
-		return
-	}
-	x.loaded = true
-	f, err := os.Open(x.path)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan() && len(x.marks) < 2*maxMarks; {
-		var k logMark
-		n, err := fmt.Sscan(lines.Text(), &k.At, &k.Sizes[0], &k.Sizes[1], &k.Run)
-		if err != nil || n != 4 || k.Sizes[0] < 0 || k.Sizes[1] < 0 {
-			return
-		}
-		x.marks = append(x.marks, k)
 	}
 }
 
-// before returns the last mark at or before the given time.
-func (x *logIndex) before(at int64) (logMark, bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.load()
-	for _, k := range slices.Backward(x.marks) {
-		if k.At <= at {
-			return k, true
+// sampleLogsLoop records when the logs grow, until ctx is canceled.
+func (r *Runner) sampleLogsLoop(ctx context.Context) {
+	defer r.eachLog(func(_ *record, _ string, l *taskLog) { l.flush() })
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	sleep := func(d time.Duration) (undisturbed bool) {
+		timer.Reset(d)
+		select {
+		case <-timer.C:
+			return true
+		case <-r.runStarted:
+		case <-ctx.Done():
+		}
+		return false
+	}
+
+	for ctx.Err() == nil {
+		var active []*taskLog
+		interval := r.cfg.TrimEvery
+		r.eachLog(func(rec *record, _ string, l *taskLog) {
+			if !rec.Ended {
+				interval = quietSampleInterval
+			}
+			if l.poll(rec.Ended) {
+				active = append(active, l)
+			}
+		})
+
+		samples := 1
+		if len(active) > 0 {
+			samples = min(max(activeSamples/len(active), minActiveSamples), maxActiveSamples)
+		}
+		for i := 1; sleep(interval/time.Duration(samples)) && i < samples; i++ {
+			for _, l := range active {
+				l.poll(false)
+			}
 		}
 	}
-	return logMark{}, false
 }
 
-// runStart returns the sizes of the log files when a run started, or zeros if they are no longer known.
-func (x *logIndex) runStart(run int) [2]int64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.load()
-	for _, k := range slices.Backward(x.marks) {
-		if k.Run > 0 && k.Run <= run { // a run shares its offset with an earlier run that wrote nothing
-			return k.Sizes
+// poll samples the log unless its allocation has ended, saves the index when that is due, and reports whether the log
+// is active. It does not wait for a trim, which would delay the samples of other logs.
+func (l *taskLog) poll(ended bool) (active bool) {
+	if !l.mu.TryLock() {
+		return !ended
+	}
+	defer l.mu.Unlock()
+
+	if !ended {
+		l.sampleLocked()
+	}
+	if l.index.Unsaved() && time.Since(l.savedAt) >= indexSaveInterval {
+		l.saveLocked()
+	}
+	return !ended && time.Since(l.activeAt) < activePeriod
+}
+
+// stat returns the state of the files. A missing file is empty.
+func (l *taskLog) stat() (files [2]logindex.File, err error) {
+	for s, path := range slices.Backward(l.paths[:]) { // if both are written meanwhile, stdout comes first
+		var st unix.Stat_t
+		if err := unix.Lstat(path, &st); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return files, &fs.PathError{Op: "stat", Path: path, Err: err}
+		}
+		if st.Mode&unix.S_IFMT == unix.S_IFREG {
+			files[s] = logindex.File{Size: st.Size, ModTime: st.Mtim.Nano()}
 		}
 	}
-	return [2]int64{}
+	return files, nil
 }
 
-// previousRun returns the marks at the start and the end of the run before the latest.
-func (x *logIndex) previousRun() (from, to logMark, ok bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.load()
-	found := 0
-	for _, k := range slices.Backward(x.marks) {
-		if k.Run == 0 {
-			continue
-		}
-		found++
-		if found == 1 {
-			to = k
-			continue
-		}
-		return k, to, true
+func (l *taskLog) sampleLocked() {
+	var files [2]logindex.File
+	files, l.statErr = l.stat()
+	if now := time.Now(); l.statErr == nil && l.index.Sample(now, files) {
+		l.activeAt = now
 	}
-	return from, to, false
 }
 
-// Since returns an offset after which lies all output written since the given time, and possibly some from just before
-// it. If there is no such output, it returns the end of the file.
+func (l *taskLog) saveLocked() { l.savedAt, l.saveErr = time.Now(), l.index.Save() }
+
+// sample brings the index up to date, and returns the offsets at which the files start and end.
+func (l *taskLog) sample() (base, sizes tasklog.Offsets) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sampleLocked()
+	return l.index.Base(), l.index.Sizes()
+}
+
+// flush samples the log and saves the index.
+func (l *taskLog) flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sampleLocked()
+	l.saveLocked()
+}
+
+// markRunStart records that further output belongs to the task's current run.
+func (t *task) markRunStart() {
+	l, run := t.a.taskLog(t.name), t.record().Runs
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sampleLocked()
+	l.index.StartRun(logindex.Run{Number: run, Start: l.index.Sizes()})
+	l.activeAt = time.Now()
+	l.saveErr = l.index.Save()
+
+	select {
+	case t.a.r.runStarted <- struct{}{}:
+	default:
+	}
+}
+
+// latestRun returns the offsets between which the latest run has written, as last sampled.
+func (l *taskLog) latestRun() (start, end tasklog.Offsets) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if runs := l.index.Runs(); len(runs) > 0 {
+		start = runs[len(runs)-1].Start
+	}
+	return start, l.index.Sizes()
+}
+
+// Since returns the offset of the first line whose time is not before at, or the end of the log if there is none.
 func (l *LogReader) Since(at time.Time) (int64, error) {
-	f, err := l.open()
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
+	first, end, err := l.Range()
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close()
-	info, err := f.Stat()
+
+	l.log.mu.Lock()
+	l.log.sampleLocked()
+	offset, err := l.log.index.Since(l.stream, at)
+	l.log.mu.Unlock()
 	if err != nil {
-		return 0, fmt.Errorf("read log: %w", err)
+		return 0, fmt.Errorf("read log index: %w", err)
 	}
-	if info.ModTime().Before(at) {
-		return info.Size(), nil
+	if offset <= first || offset >= end {
+		return max(first, min(offset, end)), nil
 	}
-	mark, ok := l.index.before(at.UnixNano())
-	first, end, err := retainedRange(f)
-	if err != nil || !ok {
-		return first, err
+
+	lineStart, err := l.TailBefore(offset+1, 1) // a sample can end within a line
+	if run, _ := l.log.latestRun(); run[l.stream] <= offset {
+		lineStart = max(lineStart, run[l.stream])
 	}
-	return min(max(first, mark.Sizes[l.stream()]), end), nil
+	return lineStart, err
 }
 
-// Previous returns the offsets of the output of the run before the latest. It returns ErrNotFound if there was no such
-// run or its offsets are no longer known.
+// Previous returns the offsets of the output of the run before the latest, or of the only run if the task is waiting
+// for a restart. It returns ErrNotFound if there was no such run or its offsets are no longer known.
 func (l *LogReader) Previous() (from, to int64, err error) {
-	a, b, ok := l.index.previousRun()
-	if !ok {
+	l.log.mu.Lock()
+	defer l.log.mu.Unlock()
+	runs := l.log.index.Runs()
+	if len(runs) == 1 && l.restarting {
+		l.log.sampleLocked()
+		return runs[0].Start[l.stream], l.log.index.Sizes()[l.stream], nil
+	}
+	if len(runs) < 2 {
 		return 0, 0,
 			fmt.Errorf("read logs: the task has not restarted on this node, or its previous run is no longer known: %w",
 				ErrNotFound)
 	}
-	return a.Sizes[l.stream()], b.Sizes[l.stream()], nil
-}
-
-// stream returns the index of the reader's stream in logMark.Sizes.
-func (l *LogReader) stream() int {
-	if strings.HasSuffix(l.rel, string(Stderr)) {
-		return 1
-	}
-	return 0
+	return runs[len(runs)-2].Start[l.stream], runs[len(runs)-1].Start[l.stream], nil
 }

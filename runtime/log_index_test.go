@@ -81,10 +81,10 @@ func TestSince(t *testing.T) {
 		}
 		h.sleep(30 * time.Second)
 		write(20, 3*time.Second)
-		h.wantSince(history, 15*time.Second)
+		h.wantSince(history, time.Second)
 		h.reopen()
-		h.wantSince(history, 15*time.Second)
-		marks := filepath.Join(h.dir, "allocs", allocID, ".marks/a")
+		h.wantSince(history, time.Second)
+		marks := filepath.Join(h.dir, "allocs", allocID, ".marks/.a.stderr")
 		data, err := os.ReadFile(marks)
 		if err != nil {
 			t.Fatal(err)
@@ -99,16 +99,9 @@ func TestSince(t *testing.T) {
 			h.sleep(time.Second)
 			h.wantSince(history, time.Hour)
 		}
-		write(1200, time.Second) // exceeds maxMarks, so older marks are thinned out
-		h.wantSince(history[len(history)-100:], 15*time.Second)
-		h.wantSince(history, time.Hour)
-		if info, err := os.Stat(marks); err != nil || info.Size() > 64<<10 {
-			t.Errorf("the marks take %d bytes, %v", info.Size(), err)
-		}
-		if err := os.Chtimes(filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stderr"), time.Time{},
-			time.Now().Add(-time.Hour)); err != nil {
-			t.Fatal(err)
-		}
+		write(600, time.Second)
+		h.wantSince(history[20:], time.Second)
+		h.sleep(time.Second)
 		if got, err := h.log().Since(time.Now()); err != nil || got != size {
 			t.Errorf("Since(now) = %d, %v, want the end %d", got, err, size)
 		}
@@ -136,6 +129,10 @@ func TestPreviousRun(t *testing.T) {
 			text := fmt.Sprintln("of run", i)
 			h.write("a", runtime.Stderr, text)
 			h.exit("a", runtime.Exit{Code: 1})
+			if i == 0 {
+				h.sleep(time.Millisecond)
+				check(text) // while waiting for the first restart
+			}
 			h.sleep(5 * time.Second)
 			h.wantRunning(1)
 			if i%8 == 0 {

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,13 +14,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
 // minTrimPause is the shortest interval between log trims, even under heavy output.
 const minTrimPause = 200 * time.Millisecond
+
+// minIndexLimit is the size that a stream's index may reach even if the log's own limit is lower.
+const minIndexLimit = 16 << 20
 
 // logLimit holds the maximum size of a log file and the additional bytes that are freed when it is exceeded. This
 // mimics dropping the oldest of MaxFiles rotated files.
@@ -65,7 +71,7 @@ func (r *Runner) trimAll(
 		err := a.trimLogs(func(path string, size int64, limit logLimit) {
 			sizes[path] = size
 			if grown := size - old[path]; grown > 0 && since > 0 {
-				wait = min(wait, markInterval)
+				wait = min(wait, time.Second)
 				wait = min(wait, time.Duration(float64(since)*float64(limit.maxSize)/float64(grown)/2))
 			}
 		})
@@ -84,21 +90,66 @@ func (a *alloc) trimLogs(seen func(path string, size int64, limit logLimit)) (fa
 			continue
 		}
 		limit := logLimitOf(t.LogConfig)
-		var sizes [2]int64
-		for i, kind := range []LogKind{Stdout, Stderr} {
-			rel := logPath(t.Name, kind)
-			path := filepath.Join(a.dir, rel)
-			size, err := trimFile(a.dir, rel, limit, punchHole)
+		l := a.taskLog(t.Name)
+		for s, path := range l.paths {
+			size, err := l.trim(tasklog.Stream(s), limit, punchHole)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				a.log.Warn("cannot trim log file", "file", path, "error", err)
 				failure = fmt.Errorf("allocation %s: %w", a.id, err)
 			}
-			sizes[i] = size
 			seen(path, size, limit)
 		}
-		a.logIndex(t.Name).add(logMark{At: time.Now().UnixNano(), Sizes: sizes})
 	}
 	return failure
+}
+
+// trim keeps one stream and its index within their limits, and returns the stream's size. It also reports why the
+// index is not being updated.
+func (l *taskLog) trim(s tasklog.Stream, limit logLimit, punch func(*os.File, int64, int64) error) (int64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	size := l.index.Sizes()[s]
+	excess, err := l.index.Excess(s, max(limit.maxSize, minIndexLimit))
+	if excess > 0 && size-excess < limit.maxSize {
+		limit = logLimit{maxSize: size - excess}
+	}
+
+	if size-max(l.trimmed[s], l.index.Base()[s]) > limit.maxSize {
+		l.sampleLocked() // trimming changes the modification time
+		_, trimErr := trimFile(l.dir, l.rel[s], limit, punch)
+		if rewritten := (rewrittenError{}); errors.As(trimErr, &rewritten) {
+			l.index.Shift(s, rewritten.cut)
+			l.saveLocked()
+		}
+		err = errors.Join(err, trimErr, l.trimIndex(s))
+	} else if l.index.Base()[s] > l.trimmed[s] {
+		err = errors.Join(err, l.trimIndex(s))
+	}
+
+	if indexErr := errs.First(l.statErr, l.saveErr); indexErr != nil {
+		err = errors.Join(err, fmt.Errorf("record the times of log lines: %w", indexErr))
+	}
+	return size, err
+}
+
+// trimIndex drops the marks of output that is no longer in the file.
+func (l *taskLog) trimIndex(s tasklog.Stream) error {
+	first, _, err := l.readAt(s, 0, l.index.Sizes()[s], 0)
+	if err == nil {
+		err = l.index.Trim(s, first)
+	}
+	if err == nil {
+		l.trimmed[s] = first
+	}
+	return err
+}
+
+// rewrittenError reports that a file was trimmed by moving its content cut bytes towards the start.
+type rewrittenError struct{ cut int64 }
+
+func (rewrittenError) Error() string {
+	return errNoHoles.Error() + ": rewrote the file with its last part"
 }
 
 // errNoHoles means that the file system cannot punch holes.
@@ -137,7 +188,7 @@ func trimFile(dir, rel string, limit logLimit, punch func(f *os.File, from, to i
 	}
 	err = punch(f, first, to)
 	if errors.Is(err, errNoHoles) {
-		return 0, errors.Join(fmt.Errorf("%w: rewrote the file with its last part", err), copyTail(f, to))
+		return 0, copyTail(f, to)
 	}
 	return st.Size, err
 }
@@ -155,15 +206,27 @@ func punchHole(f *os.File, from, to int64) error {
 }
 
 // copyTail is the fallback for file systems without holes. It reads the tail into memory, truncates the file and
-// appends the tail again. Lines that are written concurrently precede the tail, and offsets restart at 0.
+// appends the tail again. Lines that are written concurrently precede the tail. On success it returns a rewrittenError.
 func copyTail(f *os.File, from int64) error {
 	tail, err := io.ReadAll(io.NewSectionReader(f, from, 1<<62))
 	if err != nil {
 		return err
 	}
+	end := from + int64(len(tail))
+	tail = tail[bytes.IndexByte(tail[:min(len(tail), maxLine)], '\n')+1:]
+
 	if err := f.Truncate(0); err != nil {
 		return err
 	}
-	_, err = f.Write(tail)
-	return err
+	if _, err := f.Write(tail); err != nil {
+		return err
+	}
+	newEnd, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return err
+	}
+	if len(tail) == 0 {
+		newEnd = 0 // an empty write does not move the position
+	}
+	return rewrittenError{cut: max(0, end-newEnd)}
 }

@@ -2,7 +2,6 @@ package runtime
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,12 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -46,26 +45,50 @@ type LogReader struct {
 	rel      string
 	finished func() bool // reports whether the task has stopped writing permanently
 
-	index *logIndex
+	log        *taskLog
+	stream     tasklog.Stream
+	restarting bool // the task was waiting for a restart when the reader was opened
 }
 
 // OpenLog returns a reader for a task's output. The file need not exist yet. It returns ErrNotFound if the allocation
 // or task is not on this node.
 func (r *Runner) OpenLog(allocID, task string, kind LogKind) (*LogReader, error) {
-	a, err := r.alloc(allocID)
+	a, err := r.allocWithTask(allocID, task)
 	if err != nil {
-		return nil, fmt.Errorf("read logs: %w", err)
+		return nil, err
 	}
 	if kind != Stdout && kind != Stderr {
 		return nil, fmt.Errorf("read logs: stream %q is neither stdout nor stderr", kind)
 	}
+
+	l := &LogReader{dir: a.dir, rel: logPath(task, kind), log: a.taskLog(task)}
+	l.finished = func() bool { return r.taskFinished(allocID, task) }
+	s := a.record().Tasks[task].State
+	l.restarting = s.State == state.TaskPending && s.Restarts > 0
+	if kind == Stderr {
+		l.stream = tasklog.Stderr
+	}
+	return l, nil
+}
+
+func (r *Runner) allocWithTask(allocID, task string) (*alloc, error) {
+	a, err := r.alloc(allocID)
+	if err != nil {
+		return nil, fmt.Errorf("read logs: %w", err)
+	}
 	if rec := a.record(); rec == nil || rec.task(task) == nil {
 		return nil, fmt.Errorf("read logs: allocation %s has no task %q: %w", allocID, task, ErrNotFound)
 	}
-	return &LogReader{dir: a.dir, rel: logPath(task, kind), finished: func() bool {
-		return r.taskFinished(allocID, task)
-	},
-		index: a.logIndex(task)}, nil
+	return a, nil
+}
+
+// base samples the log and returns the offset at which the file starts, which is 0 until it is truncated or rewritten.
+func (l *LogReader) base() int64 {
+	if l.log == nil {
+		return 0
+	}
+	base, _ := l.log.sample()
+	return base[l.stream]
 }
 
 // Logs returns the path of a task's log file. Prefer OpenLog for reading, because the start of the file may have been
@@ -98,7 +121,19 @@ func (l *LogReader) Range() (first, end int64, err error) {
 		return 0, 0, err
 	}
 	defer f.Close()
-	return retainedRange(f)
+	base, first, end, err := l.locate(f)
+	return base + first, base + end, err
+}
+
+// locate returns the offset at which the file starts and its retainedRange, all of which has been sampled.
+func (l *LogReader) locate(f *os.File) (base, first, end int64, err error) {
+	for {
+		base = l.base()
+		first, end, err = retainedRange(f)
+		if err != nil || base == l.base() {
+			return base, first, end, err
+		}
+	}
 }
 
 // Tail returns the offset at which the last n lines start.
@@ -114,10 +149,10 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 		return 0, err
 	}
 	defer f.Close()
-	first, end, err := retainedRange(f)
-	end = min(end, until)
+	base, first, end, err := l.locate(f)
+	end = min(end, until-base)
 	if err != nil || n <= 0 {
-		return end, err
+		return base + end, err
 	}
 	buf := make([]byte, maxLine)
 	left := n + 1 // n lines are preceded by one more newline
@@ -136,11 +171,11 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 			}
 			left--
 			if left == 1 {
-				return at + i + 1, nil
+				return base + at + i + 1, nil
 			}
 		}
 	}
-	return first, nil
+	return base + first, nil
 }
 
 // Read passes the output from offset on to emit, with the offset of each chunk. Chunks have at most 64 KiB and end at a
@@ -192,21 +227,27 @@ func (l *LogReader) drain(ctx context.Context, offset, until int64, emit func(in
 	defer f.Close()
 	buf := make([]byte, maxLine)
 	for ctx.Err() == nil {
+		base := l.base()
 		first, end, err := retainedRange(f)
 		if err != nil {
 			return offset, err
 		}
-		if offset < first || offset > end {
-			offset = first
+		position := offset - base
+		if position < first || position > end {
+			position = first
 		}
-		n, err := f.ReadAt(buf[:max(0, min(int64(len(buf)), min(end, until)-offset))], offset)
+		n, err := f.ReadAt(buf[:max(0, min(int64(len(buf)), min(end, until-base)-position))], position)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return offset, fmt.Errorf("read log: %w", err)
 		}
+		if base != l.base() {
+			continue // truncated during the read
+		}
+		offset = base + position
 		if n == 0 {
 			return offset, nil
 		}
-		if freed, err := isFreed(f, offset); err != nil {
+		if freed, err := isFreed(f, position); err != nil {
 			return offset, err
 		} else if freed {
 			continue // freed during the read, so buf may contain zeros
@@ -290,55 +331,28 @@ func isFreed(f *os.File, offset int64) (bool, error) {
 type LogLine struct {
 	Text []byte // without the line terminator
 	End  int64  // offset after the line
-	// Time is when the line was written, in Unix nanoseconds by the node's clock, or 0 if unknown. After a period
-	// without output it can be up to Config.TrimEvery too early.
+	// Time is when the line was written, in Unix nanoseconds by the node's clock.
 	Time int64
 }
-
-var errStopReading = errors.New("stop after the first chunk")
 
 // Lines returns up to 64 KiB of lines between offset and until, and the next offset. It holds back an unterminated last
 // line unless ended is set.
 func (l *LogReader) Lines(ctx context.Context, offset, until int64, ended bool) ([]LogLine, int64, error) {
-	var chunk []byte
-	next, err := l.drain(ctx, offset, until, func(_ int64, p []byte) error {
-		chunk = p
-		return errStopReading
-	})
-	if err != nil && !errors.Is(err, errStopReading) {
-		return nil, next, err
+	if ctx.Err() != nil {
+		return nil, offset, nil
 	}
-	flushPartial := ended || len(chunk) == maxLine || next+int64(len(chunk)) >= until
+
+	var from, to tasklog.Offsets
+	from[l.stream], to[l.stream] = offset, until
+	l.log.sample()
+	batch, err := l.log.read(from, to, maxLine, ended)
+
 	var lines []LogLine
-	for len(chunk) > 0 {
-		size := bytes.IndexByte(chunk, '\n') + 1
-		if size == 0 {
-			if !flushPartial {
-				break
-			}
-			size = len(chunk)
-		}
-		line := LogLine{Text: bytes.TrimRight(chunk[:size], "\r\n"), End: next + int64(size)}
-		line.Time = l.index.writtenAt(l.stream(), next)
-		lines = append(lines, line)
-		chunk = chunk[size:]
-		next = line.End
+	for _, line := range batch.Lines {
+		lines = append(lines, LogLine{Text: line.Text, End: line.End, Time: line.Time})
 	}
-	return lines, next, nil
+	return lines, batch.Next[l.stream], err
 }
 
 // Over reports whether the task has stopped writing permanently. Its last output may still arrive shortly afterwards.
 func (l *LogReader) Over() bool { return l.finished() }
-
-// writtenAt returns the last time at which a stream was known to be at most offset bytes long, or 0.
-func (x *logIndex) writtenAt(stream int, offset int64) int64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.load()
-	at, _ := slices.BinarySearchFunc(x.marks, offset+1,
-		func(k logMark, end int64) int { return cmp.Compare(k.Sizes[stream], end) })
-	if at == 0 {
-		return 0
-	}
-	return x.marks[at-1].At
-}

@@ -217,6 +217,7 @@ func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
 	var checks map[string][]state.CheckState
 	if a.r.cfg.Probe != nil && rec.Final == "" {
 		checks = rec.checkStates(a.r.cfg.BootID)
+		a.addFailures(rec, checks)
 	}
 	out := make(map[string]state.TaskState, len(rec.Tasks))
 	for name, tr := range rec.Tasks {

@@ -95,6 +95,9 @@ type Config struct {
 	// rendered in this process, whose memory a hostile template can exhaust.
 	ConfineTemplates bool
 
+	// BeforeRemove is called once an allocation's tasks have ended, and delays the removal of its logs. It may be nil.
+	BeforeRemove func(ctx context.Context, allocID string)
+
 	HoldSecrets    bool              // keep secrets directories in memory; requires root
 	HostEnv        map[string]string // environment that tasks outside containers inherit
 	MaxKillTimeout time.Duration     // upper limit for a task's kill_timeout
@@ -150,6 +153,8 @@ type Runner struct {
 	wakeCh  chan struct{} // capacity 1; wakes the dispatch loop
 	reports chan struct{} // capacity 1; signals that there is something to report
 
+	runStarted chan struct{} // capacity 1; wakes sampleLogsLoop
+
 	mu     sync.Mutex // acquired before any alloc.mu
 	allocs map[string]*alloc
 	outbox outbox
@@ -188,7 +193,7 @@ func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
 		cfg: cfg, log: cfg.Logger.Named("runner"),
 		drivers: map[string]*inventory{}, allocs: map[string]*alloc{},
-		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1),
+		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1), runStarted: make(chan struct{}, 1),
 	}
 	r.node, r.values = &nodeValues{node: cfg.Node}, cfg.Values
 	if r.values == nil {
@@ -235,6 +240,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer r.sampler.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() { r.sampleLogsLoop(ctx) })
 	wg.Go(func() { r.trimLogsLoop(ctx) })
 	wg.Go(func() { r.enforceDiskLimits(ctx) })
 	wg.Go(func() { r.tidyLoop(ctx) })

@@ -271,7 +271,7 @@ func (t *task) start(ctx context.Context) {
 // retryStart records a start that failed for a temporary reason and waits for the next attempt. A task that is missing
 // a variable is retried as soon as the leader raises the allocation's VariablesIndex above index.
 func (t *task) retryStart(ctx context.Context, kind string, err error, index uint64) {
-	e := newEvent(kind, "%v; retrying", err)
+	e := newCodedEvent(kind, cause.StartFailed, err.Error()+"; retrying")
 	missing := errors.Is(err, templates.ErrMissing)
 	if missing {
 		e = newEvent(state.TaskEventMissing, "%v", err)
@@ -341,7 +341,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 		<-t.killCtx.Done()
 		return Started{}, "", t.killCtx.Err()
 	}
-	t.a.logIndex(t.name).add(logMark{At: time.Now().UnixNano(), Sizes: t.a.logSizes(t.name), Run: t.record().Runs})
+	t.markRunStart()
 	if t.leaseLapsed() {
 		return Started{}, "", errNoLease
 	}
@@ -362,10 +362,11 @@ func (t *task) policy() state.RestartPolicy {
 
 // handleStartFailure fails the task permanently or applies its restart policy, depending on the error.
 func (t *task) handleStartFailure(ctx context.Context, kind string, err error) {
-	failure := newEvent(kind, "%v", err)
+	failure := newCodedEvent(kind, cause.StartFailed, err.Error())
 	if errors.Is(err, ErrNotRetryable) {
 		t.persist(ctx, func(tr *taskRecord) { tr.Phase, tr.State.Failed, tr.Why = phaseDead, true, err.Error() },
-			failure, newEvent(EventNotRestarting, "the error is not recoverable on this node"))
+			failure,
+			newCodedEvent(EventNotRestarting, cause.Unrecoverable, "the error is not recoverable on this node"))
 		return
 	}
 	t.applyRestartPolicy(ctx, err.Error(), func(*taskRecord) {}, failure)
@@ -408,7 +409,7 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 		startedAt.Sub(x.At) < maxStartLag {
 		x.At = startedAt
 	}
-	exited := exitEvent(x)
+	exited := t.exitEvent(x)
 	killedAt := t.a.record().memoryAtKill(t.name, x)
 	finish := func(tr *taskRecord) {
 		tr.State.FinishedAt = exited.Time
@@ -448,13 +449,14 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 	case x.Success() && !t.a.record().restartsOnSuccess(t.name):
 		t.persist(ctx, markDead, exited)
 	case x.Success():
-		t.applyRestartPolicy(ctx, exitMessage(x), finish, exited)
+		t.applyRestartPolicy(ctx, exited.Message, finish, exited)
 	case t.isPoststop() && x.Signal == int(syscall.SIGKILL) && !x.OOM: // a user has killed a hanging poststop task
 		t.persist(ctx, markDead, exited, newEvent(EventNotRestarting,
 			"a poststop task that was killed is not restarted"))
 	default:
 		crash := t.crashTail(ctx, x)
-		t.applyRestartPolicy(ctx, exitMessage(x), func(tr *taskRecord) {
+		explainExecFormat(&exited, crash)
+		t.applyRestartPolicy(ctx, exited.Message, func(tr *taskRecord) {
 			finish(tr)
 			tr.State.Crash = crash
 		}, exited)

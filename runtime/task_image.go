@@ -57,6 +57,7 @@ func (t *task) reportPullProgress(ctx context.Context, p ImagePuller, spec TaskS
 	if !ok {
 		return shown, 0
 	}
+	retrier, _ := p.(PullRetrier)
 	ticker := time.NewTicker(pullPollInterval)
 	defer ticker.Stop()
 	for {
@@ -66,6 +67,16 @@ func (t *task) reportPullProgress(ctx context.Context, p ImagePuller, spec TaskS
 			return shown, total
 		case <-ticker.C:
 		}
+
+		if retrier != nil {
+			if err := retrier.PullError(spec); err != nil {
+				t.a.updateInMemory(t.change(nil, newEvent(EventDownloading, "cannot pull image %v, retrying: %v",
+					spec.Config["image"], t.a.redact(err))))
+				retrier = nil // later attempts are reported when the pull fails
+				continue
+			}
+		}
+
 		downloaded, size, ok := watcher.PullProgress(ctx, spec)
 		if !ok || size <= 0 {
 			continue

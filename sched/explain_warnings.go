@@ -39,7 +39,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 		}
 	}
 	return slices.Concat(out, dependencyWarnings(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
-		snap.IngressWarnings(job), snap.UnisolatedGroups(job), singletonWarnings(job), storage.Warnings(snap, job),
+		snap.IngressWarnings(job), snap.UnisolatedGroups(job), storage.Warnings(snap, job),
 		unknownTargetWarnings(snap, unknown), unsetVariableWarnings(snap, job), identityWarnings(snap, job),
 		snap.DuplicateMounts(job))
 }
@@ -105,3 +105,8 @@ func unsetVariableWarnings(snap *state.Snapshot, job *state.Job) (out []string) 
 
 // maxUnsetVariables limits the references that unsetVariableWarnings checks.
 const maxUnsetVariables = 1000
+
+// Caveats returns the limits of the guarantees that a job asks for. Unlike Warnings, they apply to a correct job.
+func Caveats(snap *state.Snapshot, job *state.Job) []string {
+	return append(singletonWarnings(job), storage.Caveats(snap, job)...)
+}

@@ -13,7 +13,7 @@ func TestDriverReasonIncludesDescription(t *testing.T) {
 	}}}}}
 	for driver, want := range map[string]string{
 		"containerd": `driver "containerd" is missing: start the agent as root to run containers`,
-		"exec":       `driver "exec" is missing`,
+		"exec":       `driver "exec" is disabled`,
 	} {
 		reasons := driverFilter{}.rejects(&groupSpec{drivers: []string{driver}}, n)
 		if len(reasons) != 1 {

@@ -185,13 +185,21 @@ func (driverFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 // rawExec is part of the exec driver. A node lists it only to refuse it.
 const rawExec = "raw_exec"
 
+// Why a node does not have a driver.
+const (
+	driverDisabled = "disabled" // by the agent's configuration
+	driverMissing  = "missing"  // the node lacks what the driver needs
+)
+
 // driverProblem returns why a node cannot use a driver, or "" if it can.
 func driverProblem(n *state.Node, driver string) string {
 	info, known := n.Drivers[driver]
 	switch {
 	case !known && driver == rawExec:
-	case !known || !info.Detected:
-		return "missing"
+	case !known, driver == rawExec && !info.Detected:
+		return driverDisabled
+	case !info.Detected:
+		return driverMissing
 	case !info.Healthy:
 		return "unhealthy"
 	}
@@ -209,6 +217,9 @@ func (r badDriver) textOn(spec *groupSpec, n *candidateNode) string {
 	return r.text(spec)
 }
 func (r badDriver) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	if r.problem == driverDisabled {
+		return fmt.Sprintf("enable driver %q in the configuration of the nodes", r.name), len(nodes)
+	}
 	return fmt.Sprintf("fix driver %q on the nodes where it is %s", r.name, r.problem), len(nodes)
 }
 

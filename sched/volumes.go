@@ -90,7 +90,10 @@ func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
 	}
 	spec, n := p.specs[u.Group], p.snap.Node(nodeID)
 	return spec.admits(n) && fitsIn(spec.resourcesOn(n), nodeResources(&n.Resources)) &&
-		!slices.ContainsFunc(spec.drivers, func(name string) bool { return driverProblem(n, name) == "missing" })
+		!slices.ContainsFunc(spec.drivers, func(name string) bool {
+			problem := driverProblem(n, name)
+			return problem == driverDisabled || problem == driverMissing
+		})
 }
 
 func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {

@@ -86,7 +86,7 @@ func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
 	out.Name = owner.Name
 	if t.Type == TokenSession {
 		out.Type = owner.Type
-		out.Policies = owner.Policies
+		out.Policies, out.BuiltInCI = owner.Policies, owner.BuiltInCI
 		out.Roles = owner.Roles
 	}
 	if owner.TTL > 0 {

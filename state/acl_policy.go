@@ -111,6 +111,16 @@ const (
 // everything.
 const PolicyAnonymous = "anonymous"
 
+// PolicyCI is the name of the built-in policy for pipelines. Unlike the names of the other built-in policies, a stored
+// policy may have it too. Tokens and roles therefore record which one they were given, so that deleting the stored
+// policy, before or after an upgrade, does not grant them the built-in one.
+const PolicyCI = "ci"
+
+// namesBuiltInCI reports whether a list of policies that is written now includes the built-in PolicyCI.
+func (s *Snapshot) namesBuiltInCI(policies []string) bool {
+	return s.Level() >= feature.CIPolicy && slices.Contains(policies, PolicyCI) && s.ACLPolicy(PolicyCI) == nil
+}
+
 // AllowAll returns a policy that allows everything except managing ACLs. An open cluster uses it as PolicyAnonymous.
 func AllowAll(name string) *ACLPolicy {
 	return &ACLPolicy{

@@ -20,6 +20,8 @@ type ACLRole struct {
 
 	// NomadID is the ID that an imported role had in Nomad, by which Nomad's clients refer to it. From level 5 on.
 	NomadID string `json:",omitempty"`
+	// BuiltInCI is set by the cluster if PolicyCI in Policies is the built-in policy. From level 5 on.
+	BuiltInCI bool `json:",omitempty"`
 }
 
 func aclRoleTable() tableSpec[ACLRole] {
@@ -77,6 +79,9 @@ func (c PutACLRole) info() commandInfo {
 		if c.Role.NomadID != "" {
 			s.level = feature.PolicySemantics
 		}
+		if c.Role.BuiltInCI {
+			s.level = feature.CIPolicy
+		}
 	}
 	return s
 }
@@ -101,6 +106,7 @@ func (c PutACLRole) apply(t *tx) (any, error) {
 	}
 	role := *c.Role
 	role.Policies = slices.Clone(role.Policies)
+	role.BuiltInCI = t.next.namesBuiltInCI(role.Policies)
 	return upsert(t, &role)
 }
 

@@ -31,6 +31,8 @@ type ACLToken struct {
 	// that decrypts it. From level 4 on.
 	Sealed  []byte `json:",omitempty"`
 	DataKey string `json:",omitempty"`
+	// BuiltInCI is set by the cluster if PolicyCI in Policies is the built-in policy. From level 5 on.
+	BuiltInCI bool `json:",omitempty"`
 }
 
 // Token types.
@@ -113,6 +115,9 @@ func (c PutACLToken) info() commandInfo {
 		if c.Token.Period != 0 || c.Token.Global || c.Token.Sealed != nil {
 			s.level = RenewalLevel
 		}
+		if c.Token.BuiltInCI {
+			s.level = feature.CIPolicy
+		}
 	}
 	return s
 }
@@ -133,6 +138,7 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 	}
 	row, all := *c.Token, tableOf[ACLToken](t.next)
 	row.CreateIndex, row.Time = 0, t.now
+	row.BuiltInCI = t.next.namesBuiltInCI(row.Policies)
 	if old := t.next.ACLTokenOf(row.AccessorID); old != nil {
 		if old.Owner != nil {
 			return nil,

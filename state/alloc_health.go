@@ -199,6 +199,9 @@ func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupChe
 		switch status, output := c.statusIn(a); status {
 		case CheckPassing, CheckWarning:
 		case CheckPending:
+			if output != "" {
+				return fmt.Sprintf("its check %q has not passed yet: %s", c.Name, output), cause.CheckPending
+			}
 			return fmt.Sprintf("its check %q has no result yet", c.Name), cause.CheckPending
 		default:
 			reason := fmt.Sprintf("its check %q is %s: %s", c.Name, status, output)

@@ -123,6 +123,9 @@ func tasksNeedLevel5(tasks map[string]TaskState) bool {
 		if ts.RestartCause != "" || slices.ContainsFunc(ts.Events, func(e TaskEvent) bool { return e.Cause != "" }) {
 			return true
 		}
+		if slices.ContainsFunc(ts.Checks, func(c CheckState) bool { return c.Cause != "" }) {
+			return true
+		}
 	}
 	return false
 }
@@ -134,6 +137,10 @@ func tasksWithoutLevel5(tasks map[string]TaskState) map[string]TaskState {
 		ts.Events = slices.Clone(ts.Events)
 		for i := range ts.Events {
 			ts.Events[i].Cause = ""
+		}
+		ts.Checks = slices.Clone(ts.Checks)
+		for i := range ts.Checks {
+			ts.Checks[i].Cause = ""
 		}
 		out[name] = ts
 	}

@@ -49,6 +49,7 @@ func everyCommand() []Command {
 			Meta: map[string]string{"a": "b"}}, Time: 16},
 		UpdateAlerts{Term: 1, Delete: []int64{1}, Put: []Alert{{FiredAt: 2, Key: "node/node//n1"}}, Time: 16},
 		ConfigureAlerts{RequestID: "r", Receivers: []AlertReceiver{{Name: AlertWebhook}}, Time: 16},
+		SetLogSettings{RequestID: "r", After: 3, Settings: LogSettings{RetentionOff: true}, Time: 16},
 		DeleteNodePool{RequestID: "r", Name: "gpu", Time: 17},
 		PutTraefikConfig{RequestID: "r", Config: TraefikConfig{Name: "a.yml", Files: map[string]string{"a.yml": "x"},
 			Middlewares: TraefikDefinitions{"zip": {"compress": "true"}}}, Time: 17},

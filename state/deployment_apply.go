@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,11 +29,16 @@ type SteerRollout struct {
 	Healthy    []string `json:",omitempty"` // allocation IDs
 	Unhealthy  []string `json:",omitempty"`
 	Time       int64
+	Reason     string `json:",omitempty"` // why the rollout is failed. From level 5 on.
 }
 
 func (c SteerRollout) info() commandInfo {
+	level := 3
+	if c.Reason != "" {
+		level = cause.Level
+	}
 	return commandInfo{
-		kind: "SteerRollout", level: 3, at: c.Time, request: c.RequestID,
+		kind: "SteerRollout", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%s the roll-out of version %d of job %s/%s", c.Do, c.JobVersion, c.Namespace, c.JobID),
 	}
 }
@@ -81,7 +87,7 @@ func (c SteerRollout) perform(t *tx, j *Job) error {
 			r.Groups[name] = g
 		}
 	case RolloutFail:
-		t.endRollout(j, RolloutFailed, "a user failed it")
+		t.endRollout(j, RolloutFailed, cmp.Or(truncate(c.Reason, maxTextBytes), "a user failed it"))
 	case RolloutHealth:
 		return c.setHealth(t, j)
 	default:

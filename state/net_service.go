@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Service is a network service that a group or task provides at one of its ports, with its health checks.
@@ -105,12 +107,14 @@ const (
 type CheckState struct {
 	Name   string
 	Status string // CheckPending, CheckPassing, CheckWarning or CheckCritical
-	Output string `json:",omitempty"` // output of the probe that changed the status, unless passing
+	Output string `json:",omitempty"` // why the probes fail, even while the check is pending
 	Since  int64  `json:",omitempty"` // the node's wall clock in nanoseconds; for display only
 	// ID is GroupCheck.ID, from level 4 on. Without it, a check is identified by its position.
 	ID string `json:",omitempty"`
 	// Restarting is set if the check passed before a voluntary restart and has not passed since. From level 4 on.
 	Restarting bool `json:",omitempty"`
+	// Cause is the code for Output, if the connection is refused. From level 5 on.
+	Cause cause.Code `json:",omitempty"`
 }
 
 // MaxCheckOutput limits CheckState.Output, in bytes.
@@ -125,6 +129,7 @@ func truncateChecks(in []CheckState) []CheckState {
 		c.Status = truncate(c.Status, maxNameBytes)
 		c.Output = PlainText(c.Output, MaxCheckOutput)
 		c.ID = truncate(c.ID, maxNameBytes)
+		c.Cause = cause.Code(truncate(string(c.Cause), maxNameBytes))
 	}
 	return out
 }

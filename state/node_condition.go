@@ -67,7 +67,9 @@ const (
 	ConditionAuditLogFailing        ConditionCode = "AuditLogFailing"
 	ConditionAccessLogFailing       ConditionCode = "AccessLogFailing"
 	ConditionCertificatesFailing    ConditionCode = "CertificatesFailing"
-	ConditionControllerFailing      ConditionCode = "ControllerFailing"      // a loop of the leader
+	ConditionControllerFailing      ConditionCode = "ControllerFailing" // a loop of the leader
+	ConditionLogForwardingFailing   ConditionCode = "LogForwardingFailing"
+	ConditionLogRetentionFailing    ConditionCode = "LogRetentionFailing"
 	ConditionMaintenanceFailing     ConditionCode = "MaintenanceFailing"     // such as garbage collection
 	ConditionVolumeOperationFailing ConditionCode = "VolumeOperationFailing" // the subject is "WORK: VOLUME KEY"
 	ConditionVolumeImpaired         ConditionCode = "VolumeImpaired"         // the subject is "ASPECT: VOLUME KEY"

@@ -114,7 +114,10 @@ func TestRestartClassification(t *testing.T) {
 func TestReportedCausesNeedLevel5(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 4})
-	for _, task := range []TaskState{{RestartCause: cause.UserRequest}, {Events: []TaskEvent{{Cause: cause.Other}}}} {
+	for _, task := range []TaskState{
+		{RestartCause: cause.UserRequest}, {Events: []TaskEvent{{Cause: cause.Other}}},
+		{Checks: []CheckState{{Cause: cause.ListensElsewhere}}},
+	} {
 		report := NodeReport{NodeID: "n1"}
 		for i := range 2 {
 			report.Allocs = append(report.Allocs,

@@ -120,6 +120,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"deleted-namespaces": "bookkeeping",
 		"alerts":             "the webhook receives them",
 		"alert-receivers":    "secret",
+		"log-settings":       "secret",
 		"quotas":             "their usage changes with every allocation",
 		"certificates":       "they hold keys; the overview reports failures"}
 	for _, table := range tables() {

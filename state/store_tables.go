@@ -50,6 +50,7 @@ func tables() []anyTable {
 		newTable(traefikConfigTable()),
 		newTable(alertTable()),
 		newTable(alertReceiverTable()),
+		newTable(logSettingsTable()),
 	}
 }
 

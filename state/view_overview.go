@@ -131,6 +131,8 @@ type Problem struct {
 	Suggestions []Suggested `json:",omitempty"`
 	// Condition is set if the problem is a condition of its subject.
 	Condition ConditionCode `json:",omitempty"`
+	// JobCondition is set if the subject is a job.
+	JobCondition JobCondition `json:",omitzero"`
 
 	// ID is unique among the problems of an overview, and derives from the kind and the subject.
 	ID string `json:",omitempty"`

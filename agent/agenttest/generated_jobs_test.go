@@ -57,6 +57,7 @@ func TestReducedScenarios(t *testing.T) {
 
 		"nodes:1,add-route,run,misbind", // health did not report a route whose connections all failed
 		"nodes:3,add-pool-volumes,run,max-loss",
+		"nodes:1,add-route,run,scale,deploy",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

@@ -164,7 +164,8 @@ func (n *neighbors) bodies() map[string][]any {
 		"csi.volume.create":   {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs"}}}},
 		"csi.snapshot.create": {api.CSISnapshotList{Snapshots: []api.CSISnapshot{{SourceVolumeID: "data"}}}},
 
-		"job.parse": nil, "job.convert": nil, "image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil,
+		"job.parse": nil, "job.convert": nil, "job.generate": nil,
+		"image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil,
 	}
 }
 

@@ -50,6 +50,18 @@ func runPrograms(n *Node) *programRunner {
 	return r
 }
 
+// appendTo is the path of a file to which writes are appended.
+type appendTo string
+
+func (path appendTo) Write(p []byte) (int, error) {
+	f, err := os.OpenFile(string(path), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.Write(p)
+}
+
 func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	mounts := map[string]string{"/alloc": spec.Dirs.Alloc, "/local": spec.Dirs.Local}
 	for _, v := range spec.Volumes {
@@ -59,6 +71,8 @@ func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	if run == nil {
 		return nil, err
 	}
+	run.Stdout = appendTo(spec.Stdout)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.started++

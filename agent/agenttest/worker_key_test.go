@@ -183,9 +183,13 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.catalog":       refused(api.CatalogRequest{NodeID: victim}),
 		"node-protocol.catalog.token": refused(api.CatalogTokenRequest{NodeID: victim}),
 
-		"node-protocol.singletons":  refused(api.SingletonRequest{NodeID: victim}),
-		"node-protocol.wake":        refused(api.WakeRequest{NodeID: victim}),
+		"node-protocol.singletons": refused(api.SingletonRequest{NodeID: victim}),
+		"node-protocol.wake":       refused(api.WakeRequest{NodeID: victim}),
+
+		"node-protocol.log-destination": refused(api.LogDestinationRequest{NodeID: victim}),
+
 		"node-protocol.load":        refused(api.LoadRequest{}),
+		"node-protocol.usage":       refused(api.UsageRequest{}),
 		"node-protocol.volume":      refused(api.VolumeOrder{Name: own.volume.Name, Dir: own.volume.Dir, Remove: true}),
 		"node-protocol.csi.call":    refused(api.CSICall{PluginID: "ebs"}),
 		"node-protocol.csi.mount":   refused(api.CSIMountRequest{NodeID: own.alloc.NodeID, AllocID: own.alloc.ID}),
@@ -193,6 +197,8 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.pool.delta":  {id: "pool-volume", body: api.PoolDeltaRequest{}, atServer: no, atWorker: no},
 		"node-protocol.disk":        {id: own.alloc.ID, atServer: no, atWorker: no},
 		"node-protocol.logs":        refused(api.JobLogsRequest{}),
+		"node-protocol.logs.store":  refused(api.StoreLogsRequest{NodeID: victim}),
+		"node-protocol.logs.copies": refused(api.LogCopiesRequest{}),
 
 		"node-protocol.pool":             refused(api.PoolSyncRequest{NodeID: victim}),
 		"node-protocol.volume.snapshots": refused(api.VolumeDataRequest{}),

@@ -80,7 +80,7 @@ type Server struct {
 	LostAfter       time.Duration // how long a node may be disconnected before it is marked down
 	EvictionHold    time.Duration // pause in rescheduling when much of a pool becomes unreachable
 	LeaseOnly       bool          // for simulations; see Keys and liveness.byLease
-	Algorithm       string        // initial scheduler algorithm: "binpack" or "spread"
+	Algorithm       string        // initial scheduler algorithm: "binpack", "spread" or "" for the default
 	Oversubscribe   bool          // initially allow tasks to use memory_max
 	RejectJobs      bool          // initially reject new and updated jobs
 	Preemption      state.PreemptionConfig
@@ -205,7 +205,7 @@ func Default() Config {
 		Ports:      Ports{HTTP: ports.HTTP, RPC: ports.RPC, Serf: ports.Serf},
 		Server: Server{
 			RetryInterval: 30 * time.Second, RaftTimeout: 1500 * time.Millisecond, LostAfter: 5 * time.Minute,
-			EvictionHold: 15 * time.Minute, Algorithm: "binpack", Preemption: state.DefaultPreemption(),
+			EvictionHold: 15 * time.Minute, Preemption: state.DefaultPreemption(),
 			Snapshots: Snapshots{Retain: 24},
 		},
 		Client: Client{

@@ -170,7 +170,8 @@ func serverKeys() []Key {
 			"absolute path of the directory for scheduled snapshots (default: snapshots in data_dir)",
 			func(c *Config) any { return &c.Server.Snapshots.Directory }},
 		{"server.default_scheduler_config.scheduler_algorithm", "", "",
-			"algorithm of a new cluster: binpack or spread; change it with `drover operator scheduler set-config`",
+			"algorithm of a new cluster: spread (if unset) or binpack; change it with " +
+				"`drover operator scheduler set-config`",
 			func(c *Config) any { return &c.Server.Algorithm }},
 		{"server.default_scheduler_config.memory_oversubscription_enabled", "", "",
 			"allow tasks to use up to memory_max in a new cluster",

@@ -307,7 +307,7 @@ func (v *validator) server() {
 	v.atLeast("server.raft_timeout", s.RaftTimeout, 50*time.Millisecond)
 	v.atLeast("server.lost_after", s.LostAfter, time.Second)
 	v.atLeast("server.eviction_hold", s.EvictionHold, time.Second)
-	v.oneOf("server.default_scheduler_config.scheduler_algorithm", s.Algorithm, "binpack", "spread")
+	v.oneOf("server.default_scheduler_config.scheduler_algorithm", s.Algorithm, "", "binpack", "spread")
 	v.joinAddrs("server.retry_join", s.RetryJoin, v.c.Ports.Serf)
 	if s.Snapshots.Interval != 0 {
 		v.atLeast("server.snapshots.interval", s.Snapshots.Interval, time.Minute)

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
@@ -47,9 +50,23 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 	return func(ctx context.Context) (status, output string) {
 		if check == nil || check.Problem != "" {
 			check, host.Dial = p.resolve(in, def)
+			host.Dial = notifyRefused(host.Dial, in.Refused)
 		}
 		result, _ := host.Probe(ctx, check)
 		return result.Status, result.Output
+	}
+}
+
+// notifyRefused returns a dialer that calls refused with each address that refuses a connection.
+func notifyRefused(dial checks.Dial, refused func(netip.AddrPort)) checks.Dial {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, addr)
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			if target, err := netip.ParseAddrPort(strings.Replace(addr, "localhost:", "127.0.0.1:", 1)); err == nil {
+				refused(target)
+			}
+		}
+		return conn, err
 	}
 }
 

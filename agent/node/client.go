@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/node/internal/images"
+	"github.com/drover-io/drover/agent/node/internal/logexport"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/agent/node/internal/poolvol"
 	"github.com/drover-io/drover/agent/node/internal/shares"
@@ -54,6 +55,7 @@ type Config struct {
 	PeerAddr, HTTPAddr string                    // advertised addresses
 	HostIP             string                    // address on which task ports are published
 	Dial               checks.Dial               // used by health checks to connect to tasks
+	DialServer         peers.Dial                // used to copy task logs to a server; nil copies none
 	Index, Generation  uint64                    // of the newest state that this node applied before it restarted
 	Epoch              string                    // of the same state
 	Secured            func() bool               // reports whether agents authenticate each other
@@ -90,6 +92,7 @@ type Client struct {
 	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
 	routing       routing
+	logForwarder  *logexport.Forwarder
 	csi           *manager.Manager
 	closers       []func() error
 	prober        *prober
@@ -174,6 +177,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
+	c.logForwarder = c.newLogForwarder()
 	c.registerGauges(cfg.Metrics)
 	return c, nil
 }
@@ -196,11 +200,13 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.table.Run(ctx) })
 	g.Go(func() error { return c.csi.Run(ctx) })
 	g.Go(func() error { return c.fingerprintLoop(ctx) })
+	g.Go(func() error { return c.copyLogs(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error { return c.volumes.run(ctx) })
 	g.Go(func() error { return c.pool.Run(ctx) })
 	g.Go(func() error { return c.volumeData.Run(ctx) })
 	g.Go(func() error { return c.shares.Run(ctx) })
+	g.Go(func() error { return c.logForwarder.Run(ctx) })
 	g.Go(func() error { return c.disconnectLoop(ctx) })
 	g.Go(func() error { return c.historyLoop(ctx) })
 	if c.pods != nil {

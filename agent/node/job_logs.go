@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -19,6 +21,8 @@ const (
 	logHeartbeatInterval = 10 * time.Second
 	// maxLogBatch limits the number of lines per call to emit.
 	maxLogBatch = 500
+	// logReadSize is how many bytes of a task's log are read at a time.
+	logReadSize = 64 << 10
 	// searchStep is how many lines are scanned at a time when searching backward for matches.
 	searchStep = 10_000
 )
@@ -34,7 +38,7 @@ func (c *Client) JobLogs(ctx context.Context, req *api.JobLogsRequest, emit func
 	if err != nil {
 		return err
 	}
-	if _, err := emitMerged(ctx, logs, !req.Follow, emit); err != nil || !req.Follow {
+	if _, err := emitMerged(ctx, logs, emit); err != nil || !req.Follow {
 		return err
 	}
 	if err := emit([]api.LogLine{{}}); err != nil {
@@ -44,19 +48,11 @@ func (c *Client) JobLogs(ctx context.Context, req *api.JobLogsRequest, emit func
 }
 
 // followLogs streams new lines until the tasks have exited or ctx is canceled.
-func followLogs(ctx context.Context, logs []*logStream, emit func([]api.LogLine) error) error {
-	lastEmit, idlePolls := time.Now(), 0 // empty polls since the tasks exited; log copying may lag
-	for lastPoll := time.Now(); idlePolls < 3 && pause.For(ctx, logPollInterval) == nil; lastPoll = time.Now() {
-		for _, l := range logs {
-			l.drainedAt = lastPoll.UnixNano()
-		}
-		done := !slices.ContainsFunc(logs, func(l *logStream) bool { return !l.log.Over() })
-		emitted, err := emitMerged(ctx, logs, done, emit)
-		idlePolls++
-		if emitted || !done {
-			idlePolls = 0
-		}
-		if !emitted && time.Since(lastEmit) >= logHeartbeatInterval {
+func followLogs(ctx context.Context, logs []*taskLines, emit func([]api.LogLine) error) error {
+	unfinished := func(l *taskLines) bool { return !l.finished }
+	for lastEmit := time.Now(); slices.ContainsFunc(logs, unfinished) && pause.For(ctx, logPollInterval) == nil; {
+		emitted, err := emitMerged(ctx, logs, emit)
+		if err == nil && !emitted && time.Since(lastEmit) >= logHeartbeatInterval {
 			emitted, err = true, emit([]api.LogLine{{}})
 		}
 		if emitted {
@@ -69,24 +65,21 @@ func followLogs(ctx context.Context, logs []*logStream, emit func([]api.LogLine)
 	return nil
 }
 
-// logStream reads stdout or stderr of one task.
-type logStream struct {
-	log           *runtime.LogReader
-	template      api.LogLine // fields shared by all lines
-	match         func(line []byte) bool
-	offset, until int64
-	lines         []api.LogLine // read but not yet emitted
-	drained       bool          // no more lines are available for now
-	drainedAt     int64         // when the stream was last drained; new lines are no older
+// taskLines reads the lines of one task in the order in which they were written.
+type taskLines struct {
+	runner      *runtime.Runner
+	alloc, task string
+	match       func(line []byte) bool
+	next, until tasklog.Offsets // both 0 for a stream that is not selected
+	skipped     int64           // trimmed bytes that have not been reported yet
+	lines       []api.LogLine   // read but not yet emitted
+	drained     bool            // no more lines are available for now
+	finished    bool            // the log no longer grows
 }
 
 func (c *Client) openLogs(
 	ctx context.Context, req *api.JobLogsRequest, match func([]byte) bool,
-) (logs []*logStream, err error) {
-	kinds := []string{api.LogStdout, api.LogStderr}
-	if req.Type != "" {
-		kinds = []string{req.Type}
-	}
+) (logs []*taskLines, err error) {
 	for _, id := range req.Allocs {
 		tasks, err := c.runner.Tasks(id)
 		if errors.Is(err, runtime.ErrNotFound) {
@@ -99,22 +92,52 @@ func (c *Client) openLogs(
 			if req.Task != "" && req.Task != task {
 				continue
 			}
-			for _, kind := range kinds {
-				l := &logStream{match: match, template: api.LogLine{Alloc: id, Task: task, Stream: kind}}
-				if l.log, err = c.runner.OpenLog(id, task, runtime.LogKind(kind)); err == nil {
-					err = l.seek(ctx, req)
-				}
-				if errors.Is(err, runtime.ErrNotFound) {
-					continue // the task has no previous run, or was just removed
-				}
-				if err != nil {
-					return nil, ownerError(err)
-				}
-				logs = append(logs, l)
+			l := &taskLines{runner: c.runner, alloc: id, task: task, match: match}
+			err := l.seek(ctx, req)
+			if errors.Is(err, runtime.ErrNotFound) {
+				continue // the task has no previous run, or was just removed
 			}
+			if err != nil {
+				return nil, ownerError(err)
+			}
+			logs = append(logs, l)
 		}
 	}
 	return logs, nil
+}
+
+// seek selects the part of each stream that req asks for.
+func (l *taskLines) seek(ctx context.Context, req *api.JobLogsRequest) error {
+	for _, s := range []tasklog.Stream{tasklog.Stdout, tasklog.Stderr} {
+		if req.Type != "" && req.Type != s.String() {
+			continue
+		}
+		log, err := l.runner.OpenLog(l.alloc, l.task, runtime.LogKind(s.String()))
+		if err != nil {
+			return err
+		}
+		stream := logStream{log: log, match: l.match}
+		if err := stream.seek(ctx, req); err != nil {
+			return err
+		}
+		_, end, err := log.Range()
+		if err != nil {
+			return err
+		}
+
+		l.next[s], l.until[s] = min(stream.offset, end), stream.until
+		if !req.Follow {
+			l.until[s] = min(stream.until, end)
+		}
+	}
+	return nil
+}
+
+// logStream finds the requested part of stdout or stderr.
+type logStream struct {
+	log           *runtime.LogReader
+	match         func(line []byte) bool
+	offset, until int64
 }
 
 // seek sets the start offset. If the request has a filter, Tail counts only matching lines.
@@ -168,38 +191,45 @@ func (l *logStream) search(ctx context.Context, from, until int64) (found []int6
 	return found, nil
 }
 
-// fill reads until a line is buffered or the stream is drained.
-func (l *logStream) fill(ctx context.Context, final bool) error {
+// fill reads until a line is buffered or the log is drained.
+func (l *taskLines) fill(ctx context.Context) error {
 	for len(l.lines) == 0 && !l.drained && ctx.Err() == nil {
-		lines, next, err := l.log.Lines(ctx, l.offset, l.until, final)
-		if err != nil {
+		batch, err := l.runner.ReadTaskLogUntil(l.alloc, l.task, l.next, l.until, logReadSize)
+		if errors.Is(err, runtime.ErrNotFound) {
+			batch.Finished = true // garbage collected
+		} else if err != nil {
 			return ownerError(err)
 		}
-		l.drained, l.offset = len(lines) == 0, next
-		for _, line := range lines {
+		l.next, l.finished = batch.Next, batch.Finished
+		l.drained = len(batch.Lines) == 0
+
+		l.skipped += batch.Skipped[tasklog.Stdout] + batch.Skipped[tasklog.Stderr]
+		if l.skipped > 0 && !l.drained {
+			l.lines = append(l.lines, api.LogLine{Time: batch.Lines[0].Time, Note: fmt.Sprintf(
+				"%d bytes of task %q in allocation %.8s are missing: its log was trimmed", l.skipped, l.task, l.alloc)})
+			l.skipped = 0
+		}
+		for _, line := range batch.Lines {
 			if l.match(line.Text) {
-				out := l.template
-				out.Time = max(line.Time, l.drainedAt)
-				out.Line = string(line.Text)
-				out.Offset = line.End
-				l.lines = append(l.lines, out)
+				l.lines = append(l.lines, api.LogLine{
+					Time: line.Time, Approximate: line.Approximate, Alloc: l.alloc, Task: l.task,
+					Stream: line.Stream.String(), Line: string(line.Text), Offset: line.End,
+				})
 			}
 		}
 	}
 	return nil
 }
 
-// emitMerged emits all available lines in time order and reports whether there were any. If final is set, an
-// unterminated last line is treated as complete.
-func emitMerged(ctx context.Context, logs []*logStream, final bool,
-	emit func([]api.LogLine) error) (emitted bool, err error) {
+// emitMerged emits all available lines in time order and reports whether there were any.
+func emitMerged(ctx context.Context, logs []*taskLines, emit func([]api.LogLine) error) (emitted bool, err error) {
 	for _, l := range logs {
 		l.drained = false
 	}
 	for batch := []api.LogLine(nil); ctx.Err() == nil; {
-		var next *logStream
+		var next *taskLines
 		for _, l := range logs {
-			if err := l.fill(ctx, final); err != nil {
+			if err := l.fill(ctx); err != nil {
 				return emitted, err
 			}
 			if len(l.lines) > 0 && (next == nil || l.lines[0].Time < next.lines[0].Time) {

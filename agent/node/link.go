@@ -105,6 +105,7 @@ type Link struct {
 	level       int             // the cluster's feature level, from the last poll
 	keyring     uint64          // newest keyring version that a server has reported
 	removals    uint64          // see api.PollResponse
+	logs        logSettings     // zero until the first poll
 	lastPoll    time.Time       // time of the last successful poll
 	pollCtx     context.Context // canceled by stopPolling; not tied to a request
 	stopPolling context.CancelFunc
@@ -126,6 +127,12 @@ type session struct {
 
 // leaderHint identifies the leader according to the last poll response.
 type leaderHint struct{ id, addr string }
+
+// logSettings are the cluster's log settings according to the last poll response.
+type logSettings struct {
+	retain      bool
+	destination uint64 // see api.PollResponse.LogDestination
+}
 
 // NewLink returns a Link that connects runner to the servers. It sends no requests until Run is called.
 func NewLink(agent Identity, runner Runner, cfg LinkConfig) *Link {

@@ -88,6 +88,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	l.setLevel(resp.Level)
 	l.keyring = max(l.keyring, resp.Keyring)
 	l.removals = resp.Removals
+	l.logs = logSettings{retain: !resp.LogRetentionOff, destination: resp.LogDestination}
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)
 	}

@@ -30,6 +30,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Variables = c.readVariables
 	cfg.SignIdentity = c.signIdentity
 	cfg.Budgeted = c.budgeted
+	cfg.BeforeRemove = c.drainLogs
 	cfg.Watchdog, cfg.RenewLeases = c.watchdog, c.renewSingletons
 	cfg.ConfineTemplates = c.cfg.ConfineTemplates
 	if c.cpusets != nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,11 +17,13 @@ import (
 )
 
 // history records the resource usage of tasks and of the node. A task's series is named "<alloc>/<task>", and the
-// node's series has the empty name.
+// node's series has the empty name. It also records the ingress requests of each service; see requestSeries.
 type history struct {
 	store *usage.Store
 	at    time.Time // when last was sampled
 	last  map[runtime.TaskID]runtime.Sample
+
+	requests requestMeter
 }
 
 func (c *Client) openHistory() (err error) {
@@ -61,6 +64,9 @@ func (c *Client) measure(ctx context.Context) error {
 	h.at, h.last = now, samples
 	if host, err := runtime.MeasureHost(ctx, runtime.HostRoot, c.cfg.DataDir, os.Getpid()); err == nil {
 		uses[""] = usage.Use{CPU: uint64(host.CPUPercent * 10 * float64(host.Cores)), Memory: host.MemUsed >> 10}
+	}
+	if c.edge != nil {
+		maps.Copy(uses, h.requests.rates(c.edge.TimedCounts()))
 	}
 	if len(uses) == 0 {
 		return nil

@@ -30,6 +30,7 @@ type term struct {
 	fencing          *fencing.Table
 	detector         *liveness.FailureDetector
 	scheduler        *scheduler
+	algorithm        string // applies if the cluster stores no scheduler configuration
 	pools            *pools.Tracker
 	reports          chan reportCall
 	pendingAllocs    atomic.Int64 // allocations in uncommitted reports
@@ -56,7 +57,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
 		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024),
 		levels: newFeatureLevels(), waking: make(chan struct{}, 1),
-		done: make(chan struct{}), pools: pools.NewTracker(),
+		done: make(chan struct{}), pools: pools.NewTracker(), algorithm: s.initialAlgorithm(snap),
 	}
 	t.detector = liveness.NewFailureDetector(liveness.DetectorConfig{
 		Leases: t.leases, Snapshot: s.store.Snapshot, Now: clock.Now, Dead: s.members.Dead, Probe: s.probeNodes,

@@ -177,6 +177,12 @@ func (s *Server) withClusterInfo(snap *state.Snapshot, resp *api.PollResponse) *
 	if ring := snap.Keyring(); ring != nil {
 		resp.Keyring = ring.ModifyIndex
 	}
+
+	logs := snap.LogSettings()
+	resp.LogRetentionOff = logs.RetentionOff
+	if logs.Endpoint != "" {
+		resp.LogDestination = logs.ModifyIndex
+	}
 	return resp
 }
 

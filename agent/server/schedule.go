@@ -70,6 +70,7 @@ type scheduler struct {
 
 func newScheduler(t *term) *scheduler {
 	opts := t.s.schedOptions()
+	opts.Algorithm = sched.Algorithm(t.algorithm)
 	return &scheduler{term: t, opts: opts, cursor: sched.NewCursor(opts),
 		launcher: launcher{share: capped.JobShare()},
 		backoff:  pause.Backoff{Initial: minRejectBackoff, Max: maxRejectBackoff}}
@@ -300,7 +301,7 @@ func (s *Server) Decider() apiserver.Decider {
 	opts := s.schedOptions()
 	return apiserver.Decider{
 		Plan: opts.DryRun, Explain: sched.Explain, ExplainAlloc: opts.ExplainAlloc, ExplainNode: sched.ExplainNode,
-		Warnings: s.jobWarnings, Overview: s.overview, Standings: sched.Standings,
+		Warnings: s.jobWarnings, Caveats: sched.Caveats, Overview: s.overview, Standings: sched.Standings,
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
 		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume, Orphans: s.orphans,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll,

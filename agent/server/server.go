@@ -24,6 +24,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/backup"
 	"github.com/drover-io/drover/agent/server/internal/catalog"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
+	"github.com/drover-io/drover/agent/server/internal/logstore"
 	"github.com/drover-io/drover/agent/server/internal/nettable"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
@@ -82,6 +83,8 @@ type Config struct {
 	Identify func(ctx context.Context, addr string) (nodeID string, err error)
 	// Conditions is where the server records its failing work. It may be nil.
 	Conditions *condition.Set
+	// OptionalSpace returns how much of a disk the copies of task logs may use, or why it is too full. It may be nil.
+	OptionalSpace func(dir string) (int64, error)
 }
 
 // Server implements the server role of an agent.
@@ -116,6 +119,7 @@ type Server struct {
 	duplicates sync.Map // a duplicate by node ID
 
 	auditLog *audit.Log
+	logs     *logstore.Store
 	backups  *backup.Scheduler
 	removals recentRemovals // recently removed servers
 	removing chan struct{}  // semaphore held while a server is being removed from the Raft configuration
@@ -138,6 +142,7 @@ func Open(cfg Config) (*Server, error) {
 		Ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
 	}
 	s.voterPoll.Store(&voterPoll{})
+	s.logs = logstore.New(s.path("task-logs"), s.store.Snapshot, s.logCapacity)
 	s.backups = s.newBackupScheduler()
 	s.markAdmitted = sync.OnceFunc(func() { close(s.admitted) })
 	var err error
@@ -206,6 +211,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.pollVoters(ctx) })
 	g.Go(func() error { return s.backups.Run(ctx) })
 	g.Go(func() error { return s.watchFiles(ctx) })
+	g.Go(func() error { return s.collectLogs(ctx) })
 	g.Go(func() error {
 		s.relay.Run(ctx, s.forwardLeases)
 		return ctx.Err()

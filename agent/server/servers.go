@@ -166,6 +166,16 @@ func (t *term) removeDead(ctx context.Context, since map[string]time.Time) error
 	return nil
 }
 
+// initialAlgorithm returns the algorithm for a cluster that stores none. A new cluster spreads, so that one failure
+// affects few jobs. State from feature level 1, which could not store an algorithm, has been bin packed.
+func (s *Server) initialAlgorithm(snap *state.Snapshot) string {
+	isNew := snap.Generation() == 0 && snap.AllocCount() == 0
+	if isNew {
+		return cmp.Or(s.cfg.Server.Algorithm, state.AlgorithmSpread)
+	}
+	return cmp.Or(s.cfg.Server.Algorithm, state.AlgorithmBinPack)
+}
+
 // initSchedulerConfig stores this leader's scheduler settings if the cluster has none, because it is new or its feature
 // level was just raised. From then on all servers use the stored configuration.
 func (t *term) initSchedulerConfig(ctx context.Context) error {
@@ -180,9 +190,14 @@ func (t *term) initSchedulerConfig(ctx context.Context) error {
 			return nil // wait until all servers support preemption
 		}
 	}
+
+	algorithm := t.algorithm
+	if snap.Generation() > 0 { // a snapshot may have been restored during this term
+		algorithm = t.s.initialAlgorithm(snap)
+	}
 	_, _, err := t.s.commit(ctx, state.SetSchedulerConfig{
 		Config: state.SchedulerConfig{
-			SchedulerAlgorithm:            cmp.Or(cfg.Algorithm, state.AlgorithmBinPack),
+			SchedulerAlgorithm:            algorithm,
 			MemoryOversubscriptionEnabled: cfg.Oversubscribe, RejectJobRegistration: cfg.RejectJobs,
 			PreemptionConfig: preemption,
 		},

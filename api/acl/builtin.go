@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,7 +27,12 @@ func BuiltIn() []*state.ACLPolicy {
 		Capabilities: []string{state.VariableList, state.VariableWrite}}}
 	return []*state.ACLPolicy{
 		{
-			Name: "deployer", Description: "runs jobs, without exec or file access to tasks; for CI pipelines",
+			Name: state.PolicyCI, Description: "deploys containers that have no access to the nodes; for CI pipelines",
+			Namespaces: allNamespaces(read, api.CapDeployContainers, api.CapReadLogs, api.CapCSIMountVolume),
+			Node:       read, Image: read, Volume: read,
+		},
+		{
+			Name: "deployer", Description: "runs any job, even as root on the nodes, unless its namespace forbids that",
 			Namespaces: allNamespaces(read, api.CapSubmitJob, api.CapDispatchJob, api.CapAllocLifecycle,
 				api.CapReadLogs, api.CapCSIMountVolume),
 			Node: read, Image: write, Volume: read,
@@ -56,14 +62,26 @@ func BuiltIn() []*state.ACLPolicy {
 
 // Policy returns the built-in or user-defined policy with the given name, or nil.
 func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
-	all := BuiltIn()
-	if i := slices.IndexFunc(all, func(p *state.ACLPolicy) bool { return p.Name == name }); i >= 0 {
-		return all[i]
+	if name == state.PolicyCI && (snap.ACLPolicy(name) != nil || snap.Level() < feature.CIPolicy) {
+		return snap.ACLPolicy(name)
+	}
+	if p := builtIn(name); p != nil {
+		return p
 	}
 	if api.PolicyScope(name) != "" {
 		return scopedPolicy(snap, name)
 	}
 	return snap.ACLPolicy(name)
+}
+
+// builtIn returns the built-in policy with the given name, or nil.
+func builtIn(name string) *state.ACLPolicy {
+	for _, p := range BuiltIn() {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
 }
 
 // With returns the names of the built-in policies that grant c, other than management.

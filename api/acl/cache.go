@@ -51,18 +51,29 @@ func (b *Book) get(snap *state.Snapshot, key string, policies iter.Seq[*state.AC
 // policiesOf yields the policies of a token and of its roles, skipping those that do not exist.
 func policiesOf(snap *state.Snapshot, t *state.ACLToken) iter.Seq[*state.ACLPolicy] {
 	return func(yield func(*state.ACLPolicy) bool) {
-		lists := [][]string{t.Policies}
+		lists := []*state.ACLRole{{Policies: t.Policies, BuiltInCI: t.BuiltInCI}}
 		for _, name := range t.Roles {
 			if r := snap.ACLRole(name); r != nil {
-				lists = append(lists, r.Policies)
+				lists = append(lists, r)
 			}
 		}
-		for _, names := range lists {
-			for _, name := range names {
-				if p := Policy(snap, name); p != nil && !yield(p) {
+		for _, list := range lists {
+			for _, name := range list.Policies {
+				if p := heldPolicy(snap, name, list.BuiltInCI); p != nil && !yield(p) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// heldPolicy returns the policy that a token or role was given under a name, or nil.
+func heldPolicy(snap *state.Snapshot, name string, builtInCI bool) *state.ACLPolicy {
+	switch {
+	case name != state.PolicyCI:
+		return Policy(snap, name)
+	case builtInCI:
+		return builtIn(name)
+	}
+	return snap.ACLPolicy(name)
 }

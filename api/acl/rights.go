@@ -95,7 +95,7 @@ func (r *Rights) forNamespace(namespace string) *namespaceRights {
 }
 
 func (n *namespaceRights) allows(c api.Capability) bool {
-	return !n.denied && n.granted[c]
+	return !n.denied && (n.granted[c] || n.confines(c))
 }
 
 // compile merges policies into Rights.
@@ -158,7 +158,8 @@ func (r *Rights) add(p *state.ACLPolicy, rule *state.NamespaceRule) {
 
 	granted := grantedBy(p, rule)
 	maps.Copy(n.granted, granted)
-	if granted[api.CapSubmitJob] && p.Semantics != state.SemanticsNomad {
+	submits := granted[api.CapSubmitJob] || granted[api.CapDeployContainers]
+	if submits && p.Semantics != state.SemanticsNomad {
 		n.mountsUnlisted = true
 	}
 }
@@ -181,6 +182,9 @@ func grantedBy(p *state.ACLPolicy, rule *state.NamespaceRule) capabilities {
 
 	if granted[api.CapSubmitJob] {
 		granted[api.CapScaleJob], granted[api.CapParseJob] = true, true
+	}
+	if granted[api.CapDeployContainers] {
+		granted[api.CapParseJob] = true
 	}
 	if granted[api.CapReadFS] && (nomad || p.WrittenAtLevel >= feature.LogsWithFiles) {
 		granted[api.CapReadLogs] = true

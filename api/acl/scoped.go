@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
 // Scopable returns the names of the built-in policies that can be limited to a namespace.
-func Scopable() []string { return []string{"deployer", "developer", "viewer"} }
+func Scopable() []string { return []string{state.PolicyCI, "deployer", "developer", "viewer"} }
 
 // scopedPolicy returns a built-in policy that is limited to one namespace, or nil if name does not refer to one.
 // Outside the namespace, the policy can only read nodes, whose responses omit other namespaces.
@@ -19,7 +20,11 @@ func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	if snap.Level() < 4 || !slices.Contains(Scopable(), base) || snap.Namespace(namespace) == nil {
 		return nil
 	}
-	p := Policy(snap, base)
+	if base == state.PolicyCI && snap.Level() < feature.CIPolicy {
+		return nil
+	}
+
+	p := builtIn(base)
 	rule := p.Namespaces[0]
 	rule.Name = namespace
 	rule.Capabilities = slices.DeleteFunc(rule.Capabilities, // a shell on a node is not limited to a namespace

@@ -143,7 +143,7 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 		_, err := h.as("s1", "elsewhere").RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 		e := wantCode(t, err, api.CodeForbidden)
 		if want := `permission denied: PUT /v1/jobs requires submit-job in namespace "default"; ` +
-			`you are authenticated as token elsewher with elsewhere; policies that grant it: deployer, developer`; e.Error() != want {
+			`you are authenticated as token elsewher with elsewhere; policies that grant it: ci, deployer, developer`; e.Error() != want {
 			t.Errorf("%s\nwant %s", e, want)
 		}
 	})

@@ -8,7 +8,9 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/api/server/internal/fields"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -32,7 +34,7 @@ func aclHandlers() handlers {
 }
 
 func policyView(p *state.ACLPolicy) api.ACLPolicyView {
-	v := api.ACLPolicyView{ACLPolicy: *p.WithNodeExec(), BuiltIn: isBuiltIn(p.Name)}
+	v := api.ACLPolicyView{ACLPolicy: *p.WithNodeExec(), BuiltIn: isBuiltIn(p.Name) && p.CreateIndex == 0}
 	v.ExplicitNodeExec, v.Rules, v.WrittenAtLevel = false, "", 0
 	return v
 }
@@ -43,7 +45,12 @@ func isBuiltIn(name string) bool {
 }
 
 func listPolicies(c *call, snap *state.Snapshot) ([]api.ACLPolicyView, error) {
-	rows := slices.AppendSeq(acl.BuiltIn(), snap.ACLPolicies())
+	rows := slices.Collect(snap.ACLPolicies())
+	for _, p := range acl.BuiltIn() {
+		if snap.ACLPolicy(p.Name) == nil && acl.Policy(snap, p.Name) != nil {
+			rows = append(rows, p)
+		}
+	}
 	rows = slices.DeleteFunc(rows, func(p *state.ACLPolicy) bool { return !strings.HasPrefix(p.Name, c.opts.prefix) })
 	slices.SortFunc(rows, func(a, b *state.ACLPolicy) int { return strings.Compare(a.Name, b.Name) })
 	return page(c, slices.Values(rows), func(p *state.ACLPolicy) string { return p.Name }, policyView)
@@ -94,6 +101,10 @@ func (c *call) parseRules(p *state.ACLPolicy) (*state.ACLPolicy, error) {
 }
 
 func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
+	if base, _, _ := strings.Cut(name, "@"); base == state.PolicyCI && snap.Level() < feature.CIPolicy {
+		return api.NewError(api.CodeNotFound, "upgrade all servers to get the built-in policy",
+			"policy %.100q not found", name)
+	}
 	if namespace := api.PolicyScope(name); namespace != "" && snap.Namespace(namespace) == nil {
 		return api.NewError(api.CodeNotFound, "create it with `drover namespace apply`",
 			"namespace %.100q not found", namespace)
@@ -139,6 +150,42 @@ func checkNotBuiltIn(name string) error {
 	return nil
 }
 
+// checkPolicyName returns an error unless a policy can be stored under a name. A cluster that does not use the built-in
+// state.PolicyCI can have its own.
+func checkPolicyName(snap *state.Snapshot, name string) error {
+	if name != state.PolicyCI {
+		return checkNotBuiltIn(name)
+	}
+
+	used := false
+	for t := range snap.ACLTokens() {
+		used = used || t.BuiltInCI && !t.Expired(snap.LatestTime())
+	}
+	for r := range snap.ACLRoles() {
+		used = used || r.BuiltInCI
+	}
+	if used && snap.ACLPolicy(name) == nil {
+		return api.NewError(api.CodeConflict, "create a policy with a different name",
+			"policy %s is built in, and cannot be replaced while tokens or roles have it", name)
+	}
+	return nil
+}
+
+// checkPolicyDeletion returns an error if the policy in the path cannot be deleted.
+func (c *call) checkPolicyDeletion(snap *state.Snapshot) error {
+	if c.id() != state.PolicyCI || snap.ACLPolicy(c.id()) == nil {
+		return checkNotBuiltIn(c.id())
+	}
+
+	for i := range snap.Invitations() {
+		if i.Uses != 0 && i.Until() > c.clusterNow(snap) && slices.Contains(i.Policies, c.id()) {
+			return api.NewError(api.CodeConflict, "revoke it first with "+suggest.Inline("invite revoke", "", i.ID),
+				"the invitation of %s would grant the built-in policy %s instead", i.User, c.id())
+		}
+	}
+	return nil
+}
+
 func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if p.Name = cmp.Or(p.Name, c.id()); p.Name != c.id() {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %s in the path does not match %s in the request body",
@@ -154,7 +201,7 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if err := p.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
 	}
-	if err := checkNotBuiltIn(p.Name); err != nil {
+	if err := checkPolicyName(c.s.b.State.Snapshot(), p.Name); err != nil {
 		return nil, err
 	}
 	if err := acl.Check(p); err != nil {
@@ -170,7 +217,7 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 }
 
 func deletePolicy(c *call) (*api.WriteResponse, error) {
-	if err := checkNotBuiltIn(c.id()); err != nil {
+	if err := c.checkPolicyDeletion(c.s.b.State.Snapshot()); err != nil {
 		return nil, err
 	}
 	return c.commit(state.DeleteACLPolicy{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})

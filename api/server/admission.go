@@ -40,8 +40,8 @@ func admissions() map[admission]string {
 		admitVolumes: `volume.create volume.move volume.update volume.convert volume.assign volume.adopt
 			csi.volume.create csi.volume.register`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
-		admitVariables: `variable.put variable.revert`,
-		admitDownloads: `image.resolve job.parse job.convert`,
+		admitVariables: `variable.put variable.patch variable.revert`,
+		admitDownloads: `image.resolve job.parse job.convert job.generate`,
 		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag
 			deployment.promote deployment.fail deployment.pause deployment.health
 			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete
@@ -57,7 +57,7 @@ func admissions() map[admission]string {
 			operator.certificate.add operator.certificate.remove operator.network.set operator.scheduler.set
 			operator.raft.remove-peer operator.raft.transfer-leadership operator.raft.wanted-servers
 			operator.evictions.allow operator.recover operator.snapshot.restore operator.recovery-code.rotate
-			operator.secure operator.keys.rotate operator.keyring.rotate system.gc`,
+			operator.secure operator.keys.rotate operator.keyring.rotate operator.logs.set system.gc`,
 	}
 }
 
@@ -92,6 +92,9 @@ func (c *call) admit(cmd state.Command) error {
 	snap := c.s.b.State.Snapshot()
 	if v, nodeID := spaceTaken(snap, cmd); v != nil {
 		return snap.CheckVolumeNode(v, nodeID)
+	}
+	if err := c.admitConfined(snap, cmd); err != nil {
+		return err
 	}
 	return c.admitJobMemory(snap, cmd)
 }
@@ -141,7 +144,7 @@ func (c *call) downloadContext() context.Context {
 		return c.ctx
 	}
 	snap := c.s.b.State.Snapshot()
-	if !snap.ConfinesDownloads(c.opts.namespace) {
+	if !snap.ConfinesDownloads(c.opts.namespace) && !c.grant.Confined(api.CapSubmitJob, c.opts.namespace) {
 		return c.ctx
 	}
 

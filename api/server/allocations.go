@@ -127,6 +127,10 @@ func readLogs(c *call) error {
 	h.Set("Content-Type", out.contentType())
 	h.Set("X-Content-Type-Options", "nosniff")
 	c.setHeaders(h)
+	if c.outage != "" {
+		return readLogCopy(c, req, out.plain)
+	}
+
 	emit := func(offset int64, data []byte) error {
 		if len(data) == 0 { // send the headers, so that the client knows that the stream is open
 			_, err := out.w.Write(nil)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -62,6 +63,8 @@ type Backend struct {
 
 	// ConvertCompose converts a Compose file to a job file. Every agent, optional.
 	ConvertCompose func(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error)
+	// GenerateJob writes or changes a job file. Every agent, optional.
+	GenerateJob func(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error)
 
 	// ParsePolicy parses an ACL policy file, and FormatPolicy writes one. Servers only, optional.
 	ParsePolicy  func(rules string) (*state.ACLPolicy, error)
@@ -130,8 +133,12 @@ type Backend struct {
 	Advice func(ctx context.Context, snap *state.Snapshot, jobs []*state.Job) []api.TaskAdvice
 	// CallCSI calls a CSI controller plugin on this node. Agents that run allocations, optional.
 	CallCSI func(ctx context.Context, req *api.CSICall) *api.CSIResult
-	// Load returns the counters that the autoscaler requests. Agents that run allocations, optional.
-	Load func(ctx context.Context, req *api.LoadRequest) (*api.LoadResponse, error)
+	// Load returns the autoscaler's counters, and Usage a job's history. Agents that run allocations, optional.
+	Load  func(ctx context.Context, req *api.LoadRequest) (*api.LoadResponse, error)
+	Usage func(req *api.UsageRequest) (*api.JobUsage, error)
+	// StoreLogs and LogCopies write and read this server's copies of task logs. Servers only, optional.
+	StoreLogs func(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error)
+	LogCopies func(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCopiesResponse, error)
 	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
 }
@@ -282,6 +289,8 @@ type Decider struct {
 	Standings func(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing
 	// Warnings returns the settings of a job that the cluster cannot satisfy.
 	Warnings func(snap *state.Snapshot, job *state.Job) []string
+	// Caveats returns the warnings that only a plan shows. It may be nil.
+	Caveats func(snap *state.Snapshot, job *state.Job) []string
 	// Garbage returns the commands that remove finished rows regardless of their age, or none if nothing is left.
 	Garbage func(snap *state.Snapshot, now int64) []state.Command
 	// PlaceVolume chooses the node of a new volume.

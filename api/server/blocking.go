@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -152,6 +153,26 @@ func watchJob(c *call) watchFor {
 		keys: []state.Key{state.KeyJob(ns, id), state.KeyJobAllocs(ns, id), state.KeyNodes()},
 		changed: func(snap *state.Snapshot, since uint64) bool {
 			return jobChanged(snap, since, state.JobKey{Namespace: ns, ID: id})
+		},
+	}
+}
+
+// watchJobAndRuns is like watchJob, but includes the runs that the summary of a job describes.
+func watchJobAndRuns(c *call) watchFor {
+	ns, id := c.opts.namespace, c.id()
+	if j := c.s.b.State.Snapshot().Job(ns, id); j == nil || !j.StartsRuns() {
+		return watchJob(c)
+	}
+
+	return watchFor{
+		keys: watchJobs(c).keys,
+		changed: func(snap *state.Snapshot, since uint64) bool {
+			for k := range snap.JobsDirtySince(since) {
+				if k.Namespace == ns && (k.ID == id || strings.HasPrefix(k.ID, id+"/")) {
+					return true
+				}
+			}
+			return false
 		},
 	}
 }

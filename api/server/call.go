@@ -51,6 +51,8 @@ type call struct {
 	nextToken string
 	total     string // number of items in the whole list; "" if not counted
 
+	outage string // why a log is read from a copy; see orLogCopy
+
 	previewed *state.Snapshot // set while jobs are checked against namespaces that are not stored
 }
 

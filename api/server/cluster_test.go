@@ -110,7 +110,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.Images = imagesFake{a}
 	b.ResolveImages = imagesFake{a}.resolve
 	b.Volumes, b.ParseFile = volumesFake{}, fakeParseFile
-	b.ConvertCompose = fakeConvertCompose
+	b.ConvertCompose, b.GenerateJob = fakeConvertCompose, fakeGenerateJob
 	b.SendPoolDelta = volumesFake{}.sendPoolDelta
 	b.SyncPool = func(context.Context, *api.PoolSyncRequest) (*api.PoolSyncResponse, error) {
 		return &api.PoolSyncResponse{}, nil
@@ -126,6 +126,13 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.RenewSingletons = func(context.Context, *api.SingletonRequest) (*api.SingletonResponse, error) {
 		return &api.SingletonResponse{}, nil
 	}
+	b.StoreLogs = func(context.Context, *api.StoreLogsRequest) (*api.StoreLogsResponse, error) {
+		return &api.StoreLogsResponse{}, nil
+	}
+	b.LogCopies = func(context.Context, *api.LogCopiesRequest) (*api.LogCopiesResponse, error) {
+		return &api.LogCopiesResponse{}, nil
+	}
+	b.Usage = func(*api.UsageRequest) (*api.JobUsage, error) { return &api.JobUsage{Step: 10}, nil }
 	b.Load = func(context.Context, *api.LoadRequest) (*api.LoadResponse, error) {
 		return &api.LoadResponse{Boot: 1}, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -178,7 +179,13 @@ func pauseDeployment(c *call, req *api.PauseRequest) (*api.WriteResponse, error)
 }
 
 func failDeployment(c *call) (*api.WriteResponse, error) {
-	return c.updateDeployment("", state.SteerRollout{Do: state.RolloutFail})
+	const maxReasonBytes = 1000
+
+	cmd := state.SteerRollout{Do: state.RolloutFail}
+	if c.s.b.State.Snapshot().Level() >= cause.Level {
+		cmd.Reason = state.PlainText(strings.Join(strings.Fields(c.query.Get("reason")), " "), maxReasonBytes)
+	}
+	return c.updateDeployment("", cmd)
 }
 
 func setAllocHealth(c *call, req *api.AllocHealthRequest) (*api.WriteResponse, error) {

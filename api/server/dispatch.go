@@ -85,6 +85,7 @@ func (s *Server) allowedTarget(c *call, last attempt, try int) (target, error) {
 	if err != nil {
 		return t, err
 	}
+	t = s.orLogCopy(c, t)
 	if t.err == nil && c.forwarded() && !t.local && !s.relays(c, t) {
 		return t, s.redirect(c, t)
 	}

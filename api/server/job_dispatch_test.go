@@ -3,6 +3,7 @@ package server
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -103,6 +104,31 @@ func TestDispatchRoutes(t *testing.T) {
 			if err := try(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
+		}
+	})
+}
+
+// TestConditionFollowsRuns checks that a change of a run wakes a blocking query of its parent, and is not hidden by
+// the cache.
+func TestConditionFollowsRuns(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+		c, id := h.client("s1"), h.registerParentJobs("backup")
+		run, err := c.ForcePeriodicJob(t.Context(), id, api.WriteOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		j, meta, err := c.Job(t.Context(), id, api.QueryOptions{})
+		if err != nil || j.JobSummary.Condition.Summary != "scheduled; 1 active run" {
+			t.Fatalf("got %+v, %v", j, err)
+		}
+
+		start := time.Now()
+		time.AfterFunc(time.Second, func() { h.must(state.StopJob{Namespace: "default", JobID: run.DispatchedJobID}) })
+		j, _, err = c.Job(t.Context(), id, api.QueryOptions{Index: meta.Index})
+		if err != nil || j.JobSummary.Condition.Summary != "scheduled" || time.Since(start) > 2*time.Second {
+			t.Errorf("after %s: %+v, %v", time.Since(start), j, err)
 		}
 	})
 }

@@ -26,8 +26,10 @@ const (
 )
 
 // jobLogs merges the logs of a job's allocations from all nodes. It sends the existing lines in time order, then new
-// lines as they arrive. An unreachable node interrupts only its own part of the logs.
+// lines as they arrive. A node that fails interrupts only its own part of the logs, and one that does not respond at
+// the start is replaced by a server's copy.
 type jobLogs struct {
+	call  *call
 	req   *api.JobLogsRequest
 	state State
 	nodes *api.Client // client for the peer listener of any agent
@@ -59,6 +61,8 @@ type nodeLogs struct {
 	fromStart bool             // the allocations started while following, so their logs are read from the start
 	since     int64            // time of the newest line sent
 	backlog   chan api.LogLine // the lines that existed at the start; closed after the last
+	copyLimit int64            // bytes of each allocation to read from a server's copy
+	retried   bool             // only the node can have more lines
 }
 
 // logEvent is a line from a node, or the end of that node's part.
@@ -84,7 +88,12 @@ func (j *jobLogs) run(ctx context.Context) error {
 		err = j.out.flush()
 	}
 	for err == nil && j.parts > 0 && !j.req.Follow {
-		err = j.handle(<-j.events) // collect the results of the parts
+		select {
+		case n := <-j.events: // collect the results of the parts
+			err = j.handle(n)
+		case <-ctx.Done():
+			return nil
+		}
 	}
 	for err == nil && j.req.Follow && ctx.Err() == nil && !j.finished() {
 		err = j.follow(ctx)
@@ -102,7 +111,10 @@ func (j *jobLogs) finished() bool {
 	}
 	snap := j.state.Snapshot()
 	for _, id := range j.req.Allocs {
-		if a := snap.Alloc(id); a != nil && !a.TerminalClient() {
+		if a := snap.Alloc(id); a != nil && a.TaskStates.Get(j.req.Task).State == state.TaskDead {
+			continue
+		}
+		if a := snap.Alloc(id); a != nil && snap.Holds(a) {
 			return false
 		}
 	}
@@ -114,7 +126,8 @@ func (j *jobLogs) finished() bool {
 func (j *jobLogs) open(ctx context.Context, first bool) (parts []*nodeLogs) {
 	snap := j.state.Snapshot()
 	byNode := map[string]*nodeLogs{}
-	for _, a := range j.choose(snap, first) {
+	chosen := j.choose(snap, first)
+	for _, a := range chosen {
 		p := byNode[a.NodeID]
 		if p == nil {
 			p = &nodeLogs{node: snap.Node(a.NodeID), fromStart: !first, backlog: make(chan api.LogLine)}
@@ -127,6 +140,7 @@ func (j *jobLogs) open(ctx context.Context, first bool) (parts []*nodeLogs) {
 		p.allocs = append(p.allocs, a.ID)
 	}
 	for _, p := range parts {
+		p.copyLimit = maxCopyBytes / int64(len(chosen))
 		j.start(ctx, p, first)
 	}
 	return parts
@@ -139,7 +153,7 @@ func (j *jobLogs) choose(snap *state.Snapshot, first bool) (chosen []*state.Allo
 		if _, known := j.known[a.ID]; known || a.TaskStates.Len() == 0 {
 			continue
 		}
-		wanted := a.DesiredStatus == state.DesiredRun && !a.TerminalClient() || !first || j.req.All
+		wanted := a.IsToRun() || awaitsReplacement(snap, a) || !first || j.req.All
 		if len(j.req.Allocs) > 0 {
 			wanted = slices.Contains(j.req.Allocs, a.ID)
 		}
@@ -162,12 +176,16 @@ func (j *jobLogs) choose(snap *state.Snapshot, first bool) (chosen []*state.Allo
 	return chosen
 }
 
+// awaitsReplacement reports whether an allocation was lost with its node, and nothing has started in its place.
+func awaitsReplacement(snap *state.Snapshot, a *state.Alloc) bool {
+	job, next := snap.Job(a.Namespace, a.JobID), snap.Alloc(a.NextAllocation)
+	replaced := a.NextAllocation != "" && (next == nil || next.HasStarted())
+	return job != nil && !job.Stop && !replaced && snap.ClientStatus(a) == state.ClientLost
+}
+
 // start starts reading a part. If first is set, its existing lines are merged with those of the other parts.
 func (j *jobLogs) start(ctx context.Context, p *nodeLogs, first bool) {
-	if p.node.Status == state.NodeStatusDown {
-		if first {
-			close(p.backlog)
-		}
+	if p.retried && p.node.Status == state.NodeStatusDown {
 		_ = j.markFailed(p, "is down") // a later write detects a disconnected client
 		return
 	}
@@ -193,12 +211,9 @@ func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 		}
 	})
 	defer caughtUp()
-	client, err := j.nodes.At("http://" + p.node.PeerAddr)
-	if err != nil {
-		return err
-	}
+
 	inBacklog := true
-	return client.NodeLogs(ctx, j.requestFor(p), func(line api.LogLine) error {
+	emit := func(line api.LogLine) error {
 		idle.Stop() // a slow client must not time out the node
 		defer idle.Reset(nodeLogTimeout)
 		if line == (api.LogLine{}) {
@@ -217,7 +232,18 @@ func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 			return ctx.Err()
 		}
 		return nil
-	})
+	}
+
+	if !p.retried {
+		if outage := j.call.s.nodeOutage(ctx, p.node.ID); outage != "" {
+			return j.readCopy(ctx, p, outage, emit)
+		}
+	}
+	client, err := j.nodes.At("http://" + p.node.PeerAddr)
+	if err != nil {
+		return err
+	}
+	return client.NodeLogs(ctx, j.requestFor(p), emit)
 }
 
 // requestFor returns the request for a part: the client's request at first, and the missing lines on a retry.
@@ -232,7 +258,7 @@ func (j *jobLogs) requestFor(p *nodeLogs) *api.JobLogsRequest {
 		req.Since = time.Time{}
 	}
 	if p.since > 0 {
-		req.Since = time.Unix(0, p.since)
+		req.Since = time.Unix(0, p.since).Add(-time.Second) // another task's older lines may not have been sampled yet
 	}
 	return &req
 }
@@ -299,7 +325,7 @@ func (j *jobLogs) follow(ctx context.Context) error {
 // handle sends a line or records the end of a part.
 func (j *jobLogs) handle(n logEvent) error {
 	switch {
-	case !n.done && n.backlog && n.line.Offset <= j.offsets[streamOf(&n.line)]:
+	case !n.done && n.backlog && n.line.Note == "" && n.line.Offset <= j.offsets[streamOf(&n.line)]:
 		return nil
 	case !n.done:
 		return j.send(n.part, n.line)
@@ -307,6 +333,9 @@ func (j *jobLogs) handle(n logEvent) error {
 	j.parts--
 	if n.err == nil {
 		return nil
+	}
+	if errors.Is(n.err, errCopySent) {
+		j.unreachable[n.part.node.ID] = true
 	}
 	reason := "is unreachable"
 	if e := (*api.Error)(nil); errors.As(n.err, &e) && !errors.Is(e, api.ErrUnreachable) {
@@ -318,6 +347,10 @@ func (j *jobLogs) handle(n logEvent) error {
 func streamOf(l *api.LogLine) stream { return stream{l.Alloc, l.Task, l.Stream} }
 
 func (j *jobLogs) send(p *nodeLogs, line api.LogLine) error {
+	if line.Note != "" {
+		return j.out.add(line)
+	}
+
 	j.offsets[streamOf(&line)] = line.Offset
 	p.since = line.Time
 	delete(j.unreachable, p.node.ID)
@@ -336,7 +369,8 @@ func (j *jobLogs) markFailed(p *nodeLogs, reason string) error {
 		return nil
 	}
 	j.unreachable[p.node.ID] = true
-	return j.out.add(api.LogLine{Note: fmt.Sprintf("node %s %s: its logs are missing", p.node.Name, reason)})
+	note := fmt.Sprintf("node %s %s: its logs are missing", p.node.Name, reason)
+	return j.out.add(api.LogLine{Note: note, Incomplete: true})
 }
 
 // retry reopens the failed parts whose allocations should still be running.
@@ -346,12 +380,16 @@ func (j *jobLogs) retry(ctx context.Context) {
 	for _, p := range parts {
 		p.allocs = slices.DeleteFunc(p.allocs, func(id string) bool {
 			a := snap.Alloc(id)
-			return a == nil || a.TerminalDesired() || a.TerminalClient()
+			if a == nil || !a.IsToRun() {
+				return true
+			}
+			return len(j.req.Allocs) > 0 && !snap.Holds(a) // only the follower of a whole job waits for a down node
 		})
 		if n := snap.Node(p.node.ID); n != nil {
 			p.node = n
 		}
 		if len(p.allocs) > 0 {
+			p.retried = true
 			j.start(ctx, p, false)
 		}
 	}

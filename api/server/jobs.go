@@ -15,8 +15,8 @@ func jobHandlers() handlers {
 	return handlers{
 		"job.list":         read(listJobs, watchJobs),
 		"job.statuses":     read(listStatuses, watchJobs),
-		"job.read":         readCachedObject(readJob, watchJob),
-		"job.summary":      read(readSummary, watchJob),
+		"job.read":         readCachedObject(readJob, watchJobAndRuns),
+		"job.summary":      read(readSummary, watchJobAndRuns),
 		"job.allocations":  read(listJobAllocs, watchJob),
 		"job.versions":     read(readJobVersions, watchJob),
 		"job.why":          read(explainJob, nil),
@@ -51,7 +51,12 @@ func (c *call) visibleJobs(snap *state.Snapshot) iter.Seq[*state.Job] {
 }
 
 func listJobs(c *call, snap *state.Snapshot) ([]api.JobListItem, error) {
-	return page(c, c.visibleJobs(snap), jobKeyOf, c.jobItem(snap))
+	p := parser{values: c.query}
+	items, err := page(c, c.visibleJobs(snap), jobKeyOf, c.jobItem(snap))
+	if p.flag("details") {
+		c.addJobDetails(snap, items)
+	}
+	return items, errs.First(err, p.err)
 }
 
 func readJob(c *call, snap *state.Snapshot) (*api.JobView, error) {
@@ -142,7 +147,11 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	job.NodePool = c.jobSnapshot().PoolFor(job)
 	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
 	job, warnings = c.dropIdentities(job, warnings)
-	return c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
+	job, warnings, err = c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
+	if err != nil {
+		return nil, nil, err
+	}
+	return job, warnings, c.checkConfined(c.s.b.State.Snapshot(), job)
 }
 
 func stopJob(c *call) (*api.WriteResponse, error) {
@@ -187,6 +196,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 		return nil, fmt.Errorf("plan job %s: the scheduler returned no plan", job.ID)
 	}
 	c.redactPlan(view)
+	warnings = append(warnings, c.caveats(snap, job)...)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
 		Pins: pins, NextRuns: nextRuns(job)}
 	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {
@@ -279,6 +289,6 @@ func readSummary(c *call, snap *state.Snapshot) (*api.JobSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := Summarize(snap, j)
+	s := summaryWithCondition(snap, j)
 	return &s, nil
 }

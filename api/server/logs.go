@@ -16,6 +16,9 @@ func logHandlers() handlers {
 	return handlers{
 		"job.logs":           readJobLogs,
 		"node-protocol.logs": readNodeLogs,
+
+		"node-protocol.logs.store":  respond(storeLogs),
+		"node-protocol.logs.copies": withPeerBody(readLogCopies),
 	}
 }
 
@@ -155,7 +158,7 @@ func readJobLogs(c *call) error {
 		return err
 	}
 	j := &jobLogs{
-		req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
+		call: c, req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
 		offsets:     map[stream]int64{},
 		unreachable: map[string]bool{}, events: make(chan logEvent, maxPendingLogEvents),
 	}

@@ -125,6 +125,7 @@ func commonFixtures() map[string]fixture {
 		"search.prefix":     {body: func(*matrix) any { return api.SearchRequest{Prefix: "w"} }},
 		"search.fuzzy":      {body: func(*matrix) any { return api.FuzzySearchRequest{Text: "eb"} }},
 		"advice":            {},
+		"job.usage":         {id: jobID, unknown: api.CodeNotFound},
 		"job.scale-status":  {id: jobID, unknown: api.CodeNotFound},
 		"job.summary":       {id: jobID, unknown: api.CodeNotFound},
 
@@ -176,6 +177,7 @@ func commonFixtures() map[string]fixture {
 		"node-protocol.pool":    {as: "n1", body: func(*matrix) any { return api.PoolSyncRequest{NodeID: "n1"} }},
 		"node-protocol.wake":    {as: "n1", body: func(*matrix) any { return api.WakeRequest{NodeID: "n1"} }},
 		"node-protocol.load":    {as: "s1", body: func(*matrix) any { return api.LoadRequest{} }},
+		"node-protocol.usage":   {as: "s1", body: func(*matrix) any { return api.UsageRequest{} }},
 		"node-protocol.stats":   {as: "s1"},
 		"node-protocol.singletons": {as: "n1",
 			body: func(*matrix) any { return api.SingletonRequest{NodeID: "n1"} }},

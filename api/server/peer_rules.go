@@ -46,15 +46,11 @@ func senderOf(body any) string {
 		return req.NodeID
 	case *api.CatalogTokenRequest:
 		return req.NodeID
-	case *api.ImagePollRequest:
-		return req.NodeID
-	case *api.ImageHoldRequest:
-		return req.NodeID
-	case *api.ImageAnnounceRequest:
-		return req.NodeID
 	case *api.KeysRequest:
 		return req.NodeID
 	case *api.VariablesRequest:
+		return req.NodeID
+	case *api.LogDestinationRequest:
 		return req.NodeID
 	case *api.IdentityRequest:
 		return req.NodeID
@@ -63,12 +59,18 @@ func senderOf(body any) string {
 	case *api.DatagramRequest:
 		return req.NodeID
 	}
-	return volumeSenderOf(body)
+	return storageSenderOf(body)
 }
 
-// volumeSenderOf is the part of senderOf for the routes about volumes.
-func volumeSenderOf(body any) string {
+// storageSenderOf is the part of senderOf for the routes about images and volumes.
+func storageSenderOf(body any) string {
 	switch req := body.(type) {
+	case *api.ImagePollRequest:
+		return req.NodeID
+	case *api.ImageHoldRequest:
+		return req.NodeID
+	case *api.ImageAnnounceRequest:
+		return req.NodeID
 	case *api.PoolSyncRequest:
 		return req.NodeID
 	case *api.ShareMountRequest:

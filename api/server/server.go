@@ -51,12 +51,15 @@ type Server struct {
 	signing              identity.Keys
 	firstSigningKey      chan struct{} // capacity 1; held while the cluster's first signing key is created
 	routeChanges         keylock.Set   // by namespace; see admitRoutes
+	variablePatches      keylock.Set   // by namespace and path
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	limitedLog           limit.Log            // rate-limits log entries that clients can trigger
 	self                 func() api.AgentSelf // cached, because the ID, region and addresses do not change
 	cache                responseCache
 	codec                codecLimiter // limits decoding and encoding for other agents
+	logCodec             codecLimiter // the same for the copies of logs
+	copyMemory           limit.Pool   // bytes of such copies that readers hold
 	polls                api.PollEncoder
 	hops                 hops // requests that are waiting on the leader
 	watching             atomic.Bool
@@ -87,6 +90,7 @@ func New(b Backend) (*Server, error) {
 	s.firstSigningKey = make(chan struct{}, 1)
 	s.watchers, s.bodies = newSlots(b.Limits.MaxWatchers), body.NewBudget()
 	s.commands.Size, s.nodeLogs.Size = b.Limits.MaxCommands, maxNodeLogs
+	s.logCodec, s.copyMemory.Size = make(codecLimiter, 1), maxCopyMemory
 	s.self = sync.OnceValue(b.Cluster.Self)
 	var err error
 	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {

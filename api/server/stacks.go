@@ -226,10 +226,19 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
 	for i, view := range views {
 		c.redactPlan(view)
+		notes[i].warnings = append(notes[i].warnings, c.caveats(snap, cmd.Jobs[i].Job)...)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
 			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job)})
 	}
 	return out, nil
+}
+
+// caveats returns the warnings that only a plan shows.
+func (c *call) caveats(snap *state.Snapshot, job *state.Job) []string {
+	if c.s.b.Decider.Caveats == nil {
+		return nil
+	}
+	return c.s.b.Decider.Caveats(snap, job)
 }
 
 // applyAll returns a command that applies jobs over their stored versions.

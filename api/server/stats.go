@@ -19,6 +19,8 @@ func statsHandlers() handlers {
 		"client.allocations.stats": respond(machineStats),
 		"client.stats":             respond(hostStats),
 		"node-protocol.stats":      respond(hostStats),
+		"job.usage":                read(readJobUsage, nil),
+		"node-protocol.usage":      withPeerBody(protoUsage),
 		"nodes.stats":              read(nodesStats, nil),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -13,6 +14,7 @@ func submissionHandlers() handlers {
 		"job.submission": read(readSubmission, watchJob),
 		"job.parse":      withBody(parseJobFile),
 		"job.convert":    withBody(convertCompose),
+		"job.generate":   withBody(generateJob),
 	}
 }
 
@@ -82,6 +84,26 @@ func convertCompose(c *call, req *api.JobConvertRequest) (*api.JobConvertRespons
 			"this agent does not convert Compose files")
 	}
 	return c.s.b.ConvertCompose(c.ctx, req)
+}
+
+// generateJob applies settings to a job. It pins the image only in an existing job: forms preview new jobs while the
+// user types, and parse the final file.
+func generateJob(c *call, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
+	if c.s.b.GenerateJob == nil {
+		return nil, api.NewError(api.CodeUnavailable, "run `drover deploy`", "this agent does not generate job files")
+	}
+
+	req.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
+	out, err := c.s.b.GenerateJob(c.ctx, req)
+	if err != nil || req.Job == nil || req.Settings.Image == "" {
+		return out, err
+	}
+
+	notes, err := c.resolveJobImages(out.ChangedTask(), api.PinAuto)
+	for _, n := range notes {
+		out.Warnings = append(out.Warnings, n.Message)
+	}
+	return out, err
 }
 
 // jobFileError returns the API error for a job file with errors.

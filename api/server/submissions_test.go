@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -18,8 +19,9 @@ func (fixtureSets) Submissions() map[string]fixture {
 			m.h.must(state.RegisterJob{Job: testJob("web", 7), Submission: testText("job {}")})
 			return "web"
 		}, unknown: api.CodeNotFound},
-		"job.parse":   {body: func(*matrix) any { return api.JobParseRequest{JobHCL: "job web"} }},
-		"job.convert": {body: func(*matrix) any { return api.JobConvertRequest{Compose: "services:", Name: "web"} }},
+		"job.parse":    {body: func(*matrix) any { return api.JobParseRequest{JobHCL: "job web"} }},
+		"job.generate": {body: func(*matrix) any { return deploy.JobGenerateRequest{Name: "web"} }},
+		"job.convert":  {body: func(*matrix) any { return api.JobConvertRequest{Compose: "services:", Name: "web"} }},
 	}
 }
 
@@ -29,6 +31,11 @@ func testText(source string) *state.Submission {
 
 func fakeConvertCompose(_ context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
 	return &api.JobConvertResponse{JobHCL: "job " + req.Name}, nil
+}
+
+func fakeGenerateJob(_ context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
+	req.Job = nil // there is no image to pin
+	return &deploy.JobGenerateResponse{Job: testJob(req.Name, 1)}, nil
 }
 
 // fakeParseFile parses "job NAME".

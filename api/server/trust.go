@@ -109,6 +109,9 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 	c.audit("invitation "+id+" for "+cmp.Or(req.User, req.Role, "any node"), nil)
 	out := &api.NewInvitation{Token: token, Server: c.s.self().PeerAddr, Web: c.s.self().HTTPAddr}
 	snap := c.s.b.State.Snapshot()
+	if req.Role == state.RoleUser {
+		out.BrowserURL = cmp.Or(c.publicURL(snap), "https://"+out.Web)
+	}
 	for i := range snap.Invitations() {
 		if i.ID == id {
 			out.InvitationView = invitationView(snap, i)
@@ -157,7 +160,7 @@ func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 		TokenHash: HashSecret(req.SecretID), Time: c.s.b.Now(),
 	}
 	// unauthenticated callers must not fill the Raft log
-	if err := c.s.b.State.Snapshot().CheckLogin(cmd); err != nil {
+	if err := checkLogin(c.s.b.State.Snapshot(), cmd); err != nil {
 		c.audit(c.r.URL.Path, err)
 		return nil, err
 	}
@@ -167,6 +170,25 @@ func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 	}
 	v := tokenView(c.s.b.State.Snapshot(), t)
 	return &v, nil
+}
+
+// checkLogin returns why a user cannot log in with an invitation, or nil.
+func checkLogin(snap *state.Snapshot, cmd state.Login) error {
+	const next = "ask an administrator for a new one from `drover invite --user`"
+	inv, err := snap.Invited(cmd.Invitation, cmd.SecretHash)
+	switch {
+	case err != nil:
+		return api.NewError(api.CodeForbidden, next,
+			"the invitation does not exist: it was revoked, was deleted after it expired, or is for another cluster")
+	case inv.Role != state.RoleUser:
+		return api.NewError(api.CodeForbidden, next, "the invitation is for machines, which use it with `drover join`")
+	case snap.CheckLogin(cmd) == nil:
+		return nil
+	case inv.Uses == 0:
+		return api.NewError(api.CodeForbidden, next, "the invitation is used up: it has already been accepted")
+	}
+	return api.NewError(api.CodeForbidden, next, "the invitation expired %s ago",
+		time.Duration(cmd.Time-inv.Until()).Round(time.Second))
 }
 
 func revokeInvitation(c *call) (*api.WriteResponse, error) {

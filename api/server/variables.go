@@ -17,6 +17,7 @@ func variableHandlers() handlers {
 		"variable.list":           read(listVariables, watchVariables),
 		"variable.read":           read(readVariable, watchVariable),
 		"variable.put":            withBody(putVariable),
+		"variable.patch":          withBody(patchVariable),
 		"variable.delete":         respond(deleteVariable),
 		"variable.history":        read(variableHistory, nil),
 		"variable.info":           read(variableInfo, nil),
@@ -213,6 +214,7 @@ const maxEncryptAttempts = 20
 type variableWrite struct {
 	items      map[string]string
 	keepItems  bool // write the stored items again, to change only the lock
+	always     bool // add a version even if the items are the same
 	checkIndex *uint64
 	lockID     string              // the lock that the caller holds
 	lock       *state.VariableLock // the lock after the write
@@ -222,6 +224,11 @@ type variableWrite struct {
 func (w variableWrite) isPlain(old *state.Variable) bool {
 	indexMatches := w.checkIndex == nil || *w.checkIndex == old.LastIndex()
 	return indexMatches && w.lock == nil && old.Lock == nil
+}
+
+// keeps reports whether the write needs no new version of a variable that has the given items.
+func (w variableWrite) keeps(items map[string]string) bool {
+	return w.keepItems || !w.always && maps.Equal(items, w.items)
 }
 
 // writeVariable writes the next version of a variable, unless nothing would change.
@@ -249,10 +256,11 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 	items := map[string]string{}
 	maps.Copy(items, w.items)
 	var lockOnlyAt uint64
+	var dropped []string
 	if old := snap.Variable(next.Namespace, next.Path); old != nil {
 		next.Version = old.Version + 1
 		current, err := c.s.decryptVariable(snap, old)
-		sameItems := err == nil && (w.keepItems || maps.Equal(current.Items, items))
+		sameItems := err == nil && w.keeps(current.Items)
 		switch {
 		case w.keepItems && err != nil:
 			return nil, err
@@ -261,6 +269,7 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 		case sameItems && w.isPlain(old):
 			return current, nil
 		}
+		dropped = c.droppedItems(snap, old, items)
 		if sameItems && snap.Level() >= state.LockOnlyLevel {
 			lockOnlyAt = old.ModifyIndex
 		}
@@ -281,7 +290,17 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 	if w.keepItems && !c.grant.Variable(next.Namespace, next.Path, state.VariableRead) {
 		items = map[string]string{}
 	}
-	return c.writtenVariable(items, cmp.Or(w.lock, &state.VariableLock{}).ID), nil
+	out := c.writtenVariable(items, cmp.Or(w.lock, &state.VariableLock{}).ID)
+	out.Dropped = dropped
+	return out, nil
+}
+
+// droppedItems returns the names that a variable has and items lacks, if the caller may read them.
+func (c *call) droppedItems(snap *state.Snapshot, old *state.Variable, items map[string]string) []string {
+	return slices.DeleteFunc(c.readableItemNames(snap, old), func(name string) bool {
+		_, kept := items[name]
+		return kept
+	})
 }
 
 // writtenVariable returns the response to a write that was committed at c.index.

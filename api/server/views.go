@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -43,6 +44,13 @@ func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 		groups[a.TaskGroup] = g
 	}
 	return api.JobSummary{Namespace: j.Namespace, JobID: j.ID, Summary: groups, Children: countRuns(snap, j)}
+}
+
+// summaryWithCondition is like Summarize, but also derives the job's condition.
+func summaryWithCondition(snap *state.Snapshot, j *state.Job) api.JobSummary {
+	s := Summarize(snap, j)
+	s.Condition = jobcondition.Of(snap, j)
+	return s
 }
 
 // countStatus counts one allocation.
@@ -89,7 +97,7 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 	return api.JobListItem{
 		ID: j.ID, Name: j.Name, Namespace: j.Namespace, Type: j.Type, Priority: j.Priority, Datacenters: j.Datacenters,
 		NodePool: j.NodePool, Stop: j.Stop, Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
-		JobSummary: Summarize(snap, j), Version: j.Version, SubmitTime: snap.Date(j.SubmitTime),
+		JobSummary: summaryWithCondition(snap, j), Version: j.Version, SubmitTime: snap.Date(j.SubmitTime),
 		CreateIndex: j.CreateIndex, ModifyIndex: j.ModifyIndex, JobModifyIndex: j.JobModifyIndex, Meta: j.Meta,
 		ParentID: j.ParentID, Periodic: j.Periodic != nil, ParameterizedJob: j.ParameterizedJob != nil,
 		Stack: j.Stack, Standing: standing,
@@ -98,7 +106,7 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 
 func jobView(snap *state.Snapshot, j *state.Job) *api.JobView {
 	return &api.JobView{Job: snap.DatedJob(j), Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
-		JobSummary: Summarize(snap, j), NextRuns: nextRuns(j),
+		JobSummary: summaryWithCondition(snap, j), NextRuns: nextRuns(j),
 		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil}
 }
 

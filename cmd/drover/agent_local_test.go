@@ -110,6 +110,17 @@ func TestRootNeedsNoToken(t *testing.T) {
 		!strings.Contains(got.all(), "se sudo on a server, or run `drover login`") {
 		t.Errorf("without a token: exit %d:\n%s", got.code, got.all())
 	}
+
+	x.signals <- syscall.SIGHUP
+	h.wait("the reload", func(context.Context) error {
+		if n := strings.Count(x.notifications.String(), "READY=1"); n != 2 {
+			return fmt.Errorf("%d READY messages", n)
+		}
+		return nil
+	})
+	if out := x.out.String(); strings.Contains(out, "no agent to join") || !strings.Contains(out, "/ui/") {
+		t.Errorf("want the UI's address and no warning:\n%s", out)
+	}
 	if code := x.terminate(syscall.SIGTERM); code != 0 {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}

@@ -17,6 +17,7 @@ func TestCommandAliases(t *testing.T) {
 		"server list": "server members", "deployment ls": "deployment list", "volume rm": "volume delete",
 		"var rm": "var purge", "image delete": "image remove", "node pool ls": "node pool list",
 		"acl token rm": "acl token delete", "invite ls": "invite list", "service describe": "service info",
+		"job tag delete": "job tag unset", "node capacity": "node room", "server count": "server wanted",
 		"job inspect": "job inspect", "namespace inspect": "namespace inspect", "fs ls": "fs ls", "ps": "ps",
 	} {
 		if cmd, rest, err := root.Find(strings.Fields(line)); err != nil || len(rest) > 0 ||

@@ -28,6 +28,7 @@ func commands(a *cli.App) []*cobra.Command {
 		access.NewInviteCommand(a),
 		access.NewLoginCommand(a),
 		daemon.NewAgentCommand(a),
+		job.NewDeployCommand(a),
 		job.NewCommand(a),
 		manifest.NewStackCommand(a),
 		job.NewDeploymentCommand(a),
@@ -74,6 +75,7 @@ func commands(a *cli.App) []*cobra.Command {
 	}
 	other := []*cobra.Command{
 		cluster.NewHealthCommand(a),
+		cluster.NewWhyCommand(a),
 		daemon.NewDoctorCommand(a),
 		cluster.NewTopCommand(a),
 		cluster.NewRebalanceCommand(a),

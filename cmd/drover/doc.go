@@ -10,13 +10,13 @@
 //   - cli: global flags, the API client, contexts, output formats and queries
 //   - access: acl, audit, context, invite, login, ui
 //   - alloc: alloc
-//   - job: job, deployment, ps
+//   - job: job, deploy, deployment, ps
 //   - node: node
 //   - resource: image, ingress, namespace, quota, service, var
 //   - volume: plugin, volume
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
 //   - operator: alert, operator, system
-//   - cluster: events, health, status, top
+//   - cluster: events, health, status, top, why
 //   - manifest: apply, convert, explain, fmt, stack
 //   - migrate: migrate, config convert
 //

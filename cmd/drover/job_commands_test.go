@@ -69,3 +69,15 @@ func TestJobWait(t *testing.T) {
 		t.Errorf("a misspelled --for value: exit %d\n%s", x.code, x.all())
 	}
 }
+
+func TestOnlyPlanShowsCaveats(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	const file = "../../examples/postgres.nomad.hcl"
+	plan, run := h.run("job", "plan", "--no-pin", file), h.run("job", "run", "--detach", "--no-pin", file)
+	for _, caveat := range []string{"is a singleton", "replication is asynchronous"} {
+		if !strings.Contains(plan.all(), caveat) || run.code != 0 || strings.Contains(run.all(), caveat) {
+			t.Errorf("want %q only in the plan:\n%s\n%s", caveat, plan.all(), run.all())
+		}
+	}
+}

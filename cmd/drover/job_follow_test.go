@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -119,6 +120,21 @@ func TestFollowingLogsStopsWhenTaskExits(t *testing.T) {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 	h.waitAllocs("short", 1, state.ClientComplete)
+}
+
+func TestLogsOfAllReplicasWithTimestamps(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 2, `stdout = "hello"`)))
+	h.waitAllocs("web", 2, state.ClientRunning)
+
+	line := regexp.MustCompile(`(?m)^20\d\d-\S+\.\d{3}Z (g\[\d\] \w+ \| )?hello$`)
+	for command, want := range map[string]int{"logs": 2, "job logs": 2, "alloc logs": 1, "logs --stdout": 1} {
+		out := h.must(append(strings.Fields(command), "--timestamps", "web")...)
+		if got := len(line.FindAllString(out, -1)); got != want {
+			t.Errorf("%s printed %d lines with a time, want %d:\n%s", command, got, want, out)
+		}
+	}
 }
 
 func TestApplyWaits(t *testing.T) {

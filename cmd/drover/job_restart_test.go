@@ -45,7 +45,7 @@ func TestJobRestartWaitsForReady(t *testing.T) {
 	}
 
 	ln.Close()
-	h.wantOutput("job restart --batch-size 2 --timeout 15s web", 1, "has no result yet",
+	h.wantOutput("job restart --batch-size 2 --timeout 15s web", 1, "has not passed yet",
 		"waiting for the disruption budget")
 	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
 	if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {

@@ -87,7 +87,11 @@ func (r *remote) laptop(env ...string) *laptop {
 // login invites a user and logs in at an address, as the context "prod".
 func (r *remote) login(address, inviteFlags string) *laptop {
 	r.t.Helper()
-	line := strings.Fields(r.admin.must("invite --user alice --policy management " + inviteFlags))
+	x := r.admin.run("invite --user alice --policy management " + inviteFlags)
+	line := strings.Fields(x.out)
+	if x.code != 0 || !strings.HasSuffix(x.err, ":4646/ui/#invitation="+line[len(line)-1]+"\n") {
+		r.t.Fatalf("drover invite: exit %d, want a command and a link:\n%s", x.code, x.all())
+	}
 	l := r.laptop()
 	l.must("login --name prod " + address + " --token " + line[len(line)-1])
 	return l

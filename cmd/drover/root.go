@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 )
 
-// Command groups on the top-level help page.
+// Command groups in `help all` and in the reference.
 const (
 	groupNouns = "nouns"
 	groupShort = "short"
@@ -66,7 +66,7 @@ fails, its allocations are rescheduled on other nodes.`,
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetFlagErrorFunc(cli.FlagError)
-	root.SetUsageTemplate(usageTemplate)
+	root.SetUsageFunc(writeUsage)
 	a.AddGlobalFlags(root.PersistentFlags())
 	cli.AddIgnoredFlags(root.PersistentFlags(), "client-cert", "client-key", "tls-skip-verify")
 	_ = root.RegisterFlagCompletionFunc("context",
@@ -96,58 +96,5 @@ func applyDefaults(cmd *cobra.Command) {
 	}
 	for _, sub := range cmd.Commands() {
 		applyDefaults(sub)
-	}
-}
-
-// usageTemplate renders the part of a help page below the description. Only the top-level page describes the global
-// flags.
-const usageTemplate = `Usage:{{if .Runnable}}{{if index .Annotations "holder"}}
-  {{.CommandPath}} <command>{{else}}
-  {{.UseLine}}{{end}}{{end}}{{if .Aliases}}
-
-Aliases:
-  {{.NameAndAliases}}{{end}}{{if .HasExample}}
-
-Examples:
-{{.Example}}{{end}}{{if .HasAvailableSubCommands}}{{$cmds := .Commands}}{{if eq (len .Groups) 0}}
-
-Commands:{{range $cmds}}{{if .IsAvailableCommand}}
-  {{rpad .Name .NamePadding }}  {{.Short}}{{end}}{{end}}{{else}}{{range $group := .Groups}}
-
-{{$group.Title}}{{range $cmds}}{{if (and (eq .GroupID $group.ID) .IsAvailableCommand)}}
-  {{rpad .Name .NamePadding }}  {{.Short}}{{end}}{{end}}{{end}}{{end}}{{end}}{{if and
-  .HasAvailableLocalFlags .HasParent}}
-
-Flags:
-{{.LocalNonPersistentFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}{{if not .HasParent}}
-
-Global flags:
-{{.PersistentFlags.FlagUsages | trimTrailingWhitespaces}}{{else if not (index .Annotations "offline")}}
-
-Global flags (see "drover --help"):
-  --address --namespace -A --region --token --context --no-color --force-color{{end}}{{if .HasAvailableSubCommands}}
-
-Run "{{.CommandPath}} <command> --help" for more about a command.{{end}}
-`
-
-func newHelp(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:         "help [command]",
-		Short:       "Show help for a command",
-		Example:     "  drover help job run",
-		Annotations: map[string]string{cli.AnnotationOffline: "true"},
-		Args:        cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			target := cmd.Root()
-			for _, word := range args {
-				sub := cli.Subcommand(target, word)
-				if sub == nil {
-					return cli.UnknownCommandError(target, word)
-				}
-				target = sub
-			}
-			target.SetOut(a.Out)
-			return target.Help()
-		},
 	}
 }

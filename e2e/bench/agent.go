@@ -165,7 +165,7 @@ func (a *devAgent) start(ctx context.Context, drover string) error {
 // agentPID returns the PID of a machine's agent in this program's PID namespace.
 func agentPID(m *testbed.Machine, drover string) (int, error) {
 	for _, p := range testbed.Named(m.Processes(), filepath.Base(drover)) {
-		if len(p.Args) > 1 && (p.Args[1] == "agent" || p.Args[1] == "up") {
+		if len(p.Args) > 1 && slices.Contains([]string{"agent", "up", "join"}, p.Args[1]) {
 			return p.PID, nil
 		}
 	}

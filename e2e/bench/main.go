@@ -51,6 +51,12 @@ func subcommands() []subcommand {
 			"failover", "the time from a node's loss of power until its allocation runs on another node",
 			"--runs 1", true, failoverFlags,
 		}, {
+			"mistakes", "how soon `drover deploy` names and rolls back each of eight ordinary mistakes",
+			"--only port,crash --verbose", true, mistakesFlags,
+		}, {
+			"logs", "the CPU time that the output of tasks adds to their node and to the server that keeps its copy",
+			"--for 20s", true, logsFlags,
+		}, {
 			"services", "the load on a server from 5,000 simulated nodes that watch 10,000 services",
 			"--nodes 100 --services 200", false, servicesFlags,
 		}, {
@@ -98,6 +104,7 @@ func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args
 func main() {
 	fleet.Main()
 	fakeWorkerMain()
+	logWriterMain()
 	err := testbed.Main(false)
 	if err == nil {
 		err = run(os.Args[1:])

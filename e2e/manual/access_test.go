@@ -20,19 +20,21 @@ var tokenSecret = regexp.MustCompile(`(?m)^Secret ID *= *(\S+)`)
 func access(l *lab, _ section) {
 	server := l.form(inForeground, 3)[0]
 	laptop, runner := l.bootAs("laptop"), l.bootAs("runner")
-	server.sh("drover var put app/db password=x && drover namespace apply shop")
+	server.sh("drover namespace apply shop")
 
 	s := readSection(l.t, laptopSection)
 	server.follow(s.blockOf(l.t, "drover invite")...)
 	laptop.follow(s.blockOf(l.t, "drover login")...)
 	laptop.shows("drover acl token self", "alice")
 
+	saveImage(server)
+	server.sh("drover image import app.tar --name team/app:1")
 	s = readSection(l.t, pipelineSection)
 	l.values["…"] = tokenSecret.FindStringSubmatch(server.follow(s.blockOf(l.t, "drover acl token create")...))[1]
 	server.follow(s.blockOf(l.t, "drover operator ca cert")...)
 	server.copyTo(runner, "drover-ca.pem")
 	runner.follow(s.blockOf(l.t, "export ")...)
-	server.shows("drover ps web -o name | wc -l", "^3$")
+	server.shows("drover ps app -o name | wc -l", "^1$")
 	runner.resolve("lb.example.com", server)
 	runner.follow(readSection(l.t, curlSection)...)
 
@@ -47,7 +49,7 @@ func access(l *lab, _ section) {
 	server.copyTo(runner, "drover-ca.pem")
 	laptop.follow(s.find(l.t, "drover context set"))
 	laptop.shows("drover acl token self", "alice")
-	runner.shows("drover job list", "^web ")
+	runner.shows("drover job list", "^app ")
 
 	for _, c := range readSection(l.t, tokensSection) {
 		if strings.Contains(c.code(), "pipeline") { // only an administrator can manage this token

@@ -17,6 +17,7 @@ var prepare = map[string]func(*machine){
 	"tasks.md":               runHello,
 	"autoscaling.md":         provideNginx,
 	"containers.md":          provideNginx,
+	"deploy-an-image.md":     func(m *machine) { importNginx(m, "1.27", "1.28") },
 	"health-checks.md":       provideNginx,
 	"ingress-middlewares.md": provideNginx,
 	"job-files.md":           provideNginx,

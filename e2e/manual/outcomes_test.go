@@ -45,9 +45,7 @@ var outcomes = []outcome{
 	{command: "drover context use --none", then: "! drover context show"},
 
 	// The tutorial.
-	{command: "drover job plan web.nomad.hcl", code: 1, prints: "web"},
-	{command: "curl https://www.example.com/private", code: 22, prints: "Access denied"},
-	{command: `curl -H "X-API-Key`, prints: "Access granted"},
+	{command: "drover deploy --name web --port 8080", code: 1, prints: `listens .*\b80\b`},
 
 	// The API.
 	{command: curl + "'http://127.0.0.1:4646/v1/jobs?p", prints: `"ID": ?"web"`},
@@ -57,7 +55,7 @@ var outcomes = []outcome{
 	{command: "curl --unix-socket /run/drover.sock 'http://localhost/v1/event", prints: `"Topic":"Job"`},
 	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
 	{command: curl + "-X DELETE", then: "! drover job status docs"},
-	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"web"`},
+	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"app"`},
 	{command: "drover operator certificate list", prints: `drover\.example\.com.*valid`},
 	{command: "drover ui", prints: `https://\S+#\S+`},
 

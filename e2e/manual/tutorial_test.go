@@ -1,10 +1,7 @@
 package manual
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/need"
@@ -13,14 +10,17 @@ import (
 const (
 	tutorialJob      = "tutorial.md: Run a job"
 	tutorialHTTPS    = "tutorial.md: Add a host name and HTTPS"
+	tutorialUI       = "tutorial.md: Open the web UI"
 	tutorialSecret   = "tutorial.md: Add a secret"
 	tutorialUpdate   = "tutorial.md: Update the site"
 	tutorialRollback = "tutorial.md: Roll back"
+	tutorialFile     = "tutorial.md: Get the job file"
 	tutorialCleanUp  = "tutorial.md: Clean up"
 )
 
 var tutorialSections = []string{
-	asService, tutorialJob, tutorialHTTPS, tutorialSecret, tutorialUpdate, tutorialRollback, tutorialCleanUp,
+	asService, tutorialJob, tutorialHTTPS, tutorialUI, tutorialSecret, tutorialUpdate, tutorialRollback,
+	tutorialFile, tutorialCleanUp,
 }
 
 // tutorial follows tutorial.md, with Pebble in place of Let's Encrypt and the host's nginx in place of the images.
@@ -34,23 +34,22 @@ func tutorial(l *lab, s section) {
 	useTestCA(members, "www.example.com")
 	importRealNginx(n1, "1.28")
 	importRealNginx(n1, "1.29")
-	n1.writePageFiles("tutorial.md")
 	n1.follow(readSection(l.t, tutorialJob)...)
 
 	const version = "curl https://www.example.com"
-	replaceBlock(n1, "service")
-	n1.follow(readSection(l.t, tutorialHTTPS).find(l.t, "drover job run"))
+	n1.follow(readSection(l.t, tutorialHTTPS).find(l.t, "drover deploy"))
 	n1.shows(version, "^1.28$")
 	n1.follow(readSection(l.t, tutorialHTTPS)[1:]...)
 	n1.shows("curl -I http://www.example.com", "^Location: https://www.example.com")
 
-	replaceBlock(n1, "task")
+	n1.follow(readSection(l.t, tutorialUI)...)
 	n1.follow(readSection(l.t, tutorialSecret)...)
 	n1.follow(readSection(l.t, tutorialUpdate)...)
 	n1.shows(version, "^1.29$")
 	n1.follow(readSection(l.t, tutorialRollback)...)
 	n1.shows(version, "^1.28$")
-	n1.shows(`curl -H "X-API-Key: $key" https://www.example.com/private`, "granted")
+	n1.follow(readSection(l.t, tutorialFile)...)
+	n1.shows("cat web.nomad.hcl", `secret\.app\.API_KEY`)
 	n1.follow(readSection(l.t, tutorialCleanUp)...)
 	n1.shows("drover job list -o name | wc -l", "^0$")
 	l.healthy(members...)
@@ -87,21 +86,4 @@ func importRealNginx(m *machine, tag string) {
 			"/var/lib/nginx/.keep":             "",
 		},
 	}, nginx)
-}
-
-// replaceBlock replaces a block of the group in web.nomad.hcl with the block of that type that the tutorial shows.
-func replaceBlock(m *machine, blockType string) {
-	l := m.lab
-	l.t.Helper()
-	page, err := os.ReadFile("../../docs/start/tutorial.md")
-	l.check(err)
-	block := regexp.MustCompile(`(?ms)^` + blockType + ` .*?^}$`).Find(page)
-	file := filepath.Join(m.Dir, "home", "web.nomad.hcl")
-	job, err := os.ReadFile(file)
-	l.check(err)
-	old := regexp.MustCompile(`(?ms)^    ` + blockType + ` .*?^    }$`)
-	if block == nil || !old.Match(job) {
-		l.t.Fatalf("tutorial.md: no %s block to replace", blockType)
-	}
-	l.check(os.WriteFile(file, old.ReplaceAllLiteral(job, block), 0o600))
 }

@@ -8,6 +8,7 @@
 //	HELLO_NODE     node name to report; set it to "${node.unique.name}" in the job
 //	HELLO_ASK      space-separated addresses of other hello servers, whose responses are included in each response
 //	HELLO_CRASH    exit with an error after this time, such as 2s; default never
+//	HELLO_MEMORY   MiB of memory to fill at the start; default none
 //	HELLO_WORK     serve one request at a time and take this long for each, such as 50ms; default no limit
 //	HELLO_TICK     print "line N" at this interval, such as 50ms; default never
 package main

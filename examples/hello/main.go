@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -59,6 +61,12 @@ func run() error {
 	if err != nil {
 		return err
 	}
+	mib, err := strconv.ParseUint(env("HELLO_MEMORY", "0"), 10, 16)
+	if err != nil {
+		return fmt.Errorf("HELLO_MEMORY: %w", err)
+	}
+	defer runtime.KeepAlive(strings.Repeat("x", int(mib)<<20))
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if tick > 0 {

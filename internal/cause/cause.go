@@ -55,6 +55,19 @@ const (
 	DataFault    Code = "data_fault"
 )
 
+// Why a task cannot start.
+const (
+	StartFailed   Code = "start_failed"  // marks a failure among the events of its type
+	Unrecoverable Code = "unrecoverable" // a retry on the same node would fail too
+	ExecFormat    Code = "exec_format"   // the kernel cannot execute its program
+)
+
+// Why the connection of a check is refused.
+const (
+	NotListening     Code = "not_listening" // the task may still be starting
+	ListensElsewhere Code = "listens_elsewhere"
+)
+
 // Why a host has no certificate.
 const (
 	OverLimit     Code = "over_limit"

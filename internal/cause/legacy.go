@@ -74,6 +74,11 @@ func OfRestart(c Code, reason string) Code {
 	return Other
 }
 
+// OfNotRestarting returns why a task is not restarted.
+func OfNotRestarting(c Code, reason string) Code {
+	return orIf(c, Unrecoverable, reason == "the error is not recoverable on this node")
+}
+
 // OfNotReady returns why an instance of a service is not ready. Without a code, it reports any check as failing.
 func OfNotReady(c Code, why string) Code {
 	return orIf(c, CheckFailing, strings.Contains(why, "check"))

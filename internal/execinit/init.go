@@ -217,7 +217,7 @@ func isPermanent(err error) bool {
 func explainExecError(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOEXEC):
-		return "not an executable for this node's platform, and its first line has no \"#!\""
+		return "not an executable for this node's platform (wrong architecture), and its first line has no \"#!\""
 	case errors.Is(err, syscall.ENOENT):
 		return "the program, its interpreter, its loader or the working directory does not exist"
 	case errors.Is(err, syscall.EACCES):

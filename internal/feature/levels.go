@@ -49,6 +49,7 @@ const (
 const (
 	Alerts           = 5 // the cluster stores alerts and their settings
 	Causes           = 5 // rows store a code next to the messages that decisions depend on
+	CIPolicy         = 5 // the built-in policy ci
 	Conditions       = 5 // nodes register their conditions
 	CSICreatedOn     = 5 // state.CSIVolume.CreatedOn
 	CSIRecovery      = 5 // a forced detach is recorded and timed, and volumes have SourceTopologies and a group
@@ -56,6 +57,7 @@ const (
 	DuplicateNodes   = 5 // agents understand api.RegisterResponse.Duplicate
 	Isolation        = 5 // network isolation of namespaces
 	LockOnly         = 5 // a variable's lock can change without a new version
+	LogSettings      = 5 // the cluster stores whether task logs are retained and where they are forwarded
 	LogsWithFiles    = 5 // read-fs includes read-logs in the policies that are written
 	PolicySemantics  = 5 // policies have Semantics and apply to templates, and imported roles keep their IDs
 	PoolCopies       = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer

@@ -32,6 +32,7 @@ type node struct {
 	hosts    []string // if set, the matcher accepts only these hosts
 
 	hostRegexps []string // of a HostRegexp matcher
+	paths       []string // of a Path or PathPrefix matcher
 }
 
 // Parse parses a rule. An error includes the position of the mistake.
@@ -177,6 +178,9 @@ func (p *parser) parseMatcher() (*node, error) {
 	if err != nil {
 		p.pos = start
 		return nil, p.errorf("%s: %w", m.name, err)
+	}
+	if m.name == "Path" || m.name == "PathPrefix" {
+		n.paths = values
 	}
 	p.skipSpace()
 	return n, nil

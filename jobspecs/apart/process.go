@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -54,10 +55,11 @@ const (
 	VariablesName = "variables"
 )
 
-// request is the input of the child process: a job file to parse, or a Compose file to convert.
+// request is the input of the child process: a job file to parse or to generate, or a Compose file to convert.
 type request struct {
 	Order
-	Compose *ComposeRequest `json:",omitempty"`
+	Compose  *ComposeRequest            `json:",omitempty"`
+	Generate *deploy.JobGenerateRequest `json:",omitempty"`
 }
 
 // Parse parses a job file in a child process.
@@ -120,9 +122,12 @@ func Main(check jobspecs.Check) int {
 		return exitFailure
 	}
 	var result any
-	if o.Compose != nil {
+	switch {
+	case o.Compose != nil:
 		result = o.Compose.convert()
-	} else {
+	case o.Generate != nil:
+		result = generate(o.Generate, check)
+	default:
 		result = o.parse(check)
 	}
 	if err := json.NewEncoder(os.Stdout).Encode(result); err != nil {

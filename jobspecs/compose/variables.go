@@ -72,7 +72,7 @@ func (c *converter) declare(top *body) {
 		v := top.block("variable", name)
 		v.setExpr("type", "string")
 		v.set("sensitive", true)
-		run += " -var " + name + "=…"
+		run += " --var " + name + "=…"
 	}
 	c.note("environment",
 		"secrets became input variables and are not stored in the job file: set them when you run the job",

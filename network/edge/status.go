@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -24,6 +25,7 @@ type status struct {
 	listening   bool          // DNS queries reach an edge, now or after its restart
 	initialized chan struct{} // closed once listening is valid
 	changed     chan struct{} // closed and replaced on every change
+	counted     time.Time     // when child.Counts was reported
 }
 
 // dnsProblem returns why names do not resolve, or "".
@@ -86,6 +88,9 @@ func (p *Process) handleChildStatus(latest childStatus) {
 		p.wake()
 	}
 	p.updateStatus(func(s *status) {
+		if latest.Counts != nil || s.child.Counts == nil {
+			s.counted = time.Now()
+		}
 		if latest.Counts == nil {
 			latest.Counts = s.child.Counts
 		}
@@ -148,6 +153,13 @@ func (p *Process) Counts() []proxy.Count {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status.child.Counts
+}
+
+// TimedCounts is like Counts, and also returns when the edge reported them, or the zero time if it has not yet.
+func (p *Process) TimedCounts() ([]proxy.Count, time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status.child.Counts, p.status.counted
 }
 
 // Panics returns how many panics the edge has recovered from since it started, by handler.

@@ -200,7 +200,7 @@ func importIndex(ctx context.Context, cs *images.ImportStore, r io.Reader) (ocis
 
 func wrapNoPlatform(err error) error {
 	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("%w: the file contains no image for %s: %w", runtime.ErrNotRetryable,
+		return fmt.Errorf("%w: wrong architecture: the file contains no image for %s: %w", runtime.ErrNotRetryable,
 			platforms.DefaultString(), err)
 	}
 	return err

@@ -109,8 +109,8 @@ func (d *Driver) fetchFromPeers(ctx context.Context, img *runtime.ClusterImage, 
 		}
 		d.imageSource().Stored(img.Digest)
 		if !supportsHostPlatform(img.Platforms) {
-			return local, fmt.Errorf("image %s is built for %s, but this node is %s: %w", displayName(img),
-				strings.Join(img.Platforms, ", "),
+			return local, fmt.Errorf("wrong architecture: image %s is built for %s, but this node is %s: %w",
+				displayName(img), strings.Join(img.Platforms, ", "),
 				platforms.DefaultString(), runtime.ErrNotRetryable)
 		}
 		return local, nil

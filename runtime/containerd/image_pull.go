@@ -125,6 +125,7 @@ func (d *Driver) pullWithRetries(ctx context.Context, s *session, p *pullState) 
 		if attempt >= d.retry.attempts || ctx.Err() != nil {
 			return nil, pullError(err, p.ref, attempt)
 		}
+		p.lastError.Store(&err)
 		delay := max(backoff.Next(), min(p.takeRetryAfter(), d.retry.maxRetryAfter))
 		// No condition: the overview reports the allocation that waits for the image.
 		d.log.Warn("cannot pull image, retrying", "image", p.ref, "attempt", attempt, "wait", delay, "error", err)
@@ -173,7 +174,8 @@ func permanentCause(err error, auth taskconfig.Credentials) string {
 	case refused:
 		return "the registry rejected the credentials in config.auth"
 	case strings.Contains(text, "no match for platform"):
-		return "the image is not built for " + platforms.DefaultString()
+		return "wrong architecture: the image is not built for " + platforms.DefaultString() +
+			"; build it with --platform " + platforms.DefaultString()
 	case errdefs.IsNotFound(err):
 		return "the image does not exist in the registry" + importHint
 	case errdefs.IsInvalidArgument(err):

@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
@@ -15,7 +16,8 @@ import (
 
 // transfer tracks an image that is being fetched from a registry or from other nodes.
 type transfer struct {
-	lease string // containerd lease of a registry pull
+	lease     string                // containerd lease of a registry pull
+	lastError atomic.Pointer[error] // of the last failed attempt
 
 	blobsMu sync.Mutex
 	blobs   map[digest.Digest]transferBlob // manifests, config and layers seen so far
@@ -118,8 +120,8 @@ func (s *transferSet) activeRefs() map[string]bool {
 	return out
 }
 
-// PullProgress reports how much of a task's image has been received. ok is false if it is not being fetched.
-func (d *Driver) PullProgress(ctx context.Context, spec runtime.TaskSpec) (done, total int64, ok bool) {
+// transferOf returns the transfer of a task's image, or nil if it is not being fetched.
+func (d *Driver) transferOf(spec runtime.TaskSpec) *transfer {
 	name, _ := spec.Config["image"].(string)
 	name = taskconfig.NormalizeImage(name)
 	var t *transfer
@@ -131,6 +133,20 @@ func (d *Driver) PullProgress(ctx context.Context, spec runtime.TaskSpec) (done,
 			t = d.pulls.find(ref.Name) // from other nodes
 		}
 	}
+	return t
+}
+
+// PullError implements runtime.PullRetrier.
+func (d *Driver) PullError(spec runtime.TaskSpec) error {
+	if t := d.transferOf(spec); t != nil && t.lastError.Load() != nil {
+		return *t.lastError.Load()
+	}
+	return nil
+}
+
+// PullProgress reports how much of a task's image has been received. ok is false if it is not being fetched.
+func (d *Driver) PullProgress(ctx context.Context, spec runtime.TaskSpec) (done, total int64, ok bool) {
+	t := d.transferOf(spec)
 	if t == nil {
 		return 0, 0, false
 	}

@@ -1,9 +1,11 @@
 package containerd
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math"
+	"os"
 
 	v1 "github.com/containerd/cgroups/v3/cgroup1/stats"
 	v2 "github.com/containerd/cgroups/v3/cgroup2/stats"
@@ -55,6 +57,35 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 		return usageV2(m), nil
 	}
 	return runtime.Usage{}, fmt.Errorf("decode stats of container %s: unknown type %T", name, v)
+}
+
+// Processes implements runtime.ProcessLister.
+func (d *Driver) Processes(ctx context.Context, id runtime.TaskID) ([]int, error) {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := containerID(id)
+	task, err := loadTask(ctx, s, name)
+	if err != nil {
+		return nil, daemonerr.Wrap(err, "look up container %s", name)
+	}
+
+	// If the daemon has another PID namespace, its PIDs are those of unrelated processes here.
+	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", task.Pid()))
+	if err != nil || !bytes.Contains(groups, []byte(id.AllocID)) {
+		return nil, fmt.Errorf("list processes of container %s: they are not visible to the agent", name)
+	}
+
+	processes, err := task.Pids(ctx)
+	if err != nil {
+		return nil, daemonerr.Wrap(err, "list processes of container %s", name)
+	}
+	var pids []int
+	for _, p := range processes {
+		pids = append(pids, int(p.Pid))
+	}
+	return pids, nil
 }
 
 func usageV1(m *v1.Metrics) runtime.Usage {

@@ -46,6 +46,25 @@ func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, err
 	return u, nil
 }
 
+// Processes implements runtime.ProcessLister. The init process adopts orphans, so all of them descend from it.
+func (d *Driver) Processes(_ context.Context, id runtime.TaskID) ([]int, error) {
+	name, err := taskName(id)
+	if err != nil {
+		return nil, fmt.Errorf("list processes: %w", err)
+	}
+	t, err := d.load(name)
+	if err != nil {
+		return nil, fmt.Errorf("list processes of task %s: %w", name, err)
+	}
+
+	init := t.process()
+	if init == nil {
+		return nil, fmt.Errorf("list processes of task %s: the task has exited: %w", name, runtime.ErrNotFound)
+	}
+	defer init.close()
+	return proctree.Descendants(t.rec.PID), nil
+}
+
 // threads counts a process's threads.
 func threads(pid int) uint64 {
 	entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // empty if the process has exited

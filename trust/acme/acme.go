@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme"
+
+	"github.com/drover-io/drover/internal/hostname"
 )
 
 // LetsEncrypt is the directory URL of the default CA.
@@ -180,12 +182,7 @@ func (s *Session) Obtain(ctx context.Context, r Request) (*Issued, error) {
 }
 
 // isPublic reports whether host can be a public DNS name.
-func isPublic(host string) bool {
-	reserved := strings.Fields(`test example invalid localhost local internal lan home.arpa consul nomad
-		example.com example.net example.org`)
-	return strings.Contains(host, ".") &&
-		!slices.ContainsFunc(reserved, func(suffix string) bool { return strings.HasSuffix("."+host, "."+suffix) })
-}
+func isPublic(host string) bool { return !hostname.IsLocal(host) && !hostname.IsExample(host) }
 
 func (a Authority) client(account []byte) (*acme.Client, error) {
 	key, err := x509.ParseECPrivateKey(account)

@@ -71,6 +71,7 @@ export async function request(path: string, init: RequestInit = {}): Promise<Res
     if (init.signal?.aborted) throw e;
     throw new ApiError(unreachable, "this agent is unreachable");
   }
+  if (res.headers.get("X-Drover-Token-Due") === "renew") renewToken();
   if (res.ok || res.status === 304) return res;
   const body = await res.json().catch(() => ({}));
   throw new ApiError(
@@ -80,6 +81,16 @@ export async function request(path: string, init: RequestInit = {}): Promise<Res
     body.Notes,
     body.Cause,
   );
+}
+
+const renewalInterval = 60_000;
+let lastRenewal = 0;
+
+/** Extends a personal token, as the CLI does. After a failure, later responses ask for the renewal again. */
+function renewToken() {
+  if (Date.now() - lastRenewal < renewalInterval) return;
+  lastRenewal = Date.now();
+  write("v1/acl/token/self/renew").catch(() => {});
 }
 
 /** Sends a GET request and decodes the JSON response. The data is undefined if the given ETag still matches. */

@@ -7,6 +7,7 @@ import { applyPreferences, toggleTheme } from "./preferences";
 import { connection, watchCluster, now, useQuery } from "./live";
 import { selectNamespace, namespace, rootProblems, visibleProblems, useOverview } from "./overview";
 import { Icon, StatusIcon } from "./components/icons";
+import { lazy } from "./components/lazy";
 import { ShortcutHelp } from "./components/shortcuthelp";
 import { openPalette, Palette } from "./components/palette";
 import { installShortcuts } from "./shortcuts";
@@ -20,6 +21,9 @@ import { pluralize, formatDuration } from "./format";
 /** The age in milliseconds after which data is marked as stale. */
 const staleAfter = 5_000;
 
+/** A cluster is named after its region, unless that is the default. */
+const clusterName = (region?: string) => (region === "global" ? undefined : region);
+
 function Header({ data }: { data?: Overview }) {
   const names = data?.Namespaces ?? [];
   const { data: config } = useQuery<UIConfig>("v1/ui/config", 60_000);
@@ -29,7 +33,7 @@ function Header({ data }: { data?: Overview }) {
         <Logo />
         <span>Drover</span>
       </a>
-      <strong class="wide">{config?.Name}</strong>
+      {clusterName(config?.Name) && <strong class="wide">{config?.Name}</strong>}
       {config?.Label && <b class={`label ${config.Color ?? ""}`}>{config.Label}</b>}
       {names.length > 1 && (
         <select
@@ -104,8 +108,8 @@ function StaleBanner({ data }: { data?: Overview }) {
     <div class="banner" role="alert">
       <StatusIcon state="unknown" />
       <p>
-        <b>{noLeader ? "The cluster has no leader." : agentProblem}</b> Running workloads are not affected. The data
-        shown is {formatDuration(age())} old
+        <b>{noLeader ? "The cluster has no leader." : agentProblem}</b>{" "}
+        {noLeader && "Singletons stop, and other workloads keep running. "}The data shown is {formatDuration(age())} old
         {noLeader ? ", and changes will fail until quorum is restored." : "."}
       </p>
       {!noLeader &&
@@ -159,7 +163,7 @@ function App() {
   useEffect(() => {
     const subject = route?.hasID ? path[1]!.split("@")[0]!.slice(0, 60) : route?.path ? route.title : "";
     const state = data ? (problems ? pluralize(problems, "problem") : "Healthy") : "";
-    document.title = [subject || state, data?.Cluster.Name, "Drover"].filter(Boolean).join(" · ");
+    document.title = [subject || state, clusterName(data?.Cluster.Name), "Drover"].filter(Boolean).join(" · ");
   }, [path.join("/"), problems, data?.Cluster.Name]);
   return (
     <div class="app">
@@ -190,9 +194,9 @@ applyPreferences();
 installRouter();
 installShortcuts();
 shareToken();
-void authenticate().then(async (loginMessage) => {
+void authenticate().then((loginMessage) => {
   if (loginMessage !== undefined) {
-    const { Login } = await import("./pages/login");
+    const Login = lazy(async () => (await import("./pages/login")).Login);
     return render(<Login message={loginMessage} />, document.body);
   }
   watchCluster();

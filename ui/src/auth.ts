@@ -58,7 +58,7 @@ export function shareToken() {
   document.addEventListener("click", download);
   document.addEventListener("auxclick", (e) => e.button === 1 && download(e));
   // Pasting a link into a tab that shows the same page changes only the fragment, which does not trigger a load.
-  addEventListener("hashchange", () => linkSecret() && location.reload());
+  addEventListener("hashchange", () => (linkSecret() || linkedInvitation()) && location.reload());
   tabs.onmessage = ({ data }: MessageEvent<string | null>) => {
     if (data === null) return token() && tabs.postMessage(token());
     if (data === token()) return;
@@ -68,6 +68,7 @@ export function shareToken() {
 }
 
 const linkSecret = () => /^#login=([\w-]+)$/.exec(location.hash)?.[1];
+const linkedInvitation = () => /^#invitation=(.+)$/.exec(location.hash)?.[1];
 
 /** Logs in with a link from `drover ui`. The secret is removed from the URL before any request is sent. */
 async function logInWithLink() {
@@ -83,6 +84,10 @@ async function logInWithLink() {
  * may be empty.
  */
 export async function authenticate(): Promise<string | undefined> {
+  // An invitation waits for a click, because mail scanners and chat previews open links.
+  const invitation = linkedInvitation();
+  if (invitation) history.replaceState({ invitation }, "", location.pathname + location.search);
+  if (history.state?.invitation || history.state?.accepted) return "";
   if (location.hash === "#login") {
     history.replaceState(null, "", location.pathname + location.search);
     return "";

@@ -127,7 +127,18 @@ async function readStream(path: string, signal: AbortSignal, onLine: (l: LogLine
   }
 }
 
-const emptyLine: LogLine = { Time: 0, Alloc: "", Name: "", Task: "", Stream: "", Line: "", Offset: 0, Note: "" };
+const emptyLine: LogLine = {
+  Time: 0,
+  Alloc: "",
+  Name: "",
+  Task: "",
+  Stream: "",
+  Line: "",
+  Offset: 0,
+  Note: "",
+  Approximate: false,
+  Incomplete: false,
+};
 
 const whenVisible = () =>
   new Promise<void>((done) => {

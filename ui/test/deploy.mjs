@@ -1,11 +1,12 @@
 // The first steps in an empty cluster: adding a node, and deploying an image or a Compose file. These nodes run no
 // containers; journey.mjs covers that. Images are named by digest, so that no plan contacts a registry.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { after, before, describe, test } from "node:test";
 import { auditTab } from "./audit.mjs";
-import { call, startCluster } from "./cluster.mjs";
+import { call, startCluster, submit } from "./cluster.mjs";
 import { browserErrors, newPage } from "./fixtures.mjs";
-import { importSource } from "./source.mjs";
 
 const image = `registry.example.com/team/shop@sha256:${"4b".repeat(32)}`;
 
@@ -63,6 +64,8 @@ describe("an empty cluster", () => {
     await button("Add a secret").click();
     await field("Secret name").fill("DB_PASSWORD");
     await field("Secret value").fill("correct-horse");
+    await page.getByLabel("Keep a replica").check();
+    await page.locator("pre.output").getByText("singleton = true").waitFor();
     await audit("deploy");
     await page.getByLabel("Serve HTTPS").uncheck(); // this cluster has no ACME server
     await button("Review and plan").click();
@@ -93,6 +96,8 @@ describe("an empty cluster", () => {
     assert.doesNotMatch(await file.textContent(), /port "http"/);
     await page.getByLabel("Publish on the node").check();
     await file.getByText("to = 5432").waitFor();
+    await field("Count").fill("3");
+    await file.getByText("count = 3").waitFor();
   });
 
   test("the form warns about an existing job, and does not replace its variable", async () => {
@@ -123,13 +128,38 @@ describe("an empty cluster", () => {
     assert.equal((await call(cluster.url, "GET", "/v1/job/blog")).TaskGroups[0].Tasks[0].Config.image, image);
   });
 
+  test("a new tag changes one task, and keeps the scaled count and the job file", async (t) => {
+    const registry = createServer((_, res) => res.writeHead(404).end()).listen(0, "127.0.0.1");
+    await once(registry, "listening");
+    t.after(() => registry.close());
+    const repository = `127.0.0.1:${registry.address().port}/app`;
+    const task = (name) => `task "${name}" {\ndriver = "fake"\nconfig { image = "${repository}:1" }\n}\n`;
+    await submit(cluster.url, `# ours\njob "pair" {\ngroup "g" {\n${task("a")}${task("b")}}\n}\n`);
+    await call(cluster.url, "PUT", "/v1/job/pair/scale", { Target: { Group: "g" }, Count: 2 });
+
+    await page.goto(`${cluster.url}/ui/jobs/pair@default`);
+    await button("Change image tag…").click();
+    const dialog = page.getByRole("dialog");
+    await dialog.getByRole("combobox").selectOption("g/b");
+    await dialog.getByRole("textbox").fill("2");
+    await dialog.locator(".plan").getByText(`${repository}:2`).waitFor();
+    await audit("image-tag");
+    await button("Deploy").click();
+    await dialog.waitFor({ state: "hidden" });
+
+    const [group] = (await call(cluster.url, "GET", "/v1/job/pair")).TaskGroups;
+    assert.deepEqual([group.Count, ...group.Tasks.map((x) => x.Config.image.at(-1))], [2, "1", "2"]);
+    const { Source } = await call(cluster.url, "GET", "/v1/job/pair/submission");
+    assert.match(Source, /# ours.*app:1.*app:2.*count = 2/s);
+  });
+
   test("any text survives the generated job file", async () => {
-    const { jobFile } = await importSource("deploy/jobfile.ts");
     const values = ["${a}", "$${a}", "$$${a}", "%{if x}", "%%{", "$%{", "$", '"}\njob "x" {', "\\", "\\u0041"];
     values.push("\b\f\r\t\x7f", "a\u2028b", "héllo 🐑", "$&", "<<EOT", "# no comment", "");
     const env = values.map((value, i) => [`V${i}`, value]);
-    const container = { name: "a", namespace: "office", image, host: "", https: false, memoryMB: 64, secrets: [] };
-    const job = await call(cluster.url, "PUT", "/v1/jobs/parse", { JobHCL: jobFile({ ...container, env }) });
+    const request = { Name: "a", Settings: { Image: image, Env: Object.fromEntries(env) } };
+    const { Submission } = await call(cluster.url, "PUT", "/v1/jobs/generate?namespace=office", request);
+    const job = await call(cluster.url, "PUT", "/v1/jobs/parse", { JobHCL: Submission.Source });
     assert.deepEqual(job.TaskGroups[0].Tasks[0].Env, Object.fromEntries(env));
     assert.equal(job.Namespace, "office");
   });

@@ -39,6 +39,22 @@ test("a job is written, planned and run; editing it again shows the original sou
   await expectText("3 of 3", "section[aria-label='Task groups']");
 });
 
+test("an edit keeps the count of a scaled group, unless it changes that count", async () => {
+  for (const [scaled, edited, want] of [
+    [0, source(3).replace("64", "48"), 0],
+    [1, source(3).replace("64", "32"), 1],
+    [1, source(2), 2],
+  ]) {
+    await call(cluster.url, "PUT", "/v1/job/shop/scale", { Target: { Group: "web" }, Count: scaled });
+    await open("jobs/run?job=shop@default");
+    await editor().fill(edited);
+    await button("Plan").click();
+    await button("Run").click();
+    await page.waitForURL(/jobs\/shop@default/);
+    assert.equal((await call(cluster.url, "GET", "/v1/job/shop")).TaskGroups[0].Count, want);
+  }
+});
+
 test("an error marks its line while the user types", async () => {
   await open("jobs/run");
   await editor().fill(source(2).replace("memory", "memroy"));

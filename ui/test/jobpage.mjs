@@ -60,7 +60,7 @@ describe("the job page", () => {
     await region("Last failure")
       .getByText(/Task server:.* 3/)
       .waitFor();
-    await region("Summary").getByText("2, but some allocations still run version 1").waitFor();
+    await page.locator(".title").getByText(/serving v1; (deploying v2|v2 failed)/).waitFor();
     const tab = await newPage();
     const loaded = (t) => region("Last failure", t).getByLabel("Last output").waitFor();
     assert.deepEqual(await auditPage(tab, "job-canary", "jobs/blog@default", cluster.url, loaded), []);

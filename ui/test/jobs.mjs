@@ -27,10 +27,10 @@ test("unhealthy jobs come first, and replaced allocations do not count as failur
   await runJob(cluster.url, "flaky", {});
   await open("jobs");
   await expectText("unhealthy first");
-  assert.match(await rows().first().innerText(), /cannot be placed|keep crashing|not ready/);
+  assert.match(await rows().first().innerText(), /cannot be placed|task failed|not serving|ready/);
   await page.getByLabel("Search jobs by name").fill("flaky");
   await waitUntil("one job", async () => (await rows().count()) === 1);
-  await rows().getByText("running", { exact: true }).waitFor();
+  await rows().getByText(/^serving v\d+$/).waitFor();
   assert.equal(await rows().locator(".failed").count(), 0);
 });
 

@@ -1,9 +1,11 @@
 // From an empty secure cluster to an HTTPS site and back from a broken version, in the browser alone. The cluster is a
 // real machine with containers, an ingress and a storage pool; e2e/ui/machine starts it and runs this file.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
 import { request } from "node:https";
 import { after, before, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { auditTab } from "./audit.mjs";
 import { waitUntil } from "./cluster.mjs";
 import { launch, screenshotDir, viewports } from "./screenshots.mjs";
@@ -188,13 +190,35 @@ describe("a team runs a site without the CLI", () => {
     await page.getByText("guestbook:2").waitFor({ state: "detached" });
   });
 
+  step("the job's page has the history of its usage and requests", async () => {
+    await goTo("Jobs");
+    await page.getByRole("row", { name: /shop\.test guestbook:1/ }).waitFor();
+    await follow("guestbook");
+    for (const title of ["Memory", "Requests", "Errors \\(5xx\\)"]) {
+      await page.getByRole("img", { name: new RegExp(`^${title}: .* peak [1-9]`) }).waitFor();
+    }
+    await audit("usage");
+  });
+
+  step("the variables in the token dialog are all that the CLI needs", async () => {
+    await goTo("Tokens");
+    await press("Create token…");
+    await field("Name").fill("pipeline");
+    await press("Create token", dialog());
+    const variables = await dialog().getByText("export DROVER_ADDR=").textContent();
+    const drover = fileURLToPath(new URL("../../bin/drover", import.meta.url));
+    const script = `${variables}\n"$0" acl token self && "$0" job status`;
+    assert.match(execFileSync("/bin/sh", ["-c", script, drover], { env: {} }).toString(), /pipeline.*guestbook/s);
+    await confirm("Done");
+  });
+
   step("a viewer sees no secret on these pages, and can change nothing", async () => {
     await goTo("Tokens");
     await press("Create token…");
     await field("Name").fill("vera");
     await field("Policy").selectOption("viewer");
     await press("Create token", dialog());
-    const viewer = await page.locator(".copyable code").textContent();
+    const viewer = await page.locator(".copyable code").first().textContent();
     await page.context().close();
     await logIn(viewer);
     const responses = [];

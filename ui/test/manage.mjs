@@ -95,10 +95,14 @@ test("a token is shown once, has its policy, and is denied other actions", async
   await open("tokens");
   await press("Create token…");
   await dialog().getByLabel("Name", { exact: true }).fill("pipeline <i>");
+  assert.equal(await dialog().getByLabel("Policy").inputValue(), "ci");
+  await dialog().getByLabel("Policy").selectOption("deployer");
+  await dialog().getByText("deployer is as powerful as management").waitFor();
   await dialog().getByLabel("In namespace").selectOption("team-a");
   await dialog().getByText("--name 'pipeline <i>' --policy deployer@team-a --ttl 720h").waitFor();
   await press("Create token", dialog());
-  secret = await page.locator(".copyable code").textContent();
+  secret = await page.locator(".copyable code").first().textContent();
+  await dialog().getByText("export DROVER_NAMESPACE=team-a").waitFor();
   await audit("token-created");
   await confirm("Done");
   await page.getByRole("row", { name: /^pipeline <i> .*deployer@team-a .* in 30 d/ }).waitFor();
@@ -129,7 +133,7 @@ test("an invitation is listed until it is revoked, and so is a token", async () 
   await press("Invite a user…");
   await dialog().getByLabel("Name", { exact: true }).fill("alice");
   await page.keyboard.press("Enter");
-  assert.match(await page.locator(".copyable code").textContent(), /^drover login 127\.0\.0\.1:\d+ --token dj1-\S+$/);
+  assert.match(await page.locator(".copyable code").last().textContent(), /^drover login 127\.0\.0\.1:\d+ --token dj1-\S+$/);
   await confirm("Done");
   await expectText("alice (developer)");
   await audit("tokens");

@@ -52,6 +52,8 @@ test("when the leader is killed, the page keeps working without an error", async
   await page.keyboard.press("j");
   await page.getByLabel("Search jobs by name").fill("after-the");
   await expectText("after-the-leader");
+  await open("jobs/web@default");
+  await expectText(`These figures omit ${killed} (the node `);
   await cluster.send(`start ${killed}`);
   await waitUntil("it is back", async () =>
     (await call(cluster.url, "GET", "/v1/overview?stale")).Cluster.Servers.every((s) => s.Alive),

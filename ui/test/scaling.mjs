@@ -151,7 +151,7 @@ describe("scaling", () => {
     await dialog().getByRole("spinbutton").fill("2");
     await expectText("2 allocations will be placed.", "dialog[open]");
     await button("Scale").click();
-    await expectText("running", ".title");
+    await expectText(/serving v\d/, ".title");
     await expectText("The count stays at 2 or more", panel);
   });
 

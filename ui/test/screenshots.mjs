@@ -30,6 +30,7 @@ export const readySelectors = {
 
 /** The element that a screenshot must show, for those that may be further down the page. */
 export const subjects = {
+  "site-usage": "section[aria-label=Usage]",
   "job-advice": ".advice",
   "overview-sleeping": "section[aria-label=Sleeping]",
 };

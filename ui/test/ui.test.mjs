@@ -23,6 +23,8 @@ import "./scaling.mjs";
 import "./rebalance.mjs";
 import "./access.mjs";
 import "./manage.mjs";
+import "./invitation.mjs";
+import "./details.mjs";
 import "./deploy.mjs";
 import "./open.mjs";
 import "./volumes.mjs";

@@ -43,3 +43,18 @@ func checkSpace(path string, free, total, freeFiles, files uint64) error {
 	}
 	return nil
 }
+
+// OptionalSpace returns how many bytes of dir's disk may hold data that the cluster can do without: a twentieth. It
+// returns an error if less than twice the reserve is free, so that such data never makes the disk nearly full.
+func OptionalSpace(dir string) (int64, error) {
+	var s syscall.Statfs_t
+	if err := syscall.Statfs(dir, &s); err != nil {
+		return 0, fmt.Errorf("check free space of %s: %w", dir, err)
+	}
+
+	free, total := s.Bavail*uint64(s.Bsize), s.Blocks*uint64(s.Bsize)
+	if checkSpace(dir, free/2, total, s.Ffree/2, s.Files) != nil {
+		return 0, fmt.Errorf("the disk of %s has only %d MiB and %d inodes free", dir, free>>20, s.Ffree)
+	}
+	return int64(total / 20), nil
+}

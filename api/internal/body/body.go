@@ -128,7 +128,7 @@ func Admit(ctx context.Context, rt *api.Route, data []byte) error {
 
 	estimate := len(data)*byteCost + size.Values*valueCost + size.Elements*elementCost
 	switch rt.Name {
-	case "job.parse", "job.convert": // a child process, in which a short file can expand
+	case "job.parse", "job.convert", "job.generate": // a child process, in which a short file can expand
 		estimate += maxEstimate/2 + len(data)*sourceCost
 	case "acl.policy.put", "ingress.config.put":
 		estimate += len(data) * sourceCost

@@ -98,7 +98,10 @@ func machineKinds() []Kind {
 			Code: state.ConditionServersUnreachable, RaiseAfter: 3 * time.Second,
 			Summary: "cannot connect to the servers",
 			Advice:  "It cannot forward requests or become the leader. Allow that TCP port between all nodes.",
-			Causes:  []string{state.ProblemNode, string(state.ConditionCertificatesFailing)},
+			Causes: []string{
+				state.ProblemNode, string(state.ConditionCertificatesFailing),
+				string(state.ConditionLogRetentionFailing),
+			},
 		},
 		{
 			Code: state.ConditionAlertsFailing, RaiseAfter: 10 * time.Second,

@@ -23,10 +23,20 @@ func retryKinds() []Kind {
 			Advice:  "Requests are served, but not logged. Free up space, or repair the disk.",
 		},
 		{
+			Code: state.ConditionLogForwardingFailing, RaiseAfter: 15 * time.Second, OnNode: true, Combined: true,
+			Summary: "cannot forward task logs",
+			Advice:  "Nodes retry, and resume with the lines that their log files still hold.",
+		},
+		{
 			Code: state.ConditionCertificatesFailing, RaiseAfter: time.Minute, ExpireAfter: 3 * time.Minute,
 			OnNode: true, NeedsLeader: true,
 			Summary: "cannot update its certificates",
 			Advice:  "It uses the ones that it has until they expire.",
+		},
+		{
+			Code: state.ConditionLogRetentionFailing, RaiseAfter: 30 * time.Second, OnNode: true, NeedsLeader: true,
+			Summary: "cannot copy its task logs to a server",
+			Advice:  "Its newest logs would be lost with it. Check the servers' disks and its connection to them.",
 		},
 		{
 			Code: state.ConditionControllerFailing, RaiseAfter: 30 * time.Second, ExpireAfter: 40 * time.Second,

@@ -37,7 +37,7 @@ func runRules() []rule {
 		{`waiting [0-9.]+s,`, "waiting 0s,"},
 		{`(?i)(index[ :=]+|modify index is |check-index )\d+`, "${1}N"},
 		{`(?m)^(Level +=) \d+$`, "${1} N"},                          // increases with new releases
-		{`(?s)(\nCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
+		{`(?s)(\bCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
 		{`\d+ bytes`, "N bytes"},
 		{`127\.0\.0\.1:\d+`, "127.0.0.1:PORT_"},
 		{`127\.0\.0\.1  \d+ `, "127.0.0.1  PORT_ "},
@@ -65,6 +65,8 @@ func hostRules() []rule {
 		{`\blinux/(amd64|arm64)\b`, "linux/ARCH"},
 		{`\bsha256:[0-9a-f]{12,64}`, "sha256:DIGEST"}, // digests of freshly built images
 		{`\b(2\d{4}|3[01]\d{3})\b`, "PORT_"},          // dynamic ports
+		// The URLs of published ports depend on the placement.
+		{`(?m)^URL(:|s +=) https?://[\d.]+:.*\n`, ""},
 		// Column widths depend on addresses and versions.
 		{`(\S) {2,}`, "${1}  "},
 		// The scheduler may place an allocation on any node.

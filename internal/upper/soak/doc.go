@@ -41,7 +41,9 @@
 //	I35 once a [PartialFault] has failed a request or write for 30 s, `drover health` exits with 1 and names the node
 //	I36 a round without faults or broken jobs raises no alert
 //	I37 every alert is resolved before a round without faults, and at the end
+//	I38 the logs of a node that has lost power can be read, up to 5 s before
 //
+// Never weaken an invariant or a rule to make a seed pass.
 // To extend the model, write one function and add it to the list at the top of its file:
 //
 //	jobs.go        a job: its file, and the values that its task must see
@@ -56,6 +58,4 @@
 //
 //	oracle.go          a rule that holds once an edit has finished; those about traffic are in oracle_network.go
 //	oracle_updates.go  a rule that holds during an edit
-//
-// Never weaken an invariant or a rule to make a seed pass.
 package soak

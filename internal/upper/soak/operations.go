@@ -229,11 +229,20 @@ func revertJob(ctx context.Context, m *model, r *rand.Rand) error {
 }
 
 func (m *model) putVariable(ctx context.Context, namespace, path string) error {
-	value := fmt.Sprintf("value-%d", m.nextID())
+	id := m.nextID()
+	value := fmt.Sprintf("value-%d", id)
 	m.log("var put %s %s in namespace %s", path, value, namespace)
 	m.variables[namespace][path] = value
 	return m.write(ctx, namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
-		return errOf(c.PutVariable(ctx, path, map[string]string{"value": value}, nil, w))
+		items := map[string]string{"value": value}
+		if id%2 == 0 { // with one item, a patch has the same result
+			_, err := c.PatchVariable(ctx, path, api.VariablePatch{Set: items}, nil, w)
+			var refusal *api.Error
+			if oldAgent := errors.As(err, &refusal) && refusal.Code == api.CodeNoRoute; !oldAgent {
+				return err
+			}
+		}
+		return errOf(c.PutVariable(ctx, path, items, nil, w))
 	})
 }
 

@@ -42,7 +42,7 @@ func rules(want *jobgen.Job) []rule {
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData},
 		{"services", servicesReachTheirPorts}, {"routes", routesReachTheirPorts}, {"routes", otherRoutesAreClosed},
 		{"upstreams", upstreamsReachTheirPorts}, {"exposure", onlyPublishedPortsAreOpen}, {"policy", policyApplies},
-		{"isolation", isolationApplies}, {"health", healthAgrees},
+		{"isolation", isolationApplies}, {"health", healthAgrees}, {"condition", conditionIsTrue},
 	}
 }
 
@@ -365,6 +365,53 @@ func healthAgrees(ctx context.Context, o *outcome) error {
 		return fmt.Errorf("the job works, but health reports %q", problems)
 	}
 	return nil
+}
+
+// conditionIsTrue compares the job's condition with the step that was taken and with the processes that run.
+func conditionIsTrue(ctx context.Context, o *outcome) error {
+	want := state.JobIsServing
+	switch step := o.step(); {
+	case step.Action == jobgen.Stop:
+		want = state.JobIsStopped
+	case o.want.Exits:
+		want = state.JobIsComplete
+	case step.Failed:
+		want = state.JobDeploymentFailed
+	case o.isRolledBack():
+		want = state.JobIsRolledBack
+	case len(o.tasks) == 0:
+		want = state.JobIsScaledToZero
+	case state.RunsToEnd(o.want.Type):
+		want = state.JobIsRunning
+	}
+
+	allocs := map[string]bool{}
+	for _, t := range o.tasks {
+		allocs[t.allocID()] = true
+	}
+
+	return o.try(ctx, func(ctx context.Context, c *api.Client) error {
+		job, _, err := c.Job(ctx, o.want.Name, o.query())
+		if err != nil {
+			return err
+		}
+
+		got := job.JobSummary.Condition
+		wrongVersion := want == state.JobIsServing && !slices.Equal(got.Serving, []uint64{job.Version})
+		if got.Code != want || got.Ready != len(allocs) || wrongVersion {
+			return fmt.Errorf("the condition is %+v, want %s with %d ready", got, want, len(allocs))
+		}
+		return nil
+	})
+}
+
+// isRolledBack reports whether the job's version is the result of an automatic rollback.
+func (t *trial) isRolledBack() bool {
+	i := t.taken - 1
+	for i > 0 && t.versions[i-1] == t.versions[i] {
+		i--
+	}
+	return t.steps[i].Action == jobgen.Break
 }
 
 // problems returns what `drover health` reports about the trial's namespace and about the cluster itself.

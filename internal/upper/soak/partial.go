@@ -45,6 +45,7 @@ func partialKinds() []partialKind {
 		{"pods-out", blockPorts(Outbound, pods...), true},
 		{"packet-loss", losePackets, true},
 		{"new-address", changeAddress, false},
+		{"power-loss", losePower, false},
 	}
 }
 

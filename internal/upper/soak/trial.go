@@ -177,7 +177,12 @@ func (t *trial) request(
 		}
 		return &resp.Jobs[0], nil
 	}
-	return c.RegisterJob(ctx, &api.JobRegisterRequest{Job: file}, w)
+
+	if step.Deployed != nil {
+		return t.deploy(ctx, c, w)
+	}
+	source := &state.Submission{Source: string(step.File.HCL(t.site)), Format: state.FormatHCL}
+	return c.RegisterJob(ctx, &api.JobRegisterRequest{Job: file, Submission: source}, w)
 }
 
 // prepare creates the variable, whose value is the namespace's name, and the volumes.

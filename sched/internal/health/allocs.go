@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/domain/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -93,8 +94,8 @@ func (c *classifier) starting(a *state.Alloc) bool {
 	}
 	restarting := false
 	for _, t := range a.TaskStates.Map() {
-		h := historyOf(&t)
-		if h.failed || h.rebooted || t.Failed {
+		h := jobcondition.HistoryOf(&t)
+		if h.Failed || h.Rebooted || t.Failed {
 			return false
 		}
 		if slices.ContainsFunc(t.Checks, func(check state.CheckState) bool {
@@ -102,7 +103,7 @@ func (c *classifier) starting(a *state.Alloc) bool {
 		}) {
 			grace = criticalGrace
 		}
-		restarting = restarting || t.Restarting || h.signaled
+		restarting = restarting || t.Restarting || h.Signaled
 	}
 	if restarting {
 		return c.within(max(since, a.ClientModifyTime), c.stopTime(a)+stopGrace)
@@ -131,11 +132,11 @@ func (c *classifier) inCrashLoop(a *state.Alloc) bool {
 		return false
 	}
 	for _, t := range a.TaskStates.Map() {
-		h := historyOf(&t)
-		if !h.failed || h.lastRun > longRun || h.lastRun > shortRun && t.Restarts < 2 {
+		h := jobcondition.HistoryOf(&t)
+		if !h.Failed || h.LastRun > longRun || h.LastRun > shortRun && t.Restarts < 2 {
 			continue
 		}
-		if t.State == state.TaskPending || t.State == state.TaskRunning && c.within(started, crashHold(h.lastRun)) {
+		if t.State == state.TaskPending || t.State == state.TaskRunning && c.within(started, crashHold(h.LastRun)) {
 			return true
 		}
 	}
@@ -153,7 +154,8 @@ func (c *classifier) continuesCrashLoop(a *state.Alloc) bool {
 		return false
 	}
 	for _, t := range prev.TaskStates.Map() {
-		if h := historyOf(&t); t.Crash != nil && h.lastRun <= longRun && c.within(a.CreateTime, crashHold(h.lastRun)) {
+		h := jobcondition.HistoryOf(&t)
+		if t.Crash != nil && h.LastRun <= longRun && c.within(a.CreateTime, crashHold(h.LastRun)) {
 			return true
 		}
 	}
@@ -186,34 +188,4 @@ func stopTimeOf(g *state.TaskGroup) time.Duration {
 		total += g.Tasks[i].ShutdownDelay + g.Tasks[i].KillTimeout
 	}
 	return total
-}
-
-// taskHistory summarizes the latest restart of a task from its events.
-type taskHistory struct {
-	failed   bool          // the task was restarted because it exited, did not start, or failed a check
-	rebooted bool          // the task was restarted because its node rebooted
-	signaled bool          // the task is being stopped for a restart
-	lastRun  time.Duration // duration of the last finished run, by the node's clock; 0 if unknown
-}
-
-func historyOf(t *state.TaskState) (h taskHistory) {
-	var started int64
-	for _, e := range t.Events {
-		switch e.Type {
-		case state.TaskEventStarted:
-			started, h.signaled = e.Time, false
-		case state.TaskEventRestartSignaled:
-			h.signaled, h.failed, h.rebooted = true, e.CheckRestart(), false
-		case state.TaskEventTerminated:
-			if started != 0 {
-				h.lastRun = time.Duration(max(0, e.Time-started))
-			}
-		case state.TaskEventRestarting:
-			h.failed = (h.failed || !h.signaled) && !e.VoluntaryRestart()
-			h.rebooted, h.signaled = false, false
-		case state.TaskEventRebooted:
-			h = taskHistory{rebooted: true}
-		}
-	}
-	return h
 }

@@ -42,6 +42,7 @@ func logsWithoutQuorum(cluster *state.ClusterHealth) (ids []string) {
 // checkConditions reports the conditions of ready nodes and live servers. Their times are wall-clock times.
 func (o *overview) checkConditions() {
 	o.checkDuplicates()
+	o.checkLogForwarding()
 	for n := range o.snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			continue

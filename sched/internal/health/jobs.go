@@ -24,6 +24,7 @@ type jobCounts struct {
 	since          int64 // cluster time at which the problems began
 
 	affected []*state.Alloc     // allocations with a problem
+	slow     []*state.Alloc     // replacements that are past their grace period, but may still become ready
 	stuck    []*state.Alloc     // allocations that cannot stop
 	down     []*state.TaskGroup // groups without a ready allocation, other than during their first start
 }
@@ -73,6 +74,7 @@ func (o *overview) checkJob(j *state.Job) {
 		o.affected[subjectOf(j)] = counts.affected
 		o.add(o.failingProblem(j, &counts))
 	}
+	o.warnOfSlowUpdate(j, counts.slow)
 	if !state.RunsToEnd(j.Type) {
 		o.checkServices(j, &counts)
 	}
@@ -281,7 +283,10 @@ func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 		switch old := o.condition(slot.older, o.status(slot.older)); {
 		case old == condReady:
 			ready = true
-			if c == condStarting || c == condNotReady && a.Health != state.HealthUnhealthy {
+			if c == condNotReady && o.mayBeSlow(a) {
+				counts.slow, c = append(counts.slow, a), condStarting
+			}
+			if c == condStarting {
 				c = condReady // the deployment's deadlines apply to the new one
 			}
 		case old >= condNotReady && c == condStarting:
@@ -349,15 +354,6 @@ func (counts *jobCounts) recordProblem(a *state.Alloc, c allocCondition) {
 // reportedLater reports whether the last report of a is newer than that of b.
 func reportedLater(a, b *state.Alloc) bool {
 	return cmp.Or(cmp.Compare(a.ClientModifyTime, b.ClientModifyTime), cmp.Compare(a.ID, b.ID)) > 0
-}
-
-// allCurrent reports whether every desired allocation of a job is ready and runs the job's current version.
-func (o *overview) allCurrent(j *state.Job) bool {
-	counts := o.countAllocs(j)
-	upToDate := o.scheduler.UpToDate(j)
-	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !upToDate(a) }
-	allocs := slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID))
-	return counts.ready == counts.wanted && len(j.Predecessors()) == 0 && !slices.ContainsFunc(allocs, outdated)
 }
 
 // checkResizes reports the allocations of a job that their nodes cannot resize or are slow to resize.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/drover-io/drover/internal/domain/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -19,10 +20,12 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 	p := state.Problem{Kind: state.ProblemFailing, Subject: subjectOf(j), Since: counts.since,
 		Count: counts.unhealthy()}
 	singular, plural := "is not ready", "are not ready"
-	switch counts.worstCondition {
-	case condCrashing:
+	switch {
+	case counts.worst != nil && jobcondition.FaultOf(counts.worst) == state.AllocCannotStart:
+		singular, plural = "cannot start", "cannot start"
+	case counts.worstCondition == condCrashing:
 		singular, plural = "keeps crashing", "keep crashing"
-	case condFailed:
+	case counts.worstCondition == condFailed:
 		singular, plural = "failed", "failed"
 	}
 	switch {
@@ -44,9 +47,18 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 	p.AllocID, p.NodeIDs = counts.worst.ID, o.nodesOf(counts.affected)
 	p.Why, p.Tail = o.diagnose(counts.worst, counts.worstCondition)
 	if !o.lost[counts.worst.NodeID] {
-		p.Suggestions = []state.Suggested{{Text: "View the logs", Command: allocCommand("logs", counts.worst)}}
+		p.Suggestions = suggestInspection(counts.worst)
 	}
 	return p
+}
+
+// suggestInspection suggests the logs of an allocation, or its events if the task in question has not run.
+func suggestInspection(a *state.Alloc) []state.Suggested {
+	fault := jobcondition.FaultOf(a)
+	if fault == state.AllocCannotStart || fault == state.AllocVariableMissing || fault == "" && !a.HasStarted() {
+		return []state.Suggested{{Text: "View the task events", Command: allocCommand("status", a)}}
+	}
+	return []state.Suggested{{Text: "View the logs", Command: allocCommand("logs", a)}}
 }
 
 // diagnose returns why an allocation is in a condition, and the last output of its failed task, if any.
@@ -76,6 +88,9 @@ func lastFailure(a *state.Alloc, j *state.Job, crashLoop bool) (reason string, t
 	tasks := maps.Clone(a.TaskStates.Map())
 	for _, name := range a.TaskStates.Names() {
 		t := tasks[name]
+		if text := jobcondition.HistoryOf(&t).StartError; text != "" {
+			return fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, sentence.From(text)), nil
+		}
 		for _, c := range t.Checks {
 			if c.Status == state.CheckCritical && at == 0 {
 				reason = fmt.Sprintf("Check %q is failing on %s: %s", c.Name, a.NodeName, sentence.From(c.Output))
@@ -180,7 +195,7 @@ func formatTimes(n int) string {
 }
 
 // countPhrase returns a phrase such as "1 of 8 allocations keeps crashing", or "its allocation keeps crashing" if the
-// job has only one. The web UI shortens these phrases by matching "its" and "allocation".
+// job has only one.
 func countPhrase(n, total int, singular, plural string) string {
 	switch {
 	case total <= 1:

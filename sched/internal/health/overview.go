@@ -41,6 +41,8 @@ type overview struct {
 	affected map[state.Subject][]*state.Alloc // the allocations behind each job's problem of kind "failing"
 	sleeping map[int]string                   // the group that cannot wake, by the index of its problem
 
+	slowUpdates, rollbacks int // number of warnings
+
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
 }
 
@@ -97,6 +99,8 @@ func (in Input) Overview(
 	o.out.More = len(o.out.Omitted)
 
 	o.explainUnplaced()
+	o.addJobConditions(o.out.Problems)
+	o.addJobConditions(o.out.Warnings)
 	return o.out
 }
 
@@ -260,6 +264,7 @@ func (o *overview) checkJobs() {
 		if !j.Stop {
 			o.out.Jobs++
 			o.checkRollout(j)
+			o.warnOfRollback(j)
 			o.checkVariables(j)
 			o.checkResizes(j)
 			o.checkSleeping(j)
@@ -269,9 +274,6 @@ func (o *overview) checkJobs() {
 	o.out.Namespaces = slices.AppendSeq(o.out.Namespaces, maps.Keys(namespaces))
 	slices.Sort(o.out.Namespaces)
 }
-
-// rolloutFailed reports whether a job's deployment has failed and its version is not running everywhere.
-func (o *overview) rolloutFailed(j *state.Job) bool { return j.Rollout.Failed() && !o.allCurrent(j) }
 
 // checkRollout records a deployment that is in progress, is waiting for a user or has failed.
 func (o *overview) checkRollout(j *state.Job) {
@@ -286,19 +288,19 @@ func (o *overview) checkRollout(j *state.Job) {
 	advise := func(text, verb string) {
 		p.Suggestions = []state.Suggested{{Text: text, Command: suggest.Command(verb, j.Namespace, j.ID)}}
 	}
-	switch {
-	case o.rolloutFailed(j):
+	switch o.deploymentCode(j) {
+	case state.JobDeploymentFailed:
 		p.Kind = state.ProblemRollout
 		p.What = fmt.Sprintf("deployment of version %d failed", j.Version)
 		p.Why = sentence.From(r.Description)
 		p.Cause = o.rolloutCause(j)
 		advise("Compare the versions", "job history --diff")
-	case r.Status == state.RolloutPaused:
+	case state.JobIsPaused:
 		p.Kind = state.ProblemRollout
 		p.What = fmt.Sprintf("deployment of version %d is paused", j.Version)
 		p.Why = "No allocations are replaced until the deployment is resumed."
 		advise("Resume the deployment", "deployment resume")
-	case !r.Ended() && needsPromotion(r):
+	case state.JobAwaitsPromotion:
 		p.Kind = state.ProblemPromote
 		p.What = fmt.Sprintf("version %d is waiting for promotion", j.Version)
 		p.Why = "All canaries are healthy."
@@ -307,16 +309,6 @@ func (o *overview) checkRollout(j *state.Job) {
 		return
 	}
 	o.add(p)
-}
-
-// needsPromotion reports whether a group has healthy canaries that have not been promoted.
-func needsPromotion(r *state.Rollout) bool {
-	for _, g := range r.Groups {
-		if g.Ready && !g.Promoted {
-			return true
-		}
-	}
-	return false
 }
 
 // explainUnplaced adds explanations and suggestions to the first few placement problems.

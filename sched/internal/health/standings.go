@@ -55,12 +55,12 @@ func (counts *jobCounts) jobStatus(j *state.Job, byRollout state.Standing, lates
 
 // rolloutStatus derives a job's status from its deployment alone.
 func (o *overview) rolloutStatus(j *state.Job) state.Standing {
-	switch r := j.Rollout; {
-	case o.rolloutFailed(j):
+	switch r, code := j.Rollout, o.deploymentCode(j); {
+	case code == state.JobDeploymentFailed:
 		return state.StandingFailing
 	case r == nil || r.Ended():
 		return state.StandingRunning
-	case needsPromotion(r):
+	case code == state.JobAwaitsPromotion:
 		return state.StandingPromote
 	}
 	return state.StandingRollout

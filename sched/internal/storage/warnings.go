@@ -38,6 +38,31 @@ func Warnings(snap *state.Snapshot, j *state.Job) (out []string) {
 	return out
 }
 
+// Caveats says when the volumes of a job's singletons fail over, and what they lose then.
+func Caveats(snap *state.Snapshot, j *state.Job) (out []string) {
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		for _, r := range snap.VolumeRequests(j, g) {
+			policy, _ := policyOf(snap, j, &r, snap.Volume(snap.VolumeKey(j.Namespace, r.SourceOf(0), r.Named())))
+			if g.Singleton && policy.Replicas > 0 && !r.ReadOnly && toleratesFailover(&policy) {
+				out = append(out, fmt.Sprintf("group %q, volume %q: fails over to a replica %s after its node goes "+
+					"down; %s", g.Name, r.Name, policy.Wait(), describeLoss(&policy)))
+			}
+		}
+	}
+	return out
+}
+
+// toleratesFailover reports whether max_loss allows what an ordinary failover loses.
+func toleratesFailover(policy *state.VolumePolicy) bool {
+	return policy.LossLimit() > policy.Interval()+state.LeaseFenceAfter
+}
+
+func describeLoss(policy *state.VolumePolicy) string {
+	return fmt.Sprintf("replication is asynchronous, so a failover loses the writes since the last transfer, which "+
+		"starts every %s", policy.Interval())
+}
+
 // policyOf returns the policy of a request's volume once the job runs, and whether that will be a pool volume.
 func policyOf(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest, v *state.Volume) (state.VolumePolicy, bool) {
 	if v == nil || v.Pool == nil {
@@ -80,8 +105,6 @@ func requestWarnings(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest,
 // failoverWarnings says what happens to the writer of a pool volume when the primary node is lost.
 func failoverWarnings(snap *state.Snapshot, g *state.TaskGroup, r *state.VolumeRequest,
 	policy *state.VolumePolicy) (out []string) {
-	loss := fmt.Sprintf("replication is asynchronous, so a failover loses the writes since the last transfer, which "+
-		"starts every %s", policy.Interval())
 	switch {
 	case policy.Replicas == 0 && (r.FailoverAfter != nil || r.ReplicationInterval != 0):
 		return []string{"failover_after and replication_interval have no effect without replicas; set replicas = 1"}
@@ -89,15 +112,13 @@ func failoverWarnings(snap *state.Snapshot, g *state.TaskGroup, r *state.VolumeR
 		return []string{"max_loss has no effect without replicas; set replicas = 1"}
 	case policy.Replicas == 0:
 		return nil
-	case g.Singleton && policy.LossLimit() <= policy.Interval()+state.LeaseFenceAfter:
+	case g.Singleton && !toleratesFailover(policy):
 		out = append(out, fmt.Sprintf("may not fail over automatically: max_loss is %s, but a failover can lose the "+
 			"replication interval of %s plus the %s that fencing takes", policy.LossLimit(), policy.Interval(),
 			state.LeaseFenceAfter))
-	case g.Singleton:
-		out = append(out, fmt.Sprintf("fails over to a replica %s after its node goes down; %s", policy.Wait(), loss))
-	default:
+	case !g.Singleton:
 		out = append(out, fmt.Sprintf("does not fail over automatically without singleton = true; if its node is "+
-			"lost, run `drover volume failover %s`; %s", suggest.Quote(r.SourceOf(0)), loss))
+			"lost, run `drover volume failover %s`; %s", suggest.Quote(r.SourceOf(0)), describeLoss(policy)))
 	}
 	pools := len(slices.DeleteFunc(slices.Collect(snap.PresentNodes()), func(n *state.Node) bool {
 		return n.Resources.PoolMB == 0

@@ -89,7 +89,7 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
         {on === "job" && <col style={{ width: "22%" }} />}
         <col class="wide" style={{ width: "80px" }} />
         <col class="wide" style={{ width: "68px" }} />
-        <col class="wide" style={{ width: "78px" }} />
+        <col class="wide" style={{ width: "84px" }} />
       </colgroup>
       <thead>
         <tr>

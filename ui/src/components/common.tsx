@@ -45,10 +45,9 @@ export function ErrorPanel({ error }: { error: ApiError }) {
 }
 
 /** Shows the allocations of a group or job as one segment each. Large counts are scaled down. */
-export function AllocStrip({ states }: { states: [State, number][] }) {
+export function AllocStrip({ states, maxSegments = 60 }: { states: [State, number][]; maxSegments?: number }) {
   const present = states.filter(([, n]) => n > 0);
   const total = present.reduce((sum, [, n]) => sum + n, 0);
-  const maxSegments = 60;
   const perSegment = total > maxSegments ? total / maxSegments : 1;
   const label = present.map(([state, n]) => `${formatCount(n)} ${state === "blocked" ? "unplaced" : state}`).join(", ");
   return (

@@ -3,6 +3,7 @@ import { query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
 import { jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";
+import { ChangeImageTag } from "../deploy/imagetag";
 import { RollBack } from "../jobs/revert";
 import { routeTargets, useJobServices } from "../jobs/urls";
 import { navigate, editJobURL, jobURL, logsURL } from "../router";
@@ -33,6 +34,7 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
           Edit
         </a>
       )}
+      <ChangeImageTag job={job} />
       {job.Version > 0 && <RollBack job={job} deployments={deployments} />}
       {!job.Stop && job.ParameterizedJob && <Dispatch job={job} />}
       {!job.Stop && job.Periodic && (

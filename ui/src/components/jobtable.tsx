@@ -70,63 +70,28 @@ function jobAllocStates(job: JobListItem, problem?: Problem): [State, number][] 
   return [...sum];
 }
 
-/** Maps the API's Standing values to status icons. */
-const standingIcons: Record<string, State> = {
+const severityIcons: Record<string, State> = { ok: "running", info: "pending", warning: "blocked", error: "failed" };
+
+/** The icons of the conditions whose severity does not determine them. */
+const conditionIcons: Record<string, State> = {
   unplaced: "blocked",
-  failing: "failed",
-  missing: "unknown",
-  promote: "pending",
-  rollout: "pending",
-  starting: "pending",
+  sleeping: "sleeping",
+  scaled_to_zero: "complete",
   complete: "complete",
   stopped: "complete",
 };
 
-/** The status icons of the problems that do not mean that a job has failed. */
-const problemIcons: Record<string, State> = {
-  unplaced: "blocked",
-  scaling: "blocked",
-  resize: "blocked",
-  promote: "pending",
-};
-
-/** Returns the display status of a job. */
+/** Returns the icon and label of a job's condition. */
 export function jobStatus(job: JobListItem, overview?: Overview): { state: State; label: string } {
+  const c = job.JobSummary.Condition;
+  if (!c) return { state: "unknown", label: `${job.Status} (details need a server upgrade)` };
+
+  // A condition does not cover every problem, such as a refused resize or a start that takes too long.
   const problem = worstJobProblem(overview, job.ID, job.Namespace);
-  if (problem) {
-    const short = problem.What.replace(/ allocations?\b/, "").replace(/^its (has|is)?/, "");
-    const label = ["scaling", "resize"].includes(problem.Kind) ? problem.What : short;
-    return { state: problemIcons[problem.Kind] ?? "failed", label };
+  if (problem && ["ok", "info"].includes(c.Severity) && problem.JobCondition?.Code === c.Code) {
+    return { state: "blocked", label: `${c.Summary}; ${problem.What}` };
   }
-  if (job.Stop) return { state: "complete", label: "stopped" };
-  if (job.Periodic || job.ParameterizedJob) {
-    const troubled = new Set(
-      (overview?.Problems ?? [])
-        .filter(({ Subject: s }) => s.Type === "job" && s.Namespace === job.Namespace && s.ID.startsWith(`${job.ID}/`))
-        .map((p) => p.Subject.ID),
-    ).size;
-    if (troubled > 0) return { state: "failed", label: `${pluralize(troubled, "run")} with problems` };
-    const runs = job.JobSummary.Children?.Running ?? 0;
-    return {
-      state: "running",
-      label: runs ? pluralize(runs, "active run") : job.Periodic ? "scheduled" : "waiting for dispatch",
-    };
-  }
-  const counts = new Map(jobAllocStates(job));
-  if (counts.get("blocked")) return { state: "blocked", label: `${counts.get("blocked")} unplaced` };
-  if (counts.get("failed")) return { state: "failed", label: `${counts.get("failed")} failed` };
-  if (counts.get("unknown")) return { state: "unknown", label: `${counts.get("unknown")} unreachable` };
-  if (job.Standing === "failing") return { state: "failed", label: "failing" };
-  if (overview?.Rollouts?.some((r) => r.ID === job.ID && r.Namespace === job.Namespace)) {
-    return { state: "pending", label: `deploying version ${job.Version}` };
-  }
-  if (counts.get("pending")) return { state: "pending", label: `${counts.get("pending")} starting` };
-  if (job.Status === "dead") return { state: "complete", label: "complete" };
-  const groups = Object.values(job.JobSummary.Summary ?? {});
-  const sleeping = groups.filter((g) => g.Sleeping).length;
-  if (sleeping > 0 && groups.every((g) => g.Wanted === 0)) return { state: "sleeping", label: "sleeping" };
-  const label = sleeping > 0 ? `running, ${pluralize(sleeping, "group")} sleeping` : "running";
-  return { state: standingIcons[job.Standing] ?? "running", label };
+  return { state: conditionIcons[c.Code] ?? severityIcons[c.Severity] ?? "unknown", label: c.Summary };
 }
 
 /** Returns the columns of a job table. Set showNamespace if the jobs belong to more than one namespace. */
@@ -154,7 +119,10 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
         job.Periodic || job.ParameterizedJob ? (
           <RunsLink job={job} />
         ) : (
-          <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />
+          <AllocStrip
+            maxSegments={16}
+            states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))}
+          />
         ),
     },
     {

@@ -59,7 +59,7 @@ export function ProblemItem({
         <div class="buttons">
           {p.AllocID && (
             <a class="btn primary" href={allocURL(p.AllocID)}>
-              {p.Kind === "resize" ? "View allocation" : "View logs"}
+              {logsExplain(p) ? "View logs" : "View allocation"}
             </a>
           )}
           {p.Kind === "unplaced" && <EditLink job={s.ID} namespace={s.Namespace ?? ""} />}
@@ -82,6 +82,11 @@ function Title({ problem: p }: { problem: Problem }) {
       {url ? <a href={url}>{name}</a> : name} <span>{p.What}</span>
     </>
   );
+}
+
+/** Reports whether a task's output may explain a problem. A task that has not started has none. */
+function logsExplain(p: Problem) {
+  return p.Kind !== "resize" && !["cannot_start", "variable_missing"].includes(p.JobCondition?.Fault ?? "");
 }
 
 function Details({ problem: p }: { problem: Problem }) {

@@ -6,6 +6,8 @@ import type { Job, JobSubmission, JobView } from "../types";
 export interface Draft {
   source: string;
   variables: string;
+  /** The draft before any edits, or undefined for a new job. */
+  original?: Draft;
   /** The job version being edited, or undefined for a new job. */
   base?: { id: string; namespace: string; index: number; version: number; stored: boolean };
 }

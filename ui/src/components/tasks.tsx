@@ -34,7 +34,9 @@ export function LastFailure({ name, task }: { name: string; task: TaskState }) {
   );
 }
 
-function taskStatus(t: TaskState): { state: State; label: string } {
+function taskStatus(t: TaskState, alloc: AllocView): { state: State; label: string } {
+  const unreported = alloc.ClientStatus === "lost" || alloc.ClientStatus === "unknown";
+  if (unreported && t.State !== "dead") return { state: "unknown", label: `unknown, last seen ${t.State}` };
   if (t.State === "running") return { state: "running", label: "running" };
   if (t.State === "pending") return { state: "pending", label: t.Restarts > 0 ? "restarting" : "starting" };
   return t.Failed ? { state: "failed", label: "failed" } : { state: "complete", label: "finished" };
@@ -50,7 +52,7 @@ export function Tasks({ tasks, alloc }: { tasks: NamedTask[]; alloc: AllocView }
           <col style={{ width: "76px" }} />
           <col class="wide" style={{ width: "90px" }} />
           <col class="wide" style={{ width: "90px" }} />
-          <col style={{ width: "68px" }} />
+          <col style={{ width: "84px" }} />
         </colgroup>
         <thead>
           <tr>
@@ -72,7 +74,7 @@ export function Tasks({ tasks, alloc }: { tasks: NamedTask[]; alloc: AllocView }
         </thead>
         <tbody>
           {tasks.map(([name, t]) => {
-            const { state, label } = taskStatus(t);
+            const { state, label } = taskStatus(t, alloc);
             const resources = alloc.TaskResources?.[name];
             return (
               <tr key={name}>
@@ -106,7 +108,7 @@ export function TaskEvents({ tasks }: { tasks: NamedTask[] }) {
     <Panel title="Events">
       <table class="events">
         <colgroup>
-          <col style={{ width: "76px" }} />
+          <col style={{ width: "84px" }} />
           {showTask && <col style={{ width: "18%" }} />}
           <col style={{ width: "26%" }} />
           <col />

@@ -9,6 +9,18 @@ import { Panel } from "./common";
 
 const timeRanges = { "1h": "1 hour", "24h": "1 day", "72h": "3 days" };
 
+export const TimeRange = ({ value, set }: { value: string; set: (span: string) => void }) => (
+  <select class="field" aria-label="Time range" value={value} onChange={(e) => set(e.currentTarget.value)}>
+    {Object.entries(timeRanges).map(([s, label]) => (
+      <option key={s} value={s}>
+        {label}
+      </option>
+    ))}
+  </select>
+);
+
+export const formatKiB = (kib: number) => formatBytes(Math.round(kib) * 1024);
+
 /**
  * Renders the charts. mhz and mib are an allocation's CPU reservation and memory limit, or a node's capacity, and tasks
  * has those of each task.
@@ -53,13 +65,7 @@ export function Usage(p: {
           ))}
         </select>
       )}
-      <select class="field" aria-label="Time range" value={span} onChange={(e) => setSpan(e.currentTarget.value)}>
-        {Object.entries(timeRanges).map(([s, label]) => (
-          <option key={s} value={s}>
-            {label}
-          </option>
-        ))}
-      </select>
+      <TimeRange value={span} set={setSpan} />
     </span>
   );
   const common = { points, step: h?.Step ?? 10 };
@@ -81,7 +87,7 @@ export function Usage(p: {
             metric={(p) => p.CPU}
             top={(p) => p.CPUMax}
             format={cpu}
-            limit={mhzPerCore ? (mhz * 1000) / mhzPerCore : 0}
+            limit={() => (mhzPerCore ? (mhz * 1000) / mhzPerCore : 0)}
             suffix={node ? "" : " reserved"}
           />
           <Chart
@@ -89,8 +95,8 @@ export function Usage(p: {
             title="Memory"
             metric={(p) => p.Memory}
             top={(p) => p.MemoryMax}
-            format={(kib) => formatBytes(Math.round(kib) * 1024)}
-            limit={mib * 1024}
+            format={formatKiB}
+            limit={() => mib * 1024}
           />
           {hasData(net) && <Chart {...common} title="Network I/O" metric={net} format={rate} />}
           {hasData(disk) && <Chart {...common} title="Disk I/O" metric={disk} format={rate} />}
@@ -120,33 +126,39 @@ const disk = (p: UsagePoint) => (p.DiskRead ?? 0) + (p.DiskWritten ?? 0);
 const width = 600;
 const height = 100;
 
-/** Charts one metric over time: the mean as a line, the maximum as a shaded area, and the limit as a dashed line. */
-function Chart(p: {
+/**
+ * Charts one metric over time: the mean as a line, the maximum as a shaded area, and the limit as a dashed line. A
+ * metric that is not a finite number leaves a gap.
+ */
+export function Chart<P extends { Time: number }>(p: {
   title: string;
-  points: UsagePoint[];
+  points: P[];
   step: number;
-  limit?: number;
+  limit?: (p: P) => number;
+  failures?: boolean;
   suffix?: string;
-  metric: (p: UsagePoint) => number;
-  top?: (p: UsagePoint) => number;
+  metric: (p: P) => number;
+  top?: (p: P) => number;
   format: (v: number) => string;
 }) {
-  const [hover, setHover] = useState<UsagePoint>();
-  const value = (x: UsagePoint) => p.metric(x) || 0;
-  const top = (x: UsagePoint) => Math.max(value(x), p.top?.(x) ?? 0);
+  const [hover, setHover] = useState<P>();
+  const known = (x: P) => Number.isFinite(p.metric(x));
+  const value = (x: P) => (known(x) ? p.metric(x) : 0);
+  const text = (x: P) => (known(x) ? p.format(value(x)) : "–");
+  const top = (x: P) => Math.max(value(x), p.top?.(x) ?? 0);
   const from = p.points[0]!.Time;
   const last = p.points.at(-1)!;
   const duration = Math.max(last.Time - from, p.step);
-  const peak = Math.max(...p.points.map(top), 1);
+  const peak = Math.max(...p.points.map(top));
   // The scale ends at the limit, so that the height shows how much of it is used. CPU usage can exceed its reservation.
-  const limit = p.limit ?? 0;
-  const yMax = peak <= limit ? limit : roundUp(peak, limit);
-  const x = (t: number) => (((t - from) / duration) * width).toFixed(1);
+  const limit = p.limit ? Math.max(...p.points.map(p.limit)) : 0;
+  const yMax = limit > 0 && peak <= limit ? limit : roundUp(peak, limit);
+  const x = (t: number) => (Math.min(1, (t - from) / duration) * width).toFixed(1);
   const y = (v: number) => (height - (v / yMax) * height).toFixed(1);
-  const segments = splitAtGaps(p.points, 2.5 * p.step);
-  const line = (metric: (x: UsagePoint) => number) =>
+  const segments = splitAtGaps(p.points.filter(known), 2.5 * p.step);
+  const line = (metric: (x: P) => number) =>
     segments.map((r) => "M" + r.map((q) => `${x(q.Time)} ${y(metric(q))}`).join("L")).join("");
-  const area = (metric: (x: UsagePoint) => number) =>
+  const area = (metric: (x: P) => number) =>
     segments
       .map(
         (r) =>
@@ -159,15 +171,15 @@ function Chart(p: {
     setHover(p.points.reduce((a, b) => (Math.abs(a.Time - at) < Math.abs(b.Time - at) ? a : b)));
   };
   const shown = hover ?? last;
-  const ofLimit = p.limit ? ` of ${p.format(p.limit)}${p.suffix ?? ""}` : "";
-  const label = `${p.title}: ${p.format(value(last))} now, peak ${p.format(peak)}${ofLimit}`;
+  const ofLimit = limit ? ` of ${p.format(p.limit!(shown))}${p.suffix ?? ""}` : "";
+  const label = `${p.title}: ${text(last)} now, peak ${p.format(peak)}${ofLimit}`;
   return (
-    <figure class="chart">
+    <figure class={p.failures && peak > 0 ? "chart failures" : "chart"}>
       <figcaption>
         <b>{p.title}</b>{" "}
         <span>
           {hover && <span class="dim">{formatAxisTime(hover.Time, duration)} </span>}
-          {p.format(value(shown))}
+          {text(shown)}
           <span class="dim">{ofLimit}</span>
         </span>
       </figcaption>
@@ -188,7 +200,7 @@ function Chart(p: {
         <path class="top" d={area(top)} />
         <path class="used" d={area(value)} />
         <path class="line" d={line(value)} />
-        {limit > 0 && <path class="limit" d={`M0 ${y(limit)}H${width}`} />}
+        {limit > 0 && <path class="limit" d={line(p.limit!)} />}
         {hover && <path class="at" d={`M${x(hover.Time)} 0V${height}`} />}
       </svg>
       <p aria-hidden="true">
@@ -202,11 +214,11 @@ function Chart(p: {
 
 /** Returns the end of a scale for values up to peak: a multiple of the limit, or without one a power of two. */
 const roundUp = (peak: number, limit: number) =>
-  limit > 0 ? Math.ceil(peak / limit) * limit : 2 ** Math.ceil(Math.log2(Math.max(2, peak)));
+  limit > 0 ? Math.ceil(peak / limit) * limit : 2 ** Math.ceil(Math.log2(peak || 2));
 
 /** Splits points into contiguous segments. A single point is extended to a short line. */
-function splitAtGaps(points: UsagePoint[], gap: number): UsagePoint[][] {
-  const out: UsagePoint[][] = [];
+function splitAtGaps<P extends { Time: number }>(points: P[], gap: number): P[][] {
+  const out: P[][] = [];
   for (const p of points) {
     const run = out.at(-1);
     if (run && p.Time - run.at(-1)!.Time <= gap) run.push(p);

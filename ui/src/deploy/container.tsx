@@ -3,20 +3,10 @@ import { useState } from "preact/hooks";
 import { ApiError, filterString, query, read, write } from "../api";
 import { Panel } from "../components/common";
 import { useQuery } from "../live";
-import {
-  CheckField,
-  ErrorLine,
-  exactSize,
-  isWhole,
-  parseMiB,
-  TextField,
-  useCan,
-  useForm,
-  useTask,
-} from "../manage/form";
+import { CheckField, ErrorLine, isWhole, parseMiB, TextField, useCan, useForm, useTask } from "../manage/form";
 import { getParam } from "../router";
 import type { JobListItem, VariableMetadata } from "../types";
-import { jobFile, nameFromImage, secretPath } from "./jobfile";
+import { generate, type Request, useGenerated } from "./generate";
 import type { Proposal } from "./proposal";
 
 interface EnvRow {
@@ -31,6 +21,25 @@ const hostPattern = new RegExp(`^${label}(\\.${label})*$`);
 
 export const nameProblem = (name: string) =>
   !/^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/.test(name) && "Use up to 50 lowercase letters, digits and hyphens.";
+
+/** The path of the variable that holds a job's secrets. */
+const secretPath = (job: string) => `nomad/jobs/${job}`;
+
+/** Suggests a job name for an image: "shop" for "registry.example.com/team/shop:4". */
+const nameFromImage = (image: string) =>
+  image
+    .replace(/@.*/, "")
+    .replace(/.*\//, "")
+    .replace(/:.*/, "")
+    .toLowerCase()
+    .replace(/[^a-z0-9]+/g, "-")
+    .slice(0, 50)
+    .replace(/^-|-$/g, "");
+
+function countProblem(count: string, hasVolume: boolean) {
+  if (!isWhole(count, 1, 10000)) return "Enter a number from 1 to 10000.";
+  return hasVolume && +count > 1 && "A volume has one writer, so the count must be 1.";
+}
 
 function envProblem(row: EnvRow, rows: EnvRow[]) {
   if (!/^[A-Za-z_]\w*$/.test(row.name)) return "Use letters, digits and underscores.";
@@ -60,6 +69,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
   const { values: v, bind } = useForm({
     image: getParam("image"),
     name: "",
+    count: "1",
     port: "",
     publish: false,
     host: "",
@@ -67,6 +77,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
     memory: "256MiB",
     mount: "",
     capacity: "1GiB",
+    replica: false,
   });
   const [env, setEnv] = useState<EnvRow[]>([]);
   const [tried, setTried] = useState(false);
@@ -76,6 +87,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
   const problems = {
     image: !/^\S+$/.test(image) && "Enter an image, such as nginx:1.29.",
     name: nameProblem(name),
+    count: countProblem(v.count, mount !== ""),
     port: (v.port !== "" || host !== "") && !isWhole(v.port, 1, 65535) && "Enter a port from 1 to 65535.",
     host: host !== "" && !hostPattern.test(host) && "Enter only a name, such as shop.example.com.",
     memory: parseMiB(v.memory) < 10 && "Enter a size, such as 256MiB.",
@@ -84,19 +96,22 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
   };
   const field = (key: keyof typeof problems) => ({ ...bind(key), problem: tried && problems[key] });
   const secrets = env.filter((r) => r.secret);
-  const source = jobFile({
-    name: name || "app",
-    namespace,
-    image,
-    port: isWhole(v.port, 1) ? +v.port : undefined,
-    publish: v.publish,
-    host,
-    https: v.https,
-    memoryMB: parseMiB(v.memory),
-    env: env.filter((r) => !r.secret && !envProblem(r, env)).map((r) => [r.name, r.value]),
-    secrets: secrets.filter((r) => !envProblem(r, env)).map((r) => r.name),
-    volume: mount ? { path: mount, capacity: exactSize(parseMiB(v.capacity)) } : undefined,
-  });
+  const invalid = Object.values(problems).some(Boolean) || env.some((r) => envProblem(r, env));
+  const request: Request = {
+    Name: name,
+    Namespace: namespace,
+    Settings: {
+      Image: image,
+      Count: +v.count,
+      MemoryMB: parseMiB(v.memory),
+      Env: Object.fromEntries(env.filter((r) => !r.secret).map((r) => [r.name, r.value])),
+      Secrets: secrets.map((r) => r.name),
+      ...(v.port !== "" && { Port: +v.port, Publish: v.publish }),
+      ...(host !== "" && { Hosts: [host], TLS: v.https ? "auto" : "off" }),
+      ...(mount !== "" && { Volume: mount, VolumeMB: parseMiB(v.capacity), VolumeReplicas: +v.replica }),
+    },
+  };
+  const preview = useGenerated(invalid ? undefined : request);
   const filter = `ID == ${filterString(name)}`;
   const { data: same } = useQuery<JobListItem[]>(
     problems.name ? null : query("v1/jobs", { namespace, prefix: name, filter }),
@@ -104,12 +119,13 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
   const submit = (e: Event) => {
     e.preventDefault();
     setTried(true);
-    if (Object.values(problems).some(Boolean) || env.some((r) => envProblem(r, env))) {
+    if (invalid) {
       const form = e.currentTarget as HTMLElement;
       requestAnimationFrame(() => form.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus());
       return;
     }
     void start(async () => {
+      const source = (await generate(request)).Submission!.Source;
       if (secrets.length === 0) return propose({ source });
       const text = `Run first stores ${secrets.map((r) => r.name).join(", ")} in the variable ${secretPath(name)}.`;
       propose({ source, secrets: { text, store: await prepareSecrets(name, namespace, secrets) } });
@@ -133,6 +149,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
                 hint={same?.length ? `The job ${name} exists. This will replace it.` : undefined}
                 {...field("name")}
               />
+              <TextField label="Count" {...field("count")} />
               <TextField label="Memory" {...field("memory")} />
             </div>
             <div class="pair">
@@ -177,6 +194,13 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
               />
               <TextField label="Capacity" {...field("capacity")} />
             </div>
+            {mount && (
+              <CheckField
+                label="Keep a replica on another node"
+                hint="The job fails over if its node is lost, but stops while its node cannot reach the leader."
+                {...bind("replica")}
+              />
+            )}
           </div>
         </Panel>
         <ErrorLine error={error} />
@@ -187,7 +211,9 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
         </div>
       </form>
       <Panel title="Job file" note="you can edit it in the next step">
-        <pre class="output">{source}</pre>
+        {invalid && <p class="hint">Complete the form to see its job file.</p>}
+        {!invalid && preview.error && <p class="hint">{preview.error.message}</p>}
+        {!invalid && preview.result && <pre class="output">{preview.result.Submission?.Source}</pre>}
       </Panel>
     </div>
   );

@@ -6,49 +6,8 @@ import { StatusIcon } from "../components/icons";
 import { capitalize, withCheckDisplayNames } from "../format";
 import { useQuery } from "../live";
 import { allocURL } from "../router";
-import type { AllocListItem, AllocView, JobView, TaskEvent } from "../types";
-
-export interface Failure {
-  alloc: AllocListItem;
-  task: string;
-  event: TaskEvent;
-}
-
-const failureTypes = [
-  "Setup Failure",
-  "Driver Failure",
-  "Failed Artifact Download",
-  "Timed Out",
-  "Disk Resources Exceeded",
-  "Check Failing",
-  "Alloc Unhealthy",
-];
-
-/** Returns the failures among a task's events. An exit after a request to stop is not a failure. */
-function failuresOf(events: TaskEvent[]): TaskEvent[] {
-  const failures: TaskEvent[] = [];
-  let stopping = false;
-  for (const e of events) {
-    if (e.Type === "Killing" || e.Type === "Restart Signaled") stopping = true;
-    if (e.Type === "Started") stopping = false;
-    const crashed = e.Type === "Terminated" && !stopping && Boolean(e.ExitCode || e.Signal || e.OOM);
-    // The verdict "unhealthy" says less than the failure that led to it.
-    const redundant = e.Type === "Alloc Unhealthy" && failures.length > 0;
-    if (crashed || (failureTypes.includes(e.Type) && !redundant)) failures.push(e);
-  }
-  return failures;
-}
-
-export function findLastFailure(allocs: AllocListItem[]): Failure | undefined {
-  let last: Failure | undefined;
-  for (const alloc of allocs) {
-    for (const [task, state] of Object.entries(alloc.TaskStates ?? {})) {
-      const event = failuresOf(state.Events ?? []).at(-1);
-      if (event && (!last || event.Time > last.event.Time)) last = { alloc, task, event };
-    }
-  }
-  return last;
-}
+import type { AllocView, JobView } from "../types";
+import type { Failure } from "./lastfailure";
 
 /** Shows a failure with the task's last output. Only a current failure is coloured. */
 export function JobFailure({ job, failure, current }: { job: JobView; failure: Failure; current: boolean }) {

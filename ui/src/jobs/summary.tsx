@@ -5,7 +5,7 @@ import { query } from "../api";
 import { Status } from "../components/icons";
 import { isLive } from "../components/jobactions";
 import { isAutomatic } from "../components/scale";
-import { checkDisplayName, formatCount, formatDate, formatList, pluralize } from "../format";
+import { checkDisplayName, formatCount, formatDate, pluralize } from "../format";
 import { HealthyCount } from "../pages/services";
 import { serviceURL, variableURL } from "../router";
 import type { AllocListItem, JobView, ServiceCheck, ServiceListItem, Task, TaskGroup } from "../types";
@@ -21,7 +21,6 @@ export function JobSummary({ job, allocs }: { job: JobView; allocs: AllocListIte
   const tasks = groups.flatMap((g) => g.Tasks ?? []);
   const live = allocs.filter(isLive);
   const targets = routeTargets(routes);
-  const outdated = [...new Set(live.map((a) => a.JobVersion))].filter((v) => v !== job.Version).sort((a, b) => b - a);
   const scalable = job.Type === "service" || job.Type === "system";
   return (
     <section class="panel" aria-label="Summary">
@@ -40,12 +39,6 @@ export function JobSummary({ job, allocs }: { job: JobView; allocs: AllocListIte
               <Command task={t} named={tasks.length > 1} />
             ))}
         />
-        {outdated.length > 0 && (
-          <Fact
-            name="Version"
-            items={[`${job.Version}, but some allocations still run version ${formatList(outdated.map(String))}`]}
-          />
-        )}
         <Fact
           name="URL"
           items={targets.map((t) => (

@@ -153,7 +153,7 @@ export function Copyable({ text }: { text: string }) {
     );
   return (
     <div class="copyable">
-      <code>{text}</code>
+      <code tabIndex={text.includes("\n") ? 0 : undefined}>{text}</code>
       {navigator.clipboard && (
         <button class="btn" onClick={copy}>
           {state}

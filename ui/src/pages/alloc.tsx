@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { query, write } from "../api";
 import { useQuery } from "../live";
 import { JobLink, allocStatus } from "../components/alloctable";
+import { ByPrefix } from "../components/byprefix";
 import { Ago, Panel, ErrorPanel } from "../components/common";
 import { Checks } from "../components/checks";
 import { Action } from "../components/dialog";
@@ -24,7 +25,11 @@ const Usage = lazy(async () => (await import("../components/usage")).Usage);
 const tabs = { "": "Overview", exec: "Terminal", fs: "Files" };
 type Tab = keyof typeof tabs;
 
-export function AllocPage({ id }: { id: string }) {
+export const AllocPage = ({ id }: { id: string }) => (
+  <ByPrefix id={id} list="v1/allocations" noun="allocation" page={Allocation} />
+);
+
+function Allocation({ id }: { id: string }) {
   const { data: a, error } = useQuery<AllocView>(query(`v1/allocation/${encodeURIComponent(id)}`, { stale: true }));
   if (!a) return error ? <ErrorPanel error={error} /> : null;
   const { state, label } = allocStatus({ ...a, ...resizeStatus(a) });
@@ -147,13 +152,16 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
 function AllocOverview({ alloc: a }: { alloc: AllocView }) {
   const tasks = Object.entries(a.TaskStates ?? {}).sort(([x], [y]) => x.localeCompare(y));
   const live = a.DesiredStatus === "run" && ["running", "pending"].includes(a.ClientStatus);
+  // The stored description of a lost allocation names its first replacement, and NextAllocation may name a later one.
+  const superseded = /^replaced by (\S+) while its node was lost$/.exec(a.DesiredDescription ?? "");
+  const replacement = superseded?.[1] ?? a.NextAllocation;
   const reasons = (
     live
       ? [
           a.NotReady && !a.JobType.endsWith("batch") && `Not ready: ${withCheckDisplayNames(a.NotReady)}`,
           a.StaleVariables?.length && `This allocation is still using an old value of ${a.StaleVariables.join(", ")}.`,
         ]
-      : [a.ClientDescription, a.DesiredDescription]
+      : [a.ClientDescription, superseded ? "Replaced while its node was lost." : a.DesiredDescription]
   ).filter(Boolean);
   return (
     <div class="cols">
@@ -217,8 +225,8 @@ function AllocOverview({ alloc: a }: { alloc: AllocView }) {
             <dd>{formatMiB(a.Resources.MemoryMB)}</dd>
             <dt>CPU</dt>
             <dd>{formatMHz(a.Resources.CPU)}</dd>
-            {a.PreviousAllocation && <RelatedAlloc title="Replaces" id={a.PreviousAllocation} />}
-            {a.NextAllocation && <RelatedAlloc title="Replaced by" id={a.NextAllocation} />}
+            {a.PreviousAllocation && <RelatedAlloc title="Predecessor" id={a.PreviousAllocation} />}
+            {replacement && <RelatedAlloc title="Replaced by" id={replacement} />}
           </dl>
         </Panel>
         <Addresses alloc={a} />

@@ -1,6 +1,7 @@
 // The audit log: who did what, and what was denied.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { query } from "../api";
+import { formatAction } from "../auditaction";
 import { useMissingPermission, useSelf } from "../auth";
 import { ErrorPanel, Summary } from "../components/common";
 import { Status } from "../components/icons";
@@ -16,10 +17,6 @@ import type { AuditLine, AuditLog } from "../types";
 const [someRecords, allRecords] = [500, 10_000];
 
 type Row = AuditLine & { id: string };
-
-/** Turns the name of a command, such as "RegisterJob" or "PutACLPolicy", into words. Routes keep their names. */
-const formatAction = (name: string) =>
-  name.replace(/(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])/g, " ").replace(/ [A-Z][a-z]/g, (s) => s.toLowerCase());
 
 const formatTime = (l: AuditLine) =>
   new Date(l.Time).toLocaleString([], { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });

@@ -24,6 +24,7 @@ interface PlanResult {
   job: Job;
   view: JobPlanAnswer;
   warnings: string[];
+  scaled: Map<string, number>; // see scaledCounts
 }
 
 /** Returns a key for the source and the input variables, because a plan depends on both. */
@@ -36,23 +37,33 @@ const parse = (d: Draft, namespace: string, pin: string) =>
     Pin: pin,
   });
 
-/** Returns the job with the group counts that are currently registered. */
-function withCurrentCounts(job: Job, plan: JobPlanAnswer): Job {
-  const counts = new Map((plan.Diff ?? []).filter((d) => d.Old).map((d) => [d.Path, Number(d.Old)]));
-  const groups = (job.TaskGroups ?? []).map((g) => ({ ...g, Count: counts.get(`group.${g.Name}.count`) ?? g.Count }));
-  return { ...job, TaskGroups: groups };
+/** Returns the current counts of the groups that the plan would scale although the user has not edited their count. */
+async function scaledCounts(d: Draft, job: Job, plan: JobPlanAnswer): Promise<Map<string, number>> {
+  const current = new Map((plan.Diff ?? []).map((line) => [line.Path, line]));
+  const countOf = (name: string) => current.get(`group.${name}.count`)?.Old;
+  const changed = (job.TaskGroups ?? []).filter((g) => countOf(g.Name));
+  // The stored file may not parse here, for example if it reads other files. Then no count is known to be edited.
+  const original =
+    changed.length > 0 && d.original
+      ? await parse(d.original, job.Namespace, "").catch((e) => {
+          if (toApiError(e).code !== "invalid") throw e;
+        })
+      : undefined;
+  const unedited = changed.filter((g) => !original?.TaskGroups?.some((o) => o.Name === g.Name && o.Count !== g.Count));
+  return new Map(unedited.map((g) => [g.Name, Number(countOf(g.Name))]));
 }
 
 async function makePlan(d: Draft, namespace: string, preserveCounts: boolean): Promise<PlanResult> {
   const parsed = await parse(d, namespace, "auto");
   let job = jobSpec(parsed);
   let view = await fetchPlan(job);
-  if (preserveCounts && view.JobModifyIndex > 0) {
-    job = withCurrentCounts(job, view);
+  const scaled = await scaledCounts(d, job, view);
+  if (preserveCounts && scaled.size > 0) {
+    job = { ...job, TaskGroups: job.TaskGroups!.map((g) => ({ ...g, Count: scaled.get(g.Name) ?? g.Count })) };
     view = await fetchPlan(job);
   }
   const warnings = (parsed.Warnings ?? []).map((w) => `Line ${w.Line}: ${w.Message}`);
-  return { draftKey: contentKey(d), job, view, warnings };
+  return { draftKey: contentKey(d), job, view, warnings, scaled };
 }
 
 /** Edits the job that ?job=web@default names, or a new job if the parameter is absent. */
@@ -65,7 +76,10 @@ export function EditPage() {
     const saved = loadSavedDraft(jobID);
     if (saved || !jobID) return setDraft(saved ?? { source: "", variables: "" });
     const { name, namespace } = parseNamespacedID(jobID);
-    fetchDraft(name, namespace).then(setDraft, (e) => setError(toApiError(e)));
+    fetchDraft(name, namespace).then(
+      (d) => setDraft({ ...d, original: d }),
+      (e) => setError(toApiError(e)),
+    );
   }, [jobID, generation]);
   if (!draft) return error ? <ErrorPanel error={error} /> : null;
   const discard = () => {
@@ -91,7 +105,7 @@ export function JobEditor(p: {
   const [notes, setNotes] = useState<TextNote[]>([]);
   const [error, setError] = useState<ApiError>();
   const [planned, setPlanned] = useState<PlanResult>();
-  const [preserveCounts, setPreserveCounts] = useState(false);
+  const [preserveCounts, setPreserveCounts] = useState(initial.original !== undefined);
   const [busy, setBusy] = useState(false);
   const text = contentKey(draft);
   const empty = !draft.source.trim();
@@ -278,20 +292,19 @@ function PlanOutput(p: {
   preserveCounts: boolean;
   setPreserveCounts: (on: boolean) => void;
 }) {
-  const { view, warnings } = p.planned;
-  const counts = (view.Diff ?? []).some((d) => /^group\..*\.count$/.test(d.Path) && d.Old && d.New);
+  const { view, warnings, scaled } = p.planned;
   return (
     <div class={p.outdated ? "outdated" : undefined}>
       {p.outdated && <p class="note">The job file has changed since this plan.</p>}
       <Plan plan={{ ...view, Warnings: [...warnings, ...(view.Warnings ?? [])] }} />
-      {(counts || p.preserveCounts) && (
+      {scaled.size > 0 && (
         <label class="note">
           <input
             type="checkbox"
             checked={p.preserveCounts}
             onChange={(e) => p.setPreserveCounts(e.currentTarget.checked)}
           />{" "}
-          Preserve current group counts
+          Preserve current group counts ({[...scaled].map(([group, count]) => `${group}: ${count}`).join(", ")})
         </label>
       )}
     </div>

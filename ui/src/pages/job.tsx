@@ -17,7 +17,8 @@ import { Scale } from "../components/scale";
 import { StaleVariables } from "../components/stalevariables";
 import { Versions } from "../components/versions";
 import { type JobAllocs, useJobAllocs } from "../jobs/allocs";
-import { findLastFailure, JobFailure } from "../jobs/failure";
+import { JobFailure } from "../jobs/failure";
+import { findLastFailure } from "../jobs/lastfailure";
 import { JobSummary } from "../jobs/summary";
 import { parseNamespacedID, jobURL } from "../router";
 import type { AllocListItem, DeploymentView, Explanation, JobListItem, JobView, Overview } from "../types";
@@ -25,6 +26,7 @@ import { formatCount, pluralize, formatMiB } from "../format";
 
 const Scaling = lazy(async () => (await import("../components/scaling")).Scaling);
 const Advice = lazy(async () => (await import("../components/advice")).Advice);
+const JobCharts = lazy(async () => (await import("../jobs/charts")).JobCharts);
 const JobVolumes = lazy(async () => (await import("../volumes/jobvolumes")).JobVolumes);
 
 const maxRuns = 20;
@@ -87,6 +89,7 @@ export function JobPage({ id }: { id: string }) {
           {deployment && !job.Stop && <DeploymentPanel deployment={deployment} job={job} allocs={allocs} />}
           {(job.Periodic || job.ParameterizedJob) && <Runs job={job} overview={overview} />}
           <Groups job={job} />
+          {allocs.items.length > 0 && <JobCharts job={job} />}
           {scaled.length > 0 && !job.Stop && <Scaling job={job} groups={scaled} />}
           {job.TaskGroups?.some((g) => g.Volumes) && <JobVolumes job={job} />}
           <StaleVariables job={job} />
@@ -183,7 +186,7 @@ function Groups({ job }: { job: JobView }) {
               {batch ? "Running" : "Ready"}
             </th>
             <th scope="col" class="wide num" title="Memory per allocation in the job file">
-              Memory
+              Reserved
             </th>
             <th scope="col">
               <span class="sr">Actions</span>

@@ -4,6 +4,7 @@ import { namespace, useOverview } from "../overview";
 import { Action } from "../components/dialog";
 import { useMissingPermission } from "../auth";
 import { namespaceFlag } from "../jobs/address";
+import { routeTargets } from "../jobs/urls";
 import { restartJob } from "../components/jobactions";
 import { jobColumns, jobID, runColumns } from "../components/jobtable";
 import { type Column, PagedTable } from "../components/table";
@@ -152,11 +153,12 @@ export function JobsPage() {
       <PagedTable
         label="Jobs"
         defaultSort="Standing"
-        columns={[selectColumn, ...(parent ? runColumns(columns) : columns)]}
+        columns={[selectColumn, ...(parent ? runColumns(columns) : withDetails(columns))]}
         id={jobID}
         onTotal={setTotal}
         path={query("v1/jobs", {
           stale: true,
+          details: !parent,
           namespace: parent?.namespace ?? namespace.value,
           filter: filter(parent?.name),
         })}
@@ -164,6 +166,41 @@ export function JobsPage() {
       />
     </>
   );
+}
+
+const imagesOf = (job: JobListItem) => (job.Images ?? []).map((image) => image.split("@")[0]!);
+const targetsOf = (job: JobListItem) => routeTargets(job.Routes ?? []);
+const more = (all: unknown[]) => all.length > 1 && <small> +{all.length - 1}</small>;
+
+const detailColumns: Column<JobListItem>[] = [
+  {
+    title: "URL",
+    class: "wide",
+    tooltip: (job) => formatList(targetsOf(job).map((t) => t.label)),
+    cell: (job) => {
+      const targets = targetsOf(job);
+      const { href, label } = targets[0] ?? {};
+      const link = href && (
+        <a href={href} target="_blank" rel="noopener noreferrer">
+          <u>{href.replace(/^https?:\/\//, "")}</u>
+        </a>
+      );
+      return [link ?? label, more(targets)];
+    },
+  },
+  {
+    title: "Image",
+    class: "wide",
+    tooltip: (job) => formatList(imagesOf(job)),
+    // The registry and the path would hide the tag.
+    cell: (job) => [imagesOf(job)[0]?.split("/").at(-1), more(imagesOf(job))],
+  },
+];
+
+/** Adds the URL and the image after the status, and makes room for them. */
+function withDetails(columns: Column<JobListItem>[]): Column<JobListItem>[] {
+  const widths: Record<string, string> = { Job: "", Allocations: "11%" };
+  return columns.flatMap((c) => (c.title === "Status" ? [c, ...detailColumns] : { ...c, width: widths[c.title] ?? c.width }));
 }
 
 function Empty({ unfiltered }: { unfiltered: boolean }) {

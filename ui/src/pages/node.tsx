@@ -6,6 +6,7 @@ import { AgentLog } from "../nodes/agentlog";
 import { Draining } from "../nodes/draining";
 import { statusOfNode } from "../nodes/status";
 import { AllocTable, sortBySeverity, allocStatus, previousRank } from "../components/alloctable";
+import { ByPrefix } from "../components/byprefix";
 import { Ago, UsageBar, Panel, ErrorPanel } from "../components/common";
 import { Status } from "../components/icons";
 import { isLive } from "../components/jobactions";
@@ -17,7 +18,9 @@ const Usage = lazy(async () => (await import("../components/usage")).Usage);
 
 const maxRows = 200;
 
-export function NodePage({ id }: { id: string }) {
+export const NodePage = ({ id }: { id: string }) => <ByPrefix id={id} list="v1/nodes" noun="node" page={ClientNode} />;
+
+function ClientNode({ id }: { id: string }) {
   const path = `v1/node/${encodeURIComponent(id)}`;
   const { data: n, error } = useQuery<NodeView>(query(path, { stale: true }));
   const { data: allocs } = useQuery<AllocListItem[]>(query(`${path}/allocations`, { stale: true }));

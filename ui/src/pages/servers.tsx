@@ -5,6 +5,8 @@ import { useOverview } from "../overview";
 import { Ago, Panel, Summary, ErrorPanel } from "../components/common";
 import { Action } from "../components/dialog";
 import { StatusIcon, Status } from "../components/icons";
+import { ScheduledSnapshots } from "../components/snapshots";
+import { useCan } from "../manage/form";
 import { VolumesAtStake } from "../nodes/losses";
 import type { AgentSelf, ClusterHealth, RecoveryView, ServerHealth } from "../types";
 import { formatCount, pluralize, formatDuration, shellQuote } from "../format";
@@ -13,6 +15,7 @@ const pollInterval = 3_000; // for the Raft statistics of each server
 
 export function ServersPage() {
   const { data, error } = useOverview();
+  const mayReadSnapshots = useCan("operator:read");
   if (!data) return error ? <ErrorPanel error={error} /> : null;
   const c = data.Cluster;
   const servers = c.Servers ?? [];
@@ -84,10 +87,11 @@ export function ServersPage() {
               new machine.
             </>
           ) : (
-            "Running workloads keep running if the servers fail. Only changes require a quorum."
+            "Without a quorum, singletons stop and nothing is changed or rescheduled. Other workloads keep running."
           )}
         </Summary>
       </Panel>
+      {mayReadSnapshots && <ScheduledSnapshots servers={servers} />}
     </>
   );
 }
@@ -186,8 +190,8 @@ function QuorumRecovery() {
               : "the unreachable servers"}
             .
           </b>{" "}
-          Start the agents or repair the network between the servers. No data is lost, and workloads keep running in the
-          meantime.
+          Start the agents or repair the network between the servers. No data is lost, and workloads other than
+          singletons keep running in the meantime.
         </li>
         <li>
           <b>If a majority of the servers is permanently lost,</b> recover the cluster from a surviving server. First

@@ -64,7 +64,7 @@ export function SettingsPage() {
         <div class="stack">
           <Panel title="Cluster">
             <dl class="properties">
-              <dt>Name</dt>
+              <dt>Region</dt>
               <dd>{config?.Name}</dd>
               <dt>Label</dt>
               <dd>{config?.Label || "none"}</dd>

@@ -7,6 +7,7 @@ import type { Column } from "../components/table";
 import { pluralize, shortID } from "../format";
 import { useQuery } from "../live";
 import { AddNode } from "../manage/addnode";
+import { clientAddresses, Environment, remoteBase } from "../manage/environment";
 import { Copyable, DialogButton, DialogForm, flags, SelectField, TextField, useCan, useForm } from "../manage/form";
 import { actionColumn, List, Search, searchFilter, Until } from "../manage/list";
 import { useOverview } from "../overview";
@@ -144,7 +145,10 @@ const revokeInvitation = actionColumn<InvitationView>("116px", (i) => (
 ));
 
 /** The built-in policies that can be limited to one namespace. */
-const scopable = ["developer", "deployer", "viewer"];
+const scopable = ["ci", "developer", "deployer", "viewer"];
+
+/** The built-in policies whose jobs can run as root on a server. */
+const unconfined = ["developer", "deployer"];
 
 /** The fields that a token and an invited user share. */
 function useGrant(placeholder: string, initialPolicy: string) {
@@ -152,14 +156,17 @@ function useGrant(placeholder: string, initialPolicy: string) {
   const { data: policies = [] } = useQuery<ACLPolicyView[]>("v1/acl/policies?stale");
   const namespaces = useOverview().data?.Namespaces ?? [];
   const scoped = scopable.includes(v.policy);
+  const missing = scoped && policies.length > 0 && !policies.some((p) => p.Name === v.policy);
+  const recommended = policies.find((p) => p.Name === "ci" && p.BuiltIn)?.Name; // a user's policy may have that name
   const names = new Set([v.policy, "management", ...policies.map((p) => p.Name)]);
   const fields = (expiry: string) => (
     <>
       <TextField label="Name" placeholder={placeholder} hint="The audit log shows this name." {...bind("name")} />
       <SelectField
         label="Policy"
-        options={[...names].sort().map((n) => [n, n])}
+        options={[...names].sort().map((n) => [n, n === recommended ? `${n} (recommended for pipelines)` : n])}
         hint={policies.find((p) => p.Name === v.policy)?.Description}
+        problem={missing && `Upgrade the servers to use the policy ${v.policy}.`}
         {...bind("policy")}
       />
       <div class="pair">
@@ -176,6 +183,11 @@ function useGrant(placeholder: string, initialPolicy: string) {
           {...bind("days")}
         />
       </div>
+      {unconfined.includes(v.policy) && (
+        <p class="loss">
+          Unless you limit it to a restricted namespace, {v.policy} is as powerful as management.
+        </p>
+      )}
     </>
   );
   const policy = scoped && v.namespace ? `${v.policy}@${v.namespace}` : v.policy;
@@ -183,7 +195,7 @@ function useGrant(placeholder: string, initialPolicy: string) {
 }
 
 function CreateToken() {
-  const { fields, name, policy, hours } = useGrant("pipeline", "deployer");
+  const { fields, name, policy, hours } = useGrant("pipeline", "ci");
   const run = async () => {
     const rights = policy === "management" ? { Type: "management" } : { Policies: [policy] };
     const t = await write<NewACLToken>("v1/acl/token", { Name: name, ...rights, ExpirationTTL: hours * 3600e9 });
@@ -191,9 +203,8 @@ function CreateToken() {
       <>
         <p>This is the token of {name}. Store it now, because it cannot be shown again.</p>
         <Copyable text={t.SecretID} />
-        <p>
-          Programs read it from <code class="mono">DROVER_TOKEN</code>, and the login page accepts it.
-        </p>
+        <p>A pipeline needs these variables. Only the token is secret.</p>
+        <Environment token={t.SecretID} policy={policy} />
       </>
     );
   };
@@ -210,13 +221,14 @@ function InviteUser() {
   const run = async () => {
     const invitation = { Role: "user", User: name, Policies: [policy], TokenTTL: hours * 3600e9 || -1 };
     const i = await write<NewInvitation>("v1/invitations", invitation);
+    const addresses = clientAddresses([`https://${i.Web}`]).map((a) => a.replace(/^https:\/\/|:4646$/g, ""));
+    const base = remoteBase?.href ?? `${i.BrowserURL ?? `https://${i.Web}`}/`;
     return (
       <>
-        <p>Send this command to {name}. It is shown only now, works once, and expires in 24 hours.</p>
-        <Copyable text={`drover login ${i.Web.replace(/:4646$/, "")} --token ${i.Token}`} />
-        <p>
-          After that, <code class="mono">drover ui</code> logs them in to this UI.
-        </p>
+        <p>Send this link to {name}. The invitation is shown only now, works once, and expires in 24 hours.</p>
+        <Copyable text={`${base}ui/#invitation=${i.Token}`} />
+        <p>To accept it on the command line instead:</p>
+        <Copyable text={`drover login ${addresses.join(",")} --token ${i.Token}`} />
       </>
     );
   };

@@ -89,7 +89,7 @@ function Contents({ versions, info }: { versions: VariableMetadata[]; info: Vari
   const readable = allows(info, "read");
   const columns: Column<VariableMetadata>[] = [
     { title: "Version", cell: (v) => (v === latest ? `${v.Version}, current` : v.Version) },
-    { title: "Age", class: "dim", width: "76px", cell: (v) => <Ago at={v.ModifyTime} /> },
+    { title: "Age", class: "dim", width: "84px", cell: (v) => <Ago at={v.ModifyTime} /> },
     {
       title: "Actions",
       hideTitle: true,

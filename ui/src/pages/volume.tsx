@@ -175,7 +175,7 @@ const snapshotColumns: Column<VolumeSnapshot>[] = [
   { title: "Kind", class: "wide", width: "100px", cell: (s) => s.Kind },
   { title: "Nodes", class: "wide", width: "140px", tooltip: nodesOf, cell: nodesOf },
   { title: "Size", class: "wide num", width: "90px", cell: (s) => formatBytes(s.UsedBytes) },
-  { title: "Age", class: "wide num", width: "76px", cell: (s) => <Ago at={s.Time} /> },
+  { title: "Age", class: "wide num", width: "84px", cell: (s) => <Ago at={s.Time} /> },
 ];
 
 function Snapshots({ volume: v }: { volume: VolumeView }) {

@@ -47,9 +47,12 @@ func newTokenCreate(a *cli.App) *cobra.Command {
 		Short: "Create a token",
 		Long: `Create a token and print it with the server addresses and the CA certificate. These
 are the values for DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. With --json and -t,
-they are the fields SecretID, Address and CACert. The secret is shown only once.`,
+they are the fields SecretID, Address and CACert. The secret is shown only once.
+
+For a pipeline, use the policy ci, or ci@NAMESPACE for one namespace. It deploys
+containers, and cannot become root on the nodes.`,
 		Example: "  drover acl token create --name=alice --policy=shop-dev\n" +
-			"  drover acl token create --name=ci --policy=deployer --ttl=720h",
+			"  drover acl token create --name=pipeline --policy=ci --ttl=720h",
 		SuggestFor: []string{"add", "new", "make"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -224,7 +227,8 @@ func writeSelf(w io.Writer, self *api.ACLSelf) error {
 	if !self.Management {
 		permissions = joinOrDash(self.Capabilities)
 	}
-	return cli.WriteKeyValues(w, append(fields, "Namespaces", joinOrDash(self.Namespaces), "May", permissions)...)
+	return cli.WriteKeyValues(w, append(fields, "Namespaces", joinOrDash(self.Namespaces),
+		cli.Header(w, "May", "Capabilities"), permissions)...)
 }
 
 func newTokenDelete(a *cli.App) *cobra.Command {

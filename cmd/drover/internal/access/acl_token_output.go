@@ -19,6 +19,8 @@ type createdToken struct {
 	api.NewACLToken
 	Address string // for DROVER_ADDR: the servers' URLs, separated by commas
 	CACert  string // for DROVER_CACERT, as PEM; empty if the servers do not use the cluster's CA
+	// Namespace is for DROVER_NAMESPACE, if all policies of the token are limited to the same one.
+	Namespace string `json:",omitempty"`
 
 	customCert bool // the servers present an operator-provided certificate
 }
@@ -27,6 +29,10 @@ type createdToken struct {
 // a failed lookup only prints a warning.
 func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.NewACLToken) *createdToken {
 	out := &createdToken{NewACLToken: *t}
+	if scopes := slices.Compact(cli.Names(t.Policies, api.PolicyScope)); len(scopes) == 1 && len(t.Roles) == 0 {
+		out.Namespace = scopes[0]
+	}
+
 	info, err := c.AccessInfo(ctx)
 	if err != nil {
 		fmt.Fprintf(a.Err, "Warning: cannot get the servers' addresses and the CA certificate: %s.\n",
@@ -36,9 +42,7 @@ func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.N
 	var addrs []string
 	if a.Conn != nil { // keep a load balancer or public address: the servers' own addresses may be unreachable
 		addrs = slices.DeleteFunc(slices.Clone(a.Conn.URLs), func(addr string) bool {
-			u, err := url.Parse(addr)
-			return err != nil || u.Scheme != "https" || slices.Contains(info.Addresses, addr) ||
-				u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() || addr != a.AgentURL()
+			return !isRemoteURL(addr) || slices.Contains(info.Addresses, addr) || addr != a.AgentURL()
 		})
 	}
 	out.Address = strings.Join(append(addrs, info.Addresses...), ",")
@@ -46,6 +50,12 @@ func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.N
 		out.CACert = info.CACert
 	}
 	return out
+}
+
+// isRemoteURL reports whether an agent's URL can also work on other machines.
+func isRemoteURL(addr string) bool {
+	u, err := url.Parse(addr)
+	return err == nil && u.Scheme == "https" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback()
 }
 
 // revokeUnprinted deletes a new token whose secret could not be printed, and adds the outcome to cause. The token is
@@ -68,6 +78,9 @@ func writeNewToken(w io.Writer, t *createdToken) error {
 	var text strings.Builder
 	if t.Address != "" {
 		text.WriteString("\nOn another machine, such as a CI runner, also set:\n  DROVER_ADDR=" + t.Address + "\n")
+	}
+	if t.Namespace != "" {
+		text.WriteString("  DROVER_NAMESPACE=" + t.Namespace + "\n")
 	}
 	switch {
 	case t.customCert:

@@ -29,7 +29,7 @@ expires or is revoked.
 
 With --user, the invitation is for a user, who exchanges it for a personal token
 with "drover login". With --namespace, that token is limited to one namespace: the
-policy (developer by default, or deployer or viewer) applies to that namespace and
+policy (developer by default, or ci, deployer or viewer) applies to that namespace and
 also allows reading nodes. The token expires when it has not been used for
 --token-ttl. With --no-renew, it expires that long after the login.
 
@@ -88,10 +88,23 @@ func invite(ctx context.Context, a *cli.App, c *api.Client, req *api.InvitationR
 		return nil
 	}
 	fmt.Fprintf(a.Out, "drover login %s --token %s\n", omitDefaultPort(i.Web, ports.HTTP), i.Token)
+	if i.BrowserURL != "" { // on stderr, because scripts run or parse the output
+		fmt.Fprintf(a.Err, "Or accept it in a browser: %s/ui/#invitation=%s\n", invitationURL(a, i), i.Token)
+	}
 	if i.TokenTTL == 0 && req.TokenTTL == 0 {
 		fmt.Fprintln(a.Err, "Warning: the token will not expire, because not all servers are upgraded.")
 	}
 	return nil
+}
+
+// invitationURL returns the URL at which an invited user is most likely to reach the cluster. It prefers a public host
+// name, and then the address of this command, because a server's own address may be private.
+func invitationURL(a *cli.App, i *api.NewInvitation) string {
+	public := i.BrowserURL != "https://"+i.Web
+	if !public && isRemoteURL(a.AgentURL()) {
+		return a.AgentURL()
+	}
+	return i.BrowserURL
 }
 
 // setTokenTTL translates --token-ttl for the API, where 0 means the default.

@@ -64,19 +64,23 @@ func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, ref string) 
 		var rows [][]string
 		for _, k := range list {
 			rows = append(rows, []string{
-				checkDisplayName(k.Check), k.Service, k.Status, humanize.Time(k.Since), outputCell(k.Output),
+				checkDisplayName(k.Check), k.Service, k.Status, humanize.Time(k.Since), outputCell(k.Status, k.Output),
 			})
 		}
 		return cli.WriteTable(w, "Check|Service|Status|Since|Output", rows)
 	})
 }
 
-// maxCheckCell limits the length of a check's output in a table, in characters. --json prints the full output.
+// maxCheckCell limits a passing check's output in a table, in characters. --json prints the full output.
 const maxCheckCell = 100
 
-// outputCell formats a check's output as a single-line table cell.
-func outputCell(s string) string {
-	return humanize.OrDash(cli.Truncate(strings.Join(strings.Fields(s), " "), maxCheckCell))
+// outputCell formats a check's output as a single-line table cell. That of a failure may end with the fix.
+func outputCell(status, s string) string {
+	limit := state.MaxCheckOutput
+	if status == state.CheckPassing {
+		limit = maxCheckCell
+	}
+	return humanize.OrDash(cli.Truncate(strings.Join(strings.Fields(s), " "), limit))
 }
 
 // writeChecks prints the status of a task's health checks.
@@ -86,7 +90,9 @@ func writeChecks(w io.Writer, checks []state.CheckState) error {
 	}
 	var rows [][]string
 	for _, k := range checks {
-		rows = append(rows, []string{checkDisplayName(k.Name), k.Status, humanize.Time(k.Since), outputCell(k.Output)})
+		rows = append(rows, []string{
+			checkDisplayName(k.Name), k.Status, humanize.Time(k.Since), outputCell(k.Status, k.Output),
+		})
 	}
 	fmt.Fprintln(w)
 	return cli.WriteTable(w, "Check|Status|Since|Output", rows)
@@ -106,7 +112,7 @@ func WriteFailingChecks(w io.Writer, allocs []api.AllocListItem) {
 					titlePrinted = true
 				}
 				fmt.Fprintf(w, "  %s (%s) on %s: %s is %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName,
-					checkDisplayName(k.Name), k.Status, outputCell(k.Output))
+					checkDisplayName(k.Name), k.Status, outputCell(k.Status, k.Output))
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,8 +18,10 @@ import (
 // LogOptions holds the flags of `alloc logs` and `job logs`.
 type LogOptions struct {
 	follow, stderr, stdout, previous bool
-	job, verbose                     bool // `alloc logs` only
-	Task                             string
+	timestamps                       bool
+	job, verbose, allReplicas        bool // `alloc logs` only
+	task                             string
+	stale                            bool // there is no leader
 	tail, lines                      int
 	bytes                            int64
 	since                            cli.SinceFlag
@@ -29,7 +32,8 @@ func (o *LogOptions) AddFlags(fs *pflag.FlagSet) {
 	fs.BoolVarP(&o.follow, "follow", "f", false, "stream new output until the tasks exit")
 	fs.BoolVar(&o.stderr, "stderr", false, "show only standard error")
 	fs.BoolVar(&o.stdout, "stdout", false, "show only standard output")
-	fs.StringVar(&o.Task, "task", "", "show only the logs of this `task`")
+	fs.BoolVar(&o.timestamps, "timestamps", false, "start each line with the time at which it was written, in UTC")
+	fs.StringVar(&o.task, "task", "", "show only the logs of this `task`")
 	fs.IntVar(&o.tail, "tail", 0, "show only the last `N` lines of each stream (default all)")
 	fs.IntVarP(&o.lines, "lines", "n", 0, "same as --tail")
 	fs.Int64VarP(&o.bytes, "bytes", "c", 0, "show only the last `N` bytes of each stream (default all)")
@@ -44,8 +48,8 @@ func (o *LogOptions) Validate() error {
 	return nil
 }
 
-// Streams returns the log streams that the flags select.
-func (o *LogOptions) Streams() []string {
+// streams returns the log streams that the flags select.
+func (o *LogOptions) streams() []string {
 	switch {
 	case o.stderr && !o.stdout:
 		return []string{api.LogStderr}
@@ -55,8 +59,8 @@ func (o *LogOptions) Streams() []string {
 	return []string{api.LogStdout, api.LogStderr}
 }
 
-// Request returns the request for one log stream of a task.
-func (o *LogOptions) Request(id, task, kind string) api.LogsRequest {
+// request returns the request for one log stream of a task.
+func (o *LogOptions) request(id, task, kind string) api.LogsRequest {
 	req := api.LogsRequest{
 		AllocID: id, Task: task, Type: kind, Follow: o.follow, Origin: api.LogFromStart, Tail: max(o.tail, o.lines),
 		Previous: o.previous, Ago: o.since.Ago, Since: o.since.At,
@@ -73,22 +77,24 @@ func NewLogsCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs <allocation|job> [task]",
 		Short: "Print the logs of an allocation",
-		Long: `Print the logs of an allocation's tasks. The tasks' standard output and standard
-error are written to the corresponding streams of this command. If the allocation
-has several tasks, each line is prefixed with the task name.
+		Long: `Print the logs of an allocation's tasks in the order in which the lines were
+written. The tasks' standard output and standard error are written to the
+corresponding streams of this command. If the allocation has several tasks, each
+line is prefixed with the task name.
 
-If you specify a job, its newest running allocation is used, or its newest
-allocation if none is running. Use "drover job logs" to print the logs of all
-allocations.`,
+If you specify a job, "drover logs" reads all its current allocations, including
+those that keep crashing. "drover alloc logs" reads one allocation of the newest
+version, as do --stdout, --stderr, --bytes, --previous and redirecting one stream.`,
 		Example: `  drover alloc logs 8f3c
   drover alloc logs -f --stderr 8f3c web
-  drover alloc logs --tail 20 hello
+  drover alloc logs --timestamps --tail 20 hello
   drover alloc logs --previous --since 1h hello`,
 		Args: cli.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 {
-				o.Task = args[1]
+				o.task = args[1]
 			}
+			o.allReplicas = cmd.Parent() == cmd.Root() && o.interleaves(a) && o.bytes == 0
 			return printLogs(cmd.Context(), a, o, args[0])
 		},
 		ValidArgsFunction: a.CompleteTasks,
@@ -111,37 +117,111 @@ func printLogs(ctx context.Context, a *cli.App, o LogOptions, ref string) error 
 	if err != nil {
 		return err
 	}
-	x, err := a.ResolveAlloc(ctx, c, ref, o.job)
+	allocs, err := o.selectAllocs(ctx, a, c, ref)
 	if err != nil {
 		return err
 	}
-	byJob := x.JobID == ref || !strings.HasPrefix(x.ID, ref)
-	if byJob && !o.previous {
-		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s:\n", humanize.ShortID(x.ID, o.verbose), x.Name, x.NodeName)
+
+	if !o.interleaves(a) && !o.timestamps {
+		return o.printBytes(ctx, a, c, allocs[0])
 	}
-	if o.previous {
-		if x, err = previousOf(ctx, a, c, &o, x); err != nil {
-			return err
-		}
+	return o.printLines(ctx, a, c, allocs)
+}
+
+// interleaves reports whether both streams are printed to the same place. Otherwise a script may be reading one.
+func (o *LogOptions) interleaves(a *cli.App) bool {
+	return len(o.streams()) > 1 && !separateOutputs(a)
+}
+
+// separateOutputs reports whether stdout and stderr go to different files.
+func separateOutputs(a *cli.App) bool {
+	stdout, outIsFile := cli.RawWriter(a.Out).(*os.File)
+	stderr, errIsFile := cli.RawWriter(a.Err).(*os.File)
+	if !outIsFile || !errIsFile {
+		return false
 	}
-	tasks := []string{o.Task}
-	if o.Task == "" && len(x.TaskStates) > 1 {
-		tasks = cli.SortedKeys(x.TaskStates)
+
+	x, xErr := stdout.Stat()
+	y, yErr := stderr.Stat()
+	return xErr == nil && yErr == nil && !os.SameFile(x, y)
+}
+
+// tasksOf returns the selected tasks of an allocation. The name of an only task may be empty.
+func (o *LogOptions) tasksOf(x api.AllocListItem) []string {
+	if o.task == "" && len(x.TaskStates) > 1 {
+		return cli.SortedKeys(x.TaskStates)
 	}
-	m := NewLogMerger(a)
+	return []string{o.task}
+}
+
+// printBytes prints each stream exactly as it was written.
+func (o *LogOptions) printBytes(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem) error {
+	m, tasks := newLogMerger(a), o.tasksOf(x)
 	var streams []logStream
 	for _, task := range tasks {
 		prefix := ""
 		if len(tasks) > 1 {
-			prefix = m.Prefix(task)
+			prefix = m.prefix(task)
 		}
-		for _, kind := range o.Streams() {
+		for _, kind := range o.streams() {
 			streams = append(streams, logStream{
-				req: o.Request(x.ID, task, kind), prefix: prefix, allocID: humanize.ShortID(x.ID, false),
+				req: o.request(x.ID, task, kind), prefix: prefix, allocID: humanize.ShortID(x.ID, false),
 			})
 		}
 	}
 	return m.printAll(ctx, c, o.follow, streams)
+}
+
+// printLines interleaves the lines of allocations of one job.
+func (o *LogOptions) printLines(ctx context.Context, a *cli.App, c *api.Client, allocs []api.AllocListItem) error {
+	first := allocs[0]
+	p := o.LinePrinter(a, first.Namespace, first.JobID)
+	p.retryTimeout, p.Request.Stale = cli.RetryTimeout, o.stale
+	for _, x := range allocs {
+		p.Request.Allocs = append(p.Request.Allocs, x.ID)
+	}
+	if len(allocs) == 1 {
+		p.label = o.taskLabel
+	}
+
+	if o.follow && len(allocs) == 1 {
+		if err := o.checkReadable(ctx, c, first); err != nil {
+			return err
+		}
+	}
+	err := p.Run(ctx, c)
+	switch {
+	case cli.IsNotFound(err) && !p.Printed() && !o.timestamps:
+		fmt.Fprintf(a.Err, "Warning: job %q no longer exists, so the streams are not interleaved\n", first.JobID)
+		return o.printBytes(ctx, a, c, first)
+	case err != nil, o.follow:
+		return err
+	case !p.Printed():
+		return o.checkReadable(ctx, c, first)
+	case p.incomplete && len(allocs) == 1:
+		return fmt.Errorf("lost the connection while reading the logs of %s; try again",
+			humanize.ShortID(first.ID, false))
+	}
+	return nil
+}
+
+// taskLabel returns the task of a line if several are printed.
+func (o *LogOptions) taskLabel(line api.LogLine) string {
+	if o.task == "" && strings.HasSuffix(line.Name, " "+line.Task) {
+		return line.Task
+	}
+	return ""
+}
+
+// checkReadable returns the reason why an allocation's log cannot be read. A job's merged log only omits it.
+func (o *LogOptions) checkReadable(ctx context.Context, c *api.Client, x api.AllocListItem) error {
+	req := o.request(x.ID, o.tasksOf(x)[0], api.LogStdout)
+	req.Follow, req.Tail = false, 1
+	err := c.LogFrames(ctx, req, func(api.StreamFrame) error { return nil })
+	if o.follow && ctx.Err() != nil {
+		return nil // an interrupt is the normal way to stop following
+	}
+	return err
 }
 
 // previousOf returns the allocation that holds the logs of the previous run. That is x itself if a task has restarted,
@@ -149,13 +229,9 @@ func printLogs(ctx context.Context, a *cli.App, o LogOptions, ref string) error 
 func previousOf(
 	ctx context.Context, a *cli.App, c *api.Client, o *LogOptions, x api.AllocListItem,
 ) (api.AllocListItem, error) {
-	for name, t := range x.TaskStates {
-		if t.Restarts > 0 && (o.Task == "" || o.Task == name) {
-			if o.Task == "" && len(x.TaskStates) > 1 {
-				o.Task = name // other tasks may have no previous run
-			}
-			return x, nil
-		}
+	if name := restartedTask(x, o.task); name != "" {
+		o.task = name // other tasks may have no previous run
+		return x, nil
 	}
 	if x.PreviousAllocation == "" {
 		return x, fmt.Errorf("allocation %s has no previous logs: it has not restarted and did not replace another "+
@@ -163,7 +239,7 @@ func previousOf(
 			humanize.ShortID(x.ID, false))
 	}
 	o.previous = false
-	prev, err := c.FindAllocation(ctx, x.PreviousAllocation, api.QueryOptions{Namespace: x.Namespace})
+	prev, err := c.FindAllocation(ctx, x.PreviousAllocation, api.QueryOptions{Namespace: x.Namespace, Stale: o.stale})
 	if err == nil {
 		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s, which was replaced by %s:\n",
 			humanize.ShortID(prev.ID, false), prev.Name, prev.NodeName, humanize.ShortID(x.ID, false))

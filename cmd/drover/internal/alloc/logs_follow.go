@@ -23,6 +23,9 @@ var errLogGap = errors.New("the resumed log stream has a gap")
 type logFollower struct {
 	req          api.LogsRequest
 	to           io.Writer
+	warn         func(note string)
+	fromCopy     bool  // the first stream was a server's copy
+	resumed      bool  // the first stream has failed
 	opened       bool  // a stream has been opened at least once
 	printed      int64 // offset after the last byte written; 0 before the first write
 	writeErr     error // error from the last write
@@ -33,7 +36,12 @@ type logFollower struct {
 func (f *logFollower) run(ctx context.Context, c *api.Client, allocID string) error {
 	start, ago := time.Now(), f.req.Ago
 	for {
+		failingSince := f.failingSince
 		err := c.LogFrames(ctx, f.req, f.write)
+		if errors.Is(err, api.ErrUnreachable) { // a copy that write has refused does not end the outage
+			f.failingSince = failingSince
+		}
+
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return nil
@@ -50,6 +58,7 @@ func (f *logFollower) run(ctx context.Context, c *api.Client, allocID string) er
 		if pause.For(ctx, cli.RetryInterval) != nil {
 			return nil
 		}
+		f.resumed = true
 		f.req.Tail = 0
 		f.req.Origin = api.LogFromStart
 		f.req.Offset = 0
@@ -66,11 +75,20 @@ func (f *logFollower) run(ctx context.Context, c *api.Client, allocID string) er
 
 func (f *logFollower) write(frame api.StreamFrame) error {
 	f.opened, f.failingSince = true, time.Time{}
+	switch {
+	case frame.Note == "":
+	case !f.resumed:
+		f.fromCopy = true
+		f.warn(frame.Note)
+	case !f.fromCopy: // wait for the node, because a copy may have gaps
+		return api.NewError(api.CodeUnreachable, "read a server's copy without --follow", "its node does not respond")
+	}
+
 	start := frame.Offset - int64(len(frame.Data))
 	if frame.Offset <= f.printed {
 		return nil
 	}
-	if f.printed > 0 && start > f.printed && f.req.Origin == api.LogFromEnd {
+	if f.resumed && f.printed > 0 && start > f.printed && f.req.Origin == api.LogFromEnd {
 		return errLogGap
 	}
 	_, f.writeErr = f.to.Write(frame.Data[max(0, f.printed-start):])

@@ -1,6 +1,7 @@
 package alloc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,34 +20,45 @@ type logStream struct {
 	allocID string // short allocation ID for error messages
 }
 
-// LogMerger interleaves several log streams line by line.
-type LogMerger struct {
-	App       *cli.App
+// logMerger interleaves several log streams line by line.
+type logMerger struct {
+	app       *cli.App
 	mu        sync.Mutex
-	Out       io.Writer
+	out, err  io.Writer
 	nextColor int
+	firstNote string
 }
 
-// NewLogMerger returns a LogMerger that prints to the output of a.
-func NewLogMerger(a *cli.App) *LogMerger { return &LogMerger{App: a, Out: a.ByteStream(a.Out)} }
+// newLogMerger returns a logMerger that prints to the output of a.
+func newLogMerger(a *cli.App) *logMerger {
+	return &logMerger{app: a, out: a.ByteStream(a.Out), err: a.ByteStream(a.Err)}
+}
+
+// writer returns the destination of a task's stdout or stderr.
+func (m *logMerger) writer(kind string) io.Writer {
+	if kind == api.LogStderr {
+		return m.err
+	}
+	return m.out
+}
 
 // prefixColors returns ANSI color codes that are readable on light and dark backgrounds.
 func prefixColors() []string {
 	return []string{"36", "33", "32", "35", "34", "96", "93", "92", "95", "94"}
 }
 
-// Prefix returns the prefix for the lines of a stream. Each stream gets a color if colors are enabled.
-func (m *LogMerger) Prefix(name string) string {
+// prefix returns the prefix for the lines of a stream. Each stream gets a color if colors are enabled.
+func (m *logMerger) prefix(name string) string {
 	all := prefixColors()
 	color := all[m.nextColor%len(all)]
 	m.nextColor++
 	// lines are not escaped when the output is a pipe
-	return termtext.Escape(cli.Colorize(m.App.Out, color, cli.OneLine(name)+" | "))
+	return termtext.Escape(cli.Colorize(m.app.Out, color, cli.OneLine(name)+" | "))
 }
 
 // printAll prints every stream, concurrently in follow mode and sequentially otherwise. In follow mode, cancellation of
 // ctx is not an error.
-func (m *LogMerger) printAll(ctx context.Context, c *api.Client, follow bool, streams []logStream) error {
+func (m *logMerger) printAll(ctx context.Context, c *api.Client, follow bool, streams []logStream) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(streams))
 	for i, s := range streams {
@@ -78,25 +90,32 @@ func uniqueErrors(errs []error) []error {
 }
 
 // printStream prints one stream until it ends.
-func (m *LogMerger) printStream(ctx context.Context, c *api.Client, s logStream) error {
-	to := m.Out
-	if s.req.Type == api.LogStderr {
-		to = m.App.ByteStream(m.App.Err)
-	}
-	w := &prefixWriter{merger: m, to: to, prefix: s.prefix}
+func (m *logMerger) printStream(ctx context.Context, c *api.Client, s logStream) error {
+	w := &prefixWriter{merger: m, to: m.writer(s.req.Type), prefix: s.prefix}
 	defer w.finish()
+	f := &logFollower{req: s.req, to: w, warn: m.warn}
 	if s.req.Follow {
-		return (&logFollower{req: s.req, to: w}).run(ctx, c, s.allocID)
+		return f.run(ctx, c, s.allocID)
 	}
-	body, err := c.Logs(ctx, s.req)
-	if err != nil {
+
+	err := c.LogFrames(ctx, s.req, f.write)
+	switch {
+	case !f.opened:
 		return err
-	}
-	defer func() { _ = body.Close() }() // read-only, so the error is irrelevant
-	if _, err = io.Copy(w, body); err != nil && ctx.Err() == nil {
+	case err != nil && ctx.Err() == nil:
 		return fmt.Errorf("lost the connection while reading the logs of %s: %w; try again", s.allocID, err)
 	}
 	return nil
+}
+
+// warn prints a note about a server's copy of a log. Every stream starts with the same note, which is printed once.
+func (m *logMerger) warn(note string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if note != m.firstNote {
+		fmt.Fprintf(m.app.Err, "Warning: %s\n", note)
+	}
+	m.firstNote = cmp.Or(m.firstNote, note)
 }
 
 // MaxLogLine limits how many bytes of an incomplete line are buffered.
@@ -104,7 +123,7 @@ const MaxLogLine = 64 << 10
 
 // prefixWriter writes complete lines with a prefix. If the prefix is empty, it passes data through unbuffered.
 type prefixWriter struct {
-	merger  *LogMerger
+	merger  *logMerger
 	to      io.Writer
 	prefix  string
 	pending []byte

@@ -24,7 +24,12 @@ func WriteExplanation(w io.Writer, e *state.Explanation) error {
 }
 
 func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
-	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, g.Placed, humanize.Plural(g.Wanted, "allocation"))
+	placed := max(0, min(g.Placed, g.Wanted-g.Unplaced)) // g.Placed includes those that are being replaced
+	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, placed, humanize.Plural(g.Wanted, "allocation"))
+	if old := g.Placed - placed; old > 0 {
+		fmt.Fprintf(w, " (plus %d to be replaced or stopped)", old)
+	}
+
 	switch {
 	case g.Unplaced == 0:
 		fmt.Fprintf(w, "; %d of %s could run another\n", g.NodesFeasible, humanize.Plural(g.NodesEvaluated, "node"))

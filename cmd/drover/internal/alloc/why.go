@@ -29,7 +29,7 @@ Notes list what has changed since the placement.`,
 		SuggestFor: []string{"explain"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showAllocWhy(cmd.Context(), r, args[0], s)
+			return ShowWhy(cmd.Context(), r, args[0], s)
 		},
 		ValidArgsFunction: a.CompleteAllocs,
 	}
@@ -38,7 +38,8 @@ Notes list what has changed since the placement.`,
 	return cmd
 }
 
-func showAllocWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
+// ShowWhy explains the placement of an allocation.
+func ShowWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
 	c, err := r.App.Client()
 	if err != nil {
 		return err

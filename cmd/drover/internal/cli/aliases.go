@@ -21,19 +21,24 @@ func synonyms() map[string][]string {
 // Aliases returns the additional aliases of individual commands.
 func Aliases() map[string][]string {
 	return map[string][]string{
-		"status":                   {"list", "ls"},
-		"job status":               {"list", "ls"},
-		"job allocs":               {"ps"},
-		"job stop":                 {"delete", "rm", "remove"}, // these imply --purge
-		"alloc status":             {"list", "ls", "inspect"},
-		"node status":              {"list", "ls", "inspect"},
-		"server members":           {"list", "ls"},
-		"volume status":            {"inspect"},
-		"var purge":                {"delete", "rm", "remove"},
-		"invite revoke":            {"delete", "rm", "remove"},
-		"context show":             {"inspect"},
-		"acl token delete":         {"revoke"},
-		"operator raft list-peers": {"list", "ls"},
+		"status":                    {"list", "ls"},
+		"job status":                {"list", "ls"},
+		"job allocs":                {"ps"},
+		"job stop":                  {"delete", "rm", "remove"}, // these imply --purge
+		"alloc status":              {"list", "ls", "inspect"},
+		"node status":               {"list", "ls", "inspect"},
+		"server members":            {"list", "ls"},
+		"volume status":             {"inspect"},
+		"var purge":                 {"delete", "rm", "remove"},
+		"invite revoke":             {"delete", "rm", "remove"},
+		"job tag unset":             {"delete", "rm", "remove"},
+		"job advice":                {"recommendations"},
+		"node room":                 {"capacity"},
+		"server wanted":             {"count"},
+		"operator raft remove-peer": {"delete", "rm", "remove"},
+		"context show":              {"inspect"},
+		"acl token delete":          {"revoke"},
+		"operator raft list-peers":  {"list", "ls"},
 	}
 }
 

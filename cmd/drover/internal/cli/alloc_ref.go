@@ -21,10 +21,23 @@ func (a *App) ResolveAlloc(ctx context.Context, c *api.Client, word string, only
 	})
 }
 
+// ResolveAlloc is like App.ResolveAlloc, but reads from any server if there is no leader.
+func (r *Query) ResolveAlloc(ctx context.Context, c *api.Client, word string, onlyJob bool) (api.AllocListItem, error) {
+	return Find(ctx, r, api.QueryOptions{}, word, allocFinder(c, onlyJob))
+}
+
 // AllocFinder returns a lookup function for Find that resolves names like ResolveAlloc, but allows stale reads.
 func AllocFinder(c *api.Client) func(context.Context, string, api.QueryOptions) (api.AllocListItem, error) {
+	return allocFinder(c, false)
+}
+
+func allocFinder(
+	c *api.Client, onlyJob bool,
+) func(context.Context, string, api.QueryOptions) (api.AllocListItem, error) {
 	return func(ctx context.Context, word string, q api.QueryOptions) (api.AllocListItem, error) {
-		return resolveAlloc(ctx, c, word, false, q, func() (api.JobListItem, error) { return c.FindJob(ctx, word, q) })
+		return resolveAlloc(ctx, c, word, onlyJob, q, func() (api.JobListItem, error) {
+			return c.FindJob(ctx, word, q)
+		})
 	}
 }
 

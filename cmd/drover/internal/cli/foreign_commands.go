@@ -11,14 +11,16 @@ func ForeignCommands() map[string]string {
 			"<node>` also migrates its allocations"
 		volumes   = "create a volume with `drover volume create <name>`, and reference it in a job's volume block"
 		bootstrap = "`drover up` creates a cluster and prints the command that joins other machines to it"
-		rollout   = "`drover deployment status <job>` shows the progress of a deployment, `drover job revert <job> " +
-			"<version>` rolls it back"
+		rollout   = "`drover deployment status <job>` shows the progress of a deployment, `drover job revert <job>` " +
+			"rolls it back"
 		file = "edit the job file, preview the change with `drover job plan <file>`, and apply it with `drover " +
 			"job run <file>`"
 		network = "a job's network block configures the ports and addresses of its allocations, see `drover explain " +
 			"network`"
 		meta = "a node's class, pool and metadata are set in its agent configuration, see `drover node status -v " +
 			"<node>`"
+		backup = "`drover operator snapshot save <file>` backs up the cluster's state, `drover volume export <name>` " +
+			"the data of a volume"
 	)
 	return map[string]string{
 		"drain": drain, "cordon": drain,
@@ -41,6 +43,12 @@ func ForeignCommands() map[string]string {
 		"pull":   "nodes pull images automatically when a task needs them",
 		"push":   "`docker save <image> | drover image import -` distributes an image to all nodes",
 		"build":  "`docker save <image> | drover image import -` distributes an image to all nodes",
+
+		"drover backup": backup, "operator backup": backup, "volume backup": backup,
+		"drover upgrade": "install the new binary and restart the agent on one machine at a time, servers first; " +
+			"`drover server members` shows their versions",
+		"logout": "`drover context delete <name>` removes a saved login, `drover acl token delete <name>` revokes " +
+			"its token",
 
 		"whoami": "`drover acl token self` shows your identity and permissions",
 		"tls":    "the cluster issues its own certificates, see `drover operator ca status`",

@@ -178,8 +178,9 @@ type List[T any] struct {
 // Column is one column of a List.
 type Column[T any] struct {
 	Header    string
-	Wide      bool // only shown with -o wide
-	DropOrder int  // a narrow terminal drops the highest value first; 0 is never dropped
+	Title     string // replaces Header on a terminal
+	Wide      bool   // only shown with -o wide
+	DropOrder int    // a narrow terminal drops the highest value first; 0 is never dropped
 	Cell      func(T) string
 	Time      func(T) int64 // replaces Cell with a time in Unix nanoseconds, shown as an age
 }
@@ -219,7 +220,7 @@ func (l List[T]) WriteTable(w io.Writer, wide bool) error {
 	var dropOrder []int
 	for _, c := range l.Columns {
 		if wide || !c.Wide {
-			headers = append(headers, c.Header)
+			headers = append(headers, Header(w, c.Header, c.Title))
 			dropOrder = append(dropOrder, c.DropOrder)
 		}
 	}

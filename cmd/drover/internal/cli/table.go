@@ -41,6 +41,14 @@ func Colorize(w io.Writer, code, text string) string {
 	return termtext.Control("\033["+code+"m") + text + termtext.Control("\033[0m")
 }
 
+// Header returns the header of a column or field that has a clearer title on a terminal. Scripts get the stable one.
+func Header(w io.Writer, stable, title string) string {
+	if s, ok := w.(*Screen); ok && s.terminal && title != "" {
+		return title
+	}
+	return stable
+}
+
 // statusColumns lists the columns whose cells are colored.
 const statusColumns = "|Status|State|Client Status|Eligibility|Healthy|Desired|"
 
@@ -125,8 +133,12 @@ func dropColumns(headers []string, rows [][]string, dropOrder []int, limit int) 
 		total, drop := -columnGap, 0
 		for i, head := range headers {
 			width := utf8.RuneCountInString(head)
+			readable := readableColumnWidth
+			if head == "Condition" { // its end matters most, as in "serving v3; v4 failed"
+				readable *= 2
+			}
 			for _, r := range rows {
-				width = max(width, minCellWidth(r[i], readableColumnWidth))
+				width = max(width, minCellWidth(r[i], readable))
 			}
 			total += width + columnGap
 			if dropOrder[i] > dropOrder[drop] {

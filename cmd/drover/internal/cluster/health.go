@@ -73,9 +73,12 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 	} else if o.Allocs.Running < o.Allocs.Wanted {
 		summary = "Allocations are starting, no problems so far"
 	}
-	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", summary, o.Allocs.Running, humanize.Plural(o.Allocs.Wanted,
-		"allocation"),
-		humanize.Plural(o.Nodes.Ready, "node"))
+	separator := ":"
+	if len(causes) > 0 && o.Allocs.Running >= o.Allocs.Wanted {
+		separator = ", listed below." // the count is not the problem
+	}
+	fmt.Fprintf(w, "%s%s %d of %s running on %s.\n", summary, separator, o.Allocs.Running,
+		humanize.Plural(o.Allocs.Wanted, "allocation"), humanize.Plural(o.Nodes.Ready, "node"))
 
 	for _, p := range causes {
 		writeProblem(w, "", p)
@@ -96,7 +99,7 @@ func writeProblem(w io.Writer, prefix string, p *state.Problem) {
 		fmt.Fprintf(w, " (started %s)", humanize.Ago(p.Since, time.Now()))
 	}
 	fmt.Fprintln(w)
-	writeDetails(w, "  ", p, nil)
+	writeDetails(w, "  ", p, &state.Problem{})
 }
 
 func writeConsequences(w io.Writer, cause *state.Problem, consequences []*state.Problem) {
@@ -105,18 +108,21 @@ func writeConsequences(w io.Writer, cause *state.Problem, consequences []*state.
 	}
 	for _, p := range consequences {
 		fmt.Fprintf(w, "  - %s\n", cli.OneLine(headline(p)))
-		writeDetails(w, "    ", p, cause.Suggestions)
+		writeDetails(w, "    ", p, cause)
 	}
 }
 
-// writeDetails writes what follows a problem's headline, without the suggestions that were already shown.
-func writeDetails(w io.Writer, indent string, p *state.Problem, shown []state.Suggested) {
+// writeDetails writes what follows a problem's headline, without what was already shown for its cause.
+func writeDetails(w io.Writer, indent string, p, cause *state.Problem) {
 	fmt.Fprintf(w, "%s%s\n", indent, cli.OneLine(alloc.SimplifyCheckNames(p.Why)))
 	for _, line := range p.Tail {
 		fmt.Fprintf(w, "%s  %s\n", indent, line)
 	}
+	if c := p.JobCondition.Summary; c != "" && p.Subject != cause.Subject {
+		fmt.Fprintf(w, "%sCondition: %s\n", indent, cli.OneLine(c))
+	}
 	for _, s := range p.Suggestions {
-		if !slices.Contains(shown, s) {
+		if !slices.Contains(cause.Suggestions, s) {
 			fmt.Fprintf(w, "%s%s: %s\n", indent, s.Text, s.Command)
 		}
 	}

@@ -43,7 +43,7 @@ func TestHealthShowsConsequencesBeneathTheirCause(t *testing.T) {
 		{ID: "b", Cause: "a", Subject: state.Subject{Name: "db"}, What: "is lost", Why: "B.", Suggestions: remove},
 		{ID: "c", Subject: state.Subject{Name: "web"}, What: "crashes", Why: "C."},
 	}}
-	const want = `2 problems: 0 of 0 allocations running on 0 nodes.
+	const want = `2 problems, listed below. 0 of 0 allocations running on 0 nodes.
 
 Node n1 is down
   A.

@@ -173,7 +173,8 @@ func nodeUsageColumns() []cli.Column[nodeUsage] {
 		{Header: "CPU", Cell: statsCell(func(h *api.HostStats) string { return fmt.Sprintf("%.1f%%", h.CPUPercent) })},
 		{Header: "Load", Cell: statsCell(func(h *api.HostStats) string { return fmt.Sprintf("%.2f", h.Load1) })},
 		{Header: "Memory", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemUsed) })},
-		{Header: "Of", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemTotal) })},
+		{Header: "Of", Title: "Total",
+			Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemTotal) })},
 		{Header: "Disk", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.DiskUsed) })},
 		{Header: "Of Disk", Wide: true, Cell: statsCell(func(h *api.HostStats) string {
 			return humanize.Bytes(h.DiskTotal)
@@ -315,7 +316,7 @@ func workloadColumns() []cli.Column[workloadUsage] {
 	return []cli.Column[workloadUsage]{
 		{Header: "CPU", Cell: func(u workloadUsage) string { return alloc.FormatCPU(u.CpuStats) }},
 		{Header: "Memory", Cell: func(u workloadUsage) string { return humanize.Bytes(u.MemoryStats.Usage) }},
-		{Header: "Of", Cell: func(u workloadUsage) string {
+		{Header: "Of", Title: "Limit", Cell: func(u workloadUsage) string {
 			if u.MemoryStats.Limit == 0 {
 				return "-"
 			}

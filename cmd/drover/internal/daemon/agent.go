@@ -127,15 +127,20 @@ func printBanner(a *cli.App, cfg config.Config, ag *agent.Agent) {
 	if cfg.Dev {
 		mode += " (development)"
 	}
+	ui := ag.URL() + "/ui/"
+	if ag.Secured() {
+		ui += "  (log in with: drover ui)"
+	}
 	fmt.Fprintf(w, `Drover %s
 
         Node  %s  (%s)
         Mode  %s
          API  %s
+          UI  %s
        Peers  %s
       Gossip  %s
         Data  %s
-`, name, cfg.Name, ag.NodeID(), mode, ag.URL(), peer, gossip, cfg.DataDir)
+`, name, cfg.Name, ag.NodeID(), mode, ag.URL(), ui, peer, gossip, cfg.DataDir)
 	if addr := ag.NomadAddr(); addr != "" {
 		fmt.Fprintf(w, "       Nomad  http://%s  (for Nomad API clients)\n", addr)
 	}

@@ -220,6 +220,8 @@ func (s *supervisor) reload() {
 	if err != nil {
 		return // the agent has logged the error
 	}
+
+	cfg.Secure = s.agent.Secured() // a member gets its role and its peers from its keys, not from the files
 	for _, w := range append(warnings, cfg.Warnings()...) {
 		s.log.Warn("configuration", "warning", w)
 	}

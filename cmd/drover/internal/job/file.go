@@ -116,16 +116,16 @@ func applyNamespace(job *state.Job, namespace string) error {
 func (f *FileOptions) arguments() []string {
 	var out []string
 	for _, name := range f.varFiles {
-		out = append(out, "-var-file", humanize.ShellQuote(name))
+		out = append(out, "--var-file", humanize.ShellQuote(name))
 	}
 	for _, v := range f.vars {
-		out = append(out, "-var", humanize.ShellQuote(v))
+		out = append(out, "--var", humanize.ShellQuote(v))
 	}
 	if f.json && !f.out.JSON {
 		out = append(out, "-json")
 	}
 	if !f.strict {
-		out = append(out, "-hcl2-strict=false")
+		out = append(out, "--hcl2-strict=false")
 	}
 	return out
 }

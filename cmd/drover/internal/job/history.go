@@ -93,7 +93,7 @@ func onlyVersion(history []jobVersion, version uint64) []jobVersion {
 
 func writeHistory(w io.Writer, history []jobVersion, diffs, full bool) error {
 	if !diffs && !full {
-		header := "Version|Newest|Submit Date|Groups|Deployment|Reason|Tag"
+		header := "Version|" + cli.Header(w, "Newest", "Current") + "|Submit Date|Groups|Deployment|Reason|Tag"
 		hasSubmitter := slices.ContainsFunc(history, func(v jobVersion) bool { return submitterFields(v.Job) != nil })
 		if hasSubmitter {
 			header += "|Submitted By"

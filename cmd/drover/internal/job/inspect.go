@@ -64,13 +64,17 @@ func NewInspectCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// writeSubmission prints the job file from which a version was submitted. It prints the input variables to standard
-// error.
+// writeSubmission prints the job file from which a version was submitted.
 func writeSubmission(ctx context.Context, a *cli.App, c *api.Client, job *state.Job) error {
 	text, _, err := c.JobSubmission(ctx, job.ID, job.Version, api.QueryOptions{Namespace: job.Namespace})
 	if err != nil {
 		return err
 	}
+	return writeSource(a, &text.Submission)
+}
+
+// writeSource prints a job file, and its input variables to standard error.
+func writeSource(a *cli.App, text *state.Submission) error {
 	source := strings.TrimRight(text.Source, "\n") + "\n"
 	if _, err := io.WriteString(a.Out, strings.ReplaceAll(source, "\r\n", termtext.Control("\r\n"))); err != nil {
 		return err
@@ -79,10 +83,10 @@ func writeSubmission(ctx context.Context, a *cli.App, c *api.Client, job *state.
 		fmt.Fprintln(a.Err, `Warning: the file contains control characters, which are shown as \uXXXX.`)
 	}
 	if text.Variables != "" {
-		fmt.Fprintf(a.Err, "The job was submitted with this -var-file:\n%s", text.Variables)
+		fmt.Fprintf(a.Err, "The job was submitted with this --var-file:\n%s", text.Variables)
 	}
 	for _, name := range slices.Sorted(maps.Keys(text.VariableFlags)) {
-		fmt.Fprintf(a.Err, "The job was submitted with -var %s\n",
+		fmt.Fprintf(a.Err, "The job was submitted with --var %s\n",
 			humanize.ShellQuote(name+"="+text.VariableFlags[name]))
 	}
 	return nil

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -33,14 +34,16 @@ func jobList(allNamespaces bool) cli.List[api.JobListItem] {
 		Columns: []cli.Column[api.JobListItem]{
 			{Header: "ID", Cell: func(j api.JobListItem) string { return j.ID }},
 			{Header: "Namespace", Wide: !allNamespaces, Cell: func(j api.JobListItem) string { return j.Namespace }},
-			{Header: "Type", DropOrder: 1, Cell: jobType},
-			{Header: "Priority", DropOrder: 2, Cell: func(j api.JobListItem) string {
+			{Header: "Type", DropOrder: 2, Cell: jobType},
+			{Header: "Priority", DropOrder: 3, Cell: func(j api.JobListItem) string {
 				return strconv.Itoa(j.Priority)
 			}},
 			{Header: "Status", Cell: func(j api.JobListItem) string {
 				return formatJobStatus(withSleep(j.Status, j.JobSummary), j.Stop, queuedCount(j.JobSummary))
 			}},
-			{Header: "Submit Date", Cell: func(j api.JobListItem) string { return humanize.Time(j.SubmitTime) }},
+			{Header: "Submit Date", DropOrder: 1, Cell: func(j api.JobListItem) string {
+				return humanize.Time(j.SubmitTime)
+			}},
 			{Header: "Version", Wide: true, Cell: func(j api.JobListItem) string {
 				return strconv.FormatUint(j.Version, 10)
 			}},
@@ -63,6 +66,7 @@ func jobList(allNamespaces bool) cli.List[api.JobListItem] {
 			{Header: "Restarts", Cell: func(j api.JobListItem) string {
 				return strconv.Itoa(sumGroups(j.JobSummary, func(g api.GroupSummary) int { return g.Restarts }))
 			}},
+			{Header: "Condition", Cell: func(j api.JobListItem) string { return formatCondition(j.JobSummary) }},
 		},
 	}
 }
@@ -84,6 +88,10 @@ func formatJobStatus(status string, stopped bool, unplaced int) string {
 		return fmt.Sprintf("%s (%d not placed)", status, unplaced)
 	}
 	return status
+}
+
+func formatCondition(s api.JobSummary) string {
+	return cmp.Or(s.Condition.Summary, "(needs a server upgrade)")
 }
 
 // sumGroups returns the sum of one count over all task groups.

@@ -16,19 +16,27 @@ import (
 
 // MonitorOptions holds the flags of commands that change a job and then monitor its allocations.
 type MonitorOptions struct {
-	detach  bool
-	verbose bool
-	Timeout time.Duration
-	Pruned  []state.JobKey // jobs that the same change stopped, whose resources are about to be free
-	flags   *pflag.FlagSet
+	detach   bool
+	verbose  bool
+	FailFast bool // fail the deployment at an error that waiting does not fix
+	Timeout  time.Duration
+	Pruned   []state.JobKey // jobs that the same change stopped, whose resources are about to be free
+	flags    *pflag.FlagSet
 }
 
-// AddFlags registers the flags on cmd.
+// AddFlags registers the flags on cmd. The current value of FailFast is its default.
 func (f *MonitorOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.detach, "detach", false, "exit without monitoring the allocations")
 	cmd.Flags().DurationVar(&f.Timeout, "timeout", 5*time.Minute,
 		"maximum time to monitor the allocations; unless set, a deployment is monitored until it finishes")
 	cmd.Flags().BoolVarP(&f.verbose, "verbose", "v", false, "show full IDs")
+	cmd.Flags().BoolVar(&f.FailFast, "fail-fast", f.FailFast,
+		"fail the deployment and exit with 1 at a permanent error or a crash loop")
+	for _, unmonitored := range []string{"detach", "json", "template"} {
+		if cmd.Flags().Lookup(unmonitored) != nil {
+			cmd.MarkFlagsMutuallyExclusive("fail-fast", unmonitored)
+		}
+	}
 	f.flags = cmd.Flags()
 }
 
@@ -55,7 +63,7 @@ func (f *MonitorOptions) Monitor(
 	m := &versionMonitor{
 		jobWatcher: newJobWatcher(a, c, resp.Namespace, resp.ID), version: resp.Version,
 		versions: map[uint64]*state.Job{},
-		finished: resp.FinishedAt != 0, pruned: f.Pruned,
+		finished: resp.FinishedAt != 0, pruned: f.Pruned, failFast: f.FailFast,
 	}
 	m.verbose = f.verbose
 	m.changeIndex = resp.Index

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -87,6 +88,15 @@ func (m *versionMonitor) awaitingAutoRevert() bool {
 	return time.Now().Before(m.revertDeadline)
 }
 
+// awaitsRollback reports whether a reverted version has allocations that the scheduler has not stopped yet. They may
+// run beside those that fill every slot.
+func (m *versionMonitor) awaitsRollback() bool {
+	o := observation{systemPlan: m.systemPlan}
+	return m.revertReason != "" && slices.ContainsFunc(m.allocs, func(x api.AllocListItem) bool {
+		return shouldRun(x) && !m.runsVersion(x) && !o.onUntargetedNode(x)
+	})
+}
+
 // detectAutoRevert reports whether the monitored version failed and the leader reverted it. If so, it prints the
 // failure and switches to monitoring the new version.
 func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
@@ -99,7 +109,7 @@ func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
 	}
 	for _, d := range all {
 		if d.JobVersion == m.version && d.Status == state.RolloutFailed {
-			m.revertReason = d.StatusDescription
+			m.revertReason = cmp.Or(m.failReason, d.StatusDescription)
 			_ = m.printf("Version %d failed: %s\n", m.version, alloc.SimplifyCheckNames(m.revertReason))
 			m.writeCrashOutput(ctx)
 			_ = m.printf("Registered version %d: %s.\n", m.job.Version, m.job.Reason)
@@ -114,21 +124,10 @@ func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
 // task, if any.
 func (m *versionMonitor) writeCrashOutput(ctx context.Context) {
 	for _, x := range m.allocs {
-		if x.JobVersion != m.version || !slices.ContainsFunc(slices.Collect(maps.Values(x.TaskStates)), hasCrashed) {
-			continue
+		if x.JobVersion == m.version && slices.ContainsFunc(slices.Collect(maps.Values(x.TaskStates)), hasCrashed) {
+			m.printCrash(ctx, x)
+			return
 		}
-		row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
-		if err != nil {
-			return // the failure is reported without the output
-		}
-		last := &alloc.Crash{Name: x.Name, Tasks: map[string]*state.CrashTail{}}
-		for name, ts := range row.TaskStates {
-			if ts.Crash != nil {
-				last.Tasks[name] = ts.Crash
-			}
-		}
-		last.Print(m.app.Out)
-		return
 	}
 }
 
@@ -138,7 +137,7 @@ func hasCrashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
 // finishFailedDeployment reports why the deployment failed and which versions have healthy allocations.
 func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProgress) error {
 	if m.revertReason == "" {
-		reason := alloc.SimplifyCheckNames(m.job.Rollout.Description)
+		reason := alloc.SimplifyCheckNames(cmp.Or(m.failReason, m.job.Rollout.Description))
 		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
 			return err
 		}
@@ -184,7 +183,9 @@ func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) 
 	for _, x := range m.allocs {
 		if alloc.IsHealthy(x) && !x.Canary {
 			v := x.JobVersion
-			if older := m.versions[v]; older != nil && upToDate(older, m.job, x.TaskGroup) {
+			if len(m.condition.Serving) == 1 {
+				v = m.condition.Serving[0]
+			} else if older := m.versions[v]; older != nil && upToDate(older, m.job, x.TaskGroup) {
 				v = m.job.Version // the current version retains this allocation
 			}
 			healthy[v]++

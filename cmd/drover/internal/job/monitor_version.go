@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,15 +32,26 @@ type versionMonitor struct {
 	revertReason   string                // why the original version failed, if it was reverted
 	waitReason     string                // the dependency wait that was last reported
 	pruned         []state.JobKey        // see MonitorOptions.Pruned
+	condition      state.JobCondition    // after an update; older servers have none
+	createIndex    uint64                // of the job, whose versions start again if it is purged
+
+	failFast   bool
+	faultSince map[string]time.Time // when each current fault was first seen
+	failReason string               // why this monitor failed the deployment; older servers do not store it
 }
 
 // run prints progress until the version reaches an outcome.
 func (m *versionMonitor) run(ctx context.Context) error {
+	m.onCrash = func(x api.AllocListItem) { m.printCrash(ctx, x) }
+
 	var wait time.Duration
 	for {
 		allocs, err := m.poll(ctx, wait)
 		if err != nil {
 			return m.abort(ctx, err, m.detachMessage())
+		}
+		if m.createIndex = cmp.Or(m.createIndex, m.job.CreateIndex); m.createIndex != m.job.CreateIndex {
+			return m.finishSuperseded()
 		}
 		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) {
 			return m.finishSuperseded()
@@ -49,6 +61,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		}
 		m.summaryOnly = totalCount(m.job) > cli.ManyAllocs || m.systemPlan != nil && len(allocs) > cli.ManyAllocs
 		m.printAllocs(allocs)
+		m.printCauses()
 		m.printDependencyWait()
 		m.printPaused()
 		m.extendTimeout()
@@ -58,8 +71,16 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		groups := obs.count()
 		total := sum(groups)
 		m.progress(total.bar(20) + " " + total.summary())
+
 		var result outcome
-		if result, wait = m.evaluate(ctx, groups, total); result != outcomeInProgress {
+		result, wait = m.evaluate(ctx, groups, total)
+		if m.failFast {
+			wait = cmp.Or(wait, stableAfter) // faults age without a change to the job
+			if result, err = m.applyFailFast(ctx, result, total); err != nil {
+				return err
+			}
+		}
+		if result != outcomeInProgress {
 			return m.finish(ctx, result, total)
 		}
 	}
@@ -104,7 +125,7 @@ func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
 			return outcomeInProgress, stableAfter
 		}
 	case outcomeReady:
-		if !m.confirmRetained(ctx, total) {
+		if m.awaitsRollback() || !m.confirmRetained(ctx, total) {
 			return outcomeInProgress, stableAfter
 		}
 	}
@@ -234,6 +255,23 @@ func (m *versionMonitor) finishSuperseded() error {
 // finish prints the final result and returns the corresponding exit code as an error.
 func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProgress) error {
 	m.clearProgress()
+	if m.replacesOlderVersion() {
+		if job, _, err := m.client.Job(ctx, m.id, api.QueryOptions{Namespace: m.namespace}); err == nil {
+			m.condition = job.JobSummary.Condition // the outcome is reported even without it
+		}
+	}
+
+	err := m.printOutcome(ctx, result, t)
+	if m.condition.Summary != "" {
+		_ = m.printf("Condition: %s\n", cli.OneLine(m.condition.Summary))
+	}
+	if err == nil && result != outcomeNeedsPromotion && !t.batch {
+		m.printURLs(ctx)
+	}
+	return err
+}
+
+func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {
 	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
 		(t.Overdue == 0 || m.job.Rollout.Failed())
 	switch {
@@ -324,7 +362,7 @@ func (m *versionMonitor) writeFailed(ctx context.Context, failed []api.AllocList
 	for i := range failed {
 		failed[i].ClientDescription = m.deduper.Abbreviate(alloc.SimplifyCheckNames(failed[i].ClientDescription))
 	}
-	writeFailed(m.app.Out, failed, last)
+	writeFailed(m.app.Out, failed, m.unreported(last))
 }
 
 func (m *versionMonitor) finishFailed(ctx context.Context, t groupProgress) error {

@@ -31,9 +31,9 @@ func (p *PinOptions) AddFlags(cmd *cobra.Command) {
 func (p *PinOptions) arguments() []string {
 	switch {
 	case p.off:
-		return []string{"-no-pin"}
+		return []string{"--no-pin"}
 	case p.mode != api.PinAuto:
-		return []string{"-pin=" + p.mode}
+		return []string{"--pin=" + p.mode}
 	}
 	return nil
 }

@@ -129,12 +129,12 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 
 // runCommandLine returns the `job run` command line that applies the plan.
 func (o *planOptions) runCommandLine(a *cli.App, index uint64, path string) string {
-	args := []string{"drover", "job", "run", "-check-index", strconv.FormatUint(index, 10)}
+	args := []string{"drover", "job", "run", "--check-index", strconv.FormatUint(index, 10)}
 	if a.Address != "" {
-		args = append(args, "-address", humanize.ShellQuote(a.Address))
+		args = append(args, "--address", humanize.ShellQuote(a.Address))
 	}
 	if a.Namespace != "" {
-		args = append(args, "-namespace", humanize.ShellQuote(a.Namespace))
+		args = append(args, "--namespace", humanize.ShellQuote(a.Namespace))
 	}
 	args = slices.Concat(args, o.file.arguments(), o.pin.arguments(), o.preserve.arguments())
 	return strings.Join(append(args, humanize.ShellQuote(path)), " ")

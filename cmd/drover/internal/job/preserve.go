@@ -22,10 +22,10 @@ func (p *preserveOptions) addFlags(cmd *cobra.Command) {
 func (p *preserveOptions) arguments() []string {
 	var out []string
 	if p.counts {
-		out = append(out, "-preserve-counts")
+		out = append(out, "--preserve-counts")
 	}
 	if p.resources {
-		out = append(out, "-preserve-resources")
+		out = append(out, "--preserve-resources")
 	}
 	return out
 }

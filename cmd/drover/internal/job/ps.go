@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
 )
 
 // NewPsCommand returns the `ps` command.
@@ -40,6 +41,7 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 				allocs = slices.DeleteFunc(allocs, alloc.IsTerminal)
 			}
 			l := alloc.NewList(allocs, verbose, len(args) == 0)
+			l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: "Ready", Cell: formatReady})
 			l.Empty = "No running allocations. Use `drover ps --all` to include stopped allocations."
 			if err := cli.PrintList(a.Out, s, l); err != nil || s.MachineReadable() {
 				return err
@@ -53,4 +55,16 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include stopped allocations")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
 	return cmd
+}
+
+func formatReady(x api.AllocListItem) string {
+	switch {
+	case alloc.IsTerminal(x), state.RunsToEnd(x.JobType):
+		return "-"
+	case x.ClientStatus == state.ClientUnknown:
+		return "unknown"
+	case alloc.IsReady(x):
+		return "yes"
+	}
+	return "no"
 }

@@ -1,38 +1,53 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
 )
 
 func newJobRevert(a *cli.App) *cobra.Command {
 	var f MonitorOptions
 	var prior cli.OptionalUint
 	cmd := &cobra.Command{
-		Use:   "revert <job> <version>",
+		Use:   "revert <job> [version]",
 		Short: "Revert a job to an earlier version",
 		Long: `Revert a job to an earlier version, specified by number or tag. Reverting creates
 a new version with the old specification. Use "drover job history" to list the
-versions.`,
-		Example:    "  drover job revert hello 3\n  drover job revert hello stable    # by tag",
+versions.
+
+The default is the last stable version: the newest one that became healthy and that
+differs from the current version in more than its counts.`,
+		Example: "  drover job revert hello\n  drover job revert hello 3\n" +
+			"  drover job revert hello stable    # by tag",
 		SuggestFor: []string{"rollback", "undo"},
-		Args:       cli.RangeArgs(2, 2),
+		Args:       cli.RangeArgs(1, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			started := time.Now()
 			job, err := a.ResolveJobForWrite(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			to, err := findVersion(ctx, c, job, versionName(args[1]))
+
+			var to *state.Job
+			if len(args) == 2 {
+				to, err = findVersion(ctx, c, job, versionName(args[1]))
+			} else {
+				to, err = chooseStableVersion(ctx, a, c, job)
+				prior.Value = cmp.Or(prior.Value, &job.Version) // the choice depends on it
+			}
 			if err != nil {
 				return err
 			}
+
 			resp, err := c.RevertJob(ctx, job.ID, to.Version, prior.Value, api.WriteOptions{Namespace: job.Namespace})
 			if err != nil {
 				return err
@@ -47,4 +62,62 @@ versions.`,
 	cli.AddIgnoredFlags(cmd.Flags(), "consul-token", "vault-token")
 	cmd.Flags().Var(&prior, "prior-version", "revert only if the job's current version is this `version`")
 	return cmd
+}
+
+// chooseStableVersion returns the version that a job is reverted to by default, and announces it.
+func chooseStableVersion(ctx context.Context, a *cli.App, c *api.Client, job api.JobListItem) (*state.Job, error) {
+	resp, _, err := c.JobVersions(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
+	if err != nil {
+		return nil, err
+	}
+
+	to := lastStableVersion(resp.Versions)
+	if to == nil {
+		return nil, fmt.Errorf("job %q has no earlier stable version that differs in more than its counts\n"+
+			"  Name one of the versions that `%s` lists", job.ID, a.CommandLine("job history", job.Namespace, job.ID))
+	}
+
+	current := resp.Versions[0]
+	fmt.Fprintf(a.Out, "Version %d is the last stable version that differs from version %d.\n", to.Version,
+		current.Version)
+	for _, g := range to.TaskGroups {
+		if now := current.Group(g.Name); now != nil && g.Scaling == nil && now.Count != g.Count {
+			fmt.Fprintf(a.Out, "It changes the count of group %q from %d to %d.\n", g.Name, now.Count, g.Count)
+		}
+	}
+	return to, nil
+}
+
+// lastStableVersion returns the newest version that became healthy and differs from the first of versions in more than
+// its counts, or nil.
+func lastStableVersion(versions []*state.Job) *state.Job {
+	for _, v := range versions {
+		current := versions[0]
+		purged := v.CreateIndex != current.CreateIndex
+		if !purged && becameHealthy(v.Rollout) && !withoutCounts(v).SpecEqual(withoutCounts(current)) {
+			return v
+		}
+	}
+	return nil
+}
+
+func becameHealthy(r *state.Rollout) bool {
+	if r == nil {
+		return false
+	}
+
+	healthy := 0 // a deployment of no allocations proves nothing
+	for _, g := range r.Groups {
+		healthy += g.Best
+	}
+	return healthy > 0 && (r.Status == state.RolloutSuccessful || r.Proven)
+}
+
+func withoutCounts(j *state.Job) *state.Job {
+	out := *j
+	out.TaskGroups = slices.Clone(j.TaskGroups)
+	for i := range out.TaskGroups {
+		out.TaskGroups[i].Count = 0
+	}
+	return &out
 }

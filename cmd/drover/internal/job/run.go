@@ -44,6 +44,10 @@ An unchanged job that has already finished is not run again: the command prints
 when the job finished and returns the exit code of that run. Use --force to run
 it again. If the job's last deployment failed, the deployment is retried.
 
+With --fail-fast, a permanent error, a crash loop, an allocation that cannot be
+placed, or a task that listens on the wrong port fails the deployment. The
+command waits for the rollback if auto_revert is set, and exits with code 1.
+
 Exit codes:
   0  all allocations are running (or complete, for a batch job), the deployment
      was successful, the canaries are waiting for promotion, or --detach was set

@@ -71,6 +71,7 @@ type jobStatus struct {
 	Deployment  *api.DeploymentView `json:",omitempty"` // deployment of the current version
 	LastFailure *alloc.Failure      `json:",omitempty"` // latest failure of a task that was restarted or replaced
 	ScaleStatus *api.JobScaleStatus `json:",omitempty"` // set if a group has a scaling block
+	URLs        []string            `json:",omitempty"`
 }
 
 // ShowStatus prints the status of the job that matches prefix.
@@ -109,6 +110,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 			return err
 		}
 	}
+	st.URLs = jobURLs(ctx, r, c, job.Job, allocs)
 	return s.PrintNamed(r.App.Out, st, st.ID, func(w io.Writer) error {
 		if err := st.write(w, r.App, o); err != nil || o.short {
 			return err
@@ -180,10 +182,11 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
 		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
 		"Status", formatJobStatus(withSleep(st.Status, st.JobSummary), st.Stop, queuedCount(st.JobSummary)),
+		"Condition", formatCondition(st.JobSummary),
 		"Version", strconv.FormatUint(st.Version, 10),
 		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
 	}, slices.Concat(st.outcomeFields(), progressFields(st.JobSummary), st.stackFields(), st.scheduleFields(),
-		st.guaranteeFields(),
+		st.guaranteeFields(), st.urlFields(),
 		submitterFields(st.Job))...)...); err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func TestListsFitTheTerminal(t *testing.T) {
 		{80, allocs(x), "ID Node Job ID Task Group Status"},
 		{80, allocs(small), "ID Node Job ID Task Group Version Status Created Restarts"},
 		{85, allocs(small), "ID Node Job ID Task Group Version Desired Status Created Restarts"},
-		{80, jobs.WriteTable, "ID Status Submit Date Running/Wanted Restarts"},
+		{80, jobs.WriteTable, "ID Status Running/Wanted Restarts Condition"},
 	} {
 		got := draw(c.width, c.show)
 		head, _, _ := strings.Cut(got, "\n")

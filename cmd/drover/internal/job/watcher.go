@@ -12,12 +12,17 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
 // errTimeout is returned when the monitoring deadline has passed.
 var errTimeout = errors.New("timeout")
+
+// maxReadAge is how long polls may expire before one reads without blocking and runs to completion. Over a slow
+// connection, a short wait would otherwise cancel every read.
+const maxReadAge = 2 * time.Second
 
 // jobWatcher watches the allocations of a job and prints their changes.
 type jobWatcher struct {
@@ -34,10 +39,14 @@ type jobWatcher struct {
 	allocs          []api.AllocListItem
 	systemPlan      *state.Explanation // target nodes of a system or sysbatch job; nil for other types
 	lastIndex       uint64
+	readAt          time.Time
 	summaryOnly     bool
 	statuses        map[string]string          // last status by allocation ID
 	lastEvents      map[string]state.TaskEvent // last event seen, by allocation ID and task
 	deduper         alloc.MessageDeduper       // long messages already printed
+	reported        map[string]bool            // causes already printed; see firstReport
+	changedTasks    map[string]bool            // tasks with an event during monitoring, keyed like lastEvents
+	onCrash         func(api.AllocListItem)    // called after an exit is printed; may be nil
 	runningSince    map[string]time.Time       // time first seen running, by runKey
 	notReadySince   map[string]time.Time       // time first seen not ready, by allocation ID
 	failingSince    time.Time                  // when the cluster became unreachable; zero while it is reachable
@@ -48,6 +57,7 @@ type jobWatcher struct {
 func newJobWatcher(a *cli.App, c *api.Client, namespace, id string) *jobWatcher {
 	return &jobWatcher{app: a, client: c, namespace: namespace, id: id, started: time.Now(),
 		statuses: map[string]string{}, lastEvents: map[string]state.TaskEvent{}, deduper: alloc.MessageDeduper{},
+		reported: map[string]bool{}, changedTasks: map[string]bool{},
 		runningSince: map[string]time.Time{}, notReadySince: map[string]time.Time{}}
 }
 
@@ -57,8 +67,12 @@ func (w *jobWatcher) elapsed() float64 { return time.Since(w.started).Seconds() 
 // retries while the cluster is unreachable.
 func (w *jobWatcher) poll(ctx context.Context, wait time.Duration) ([]api.AllocListItem, error) {
 	for {
+		if wait > 0 && time.Since(w.readAt) > maxReadAge {
+			w.lastIndex = 0
+		}
+
 		limit := time.Hour
-		if wait > 0 {
+		if wait > 0 && w.lastIndex != 0 {
 			limit = wait
 		}
 		if !w.deadline.IsZero() {
@@ -118,7 +132,7 @@ func (w *jobWatcher) read(ctx context.Context) error {
 	}
 	w.job = job.Job
 	w.allocs = allocs
-	w.lastIndex = firstIndex
+	w.lastIndex, w.readAt = firstIndex, time.Now()
 	return nil
 }
 
@@ -244,9 +258,12 @@ func (w *jobWatcher) printEvents(x api.AllocListItem, quiet bool) {
 	for _, task := range cli.SortedKeys(x.TaskStates) {
 		key, events := x.ID+" "+task, x.TaskStates[task].Events
 		for _, e := range eventsAfter(events, w.lastEvents[key]) {
-			if !quiet && relevant && isNotable(e) {
-				w.printAllocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type,
-					w.deduper.Dedupe(alloc.SimplifyCheckNames(e.Message))))
+			if quiet || !relevant {
+				continue
+			}
+			w.changedTasks[key] = true
+			if isNotable(e) {
+				w.printEvent(x, task, e)
 			}
 		}
 		if len(events) > 0 {
@@ -273,10 +290,11 @@ func isNotable(e state.TaskEvent) bool {
 		return e.ExitCode != 0 || e.Signal != 0 || e.OOM || e.Unknown
 	case state.TaskEventDownloading, state.TaskEventSetupFailure, state.TaskEventDriverFailure,
 		state.TaskEventRestarting, state.TaskEventRebooted, state.TaskEventMissing, state.TaskEventWaitingForVolume,
-		state.TaskEventWaitingForIdentity, state.TaskEventResized, state.TaskEventResizeFailure:
+		state.TaskEventWaitingForIdentity, state.TaskEventResized, state.TaskEventResizeFailure,
+		state.TaskEventArtifactFailure:
 		return true
 	}
-	return false
+	return e.Cause == cause.StartFailed
 }
 
 // plainProgressInterval is the minimum time between progress lines when the output is not a terminal.

@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestEveryExitIsPrinted checks that each exit is printed exactly once. A task that exits immediately can have an exit
+// TestEveryExitIsPrinted checks that each exit code is printed once. A task that exits immediately can have an exit
 // time before its Started event, and a failed allocation can be replaced between two polls.
 func TestEveryExitIsPrinted(t *testing.T) {
 	var out strings.Builder
@@ -36,7 +36,7 @@ func TestEveryExitIsPrinted(t *testing.T) {
 	if got := printed(runs, state.ClientRunning, started, exited); got != "" {
 		t.Errorf("an exit was printed twice: %q", got)
 	}
-	secondExit := state.TaskEvent{Type: "Terminated", Time: 3000, Message: "exit code 3", ExitCode: 3}
+	secondExit := state.TaskEvent{Type: "Terminated", Time: 3000, Message: "exit code 5", ExitCode: 5}
 	if got := printed(stops, state.ClientFailed, exited, started, secondExit); strings.Count(got, "Terminated") != 1 {
 		t.Errorf("the exit of a replaced allocation was not printed once: %q", got)
 	}

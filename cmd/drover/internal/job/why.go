@@ -28,7 +28,7 @@ not ready.`,
 		SuggestFor: []string{"explain"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showWhy(cmd.Context(), r, args[0], s)
+			return ShowWhy(cmd.Context(), r, "", args[0], s)
 		},
 		ValidArgsFunction: a.CompleteJobs,
 	}
@@ -37,12 +37,13 @@ not ready.`,
 	return cmd
 }
 
-func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
+// ShowWhy explains a job. An empty namespace means the current one.
+func ShowWhy(ctx context.Context, r *cli.Query, namespace, prefix string, s cli.Output) error {
 	c, err := r.App.Client()
 	if err != nil {
 		return err
 	}
-	found, err := cli.Find(ctx, r, api.QueryOptions{}, prefix, c.FindJob)
+	found, err := cli.Find(ctx, r, api.QueryOptions{Namespace: namespace}, prefix, c.FindJob)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func newNodeStatus(a *cli.App) *cobra.Command {
 		Example: `  drover node status
   drover node status m2
   drover node status --self --verbose
-  drover node status -allocs -os`,
+  drover node status --allocs --os`,
 		SuggestFor: []string{"list", "ls", "get", "describe", "inspect"},
 		Args:       cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -111,6 +111,23 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 	}
 	l := nodeList(o)
 	l.Items = nodes
+	if s.MachineReadable() {
+		return cli.PrintList(r.App.Out, s, l)
+	}
+
+	roles, err := nodeRoles(ctx, c)
+	if err != nil {
+		return err
+	}
+	l.Columns = append(l.Columns, cli.Column[api.NodeListItem]{
+		Header: "Role", Cell: func(n api.NodeListItem) string { return humanize.OrDash(roles[n.ID]) },
+	})
+	if !o.verbose && s.IsDefault() { // the longer tables have it in the middle
+		l.Columns = append(l.Columns, cli.Column[api.NodeListItem]{
+			Header: "Address", Cell: func(n api.NodeListItem) string { return n.Address },
+		})
+	}
+
 	l.Footer = func(w io.Writer) error {
 		if !r.Stale { // only the leader runs the eviction guard
 			if err := writeGuard(ctx, w, c); err != nil {
@@ -120,6 +137,25 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 		return writeFullNodes(ctx, w, c, "")
 	}
 	return cli.PrintList(r.App.Out, s, l)
+}
+
+// nodeRoles returns "server" or "worker" by node ID, or nothing if the caller may not list the agents.
+func nodeRoles(ctx context.Context, c *api.Client) (map[string]string, error) {
+	resp, err := c.AgentMembers(ctx)
+	if errors.Is(err, api.ErrForbidden) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+
+	roles := map[string]string{}
+	for _, m := range resp.Members {
+		roles[m.ID] = state.RoleWorker
+		if m.Server {
+			roles[m.ID] = state.RoleServer
+		}
+	}
+	return roles, nil
 }
 
 // writeFullNodes prints the nodes whose disks are nearly full. If id is set, it considers only that node.

@@ -28,7 +28,7 @@ allocations would fit.`,
 		SuggestFor: []string{"explain", "fits"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showNodeWhy(cmd.Context(), r, args[0], s)
+			return ShowWhy(cmd.Context(), r, args[0], s)
 		},
 		ValidArgsFunction: a.CompleteNodes,
 	}
@@ -37,7 +37,8 @@ allocations would fit.`,
 	return cmd
 }
 
-func showNodeWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
+// ShowWhy explains which allocations fit on a node.
+func ShowWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
 	c, err := r.App.Client()
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func writeNodeWhy(w io.Writer, e *state.NodeExplanation) error {
 		fmt.Fprintln(w, "\nNot schedulable:", p)
 	}
 	fmt.Fprintln(w)
-	if err := cli.WriteTable(w, "Resource|Free|Of", freeResourceRows(e)); err != nil {
+	if err := cli.WriteTable(w, "Resource|Free|"+cli.Header(w, "Of", "Total"), freeResourceRows(e)); err != nil {
 		return err
 	}
 	if len(e.Blocked) > 0 {

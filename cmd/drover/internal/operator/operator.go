@@ -34,6 +34,7 @@ func NewOperatorCommand(a *cli.App) *cobra.Command {
 			newKeyringRotate(a)),
 		newScheduler(a),
 		newOperatorNetwork(a),
+		newOperatorLogs(a),
 		newOperatorAPI(a),
 		newOperatorMetrics(a),
 		newOperatorDebug(a),

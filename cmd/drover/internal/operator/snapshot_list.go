@@ -66,7 +66,7 @@ Set the schedule in the server's configuration:
 				Columns: []cli.Column[storedSnapshot]{
 					{Header: "Server", Cell: func(k storedSnapshot) string { return k.Server }},
 					{Header: "Taken", Cell: func(k storedSnapshot) string { return humanize.Time(k.Time) }},
-					{Header: "Unchanged Until", Cell: func(k storedSnapshot) string {
+					{Header: "Unchanged Until", Title: "Current As Of", Cell: func(k storedSnapshot) string {
 						return humanize.Time(k.Confirmed)
 					}},
 					{Header: "Index", Cell: func(k storedSnapshot) string { return strconv.FormatUint(k.Index, 10) }},

@@ -113,7 +113,9 @@ func imageList(images []api.ImageListItem, verbose bool, capable int) cli.List[i
 			column("Digest", func(i imageRow) string { return formatDigest(i.Digest, verbose) }),
 			column("Size", func(i imageRow) string { return humanize.Bytes(i.Size) }),
 			column("Platforms", func(i imageRow) string { return strings.Join(i.Platforms, ",") }),
-			column("Machines", func(i imageRow) string { return formatImageCopies(i.ImageListItem, capable) }),
+			{Header: "Machines", Title: "Nodes", Cell: func(i imageRow) string {
+				return formatImageCopies(i.ImageListItem, capable)
+			}},
 			{Header: "Imported", Time: func(i imageRow) int64 { return i.CreatedAt }},
 			{Header: "Source", Wide: true, Cell: func(i imageRow) string { return humanize.OrDash(i.Source) }},
 		},

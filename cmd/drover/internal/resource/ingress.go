@@ -97,7 +97,7 @@ func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressR
 			{Header: "Priority", Wide: true, Cell: func(r state.IngressRoute) string {
 				return strconv.Itoa(r.Route.Priority)
 			}},
-			{Header: "Gets nothing because", DropOrder: 1, Cell: func(r state.IngressRoute) string {
+			{Header: "Gets nothing because", Title: "Problem", DropOrder: 1, Cell: func(r state.IngressRoute) string {
 				return humanize.OrDash(r.Why)
 			}},
 		},
@@ -150,7 +150,7 @@ func newIngressTest(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.Print(a.Out, found, func(w io.Writer) error { return writeIngressTest(w, &found) })
+			return s.Print(a.Out, found, func(w io.Writer) error { return WriteIngressTest(w, &found) })
 		}),
 		ValidArgsFunction: completeHosts(a),
 	}
@@ -164,7 +164,8 @@ func newIngressTest(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func writeIngressTest(w io.Writer, t *api.IngressTest) error {
+// WriteIngressTest prints where the ingress would send a request.
+func WriteIngressTest(w io.Writer, t *api.IngressTest) error {
 	if t.Redirect != "" {
 		_, err := fmt.Fprintf(w, "%s is redirected from entry point %s to %s.\n", t.URL, t.EntryPoint, t.Redirect)
 		return err

@@ -120,11 +120,14 @@ type serviceView struct {
 }
 
 // fetchService returns a service and its registrations, sorted by allocation name.
-func fetchService(ctx context.Context, r *cli.Query, c *api.Client, name string) (v serviceView, err error) {
-	if v.ServiceListItem, err = cli.Find(ctx, r, api.QueryOptions{}, name, c.FindService); err != nil {
+func fetchService(ctx context.Context, r *cli.Query, c *api.Client, namespace, name string) (
+	v serviceView, err error,
+) {
+	q := api.QueryOptions{Namespace: namespace}
+	if v.ServiceListItem, err = cli.Find(ctx, r, q, name, c.FindService); err != nil {
 		return v, err
 	}
-	v.Registrations, err = cli.FetchAll(ctx, r, api.QueryOptions{},
+	v.Registrations, err = cli.FetchAll(ctx, r, q,
 		func(ctx context.Context, q api.QueryOptions) ([]state.ServiceRegistration, api.QueryMeta, error) {
 			return c.Service(ctx, name, true, q)
 		})
@@ -145,7 +148,7 @@ func newServiceInfo(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"status", "describe", "inspect", "show"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			v, err := fetchService(ctx, r, c, args[0])
+			v, err := fetchService(ctx, r, c, "", args[0])
 			if err != nil {
 				return err
 			}

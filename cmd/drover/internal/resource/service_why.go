@@ -27,23 +27,28 @@ func newServiceWhy(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"explain", "debug"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			v, err := fetchService(ctx, r, c, args[0])
-			if err != nil {
-				return err
-			}
-			out := []state.ServiceRegistration{}
-			for _, e := range v.Registrations {
-				if e.Why != "" {
-					out = append(out, e)
-				}
-			}
-			return s.Print(a.Out, out, func(w io.Writer) error { return writeServiceWhy(w, &v, out) })
+			return ShowServiceWhy(ctx, r, c, "", args[0], s)
 		}),
 		ValidArgsFunction: completeServices(a),
 	}
 	s.AddJSONFlags(cmd)
 	r.AddFlags(cmd)
 	return cmd
+}
+
+// ShowServiceWhy explains a service. An empty namespace means the current one.
+func ShowServiceWhy(ctx context.Context, r *cli.Query, c *api.Client, namespace, name string, s cli.Output) error {
+	v, err := fetchService(ctx, r, c, namespace, name)
+	if err != nil {
+		return err
+	}
+	out := []state.ServiceRegistration{}
+	for _, e := range v.Registrations {
+		if e.Why != "" {
+			out = append(out, e)
+		}
+	}
+	return s.Print(r.App.Out, out, func(w io.Writer) error { return writeServiceWhy(w, &v, out) })
 }
 
 func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegistration) error {

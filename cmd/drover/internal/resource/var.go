@@ -20,6 +20,8 @@ func NewVarCommand(a *cli.App) *cobra.Command {
 		"Manage variables, the cluster's encrypted store for secrets and settings",
 		"  drover var put app/db user=bob password=@password.txt\n  drover var get app/db",
 		newVarPut(a),
+		newVarSet(a),
+		newVarUnset(a),
 		newVarGet(a),
 		newVarList(a),
 		newVarHistory(a),

@@ -24,8 +24,9 @@ func newVarPut(a *cli.App) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "put <path> <item=value>...",
-		Short: "Create or update a variable",
-		Long: `Create or update a variable. The given items replace all existing items.
+		Short: "Create a variable, or replace all its items",
+		Long: `Create or update a variable. The given items replace all existing items. To keep
+the other items, use "drover var set".
 
 A value of @file is read from that file, and - from standard input. To start a value
 with a literal @, write \@. Instead of item=value pairs, you can pass - or @file with a
@@ -36,7 +37,7 @@ Running tasks receive the new values in a rolling update, as their update block 
 		Example: `  drover var put app/db user=bob password=@password.txt
   pass show db | drover var put app/db user=bob password=-
   drover var put --check-index 0 app/db user=bob`,
-		SuggestFor: []string{"set", "create", "add", "write", "update", "apply"},
+		SuggestFor: []string{"create", "write", "apply"},
 		Args:       cli.RangeArgs(2, maxVarItems),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			items, err := readItems(a, args[1:])
@@ -46,6 +47,11 @@ Running tasks receive the new values in a rolling update, as their update block 
 			v, err := c.PutVariable(ctx, args[0], items, checkIndex.Value, api.WriteOptions{})
 			if err != nil {
 				return err
+			}
+			if len(v.Dropped) > 0 {
+				fmt.Fprintf(a.Err, "Warning: removed %s: %s. Undo with `%s`; `drover var set` keeps other items.\n",
+					humanize.Plural(len(v.Dropped), "item"), cli.OneLine(strings.Join(v.Dropped, ", ")),
+					a.CommandLine("var revert", v.Namespace, v.Path))
 			}
 			return s.Print(a.Out, v, func(w io.Writer) error { return writeVariableSummary(w, v) })
 		}),

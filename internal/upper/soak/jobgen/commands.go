@@ -21,9 +21,12 @@ type Step struct {
 	Action Action
 	Edit   string // the name of the change or command
 	File   *Job   // the file that is submitted, if any
-	Group  int    // the ID of the group that is scaled or broken
+	Group  int    // the ID of the group that is scaled, broken or deployed
 	Want   *Job   // what runs afterwards, unless the action is Stop
 	Failed bool   // the job's latest version has failed
+
+	// Deployed is the task whose release `drover deploy` changes, instead of File being submitted.
+	Deployed *Task
 }
 
 // A command is an edit that does more than run a changed file. It returns no steps if it does not apply.
@@ -36,7 +39,7 @@ type command struct {
 func commands() []command {
 	return []command{
 		{"break", 9, breakTask}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
-		{"prune", 3, renameJob}, {"misbind", 12, misbind},
+		{"prune", 3, renameJob}, {"misbind", 12, misbind}, {"deploy", 6, deploy},
 	}
 }
 
@@ -91,6 +94,17 @@ func misbind(e *editor, earlier []Step) []Step {
 		return nil
 	}
 	return append(steps, undo...)
+}
+
+// deploy changes one container without a job file. Everything else must stay, including scaled counts.
+func deploy(e *editor, earlier []Step) []Step {
+	t := e.task()
+	if e.job.Batch() || last(earlier).Failed || t.Driver != "docker" {
+		return nil
+	}
+
+	t.Release = e.job.newID()
+	return []Step{{Action: Run, File: e.job, Group: e.group.ID, Deployed: t, Want: e.job}}
 }
 
 func scale(e *editor, earlier []Step) []Step {

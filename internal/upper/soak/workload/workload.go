@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"net/http"
@@ -30,6 +31,8 @@ type Status struct {
 // Program is one run of a task.
 type Program struct {
 	*http.ServeMux
+	Stdout io.Writer // receives the lines of PUT /print/LINE
+
 	env     map[string]string
 	path    func(string) string
 	started time.Time
@@ -60,12 +63,16 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse WARM_UP: %w", err)
 	}
-	p := &Program{ServeMux: http.NewServeMux(), env: env, path: path, started: time.Now(), warmUp: warmUp}
+	p := &Program{ServeMux: http.NewServeMux(), Stdout: os.Stdout, env: env, path: path, started: time.Now(),
+		warmUp: warmUp}
 	p.HandleFunc("GET /", p.status)
 	p.HandleFunc("GET /health", p.health)
 	p.HandleFunc("PUT /failing/{value}", p.setFailing)
 	p.HandleFunc("GET /records", p.records)
 	p.HandleFunc("PUT /records/{record}", p.store)
+	p.HandleFunc("PUT /print/{line}", func(_ http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(p.Stdout, r.PathValue("line"))
+	})
 	p.Reload()
 	return p, nil
 }

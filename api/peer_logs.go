@@ -1,0 +1,74 @@
+package api
+
+import (
+	"context"
+	"reflect"
+	"time"
+)
+
+// LogCopy is a part of a task's output that a server keeps in case the task's node fails.
+type LogCopy struct {
+	AllocID string `json:",omitempty"`
+	Task    string `json:",omitempty"`
+	Time    int64  // the copy has the output up to this time, in nanoseconds on the node's wall clock
+	Lines   []byte // in an internal encoding
+	// PreviousStart and PreviousEnd delimit the run before the last restart, as offsets in stdout and stderr.
+	PreviousStart, PreviousEnd [2]int64 `json:",omitzero"`
+	Replace                    bool     `json:",omitempty"` // Lines has all the output that the server needs to keep
+}
+
+// StoreLogsRequest adds to a server's copies of a node's logs. Without Copies, it only checks the server.
+type StoreLogsRequest struct {
+	NodeID    string
+	ClusterID string
+	StoreID   string    // from the last response; a server with another ID stores nothing
+	HasLeader bool      `json:",omitempty"` // the node knows a leader, so an outdated server refuses the request
+	Time      int64     `json:",omitempty"` // if set, the node has now sent every task's output up to this time
+	Copies    []LogCopy `json:",omitempty"`
+}
+
+// StoreLogsResponse is the response to a StoreLogsRequest.
+type StoreLogsResponse struct {
+	StoreID  string // changes whenever the server may have lost copies, so that the node sends them again
+	Rejected []int  `json:",omitempty"` // indexes of the copies whose tasks the server does not know on that node
+	Busy     bool   `json:",omitempty"` // the node must send less
+}
+
+// LogCopiesRequest reads a server's copies of the logs of allocations.
+type LogCopiesRequest struct {
+	Allocs []string
+	Task   string `json:",omitempty"` // only this task
+	Limit  int64  // bytes of output for each allocation
+}
+
+// LogCopiesResponse is the response to a LogCopiesRequest.
+type LogCopiesResponse struct {
+	Copies []LogCopy `json:",omitempty"`
+}
+
+func peerLogRoutes() []Route {
+	return []Route{
+		{
+			Name: "node-protocol.logs.store", Method: put, Path: "/v1/node-protocol/logs/store", Peer: PeerSelf,
+			Capability: CapNode, Where: Here, MaxBody: 8 << 20, Concurrency: 64, Timeout: 5 * time.Second,
+			Request: reflect.TypeFor[StoreLogsRequest](), Response: reflect.TypeFor[StoreLogsResponse](),
+			Doc: "add the recent output of a node's tasks to this server's copies",
+		},
+		{
+			Name: "node-protocol.logs.copies", Method: put, Path: "/v1/node-protocol/logs/copies", Peer: PeerServer,
+			Capability: CapServer, Where: Here,
+			Request: reflect.TypeFor[LogCopiesRequest](), Response: reflect.TypeFor[LogCopiesResponse](),
+			Doc: "read this server's copies of the logs of allocations",
+		},
+	}
+}
+
+// StoreLogs sends the output of a node's tasks to the connected server.
+func (c *Client) StoreLogs(ctx context.Context, req *StoreLogsRequest) (*StoreLogsResponse, error) {
+	return callInto[StoreLogsResponse](ctx, c, apiCall{route: "node-protocol.logs.store", body: req})
+}
+
+// LogCopies reads the connected server's copies of logs.
+func (c *Client) LogCopies(ctx context.Context, req *LogCopiesRequest) (*LogCopiesResponse, error) {
+	return callInto[LogCopiesResponse](ctx, c, apiCall{route: "node-protocol.logs.copies", body: req})
+}

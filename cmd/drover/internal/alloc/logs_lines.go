@@ -1,0 +1,133 @@
+package alloc
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/pause"
+)
+
+const (
+	// maxClockSkew is the assumed maximum difference between the clocks of two nodes.
+	maxClockSkew = 10 * time.Second
+	// timestampLayout is RFC 3339 with a fixed width.
+	timestampLayout = "2006-01-02T15:04:05.000Z07:00"
+)
+
+// LinePrinter prints log lines in the order in which they were written.
+type LinePrinter struct {
+	Request api.JobLogsRequest
+	Warning string // most recent warning about missing logs
+
+	merger       *logMerger
+	label        func(api.LogLine) string // "" for no prefix
+	timestamps   bool
+	retryTimeout time.Duration // 0 to reconnect forever
+
+	prefixes     map[string]string   // by label
+	offsets      map[[3]string]int64 // offset printed so far, by allocation, task and stream
+	heardAt      time.Time           // when the last line or heartbeat arrived
+	replaying    bool                // incoming lines may already have been printed
+	newest       int64               // timestamp of the newest line printed
+	incomplete   bool                // a node has failed
+	approximated bool                // the user has been told about approximate times
+}
+
+// LinePrinter returns a printer for the lines of a job that the flags select. It prefixes them with their allocation.
+func (o *LogOptions) LinePrinter(a *cli.App, namespace, jobID string) *LinePrinter {
+	req := api.JobLogsRequest{LogsRequest: o.request("", o.task, ""), Namespace: namespace, JobID: jobID}
+	if kinds := o.streams(); len(kinds) == 1 {
+		req.Type = kinds[0]
+	}
+	return &LinePrinter{
+		Request: req, merger: newLogMerger(a), label: allocLabel, timestamps: o.timestamps,
+		prefixes: map[string]string{}, offsets: map[[3]string]int64{},
+	}
+}
+
+func allocLabel(line api.LogLine) string {
+	name, task, _ := strings.Cut(line.Name, " ")
+	return strings.TrimSpace(name + " " + humanize.ShortID(line.Alloc, false) + " " + task)
+}
+
+// Printed reports whether any line has been printed.
+func (p *LinePrinter) Printed() bool { return len(p.offsets) > 0 }
+
+// Run prints the logs until they end. In follow mode it reconnects after a lost connection and resumes where it
+// stopped.
+func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
+	req := p.Request
+	for start := time.Now(); ; {
+		err := c.JobLogs(ctx, &req, p.print)
+		switch {
+		case req.Follow && ctx.Err() != nil:
+			return nil // an interrupt is the normal way to stop following
+		case err == nil, !req.Follow, p.heardAt.IsZero(), !cli.IsTemporary(err):
+			return err
+		case p.retryTimeout > 0 && time.Since(p.heardAt) > p.retryTimeout:
+			return fmt.Errorf("lost the connection while reading the logs: %w", err)
+		}
+
+		req.Tail, req.Offset, req.Ago = 0, 0, 0
+		req.Origin = api.LogFromStart
+		req.Since = time.Unix(0, cmp.Or(p.newest, start.UnixNano())).Add(-maxClockSkew)
+		p.replaying = true
+		if pause.For(ctx, cli.RetryInterval) != nil {
+			return nil
+		}
+	}
+}
+
+func (p *LinePrinter) print(line api.LogLine) error {
+	p.heardAt = time.Now()
+	if line.Note != "" {
+		p.Warning = line.Note
+		p.incomplete = p.incomplete || line.Incomplete
+		fmt.Fprintf(p.merger.app.Err, "Warning: %s\n", line.Note)
+		return nil
+	}
+	if line.Alloc == "" {
+		p.replaying = false
+		return nil
+	}
+
+	stream := [3]string{line.Alloc, line.Task, line.Stream}
+	if p.replaying && line.Offset <= p.offsets[stream] {
+		return nil
+	}
+	p.offsets[stream] = line.Offset
+	p.newest = max(p.newest, line.Time)
+
+	if p.timestamps && line.Approximate && !p.approximated {
+		p.approximated = true
+		fmt.Fprintf(p.merger.app.Err, "Warning: the lines dated %s may be older: the agent was not recording times\n",
+			timestamp(line))
+	}
+	_, err := io.WriteString(p.merger.writer(line.Stream), p.format(line))
+	return err
+}
+
+func (p *LinePrinter) format(line api.LogLine) string {
+	label := p.label(line)
+	if label != "" && p.prefixes[label] == "" {
+		p.prefixes[label] = p.merger.prefix(label)
+	}
+	prefix := p.prefixes[label]
+	if p.timestamps {
+		prefix = timestamp(line) + " " + prefix
+	}
+
+	if prefix == "" && len(line.Line) >= MaxLogLine {
+		return line.Line // the node has split the line
+	}
+	return prefix + line.Line + "\n"
+}
+
+func timestamp(line api.LogLine) string { return time.Unix(0, line.Time).UTC().Format(timestampLayout) }

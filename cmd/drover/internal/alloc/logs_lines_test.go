@@ -1,0 +1,80 @@
+package alloc
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+func TestLinePrinter(t *testing.T) {
+	long := strings.Repeat("x", MaxLogLine)
+	for _, c := range []struct {
+		timestamps bool
+		line       api.LogLine
+		want       string
+	}{
+		{false, api.LogLine{Line: "a", Approximate: true}, "a\n"},
+		{false, api.LogLine{Line: long}, long},
+		{true, api.LogLine{Line: "a", Time: 15e8, Name: "g[0] t", Task: "t"}, "1970-01-01T00:00:01.500Z t | a\n"},
+		{true, api.LogLine{Line: "a", Approximate: true}, "Warning: the lines dated 1970-01-01T00:00:00.000Z may be " +
+			"older: the agent was not recording times\n1970-01-01T00:00:00.000Z a\n"},
+	} {
+		var out strings.Builder
+		o := &LogOptions{timestamps: c.timestamps}
+		p := o.LinePrinter(&cli.App{Out: &out, Err: &out}, "default", "web")
+		p.label, c.line.Alloc = o.taskLabel, "id"
+		if err := p.print(c.line); err != nil || out.String() != c.want {
+			t.Errorf("printed %.200q, %v; want %.200q", out.String(), err, c.want)
+		}
+	}
+}
+
+func TestRedirectedStreamIsNotInterleaved(t *testing.T) {
+	file, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+
+	for stderr, want := range map[*os.File]bool{file: true, os.Stderr: false} {
+		if got := new(LogOptions).interleaves(&cli.App{Out: file, Err: stderr}); got != want {
+			t.Errorf("with stderr at %s: got %t, want %t", stderr.Name(), got, want)
+		}
+	}
+}
+
+func TestCurrentAllocs(t *testing.T) {
+	started, restarted := state.TaskState{StartedAt: 1}, state.TaskState{StartedAt: 1, Restarts: 1}
+	for _, c := range []struct {
+		name, status string
+		version      uint64
+		task         state.TaskState
+		want         string
+	}{
+		{"replica", state.ClientRunning, 2, started, "new old"},
+		{"crashing update", state.ClientPending, 3, restarted, "new old"},
+		{"failed update", state.ClientFailed, 3, started, "new old"},
+		{"reverted update", state.ClientComplete, 1, restarted, "old new"},
+		{"failed replica", state.ClientFailed, 2, started, "old new"},
+		{"dead node", state.ClientLost, 2, started, "old new"},
+		{"not started", state.ClientPending, 3, state.TaskState{}, "old"},
+		{"scaled in", state.ClientComplete, 2, started, "old"},
+	} {
+		var ids []string
+		for _, x := range currentAllocs([]api.AllocListItem{
+			{ID: "old", CreateIndex: 1, JobVersion: 2, ClientStatus: state.ClientRunning,
+				TaskStates: map[string]state.TaskState{"t": started}},
+			{ID: "new", CreateIndex: 2, JobVersion: c.version, ClientStatus: c.status,
+				TaskStates: map[string]state.TaskState{"t": c.task}},
+		}, "") {
+			ids = append(ids, x.ID)
+		}
+		if got := strings.Join(ids, " "); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package alloc
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// maxReplicas limits the allocations that `drover logs JOB` reads.
+const maxReplicas = 20
+
+// selectAllocs returns the allocations whose logs ref stands for. If ref is a job, it tells the user which they are.
+func (o *LogOptions) selectAllocs(
+	ctx context.Context, a *cli.App, c *api.Client, ref string,
+) ([]api.AllocListItem, error) {
+	r := &cli.Query{App: a}
+	x, err := r.ResolveAlloc(ctx, c, ref, o.job)
+	if err != nil {
+		return nil, err
+	}
+	o.stale = r.Stale
+	allocs := []api.AllocListItem{x}
+
+	byJob := x.JobID == ref || !strings.HasPrefix(x.ID, ref)
+	if byJob {
+		all, _, err := api.All(ctx, cli.JobAllocs(c, x.JobID), api.QueryOptions{Namespace: x.Namespace, Stale: o.stale})
+		if err != nil {
+			return nil, err
+		}
+		if current := currentAllocs(all, o.task); len(current) > 0 {
+			allocs = current
+		}
+	}
+	if o.previous {
+		restarted := slices.IndexFunc(allocs, func(x api.AllocListItem) bool { return restartedTask(x, o.task) != "" })
+		x, err = previousOf(ctx, a, c, o, allocs[max(restarted, 0)])
+		return []api.AllocListItem{x}, err
+	}
+	if !byJob {
+		return allocs, nil
+	}
+
+	limit := 1
+	if o.allReplicas {
+		limit = maxReplicas
+	}
+	if len(allocs) > limit {
+		fmt.Fprintf(a.Err, "Showing %d of %d allocations. For all, run `%s`.\n", limit, len(allocs),
+			suggest.Command("job logs", x.Namespace, x.JobID))
+		allocs = allocs[:limit]
+	}
+	for _, x := range allocs {
+		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s:\n", humanize.ShortID(x.ID, o.verbose), x.Name, x.NodeName)
+	}
+	return allocs, nil
+}
+
+// currentAllocs returns the allocations in which a task has started and that have not ended, the lost ones that await a
+// replacement, and the newest one even if it has ended in a crash. The newest version comes first, and within a version
+// the newest running allocation.
+func currentAllocs(all []api.AllocListItem, task string) (current []api.AllocListItem) {
+	all = slices.DeleteFunc(slices.Clone(all), func(x api.AllocListItem) bool {
+		return findTask(x, task, func(t state.TaskState) bool { return t.StartedAt > 0 }) == ""
+	})
+	slices.SortStableFunc(all, func(x, y api.AllocListItem) int { return cmp.Compare(y.CreateIndex, x.CreateIndex) })
+
+	var running, others []api.AllocListItem
+	for i, x := range all {
+		crashed := x.ClientStatus == state.ClientFailed || restartedTask(x, task) != ""
+		awaitsReplacement := x.ClientStatus == state.ClientLost && x.NextAllocation == ""
+		switch {
+		case x.ClientStatus == state.ClientRunning:
+			running = append(running, x)
+		case !IsTerminal(x), awaitsReplacement, i == 0 && crashed:
+			others = append(others, x)
+		}
+	}
+
+	current = slices.Concat(running, others)
+	slices.SortStableFunc(current, func(x, y api.AllocListItem) int { return cmp.Compare(y.JobVersion, x.JobVersion) })
+	return current
+}
+
+func restartedTask(x api.AllocListItem, only string) string {
+	return findTask(x, only, func(t state.TaskState) bool { return t.Restarts > 0 })
+}
+
+// findTask returns the name of the first task that matches, or "". If only is set, it ignores the other tasks.
+func findTask(x api.AllocListItem, only string, matches func(state.TaskState) bool) string {
+	for _, name := range cli.SortedKeys(x.TaskStates) {
+		if selected := only == "" || only == name; selected && matches(x.TaskStates[name]) {
+			return name
+		}
+	}
+	return ""
+}

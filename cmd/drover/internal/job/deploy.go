@@ -1,0 +1,187 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/domain/deploy/jobfile"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+// NewDeployCommand returns the `deploy` command.
+func NewDeployCommand(a *cli.App) *cobra.Command {
+	var o deployOptions
+	cmd := &cobra.Command{
+		Use:   "deploy [image]",
+		Short: "Run or update a container without a job file",
+		Long: `Run an image as a service with a health check, a private port and automatic
+rollback, and wait until it works. During an update, the old version serves
+until the new one is healthy. With a volume, the old version stops first.
+
+If the job exists, only the given settings change. Giving the image again
+deploys what its tag refers to now.
+
+A public host name gets a certificate from the cluster's ACME CA, by default
+Let's Encrypt, whose terms of service Drover accepts on your behalf.
+
+The exit code is 0 if the job runs or --detach was set, and 1 otherwise.`,
+		Example: `  drover deploy shop:1 --name shop --port 8080 --host shop.example.com
+  drover deploy shop:2 --name shop
+  drover deploy --name shop --count 3 --env MODE=live --secret API_KEY
+  drover deploy --name shop --print > shop.nomad.hcl`,
+		Args: cli.RangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.complete(cmd.Flags(), args); err != nil {
+				return err
+			}
+			return o.run(cmd.Context(), a)
+		},
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	o.addFlags(cmd)
+	return cmd
+}
+
+func (o *deployOptions) run(ctx context.Context, a *cli.App) error {
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	o.Namespace = cmp.Or(a.CurrentNamespace(), api.DefaultNamespace)
+	if o.Namespace == api.AllNamespaces {
+		return errors.New("a job must be in a single namespace; '*' is only valid for listing")
+	}
+
+	index, err := o.readJob(ctx, c)
+	var failure *api.Error
+	unreachable := errors.As(err, &failure) && failure.Code == api.CodeUnreachable
+	if unreachable && o.print && o.Job == nil && o.Settings.Image != "" {
+		fmt.Fprintf(a.Err, "Warning: no cluster is reachable, so this is the file of a new job. If job %q exists, "+
+			"the file lacks its settings.\n", o.Name)
+	} else if err != nil {
+		return err
+	}
+
+	result, err := jobfile.Generate(o.JobGenerateRequest, jobspecs.SubmissionParser(a.CheckJob))
+	if err != nil {
+		return err
+	}
+	for _, w := range result.Warnings {
+		fmt.Fprintln(a.Err, "Warning:", w)
+	}
+
+	switch {
+	case !o.print:
+		return o.register(ctx, a, c, result, index)
+	case result.Submission == nil:
+		return cli.WriteJSON(a.Out, map[string]any{"Job": result.Job})
+	}
+	return writeSource(a, result.Submission)
+}
+
+// readJob adds the existing job and its source to the request, and returns the index for check-and-set.
+func (o *deployOptions) readJob(ctx context.Context, c *api.Client) (index uint64, err error) {
+	q := api.QueryOptions{Namespace: o.Namespace}
+	view, _, err := c.Job(ctx, o.Name, q)
+	switch {
+	case cli.IsNotFound(err):
+		return 0, nil
+	case err != nil:
+		return 0, err
+	case view.Purge:
+		return view.JobModifyIndex, nil
+	case view.Type != state.JobTypeService && view.Type != state.JobTypeSystem:
+		return 0, fmt.Errorf("job %q is a %s job, not a service\n  Choose another --name, or use `drover job run`",
+			view.ID, view.Type)
+	}
+
+	o.Job = view.Job
+	o.Submission, err = sourceOf(ctx, c, view)
+	return view.JobModifyIndex, err
+}
+
+// sourceOf returns the stored file of a job, or nil. Below feature level 5, an automatic rollback does not copy the
+// file, so it is taken from an earlier version that differs only in its counts.
+func sourceOf(ctx context.Context, c *api.Client, view *api.JobView) (*state.Submission, error) {
+	q := api.QueryOptions{Namespace: view.Namespace}
+	versions := []*state.Job{view.Job}
+	if !view.HasSubmission {
+		history, _, err := c.JobVersions(ctx, view.ID, q)
+		if err != nil {
+			return nil, err
+		}
+		versions = slices.DeleteFunc(history.Versions, func(v *state.Job) bool {
+			(&preserveOptions{counts: true}).copyFrom(view.Job, v)
+			return !v.SpecEqual(view.Job)
+		})
+	}
+
+	for _, v := range versions {
+		text, _, err := c.JobSubmission(ctx, view.ID, v.Version, q)
+		if err == nil {
+			return &text.Submission, nil
+		}
+		if !cli.IsNotFound(err) {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// register submits the job unless it has changed since index, and monitors it.
+func (o *deployOptions) register(
+	ctx context.Context, a *cli.App, c *api.Client, result *deploy.JobGenerateResponse, index uint64,
+) (err error) {
+	started := time.Now()
+	var pins []api.ImagePin
+	if o.Settings.Image != "" {
+		if _, pins, err = o.pin.Apply(ctx, a, c, result.ChangedTask()); err != nil {
+			return err
+		}
+	}
+
+	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
+		Job: result.Job, Submission: result.Submission, Pin: api.PinOff, EnforceIndex: true, JobModifyIndex: index,
+	}, api.WriteOptions{})
+	if errors.Is(err, api.ErrConflict) {
+		if now, readErr := o.readJob(ctx, c); readErr == nil && now != index {
+			return fmt.Errorf("job %q was changed in the meantime, so nothing was deployed\n  Run the command again",
+				o.Name)
+		}
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, w := range resp.Warnings {
+		fmt.Fprintln(a.Err, "Warning:", w)
+	}
+	resp.Pins = pins
+	WriteRegistration(a.Out, resp)
+	if names := o.Settings.Secrets; len(names) > 0 {
+		fmt.Fprintf(a.Out, "The task reads %s from variable %s.\n", strings.Join(names, ", "),
+			deploy.SecretPath(o.Name))
+	}
+	if s := o.Settings; o.Job == nil && s.Volume != "" && s.VolumeReplicas == nil {
+		fmt.Fprintf(a.Out, "To keep a copy of the volume on another node, run: %s\n",
+			suggest.Command("deploy --name "+o.Name+" --volume-replicas 1", o.Namespace))
+	}
+
+	err = o.monitor.Monitor(ctx, a, c, resp, started)
+	if errors.Is(err, exitUnplaced) {
+		return cli.ExitCode(cli.ExitFailure)
+	}
+	return err
+}

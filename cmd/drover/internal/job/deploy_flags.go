@@ -1,0 +1,144 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/state"
+)
+
+// deployOptions holds the flags of `deploy`.
+type deployOptions struct {
+	deploy.JobGenerateRequest
+	env     []string
+	print   bool
+	pin     PinOptions
+	monitor MonitorOptions
+}
+
+func (o *deployOptions) addFlags(cmd *cobra.Command) {
+	f, s := cmd.Flags(), &o.Settings
+	f.StringVar(&o.Name, "name", "", "`name` of the job and its service; by default, that of the image")
+	f.StringVar(&s.Task, "task", "", "the task to change in a job that has several, as `[group/]task`")
+	s.Count = f.Int("count", 0, "`number` of containers (1 in a new job)")
+	f.Func("cpu", "CPU to reserve, in `MHz` (100 in a new job)", positive(&s.CPU, values.Frequency().Parse))
+	f.Func("memory", "memory limit, in `MiB` or with a unit (256 in a new job)",
+		positive(&s.MemoryMB, values.Memory().Parse))
+
+	f.StringArrayVarP(&o.env, "env", "e", nil, "set an environment variable as `NAME=value` (repeatable)")
+	f.StringSliceVar(&s.RemoveEnv, "remove-env", nil, "remove the environment variable `NAME` (repeatable)")
+	f.StringArrayVar(&s.Secrets, "secret", nil,
+		"pass the item `NAME` of the variable nomad/jobs/<job> in the environment (repeatable)")
+	f.StringSliceVar(&s.RemoveSecrets, "remove-secret", nil, "stop passing the secret `NAME` (repeatable)")
+
+	f.Func("port", "`port` on which the container listens", positive(&s.Port, values.Int))
+	s.CheckPath = f.String("check-path", "", "check health with an HTTP request for `path`; \"\" only connects")
+	s.Publish = f.Bool("publish", false, "also open a dynamic port on the node; --publish=false closes it")
+	f.StringSliceVar(&s.Hosts, "host", nil, "add a host `name` at which the ingress serves the port (repeatable)")
+	f.StringSliceVar(&s.RemoveHosts, "remove-host", nil, "remove a host `name` (repeatable)")
+	f.StringVar(&s.TLS, "tls", "", "`mode` of HTTPS: auto (the default for public names), manual or off")
+	cli.CompleteFlag(cmd, "tls", []string{state.TLSAuto, deploy.TLSManual, state.TLSOff})
+
+	f.Func("volume", "keep the files at `[name:]path` in a volume", func(text string) error {
+		if s.Volume != "" || text == "" {
+			return errors.New("expected one volume at a time, such as /data")
+		}
+		s.Volume = text
+		return nil
+	})
+	f.Func("volume-size", "capacity of the volume, in `MiB` or with a unit (1GiB in a new volume)",
+		positive(&s.VolumeMB, values.Memory().Parse))
+	s.VolumeReplicas = f.Int("volume-replicas", 0, "`number` of copies of the volume on other nodes")
+
+	f.BoolVar(&o.print, "print", false, "print the job file instead of running it")
+	o.pin.AddFlags(cmd)
+	o.monitor.FailFast = true
+	o.monitor.AddFlags(cmd)
+}
+
+// positive returns the parser of a flag that takes one positive amount.
+func positive(amount *int, parse func(any) (int64, error)) func(string) error {
+	return func(text string) error {
+		n, err := parse(text)
+		switch {
+		case err != nil:
+			return err
+		case n <= 0:
+			return errors.New("must be greater than 0")
+		}
+
+		*amount = int(n)
+		return nil
+	}
+}
+
+var (
+	portMapping = regexp.MustCompile(`^\d+(:\d+)?$`)
+	notInName   = regexp.MustCompile(`[^a-z0-9]+`)
+)
+
+// complete derives the settings that are not stored directly by their flags.
+func (o *deployOptions) complete(f *pflag.FlagSet, args []string) error {
+	s := &o.Settings
+	s.Count, s.VolumeReplicas = ifGiven(f, "count", s.Count), ifGiven(f, "volume-replicas", s.VolumeReplicas)
+	s.CheckPath, s.Publish = ifGiven(f, "check-path", s.CheckPath), ifGiven(f, "publish", s.Publish)
+	if group, task, found := strings.Cut(s.Task, "/"); found {
+		s.Group, s.Task = group, task
+	}
+	for _, hosts := range [][]string{s.Hosts, s.RemoveHosts} {
+		for i := range hosts {
+			hosts[i] = strings.ToLower(hosts[i])
+		}
+	}
+
+	s.Env = map[string]string{}
+	for _, pair := range o.env {
+		name, value, found := strings.Cut(pair, "=")
+		if !found {
+			return fmt.Errorf("--env %s has no value: expected NAME=value", pair)
+		}
+		s.Env[name] = value
+	}
+	if !slices.Contains([]string{api.PinAuto, api.PinRequired, api.PinOff}, o.pin.mode) {
+		return fmt.Errorf("invalid --pin %q: expected auto, required or off", o.pin.mode)
+	}
+
+	if len(args) > 0 {
+		s.Image = args[0]
+		if s.Image == "" || portMapping.MatchString(s.Image) {
+			return fmt.Errorf("%q is not an image: expected a name such as nginx:1.29", s.Image)
+		}
+		if !f.Changed("name") {
+			o.Name = nameFromImage(s.Image)
+		}
+	}
+	if o.Name == "" {
+		return errors.New("the job has no name: give an image, or --name\n  See `drover deploy --help`")
+	}
+	return nil
+}
+
+func ifGiven[T any](f *pflag.FlagSet, name string, value *T) *T {
+	if !f.Changed(name) {
+		return nil
+	}
+	return value
+}
+
+// nameFromImage returns "shop" for "registry.example.com/team/shop:4".
+func nameFromImage(image string) string {
+	name, _, _ := strings.Cut(image, "@")
+	name, _, _ = strings.Cut(path.Base(name), ":")
+	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-")
+}

@@ -1,0 +1,129 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
+)
+
+// incidental matches what differs between replicas or attempts that fail for the same cause: IDs, addresses, times,
+// dynamic ports and durations.
+var incidental = regexp.MustCompile(`[0-9a-f-]{36}|\d+([.:]\d+)+|\d{5,}|\b\d+m?s\b`)
+
+// firstReport reports whether the cause that the parts describe has not been printed yet, and records it.
+func (w *jobWatcher) firstReport(parts ...string) bool {
+	key := incidental.ReplaceAllString(strings.Join(parts, "\n"), "")
+	first := !w.reported[key]
+	w.reported[key] = true
+	return first
+}
+
+// printEvent prints a task event, unless another replica or attempt had the same.
+func (w *jobWatcher) printEvent(x api.AllocListItem, task string, e state.TaskEvent) {
+	detail := e.Message
+	switch {
+	case e.Type == state.TaskEventResized, e.Type == state.TaskEventRebooted:
+		detail = x.Name + detail // progress of this allocation
+	case restartsByPolicy(e):
+		detail = "" // it counts the attempts
+	}
+	if !w.firstReport(x.TaskGroup, task, e.Type, detail) {
+		return
+	}
+
+	w.printAllocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type,
+		w.deduper.Dedupe(alloc.SimplifyCheckNames(e.Message))))
+	if e.Type == state.TaskEventTerminated && w.onCrash != nil {
+		w.onCrash(x)
+	}
+}
+
+// restartsByPolicy reports whether an event announces a restart after a failure.
+func restartsByPolicy(e state.TaskEvent) bool {
+	return e.Type == state.TaskEventRestarting && cause.OfRestart(e.Cause, e.Message) == cause.Other
+}
+
+// printCauses prints what keeps the version's allocations from being ready, even if it began before monitoring did.
+func (m *versionMonitor) printCauses() {
+	for _, x := range m.allocs {
+		if !m.runsVersion(x) || !shouldRun(x) {
+			continue
+		}
+		for _, task := range cli.SortedKeys(x.TaskStates) {
+			t := x.TaskStates[task]
+			if e, ok := startObstacle(t); ok {
+				m.printEvent(x, task, e)
+			}
+			for _, c := range t.Checks {
+				failing := c.Status == state.CheckCritical || c.Status != state.CheckPassing && c.Output != ""
+				if failing && m.firstReport(x.TaskGroup, describeFailingCheck(c)) {
+					m.printAllocLine(x, describeFailingCheck(c))
+				}
+			}
+		}
+	}
+}
+
+// startObstacle returns the event that says why a task is pending, if there is one.
+func startObstacle(t state.TaskState) (e state.TaskEvent, ok bool) {
+	n := len(t.Events)
+	if n == 0 || t.State != state.TaskPending {
+		return e, false
+	}
+	if n > 1 && restartsByPolicy(t.Events[n-1]) {
+		n--
+	}
+	return t.Events[n-1], isNotable(t.Events[n-1])
+}
+
+// runsVersion reports whether an allocation belongs to the monitored version, or is retained by it.
+func (m *versionMonitor) runsVersion(x api.AllocListItem) bool {
+	older := m.versions[x.JobVersion]
+	return x.JobVersion == m.version || older != nil && upToDate(older, m.job, x.TaskGroup)
+}
+
+func shouldRun(x api.AllocListItem) bool { return isActive(x) && x.DesiredStatus == state.DesiredRun }
+
+func describeFailingCheck(c state.CheckState) string {
+	const maxLines = 2 // an HTTP status or an exit code, and the start of the explanation
+
+	lines := strings.SplitN(c.Output, "\n", maxLines+1)
+	output := strings.Join(lines[:min(len(lines), maxLines)], ": ")
+	return alloc.SimplifyCheckNames(fmt.Sprintf("check %q is failing: ", c.Name)) + output
+}
+
+// printCrash prints the last output of an allocation's crashed tasks, which needs no permission to read logs.
+func (m *versionMonitor) printCrash(ctx context.Context, x api.AllocListItem) {
+	row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
+	if err != nil {
+		return // the failure is reported without the output
+	}
+
+	last := &alloc.Crash{Name: x.Name, Tasks: map[string]*state.CrashTail{}}
+	for name, ts := range row.TaskStates {
+		if ts.Crash != nil {
+			last.Tasks[name] = ts.Crash
+		}
+	}
+	m.clearProgress()
+	m.unreported(last).Print(m.app.Out)
+}
+
+// unreported removes the output that has already been printed from a crash, which may be nil.
+func (m *versionMonitor) unreported(c *alloc.Crash) *alloc.Crash {
+	if c != nil {
+		maps.DeleteFunc(c.Tasks, func(task string, t *state.CrashTail) bool {
+			return !m.firstReport(slices.Concat([]string{task}, t.Stdout, t.Stderr)...)
+		})
+	}
+	return c
+}

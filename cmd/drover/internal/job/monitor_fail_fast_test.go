@@ -1,0 +1,83 @@
+package job
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
+)
+
+func TestFatalExit(t *testing.T) {
+	type events = []state.TaskEvent
+	restart := state.TaskEvent{Type: state.TaskEventRestarting, Cause: cause.Other}
+	requested := state.TaskEvent{Type: state.TaskEventRestarting, Cause: cause.UserRequest}
+	final := state.TaskEvent{Type: state.TaskEventNotRestarting}
+	legacy := state.TaskEvent{Type: final.Type, Message: "the error is not recoverable on this node"}
+	pull := state.TaskEvent{Type: state.TaskEventDriverFailure, Message: "pull"}
+	exit := state.TaskEvent{Type: state.TaskEventTerminated, Message: "exit"}
+	later := state.TaskEvent{Type: exit.Type, Message: "exit", Time: int64(15 * time.Second)}
+
+	for name, c := range map[string]struct {
+		events events
+		want   string
+	}{
+		"one crash":          {events{exit, restart}, ""},
+		"two quick crashes":  {events{exit, restart, exit, restart}, ""},
+		"three crashes":      {events{exit, restart, exit, restart, exit, restart}, "keeps exiting: exit"},
+		"two slow crashes":   {events{exit, restart, later, restart}, "keeps exiting: exit"},
+		"requested restarts": {events{exit, requested, later, requested}, ""},
+		"no attempts left":   {events{exit, final}, "failed: exit"},
+		"registry down":      {events{pull, restart, pull, restart, pull, final}, ""},
+		"older agent":        {events{pull, legacy}, "cannot start: pull"},
+	} {
+		task := state.TaskState{State: state.TaskPending, Events: c.events, Restarts: len(c.events) / 2}
+		if got := fatalExit(task); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyALastingWrongListenerIsFatal(t *testing.T) {
+	m := &versionMonitor{jobWatcher: &jobWatcher{job: &state.Job{TaskGroups: []state.TaskGroup{{
+		Tasks: []state.Task{{Name: "t", Services: []state.Service{{Checks: []state.ServiceCheck{{Name: "up"}}}}}},
+	}}}}}
+	starting, wrong := cause.NotListening, cause.ListensElsewhere
+	steps := []cause.Code{starting, starting, wrong, starting, wrong, wrong}
+
+	for i, code := range steps {
+		m.allocs = []api.AllocListItem{{DesiredStatus: state.DesiredRun, ClientStatus: state.ClientRunning,
+			TaskStates: map[string]state.TaskState{"t": {Checks: []state.CheckState{{Cause: code}}}}}}
+		reason := m.lastingFault(time.Unix(int64(60*i), 0), outcomeInProgress, groupProgress{})
+		if got, want := reason != "", i == len(steps)-1; got != want {
+			t.Errorf("minute %d: the reason is %q", i, reason)
+		}
+	}
+}
+
+func TestRouteURLs(t *testing.T) {
+	got := routeURLs([]state.IngressRoute{
+		{Route: state.Route{Rule: "Host(`a.test`)", Entry: state.EntryHTTPS}},
+		{Route: state.Route{Rule: "Host(`a.test`) || Host(`b.test`) && PathPrefix(`/api`) && !Path(`/api/x`)"}},
+		{Route: state.Route{Rule: "PathPrefix(`/docs`)"}},
+		{Route: state.Route{Rule: "HostRegexp(`^x[0-9]+`)"}},
+		{TCP: 5432},
+	})
+	want := []string{"tcp://<any node>:5432", "http://<any node>/docs", "https://a.test", "http://b.test/api"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestRollbackIncludesStoppingTheCanary(t *testing.T) {
+	canary := api.AllocListItem{JobVersion: 1, DesiredStatus: state.DesiredRun, ClientStatus: state.ClientPending}
+	m := &versionMonitor{version: 2, revertReason: "failed",
+		jobWatcher: &jobWatcher{job: &state.Job{Version: 2}, allocs: []api.AllocListItem{canary}}}
+	restored := groupProgress{Wanted: 1, Running: 1}
+
+	if got, _ := m.evaluate(t.Context(), []groupProgress{restored}, restored); got != outcomeInProgress {
+		t.Errorf("the outcome is %d, want %d", got, outcomeInProgress)
+	}
+}

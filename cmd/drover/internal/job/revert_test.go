@@ -1,0 +1,36 @@
+package job
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/state"
+)
+
+func TestLastStableVersion(t *testing.T) {
+	const ok, failed = state.RolloutSuccessful, state.RolloutFailed
+	v := func(spec string, count int, status string) *state.Job {
+		return &state.Job{
+			Name: spec, TaskGroups: []state.TaskGroup{{Name: "g", Count: count}},
+			Rollout: &state.Rollout{Status: status, Groups: map[string]state.GroupRollout{"g": {Best: count}}},
+		}
+	}
+
+	for name, tc := range map[string]struct {
+		newestFirst []*state.Job
+		want        int // position, or 0 for none
+	}{
+		"failed updates":           {[]*state.Job{v("c", 1, failed), v("b", 1, failed), v("a", 1, ok)}, 2},
+		"scaled after the update":  {[]*state.Job{v("b", 3, ok), v("b", 1, ok), v("a", 1, ok)}, 2},
+		"scaled before the update": {[]*state.Job{v("b", 3, ok), v("a", 3, ok), v("a", 1, ok)}, 1},
+		"never ran":                {[]*state.Job{v("c", 1, ok), v("b", 0, ok), v("a", 1, ok)}, 2},
+		"already rolled back":      {[]*state.Job{v("a", 1, ok), v("b", 1, failed), v("a", 1, ok)}, 0},
+	} {
+		var want *state.Job
+		if tc.want > 0 {
+			want = tc.newestFirst[tc.want]
+		}
+		if got := lastStableVersion(tc.newestFirst); got != want {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+}

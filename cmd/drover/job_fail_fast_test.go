@@ -1,0 +1,64 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/internal/testing/tier"
+)
+
+func failFastJob(h *storyCluster, task string) string {
+	return h.file("web.hcl", fmt.Sprintf(`job "web" {
+  group "g" {
+    count = 2
+    update {
+      max_parallel     = 2
+      min_healthy_time = "2s"
+      auto_revert      = true
+    }
+    restart {
+      attempts = 100
+      delay    = "500ms"
+    }
+    task "t" {
+      driver = "fake"
+      %s
+    }
+  }
+}`, strings.ReplaceAll(task, ";", "\n")))
+}
+
+func TestFailFastRollsBack(t *testing.T) {
+	tier.Slow(t, "waits for several deployments")
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	h.must("job", "run", "--fail-fast", failFastJob(h, ""))
+
+	const crash = `config {; run_for = "1ms"; exit_code = 1; stderr = %q; }`
+	for _, c := range []struct{ task, once, reason string }{
+		{fmt.Sprintf(crash, "no database"), "no database", "keeps exiting: exit code 1"},
+		{fmt.Sprintf(crash, "exec /app: exec format error"), "Terminated", "wrong architecture"},
+		{`config {; start_error = "no image"; not_retryable = true; }`, "Driver Failure", "no image"},
+		{`resources { memory = 9000000 }`, "cannot place", "cannot be placed"},
+		{`template {; destination = "x"; data = "{{ nomadVar \"nomad/jobs/web\" }}"; }`, "Missing", "does not exist"},
+	} {
+		h.must("job", "wait", "--for", "healthy", "web")
+		x := h.run("job", "run", "--fail-fast", failFastJob(h, c.task))
+		restored := strings.Contains(x.out, "was restored") && strings.Contains(x.out, "2 healthy allocations")
+		if x.code != 1 || !restored || strings.Count(x.out, c.once) != 1 {
+			t.Errorf("want exit code 1, a rollback and %q once; got %d:\n%s", c.once, x.code, x.all())
+		}
+		h.wantOutput("deployment list --json", 0, c.reason)
+	}
+}
+
+func TestFailFastWithoutAnOlderVersion(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	file := failFastJob(h, `config {; start_error = "no image"; not_retryable = true; }`)
+
+	h.wantOutput("job run --fail-fast --detach "+file, 1, "fail-fast", "detach")
+	h.wantOutput("job run --fail-fast "+file, 1, "Registered job", `task "t" cannot start`, "no image")
+	h.wantOutput("deployment status web", 0, "failed", "no image")
+}

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+)
+
+func TestVarSetWithoutReading(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	developer := h.secretFor("--policy=developer")
+	h.must("var", "put", "db", "hidden=xyzzy", "old=1")
+
+	if out := h.must("var", "set", developer, "db", "hidden=xyzzy"); !strings.Contains(out, "version 2") {
+		t.Errorf("a correct guess can be told from a change: %s", out)
+	}
+	for range 2 { // a retry succeeds, although the item is gone
+		patch := api.VariablePatch{Remove: []string{"old"}}
+		v, err := h.api.PatchVariable(t.Context(), "db", patch, nil, api.WriteOptions{RequestID: "r"})
+		if err != nil || v.Version != 3 {
+			t.Errorf("got %+v, %v, want version 3", v, err)
+		}
+	}
+
+	var wg sync.WaitGroup
+	for i := range 25 {
+		wg.Go(func() {
+			patch := api.VariablePatch{Set: map[string]string{fmt.Sprint(i): "x"}}
+			if _, err := h.api.PatchVariable(t.Context(), "db", patch, nil, api.WriteOptions{}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if got := h.must("var", "get", "db", "-t", "{{len .Items}} {{.Items.hidden}}"); got != "26 xyzzy\n" {
+		t.Errorf("got %q, want all 26 items", got)
+	}
+
+	for _, verb := range []string{"set", "put"} {
+		got := h.run("var", verb, "--json", developer, "db", "a=b")
+		if got.code != 0 || strings.Contains(got.all(), "hidden") {
+			t.Errorf("var %s: exit code %d\n%s", verb, got.code, got.all())
+		}
+	}
+}

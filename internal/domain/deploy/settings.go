@@ -1,0 +1,61 @@
+package deploy
+
+import "github.com/drover-io/drover/state"
+
+// TLSManual is the value of JobSettings.TLS for the certificates in the agents' configuration.
+const TLSManual = "manual"
+
+// JobSettings describes one container of a job. A zero field keeps the job's value, or the default in a new job.
+type JobSettings struct {
+	Group string `json:",omitempty"` // needed only if Task is ambiguous
+	Task  string `json:",omitempty"` // needed only if the job has several
+
+	Image     string            `json:",omitempty"`
+	Count     *int              `json:",omitempty"`
+	CPU       int               `json:",omitempty"` // MHz
+	MemoryMB  int               `json:",omitempty"`
+	Env       map[string]string `json:",omitempty"`
+	RemoveEnv []string          `json:",omitempty"`
+
+	Secrets       []string `json:",omitempty"` // items of the variable at SecretPath, passed in the environment
+	RemoveSecrets []string `json:",omitempty"`
+
+	Port        int      `json:",omitempty"` // on which the container listens
+	CheckPath   *string  `json:",omitempty"` // of an HTTP check; "" selects a TCP check
+	Publish     *bool    `json:",omitempty"` // also open a port at the node's address
+	Hosts       []string `json:",omitempty"` // added to the service's host names
+	RemoveHosts []string `json:",omitempty"`
+	TLS         string   `json:",omitempty"` // auto, off or manual
+
+	Volume         string `json:",omitempty"` // PATH or NAME:PATH
+	VolumeMB       int    `json:",omitempty"`
+	VolumeReplicas *int   `json:",omitempty"`
+}
+
+// JobGenerateRequest asks for a new job with the given settings, or for a changed version of an existing job.
+type JobGenerateRequest struct {
+	Name      string `json:",omitempty"` // of a new job
+	Namespace string `json:",omitempty"` // of a new job
+	Settings  JobSettings
+
+	Job        *state.Job        `json:",omitempty"` // the existing job, as read from the cluster
+	Submission *state.Submission `json:",omitempty"` // its source, if that is stored
+}
+
+// JobGenerateResponse is a job to register with the pin mode "off". Images that were not given keep their digests.
+type JobGenerateResponse struct {
+	Job        *state.Job
+	Submission *state.Submission `json:",omitempty"` // nil if no job file describes Job
+	Group      string            // of Task
+	Task       string            // the task to which the settings were applied
+	Warnings   []string          `json:",omitempty"`
+}
+
+// ChangedTask returns a job that has only the changed task. Pinning its image pins that of r.Job.
+func (r *JobGenerateResponse) ChangedTask() *state.Job {
+	group := state.TaskGroup{Name: r.Group, Tasks: []state.Task{*r.Job.Group(r.Group).Task(r.Task)}}
+	return &state.Job{Namespace: r.Job.Namespace, TaskGroups: []state.TaskGroup{group}}
+}
+
+// SecretPath returns the path of the variable that holds a job's secrets.
+func SecretPath(job string) string { return "nomad/jobs/" + job }

@@ -1,0 +1,2 @@
+// Package hostname recognizes the host names for which no public certificate authority issues certificates.
+package hostname

@@ -1,0 +1,141 @@
+package runtime_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/runtime"
+)
+
+// readLines reads the log of task a to its end.
+func (h *harness) readLines(from tasklog.Offsets, budget int) tasklog.Batch {
+	h.t.Helper()
+	all := tasklog.Batch{Next: from}
+	for {
+		b, err := h.runner.ReadTaskLog(allocID, "a", all.Next, budget)
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		all.Lines, all.Next = append(all.Lines, b.Lines...), b.Next
+		all.Skipped[tasklog.Stdout] += b.Skipped[tasklog.Stdout]
+		if len(b.Lines) == 0 {
+			return all
+		}
+	}
+}
+
+const stampSize = 100
+
+// writeStamp writes a line that holds the current time.
+func (h *harness) writeStamp(kind runtime.LogKind) {
+	h.write("a", kind, fmt.Sprintf("%*d\n", stampSize-1, time.Now().UnixNano()))
+}
+
+// wantStamps checks that there are n lines, in order and with the times that they hold.
+func wantStamps(t *testing.T, lines []tasklog.Line, n int) {
+	t.Helper()
+	if len(lines) != n {
+		t.Errorf("got %d lines, want %d", len(lines), n)
+	}
+	var previous, written int64
+	for i, l := range lines {
+		_, err := fmt.Sscan(string(l.Text), &written)
+		off := time.Duration(l.Time - written)
+		if err != nil || written <= previous || off.Abs() > 400*time.Millisecond || l.Approximate {
+			t.Fatalf("line %d is %q after %d, off by %s, approximate: %t", i, l.Text, previous, off, l.Approximate)
+		}
+		previous = written
+	}
+}
+
+func TestLinesKeepOrderAndTime(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(batch(task("a", conf{"run_for": "1h"})))
+		for i, ms := range []time.Duration{1, 60, 60, 60, 300_000, 410, 60, 3000, 60} {
+			h.sleep(ms * time.Millisecond)
+			h.writeStamp([]runtime.LogKind{runtime.Stderr, runtime.Stdout}[i%2])
+		}
+		h.exit("a", runtime.Exit{})
+		h.sleep(time.Minute)
+
+		for _, budget := range []int{1, 250, 1 << 20} {
+			got := h.readLines(tasklog.Offsets{}, budget)
+			wantStamps(t, got.Lines, 9)
+			if logs := h.runner.TaskLogs(); len(logs) != 1 || !logs[0].Finished || logs[0].Sizes != got.Next {
+				t.Errorf("listed %+v, want one finished log that ends at %v", logs, got.Next)
+			}
+			h.reopen()
+		}
+	})
+}
+
+func TestTimesAndOffsetsSurviveTrimming(t *testing.T) {
+	for _, holes := range []bool{true, false} {
+		withHarness(t, func(t *testing.T, h *harness) {
+			const lines = 400
+			h.run(service(task("a", nil)))
+			for range lines {
+				h.writeStamp(runtime.Stdout)
+				h.sleep(100 * time.Millisecond)
+			}
+			if err := h.runner.TrimStdout(allocID, "a", 8<<10, holes); holes && err != nil {
+				t.Fatal(err)
+			}
+			h.reopen()
+
+			got := h.readLines(tasklog.Offsets{}, 1000)
+			skipped := got.Skipped[tasklog.Stdout]
+			wantStamps(t, got.Lines, lines-int(skipped/stampSize))
+			info, err := os.Stat(filepath.Join(h.dir, "allocs", allocID, ".marks/.a.stdout"))
+			if err != nil || skipped == 0 || info.Size() != int64(24*len(got.Lines)) {
+				t.Errorf("holes %t: skipped %d bytes, the index is %+v, %v", holes, skipped, info, err)
+			}
+
+			l, err := h.runner.OpenLog(allocID, "a", runtime.Stdout)
+			if err != nil {
+				t.Fatal(err)
+			}
+			at, err := l.Since(time.Unix(0, got.Lines[1].Time))
+			if first, _ := collect(t, l, at); err != nil || first != skipped+stampSize {
+				t.Errorf("holes %t: the second line is at %d, %v; want %d", holes, first, err, skipped+stampSize)
+			}
+		})
+	}
+}
+
+func TestLineBoundaries(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		var cursor tasklog.Offsets
+		step := func(write, want string) {
+			t.Helper()
+			h.write("a", runtime.Stdout, write)
+			h.sleep(time.Second)
+			b, got := h.readLines(cursor, 1), ""
+			for _, l := range b.Lines {
+				got += fmt.Sprintf("[%.9s]", l.Text)
+			}
+			cursor = b.Next
+			if got != want {
+				t.Errorf("after %.20q: got %s, want %s", write, got, want)
+			}
+		}
+
+		step(strings.Repeat("x", 64<<10)+"rest\n\nhalf", "[xxxxxxxxx][rest][]")
+		if err := h.runner.RestartAlloc(t.Context(), allocID, "a"); err != nil {
+			t.Fatal(err)
+		}
+		step("next run\n", "[half][next run]")
+		if err := os.Truncate(filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout"), 0); err != nil {
+			t.Fatal(err)
+		}
+		step("truncated\nlast", "[truncated]")
+		h.stop(allocID)
+		step("", "[last]")
+	})
+}

@@ -1,0 +1,34 @@
+// The agent's job generator, which `drover deploy` also uses.
+import { useEffect, useState } from "preact/hooks";
+import { type ApiError, query, write } from "../api";
+import { toApiError } from "../manage/form";
+import type { JobGenerateAnswer, JobGenerateRequest, JobSettings } from "../types";
+
+export type Request = Partial<Omit<JobGenerateRequest, "Settings">> & { Settings: Partial<JobSettings> };
+
+/** Milliseconds after the last keystroke until a request is sent. */
+const delay = 400;
+
+export const generate = (request: Request) =>
+  write<JobGenerateAnswer>(query("v1/jobs/generate", { namespace: request.Namespace }), request);
+
+/** Generates a job while the user types. Until `current` is true, the outcome is that of an earlier request. */
+export function useGenerated(request: Request | undefined) {
+  const [outcome, setOutcome] = useState<{ key: string; result?: JobGenerateAnswer; error?: ApiError }>({ key: "" });
+  const key = JSON.stringify(request);
+  useEffect(() => {
+    if (!request) return setOutcome((old) => ({ ...old, key: "" })); // a tag may move before it is requested again
+    let active = true;
+    const timer = setTimeout(() => {
+      generate(request).then(
+        (result) => active && setOutcome({ key, result }),
+        (e) => active && setOutcome({ key, error: toApiError(e) }),
+      );
+    }, delay);
+    return () => {
+      active = false;
+      clearTimeout(timer);
+    };
+  }, [key]);
+  return { result: outcome.result, error: outcome.error, current: outcome.key === key };
+}
