@@ -87,8 +87,7 @@ func (c *call) readBody() error {
 		return c.tooLarge()
 	}
 	// Leave r.Body in place, because net/http uses it to decide whether to send "100 Continue".
-	c.in = &deadlineBody{ReadCloser: http.MaxBytesReader(c.w.ResponseWriter, c.r.Body, c.rt.MaxBody), c: c,
-		start: time.Now()}
+	c.in = &deadlineBody{ReadCloser: http.MaxBytesReader(c.w.ResponseWriter, c.r.Body, c.rt.MaxBody), c: c}
 	if c.rt.Stream {
 		return nil
 	}
@@ -119,29 +118,32 @@ func (c *call) bodyError(err error) error {
 	return api.NewError(api.CodeInvalid, "", "the request body is incomplete")
 }
 
-// deadlineBody is a request body that must arrive within the body timeout plus a second per KiB.
+// deadlineBody is a request body that must arrive within the body timeout plus a second per KiB. The time that
+// the handler spends between reads does not count.
 type deadlineBody struct {
 	io.ReadCloser
-	c     *call
-	start time.Time
-	read  int64
+	c      *call
+	waited time.Duration
+	read   int64
 }
 
 // Read sets the deadline and reads. At EOF it clears the deadline, which would otherwise cancel the request.
 func (b *deadlineBody) Read(p []byte) (int, error) {
-	deadline := b.start.Add(b.c.s.b.Limits.BodyTimeout + time.Duration(b.read>>10)*time.Second)
+	left := b.c.s.b.Limits.BodyTimeout + time.Duration(b.read>>10)*time.Second - b.waited
 	pause := b.c.s.b.Limits.BodyTimeout // limit each stall, even after a fast start
 	if b.c.rt.Stream {
 		pause = max(pause, streamStallTimeout)
 	}
-	if latest := time.Now().Add(pause); latest.Before(deadline) {
-		deadline = latest
-	}
+
+	start := time.Now()
+	deadline := start.Add(min(left, pause))
 	if err := b.c.w.rc.SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}
 	n, err := b.ReadCloser.Read(p)
 	b.read += int64(n)
+	b.waited += time.Since(start)
+
 	if errors.Is(err, io.EOF) {
 		if e := b.c.w.rc.SetReadDeadline(time.Time{}); e != nil && !errors.Is(e, http.ErrNotSupported) {
 			return n, e
