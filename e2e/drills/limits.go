@@ -27,7 +27,7 @@ import (
 const maxRequestCPU = 2 * time.Second
 
 // The additional CPU time for what an image import stores. containerd hashes, writes and commits each file.
-const cpuPerMegabyte, cpuPerFile = 15 * time.Millisecond, 12 * time.Millisecond
+const cpuPerMegabyte, cpuPerFile = 15 * time.Millisecond, 20 * time.Millisecond
 
 // teamNamespace holds the stacks, so that they pass through the checks of a restricted namespace.
 const teamNamespace = "team"

@@ -76,12 +76,14 @@ func craftedInputs(route string) []input {
 	case "image.import": // refused at their end, where the manifest would be
 		const refused = http.StatusBadRequest
 		link := tar.Header{Typeflag: tar.TypeSymlink, Linkname: "a"}
+		layer := tar.Header{Name: strings.Repeat("a", 64) + "/", Size: small.Size}
 		skipped := tar.Header{Typeflag: tar.TypeCont, Size: large.Size}
 		return archiveInputs(
 			input{name: "full window, skipped", status: refused, body: archiveOf(4, skipped)},
 			input{name: "full window, stored", status: refused, body: archiveOf(4, large), files: 4, megabytes: 400},
-			input{name: "many files", status: refused, body: archiveOf(500, small), files: 500},
-			input{name: "most files", status: refused, body: archiveOf(maxEntries, small), files: maxEntries},
+			input{name: "a file system", status: refused, body: archiveOf(maxEntries, small)},
+			input{name: "many layers", status: refused, body: archiveOf(500, layer), files: 500},
+			input{name: "most layers", status: refused, body: archiveOf(maxEntries, layer), files: maxEntries},
 			input{name: "most links", status: refused, body: archiveOf(maxEntries, link)},
 			input{name: "too many links", status: refused, body: archiveOf(maxEntries+1, link)},
 		)

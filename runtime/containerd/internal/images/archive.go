@@ -35,6 +35,9 @@ const (
 	MaxArchiveJSON = 4 << 20
 	// maxLayers and maxNames limit the layers and names of one image. No file system supports more than 500 layers.
 	maxLayers, maxNames = 1000, 1000
+	// maxOtherFiles limits the files without a digest in their path. Storing a file is slow, so an archive of something
+	// else, such as a file system, must be refused long before its end.
+	maxOtherFiles = 200
 	// maxPathBytes limits the paths and link targets of an archive together, because they stay in memory.
 	maxPathBytes = 4 << 20
 	// maxJSONElements limits the list elements of a metadata file. It may have four times as many values.
@@ -80,7 +83,8 @@ type archiveReader struct {
 	layout ocispec.ImageLayout
 	saved  []savedImage
 
-	pathBytes int
+	pathBytes  int
+	otherFiles int
 }
 
 // savedImage is one image of manifest.json, as docker save writes it.
@@ -141,6 +145,15 @@ func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Rea
 	case "manifest.json":
 		return readJSON(r, hdr.Size, &a.saved)
 	}
+
+	if !anyDigest().MatchString(name) {
+		a.otherFiles++
+	}
+	if a.otherFiles > maxOtherFiles {
+		return fmt.Errorf("not an image archive: more than %d files have no digest in their path; use the output of "+
+			"`docker save`, not of `docker export`", maxOtherFiles)
+	}
+
 	id, err := a.storeBlob(ctx, name, hdr.Size, r)
 	a.files[name] = ocispec.Descriptor{Digest: id, Size: hdr.Size}
 	return err

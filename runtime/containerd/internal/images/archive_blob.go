@@ -87,6 +87,9 @@ func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, 
 	return want, err
 }
 
+// anyDigest matches the paths of layers and of the files that accompany them.
+var anyDigest = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[0-9a-f]{64}`) })
+
 // digestName matches the file names that archives derive from a digest.
 var digestName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)

@@ -62,3 +62,25 @@ func TestStoredBlobIsVerifiedButNotWrittenAgain(t *testing.T) {
 		t.Errorf("other content under the same digest: got %v, want %v", err, errDamaged)
 	}
 }
+
+func TestFileSystemArchiveIsRefusedEarly(t *testing.T) {
+	store, err := local.NewStore(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var data bytes.Buffer
+	w := tar.NewWriter(&data)
+	for i := range 10 * maxOtherFiles {
+		_ = w.WriteHeader(&tar.Header{Name: "usr/bin/" + strconv.Itoa(i), Size: 1})
+		_, _ = w.Write([]byte("a"))
+	}
+
+	in := &ImportStore{Store: store, Prefix: "test-"}
+	_, err = ReadArchive(t.Context(), in, &data)
+	if !errors.Is(err, runtime.ErrBadImage) || !strings.Contains(err.Error(), "docker export") {
+		t.Errorf("got %v, want advice against docker export", err)
+	}
+	if in.bytes != maxOtherFiles {
+		t.Errorf("stored %d files, want %d", in.bytes, maxOtherFiles)
+	}
+}
