@@ -29,8 +29,10 @@ type LogLine struct {
 	Offset int64  `json:",omitempty"` // offset of the end of the line in its stream, for resuming
 	Note   string `json:",omitempty"` // set instead of Line to explain missing output
 
-	// Approximate means that the line may be more than a second older than Time, as when the node's agent was down.
+	// Approximate means that the line may be more than a second away from Time, as when the node's agent was down.
 	Approximate bool `json:",omitempty"`
+	// Raw has the line's bytes in base64, unless they are Line and a newline.
+	Raw string `json:",omitempty"`
 	// Incomplete is set with a Note that reports a failure to read from a node.
 	Incomplete bool `json:",omitempty"`
 }

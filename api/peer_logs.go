@@ -46,6 +46,11 @@ type LogCopiesResponse struct {
 	Copies []LogCopy `json:",omitempty"`
 }
 
+// DeletedLogs lists allocations. A node responds with those of the request whose logs it does not have.
+type DeletedLogs struct {
+	Allocs []string `json:",omitempty"`
+}
+
 func peerLogRoutes() []Route {
 	return []Route{
 		{
@@ -60,6 +65,12 @@ func peerLogRoutes() []Route {
 			Request: reflect.TypeFor[LogCopiesRequest](), Response: reflect.TypeFor[LogCopiesResponse](),
 			Doc: "read this server's copies of the logs of allocations",
 		},
+		{
+			Name: "node-protocol.logs.deleted", Method: put, Path: "/v1/node-protocol/logs/deleted", Peer: PeerServer,
+			Capability: CapServer, Where: Here,
+			Request: reflect.TypeFor[DeletedLogs](), Response: reflect.TypeFor[DeletedLogs](),
+			Doc: "select the allocations whose logs are no longer on this node",
+		},
 	}
 }
 
@@ -71,4 +82,9 @@ func (c *Client) StoreLogs(ctx context.Context, req *StoreLogsRequest) (*StoreLo
 // LogCopies reads the connected server's copies of logs.
 func (c *Client) LogCopies(ctx context.Context, req *LogCopiesRequest) (*LogCopiesResponse, error) {
 	return callInto[LogCopiesResponse](ctx, c, apiCall{route: "node-protocol.logs.copies", body: req})
+}
+
+// DeletedLogs selects the allocations whose logs the connected agent does not have.
+func (c *Client) DeletedLogs(ctx context.Context, req *DeletedLogs) (*DeletedLogs, error) {
+	return callInto[DeletedLogs](ctx, c, apiCall{route: "node-protocol.logs.deleted", body: req})
 }

@@ -87,6 +87,10 @@ type Job struct {
 
 	// Cause is the code for Reason, if it has one. Set by the cluster. From level 5 on.
 	Cause cause.Code `json:",omitempty"`
+
+	// PurgeIndex is set if the job was started again before its purge had finished: the allocations that were created
+	// before this index belong to the purged job. Set by the cluster. From level 5 on.
+	PurgeIndex uint64 `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -368,7 +372,7 @@ func (g *TaskGroup) Task(name string) *Task {
 // Snapshot.ResolveNetworks reads Version and CreateIndex of a job that was read from the cluster, so call it first.
 func (j *Job) ClearClusterFields() {
 	j.Stop = false
-	j.Purge = false
+	j.Purge, j.PurgeIndex = false, 0
 	j.Version = 0
 	j.SubmitTime = 0
 	j.CreateIndex = 0

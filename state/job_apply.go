@@ -239,6 +239,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.JobModifyIndex = t.index
 	if old != nil {
 		j.CreateIndex, j.Stack = old.CreateIndex, old.Stack
+		j.PurgeIndex = t.purgeIndex(old)
 	}
 	if old != nil && !old.Purge {
 		j.Replaces = old.Replaces
@@ -330,6 +331,7 @@ func (t *tx) restartJob(old *Job) RegisterJobResult {
 		j.Scaled, j.Replaces = nil, nil
 	}
 	j.Stop, j.Purge = false, false
+	j.PurgeIndex = t.purgeIndex(old)
 	j.Runs = t.nextRuns(old, old)
 	j.JobModifyIndex = t.index
 	j.StartIndex = t.startIndex(old, old)
@@ -451,6 +453,7 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	}
 	j := *old
 	j.Stop, j.Purge = false, false
+	j.PurgeIndex = t.purgeIndex(old)
 	j.JobModifyIndex = t.index
 	j.Runs = t.nextRuns(old, old)
 	if j.hasDependencies() {

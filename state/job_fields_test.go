@@ -36,7 +36,7 @@ var jobFields = []struct {
 	{"Job", 1, setByCluster, "Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked"},
 	{"Job", 3, setByCluster, "Rollout Reason VersionTag Runs StartIndex Stack SubmittedBy"},
 	{"Job", 4, setByCluster, "Scaled"},
-	{"Job", 5, setByCluster, "Replaces Cause"},
+	{"Job", 5, setByCluster, "Replaces Cause PurgeIndex"},
 	{"Periodic", 3, likeParent, "Spec Specs TimeZone ProhibitOverlap Overlap Enabled"},
 	{"ParameterizedJob", 3, likeParent, "Payload MetaRequired MetaOptional"},
 	{"Dependency", 3, likeParent, "Job Group Condition"},

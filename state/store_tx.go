@@ -202,6 +202,21 @@ func (t *tx) finishPurges() {
 	}
 }
 
+// purgeIndex returns the PurgeIndex of a job that replaces old. It adopts the allocations that were not stopped yet.
+func (t *tx) purgeIndex(old *Job) uint64 {
+	if !old.Purge || t.next.meta.Level < 5 {
+		return old.PurgeIndex
+	}
+
+	index := t.index
+	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
+		if a.IsToRun() {
+			index = min(index, a.CreateIndex)
+		}
+	}
+	return index
+}
+
 // maxPurgedAllocs limits how many allocations one entry deletes with a purged job. If the job has more, the leader
 // garbage collects some first.
 const maxPurgedAllocs = 2000

@@ -12,16 +12,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
 // runLogger runs a job on a node, writes to its log, and waits for as long as a copy may be behind.
-func runLogger(t *testing.T, c *Cluster, n *Node, id, text string) api.AllocListItem {
+func runLogger(t *testing.T, c *Cluster, n *Node, id, text string, edits ...func(*state.Task)) api.AllocListItem {
 	t.Helper()
 	job := Job(id, 1)
 	job.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "=", RTarget: n.Name}}
+	for _, edit := range edits {
+		edit(&job.TaskGroups[0].Tasks[0])
+	}
 	if err := c.Run(c.Leader(), job); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +75,8 @@ func wantLogCopy(t *testing.T, via *Node, a api.AllocListItem, line string) {
 	}
 
 	var s logCollector
-	err := via.API.JobLogs(t.Context(), &api.JobLogsRequest{LogsRequest: req, JobID: a.JobID}, s.add)
+	stopped := a.DesiredStatus == state.DesiredStop
+	err := via.API.JobLogs(t.Context(), &api.JobLogsRequest{LogsRequest: req, JobID: a.JobID, All: stopped}, s.add)
 	if got := s.drain(); !strings.Contains(got, "showing the copy") || !strings.HasSuffix(got, "), g[0] "+line) {
 		t.Errorf("%s returned %q, %v", via.Name, got, err)
 	}
@@ -196,6 +202,129 @@ func TestNodeStoresOnlyItsOwnLogs(t *testing.T) {
 		}
 		if err != nil || !slices.Equal(resp.Rejected, []int{0, 2, 3}) {
 			t.Errorf("got %+v, %v", resp, err)
+		}
+	})
+}
+
+// runStoppedLogger is like runLogger, but then stops the job.
+func runStoppedLogger(t *testing.T, c *Cluster, n *Node, id, text string) api.AllocListItem {
+	t.Helper()
+	a := runLogger(t, c, n, id, "first")
+	writeLogLine(t, n, a, text)
+	c.succeed(c.Leader().API.StopJob(t.Context(), id, false, api.WriteOptions{}))
+	time.Sleep(5 * time.Second)
+	a.DesiredStatus = state.DesiredStop
+	return a
+}
+
+func TestLogsOfFinishedTaskOutliveTheirServer(t *testing.T) {
+	tier.Slow(t, "replaces servers")
+	for name, lose := range map[string]func(*Cluster, *Node){
+		"removed": func(c *Cluster, holder *Node) {
+			c.remove(c.Others(holder)[0], holder.ID())
+			holder.Die()
+		},
+		"wiped": func(_ *Cluster, holder *Node) {
+			holder.Die()
+			holder.Wipe()
+			holder.Restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
+				worker := c.Nodes[3]
+				a := runStoppedLogger(t, c, worker, "web", "last")
+				holder := waitLogHolders(c, 1)[0]
+				lose(c, holder)
+				time.Sleep(20 * time.Second)
+
+				worker.Die()
+				wantLogCopy(t, c.Others(holder)[0], a, "last")
+			})
+		})
+	}
+}
+
+func TestLogsThatTheNodeHasDeleted(t *testing.T) {
+	tier.Slow(t, "waits for garbage collection")
+	keepOne := func(_ int, c *config.Config) { c.Client.GCMaxAllocs = 1 }
+	inBubble(t, Options{Servers: 2, Clients: 1, Config: keepOne}, func(t *testing.T, c *Cluster) {
+		for _, n := range c.Nodes[1:] {
+			a := runStoppedLogger(t, c, n, "old-"+n.Name, "last")
+			runStoppedLogger(t, c, n, "new-"+n.Name, "other")
+			time.Sleep(70 * time.Second)
+			for _, via := range c.Nodes {
+				wantLogCopy(t, via, a, "last")
+			}
+		}
+
+		worker := c.Nodes[2]
+		a := runLogger(t, c, worker, "wiped", "last")
+		worker.Die()
+		worker.Wipe()
+		worker.Restart()
+		wantLogCopy(t, c.Leader(), a, "last")
+	})
+}
+
+func TestDisabledLogsAreNotCopied(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 1}, func(_ *testing.T, c *Cluster) {
+		job := Job("web", 2)
+		task := &job.TaskGroups[0].Tasks[0]
+		task.LogConfig.Disabled, task.Config = true, map[string]any{"stdout": "private"}
+		c.submit(c.Leader(), job)
+		c.WaitRunning(c.Leader(), "web", 2, time.Minute)
+		time.Sleep(5 * time.Second)
+		waitLogHolders(c, 0)
+	})
+}
+
+func TestJobThatReusesANameLacksThePurgedLogs(t *testing.T) {
+	tier.Slow(t, "waits for kill timeouts")
+	stopSlowly := func(task *state.Task) {
+		task.Config, task.KillTimeout = map[string]any{"ignore_term": true}, 4*time.Second
+	}
+	for name, again := range map[string]func(*state.Task){"same": stopSlowly, "changed": func(*state.Task) {}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+				server, worker := c.Nodes[0], c.Nodes[1]
+				old := runLogger(t, c, worker, "web", "purged", stopSlowly)
+				c.succeed(server.API.StopJob(t.Context(), "web", true, api.WriteOptions{}))
+				time.Sleep(time.Second)
+				runLogger(t, c, worker, "web", "new", again)
+
+				for _, next := range []func(){worker.Die, func() {}} {
+					if got, err := readAllocLog(t, server, api.LogsRequest{AllocID: old.ID}); err == nil {
+						t.Errorf("the purged allocation has the log %q", got)
+					}
+					var s logCollector
+					err := server.API.JobLogs(t.Context(), &api.JobLogsRequest{JobID: "web", All: true}, s.add)
+					if got := s.drain(); strings.Contains(got, "purged") || !strings.HasSuffix(got, "new") {
+						t.Errorf("the job has the logs %q, %v", got, err)
+					}
+					next()
+				}
+				if files, _ := filepath.Glob(filepath.Join(server.Dir, "task-logs", "*"+old.ID)); len(files) > 0 {
+					t.Errorf("the server keeps %s", files)
+				}
+			})
+		})
+	}
+}
+
+func TestLogLinesKeepTheirBytes(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+		runLogger(t, c, c.Nodes[1], "web", "text\n\xff\na\r")
+		for _, prepare := range []func(){func() {}, c.Nodes[1].Die} {
+			prepare()
+			var raw string
+			err := c.Leader().API.JobLogs(t.Context(), &api.JobLogsRequest{JobID: "web"}, func(l api.LogLine) error {
+				raw += l.Raw
+				return nil
+			})
+			if err != nil || raw != "/wo="+"YQ0K" {
+				t.Errorf("got %q, %v", raw, err)
+			}
 		}
 	})
 }

@@ -11,9 +11,22 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
+// serveLogReceiver starts a receiver on a separate host, and returns its URL.
+func (c *Cluster) serveLogReceiver(receiver http.Handler) string {
+	host := c.Net.Host(c.opts.Subnet + ".253")
+	l, err := host.Listen(c.t.Context(), host.IP()+":80")
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	go func() { _ = http.Serve(l, receiver) }() // ends when the network is closed
+	return "http://" + host.IP()
+}
+
 func TestLogForwardingSurvivesAWrongPasswordAndARestart(t *testing.T) {
+	tier.Slow(t, "restarts every agent")
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		const line = "a line of output"
 		var lines atomic.Int64
@@ -27,16 +40,11 @@ func TestLogForwardingSurvivesAWrongPasswordAndARestart(t *testing.T) {
 			lines.Add(int64(bytes.Count(body, []byte(line))))
 			w.WriteHeader(http.StatusNoContent)
 		})
-		host := c.Net.Host(c.opts.Subnet + ".254")
-		l, err := host.Listen(t.Context(), host.IP()+":80")
-		if err != nil {
-			t.Fatal(err)
-		}
-		go func() { _ = http.Serve(l, receiver) }() // ends when the network is closed
+		url := c.serveLogReceiver(receiver)
 
 		configure := func(password string) {
 			req := &api.LogConfigRequest{
-				Endpoint: new("http://" + host.IP()), Headers: map[string]string{"authorization": password},
+				Endpoint: &url, Headers: map[string]string{"authorization": password},
 			}
 			c.Eventually(10*time.Second, func() error { // until the feature level has risen
 				_, err := c.Nodes[1].API.SetLogConfig(t.Context(), req, api.WriteOptions{})

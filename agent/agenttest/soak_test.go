@@ -48,6 +48,8 @@ func TestSoak(t *testing.T) {
 				if err := o.SelectFaults(*soakFaults, false); err != nil {
 					t.Fatal(err)
 				}
+				o.Logs = &soak.LogReceiver{}
+				o.Logs.URL = c.serveLogReceiver(o.Logs)
 				o.Rounds = tier.Repeats(o.Rounds, 4)
 				o.PartialFaults = o.PartialFaults[:tier.Repeats(len(o.PartialFaults), 1)]
 				if testing.Verbose() {

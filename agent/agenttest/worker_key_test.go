@@ -200,6 +200,8 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.logs.store":  refused(api.StoreLogsRequest{NodeID: victim}),
 		"node-protocol.logs.copies": refused(api.LogCopiesRequest{}),
 
+		"node-protocol.logs.deleted": refused(api.DeletedLogs{}),
+
 		"node-protocol.pool":             refused(api.PoolSyncRequest{NodeID: victim}),
 		"node-protocol.volume.snapshots": refused(api.VolumeDataRequest{}),
 		"node-protocol.volume.export":    refused(nil),

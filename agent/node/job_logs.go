@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/logcopy"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime"
@@ -200,6 +201,7 @@ func (l *taskLines) fill(ctx context.Context) error {
 		} else if err != nil {
 			return ownerError(err)
 		}
+		starts := tasklog.Offsets{l.next[0] + batch.Skipped[0], l.next[1] + batch.Skipped[1]}
 		l.next, l.finished = batch.Next, batch.Finished
 		l.drained = len(batch.Lines) == 0
 
@@ -214,8 +216,10 @@ func (l *taskLines) fill(ctx context.Context) error {
 				l.lines = append(l.lines, api.LogLine{
 					Time: line.Time, Approximate: line.Approximate, Alloc: l.alloc, Task: l.task,
 					Stream: line.Stream.String(), Line: string(line.Text), Offset: line.End,
+					Raw: logcopy.NewLine(line, starts[line.Stream]).Raw(),
 				})
 			}
+			starts[line.Stream] = line.End
 		}
 	}
 	return nil

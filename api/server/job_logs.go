@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -63,6 +65,7 @@ type nodeLogs struct {
 	backlog   chan api.LogLine // the lines that existed at the start; closed after the last
 	copyLimit int64            // bytes of each allocation to read from a server's copy
 	retried   bool             // only the node can have more lines
+	deleted   bool             // it reads only the copies of what the node has deleted
 }
 
 // logEvent is a line from a node, or the end of that node's part.
@@ -122,22 +125,29 @@ func (j *jobLogs) finished() bool {
 	return job == nil || len(j.req.Allocs) > 0 || snap.JobStatus(job) == state.JobStatusDead
 }
 
-// open starts reading the logs of new allocations, with one part per node.
+// open starts reading the logs of new allocations, with one part per node, and one for what it may have deleted.
 func (j *jobLogs) open(ctx context.Context, first bool) (parts []*nodeLogs) {
 	snap := j.state.Snapshot()
-	byNode := map[string]*nodeLogs{}
-	chosen := j.choose(snap, first)
-	for _, a := range chosen {
-		p := byNode[a.NodeID]
+	byNode := map[bool]map[string]*nodeLogs{false: {}, true: {}}
+	add := func(a *state.Alloc, deleted bool) {
+		p := byNode[deleted][a.NodeID]
 		if p == nil {
 			p = &nodeLogs{node: snap.Node(a.NodeID), fromStart: !first, backlog: make(chan api.LogLine)}
 			if p.node == nil {
 				p.node = &state.Node{ID: a.NodeID, Name: a.NodeName, Status: state.NodeStatusDown}
 			}
-			byNode[a.NodeID] = p
+			p.deleted, byNode[deleted][a.NodeID] = deleted, p
 			parts = append(parts, p)
 		}
 		p.allocs = append(p.allocs, a.ID)
+	}
+
+	chosen := j.choose(snap, first)
+	for _, a := range chosen {
+		add(a, false)
+		if first && mayBeDeleted(snap, a) {
+			add(a, true)
+		}
 	}
 	for _, p := range parts {
 		p.copyLimit = maxCopyBytes / int64(len(chosen))
@@ -157,7 +167,7 @@ func (j *jobLogs) choose(snap *state.Snapshot, first bool) (chosen []*state.Allo
 		if len(j.req.Allocs) > 0 {
 			wanted = slices.Contains(j.req.Allocs, a.ID)
 		}
-		if !wanted || j.req.Group != "" && a.TaskGroup != j.req.Group {
+		if !wanted || isPurged(snap, a) || j.req.Group != "" && a.TaskGroup != j.req.Group {
 			j.known[a.ID] = logName{}
 			continue
 		}
@@ -234,16 +244,24 @@ func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 		return nil
 	}
 
+	if p.deleted {
+		return j.readDeleted(ctx, p, emit)
+	}
 	if !p.retried {
 		if outage := j.call.s.nodeOutage(ctx, p.node.ID); outage != "" {
-			return j.readCopy(ctx, p, outage, emit)
+			return errs.First(j.readCopy(ctx, p, outage, emit), errCopySent)
 		}
 	}
 	client, err := j.nodes.At("http://" + p.node.PeerAddr)
 	if err != nil {
 		return err
 	}
-	return client.NodeLogs(ctx, j.requestFor(p), emit)
+	return client.NodeLogs(ctx, j.requestFor(p), func(line api.LogLine) error {
+		if line.Alloc != "" && p.node.Level < feature.LogTimes {
+			line.Approximate = true
+		}
+		return emit(line)
+	})
 }
 
 // requestFor returns the request for a part: the client's request at first, and the missing lines on a retry.

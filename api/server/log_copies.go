@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/logview"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
@@ -29,6 +30,8 @@ const (
 	copyReadTimeout = 10 * time.Second
 	// maxCopyBytes limits the output that one request reads from copies, and maxCopyMemory that of all requests.
 	maxCopyBytes, maxCopyMemory = 8 << 20, 256 << 20
+	// outageDeleted is why a copy is read although the node responds.
+	outageDeleted = "has garbage collected an allocation"
 )
 
 func errKeepsNoLogs() error {
@@ -55,6 +58,45 @@ func readLogCopies(c *call, req *api.LogCopiesRequest) (*api.LogCopiesResponse, 
 		return nil, errKeepsNoLogs()
 	}
 	return c.s.b.LogCopies(c.ctx, req)
+}
+
+func listDeletedLogs(c *call, req *api.DeletedLogs) (*api.DeletedLogs, error) {
+	if c.s.b.Owner != nil {
+		req.Allocs = slices.DeleteFunc(req.Allocs, c.s.b.Owner.Owns)
+	}
+	return req, nil
+}
+
+// mayBeDeleted reports whether a node may have deleted logs of which the servers have a copy.
+func mayBeDeleted(snap *state.Snapshot, a *state.Alloc) bool {
+	n := snap.Node(a.NodeID)
+	copies := n != nil && n.Level >= feature.LogSettings && n.Status != state.NodeStatusDown
+	return copies && !a.IsToRun() && a.HasStarted()
+}
+
+// deletedLogs returns the allocations that a node no longer has, or none if it does not respond; see nodeOutage.
+func (s *Server) deletedLogs(ctx context.Context, n *state.Node, allocs ...string) []string {
+	if !s.responds(ctx, n.ID, n.PeerAddr, false) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, logPingTimeout)
+	defer cancel()
+
+	client, err := s.nodes.At("http://" + n.PeerAddr)
+	if err != nil {
+		return nil
+	}
+	resp, err := client.DeletedLogs(ctx, &api.DeletedLogs{Allocs: allocs})
+	if err != nil {
+		return nil
+	}
+	return resp.Allocs
+}
+
+// isPurged reports whether an allocation still exists only because its job was started again during a purge.
+func isPurged(snap *state.Snapshot, a *state.Alloc) bool {
+	job := snap.Job(a.Namespace, a.JobID)
+	return job != nil && a.CreateIndex < job.PurgeIndex && !snap.Holds(a)
 }
 
 // responds reports whether the agent with the given ID responds promptly at addr.
@@ -101,7 +143,12 @@ type foundCopies struct {
 // them. The caller must release the result's memory.
 func (c *call) findCopies(ctx context.Context, nodeID string, req *api.LogCopiesRequest) *foundCopies {
 	found := &foundCopies{memory: limit.Claim{Pool: &c.s.copyMemory, Group: c.sender.team}}
-	if !c.s.b.State.Snapshot().RetainsLogs() {
+	snap := c.s.b.State.Snapshot()
+	if n := snap.Node(nodeID); n != nil && min(n.Level, snap.Level()) < feature.LogSettings {
+		found.note = "its logs are missing, because they are copied only once its agent and all servers are upgraded"
+		return found
+	}
+	if !snap.RetainsLogs() {
 		found.note = "its logs are missing, because log retention is off"
 		return found
 	}
@@ -180,18 +227,26 @@ func newestCopies(servers []api.Member, responses []*api.LogCopiesResponse) (cop
 	return copies, note
 }
 
-// orLogCopy returns this server instead of t for an authorized request for a log whose node does not respond.
+// orLogCopy returns this server instead of t for an authorized request for a log that its node cannot serve.
 func (s *Server) orLogCopy(c *call, t target) target {
-	forNode := t.final || errors.Is(t.err, api.ErrUnreachable)
+	forNode := t.final || t.local || t.err != nil
 	if c.rt.Name != "alloc.logs" || s.b.State == nil || !forNode {
 		return t
 	}
-	a := s.b.State.Snapshot().Alloc(c.id())
-	if a == nil {
+	snap := s.b.State.Snapshot()
+	a := snap.Alloc(c.id())
+	switch {
+	case a != nil && isPurged(snap, a):
+		return target{err: api.NewError(api.CodeNotFound, "", "allocation %s was purged with its job", a.ID)}
+	case a == nil, t.local:
 		return t
 	}
 
-	if c.outage = s.nodeOutage(c.ctx, a.NodeID); c.outage == "" {
+	c.outage = s.nodeOutage(c.ctx, a.NodeID)
+	if c.outage == "" && mayBeDeleted(snap, a) && len(s.deletedLogs(c.ctx, snap.Node(a.NodeID), a.ID)) > 0 {
+		c.outage = outageDeleted
+	}
+	if c.outage == "" {
 		return t
 	}
 	return target{local: true}
@@ -214,6 +269,9 @@ func readLogCopy(c *call, req api.LogsRequest, plain bool) error {
 	defer found.memory.Release()
 	note := fmt.Sprintf("node %s %s: %s", a.NodeName, c.outage, found.note)
 	unreachable := api.NewError(api.CodeUnreachable, "see `drover node status`", "%s", note)
+	if len(found.copies) == 0 && c.outage == outageDeleted {
+		return api.NewError(api.CodeNotFound, "", "%s", note)
+	}
 	if len(found.copies) == 0 {
 		return unreachable
 	}
@@ -266,7 +324,7 @@ func (j *jobLogs) readCopy(ctx context.Context, p *nodeLogs, outage string, emit
 	for e := range (logview.Query{LogsRequest: req.LogsRequest, Match: match, Now: time.Now()}).Select(found.copies) {
 		line := api.LogLine{
 			Time: e.Time, Alloc: e.Copy.AllocID, Task: e.Copy.Task, Stream: e.Stream.String(), Line: string(e.Text),
-			Offset: e.End, Approximate: e.Approximate,
+			Offset: e.End, Approximate: e.Approximate, Raw: e.Raw(),
 		}
 		if e.Missing > 0 {
 			line = api.LogLine{Time: e.Time, Note: e.Note()}
@@ -275,5 +333,13 @@ func (j *jobLogs) readCopy(ctx context.Context, p *nodeLogs, outage string, emit
 			return err
 		}
 	}
-	return errCopySent
+	return nil
+}
+
+// readDeleted passes on the servers' copies of those allocations of a part that its node no longer has.
+func (j *jobLogs) readDeleted(ctx context.Context, p *nodeLogs, emit func(api.LogLine) error) error {
+	if p.allocs = j.call.s.deletedLogs(ctx, p.node, p.allocs...); len(p.allocs) == 0 {
+		return nil
+	}
+	return j.readCopy(ctx, p, outageDeleted, emit)
 }

@@ -17,8 +17,9 @@ func logHandlers() handlers {
 		"job.logs":           readJobLogs,
 		"node-protocol.logs": readNodeLogs,
 
-		"node-protocol.logs.store":  respond(storeLogs),
-		"node-protocol.logs.copies": withPeerBody(readLogCopies),
+		"node-protocol.logs.store":   respond(storeLogs),
+		"node-protocol.logs.copies":  withPeerBody(readLogCopies),
+		"node-protocol.logs.deleted": withPeerBody(listDeletedLogs),
 	}
 }
 

@@ -90,13 +90,17 @@ func runRounds(ctx context.Context, dir string, o options) error {
 	if err != nil {
 		return err
 	}
-	o.Webhook = &soak.Webhook{}
-	receiver := &httptest.Server{Listener: ln, Config: &http.Server{Handler: o.Webhook}}
+	o.Webhook, o.Logs = &soak.Webhook{}, &soak.LogReceiver{}
+	mux := http.NewServeMux()
+	mux.Handle("/", o.Webhook)
+	mux.Handle("/v1/logs", o.Logs)
+	receiver := &httptest.Server{Listener: ln, Config: &http.Server{Handler: mux}}
 	receiver.Start()
 	defer receiver.Close()
 
 	bed := testbed.Options{Dir: dir, Servers: 3, Clients: 1, OwnDisks: true, ConfigFor: func(host net.IP) string {
-		return testbed.CSIConfig + fmt.Sprintf(`server { webhook = "http://%s:%d" }`, host, ln.Addr().(*net.TCPAddr).Port)
+		o.Logs.URL = fmt.Sprintf("http://%s:%d", host, ln.Addr().(*net.TCPAddr).Port)
+		return testbed.CSIConfig + fmt.Sprintf(`server { webhook = %q }`, o.Logs.URL)
 	}}
 	return withCluster(ctx, bed, o, func(c *cluster) (err error) {
 		if err := c.bed.CheckEncryption(); err != nil {

@@ -58,6 +58,7 @@ const (
 	Isolation        = 5 // network isolation of namespaces
 	LockOnly         = 5 // a variable's lock can change without a new version
 	LogSettings      = 5 // the cluster stores whether task logs are retained and where they are forwarded
+	LogTimes         = 5 // agents record the time of each line of output
 	LogsWithFiles    = 5 // read-fs includes read-logs in the policies that are written
 	PolicySemantics  = 5 // policies have Semantics and apply to templates, and imported roles keep their IDs
 	PoolCopies       = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer

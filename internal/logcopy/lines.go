@@ -1,10 +1,12 @@
 package logcopy
 
 import (
+	"encoding/base64"
 	"encoding/binary"
 	"iter"
 	"math"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/drover-io/drover/internal/tasklog"
 )
@@ -31,6 +33,14 @@ func NewLine(l tasklog.Line, start int64) Line {
 
 // Terminator returns the bytes that followed the line's text.
 func (l Line) Terminator() string { return "\r\n"[2-l.terminatorSize():] }
+
+// Raw returns the value of api.LogLine.Raw.
+func (l Line) Raw() string {
+	if l.Terminator() == "\n" && utf8.Valid(l.Text) {
+		return ""
+	}
+	return base64.StdEncoding.EncodeToString(append(slices.Clip(l.Text), l.Terminator()...))
+}
 
 func (l Line) terminatorSize() int64 { return min(max(l.End-l.Start-int64(len(l.Text)), 0), 2) }
 

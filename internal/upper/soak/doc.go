@@ -25,6 +25,7 @@
 //	I33 a job's action runs, as the job's current version defines it
 //	I21 the replicated volumes have their replica, are of one instant, and have lost only what failovers announced
 //	I34 the generated jobs, each of which is edited once in a round, satisfy the rules of the oracle
+//	I39 the OTLP receiver has the lines that running tasks printed before the faults, while it was down
 //
 // At all times:
 //
@@ -43,8 +44,7 @@
 //	I37 every alert is resolved before a round without faults, and at the end
 //	I38 the logs of a node that has lost power can be read, up to 5 s before
 //
-// Never weaken an invariant or a rule to make a seed pass.
-// To extend the model, write one function and add it to the list at the top of its file:
+// Never weaken an invariant or a rule to make a seed pass. To extend the model, add a function to its file's list:
 //
 //	jobs.go        a job: its file, and the values that its task must see
 //	operations.go  an operation: it calls the API and updates the model's expectations

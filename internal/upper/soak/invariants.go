@@ -35,7 +35,7 @@ func invariants() []invariant {
 		{"I30", catalogListsReady},
 		{"I31", tcpRouterReachesReady}, {"I32", fabioRouteIsShared}, {"I33", actionIsCurrent},
 		{"I25", identitiesFollowAllocations},
-		{"I34", generatedJobsWork},
+		{"I34", generatedJobsWork}, {"I39", logsAreForwarded},
 		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},
 	}
 }

@@ -118,6 +118,7 @@ func (m *model) runPartialFault(ctx context.Context, f PartialFault) error {
 
 	m.log("FAULT %s:%s on %s", f.Kind, f.Role, n.name)
 	m.beginRound(true)
+	m.printDuringOutage(ctx)
 	m.disrupt(n)
 	m.counts.partialFaults++
 	heal, err := partialKinds()[i].inject(ctx, m, n, r)

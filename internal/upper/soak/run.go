@@ -29,6 +29,7 @@ type Options struct {
 	Progress        func(line string) // receives each line of the history; may be nil
 	PartialFaults   []PartialFault    // one follows each round, and the rest follow the last
 	Webhook         *Webhook          // receives the cluster's alerts; may be nil
+	Logs            *LogReceiver      // required by Run
 }
 
 // model is the state of a run. Operations own the expectations, and faults own the nodes.
@@ -44,6 +45,7 @@ type model struct {
 	draining    *node
 	logins      []*login
 	identities  map[string]string // tokens that have worked, by allocation ID
+	printed     map[string]string // see printDuringOutage; by process ID
 	sleeper     sleeper
 	ledger      ledger
 	journal     journal
@@ -203,7 +205,7 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				n.id = found.ID
 			}
 			if err := errors.Join(limitSecondNamespace(ctx, c), createEntryPoints(ctx, c), grantFlags(ctx, c),
-				putMiddlewares(ctx, c, 1, api.WriteOptions{})); err != nil {
+				putMiddlewares(ctx, c, 1, api.WriteOptions{}), m.forwardLogs(ctx, c)); err != nil {
 				return err
 			}
 			return errOf(c.CreateVolume(ctx, api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id},
@@ -239,6 +241,7 @@ func (m *model) beginRound(faulty bool) {
 func (m *model) runAndConverge(ctx context.Context, p plan) error {
 	m.log("ROUND %d", m.round)
 	m.beginRound(len(p.faults) > 0)
+	m.printDuringOutage(ctx)
 	return m.withMonitors(ctx, func(ctx context.Context) error {
 		defer m.load.hold(0)
 		m.load.vary(p.load, !m.faulty)

@@ -43,6 +43,7 @@ func logsWithoutQuorum(cluster *state.ClusterHealth) (ids []string) {
 func (o *overview) checkConditions() {
 	o.checkDuplicates()
 	o.checkLogForwarding()
+	o.checkOldForwarders()
 	for n := range o.snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			continue

@@ -358,11 +358,11 @@ function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
           const linked = lineID(l) === style.moment;
           const link = query(style.pageURL, { at: Math.floor(l.Time / 1e6), line: lineID(l) });
           const date = dateFormat.format(l.Time / 1e6);
-          const caveat = l.Approximate ? ". The line may be older: the agent was not recording times." : "";
+          const caveat = l.Approximate ? ". The time is approximate: the agent was down or outdated." : "";
           return (
             <li key={i} class={[error && "error", linked && "moment"].filter(Boolean).join(" ") || undefined}>
               <a href={link} tabIndex={-1} title={`Link to this moment, ${date}${caveat}`}>
-                {l.Approximate && "≤"}
+                {l.Approximate && "≈"}
                 {timeFormat.format(l.Time / 1e6)}
               </a>
               {style.label === "task" ? (

@@ -37,6 +37,7 @@ const nonSpecFields = new Set([
   "Warnings",
   "Scaled",
   "Replaces",
+  "PurgeIndex",
   "Cause",
 ]);
 

@@ -65,7 +65,8 @@ func retained(snap *state.Snapshot, allocID string) *state.Alloc {
 	if a == nil || !snap.RetainsLogs() {
 		return nil
 	}
-	if job := snap.Job(a.Namespace, a.JobID); job == nil || job.Purge || job.CreateIndex > a.CreateIndex {
+	job := snap.Job(a.Namespace, a.JobID)
+	if job == nil || job.Purge || a.CreateIndex < max(job.CreateIndex, job.PurgeIndex) {
 		return nil
 	}
 	return a

@@ -34,7 +34,7 @@ func (o *LogOptions) AddFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.stdout, "stdout", false, "show only standard output")
 	fs.BoolVar(&o.timestamps, "timestamps", false, "start each line with the time at which it was written, in UTC")
 	fs.StringVar(&o.task, "task", "", "show only the logs of this `task`")
-	fs.IntVar(&o.tail, "tail", 0, "show only the last `N` lines of each stream (default all)")
+	fs.IntVar(&o.tail, "tail", 0, "show only the last `N` lines of each task (default all)")
 	fs.IntVarP(&o.lines, "lines", "n", 0, "same as --tail")
 	fs.Int64VarP(&o.bytes, "bytes", "c", 0, "show only the last `N` bytes of each stream (default all)")
 	fs.Var(&o.since, "since", "show only lines since a `time` or duration, such as 5m or 2026-01-02T15:04:05")
@@ -82,9 +82,9 @@ written. The tasks' standard output and standard error are written to the
 corresponding streams of this command. If the allocation has several tasks, each
 line is prefixed with the task name.
 
-If you specify a job, "drover logs" reads all its current allocations, including
-those that keep crashing. "drover alloc logs" reads one allocation of the newest
-version, as do --stdout, --stderr, --bytes, --previous and redirecting one stream.`,
+If you specify a job, "drover logs" on a terminal reads all its current allocations,
+including those that keep crashing. "drover alloc logs" reads one allocation of the
+newest version, as do --stdout, --stderr, --bytes, --previous and redirected output.`,
 		Example: `  drover alloc logs 8f3c
   drover alloc logs -f --stderr 8f3c web
   drover alloc logs --timestamps --tail 20 hello
@@ -94,7 +94,7 @@ version, as do --stdout, --stderr, --bytes, --previous and redirecting one strea
 			if len(args) == 2 {
 				o.task = args[1]
 			}
-			o.allReplicas = cmd.Parent() == cmd.Root() && o.interleaves(a) && o.bytes == 0
+			o.allReplicas = cmd.Parent() == cmd.Root() && a.IsTerminal() && o.interleaves(a) && o.bytes == 0
 			return printLogs(cmd.Context(), a, o, args[0])
 		},
 		ValidArgsFunction: a.CompleteTasks,

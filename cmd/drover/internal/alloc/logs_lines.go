@@ -3,6 +3,7 @@ package alloc
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -31,6 +33,10 @@ type LinePrinter struct {
 	timestamps   bool
 	retryTimeout time.Duration // 0 to reconnect forever
 
+	// Agents apply Request.Tail to each stream. To apply it to both together, the existing lines are held back.
+	holding bool
+	held    []api.LogLine
+
 	prefixes     map[string]string   // by label
 	offsets      map[[3]string]int64 // offset printed so far, by allocation, task and stream
 	heardAt      time.Time           // when the last line or heartbeat arrived
@@ -49,6 +55,7 @@ func (o *LogOptions) LinePrinter(a *cli.App, namespace, jobID string) *LinePrint
 	return &LinePrinter{
 		Request: req, merger: newLogMerger(a), label: allocLabel, timestamps: o.timestamps,
 		prefixes: map[string]string{}, offsets: map[[3]string]int64{},
+		holding: req.Tail > 0 && o.interleaves(a),
 	}
 }
 
@@ -65,7 +72,8 @@ func (p *LinePrinter) Printed() bool { return len(p.offsets) > 0 }
 func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
 	req := p.Request
 	for start := time.Now(); ; {
-		err := c.JobLogs(ctx, &req, p.print)
+		err := c.JobLogs(ctx, &req, p.receive)
+		err = errs.First(p.printTail(), err)
 		switch {
 		case req.Follow && ctx.Err() != nil:
 			return nil // an interrupt is the normal way to stop following
@@ -85,6 +93,37 @@ func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
 	}
 }
 
+func (p *LinePrinter) receive(line api.LogLine) error {
+	if p.holding && line != (api.LogLine{}) {
+		p.held = append(p.held, line)
+		return nil
+	}
+	return errs.First(p.printTail(), p.print(line))
+}
+
+// printTail prints the last held lines of each task, and all notes.
+func (p *LinePrinter) printTail() error {
+	held := p.held
+	p.held, p.holding = nil, false
+	left := map[[2]string]int{}
+	for _, line := range held {
+		left[[2]string{line.Alloc, line.Task}]++
+	}
+
+	for _, line := range held {
+		task := [2]string{line.Alloc, line.Task}
+		left[task]--
+		if line.Note == "" && left[task] >= p.Request.Tail {
+			p.offsets[streamOf(line)] = line.Offset // a reconnection must not print it either
+		} else if err := p.print(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func streamOf(line api.LogLine) [3]string { return [3]string{line.Alloc, line.Task, line.Stream} }
+
 func (p *LinePrinter) print(line api.LogLine) error {
 	p.heardAt = time.Now()
 	if line.Note != "" {
@@ -98,7 +137,7 @@ func (p *LinePrinter) print(line api.LogLine) error {
 		return nil
 	}
 
-	stream := [3]string{line.Alloc, line.Task, line.Stream}
+	stream := streamOf(line)
 	if p.replaying && line.Offset <= p.offsets[stream] {
 		return nil
 	}
@@ -107,7 +146,7 @@ func (p *LinePrinter) print(line api.LogLine) error {
 
 	if p.timestamps && line.Approximate && !p.approximated {
 		p.approximated = true
-		fmt.Fprintf(p.merger.app.Err, "Warning: the lines dated %s may be older: the agent was not recording times\n",
+		fmt.Fprintf(p.merger.app.Err, "Warning: the time %s is approximate: the agent was down or outdated\n",
 			timestamp(line))
 	}
 	_, err := io.WriteString(p.merger.writer(line.Stream), p.format(line))
@@ -124,6 +163,10 @@ func (p *LinePrinter) format(line api.LogLine) string {
 		prefix = timestamp(line) + " " + prefix
 	}
 
+	raw, err := base64.StdEncoding.DecodeString(line.Raw)
+	if err == nil && len(raw) > 0 && prefix == "" && !p.merger.app.IsTerminal() {
+		return string(raw)
+	}
 	if prefix == "" && len(line.Line) >= MaxLogLine {
 		return line.Line // the node has split the line
 	}

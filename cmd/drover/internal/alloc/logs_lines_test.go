@@ -19,9 +19,10 @@ func TestLinePrinter(t *testing.T) {
 	}{
 		{false, api.LogLine{Line: "a", Approximate: true}, "a\n"},
 		{false, api.LogLine{Line: long}, long},
+		{false, api.LogLine{Line: "\uFFFD", Raw: "/w0K"}, "\xff\r\n"},
 		{true, api.LogLine{Line: "a", Time: 15e8, Name: "g[0] t", Task: "t"}, "1970-01-01T00:00:01.500Z t | a\n"},
-		{true, api.LogLine{Line: "a", Approximate: true}, "Warning: the lines dated 1970-01-01T00:00:00.000Z may be " +
-			"older: the agent was not recording times\n1970-01-01T00:00:00.000Z a\n"},
+		{true, api.LogLine{Line: "a", Approximate: true}, "Warning: the time 1970-01-01T00:00:00.000Z is " +
+			"approximate: the agent was down or outdated\n1970-01-01T00:00:00.000Z a\n"},
 	} {
 		var out strings.Builder
 		o := &LogOptions{timestamps: c.timestamps}
@@ -30,6 +31,24 @@ func TestLinePrinter(t *testing.T) {
 		if err := p.print(c.line); err != nil || out.String() != c.want {
 			t.Errorf("printed %.200q, %v; want %.200q", out.String(), err, c.want)
 		}
+	}
+}
+
+func TestTailCountsBothStreams(t *testing.T) {
+	var out strings.Builder
+	o := &LogOptions{tail: 1}
+	p := o.LinePrinter(&cli.App{Out: &out, Err: &out}, "default", "web")
+	p.label = o.taskLabel
+	for _, line := range []api.LogLine{
+		{Note: "copy"}, {Alloc: "a", Stream: api.LogStderr, Line: "old"}, {Alloc: "b", Line: "other"},
+		{Alloc: "a", Stream: api.LogStdout, Line: "last"}, {}, {Alloc: "a", Line: "new"},
+	} {
+		if err := p.receive(line); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := "Warning: copy\nother\nlast\nnew\n"; out.String() != want {
+		t.Errorf("printed %q, want %q", out.String(), want)
 	}
 }
 
