@@ -173,7 +173,7 @@ func (s scope) missingSecret(name string) error {
 	if len(items) == 0 {
 		return fmt.Errorf("${%s}: the task has no secret block %q: %w", name, label, ErrNotRetryable)
 	}
-	return fmt.Errorf("${%s}: the variable of secret %q has no item %q, only %s; add it with `drover var put`: %w",
+	return fmt.Errorf("${%s}: the variable of secret %q has no item %q, only %s; add it with `drover var set`: %w",
 		name,
 		label, item, strings.Join(items, ", "), ErrNotRetryable)
 }

@@ -53,6 +53,27 @@ func TestFailFastRollsBack(t *testing.T) {
 	}
 }
 
+func TestFailFastWaitsUntilANewJobIsHealthy(t *testing.T) {
+	tier.Slow(t, "waits for a crash loop")
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	file := h.file("late.hcl", `job "late" {
+  group "g" {
+    update { min_healthy_time = "1m" }
+    restart { delay = "100ms" }
+    task "t" {
+      driver = "fake"
+      config {
+        run_for   = "2s"
+        exit_code = 1
+      }
+    }
+  }
+}`)
+
+	h.wantOutput("job run --fail-fast "+file, 1, "exit code 1", "Condition: ")
+}
+
 func TestFailFastWithoutAnOlderVersion(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()

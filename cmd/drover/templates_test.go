@@ -42,7 +42,7 @@ func TestMissingVariablesAreNamed(t *testing.T) {
 	run("typo", "service", "secret \"db\" { path = \"db\" }\nenv { U = \"${secret.db.name}\" }")
 	for job, want := range map[string]string{
 		"waits": "variable app/db does not exist yet",
-		"typo":  `the variable of secret "db" has no item "name", only user`,
+		"typo":  `the variable of secret "db" has no item "name", only user` + "; add it with `drover var set`",
 	} {
 		var out string
 		for deadline := time.Now().Add(30 * time.Second); !strings.Contains(out, want) && time.Now().Before(deadline); {

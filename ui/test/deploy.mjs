@@ -100,13 +100,18 @@ describe("an empty cluster", () => {
     await file.getByText("count = 3").waitFor();
   });
 
-  test("the form warns about an existing job, and does not replace its variable", async () => {
+  test("the form replaces neither an existing job nor an existing variable", async () => {
     await page.goto(`${cluster.url}/ui/deploy?image=${image}`);
     await page.getByText("The job shop exists.").waitFor();
+    await button("Review and plan").click();
+    await page.getByText("The job shop already exists").waitFor();
+
+    await call(cluster.url, "PUT", "/v1/var/nomad/jobs/store", { Items: { KEY: "kept" } });
+    await field("Job name").fill("store");
     await button("Add a secret").click();
     await field("Secret name").fill("OTHER");
     await button("Review and plan").click();
-    await page.getByText("The variable nomad/jobs/shop already exists").waitFor();
+    await page.getByText("The variable nomad/jobs/store already exists").waitFor();
   });
 
   test("a Compose file becomes a job, with notes about what differs", async () => {

@@ -66,7 +66,7 @@ func hostRules() []rule {
 		{`\bsha256:[0-9a-f]{12,64}`, "sha256:DIGEST"}, // digests of freshly built images
 		{`\b(2\d{4}|3[01]\d{3})\b`, "PORT_"},          // dynamic ports
 		// The URLs of published ports depend on the placement.
-		{`(?m)^URL(:|s +=) https?://[\d.]+:.*\n`, ""},
+		{`(?m)^URL(:|s +=) https?://(IP)?[\d.]+:.*\n`, ""},
 		// Column widths depend on addresses and versions.
 		{`(\S) {2,}`, "${1}  "},
 		// The scheduler may place an allocation on any node.

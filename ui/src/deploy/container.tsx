@@ -22,6 +22,8 @@ const hostPattern = new RegExp(`^${label}(\\.${label})*$`);
 export const nameProblem = (name: string) =>
   !/^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/.test(name) && "Use up to 50 lowercase letters, digits and hyphens.";
 
+const nameTakenAdvice = "Choose another name, or change that job on its page.";
+
 /** The path of the variable that holds a job's secrets. */
 const secretPath = (job: string) => `nomad/jobs/${job}`;
 
@@ -113,9 +115,8 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
   };
   const preview = useGenerated(invalid ? undefined : request);
   const filter = `ID == ${filterString(name)}`;
-  const { data: same } = useQuery<JobListItem[]>(
-    problems.name ? null : query("v1/jobs", { namespace, prefix: name, filter }),
-  );
+  const sameName = query("v1/jobs", { namespace, prefix: name, filter });
+  const { data: same } = useQuery<JobListItem[]>(problems.name ? null : sameName);
   const submit = (e: Event) => {
     e.preventDefault();
     setTried(true);
@@ -125,6 +126,10 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
       return;
     }
     void start(async () => {
+      // The form describes a whole job, so it would drop the volumes and settings of an existing one.
+      if ((await read<JobListItem[]>(sameName)).data?.length) {
+        throw new ApiError("conflict", `the job ${name} already exists`, nameTakenAdvice);
+      }
       const source = (await generate(request)).Submission!.Source;
       if (secrets.length === 0) return propose({ source });
       const text = `Run first stores ${secrets.map((r) => r.name).join(", ")} in the variable ${secretPath(name)}.`;
@@ -146,7 +151,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
               <TextField
                 label="Job name"
                 placeholder={nameFromImage(image)}
-                hint={same?.length ? `The job ${name} exists. This will replace it.` : undefined}
+                hint={same?.length ? `The job ${name} exists. ${nameTakenAdvice}` : undefined}
                 {...field("name")}
               />
               <TextField label="Count" {...field("count")} />

@@ -64,9 +64,9 @@ func (m *versionMonitor) printCauses() {
 				m.printEvent(x, task, e)
 			}
 			for _, c := range t.Checks {
-				failing := c.Status == state.CheckCritical || c.Status != state.CheckPassing && c.Output != ""
-				if failing && m.firstReport(x.TaskGroup, describeFailingCheck(c)) {
+				if isFailing(c) && m.firstReport(x.TaskGroup, describeFailingCheck(c)) {
 					m.printAllocLine(x, describeFailingCheck(c))
+					m.printCheckWait(x)
 				}
 			}
 		}
@@ -92,6 +92,10 @@ func (m *versionMonitor) runsVersion(x api.AllocListItem) bool {
 }
 
 func shouldRun(x api.AllocListItem) bool { return isActive(x) && x.DesiredStatus == state.DesiredRun }
+
+func isFailing(c state.CheckState) bool {
+	return c.Status == state.CheckCritical || c.Status != state.CheckPassing && c.Output != ""
+}
 
 func describeFailingCheck(c state.CheckState) string {
 	const maxLines = 2 // an HTTP status or an exit code, and the start of the explanation

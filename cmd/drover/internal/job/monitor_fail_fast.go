@@ -81,7 +81,8 @@ func (m *versionMonitor) taskFaults(x api.AllocListItem) (faults []fault) {
 	return faults
 }
 
-// checkFaults returns a fault for each check that an allocation waits for while its task listens elsewhere.
+// checkFaults returns a fault for each check that an allocation waits for. Unless the task listens elsewhere,
+// it may only be slow to start, so it gets the whole healthy_deadline.
 func checkFaults(g *state.TaskGroup, x api.AllocListItem) (faults []fault) {
 	if g == nil || !shouldRun(x) || state.RunsToEnd(x.JobType) {
 		return nil
@@ -89,16 +90,53 @@ func checkFaults(g *state.TaskGroup, x api.AllocListItem) (faults []fault) {
 
 	for _, c := range g.Checks() {
 		s := c.StateIn(x.TaskStates[c.Home].Checks)
-		if s == nil || s.Cause != cause.ListensElsewhere || c.OnUpdate == state.OnUpdateIgnore {
+		if s == nil || c.OnUpdate == state.OnUpdateIgnore {
 			continue
 		}
-		f := fault{runKey(x) + c.ID, describeFailingCheck(*s), wrongListenerTime}
+
+		f := fault{runKey(x) + c.ID, describeFailingCheck(*s), g.Update.HealthyDeadline}
+		if s.Cause == cause.ListensElsewhere {
+			f.key, f.after = f.key+string(s.Cause), wrongListenerTime
+		} else if !isFailing(*s) || f.after == 0 {
+			continue
+		}
 		if c.CheckRestart != nil {
 			f.after = max(f.after, c.CheckRestart.Grace)
 		}
 		faults = append(faults, f)
 	}
 	return faults
+}
+
+// printCheckWait says how long --fail-fast waits for the failing checks of an allocation, and how to change that.
+func (m *versionMonitor) printCheckWait(x api.AllocListItem) {
+	if !m.failFast || x.Healthy {
+		return
+	}
+
+	for _, f := range checkFaults(m.job.Group(x.TaskGroup), x) {
+		advice := ""
+		if f.after == wrongListenerTime {
+			advice = " If it needs longer, use --fail-fast=false."
+		} else if m.replacesOlderVersion() && m.revertReason == "" {
+			advice = " To give up now, run: " + m.commandLine("deployment fail")
+		}
+		if m.firstReport("check wait", advice) {
+			_ = m.printf("Waiting up to %.0f s, in case the task is still starting.%s\n", f.after.Seconds(), advice)
+		}
+	}
+}
+
+// awaitsFirstHealth reports whether an allocation of a new job has yet to last for its min_healthy_time. A task that
+// crashes after a few seconds must not count as deployed.
+func (m *versionMonitor) awaitsFirstHealth(x api.AllocListItem) bool {
+	r, g := m.job.Rollout, m.job.Group(x.TaskGroup)
+	if !m.failFast || r == nil || !r.Fresh || g == nil {
+		return false
+	}
+
+	_, deployed := r.Groups[g.Name]
+	return deployed && !x.Healthy && g.Update.HealthCheck != state.HealthManual
 }
 
 // lastingFault returns the reason of a fault that has lasted long enough, or "".
@@ -178,6 +216,8 @@ func (m *versionMonitor) giveUp(ctx context.Context, reason string, t groupProgr
 
 	err := m.printf("Version %d failed after %.1f s: %s\nThe job was not stopped or rolled back. See: %s\n",
 		m.version, m.elapsed(), reason, m.command("status"))
+	m.readCondition(ctx)
+	m.printCondition()
 	return errors.Join(err, cli.ExitCode(cli.ExitFailure))
 }
 
@@ -194,6 +234,10 @@ func (m *versionMonitor) failDeployment(ctx context.Context, reason string) erro
 		return api.ErrConflict
 	}
 
-	_, err = m.client.FailDeploymentWithReason(ctx, all[i].ID, reason, api.WriteOptions{Namespace: m.namespace})
+	w := api.WriteOptions{Namespace: m.namespace}
+	_, err = m.client.FailDeploymentWithReason(ctx, all[i].ID, reason, w)
+	if errors.Is(err, api.ErrInvalid) { // agents below feature level 5 reject the reason
+		_, err = m.client.FailDeployment(ctx, all[i].ID, w)
+	}
 	return err
 }

@@ -1,6 +1,9 @@
 package job
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
@@ -57,6 +60,48 @@ func TestOnlyALastingWrongListenerIsFatal(t *testing.T) {
 	}
 }
 
+func TestFailingCheckIsFatalAtHealthyDeadline(t *testing.T) {
+	g := state.TaskGroup{
+		Tasks: []state.Task{{Name: "t", Services: []state.Service{{Checks: []state.ServiceCheck{{Name: "up"}}}}}},
+	}
+	g.Update.HealthyDeadline = 5 * time.Minute
+	m := &versionMonitor{jobWatcher: &jobWatcher{job: &state.Job{TaskGroups: []state.TaskGroup{g}}}}
+	m.allocs = []api.AllocListItem{{DesiredStatus: state.DesiredRun, ClientStatus: state.ClientRunning,
+		TaskStates: map[string]state.TaskState{"t": {Checks: []state.CheckState{{Status: state.CheckCritical}}}}}}
+
+	for minute := range int64(6) {
+		reason := m.lastingFault(time.Unix(60*minute, 0), outcomeInProgress, groupProgress{})
+		if got, want := reason != "", minute == 5; got != want {
+			t.Errorf("minute %d: the reason is %q", minute, reason)
+		}
+	}
+}
+
+func TestFailDeploymentOnAnAgentWithoutReasons(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch {
+		case r.Method == http.MethodGet:
+			fmt.Fprint(w, `[{"ID": "d"}]`)
+		case r.URL.Query().Has("reason"):
+			w.WriteHeader(http.StatusBadRequest)
+			fmt.Fprint(w, `{"Code": "invalid", "Message": "no such parameter"}`)
+		default:
+			fmt.Fprint(w, `{}`)
+		}
+	}))
+	defer server.Close()
+	c, err := api.New(api.Config{Addr: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m := &versionMonitor{jobWatcher: &jobWatcher{client: c, id: "web"}}
+	if err := m.failDeployment(t.Context(), "it crashes"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestRouteURLs(t *testing.T) {
 	got := routeURLs([]state.IngressRoute{
 		{Route: state.Route{Rule: "Host(`a.test`)", Entry: state.EntryHTTPS}},
@@ -64,8 +109,15 @@ func TestRouteURLs(t *testing.T) {
 		{Route: state.Route{Rule: "PathPrefix(`/docs`)"}},
 		{Route: state.Route{Rule: "HostRegexp(`^x[0-9]+`)"}},
 		{TCP: 5432},
-	})
-	want := []string{"tcp://<any node>:5432", "http://<any node>/docs", "https://a.test", "http://b.test/api"}
+		{Route: state.Route{Rule: "Host(`c.test`)", Entry: "admin/any"}},
+		{Route: state.Route{Rule: "Host(`d.test`)", Entry: "lan/https"}},
+		{Route: state.Route{Rule: "Host(`e.test`)", Entry: "unread/http"}},
+		{Route: state.Route{Entry: "admin/udp"}},
+	}, []state.EntryPoint{{Name: "admin", Ports: []int{8443}, TLS: true}, {Name: "lan", Ports: []int{80, 443}}})
+	want := []string{
+		"http://<any node>/docs", "http://b.test/api", "http://e.test:<port of unread>", "https://a.test",
+		"https://c.test:8443", "https://d.test", "tcp://<any node>:5432", "udp://<any node>:8443",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

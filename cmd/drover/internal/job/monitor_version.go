@@ -32,7 +32,7 @@ type versionMonitor struct {
 	revertReason   string                // why the original version failed, if it was reverted
 	waitReason     string                // the dependency wait that was last reported
 	pruned         []state.JobKey        // see MonitorOptions.Pruned
-	condition      state.JobCondition    // after an update; older servers have none
+	condition      state.JobCondition    // at the outcome; older servers have none
 	createIndex    uint64                // of the job, whose versions start again if it is purged
 
 	failFast   bool
@@ -165,6 +165,9 @@ func (m *versionMonitor) observation(now time.Time) observation {
 			return older != nil && upToDate(older, m.job, group)
 		},
 		stable: func(x api.AllocListItem) bool {
+			if m.awaitsFirstHealth(x) {
+				return false
+			}
 			return x.CreateIndex < m.changeIndex || now.Sub(m.runningSince[runKey(x)]) >= stableAfter
 		},
 	}
@@ -255,20 +258,30 @@ func (m *versionMonitor) finishSuperseded() error {
 // finish prints the final result and returns the corresponding exit code as an error.
 func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProgress) error {
 	m.clearProgress()
-	if m.replacesOlderVersion() {
-		if job, _, err := m.client.Job(ctx, m.id, api.QueryOptions{Namespace: m.namespace}); err == nil {
-			m.condition = job.JobSummary.Condition // the outcome is reported even without it
-		}
-	}
+	m.readCondition(ctx)
 
 	err := m.printOutcome(ctx, result, t)
-	if m.condition.Summary != "" {
-		_ = m.printf("Condition: %s\n", cli.OneLine(m.condition.Summary))
-	}
+	m.printCondition()
 	if err == nil && result != outcomeNeedsPromotion && !t.batch {
 		m.printURLs(ctx)
 	}
 	return err
+}
+
+// readCondition reads the condition of a service or system job. That of a batch job would repeat the outcome.
+func (m *versionMonitor) readCondition(ctx context.Context) {
+	if state.RunsToEnd(m.job.Type) {
+		return
+	}
+	if job, _, err := m.client.Job(ctx, m.id, api.QueryOptions{Namespace: m.namespace}); err == nil {
+		m.condition = job.JobSummary.Condition // the outcome is reported even without it
+	}
+}
+
+func (m *versionMonitor) printCondition() {
+	if m.condition.Summary != "" {
+		_ = m.printf("Condition: %s\n", cli.OneLine(m.condition.Summary))
+	}
 }
 
 func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {

@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/entrypoint"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,42 +57,80 @@ func readURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job,
 		return nil, err
 	}
 	routes = slices.DeleteFunc(routes, func(r state.IngressRoute) bool { return !provided[r.ServiceName] })
-	if urls := routeURLs(routes); len(urls) > 0 {
+
+	var entryPoints []state.EntryPoint
+	if slices.ContainsFunc(routes, namesEntryPoint) {
+		entryPoints, _, err = api.All(ctx, c.EntryPoints, api.QueryOptions{})
+		if err != nil && !errors.Is(err, api.ErrForbidden) { // only operators may read them
+			return nil, err
+		}
+	}
+	if urls := routeURLs(routes, entryPoints); len(urls) > 0 {
 		return urls, nil
 	}
 	return portURLs(allocs), nil
 }
 
-// routeURLs returns the URLs of the routes on the built-in entry points, preferring HTTPS. Reading the ports of other
-// entry points needs an operator's token.
-func routeURLs(routes []state.IngressRoute) (urls []string) {
-	secure := map[string]bool{}
+func namesEntryPoint(r state.IngressRoute) bool {
+	name, _ := r.Route.EntryPoint()
+	return name != ""
+}
+
+// routeURLs returns the URLs of routes, preferring HTTPS.
+func routeURLs(routes []state.IngressRoute, entryPoints []state.EntryPoint) []string {
+	urls := map[string]bool{}
 	for _, r := range routes {
-		if r.TCP != 0 && !r.Inactive {
-			urls = append(urls, fmt.Sprintf("tcp://%s:%d", anyNode, r.TCP))
-		}
-		entryPoint, protocol := r.Route.EntryPoint()
+		scheme, port := schemeAndPort(&r.Route, entryPoints)
 		parsed, err := r.Route.ParseRule()
-		if err != nil || entryPoint != "" || r.TCP != 0 || r.Route.SendsOn() {
-			continue
-		}
-		for _, l := range parsed.Locations() {
-			address := cmp.Or(l.Host, anyNode)
-			if l.Path != "/" {
-				address += l.Path
+		switch {
+		case r.Inactive, r.Route.SendsOn():
+		case r.TCP != 0:
+			urls[fmt.Sprintf("tcp://%s:%d", anyNode, r.TCP)] = true
+		case scheme == state.EntryTCP, scheme == state.EntryUDP:
+			urls[scheme+"://"+anyNode+port] = true
+		case err == nil:
+			for _, l := range parsed.Locations() {
+				if l.Path == "/" {
+					l.Path = ""
+				}
+				urls[scheme+"://"+cmp.Or(l.Host, anyNode)+port+l.Path] = true
 			}
-			secure[address] = secure[address] || protocol == state.EntryHTTPS || r.Route.Certificate != ""
 		}
 	}
 
-	for _, address := range cli.SortedKeys(secure) {
-		scheme := "http://"
-		if secure[address] {
-			scheme = "https://"
+	return slices.DeleteFunc(cli.SortedKeys(urls), func(url string) bool {
+		address, plain := strings.CutPrefix(url, "http://")
+		return plain && urls["https://"+address]
+	})
+}
+
+// schemeAndPort returns how a route is reached. port is like ":8443", or empty if the scheme implies it.
+func schemeAndPort(r *state.Route, entryPoints []state.EntryPoint) (scheme, port string) {
+	name, scheme := r.EntryPoint()
+	secure := scheme == state.EntryHTTPS || r.Certificate != ""
+	if i := slices.IndexFunc(entryPoints, func(e state.EntryPoint) bool { return e.Name == name }); i >= 0 {
+		e := &entryPoints[i]
+		number := e.Ports[0]
+		if secure {
+			number = cmp.Or(e.TLSPort(), number)
 		}
-		urls = append(urls, scheme+address)
+		secure = e.Serves(number, true) && (secure || !e.Serves(number, false))
+		if !r.IsHTTP() || !entrypoint.IsWebPort(number) {
+			port = fmt.Sprint(":", number)
+		}
+	} else if name != "" {
+		port = ":<port of " + name + ">"
 	}
-	return urls
+
+	switch {
+	case scheme == state.EntryPassthrough:
+		return state.EntryTLS, port
+	case !r.IsHTTP():
+		return scheme, port
+	case secure:
+		return state.EntryHTTPS, port
+	}
+	return state.EntryHTTP, port
 }
 
 // portURLs returns the URLs of the first published ports whose labels suggest HTTP.

@@ -118,6 +118,8 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 	if r := req.Job.Rollout; r != nil && r.Failed() && !r.Fresh {
 		e.warnf("version %d failed and was not rolled back, so the new version keeps its other changes",
 			req.Job.Version)
+	} else if r != nil && !r.Ended() && !r.Fresh {
+		e.warnf("version %d is still being deployed, and the new version keeps its other changes", req.Job.Version)
 	}
 	if req.Job.Stack != "" {
 		e.warnf("the job belongs to stack %q: make the same change in its files, or the next apply undoes it",
@@ -175,6 +177,9 @@ func (e *editor) selectTask(source *state.Submission) error {
 	if matches != 1 {
 		return fmt.Errorf("cannot tell which task of job %q to change\n  Set --task to one of: %s", e.job.ID,
 			strings.Join(names, ", "))
+	}
+	if e.job.Group(e.group.Name) != e.group {
+		return fmt.Errorf("job %q has several groups named %q", e.job.ID, e.group.Name)
 	}
 	return nil
 }

@@ -219,3 +219,25 @@ func FuzzEnvValueIsKept(f *testing.F) {
 		}
 	})
 }
+
+func TestMalformedRequests(t *testing.T) {
+	old := shop(t)
+	if _, err := try(old, settings{Hosts: []string{"shop..com"}}); err == nil {
+		t.Error("a host name with an empty label is accepted")
+	}
+
+	old.Job.TaskGroups = []state.TaskGroup{{Name: "shop"}, old.Job.TaskGroups[0]}
+	if _, err := try(old, settings{Image: "shop:2"}); err == nil {
+		t.Error("two groups with the same name are accepted")
+	}
+}
+
+func TestWarnsOfAnUnfinishedDeployment(t *testing.T) {
+	old := shop(t)
+	old.Job.Rollout = &state.Rollout{Status: state.RolloutRunning}
+
+	got := apply(t, old, settings{CPU: 200}).Warnings
+	if len(got) != 1 || !strings.Contains(got[0], "still being deployed") {
+		t.Errorf("the warnings are %q", got)
+	}
+}

@@ -51,7 +51,8 @@ func validateService(s *deploy.JobSettings) error {
 	}
 
 	for _, host := range s.Hosts {
-		if host == "" || strings.ContainsAny(host, ":/ ") {
+		emptyLabel := slices.Contains(strings.Split(strings.TrimSuffix(host, "."), "."), "")
+		if emptyLabel || strings.ContainsAny(host, ":/ ") {
 			return fmt.Errorf("invalid host name %q: expected only a name, such as shop.example.com", host)
 		}
 		if slices.Contains(s.RemoveHosts, host) {
