@@ -108,9 +108,10 @@ func (c *call) refusePrivileged(subject string, uses []string) error {
 
 // privileges lists what makes a job privileged.
 func (c *call) privileges(snap *state.Snapshot, job *state.Job) []string {
-	// On a low port, a container could replace the ingress or the DNS server, or pose as the node's SSH server.
+	// On a low port, a container could replace the ingress or the DNS server, or pose as the node's SSH server. On
+	// those of the Consul catalog, it would receive the tokens of the catalog's clients.
 	limits := state.Namespace{Capabilities: &state.NamespaceCapabilities{
-		DisableHostAccess: true, StaticPorts: state.PortRanges{"1024-65535"},
+		DisableHostAccess: true, StaticPorts: state.PortRanges{"1024-8499", "8501-8599", "8601-65535"},
 	}}
 	if n := snap.Namespace(job.Namespace); n != nil {
 		limits.Ingress = n.Ingress
@@ -119,6 +120,7 @@ func (c *call) privileges(snap *state.Snapshot, job *state.Job) []string {
 
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
+		uses = append(uses, tagPrivileges(snap, job, g)...)
 		for k := range g.Tasks {
 			uses = append(uses, c.taskPrivileges(snap, job, g, &g.Tasks[k])...)
 		}

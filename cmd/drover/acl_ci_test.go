@@ -62,6 +62,15 @@ func TestCIPolicy(t *testing.T) {
 
 	must("deploy localhost/app:1 --no-pin --detach --name shop --port 80 --host shop.example.com --volume d:/d" + ci)
 
+	const auth = "traefik.http.middlewares.a.forwardauth.address="
+	tagged := func(name, tag string) string {
+		return fmt.Sprintf("meta { x = \"auth\" }\nservice {\nname = %q\nport = 80\ntags = [%q]\n}", name, tag)
+	}
+	for _, tag := range []string{auth + "http://auth.service.consul:9091", "node-${node.unique.name}",
+		"traefik.http.middlewares.${NOMAD_JOB_NAME}.compress=true"} {
+		must(run + h.containerFile("tags", tagged("tags", tag), "", "") + ci)
+	}
+
 	must(run + h.containerFile("admin", volume("scripts"), "", "privileged = true"))
 	for want, parts := range map[string][3]string{
 		"privileged = true":             {2: "privileged = true"},
@@ -70,6 +79,10 @@ func TestCIPolicy(t *testing.T) {
 		"an artifact":                   {1: `artifact { source = "https://example.com/a" }`},
 		`network mode "host"`:           {`network { mode = "host" }`},
 		"static port 443":               {"network {\nport \"p\" { static = 443 }\n}"},
+		"static port 8500":              {"network {\nport \"p\" { static = 8500 }\n}"},
+		`address in service "a"`:        {tagged("a", auth+"http://auth.test/")},
+		`address in service "b"`:        {tagged("b", strings.Replace(auth, "auth", "${NOMAD_META_x}", 1)+"http://a")},
+		"into any middleware":           {tagged("c", "traefik.${meta.tag}")},
 		`host volume "etc"`:             {volume("etc")},
 		"does not exist":                {`volume "v" { source = "later" }`},
 		`"scripts" of a privileged job`: {volume("scripts")},
