@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -157,11 +158,21 @@ func (s *search) jobs(ctx context.Context) error {
 	return err
 }
 
+// serviceDNSName matches the host names of services inside the cluster. It captures the service and any namespace.
+var serviceDNSName = regexp.MustCompile(`^([\w-]+)\.(?:service\.(?:consul|nomad)|([\w-]+)\.drover\.internal)\.?$`)
+
 func (s *search) services(ctx context.Context) error {
-	lists, err := cli.FetchAll(ctx, s.r, s.q, s.c.Services)
+	q, dns := s.q, serviceDNSName.FindStringSubmatch(s.word)
+	if dns != nil {
+		q.Prefix, q.Namespace = dns[1], cmp.Or(dns[2], q.Namespace)
+	}
+
+	lists, err := cli.FetchAll(ctx, s.r, q, s.c.Services)
 	for _, list := range lists {
 		for _, x := range list.Services {
-			s.found = append(s.found, subject{Kind: kindService, Namespace: x.Namespace, Name: x.ServiceName})
+			if dns == nil || x.ServiceName == q.Prefix {
+				s.found = append(s.found, subject{Kind: kindService, Namespace: x.Namespace, Name: x.ServiceName})
+			}
 		}
 	}
 	return err
@@ -190,7 +201,7 @@ func (s *search) allocs(ctx context.Context) error {
 func (s *search) nodes(ctx context.Context) error {
 	nodes, err := cli.FetchAll(ctx, s.r, api.QueryOptions{}, s.c.Nodes)
 	for _, n := range nodes {
-		if strings.HasPrefix(n.Name, s.word) || strings.HasPrefix(n.ID, s.word) {
+		if strings.HasPrefix(n.Name, s.word) || strings.HasPrefix(n.ID, s.word) || n.Address == s.word {
 			s.found = append(s.found, subject{Kind: kindNode, Name: n.Name, ID: n.ID})
 		}
 	}

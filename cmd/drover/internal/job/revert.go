@@ -25,7 +25,8 @@ a new version with the old specification. Use "drover job history" to list the
 versions.
 
 The default is the last stable version: the newest one that became healthy and that
-differs from the current version in more than its counts.`,
+differs from the current version in more than its counts. For a job without
+deployments, such as a batch job, it is the newest that is not known to have failed.`,
 		Example: "  drover job revert hello\n  drover job revert hello 3\n" +
 			"  drover job revert hello stable    # by tag",
 		SuggestFor: []string{"rollback", "undo"},
@@ -71,15 +72,22 @@ func chooseStableVersion(ctx context.Context, a *cli.App, c *api.Client, job api
 		return nil, err
 	}
 
-	to := lastStableVersion(resp.Versions)
+	failed, err := failedVersions(ctx, c, resp.Versions)
+	if err != nil {
+		return nil, err
+	}
+
+	to := lastStableVersion(resp.Versions, failed)
 	if to == nil {
 		return nil, fmt.Errorf("job %q has no earlier stable version that differs in more than its counts\n"+
 			"  Name one of the versions that `%s` lists", job.ID, a.CommandLine("job history", job.Namespace, job.ID))
 	}
 
-	current := resp.Versions[0]
-	fmt.Fprintf(a.Out, "Version %d is the last stable version that differs from version %d.\n", to.Version,
-		current.Version)
+	current, kind := resp.Versions[0], "stable version"
+	if to.Rollout == nil {
+		kind = "version without a known failure"
+	}
+	fmt.Fprintf(a.Out, "Version %d is the last %s that differs from version %d.\n", to.Version, kind, current.Version)
 	for _, g := range to.TaskGroups {
 		if now := current.Group(g.Name); now != nil && g.Scaling == nil && now.Count != g.Count {
 			fmt.Fprintf(a.Out, "It changes the count of group %q from %d to %d.\n", g.Name, now.Count, g.Count)
@@ -89,12 +97,14 @@ func chooseStableVersion(ctx context.Context, a *cli.App, c *api.Client, job api
 }
 
 // lastStableVersion returns the newest version that became healthy and differs from the first of versions in more than
-// its counts, or nil.
-func lastStableVersion(versions []*state.Job) *state.Job {
+// its counts, or nil. If the job has no deployments, a version is stable unless it is among the failed ones.
+func lastStableVersion(versions []*state.Job, failed map[uint64]bool) *state.Job {
 	for _, v := range versions {
 		current := versions[0]
 		purged := v.CreateIndex != current.CreateIndex
-		if !purged && becameHealthy(v.Rollout) && !withoutCounts(v).SpecEqual(withoutCounts(current)) {
+		unmonitored := current.Rollout == nil && v.Rollout == nil
+		stable := becameHealthy(v.Rollout) || unmonitored && !failed[v.Version]
+		if !purged && stable && !withoutCounts(v).SpecEqual(withoutCounts(current)) {
 			return v
 		}
 	}

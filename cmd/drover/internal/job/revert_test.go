@@ -29,7 +29,7 @@ func TestLastStableVersion(t *testing.T) {
 		if tc.want > 0 {
 			want = tc.newestFirst[tc.want]
 		}
-		if got := lastStableVersion(tc.newestFirst); got != want {
+		if got := lastStableVersion(tc.newestFirst, nil); got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}

@@ -79,10 +79,12 @@ func nodeList(o StatusOptions) cli.List[api.NodeListItem] {
 		Name:  func(n api.NodeListItem) string { return n.ID },
 		Columns: []cli.Column[api.NodeListItem]{
 			{Header: "ID", Cell: func(n api.NodeListItem) string { return humanize.ShortID(n.ID, o.verbose) }},
-			{Header: "Node Pool", Cell: func(n api.NodeListItem) string { return n.NodePool }},
-			{Header: "DC", Cell: func(n api.NodeListItem) string { return n.Datacenter }},
+			{Header: "Node Pool", DropOrder: 2, Cell: func(n api.NodeListItem) string { return n.NodePool }},
+			{Header: "DC", DropOrder: 1, Cell: func(n api.NodeListItem) string { return n.Datacenter }},
 			{Header: "Name", Cell: func(n api.NodeListItem) string { return n.Name }},
-			{Header: "Class", Cell: func(n api.NodeListItem) string { return humanize.OrDash(n.NodeClass) }},
+			{Header: "Class", DropOrder: 3, Cell: func(n api.NodeListItem) string {
+				return humanize.OrDash(n.NodeClass)
+			}},
 			{Header: "Address", Wide: !o.verbose, Cell: func(n api.NodeListItem) string { return n.Address }},
 			{Header: "Version", Wide: !o.verbose, Cell: func(n api.NodeListItem) string {
 				return humanize.OrDash(n.Version)
@@ -119,14 +121,8 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 	if err != nil {
 		return err
 	}
-	l.Columns = append(l.Columns, cli.Column[api.NodeListItem]{
-		Header: "Role", Cell: func(n api.NodeListItem) string { return humanize.OrDash(roles[n.ID]) },
-	})
-	if !o.verbose && s.IsDefault() { // the longer tables have it in the middle
-		l.Columns = append(l.Columns, cli.Column[api.NodeListItem]{
-			Header: "Address", Cell: func(n api.NodeListItem) string { return n.Address },
-		})
-	}
+	withAddress := !o.verbose && s.IsDefault() // the longer tables have it in the middle
+	l.Columns = append(l.Columns, roleColumns(roles, withAddress)...)
 
 	l.Footer = func(w io.Writer) error {
 		if !r.Stale { // only the leader runs the eviction guard
@@ -137,6 +133,18 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 		return writeFullNodes(ctx, w, c, "")
 	}
 	return cli.PrintList(r.App.Out, s, l)
+}
+
+// roleColumns returns the last columns of the node list.
+func roleColumns(roles map[string]string, withAddress bool) []cli.Column[api.NodeListItem] {
+	columns := []cli.Column[api.NodeListItem]{
+		{Header: "Role", Cell: func(n api.NodeListItem) string { return humanize.OrDash(roles[n.ID]) }},
+		{Header: "Address", Cell: func(n api.NodeListItem) string { return n.Address }},
+	}
+	if !withAddress {
+		return columns[:1]
+	}
+	return columns
 }
 
 // nodeRoles returns "server" or "worker" by node ID, or nothing if the caller may not list the agents.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +40,7 @@ func newVarUnset(a *cli.App) *cobra.Command {
 		Example: "  drover var unset app/db old_password",
 	}
 	return patchCommand(a, cmd, "Removed", func(args []string) (api.VariablePatch, error) {
-		return api.VariablePatch{Remove: args}, nil
+		return api.VariablePatch{Remove: slices.Compact(slices.Sorted(slices.Values(args)))}, nil
 	})
 }
 
