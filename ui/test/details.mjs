@@ -1,17 +1,24 @@
 // A job's charts and URL, and how lost allocations, failures, snapshots and audited actions are shown.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { call } from "./cluster.mjs";
+import { call, runJob } from "./cluster.mjs";
 import { cluster, expectText, open, page } from "./fixtures.mjs";
 import { importSource } from "./source.mjs";
 
 test("the job list links to a job's URL, and its page charts usage against the reservation", async () => {
+  await runJob(cluster.url, "charted", { count: 2, namespace: "office" });
   await open("jobs?search=web");
   const link = page.getByRole("link", { name: "shop.example.com" });
   assert.equal(await link.getAttribute("href"), "http://shop.example.com");
-  await open("jobs/mail@office");
+  await open("jobs/charted@office");
   await page.getByRole("img", { name: /^Memory: 64 MiB now, .* of 128 MiB reserved/ }).waitFor({ timeout: 60_000 });
   assert.doesNotMatch(await page.locator("header.top").innerText(), /global/);
+
+  const size = page.viewportSize();
+  await page.setViewportSize({ ...size, width: 1280 });
+  const status = await page.getByRole("cell", { name: "running" }).last().boundingBox();
+  await page.setViewportSize(size);
+  assert.ok(status.width > 100, `the status column is ${status.width} px wide on a laptop`);
 });
 
 test("a token that can only list jobs gets neither their routes nor their usage", async () => {
@@ -25,7 +32,7 @@ test("a token that can only list jobs gets neither their routes nor their usage"
 });
 
 test("short IDs work in URLs, and a lost allocation has no running task and one replacement", async () => {
-  const all = await call(cluster.url, "GET", "/v1/job/mail/allocations?namespace=office");
+  const all = await call(cluster.url, "GET", "/v1/job/charted/allocations?namespace=office");
   const [a, other] = all.filter((a) => a.ClientStatus === "running");
   await open(`clients/${a.NodeID.slice(0, 8)}`);
   await expectText(a.NodeName, "h1");
@@ -41,6 +48,7 @@ test("short IDs work in URLs, and a lost allocation has no running task and one 
   assert.equal(await page.getByText(json.NextAllocation.slice(0, 8)).count(), 0);
   assert.ok(await page.getByRole("cell", { name: /^9\d min/ }).evaluate((td) => td.scrollWidth <= td.clientWidth));
   await page.unrouteAll();
+  await call(cluster.url, "DELETE", "/v1/job/charted?namespace=office");
 });
 
 test("the servers page shows each server's snapshot schedule", async () => {

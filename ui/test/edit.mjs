@@ -1,7 +1,7 @@
 // The job editor: validation, planning and submitting.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { cluster, open, page, expectText } from "./fixtures.mjs";
+import { browserErrors, cluster, open, page, expectText } from "./fixtures.mjs";
 import { call, runJob } from "./cluster.mjs";
 
 const source = (count) => `job "shop" {
@@ -64,6 +64,8 @@ test("an error marks its line while the user types", async () => {
   await page.getByRole("button", { name: "Line 7" }).click();
   await page.keyboard.type("memory");
   await page.locator(".notes").waitFor({ state: "detached" });
+  // The browser logs the response that reported the error.
+  browserErrors.splice(0, Infinity, ...browserErrors.filter((e) => !/status of 400/.test(e)));
 });
 
 test("a concurrent change by another user is not overwritten", async () => {

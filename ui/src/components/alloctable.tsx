@@ -84,9 +84,9 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
   return (
     <table>
       <colgroup>
-        <col style={{ width: on === "job" ? "34%" : "46%" }} />
+        <col style={{ width: on === "job" ? "var(--alloc-column, 34%)" : "46%" }} />
         <col />
-        {on === "job" && <col style={{ width: "22%" }} />}
+        {on === "job" && <col style={{ width: "var(--node-column, 22%)" }} />}
         <col class="wide" style={{ width: "80px" }} />
         <col class="wide" style={{ width: "68px" }} />
         <col class="wide" style={{ width: "84px" }} />
@@ -97,7 +97,7 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
           <th scope="col">Status</th>
           {on === "job" && <th scope="col">Node</th>}
           <th scope="col" class="wide num">
-            Memory
+            Reserved
           </th>
           <th scope="col" class="wide num">
             Version
