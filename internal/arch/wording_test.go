@@ -8,16 +8,10 @@ import (
 	"github.com/drover-io/drover/internal/testing/pages"
 )
 
-// upgradePage is the only page that describes earlier releases.
-const upgradePage = "upgrading.md"
-
 // TestPagesAreShort limits the pages of the manual. The generated reference is exempt.
 func TestPagesAreShort(t *testing.T) {
+	const limit = 2000
 	for name, text := range pages.Read(t, root(t)) {
-		limit := 2000
-		if name == upgradePage {
-			limit = 3000 // it has a section for each release
-		}
 		if n := len(strings.Fields(text)); n > limit {
 			t.Errorf("%s: %d words, limit %d: split the page by topic", name, n, limit)
 		}
@@ -34,8 +28,8 @@ func TestPagesHaveNoHistory(t *testing.T) {
 	texts["docs/README.md"] = markdown(t)["docs/README.md"]
 
 	for name, text := range texts {
-		if name != upgradePage && featureLevel.MatchString(text) {
-			t.Errorf("%s mentions a feature level: move the sentence to %s", name, upgradePage)
+		if !strings.HasPrefix(name, "upgrading") && featureLevel.MatchString(text) {
+			t.Errorf("%s mentions a feature level: move the sentence to an upgrade page", name)
 		}
 
 		// The IDs in commands and their output look like commit hashes.
