@@ -337,6 +337,15 @@ func describeFailure(a *state.Alloc) string {
 	return fmt.Sprintf("%s %s", a.Name, status)
 }
 
+// describePromotion describes what follows once the canaries run. They are promoted only if all groups agree.
+func describePromotion(job *state.Job) string {
+	manual := func(group state.TaskGroup) bool { return group.Update.Canary > 0 && !group.Update.AutoPromote }
+	if slices.ContainsFunc(job.TaskGroups, manual) {
+		return "waits for promotion"
+	}
+	return "promotes them once they are healthy"
+}
+
 // describeStrategy describes how the group's outdated allocations are replaced.
 func (g *groupDiff) describeStrategy() string {
 	u, count := &g.spec.group.Update, len(g.slots)
@@ -348,8 +357,8 @@ func (g *groupDiff) describeStrategy() string {
 	case u.MaxParallel == 0:
 		return "Replaces all allocations at the same time."
 	case g.rollout.Canarying():
-		return fmt.Sprintf("Starts %d new alongside %d old as canaries, then waits for promotion.", g.rollout.Canaries,
-			count)
+		return fmt.Sprintf("Starts %d new alongside %d old as canaries, then %s.", g.rollout.Canaries, count,
+			describePromotion(g.spec.job))
 	case surge > 0 && strictSurge:
 		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d.", u.MaxParallel, count)
 	case surge > 0:

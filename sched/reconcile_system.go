@@ -372,7 +372,8 @@ func (g *groupDiff) describeSystemStrategy() string {
 	case state.RunsToEnd(g.spec.job.Type) || limit == 0:
 		return "Updates all nodes at the same time."
 	case g.rollout.Canarying():
-		return fmt.Sprintf("Updates %d of %d nodes as canaries, then waits for promotion.", g.rollout.Canaries, nodes)
+		return fmt.Sprintf("Updates %d of %d nodes as canaries, then %s.", g.rollout.Canaries, nodes,
+			describePromotion(g.spec.job))
 	}
 	return fmt.Sprintf("Updates %d of %d nodes at a time, old before new.", min(limit, nodes), nodes)
 }
