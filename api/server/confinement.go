@@ -2,11 +2,16 @@ package server
 
 import (
 	"fmt"
+	"iter"
+	"maps"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/internal/nodeattr"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -106,12 +111,33 @@ func (c *call) refusePrivileged(subject string, uses []string) error {
 	return err
 }
 
+// unprivilegedPorts returns the static ports that a confined caller may use. On a low port, a container could replace
+// the ingress or the DNS server, or pose as the node's SSH server. On those of the Consul catalog, it would receive the
+// tokens of the catalog's clients.
+func unprivilegedPorts(nodes iter.Seq[*state.Node]) (ranges state.PortRanges) {
+	excluded := map[int]bool{8500: true, 8600: true, math.MaxUint16 + 1: true}
+	for n := range nodes {
+		for text := range strings.SplitSeq(n.Attributes[nodeattr.CatalogPorts], ",") {
+			if port, err := strconv.ParseUint(text, 10, 16); err == nil {
+				excluded[int(port)] = true
+			}
+		}
+	}
+
+	first := 1024
+	for _, port := range slices.Sorted(maps.Keys(excluded)) {
+		if port > first {
+			ranges = append(ranges, fmt.Sprintf("%d-%d", first, port-1))
+		}
+		first = max(first, port+1)
+	}
+	return ranges
+}
+
 // privileges lists what makes a job privileged.
 func (c *call) privileges(snap *state.Snapshot, job *state.Job) []string {
-	// On a low port, a container could replace the ingress or the DNS server, or pose as the node's SSH server. On
-	// those of the Consul catalog, it would receive the tokens of the catalog's clients.
 	limits := state.Namespace{Capabilities: &state.NamespaceCapabilities{
-		DisableHostAccess: true, StaticPorts: state.PortRanges{"1024-8499", "8501-8599", "8601-65535"},
+		DisableHostAccess: true, StaticPorts: unprivilegedPorts(snap.Nodes()),
 	}}
 	if n := snap.Namespace(job.Namespace); n != nil {
 		limits.Ingress = n.Ingress

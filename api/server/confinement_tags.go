@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,11 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-var (
-	tagVariable = regexp.MustCompile(`\$\{[^{}]*\}`)
-	// serviceHost matches names that the ingress resolves only to services, never through DNS.
-	serviceHost = regexp.MustCompile(`^[\w.-]+\.(service\.(consul|nomad)|drover\.internal)$`)
-)
+var tagVariable = regexp.MustCompile(`\$\{[^{}]*\}`)
 
 // tagPrivileges lists the tags of a group that could make the ingress send requests with the node's network access,
 // and return the responses. In a restricted namespace, the ingress prevents that itself.
@@ -33,11 +28,11 @@ func tagPrivileges(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (us
 		}
 
 		for _, tag := range slices.Concat(s.Tags, s.CanaryTags) {
-			key, value, _ := strings.Cut(strings.ToLower(tagVariable.ReplaceAllStringFunc(tag, expand)), "=")
+			key, _, _ := strings.Cut(strings.ToLower(tagVariable.ReplaceAllStringFunc(tag, expand)), "=")
 			switch {
-			case strings.Contains(key, ".forwardauth.address") && !namesService(key, value):
+			case strings.Contains(key, ".forwardauth.address"):
 				uses = append(uses, fmt.Sprintf("a forwardauth address in service %q that is reached with the node's "+
-					"network access (name a service, such as auth.service.consul, or restrict the namespace)", s.Name))
+					"network access (use a stored middleware, or restrict the namespace)", s.Name))
 			case mayBecomeMiddleware(snap.IngressConfig(), key):
 				uses = append(uses, fmt.Sprintf("the tag %.100q, whose variable could turn it into any middleware "+
 					"(start it with other text, or restrict the namespace)", tag))
@@ -45,13 +40,6 @@ func tagPrivileges(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (us
 		}
 	}
 	return uses
-}
-
-// namesService reports whether a tag's value is the whole URL of a service.
-func namesService(key, value string) bool {
-	u, err := url.Parse(strings.TrimSpace(value))
-	isPart := strings.Contains(key, "[") // the values of indexed keys are joined
-	return err == nil && !isPart && serviceHost.MatchString(u.Hostname())
 }
 
 // mayBecomeMiddleware reports whether a tag's key has a variable whose value could make it define a middleware.

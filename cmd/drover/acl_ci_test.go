@@ -66,7 +66,7 @@ func TestCIPolicy(t *testing.T) {
 	tagged := func(name, tag string) string {
 		return fmt.Sprintf("meta { x = \"auth\" }\nservice {\nname = %q\nport = 80\ntags = [%q]\n}", name, tag)
 	}
-	for _, tag := range []string{auth + "http://auth.service.consul:9091", "node-${node.unique.name}",
+	for _, tag := range []string{"node-${node.unique.name}",
 		"traefik.http.middlewares.${NOMAD_JOB_NAME}.compress=true"} {
 		must(run + h.containerFile("tags", tagged("tags", tag), "", "") + ci)
 	}
@@ -80,7 +80,7 @@ func TestCIPolicy(t *testing.T) {
 		`network mode "host"`:           {`network { mode = "host" }`},
 		"static port 443":               {"network {\nport \"p\" { static = 443 }\n}"},
 		"static port 8500":              {"network {\nport \"p\" { static = 8500 }\n}"},
-		`address in service "a"`:        {tagged("a", auth+"http://auth.test/")},
+		`address in service "a"`:        {tagged("a", auth+"http://auth.service.consul:9091")},
 		`address in service "b"`:        {tagged("b", strings.Replace(auth, "auth", "${NOMAD_META_x}", 1)+"http://a")},
 		"into any middleware":           {tagged("c", "traefik.${meta.tag}")},
 		`host volume "etc"`:             {volume("etc")},
