@@ -35,6 +35,8 @@ type LogLine struct {
 	Raw string `json:",omitempty"`
 	// Incomplete is set with a Note that reports a failure to read from a node.
 	Incomplete bool `json:",omitempty"`
+	// Copied is set with a Note that announces a server's copy of the logs of a node.
+	Copied bool `json:",omitempty"`
 }
 
 // JobLogsRequest selects the logs of a job to merge into one stream.

@@ -25,6 +25,13 @@ type StoreLogsRequest struct {
 	HasLeader bool      `json:",omitempty"` // the node knows a leader, so an outdated server refuses the request
 	Time      int64     `json:",omitempty"` // if set, the node has now sent every task's output up to this time
 	Copies    []LogCopy `json:",omitempty"`
+	After     *LogEnd   `json:",omitempty"` // store nothing, and return the lines that the copy has beyond this end
+}
+
+// LogEnd is where a task's stdout and stderr ended when their node had rebooted.
+type LogEnd struct {
+	AllocID, Task string
+	Offsets       [2]int64
 }
 
 // StoreLogsResponse is the response to a StoreLogsRequest.
@@ -32,6 +39,7 @@ type StoreLogsResponse struct {
 	StoreID  string // changes whenever the server may have lost copies, so that the node sends them again
 	Rejected []int  `json:",omitempty"` // indexes of the copies whose tasks the server does not know on that node
 	Busy     bool   `json:",omitempty"` // the node must send less
+	Lines    []byte `json:",omitempty"` // see StoreLogsRequest.After
 }
 
 // LogCopiesRequest reads a server's copies of the logs of allocations.

@@ -57,6 +57,7 @@ type alloc struct {
 	secrets       secretValues
 	recordChanged broadcast   // notified when the record changes
 	volumeLocks   keylock.Set // serializes the tasks' mounts, by volume key
+	rebooted      bool        // the record was from an earlier boot when the agent started
 
 	saveMu       sync.Mutex // serializes record changes; acquired before mu
 	mu           sync.Mutex
@@ -81,6 +82,7 @@ func newAlloc(r *Runner, id string) *alloc {
 
 // restore loads the state that a previous agent process left. rec is nil if the record is unreadable.
 func (a *alloc) restore(rec *record) {
+	a.rebooted = rec != nil && a.r.cfg.BootID != "" && rec.BootID != a.r.cfg.BootID
 	if rec != nil && a.r.cfg.Probe != nil {
 		rec = rec.withAdoptedChecks()
 	}

@@ -1,6 +1,7 @@
 package runtime_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -137,5 +138,26 @@ func TestLineBoundaries(t *testing.T) {
 		step("truncated\nlast", "[truncated]")
 		h.stop(allocID)
 		step("", "[last]")
+	})
+}
+
+func TestOverwrittenLog(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
+		var cursor tasklog.Offsets
+		for _, text := range []string{"one", "two", "longer", "x"} {
+			err := os.WriteFile(path, []byte(text+"\n"), 0)
+			if err := errors.Join(err, os.Chtimes(path, time.Now(), time.Now())); err != nil {
+				t.Fatal(err)
+			}
+			h.sleep(time.Second)
+
+			b := h.readLines(cursor, 1)
+			if len(b.Lines) != 1 || string(b.Lines[0].Text) != text {
+				t.Errorf("after %q: got %+v", text, b)
+			}
+			cursor = b.Next
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ const (
 	activeSamples, minActiveSamples, maxActiveSamples = 160, 2, 8
 	// indexSaveInterval is the shortest interval between writes of a task's new marks.
 	indexSaveInterval = time.Second
+	// maxShortLog is the size up to which a sample also compares a file's content.
+	maxShortLog = 4 << 10
 )
 
 // taskLog is the pair of log files of a task, with their index.
@@ -41,7 +44,10 @@ type taskLog struct {
 	savedAt  time.Time
 	saveErr  error
 	statErr  error
-	trimmed  tasklog.Offsets // up to where the index has been trimmed
+	trimmed  tasklog.Offsets  // up to where the index has been trimmed
+	survived *tasklog.Offsets // the end of the output from before a reboot; nil if there was no reboot
+	sampled  [2]logindex.File
+	short    [2][]byte // the content of a file of at most maxShortLog bytes, as last sampled
 }
 
 // taskLog returns the log of a task. The first call loads the index and adds the output that it lacks.
@@ -55,12 +61,15 @@ func (a *alloc) taskLog(task string) *taskLog {
 	l := &taskLog{dir: a.dir, rel: [2]string{logPath(task, Stdout), logPath(task, Stderr)}}
 	l.paths = [2]string{filepath.Join(a.dir, l.rel[0]), filepath.Join(a.dir, l.rel[1])}
 	files, statErr := l.stat()
-	index, err := logindex.Open(filepath.Join(a.dir, marksName), task, files)
+	index, err := logindex.Open(filepath.Join(a.dir, marksName), task, files, a.rebooted)
 	if err := errors.Join(statErr, err); err != nil {
 		a.log.Warn("cannot read a log index; earlier output gets approximate times", "task", task, "error", err)
 	}
 	l.index = index
 	l.sampleLocked()
+	if a.rebooted {
+		l.survived = new(index.Sizes())
+	}
 
 	if a.taskLogs == nil {
 		a.taskLogs = map[string]*taskLog{}
@@ -162,8 +171,40 @@ func (l *taskLog) stat() (files [2]logindex.File, err error) {
 func (l *taskLog) sampleLocked() {
 	var files [2]logindex.File
 	files, l.statErr = l.stat()
-	if now := time.Now(); l.statErr == nil && l.index.Sample(now, files) {
+	if l.statErr != nil {
+		return
+	}
+
+	now := time.Now()
+	for s, file := range files {
+		if file != l.sampled[s] {
+			l.detectOverwrite(tasklog.Stream(s), file.Size)
+		}
+	}
+	l.sampled = files
+	if l.index.Sample(now, files) {
 		l.activeAt = now
+	}
+}
+
+// detectOverwrite records a truncation that the size does not show, as when a task repeats `date >/dev/stdout`.
+func (l *taskLog) detectOverwrite(s tasklog.Stream, size int64) {
+	before := l.short[s]
+	l.short[s] = nil
+	if size > maxShortLog && len(before) == 0 {
+		return
+	}
+
+	base := l.index.Base()[s]
+	_, data, err := l.readAt(s, base, base+size, maxShortLog)
+	if err != nil {
+		return // readers report it
+	}
+	if !bytes.HasPrefix(data, before) {
+		l.index.Shift(s, int64(len(before)))
+	}
+	if size <= maxShortLog {
+		l.short[s] = data
 	}
 }
 

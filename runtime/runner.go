@@ -30,6 +30,8 @@ type Config struct {
 	Node      func() *state.Node
 	Boot      uint64 // the agent's boot counter, included in reports
 	BootID    string // the kernel's boot ID; "" disables reboot detection
+	// LogsRestored, if set, delays restarts after a reboot until it is closed. See RestoreLog.
+	LogsRestored <-chan struct{}
 
 	// Steps returns the setup steps of an allocation in addition to its directories. It is called often and must be
 	// cheap; the steps do the work. It may be nil.

@@ -212,6 +212,9 @@ func (t *task) awaitStart(ctx context.Context) bool {
 		case <-t.killCtx.Done():
 		}
 	}
+	if t.a.rebooted && t.a.r.cfg.LogsRestored != nil {
+		<-t.a.r.cfg.LogsRestored
+	}
 	return ctx.Err() == nil
 }
 

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -203,6 +205,14 @@ func TestNodeStoresOnlyItsOwnLogs(t *testing.T) {
 		if err != nil || !slices.Equal(resp.Rejected, []int{0, 2, 3}) {
 			t.Errorf("got %+v, %v", resp, err)
 		}
+
+		req.After = &api.LogEnd{AllocID: own.ID, Task: "t"}
+		for id, want := range map[string]bool{worker.ID(): true, server.ID(): false} {
+			req.NodeID = id
+			if resp, err := peer.As(id).StoreLogs(t.Context(), req); err != nil || (len(resp.Lines) > 0) != want {
+				t.Errorf("got %+v, %v; want lines: %t", resp, err, want)
+			}
+		}
 	})
 }
 
@@ -327,4 +337,53 @@ func TestLogLinesKeepTheirBytes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRebootedNodeRestoresLostOutput(t *testing.T) {
+	tier.Slow(t, "reboots nodes")
+	for name, tt := range map[string]struct {
+		down  time.Duration
+		late  bool // the server is down until the log has grown
+		lines int
+		want  string
+	}{
+		"restarted": {want: `^first\nlast\n$`},
+		"lost":      {down: time.Minute, want: `^first\nlast\n$`},
+		"noisy":     {lines: 3000, want: `^first\nla\(\d+ bytes were lost .*\)\n(la+\n)+last\n$`},
+		"late":      {late: true, want: `^first\nlanew\n\(restored output .*\)\nlast\n$`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+				server, worker := c.Nodes[0], c.Nodes[1]
+				noise := strings.Repeat("l"+strings.Repeat("a", 98)+"\n", tt.lines)
+				a := runLogger(t, c, worker, "web", "first\n"+noise+"last")
+				spec, _ := worker.Machine.Spec(runtime.TaskID{AllocID: a.ID, Task: "t"})
+				worker.Die()
+				if err := os.Truncate(spec.Stdout, int64(len("first\nla"))); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(tt.down)
+
+				if tt.late {
+					server.Stop()
+				}
+				worker.Restart()
+				if tt.late {
+					time.Sleep(5 * time.Second)
+					fmt.Fprintln(appendTo(spec.Stdout), "new")
+					server.Start()
+				}
+
+				for i, next := range []func(){worker.Die, worker.Restart, func() {}} {
+					time.Sleep(20 * time.Second)
+					got, err := readAllocLog(t, server, api.LogsRequest{AllocID: a.ID})
+					partialCopy := tt.lines > 0 && !worker.Running() && strings.HasSuffix(got, "last\n")
+					if err != nil || !partialCopy && !regexp.MustCompile(tt.want).MatchString(got) {
+						t.Errorf("read %d returned %.200q, %v", i, got, err)
+					}
+					next()
+				}
+			})
+		})
+	}
 }

@@ -92,6 +92,7 @@ type Client struct {
 	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
 	routing       routing
+	logsRestored  chan struct{} // closed by copyLogs
 	logForwarder  *logexport.Forwarder
 	csi           *manager.Manager
 	closers       []func() error

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -21,8 +22,15 @@ import (
 // idleLogPeriods is the number of lease periods after which a node without new output checks its copies.
 const idleLogPeriods = 3
 
+// restoreLogsTimeout is how long tasks wait after a reboot, so that restored output precedes their new output.
+const restoreLogsTimeout = time.Second
+
 // copyLogs keeps a copy of the tasks' recent output on a server until ctx is canceled.
 func (c *Client) copyLogs(ctx context.Context) error {
+	restoring, restored := context.WithTimeout(ctx, restoreLogsTimeout)
+	defer restored()
+	context.AfterFunc(restoring, func() { close(c.logsRestored) })
+
 	if c.cfg.DialServer == nil {
 		return nil
 	}
@@ -43,6 +51,12 @@ func (c *Client) copyLogs(ctx context.Context) error {
 			return servers.Server(addr).StoreLogs(ctx, req)
 		},
 	})
+
+	for !sender.Restore(restoring) && restoring.Err() == nil {
+		_ = pause.For(restoring, restoreLogsTimeout/20) // gossip has yet to find the servers
+	}
+	restored()
+
 	for tick := time.Tick(logsend.Interval); ; {
 		select {
 		case <-ctx.Done():

@@ -40,6 +40,8 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Dir = filepath.Join(c.cfg.DataDir, "client")
 	cfg.Drivers = c.drivers
 	cfg.ClusterID, cfg.Boot, cfg.BootID = c.agent.ClusterID, c.agent.Boot(), c.cfg.BootID
+	c.logsRestored = make(chan struct{})
+	cfg.LogsRestored = c.logsRestored
 	cfg.Logger = c.log
 	cfg.MaxKillTimeout = c.cfg.Client.MaxKillTimeout
 	cfg.MaxEnded = c.cfg.Client.GCMaxAllocs

@@ -30,7 +30,11 @@ func (s *Server) StoreLogs(ctx context.Context, req *api.StoreLogsRequest) (*api
 		return nil, api.NewError(api.CodeUnavailable, "", "%s", err)
 	}
 
-	resp, err := s.logs.Add(ctx, req)
+	serve := s.logs.Add
+	if req.After != nil {
+		serve = s.logs.ReadLost
+	}
+	resp, err := serve(ctx, req)
 	if err != nil {
 		return nil, api.NewError(api.CodeUnavailable, "", "%s", err)
 	}

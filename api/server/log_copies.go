@@ -318,7 +318,8 @@ func (j *jobLogs) readCopy(ctx context.Context, p *nodeLogs, outage string, emit
 	defer found.memory.Release()
 
 	note := fmt.Sprintf("node %s %s: %s", p.node.Name, outage, found.note)
-	if err := emit(api.LogLine{Note: note, Incomplete: len(found.copies) == 0}); err != nil {
+	copied := len(found.copies) > 0
+	if err := emit(api.LogLine{Note: note, Copied: copied, Incomplete: !copied}); err != nil {
 		return err
 	}
 	for e := range (logview.Query{LogsRequest: req.LogsRequest, Match: match, Now: time.Now()}).Select(found.copies) {

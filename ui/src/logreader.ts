@@ -138,6 +138,7 @@ const emptyLine: LogLine = {
   Note: "",
   Approximate: false,
   Incomplete: false,
+  Copied: false,
 };
 
 const whenVisible = () =>

@@ -41,8 +41,9 @@ type Run struct {
 
 // layout is the part of an index that rarely changes. It is saved as JSON.
 type layout struct {
-	Base tasklog.Offsets
-	Runs []Run
+	Base     tasklog.Offsets
+	Runs     []Run
+	Restored int64 `json:",omitempty"` // see Index.Restored
 }
 
 // Index holds the times of one task's output.
@@ -56,12 +57,12 @@ type Index struct {
 
 // Open loads the index of a task from dir, given the present state of its logs. The index is usable even with an error;
 // it then lacks what could not be read.
-func Open(dir, task string, files [2]File) (*Index, error) {
+func Open(dir, task string, files [2]File, rebooted bool) (*Index, error) {
 	x := &Index{dir: dir, task: task}
 	err := x.loadLayout()
 	for s := range x.streams {
 		x.streams[s].path = x.path(tasklog.Stream(s).String())
-		err = errors.Join(err, x.streams[s].load(), x.dropLostTail(s, files[s]))
+		err = errors.Join(err, x.streams[s].load(), x.dropLostTail(s, files[s], rebooted))
 	}
 	return x, errors.Join(err, x.importText(files))
 }
@@ -87,10 +88,10 @@ func (x *Index) loadLayout() error {
 }
 
 // dropLostTail removes the marks of output that did not reach the disk before a power failure. Such a log is shorter
-// than its index, but unlike a truncated one, it has not been modified since.
-func (x *Index) dropLostTail(s int, f File) error {
+// than its index, like a truncated one. Its modification time may have reached the disk without the output.
+func (x *Index) dropLostTail(s int, f File, rebooted bool) error {
 	l, end := &x.streams[s], x.layout.Base[s]+f.Size
-	if end >= l.last().End || f.ModTime > l.last().At {
+	if end >= l.last().End || !rebooted && f.ModTime > l.last().At {
 		return nil
 	}
 
@@ -177,6 +178,19 @@ func (x *Index) add(s int, m Mark) bool {
 	x.streams[s].add(m)
 	return true
 }
+
+// Restore records that a line from a server's copy has been appended, and ends at l.End. A line that is late, because
+// it follows newer output, gets the time of the last sample as an approximation.
+func (x *Index) Restore(l tasklog.Line, late bool) {
+	x.layout.Restored, x.layoutChanged = l.Time, true
+	if late {
+		l.Time, l.Approximate = x.sampledAt.UnixNano(), true
+	}
+	x.add(int(l.Stream), Mark{End: l.End, At: l.Time, Approximate: l.Approximate})
+}
+
+// Restored returns the original time of the last restored line, or 0.
+func (x *Index) Restored() int64 { return x.layout.Restored }
 
 // Sizes returns the offsets of the streams' ends at the last sample.
 func (x *Index) Sizes() (sizes tasklog.Offsets) {

@@ -37,7 +37,7 @@ func (s *sampler) must(err error) {
 func (s *sampler) reopen() {
 	s.must(s.Save())
 	var err error
-	s.Index, err = Open(s.dir, "t", s.files)
+	s.Index, err = Open(s.dir, "t", s.files, false)
 	s.must(err)
 }
 
@@ -196,7 +196,7 @@ func FuzzOpen(f *testing.F) {
 			s.must(os.WriteFile(filepath.Join(s.dir, name), data, 0o600))
 		}
 		s.write(tasklog.Stdout, 1)
-		s.Index, _ = Open(s.dir, "t", s.files)
+		s.Index, _ = Open(s.dir, "t", s.files, false)
 		s.sample(2)
 
 		from, to := s.Base()[0], s.Sizes()[0]

@@ -33,6 +33,8 @@ type Logs interface {
 	ReadTaskLogUntil(allocID, task string, from, until tasklog.Offsets, budget int) (tasklog.Batch, error)
 	// PreviousRun delimits the output of the run before the last restart. Both are zero if it is unknown.
 	PreviousRun(allocID, task string) (start, end tasklog.Offsets)
+	RebootedLogs() []tasklog.Info
+	RestoreLog(allocID, task string, lines []byte) error
 }
 
 // Config configures a Sender.
@@ -54,6 +56,9 @@ type Sender struct {
 	lastRequest    time.Time
 	budget, credit int64 // see plan
 	unreadable     error // why a log could not be read in the last round
+
+	rebooted []tasklog.Info      // the logs that may have lost their end
+	restored map[[3]string]error // the results of RestoreLog, by server, allocation and task
 }
 
 // task is a log and what the current server has of it.
@@ -72,12 +77,16 @@ type task struct {
 
 // New returns a Sender that has sent nothing.
 func New(cfg Config) *Sender {
-	return &Sender{cfg: cfg, tasks: map[[2]string]*task{}, budget: maxBudget / 4}
+	return &Sender{
+		cfg: cfg, tasks: map[[2]string]*task{}, budget: maxBudget / 4,
+		rebooted: cfg.Logs.RebootedLogs(), restored: map[[3]string]error{},
+	}
 }
 
 // Round sends what the server lacks, and changes to another server if that fails. Having no other live server is not an
 // error: either the cluster has only one, or their failure is reported elsewhere.
 func (s *Sender) Round(ctx context.Context) error {
+	defer s.Restore(ctx)
 	s.listTasks()
 	if len(s.tasks) == 0 {
 		return nil
@@ -116,6 +125,43 @@ func (s *Sender) Round(ctx context.Context) error {
 	return failures[0]
 }
 
+// Restore takes the output that was lost in a crash from the live servers, any of which may have the newest copy.
+// It reports whether there is nothing left to wait for.
+func (s *Sender) Restore(ctx context.Context) (done bool) {
+	if len(s.rebooted) == 0 {
+		return true
+	}
+
+	var results []error // every round tries again, and send reports the errors
+	for _, m := range s.cfg.Servers() {
+		if m.Status == api.MemberAlive {
+			results = append(results, s.restoreFrom(ctx, m))
+		}
+	}
+	return len(results) > 0 && errors.Join(results...) == nil
+}
+
+// restoreFrom takes the lost output from one server. It must succeed before that server's copies are overwritten.
+func (s *Sender) restoreFrom(ctx context.Context, m api.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, Interval)
+	defer cancel()
+
+	for _, log := range s.rebooted {
+		key := [3]string{m.ID, log.AllocID, log.Task}
+		if err, tried := s.restored[key]; tried && (err == nil || errors.Is(err, runtime.ErrNotFound)) {
+			continue
+		}
+
+		end := &api.LogEnd{AllocID: log.AllocID, Task: log.Task, Offsets: log.Sizes}
+		resp, err := s.cfg.Store(ctx, m.PeerAddr, &api.StoreLogsRequest{After: end})
+		if err != nil {
+			return err
+		}
+		s.restored[key] = s.cfg.Logs.RestoreLog(log.AllocID, log.Task, resp.Lines)
+	}
+	return nil
+}
+
 // listTasks updates s.tasks to the logs that have output.
 func (s *Sender) listTasks() {
 	now := time.Now()
@@ -142,6 +188,9 @@ func (s *Sender) listTasks() {
 // send brings the current server up to date.
 func (s *Sender) send(ctx context.Context) error {
 	if s.lastRequest.IsZero() { // find out cheaply whether a new server works, and what it has
+		if err := s.restoreFrom(ctx, *s.server); err != nil {
+			return err
+		}
 		if _, err := s.request(ctx, &api.StoreLogsRequest{}); err != nil {
 			return err
 		}
@@ -240,6 +289,9 @@ func (s *Sender) read() (req *api.StoreLogsRequest, updates []update) {
 
 // readTask reads the lines of a transfer.
 func (s *Sender) readTask(t transfer) (api.LogCopy, update, error) {
+	if err := s.restored[[3]string{s.server.ID, t.AllocID, t.Task}]; err != nil {
+		return api.LogCopy{}, update{}, fmt.Errorf("restore the output from before a crash: %w", err)
+	}
 	batch, err := s.cfg.Logs.ReadTaskLogUntil(t.AllocID, t.Task, t.from, t.Sizes, int(t.size()))
 	if err != nil {
 		return api.LogCopy{}, update{}, err

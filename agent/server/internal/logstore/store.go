@@ -143,6 +143,19 @@ func (s *Store) Read(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCo
 	return resp, nil
 }
 
+// ReadLost returns the lines beyond req.After, if they are from the authenticated req.NodeID.
+func (s *Store) ReadLost(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error) {
+	a := retained(s.snapshot(), req.After.AllocID)
+	if a == nil || a.NodeID != req.NodeID {
+		return &api.StoreLogsResponse{}, nil
+	}
+
+	c, err := s.readTask(ctx, a, req.After.Task, logcopy.Window)
+	onNode := func(l logcopy.Line) bool { return l.End <= req.After.Offsets[l.Stream] }
+	lost := slices.DeleteFunc(slices.Collect(logcopy.Decode(c.Lines)), onNode)
+	return &api.StoreLogsResponse{Lines: logcopy.Encode(lost)}, err
+}
+
 func (s *Store) readTask(ctx context.Context, a *state.Alloc, task string, limit int64) (c api.LogCopy, err error) {
 	if err := s.reading.Acquire(ctx, 1); err != nil {
 		return c, err

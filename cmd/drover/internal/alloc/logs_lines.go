@@ -26,7 +26,8 @@ const (
 // LinePrinter prints log lines in the order in which they were written.
 type LinePrinter struct {
 	Request api.JobLogsRequest
-	Warning string // most recent warning about missing logs
+	Warning string // most recent warning about logs that were not read
+	Copied  bool   // a server's copy was read in place of a node
 
 	merger       *logMerger
 	label        func(api.LogLine) string // "" for no prefix
@@ -127,7 +128,10 @@ func streamOf(line api.LogLine) [3]string { return [3]string{line.Alloc, line.Ta
 func (p *LinePrinter) print(line api.LogLine) error {
 	p.heardAt = time.Now()
 	if line.Note != "" {
-		p.Warning = line.Note
+		if gap := line.Time != 0; !gap && !line.Copied {
+			p.Warning = line.Note
+		}
+		p.Copied = p.Copied || line.Copied
 		p.incomplete = p.incomplete || line.Incomplete
 		fmt.Fprintf(p.merger.app.Err, "Warning: %s\n", line.Note)
 		return nil

@@ -72,6 +72,10 @@ func explainEmptyLogs(ctx context.Context, c *api.Client, p *alloc.LinePrinter) 
 	if p.Warning != "" {
 		return errors.New(p.Warning)
 	}
+	if p.Copied {
+		return nil
+	}
+
 	q := api.QueryOptions{Namespace: req.Namespace, Stale: req.Stale}
 	allocs, _, err := api.All(ctx, cli.JobAllocs(c, req.JobID), q)
 	if err != nil || slices.ContainsFunc(allocs, func(x api.AllocListItem) bool {
