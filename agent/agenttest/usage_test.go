@@ -56,7 +56,7 @@ func TestUsageHistoryAfterCrash(t *testing.T) {
 		time.Sleep(65 * time.Second)
 		n.Crash()
 		n.Restart()
-		time.Sleep(time.Minute)
+		time.Sleep(61 * time.Second) // a sample is due at exactly a minute
 		stats, err := n.API.AllocationStatsSince(t.Context(), alloc.ID, time.Hour)
 		if err != nil {
 			t.Fatal(err)
