@@ -25,10 +25,12 @@ func Of(pids []int) ([]netip.AddrPort, error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 netlink would require entering the network namespace of the task
 	v4, err := proc.NetTCP()
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 netlink would require entering the network namespace of the task
 	v6, err := proc.NetTCP6()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // IPv6 may be disabled
 		return nil, err
