@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file enforces api.CapDeployContainers. A job is privileged if whoever controls it could take over a node or gain
+// This file enforces api.CapDeployContainers. A job is privileged if its submitter could take over a node or gain
 // permissions. A confined caller can neither create such a job nor change one.
 
 // maxShownPrivileges limits the privileges that one error lists.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// maxRetryAfter keeps one wrong response from stopping the delivery for good.
+// maxRetryAfter keeps one wrong response from stopping the delivery permanently.
 const maxRetryAfter = 10 * time.Minute
 
 var errNotOTLP = errors.New("the endpoint responds, but not as an OTLP receiver; check its port and path")

@@ -100,7 +100,7 @@ func findSubjects(ctx context.Context, r *cli.Query, c *api.Client, word string)
 		"no job, allocation, node, service or host name matches %q", word)
 }
 
-// bestMatches prefers whole names to prefixes, and then the current namespace to others. Prefixes must lead to one
+// bestMatches prefers whole names to prefixes, and then the current namespace to others. Prefixes must match one
 // name, and all results to one namespace.
 func bestMatches(found []subject, word, namespace string) ([]subject, error) {
 	isExact := func(x subject) bool { return x.Name == word || x.ID == word }
