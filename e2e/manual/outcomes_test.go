@@ -100,7 +100,7 @@ var outcomes = []outcome{
 		shows: "bridge"},
 	{command: "drover operator network set-config --encryption required", then: "drover operator network get-config",
 		shows: "(?s)required.*1340|1340.*required"},
-	{command: "drover operator scheduler set-config --scheduler", then: getScheduler, shows: "spread"},
+	{command: "drover operator scheduler set-config --scheduler", then: getScheduler, shows: "binpack"},
 	{command: "drover operator scheduler set-config --preempt", then: getScheduler, shows: "^Preemption.*service"},
 	{command: "drover operator debug", then: "tar tf drover-debug-*", shows: "n3"},
 	{command: "drover operator raft list-peers", prints: "leader",
