@@ -50,6 +50,8 @@ func everyCommand() []Command {
 		UpdateAlerts{Term: 1, Delete: []int64{1}, Put: []Alert{{FiredAt: 2, Key: "node/node//n1"}}, Time: 16},
 		ConfigureAlerts{RequestID: "r", Receivers: []AlertReceiver{{Name: AlertWebhook}}, Time: 16},
 		SetLogSettings{RequestID: "r", After: 3, Settings: LogSettings{RetentionOff: true}, Time: 16},
+		SetBackupSettings{RequestID: "r", After: 3, Settings: BackupSettings{Location: "/mnt/backup"}, Time: 16},
+		ChangeBackups{Term: 2, Location: "/mnt/backup", Add: &Backup{ID: "20260102-150405"}, Time: 16},
 		DeleteNodePool{RequestID: "r", Name: "gpu", Time: 17},
 		PutTraefikConfig{RequestID: "r", Config: TraefikConfig{Name: "a.yml", Files: map[string]string{"a.yml": "x"},
 			Middlewares: TraefikDefinitions{"zip": {"compress": "true"}}}, Time: 17},

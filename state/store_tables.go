@@ -51,6 +51,8 @@ func tables() []anyTable {
 		newTable(alertTable()),
 		newTable(alertReceiverTable()),
 		newTable(logSettingsTable()),
+		newTable(backupSettingsTable()),
+		newTable(backupTable()),
 	}
 }
 

@@ -48,6 +48,7 @@ const (
 // Level 5 adds the fields and behavior marked "from level 5 on".
 const (
 	Alerts           = 5 // the cluster stores alerts and their settings
+	Backups          = 5 // off-site backups, and restores from them
 	Causes           = 5 // rows store a code next to the messages that decisions depend on
 	CIPolicy         = 5 // the built-in policy ci
 	Conditions       = 5 // nodes register their conditions

@@ -1,0 +1,101 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+)
+
+// Backup describes an off-site backup. The rows repeat the manifests at the location, so that listing backups sends no
+// request there. Their times are wall-clock times. From level 5 on.
+type Backup struct {
+	ID       string // the UTC time of its start, such as "20260102-150405"
+	Snapshot string // the restic snapshot that has the manifest and the state; "" in the manifest itself
+	Time     int64
+	Finished int64
+	Manual   bool           `json:",omitempty"` // a user requested it
+	Volumes  []BackupVolume `json:",omitempty"`
+	Images   []BackupImage  `json:",omitempty"`
+
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// BackupVolume is the state of one volume in a backup.
+type BackupVolume struct {
+	Key        string
+	Namespace  string
+	Name       string
+	Type       string // "pool", "created" or "named"
+	NodeID     string // the node that read it; a named volume has an entry for each of its nodes
+	CapacityMB int64  `json:",omitempty"`
+
+	Repository string // a path below the location
+	Snapshot   string `json:",omitempty"` // "" if the volume has never been saved
+	Time       int64  `json:",omitempty"` // of Snapshot
+	Bytes      int64  `json:",omitempty"` // the size of its files
+	Uploaded   int64  `json:",omitempty"` // bytes that this backup added
+	Live       bool   `json:",omitempty"` // it was read in place, not from a snapshot
+
+	// restic does not restore these attributes of the top directory.
+	Mode uint32 `json:",omitempty"`
+	UID  int    `json:",omitempty"`
+	GID  int    `json:",omitempty"`
+
+	// Error is why the volume could not be saved. Snapshot is then that of an earlier backup.
+	Error string `json:",omitempty"`
+}
+
+// BackupImage is an imported image in a backup.
+type BackupImage struct {
+	Digest   string
+	Snapshot string `json:",omitempty"` // in the cluster's repository; shared by all backups that have the image
+	Bytes    int64  `json:",omitempty"`
+	Error    string `json:",omitempty"` // why it could not be saved
+}
+
+// Partial reports whether a volume or an image could not be saved.
+func (b *Backup) Partial() bool {
+	return slices.ContainsFunc(b.Volumes, func(v BackupVolume) bool { return v.Error != "" }) ||
+		slices.ContainsFunc(b.Images, func(i BackupImage) bool { return i.Error != "" })
+}
+
+func backupTable() tableSpec[Backup] {
+	return tableSpec[Backup]{
+		name: "backups", key: func(b *Backup) string { return b.ID },
+		backup:   backupEncrypted, // the rows belong to the location of BackupSettings
+		indexes:  func(b *Backup) (*uint64, *uint64) { return &b.CreateIndex, &b.ModifyIndex },
+		commands: []commandKind{command[ChangeBackups]()},
+	}
+}
+
+// Backups returns the off-site backups, oldest first.
+func (s *Snapshot) Backups() []*Backup { return slices.Collect(tableOf[Backup](s).all()) }
+
+// ChangeBackups records that a backup has been written, or that some have expired.
+type ChangeBackups struct {
+	Term     uint64
+	Location string
+	Add      *Backup  `json:",omitempty"`
+	Remove   []string `json:",omitempty"`
+	Time     int64
+}
+
+func (c ChangeBackups) info() commandInfo {
+	return commandInfo{kind: "ChangeBackups", level: feature.Backups, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c ChangeBackups) apply(t *tx) (any, error) {
+	if t.next.BackupSettings().Location != c.Location {
+		return nil, fmt.Errorf("record the backup: the location has changed: %w", ErrConflict)
+	}
+
+	for _, id := range c.Remove {
+		tableOf[Backup](t.next).remove(t, id)
+	}
+	if c.Add == nil {
+		return Done{Index: t.index}, nil
+	}
+	return upsert(t, c.Add)
+}
