@@ -197,6 +197,7 @@ func Routes() []Route {
 		statsRoutes(),
 		overviewRoutes(),
 		alertRoutes(),
+		backupRoutes(),
 		logConfigRoutes(),
 		roomRoutes(),
 		topologyRoutes(),

@@ -31,6 +31,7 @@ type Backend struct {
 	Trust    Trust          // servers only
 	Audit    Audit          // servers only
 	Alerts   Alerts         // servers only, optional
+	Backups  Backups        // servers only, optional
 	Owner    Owner          // agents that run allocations
 	Inside   Inside         // agents that run allocations
 	Jobs     Jobs           // every agent
@@ -468,14 +469,6 @@ type File interface {
 	io.ReaderAt
 	io.Closer
 	Size() (int64, error)
-}
-
-// Recovery recovers a cluster that has permanently lost quorum. It is used on the surviving server.
-type Recovery interface {
-	// Survey returns the remaining servers, the state of this server's log and the risks of recovering from it.
-	Survey(ctx context.Context) (*api.RecoveryView, error)
-	// Recover rebuilds the cluster from this server alone.
-	Recover(ctx context.Context, req *api.RecoverRequest) (*api.RecoverResponse, error)
 }
 
 // Tools lets an operator inspect and control one agent.

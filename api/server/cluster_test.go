@@ -148,6 +148,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		b.Trust = trustFake{}
 		b.Audit = &auditFake{}
 		b.Alerts = alertsFake{}
+		b.Backups = backupsFake{}
 		b.Seal, b.Unseal = fakeSeal, fakeUnseal
 		b.Issuer = "https://drover.example.com"
 		b.ExplainName = func(_ *state.Snapshot, _, name string) []state.NameMeaning {

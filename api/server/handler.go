@@ -40,6 +40,7 @@ func routes() ([]route, error) {
 		nodeHandlers(),
 		nodePoolHandlers(),
 		alertHandlers(),
+		backupHandlers(),
 		logConfigHandlers(),
 		deploymentHandlers(),
 		evaluationHandlers(),

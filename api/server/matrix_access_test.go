@@ -44,6 +44,8 @@ func expected(r *api.Route, token string) access {
 		return allowed
 	case r.Name == "acl.self" && (token == "" || token == "elsewhere" || len(may[token]) > 0):
 		return allowed
+	case token == "elsewhere" && (r.Name == "backup.list" || r.Name == "backup.status"):
+		return allowed // for volumes in its namespace
 	case token == "elsewhere" && strings.HasPrefix(r.Name, "csi.") &&
 		(r.Request != nil || !strings.HasPrefix(r.Name, "csi.volume.")):
 		return allowed // for volumes in its namespace

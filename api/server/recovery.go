@@ -1,9 +1,19 @@
 package server
 
 import (
+	"context"
+
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
+
+// Recovery recovers a cluster that has permanently lost quorum. It is used on the surviving server.
+type Recovery interface {
+	// Survey returns the remaining servers, the state of this server's log and the risks of recovering from it.
+	Survey(ctx context.Context) (*api.RecoveryView, error)
+	// Recover rebuilds the cluster from this server alone.
+	Recover(ctx context.Context, req *api.RecoverRequest) (*api.RecoverResponse, error)
+}
 
 func recoveryHandlers() handlers {
 	return handlers{

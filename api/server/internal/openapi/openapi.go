@@ -182,7 +182,7 @@ func requestBody(r *api.Route, s *schemas) object {
 	switch {
 	case r.Request != nil:
 		return object{"content": object{"application/json": object{"schema": s.of(r.Request)}}}
-	case r.Stream && r.MaxBody > 0:
+	case r.Stream && r.MaxBody > api.DefaultMaxBody: // the others stream only their response
 		return object{"required": true, "content": object{"application/octet-stream": object{}}}
 	}
 	return nil
