@@ -214,6 +214,7 @@ func Routes() []Route {
 		peerLogRoutes(),
 		peerImageRoutes(),
 		peerVolumeRoutes(),
+		peerBackupRoutes(),
 		peerServerRoutes(),
 		trustRoutes(),
 		removalRoutes(),

@@ -122,6 +122,8 @@ type VolumeCreateRequest struct {
 	Source      string   `json:",omitempty"`
 	Options     []string `json:",omitempty"`
 	Credentials string   `json:",omitempty"`
+
+	Backup *bool `json:",omitempty"` // false excludes the volume from off-site backups
 }
 
 // DescribesShare reports whether a field is set that applies only to a network share.
@@ -137,6 +139,8 @@ type VolumeUpdateRequest struct {
 	FailoverAfter       *time.Duration            `json:",omitempty"`
 	Snapshots           *[]state.SnapshotSchedule `json:",omitempty"` // replaces all schedules
 	MaxLoss             *time.Duration            `json:",omitempty"`
+
+	Backup *bool `json:",omitempty"` // false excludes a pool, created or named volume from off-site backups
 }
 
 // ApplyTo returns a policy with the changes of the request.
@@ -159,9 +163,9 @@ func (r *VolumeUpdateRequest) ApplyTo(p state.VolumePolicy) state.VolumePolicy {
 	return p
 }
 
-// ChangesPolicy reports whether the request sets anything but the capacity.
+// ChangesPolicy reports whether the request sets anything but the capacity and Backup.
 func (r *VolumeUpdateRequest) ChangesPolicy() bool {
-	return *r != VolumeUpdateRequest{CapacityMB: r.CapacityMB}
+	return *r != VolumeUpdateRequest{CapacityMB: r.CapacityMB, Backup: r.Backup}
 }
 
 // VolumeFailoverRequest makes a replica the primary of a pool volume. The writes that it lacks are lost.

@@ -281,7 +281,7 @@ Action: Name Command Args
 TaskScaling: Type Min Max Enabled
 CSIPluginConfig: ID Type MountDir StagePublishBaseDir HealthTimeout
 WorkloadIdentity: Name Audience Env File Filepath TTL ChangeMode ChangeSignal
-VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss
+VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup
 CSIMountOptions: FSType MountFlags
 SnapshotSchedule: Every Cron Keep
 MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline

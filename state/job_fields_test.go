@@ -74,7 +74,7 @@ var jobFields = []struct {
 	{"VolumeRequest", 4, likeParent, "MountOptions"},
 	{"VolumeRequest", 4, likeParent, "At"},
 	{"VolumeRequest", 4, leaderOnly, "CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots"},
-	{"VolumeRequest", 5, leaderOnly, "MaxLoss"},
+	{"VolumeRequest", 5, leaderOnly, "MaxLoss Backup"},
 	{"SnapshotSchedule", 4, likeParent, "Every Cron Keep"},
 	{"CSIMountOptions", 4, likeParent, "FSType MountFlags"},
 	{"Disconnect", 3, likeParent, "LostAfter StopOnClientAfter Replace Reconcile"},

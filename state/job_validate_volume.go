@@ -70,6 +70,8 @@ func (v validation) poolRequest(field string, r *VolumeRequest) {
 	case r.At != "" && r.ConfiguresPool():
 		v.errorf(field+".at", "mounts a read-only snapshot; set capacity, replicas and snapshot schedules in the job "+
 			"that writes to the volume")
+	case r.Backup != nil && *r.Backup && r.Type != VolumeTypeHost:
+		v.errorf(field+".backup", "shares and CSI volumes are never backed up; remove the attribute")
 	case r.ConfiguresPool() && r.Type != VolumeTypeHost:
 		v.errorf(field+".type", "capacity, replicas and snapshot schedules require type = %q, got %q", VolumeTypeHost,
 			truncate(r.Type, maxNameBytes))

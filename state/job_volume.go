@@ -65,6 +65,9 @@ type VolumeRequest struct {
 	At        string              `json:",omitempty"` // VolumeAtLatest mounts a read-only snapshot
 
 	MaxLoss *time.Duration `json:",omitempty"` // from level 5 on
+
+	// Backup applies to pool and created volumes, see Volume.NoBackup. From level 5 on.
+	Backup *bool `json:",omitempty"`
 }
 
 // VolumeMount mounts a volume of the group into a task.
@@ -221,10 +224,11 @@ func (v *VolumeRequest) withoutPoolSettings() VolumeRequest {
 	return r
 }
 
-// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes.
+// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes, and also clears Backup.
 func withoutPoolSettings(volumes map[string]VolumeRequest) map[string]VolumeRequest {
 	volumes = maps.Clone(volumes)
 	for name, r := range volumes {
+		r.Backup = nil
 		volumes[name] = r.withoutPoolSettings()
 	}
 	return volumes

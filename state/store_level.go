@@ -60,7 +60,7 @@ func (j *Job) needsLevel5() bool {
 
 func groupNeedsLevel5(g TaskGroup) bool {
 	for _, v := range g.Volumes {
-		if v.MaxLoss != nil {
+		if v.MaxLoss != nil || v.Backup != nil {
 			return true
 		}
 	}

@@ -40,6 +40,8 @@ type Volume struct {
 
 	// Missing is set while the node of a directory volume does not find the directory; from level 5 on.
 	Missing bool `json:",omitempty"`
+	// NoBackup excludes it from off-site backups; from level 5 on.
+	NoBackup bool `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.

@@ -31,6 +31,9 @@ func (c CreateVolume) info() commandInfo {
 		if p := c.Volume.Pool; p != nil {
 			s.level = max(s.level, policyLevel(&p.Policy))
 		}
+		if c.Volume.NoBackup {
+			s.level = feature.Backups
+		}
 	}
 	return s
 }

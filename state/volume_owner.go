@@ -32,6 +32,8 @@ type VolumeOwner struct {
 	// is set in the latter case. From level 5 on.
 	FoundImage    string `json:",omitempty"`
 	ImageDeclined bool   `json:",omitempty"`
+	// NoBackup is Volume.NoBackup for a named volume; from level 5 on.
+	NoBackup bool `json:",omitempty"`
 }
 
 func volumeOwnerTable() tableSpec[VolumeOwner] {

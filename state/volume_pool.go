@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -309,7 +308,7 @@ func (s *Snapshot) NewPoolVolume(namespace string, r *VolumeRequest, index int) 
 		return nil
 	}
 	return &Volume{Name: name, Namespace: namespace, Scoped: key != BareVolumeKey(name),
-		Pool: &PoolVolume{CapacityMB: r.CapacityMB, Policy: r.Policy()}}
+		Pool: &PoolVolume{CapacityMB: r.CapacityMB, Policy: r.Policy()}, NoBackup: r.NoBackup()}
 }
 
 // newPoolVolumes returns the volumes that the placement of an allocation creates.
@@ -386,6 +385,7 @@ func (t *tx) configureVolumes(old, j *Job) error {
 			if before.Source != r.Source || before.PerAlloc != r.PerAlloc {
 				before = VolumeRequest{}
 			}
+			t.configureBackup(j.Namespace, &before, &r)
 			if err := t.configureRequest(j.Namespace, &before, &r); err != nil {
 				return fmt.Errorf("register job %q: %w", j.ID, err)
 			}
@@ -412,11 +412,7 @@ func (t *tx) configureRequest(namespace string, before, r *VolumeRequest) error 
 
 // configureVolume updates a pool volume, if a request refers to it.
 func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
-	index := 0
-	if rest, indexed := strings.CutPrefix(v.Name, r.Source+"["); indexed {
-		index, _ = strconv.Atoi(strings.TrimSuffix(rest, "]")) // other names fail the comparison below
-	}
-	if v.Name != r.SourceOf(index) || v.Deleted {
+	if !r.names(v.Name) || v.Deleted {
 		return nil
 	}
 

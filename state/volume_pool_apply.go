@@ -10,18 +10,23 @@ import (
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
-// UpdateVolume grows a pool volume or replaces its policy.
+// UpdateVolume grows a pool volume or replaces its policy. Backup also applies to directories.
 type UpdateVolume struct {
 	RequestID  string
 	Name       string        // the volume's key
 	CapacityMB int64         `json:",omitempty"` // 0 keeps the capacity
 	Policy     *VolumePolicy `json:",omitempty"` // nil keeps the policy
 	Time       int64
+
+	Backup *bool `json:",omitempty"` // from level 5 on
 }
 
 func (c UpdateVolume) info() commandInfo {
-	return commandInfo{kind: "UpdateVolume", level: policyLevel(c.Policy), at: c.Time, request: c.RequestID,
-		object: "volume " + c.Name}
+	level := policyLevel(c.Policy)
+	if c.Backup != nil {
+		level = feature.Backups
+	}
+	return commandInfo{kind: "UpdateVolume", level: level, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
 // ConvertVolume turns an unused directory into a pool volume on the same node. The directory is deleted once the node
@@ -230,6 +235,15 @@ func (t *tx) checkQuotaGrowth(old, v *Volume) error {
 }
 
 func (c UpdateVolume) apply(t *tx) (any, error) {
+	if c.Backup != nil {
+		if err := t.setBackup(c.Name, *c.Backup); err != nil {
+			return nil, volumeError("update", c.Name)(err)
+		}
+		if c.CapacityMB == 0 && c.Policy == nil {
+			return Done{Index: t.index}, nil
+		}
+	}
+
 	v, err := t.poolVolume(c.Name)
 	if err == nil {
 		capacity, policy := v.Pool.CapacityMB, v.Pool.Policy

@@ -56,7 +56,7 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:3,type,run,add-volume",                 // nodes without the volume kept the old version
 
 		"nodes:1,add-route,run,misbind", // health did not report a route whose connections all failed
-		"nodes:3,add-pool-volumes,run,max-loss",
+		"nodes:3,add-pool-volumes,run,max-loss,volume-backup",
 		"nodes:1,add-route,run,scale,deploy",
 	} {
 		s, err := jobgen.Parse(text)

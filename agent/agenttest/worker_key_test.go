@@ -207,6 +207,12 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.volume.export":    refused(nil),
 		"node-protocol.volume.import":    refused(nil),
 
+		"node-protocol.backup.save":           refused(nil),
+		"node-protocol.backup.restore":        refused(nil),
+		"node-protocol.backup.gateway.get":    refused(nil),
+		"node-protocol.backup.gateway.put":    refused(nil),
+		"node-protocol.backup.gateway.delete": refused(nil),
+
 		"node-protocol.audit":     refused(nil),
 		"node-protocol.webhook":   refused(nil),
 		"node-protocol.progress":  refused(nil),

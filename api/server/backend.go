@@ -46,6 +46,9 @@ type Backend struct {
 	VolumeData   VolumeData   // agents that run allocations
 	CSISnapshots CSISnapshots // servers only, optional
 
+	VolumeBackups VolumeBackups // agents that run allocations
+	BackupGateway BackupGateway // servers only
+
 	ImageNodes ImageProtocol // servers only: requests from agents that store images
 	// Seal encrypts text with a data key and binds it to name. Unseal decrypts it. Servers only.
 	Seal, Unseal func(dataKey []byte, name string, text []byte) ([]byte, error)

@@ -118,6 +118,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.CallCSI = func(context.Context, *api.CSICall) *api.CSIResult { return &api.CSIResult{} }
 	b.CSISnapshots = csiSnapshotsFake{}
 	b.VolumeData = volumeDataFake{}
+	b.VolumeBackups, b.BackupGateway = volumeDataFake{}, echoGateway
 	b.Doctor = doctorFake{}
 	b.Wake = func(context.Context, *api.WakeRequest) (*api.WakeResponse, error) { return &api.WakeResponse{}, nil }
 	b.Catalog = func(context.Context, *api.CatalogRequest) (*api.CatalogUpdate, error) {

@@ -67,6 +67,7 @@ func routes() ([]route, error) {
 		recoveryHandlers(),
 		peerNodeHandlers(),
 		peerImageHandlers(),
+		peerBackupHandlers(),
 		peerServerHandlers(),
 		trustHandlers(),
 		removalHandlers(),

@@ -150,7 +150,24 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 		return nil, api.NewError(api.CodeInvalid, "", "volume %q: Source, Options and Credentials require the type "+
 			"nfs or smb", req.Name)
 	}
+	if err := setNoBackup(snap, req, v); err != nil {
+		return nil, err
+	}
 	return create(c, snap, req, v)
+}
+
+// setNoBackup sets v.NoBackup. By default, a volume that adopts the data of a named volume inherits its setting.
+func setNoBackup(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) error {
+	local := slices.Contains([]string{"", api.VolumeTypeCreated, api.VolumeTypePool}, req.Type)
+	switch {
+	case req.Backup == nil:
+		v.NoBackup = local && hasNamedVolume(snap, v) && !snap.BacksUp(snap.VolumeKey(v.Namespace, v.Name, true))
+	case local:
+		v.NoBackup = !*req.Backup
+	case *req.Backup:
+		return api.NewError(api.CodeInvalid, "", "volume %q: shares and CSI volumes are never backed up", req.Name)
+	}
+	return nil
 }
 
 // localVolumeType returns the type of a new volume whose request names none.
@@ -217,12 +234,18 @@ func (c *call) requirePool(e *volumeEntry, feature string) error {
 		e.kind, feature)
 }
 
-// writablePoolVolume returns the pool volume in the path, if the caller may change it for all namespaces that use it.
-func (c *call) writablePoolVolume(snap *state.Snapshot, feature string) (*state.Volume, error) {
+// configurableVolume returns the volume in the path, if the caller may change it for all namespaces that use it.
+func (c *call) configurableVolume(snap *state.Snapshot) (*volumeEntry, error) {
 	e, err := c.writableVolume(snap)
 	if err == nil {
 		err = c.checkVolumeWrite(snap, e.owner.SharedWith...)
 	}
+	return e, err
+}
+
+// writablePoolVolume is like configurableVolume for a pool volume.
+func (c *call) writablePoolVolume(snap *state.Snapshot, feature string) (*state.Volume, error) {
+	e, err := c.configurableVolume(snap)
 	if err == nil {
 		err = c.requirePool(e, feature)
 	}
@@ -233,16 +256,24 @@ func (c *call) writablePoolVolume(snap *state.Snapshot, feature string) (*state.
 }
 
 func updateVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, error) {
-	if v, err := csiRow(c.writableVolume(c.s.b.State.Snapshot())); err == nil && !req.ChangesPolicy() {
+	snap := c.s.b.State.Snapshot()
+	if v, err := csiRow(c.writableVolume(snap)); err == nil && !req.ChangesPolicy() && req.Backup == nil {
 		return c.expandCSIVolume(v, req.CapacityMB)
 	}
-	v, err := c.writablePoolVolume(c.s.b.State.Snapshot(), "these settings")
+
+	onlyBackup := req.Backup != nil && *req == api.VolumeUpdateRequest{Backup: req.Backup}
+	e, err := c.configurableVolume(snap)
+	if err == nil && !onlyBackup {
+		err = c.requirePool(e, "these settings")
+	}
 	if err != nil {
 		return nil, err
 	}
-	cmd := state.UpdateVolume{RequestID: c.requestID, Name: v.Key(), CapacityMB: req.CapacityMB, Time: c.s.b.Now()}
+
+	cmd := state.UpdateVolume{RequestID: c.requestID, Name: e.owner.Key, CapacityMB: req.CapacityMB,
+		Backup: req.Backup, Time: c.s.b.Now()}
 	if req.ChangesPolicy() {
-		cmd.Policy = new(req.ApplyTo(v.Pool.Policy))
+		cmd.Policy = new(req.ApplyTo(e.row.Pool.Policy))
 	}
 	return c.commit(cmd)
 }
@@ -256,6 +287,8 @@ func convertVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, e
 		return nil, errConfiguredVolume(c.id())
 	case e.row == nil:
 		return nil, errNamedVolume(c.id(), "converted")
+	case req.Backup != nil:
+		return nil, api.NewError(api.CodeInvalid, "update the volume instead", "a conversion cannot change Backup")
 	case req.CapacityMB == 0 && e.row.RequestedMB() == 0 && e.kind == api.VolumeTypeCreated:
 		return nil, api.NewError(api.CodeInvalid, "add a capacity, such as --capacity 10GiB",
 			"volume %s has no capacity, which a pool volume needs", c.id())

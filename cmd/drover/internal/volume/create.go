@@ -20,6 +20,7 @@ type creator struct {
 	flags    api.VolumeCreateRequest
 	capacity string
 	detach   bool
+	backup   func() *bool
 	apply    []func(*api.VolumeCreateRequest) error // see kind.createFlags
 }
 
@@ -39,7 +40,7 @@ With --type nfs or smb, it is a share on a file server that any node can mount.
 
 A file uses Nomad's host volume specification: name, namespace, node_id, node_pool,
 capacity_min, capacity_max, capability, constraint, and the parameters mode, uid and gid.
-It may also have capacity, replicas, replication_interval, failover_after, max_loss and
+It may also have capacity, replicas, replication_interval, failover_after, max_loss, backup and
 snapshot blocks, as in a job's volume block, or the source, options and credentials of a share.
 
 With --plugin, or a file in Nomad's CSI volume specification, a CSI plugin creates it.
@@ -56,6 +57,7 @@ is kept in a plain directory.`,
 		RunE:       a.WithClient(cr.run),
 	}
 	fs := cmd.Flags()
+	cr.backup = addBackupFlag(cmd)
 	fs.StringVar(&req.Type, "type", "", "type of the volume, such as nfs or smb (default: on a node's disk)")
 	fs.StringVar(&req.NodeID, "node", "", "name or ID of the node")
 	fs.StringVar(&req.NodePool, "node-pool", "", "choose a node from this pool")
@@ -160,6 +162,7 @@ func (cr *creator) applyFlags(req *api.VolumeCreateRequest) error {
 	req.Mode = cmp.Or(cr.flags.Mode, req.Mode)
 	req.UID = cmp.Or(cr.flags.UID, req.UID)
 	req.GID = cmp.Or(cr.flags.GID, req.GID)
+	req.Backup = cmp.Or(cr.backup(), req.Backup)
 	if len(cr.flags.AccessModes) > 0 {
 		req.AccessModes = cr.flags.AccessModes
 	}

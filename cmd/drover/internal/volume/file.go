@@ -53,6 +53,7 @@ type volumeFile struct {
 	FailoverAfter       string          `hcl:"failover_after,optional"`
 	MaxLoss             string          `hcl:"max_loss,optional"`
 	Snapshots           []snapshotBlock `hcl:"snapshot,block"`
+	Backup              *bool           `hcl:"backup,optional"`
 
 	Source      string   `hcl:"source,optional"`
 	Options     []string `hcl:"options,optional"`
@@ -122,7 +123,7 @@ func (f *volumeFile) request(text []byte) (*api.VolumeCreateRequest, error) {
 		return nil, err
 	}
 	req := &api.VolumeCreateRequest{Name: f.Name, NodeID: f.NodeID, NodePool: f.NodePool, Namespace: f.Namespace,
-		Source: f.Source, Options: f.Options, Credentials: f.Credentials}
+		Source: f.Source, Options: f.Options, Credentials: f.Credentials, Backup: f.Backup}
 	if f.Type != state.VolumeTypeHost {
 		req.Type = f.Type
 	}

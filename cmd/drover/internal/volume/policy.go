@@ -73,6 +73,17 @@ func (f *policyFlags) request() (req api.VolumeUpdateRequest, err error) {
 	return req, nil
 }
 
+// addBackupFlag adds --backup. The function returns its value, or nil if it was not given.
+func addBackupFlag(cmd *cobra.Command) func() *bool {
+	backup := cmd.Flags().Bool("backup", true, "include the volume in off-site backups; --backup=false excludes it")
+	return func() *bool {
+		if cmd.Flags().Changed("backup") {
+			return backup
+		}
+		return nil
+	}
+}
+
 // optionalDuration parses a duration, and returns nil for "".
 func optionalDuration(field, text string) (*time.Duration, error) {
 	if text == "" {

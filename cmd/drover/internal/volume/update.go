@@ -31,7 +31,7 @@ func newVolumeUpdate(a *cli.App) *cobra.Command {
 		Short: "Change the capacity, replicas or snapshot schedules of a pool volume",
 		Long: `Change the settings of a pool volume while it is in use. Settings without a flag keep
 their values. A volume can grow, but not shrink. --snapshot replaces all schedules.
-A CSI volume accepts only --capacity.`,
+A CSI volume accepts only --capacity, and a directory or a named volume only --backup.`,
 		Example: `  drover volume update pg --capacity 40GiB
   drover volume update pg --replicas 2 --failover-after 30s
   drover volume update pg --snapshot every=1h,keep=24 --snapshot "cron=0 3 * * *,keep=14"`,
@@ -39,13 +39,14 @@ A CSI volume accepts only --capacity.`,
 		Args:              cli.RangeArgs(1, 1),
 		ValidArgsFunction: completeVolumes(a),
 	}
-	settings := addSettingFlags(cmd)
+	settings, backup := addSettingFlags(cmd), addBackupFlag(cmd)
 	detach := cmd.Flags().BoolP("detach", "d", false, "return without waiting for the volume to grow")
 	cmd.RunE = a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 		req, err := settings()
 		if err != nil {
 			return err
 		}
+		req.Backup = backup()
 		if req == (api.VolumeUpdateRequest{}) {
 			return errors.New("nothing to change: specify a setting, such as --capacity or --replicas")
 		}

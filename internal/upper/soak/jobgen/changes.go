@@ -32,6 +32,7 @@ func changes() []change {
 		{"add-volume", 3, 1, func(e *editor) { e.group.Volumes = append(e.group.Volumes, e.job.newName("v")) }},
 		{"add-pool-volumes", 1, 1, addPoolVolumes},
 		{"max-loss", 1, 1, setMaxLoss},
+		{"volume-backup", 1, 1, setVolumeBackup},
 		{"remove-volume", 0, 3, func(e *editor) { remove(e, &e.group.Volumes) }},
 
 		{"mode", 4, 2, func(e *editor) { e.group.Mode = oneOf(e, "bridge", "host", "none", "", "bridge", "host") }},
@@ -239,4 +240,11 @@ func setMaxLoss(e *editor) {
 		addPoolVolumes(e)
 	}
 	e.group.MaxLoss = oneOf(e, "30s", "1h", "0s", "")
+}
+
+func setVolumeBackup(e *editor) {
+	if !slices.ContainsFunc(e.group.Volumes, InPool) {
+		addPoolVolumes(e)
+	}
+	e.group.Backup = oneOf(e, "false", "true", "")
 }

@@ -32,6 +32,7 @@ type Group struct {
 	Services   []*Service
 	Volumes    []string // mounted by every task
 	MaxLoss    string   // of its pool volumes; "" for the default
+	Backup     string   // likewise
 }
 
 const poolPrefix = "pool"

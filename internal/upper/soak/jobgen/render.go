@@ -78,6 +78,7 @@ func (f *file) group(g *Group) {
 	for _, name := range g.Volumes {
 		f.line("volume %q {\ntype = \"host\"\nsource = %q", name, name)
 		f.lineIf(InPool(name) && g.MaxLoss != "", "max_loss = %q", g.MaxLoss)
+		f.lineIf(InPool(name) && g.Backup != "", "backup = %s", g.Backup)
 		f.line("}")
 	}
 	for _, s := range g.Services {
