@@ -163,6 +163,7 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 			c.Node.ID,
 			ErrNotInvited)
 	}
+	t.stopAwaiting(c.Node.ID)
 	n := *c.Node
 	n.Number, n.NamedVolumes = 0, nil
 	t.syncNodeVolumes(&n)

@@ -103,6 +103,7 @@ func (c RemoveNode) apply(t *tx) (any, error) {
 	if checkName(c.NodeID) != nil {
 		return nil, fmt.Errorf("remove node %q: %w", truncate(c.NodeID, maxNameBytes), ErrInvalid)
 	}
+	t.stopAwaiting(c.NodeID)
 	if t.next.TrustedNode(c.NodeID) != nil {
 		if _, err := (Expel{NodeID: c.NodeID}).apply(t); err != nil {
 			return nil, err

@@ -53,6 +53,8 @@ func tables() []anyTable {
 		newTable(logSettingsTable()),
 		newTable(backupSettingsTable()),
 		newTable(backupTable()),
+		newTable(volumeRestoreTable()),
+		newTable(awaitedNodeTable()),
 	}
 }
 

@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"iter"
+	"slices"
 )
 
 // Volume is a data directory that an agent created at an operator's request. Its key is unique in the cluster, and it
@@ -121,7 +122,9 @@ func (s *Snapshot) Volume(key string) *Volume { return tableOf[Volume](s).get(ke
 func (s *Snapshot) Volumes() iter.Seq[*Volume] { return tableOf[Volume](s).all() }
 
 // VolumesIndex returns a Raft index at or after the last change to a volume.
-func (s *Snapshot) VolumesIndex() uint64 { return max(changedAt[Volume](s), changedAt[VolumeOwner](s)) }
+func (s *Snapshot) VolumesIndex() uint64 {
+	return max(changedAt[Volume](s), changedAt[VolumeOwner](s), changedAt[VolumeRestore](s))
+}
 
 // VolumeUsers returns the allocations that use a volume. An allocation counts until its node confirms that it has
 // stopped, or an operator declares the node lost.
@@ -149,7 +152,12 @@ func (s *Snapshot) HasVolume(nodeID string) bool {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(s.VolumeRestores(), func(r *VolumeRestore) bool {
+		if r.Ended == 0 {
+			return r.Origin == nodeID
+		}
+		return r.NodeID == nodeID && r.Origin != nodeID && s.Node(r.Origin) != nil // see RestoredNode
+	})
 }
 
 // syncNodeVolumes updates the HostVolumes of n from the volume table. Blocked jobs are reevaluated when a node changes.

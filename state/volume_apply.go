@@ -211,6 +211,9 @@ func (t *tx) scopeVolume(v *Volume) error {
 			v.Namespace, ErrConflict)
 	}
 	v.Scoped = key != BareVolumeKey(v.Name)
+	if err := t.next.CheckNoRestore(key); err != nil {
+		return err
+	}
 	return t.next.checkNotDeleted(v.Namespace)
 }
 
@@ -318,6 +321,15 @@ func (v *Volume) abortCopy(problem string) {
 }
 
 func (c DeleteVolume) apply(t *tx) (any, error) {
+	if err := t.next.CheckNoRestore(c.Name); err != nil {
+		return nil, volumeError("delete", c.Name)(err)
+	}
+
+	t.dropRestores(func(r *VolumeRestore) bool { return r.Key == c.Name && r.Origin == r.NodeID })
+	return c.deleteData(t)
+}
+
+func (c DeleteVolume) deleteData(t *tx) (any, error) {
 	name := volumeName(c.Name)
 	fail := func(err error) error { return fmt.Errorf("delete volume %q: %w", truncate(name, maxNameBytes), err) }
 	if v := t.next.Volume(c.Name); v != nil && v.CSI != nil {

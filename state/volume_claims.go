@@ -154,7 +154,8 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	stopping ...*Alloc) *VolumeTrouble {
 	name := r.SourceOf(index)
 	key := s.VolumeKey(k.Namespace, name, r.Named())
-	awaited := cmp.Or(s.dataTrouble(key), s.interpolatedImageTrouble(n, k, group, index, r))
+	awaited := cmp.Or(s.requestRestoreTrouble(n, k.Namespace, key, r), s.dataTrouble(key),
+		s.interpolatedImageTrouble(n, k, group, index, r))
 	if conflict := cmp.Or(s.scopeConflict(n, k.Namespace, key, r), awaited); conflict != nil {
 		return conflict
 	}

@@ -304,7 +304,7 @@ func (j *Job) VolumeUses() (uses []VolumeUse) {
 // owner, and the namespace has no volume of that name.
 func (s *Snapshot) Unowned(namespace, name string) bool {
 	key, bare := s.VolumeKey(namespace, name, true), BareVolumeKey(name)
-	if s.awaitsImage(key) {
+	if s.awaitsImage(key) || s.AwaitsRestore(key) {
 		return false
 	}
 	return key != bare && s.VolumeOwner(bare).Namespace == "" && s.VolumeKey(NamespaceDefault, name, true) == bare &&

@@ -235,7 +235,8 @@ func (t *tx) claimDefaultVolumes(j *Job) {
 // releaseKey deletes the ownership of a deleted volume, unless a job still refers to it.
 func (t *tx) releaseKey(key string) {
 	o := t.next.VolumeOwner(key)
-	if t.next.meta.Level < feature.VolumeOwners || t.next.VolumeExists(key) || o.DataLost || o.FoundImage != "" {
+	awaited := o.DataLost || o.FoundImage != "" || t.next.AwaitsRestore(key)
+	if t.next.meta.Level < feature.VolumeOwners || t.next.VolumeExists(key) || awaited {
 		return
 	}
 	for _, namespace := range o.Namespaces() {
@@ -315,7 +316,7 @@ func firstOwner(namespaces []string) (owner string, others []string) {
 func (t *tx) releaseVolumes(namespace string) error {
 	rows := slices.Collect(tableOf[VolumeOwner](t.next).all())
 	for _, o := range rows {
-		if o.Namespace == namespace && o.Key != "" && t.next.VolumeExists(o.Key) {
+		if o.Namespace == namespace && o.Key != "" && (t.next.VolumeExists(o.Key) || t.next.AwaitsRestore(o.Key)) {
 			return fmt.Errorf("the namespace owns volume %q; delete the volume first: %w",
 				o.Name, ErrConflict)
 		}

@@ -14,7 +14,7 @@ import (
 // AwaitsData reports whether no job may use the volume with a key, because it would be empty by accident. The volume
 // need not exist.
 func (s *Snapshot) AwaitsData(key string) bool {
-	return s.VolumeOwner(key).DataLost || s.awaitsImage(key)
+	return s.VolumeOwner(key).DataLost || s.awaitsImage(key) || s.AwaitsRestore(key)
 }
 
 // awaitsImage reports whether the volume with a key must not be created, because another cluster's image has its name.
@@ -35,7 +35,7 @@ func (s *Snapshot) checkNoImage(key string) error {
 	return fmt.Errorf("%s; %s: %w", trouble.Text, trouble.Remedy, ErrConflict)
 }
 
-// dataTrouble explains AwaitsData or Volume.Missing, or returns nil.
+// dataTrouble explains VolumeOwner.DataLost, awaitsImage or Volume.Missing, or returns nil.
 func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	o, v := s.VolumeOwner(key), s.Volume(key)
 	if v != nil && v.Missing {
@@ -43,7 +43,7 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 			s.nodeName(v.NodeID)), "put it back or, if it is permanently lost, run: " +
 			suggest.Command("volume delete --force", v.Namespace, v.Name)}
 	}
-	if !s.AwaitsData(key) {
+	if !o.DataLost && !s.awaitsImage(key) {
 		return nil
 	}
 
@@ -260,6 +260,9 @@ func (c ResumeVolume) info() commandInfo {
 }
 
 func (c ResumeVolume) apply(t *tx) (any, error) {
+	if err := t.next.CheckNoRestore(c.Key); err != nil {
+		return nil, volumeError("resume", c.Key)(err)
+	}
 	if !t.next.AwaitsData(c.Key) && t.next.VolumeOwner(c.Key).FoundImage == "" {
 		return nil, volumeError("resume", c.Key)(fmt.Errorf("it is not waiting for lost data: %w", ErrConflict))
 	}

@@ -136,7 +136,7 @@ func promote(p *PoolVolume, nodeID string, at Step) {
 	}
 	p.Generation++
 	m := Assign(p, nodeID, RolePrimary, at)
-	m.Epoch, m.KeepAs, m.AsOf = at.Index, "", 0
+	m.Epoch, m.KeepAs, m.AsOf, m.Outdated = at.Index, "", 0, 0
 	m.Status.Keeps, m.Status.Conflict, m.Status.CaughtUp = nil, false, false
 }
 
@@ -169,6 +169,15 @@ func Failover(p *PoolVolume, nodeID string, manual bool, until int64, at Step) e
 		}
 	}
 	return nil
+}
+
+// OutdateCopies keeps failovers and readers off the other members until they have the primary's present contents.
+func OutdateCopies(p *PoolVolume, at Step) {
+	for i := range p.Members {
+		if m := &p.Members[i]; m.Role != RolePrimary {
+			m.Outdated, m.Epoch = at.Date, at.Index
+		}
+	}
 }
 
 // Relocate gives a volume that was never created another primary.
@@ -243,6 +252,9 @@ func recordStatus(p *PoolVolume, m *PoolMember, r *PoolReport, at Step) {
 		m.AsOf = 0
 	case r.AsOf != 0:
 		m.AsOf = r.AsOf
+	}
+	if m.AsOf >= m.Outdated {
+		m.Outdated = 0
 	}
 	if slices.Contains(m.Status.Keeps, m.KeepAs) || p.Current(m) || !m.HasData() && m.Status.Problem == "" {
 		m.KeepAs = ""

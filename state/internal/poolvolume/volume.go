@@ -66,6 +66,8 @@ type PoolMember struct {
 	MissingSince int64      `json:",omitempty"` // cluster time at which the primary first reported its image lost
 	// FailingSince is the date since which a replica has reported a problem. From level 5 on.
 	FailingSince int64 `json:",omitempty"`
+	// Outdated is the date at which the volume was restored from a backup, until this copy has it. From level 5 on.
+	Outdated int64 `json:",omitempty"`
 }
 
 // PoolStatus is what a node has of a pool volume.
@@ -254,7 +256,7 @@ func (m *PoolMember) Confirmed() bool { return m.Status.Epoch == m.Epoch }
 
 // Verified reports whether the node is a primary or a replica with an image that can be relied on.
 func (m *PoolMember) Verified() bool {
-	return m.Active() && m.Status.Ready && m.HasData() && !m.Status.Conflict
+	return m.Active() && m.Status.Ready && m.HasData() && !m.Status.Conflict && m.Outdated == 0
 }
 
 // Active reports whether the node is the primary or a replica.

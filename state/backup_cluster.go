@@ -1,0 +1,144 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+)
+
+// AwaitedNode is a member of a cluster that was restored from an off-site backup, until it returns or is removed. Its
+// status is from the backup, so it may appear to be ready. From level 5 on.
+type AwaitedNode struct {
+	NodeID string
+	Name   string
+
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+func awaitedNodeTable() tableSpec[AwaitedNode] {
+	return tableSpec[AwaitedNode]{
+		name: "awaited-nodes", key: func(n *AwaitedNode) string { return n.NodeID },
+		backup:   backupEncrypted,
+		indexes:  func(n *AwaitedNode) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
+		commands: []commandKind{command[NoteNodeReturn](), command[RemoveLostNodes]()},
+	}
+}
+
+// AwaitedNodes returns the members that have not returned since the cluster was restored.
+func (s *Snapshot) AwaitedNodes() []*AwaitedNode {
+	return slices.Collect(tableOf[AwaitedNode](s).all())
+}
+
+// AwaitsNode reports whether a node is one of AwaitedNodes.
+func (s *Snapshot) AwaitsNode(id string) bool { return tableOf[AwaitedNode](s).get(id) != nil }
+
+func (t *tx) stopAwaiting(id string) {
+	if t.next.AwaitsNode(id) {
+		tableOf[AwaitedNode](t.next).remove(t, id)
+	}
+}
+
+// WithRestores returns the unsealed state of a backup with a restore on standby for each of its volumes. self is the
+// server that restores the cluster. lostNodes removes all other members, which starts the restores.
+func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*Snapshot, error) {
+	t := &tx{next: s.clone(), index: s.index + 1, now: s.meta.LatestTime}
+	t.next.startBranch()
+	t.next.index = t.index
+
+	tableOf[TrustedNode](t.next).put(t, &self) // the only server could not be removed
+	for m := range s.TrustedNodes() {
+		tableOf[AwaitedNode](t.next).put(t, &AwaitedNode{NodeID: m.NodeID, Name: m.Name})
+	}
+	for n := range s.PresentNodes() {
+		tableOf[AwaitedNode](t.next).put(t, &AwaitedNode{NodeID: n.ID, Name: n.Name})
+	}
+	t.stopAwaiting(self.NodeID)
+
+	for v := range s.Volumes() {
+		if !v.Deleted && !v.Remote() && v.location() != "" {
+			t.addStandby(b, v.Key(), "")
+		}
+	}
+	for o := range s.VolumeOwners() {
+		for _, id := range o.Nodes {
+			if s.Volume(o.Key) == nil {
+				t.addStandby(b, o.Key, id)
+			}
+		}
+	}
+
+	if !lostNodes {
+		return t.next, nil
+	}
+	_, err := t.run(RemoveLostNodes{})
+	return t.next, err
+}
+
+// addStandby prepares the restore of a volume, or of the data of a named volume on one node.
+func (t *tx) addStandby(b *Backup, key, origin string) {
+	s := t.next
+	r := &VolumeRestore{Key: key, Origin: origin, NodeID: origin, Backup: b.ID, Standby: true}
+	for _, saved := range b.Volumes {
+		if saved.Key == key && (origin == "" || saved.NodeID == origin) && !s.VolumeOwner(key).DataLost {
+			r.From = saved
+		}
+	}
+
+	for _, old := range s.activeRestores(key) {
+		same := old.Origin == origin || old.NodeID == origin
+		if same && (old.Empty || old.Standby) { // the backup was taken before the volume had its data back
+			return
+		}
+	}
+
+	v := s.Volume(key)
+	neverCreated := v != nil && v.Dir == "" && (v.Pool == nil || !v.Pool.Created)
+	lostEarlier := origin != "" && s.nodeGone(origin)
+	if r.From.Snapshot != "" || !neverCreated && !lostEarlier {
+		t.putRestore(r)
+	}
+}
+
+// NoteNodeReturn records that the agent of an AwaitedNode has responded.
+type NoteNodeReturn struct {
+	Term   uint64
+	NodeID string
+	Time   int64
+}
+
+func (c NoteNodeReturn) info() commandInfo {
+	return commandInfo{kind: "NoteNodeReturn", level: feature.Backups, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c NoteNodeReturn) apply(t *tx) (any, error) {
+	t.stopAwaiting(c.NodeID)
+	return Done{Index: t.index}, nil
+}
+
+// RemoveLostNodes applies RemoveNode to every AwaitedNode.
+type RemoveLostNodes struct {
+	RequestID string
+	Except    []string `json:",omitempty"` // IDs of servers that have just returned
+	Time      int64
+}
+
+func (c RemoveLostNodes) info() commandInfo {
+	return commandInfo{kind: "RemoveLostNodes", level: feature.Backups, at: c.Time, request: c.RequestID,
+		object: "the lost nodes"}
+}
+
+func (c RemoveLostNodes) apply(t *tx) (any, error) {
+	for _, n := range t.next.AwaitedNodes() {
+		if slices.Contains(c.Except, n.NodeID) {
+			continue
+		}
+
+		m := t.next.TrustedNode(n.NodeID)
+		if _, err := (RemoveNode{NodeID: n.NodeID, Name: n.Name, Server: m != nil && m.Server}).apply(t); err != nil {
+			return nil, fmt.Errorf("remove the lost nodes: %w", err)
+		}
+	}
+	return Done{Index: t.index}, nil
+}

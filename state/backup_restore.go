@@ -1,0 +1,245 @@
+package state
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/internal/suggest"
+)
+
+// VolumeRestore is the restore of a volume from an off-site backup. No job may use the volume until it has ended. From
+// level 5 on.
+type VolumeRestore struct {
+	Key string // of the volume that gets the data
+	// For a named volume, Origin is the node that had the data and NodeID the one that gets it.
+	Origin string `json:",omitempty"`
+	NodeID string `json:",omitempty"`
+
+	Backup string       // see Backup.ID
+	From   BackupVolume // has no Snapshot if the backup lacks the volume
+
+	// Standby is set in a restored cluster while the volume's data may have survived.
+	Standby bool `json:",omitempty"`
+	// Empty is set if the volume was created for the restore, so that it has no contents to fall back on.
+	Empty      bool   `json:",omitempty"`
+	PoolID     string `json:",omitempty"` // of the pool volume that was created for it
+	Generation uint64 `json:",omitempty"` // Snapshot.Generation when it was started or placed
+
+	Copied   int64  `json:",omitempty"` // bytes
+	Problem  string `json:",omitempty"` // why the last attempt failed, or why it was canceled
+	Ended    int64  `json:",omitempty"` // cluster time
+	Complete bool   `json:",omitempty"`
+	Previous string `json:",omitempty"` // where the node keeps the replaced contents
+
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// RestoreRef identifies a VolumeRestore.
+type RestoreRef struct {
+	Key, Origin string
+	CreateIndex uint64
+}
+
+// Ref returns a reference that does not match a later restore of the same volume.
+func (r *VolumeRestore) Ref() RestoreRef { return RestoreRef{r.Key, r.Origin, r.CreateIndex} }
+
+// ID returns a short form of Ref.
+func (r *VolumeRestore) ID() string {
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, r.rowKey(), "\x00", r.CreateIndex)))
+}
+
+func (r *VolumeRestore) rowKey() string { return rowKey(r.Key, r.Origin) }
+
+func volumeRestoreTable() tableSpec[VolumeRestore] {
+	return tableSpec[VolumeRestore]{
+		name: "volume-restores", key: (*VolumeRestore).rowKey,
+		backup:  backupEncrypted, // restoring a state snapshot must not repeat a restore
+		indexes: func(r *VolumeRestore) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
+		commands: []commandKind{
+			command[StartRestore](), command[CancelRestore](), command[PlaceRestores](), command[UpdateRestore](),
+		},
+	}
+}
+
+// VolumeRestores returns the current and recent restores, ordered by key.
+func (s *Snapshot) VolumeRestores() []*VolumeRestore {
+	return slices.Collect(tableOf[VolumeRestore](s).all())
+}
+
+// ActiveRestore returns a restore unless it has ended.
+func (s *Snapshot) ActiveRestore(ref RestoreRef) *VolumeRestore {
+	if r := tableOf[VolumeRestore](s).get(rowKey(ref.Key, ref.Origin)); r != nil && r.Ref() == ref && r.Ended == 0 {
+		return r
+	}
+	return nil
+}
+
+func (s *Snapshot) activeRestores(key string) []*VolumeRestore {
+	all := tableOf[VolumeRestore](s)
+	if all.count() == 0 {
+		return nil
+	}
+	ended := func(r *VolumeRestore) bool { return r.Ended != 0 }
+	return slices.DeleteFunc(slices.Collect(all.prefixed(rowKey(key, ""))), ended)
+}
+
+// AwaitsRestore reports whether a restore keeps jobs off a volume. One on standby does so only for a named volume,
+// which any node would create empty.
+func (s *Snapshot) AwaitsRestore(key string) bool {
+	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool {
+		return !r.Standby || r.Origin != "" || s.RestoreNeedsNode(r)
+	})
+}
+
+func (s *Snapshot) nodeGone(id string) bool {
+	n := s.Node(id)
+	return n == nil || n.Removed()
+}
+
+// RestoreTarget is the storage that a restore writes to.
+type RestoreTarget struct {
+	NodeID     string
+	Dir        string `json:",omitempty"`
+	PoolID     string `json:",omitempty"`
+	Generation uint64 `json:",omitempty"`
+	Settled    bool   `json:",omitempty"` // it is not being created, converted or moved
+}
+
+// RestoreTarget returns where the volume of a restore is.
+func (s *Snapshot) RestoreTarget(r *VolumeRestore) RestoreTarget {
+	switch v := s.Volume(r.Key); {
+	case r.Origin != "":
+		return RestoreTarget{NodeID: r.NodeID, Settled: true}
+	case v == nil || v.Deleted || v.NodeID == "" && v.Copy == nil:
+		return RestoreTarget{}
+	case v.Pool != nil:
+		return RestoreTarget{NodeID: v.NodeID, PoolID: v.Pool.ID, Generation: v.Pool.Generation,
+			Settled: v.Pool.Created && v.Pool.Move == nil}
+	default:
+		return RestoreTarget{NodeID: v.location(), Dir: v.Dir, Settled: v.Copy == nil}
+	}
+}
+
+// RestoreNeedsNode reports whether the volume of a restore has to be created, because no member has any of its data.
+func (s *Snapshot) RestoreNeedsNode(r *VolumeRestore) bool {
+	survives := func(m PoolMember) bool { return m.HasData() && !s.nodeGone(m.NodeID) }
+
+	switch id, v := s.RestoreTarget(r).NodeID, s.Volume(r.Key); {
+	case r.Ended != 0:
+		return false
+	case s.nodeGone(id):
+		return v == nil || v.Pool == nil || !slices.ContainsFunc(v.Pool.Members, survives)
+	default:
+		return r.Empty && r.Generation == s.Generation() && s.Node(id).Status == NodeStatusDown
+	}
+}
+
+// RestoredVolume returns the volume that placing a restore creates, without a node. It is nil for a named volume.
+func (s *Snapshot) RestoredVolume(r *VolumeRestore) *Volume {
+	if r.Origin != "" {
+		return nil
+	}
+
+	o := s.VolumeOwner(r.Key)
+	v := Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: !o.Bare()}
+	switch old := s.Volume(r.Key); {
+	case old != nil:
+		v = *old
+		v.NodeID, v.Dir, v.Path, v.Copy, v.Missing = "", "", "", nil, false
+		if old.Pool != nil {
+			v.Pool = &PoolVolume{CapacityMB: old.Pool.CapacityMB, Policy: old.Pool.Policy}
+		}
+	case r.From.Type == VolumeTypePool:
+		v.Pool = &PoolVolume{CapacityMB: r.From.CapacityMB}
+	default:
+		v.CapacityMinMB = r.From.CapacityMB
+	}
+	return &v
+}
+
+// VolumeKeysOn returns the keys of the volumes that an index of a group mounts on a node, which may be nil. It omits
+// those of which it mounts only a snapshot.
+func (s *Snapshot) VolumeKeysOn(j *Job, g *TaskGroup, index int, n *Node) (keys []string) {
+	for _, r := range j.volumeRequestsOn(g, n) {
+		if r.At == "" {
+			keys = append(keys, s.VolumeKey(j.Namespace, r.SourceOf(index), r.Named()))
+		}
+	}
+	return keys
+}
+
+// RestoredTo returns the ID of the node with the data that a named volume had on some node at a Raft index.
+func (s *Snapshot) RestoredTo(key, nodeID string, index uint64) string {
+	for {
+		r := tableOf[VolumeRestore](s).get(rowKey(key, nodeID))
+		if r == nil || r.Ended == 0 || r.ModifyIndex <= index {
+			return nodeID
+		}
+		nodeID, index = r.NodeID, r.ModifyIndex
+	}
+}
+
+// RestoredNode returns the node to which the named volumes of an allocation were restored, or nil.
+func (s *Snapshot) RestoredNode(a *Alloc) *Node {
+	if tableOf[VolumeRestore](s).count() == 0 || s.groupOf(a) == nil {
+		return nil
+	}
+
+	j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	for _, key := range s.VolumeKeysOn(j, s.groupOf(a), a.Index, s.Node(a.NodeID)) {
+		if id := s.RestoredTo(key, a.NodeID, a.CreateIndex); id != a.NodeID {
+			return s.Node(id)
+		}
+	}
+	return nil
+}
+
+// restoreTrouble explains AwaitsRestore, or returns nil. A node with its own data of a named volume need not wait for
+// that of the others.
+func (s *Snapshot) restoreTrouble(key, nodeID string) *VolumeTrouble {
+	if !s.AwaitsRestore(key) {
+		return nil
+	}
+
+	o := s.VolumeOwner(key)
+	here := func(r *VolumeRestore) bool { return r.Origin == "" || r.NodeID == nodeID }
+	if slices.Contains(o.Nodes, nodeID) && !slices.ContainsFunc(s.activeRestores(key), here) {
+		return nil
+	}
+	return &VolumeTrouble{fmt.Sprintf("volume %q is waiting to be restored from a backup", o.Name),
+		"see drover backup status"}
+}
+
+// requestRestoreTrouble is like restoreTrouble, but also covers a request whose name only the node knows.
+func (s *Snapshot) requestRestoreTrouble(n *Node, namespace, key string, r *VolumeRequest) *VolumeTrouble {
+	if !r.Dynamic() {
+		return s.restoreTrouble(key, n.ID)
+	}
+
+	for _, restore := range s.VolumeRestores() {
+		name := volumeName(restore.Key)
+		if !matchesPattern(r.pattern(), name) || s.VolumeKey(namespace, name, true) != restore.Key {
+			continue
+		}
+		if trouble := s.restoreTrouble(restore.Key, n.ID); trouble != nil {
+			return trouble
+		}
+		if s.VolumeOwner(restore.Key).DataLost {
+			return s.dataTrouble(restore.Key)
+		}
+	}
+	return nil
+}
+
+// CheckNoRestore returns an error if a volume awaits a restore.
+func (s *Snapshot) CheckNoRestore(key string) error {
+	if !s.AwaitsRestore(key) {
+		return nil
+	}
+
+	o := s.VolumeOwner(key)
+	return fmt.Errorf("the volume is being restored from a backup; wait for that, or run `%s --volume %s`: %w",
+		suggest.Command("backup restore --cancel", o.Namespace), suggest.Quote(o.Name), ErrConflict)
+}

@@ -1,0 +1,290 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state/internal/poolvolume"
+)
+
+// restoreHistory is for how long a restore that has ended is kept at least.
+const restoreHistory = 24 * time.Hour
+
+// StartRestore restores an unused volume from a backup. A volume that does not exist is created.
+type StartRestore struct {
+	RequestID string
+	Namespace string
+	Name      string
+	Copy      bool `json:",omitempty"` // the volume must not exist
+	Backup    string
+	From      BackupVolume
+	Time      int64
+}
+
+func (c StartRestore) info() commandInfo {
+	return commandInfo{kind: "StartRestore", level: feature.Backups, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Name}
+}
+
+func (c StartRestore) validate() error {
+	return CreateVolume{Volume: &Volume{Name: c.Name, Namespace: c.Namespace}}.validate()
+}
+
+func (c StartRestore) apply(t *tx) (any, error) {
+	s := t.next
+	key := s.VolumeKey(c.Namespace, c.Name, true)
+	r := &VolumeRestore{Key: key, Backup: c.Backup, From: c.From, Generation: s.Generation()}
+
+	err := errs.First(s.CheckNoRestore(key), s.checkNoImage(key), s.checkNotDeleted(c.Namespace))
+	switch {
+	case err != nil:
+	case tableOf[Backup](s).get(c.Backup) == nil:
+		err = fmt.Errorf("backup %.40s has expired: %w", c.Backup, ErrConflict)
+	case !s.VolumeExists(key):
+		t.claimVolume(key, c.Namespace)
+		r.Empty = true
+		err = errs.First(t.checkRevoke(s.VolumeOwner(key), c.Namespace), s.checkVolumeQuota(s.RestoredVolume(r)))
+	case c.Copy:
+		err = fmt.Errorf("a volume of this name exists; choose another name: %w", ErrConflict)
+	default:
+		r.Origin = s.namedOrigin(key, c.From.NodeID)
+		r.NodeID = r.Origin
+		err = t.checkReplaceable(r)
+	}
+	if err != nil {
+		return nil, volumeError("restore", key)(err)
+	}
+
+	t.dropRestores(func(old *VolumeRestore) bool {
+		locatesData := old.Origin != old.NodeID && slices.Contains(s.VolumeOwner(old.Key).Nodes, old.NodeID)
+		return old.Ended != 0 && time.Duration(t.now-old.Ended) > restoreHistory && !locatesData
+	})
+	t.putRestore(r)
+	return Done{Index: t.index}, nil
+}
+
+// namedOrigin returns the node whose data of a named volume a backup from some node replaces, or "" for other volumes.
+func (s *Snapshot) namedOrigin(key, savedOn string) string {
+	nodes := s.VolumeOwner(key).Nodes
+	if s.Volume(key) != nil || len(nodes) == 0 {
+		return ""
+	}
+	if slices.Contains(nodes, savedOn) {
+		return savedOn
+	}
+	return s.RestoredTo(key, savedOn, 0)
+}
+
+// checkReplaceable returns an error unless a restore can replace the contents of a volume that exists.
+func (t *tx) checkReplaceable(r *VolumeRestore) error {
+	s := t.next
+	v, o, target := s.Volume(r.Key), s.VolumeOwner(r.Key), s.RestoreTarget(r)
+
+	switch {
+	case v == nil && r.Origin == "", v != nil && v.Remote():
+		return fmt.Errorf("it is now a host volume, a share or a CSI volume; restore a copy with --as: %w", ErrConflict)
+	case v == nil && !slices.Contains(o.Nodes, r.Origin) && s.nodeGone(r.Origin):
+		return fmt.Errorf("the backup is from a node that has left, and other nodes have data of this name; restore "+
+			"a copy with --as, or delete the volume first: %w", ErrConflict)
+	case v != nil && v.Deleted:
+		return fmt.Errorf("it is being deleted; try again afterwards: %w", ErrConflict)
+	case s.RestoreNeedsNode(r):
+		return nil
+	case t.checkVolumeNode(target.NodeID) != nil || s.AwaitsNode(target.NodeID) || s.unusable(v):
+		return fmt.Errorf("it is unavailable on node %s; restore a copy with --as or, if its data is permanently "+
+			"lost, first run %s: %w", s.nodeName(target.NodeID),
+			suggest.Inline("volume delete --force", o.Namespace, o.Name), ErrConflict)
+	}
+	return t.checkIdle(s.VolumeUsersOn(r.Key, target.NodeID))
+}
+
+func (s *Snapshot) unusable(v *Volume) bool {
+	return v != nil && (v.Missing || v.Pool != nil && s.PrimaryFault(v) != "")
+}
+
+func (t *tx) putRestore(r *VolumeRestore) { tableOf[VolumeRestore](t.next).put(t, r) }
+
+func (t *tx) dropRestores(match func(*VolumeRestore) bool) {
+	for _, r := range t.next.VolumeRestores() {
+		if match(r) {
+			tableOf[VolumeRestore](t.next).remove(t, r.rowKey())
+		}
+	}
+}
+
+// CancelRestore ends the restores of a volume. If that leaves it without data, its jobs wait as for any lost volume.
+type CancelRestore struct {
+	RequestID string
+	Key       string
+	Time      int64
+}
+
+func (c CancelRestore) info() commandInfo {
+	return commandInfo{kind: "CancelRestore", level: feature.Backups, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Key}
+}
+
+func (c CancelRestore) apply(t *tx) (any, error) {
+	active := t.next.activeRestores(c.Key)
+	if len(active) == 0 {
+		return nil, volumeError("cancel the restore of", c.Key)(fmt.Errorf("it is not being restored: %w", ErrConflict))
+	}
+
+	for _, r := range active {
+		t.abandonRestore(*r, "canceled by a user")
+	}
+	return Done{Index: t.index}, nil
+}
+
+func (t *tx) abandonRestore(r VolumeRestore, reason string) {
+	s := t.next
+	o := *s.VolumeOwner(r.Key)
+	lacksData := r.Empty || r.Origin != "" && (r.Standby || s.RestoreNeedsNode(&r))
+	if lacksData && (s.VolumeExists(r.Key) || s.anyJobMounts(&o)) {
+		o.Namespace, o.DataLost = o.Namespaces()[0], true
+		t.putOwner(&o)
+	}
+
+	r.Ended, r.Problem = t.now, reason
+	t.putRestore(&r)
+	t.releaseKey(r.Key)
+}
+
+// PlaceRestores creates the volumes of some restores on one node, or none of them.
+type PlaceRestores struct {
+	Term     uint64
+	Restores []RestoreRef
+	NodeID   string
+	Time     int64
+}
+
+func (c PlaceRestores) info() commandInfo {
+	return commandInfo{kind: "PlaceRestores", level: feature.Backups, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c PlaceRestores) apply(t *tx) (any, error) {
+	for _, ref := range c.Restores {
+		old := t.next.ActiveRestore(ref)
+		if old == nil || !t.next.RestoreNeedsNode(old) {
+			return nil, volumeError("restore", ref.Key)(fmt.Errorf("it no longer needs a node: %w", ErrConflict))
+		}
+
+		r := *old
+		r.Standby, r.Empty, r.Generation, r.Copied = false, true, t.next.Generation(), 0
+		if r.Origin != "" {
+			r.NodeID = c.NodeID
+		} else if err := t.recreateVolume(&r, c.NodeID); err != nil {
+			return nil, volumeError("restore", ref.Key)(err)
+		}
+		r.Problem = ""
+		t.putRestore(&r)
+	}
+	return Done{Index: t.index}, t.checkVolumeNode(c.NodeID)
+}
+
+// recreateVolume gives the volume of a restore empty storage with a new ID, so that a node that returns with the old
+// data neither serves nor deletes it.
+func (t *tx) recreateVolume(r *VolumeRestore, nodeID string) error {
+	s := t.next
+	old, v, from := s.Volume(r.Key), s.RestoredVolume(r), s.RestoreTarget(r).NodeID
+	if old == nil {
+		if err := s.checkVolumeQuota(v); err != nil {
+			return err
+		}
+		t.ensureNamespace(v.Namespace)
+	}
+
+	id := fmt.Sprintf("%s-%x-%x", r.ID(), s.Generation(), t.index)
+	v.Copy, v.Problem = &VolumeCopy{NodeID: nodeID, Dir: id}, ""
+	t.dropOldDirs(v, func(d VolumeDir) bool { return s.nodeGone(d.NodeID) })
+	if v.Pool != nil {
+		if err := s.checkPoolCapacity(nodeID, v.Pool.CapacityMB); err != nil {
+			return err
+		}
+		v.NodeID, v.Copy, r.PoolID = nodeID, nil, id
+		v.Pool = poolvolume.New(id, v.Pool.CapacityMB, v.Pool.Policy, nodeID, t.poolStep())
+	}
+
+	t.putVolume(v, from)
+	if old == nil {
+		return t.applyJobSettings(r.Key)
+	}
+	return nil
+}
+
+// Operations of UpdateRestore.
+const (
+	RestoreReport   = "report"   // stores Copied and Problem
+	RestoreComplete = "complete" // Target has the data
+	RestoreAbandon  = "abandon"  // because of Problem
+	RestoreDrop     = "drop"     // the volume's own data has survived
+)
+
+// UpdateRestore records the progress or the end of a restore.
+type UpdateRestore struct {
+	Term     uint64
+	Restore  RestoreRef
+	Op       string
+	Copied   int64         `json:",omitempty"`
+	Problem  string        `json:",omitempty"`
+	Target   RestoreTarget `json:",omitzero"`
+	Previous string        `json:",omitempty"`
+	Time     int64
+}
+
+func (c UpdateRestore) info() commandInfo {
+	return commandInfo{kind: "UpdateRestore", level: feature.Backups, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c UpdateRestore) apply(t *tx) (any, error) {
+	old := t.next.ActiveRestore(c.Restore)
+	if old == nil {
+		return Done{Index: t.index}, nil
+	}
+
+	switch r := *old; c.Op {
+	case RestoreReport:
+		r.Copied, r.Problem = c.Copied, truncate(c.Problem, maxTextBytes)
+		t.putRestore(&r)
+	case RestoreComplete:
+		if c.Target != t.next.RestoreTarget(old) {
+			return nil, fmt.Errorf("the volume was moved or failed over during the restore: %w", ErrConflict)
+		}
+		r.Previous = truncate(c.Previous, maxPathBytes)
+		t.completeRestore(&r)
+	case RestoreAbandon:
+		t.abandonRestore(r, truncate(c.Problem, maxTextBytes))
+	case RestoreDrop:
+		tableOf[VolumeRestore](t.next).remove(t, r.rowKey())
+	default:
+		return nil, fmt.Errorf("update a restore: unknown operation %.40q: %w", c.Op, ErrInvalid)
+	}
+	return Done{Index: t.index}, nil
+}
+
+func (t *tx) completeRestore(r *VolumeRestore) {
+	r.Ended, r.Complete, r.Copied, r.Problem = t.now, true, r.From.Bytes, ""
+	t.putRestore(r)
+
+	if o := *t.next.VolumeOwner(r.Key); r.Origin != "" {
+		o.Nodes = sortedSet(append(without(o.Nodes, r.Origin), r.NodeID))
+		t.putOwner(&o)
+	}
+	if old := t.next.Volume(r.Key); old != nil && old.Pool != nil {
+		v := editPool(old)
+		poolvolume.OutdateCopies(v.Pool, t.poolStep())
+		t.putVolume(v)
+	}
+
+	// A named volume may still lack the data of another node.
+	for other := range tableOf[VolumeRestore](t.next).prefixed(rowKey(r.Key, "")) {
+		if r.Origin != "" && other.Ended != 0 && !other.Complete && other.NodeID != r.NodeID {
+			return
+		}
+	}
+	t.clearDataLoss(r.Key)
+}
