@@ -198,6 +198,7 @@ func Routes() []Route {
 		overviewRoutes(),
 		alertRoutes(),
 		backupRoutes(),
+		backupRestoreRoutes(),
 		logConfigRoutes(),
 		roomRoutes(),
 		topologyRoutes(),

@@ -1,12 +1,14 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
 )
 
@@ -41,9 +43,23 @@ func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 	return out
 }
 
+// restoredElsewhere returns why a slot that is not tied to a node must not create a named volume on this one, or nil.
+func restoredElsewhere(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
+	if !v.Named() || n.layout == nil || n.layout.snap == nil || state.OnEveryNode(spec.job.Type) {
+		return nil
+	}
+	if _, bound := n.layout.data[spec.group.Name][n.slot-1]; bound || v.PerAlloc && n.slot == 0 {
+		return nil
+	}
+	return asReason(storage.UnusedRestoreTrouble(n.layout.snap, volumeKey(spec, v, n), n.node.ID))
+}
+
 // volumeReason returns why a node cannot provide a volume, or nil if it can.
 func volumeReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
 	if why, pooled := poolReason(spec, v, n); pooled {
+		return why
+	}
+	if why := restoredElsewhere(spec, v, n); why != nil {
 		return why
 	}
 	return unpooledReason(spec, v, n)
@@ -311,7 +327,7 @@ func lastWriters(snap *state.Snapshot, allocs []*state.Alloc, g *state.TaskGroup
 			if locations == nil {
 				locations = map[int]dataLocation{}
 			}
-			locations[a.Index] = dataLocation{node: n, alloc: a, volume: volume}
+			locations[a.Index] = dataLocation{node: cmp.Or(snap.RestoredNode(a), n), alloc: a, volume: volume}
 		}
 	}
 	return locations

@@ -15,6 +15,11 @@ func Volumes(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64)
 	return newVolumePlanner(snap, now).Decide()
 }
 
+// Restores decides on which nodes volumes are restored from a backup.
+func Restores(snap *state.Snapshot, now int64) []state.Command {
+	return newVolumePlanner(snap, now).PlaceRestores()
+}
+
 func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
 	return storage.NewPlanner(snap, now, &volumePlacer{snap: snap, now: now, searches: map[*state.TaskGroup]*search{},
 		specs: map[*state.TaskGroup]*groupSpec{}})

@@ -96,8 +96,15 @@ func (t *tx) addStandby(b *Backup, key, origin string) {
 	v := s.Volume(key)
 	neverCreated := v != nil && v.Dir == "" && (v.Pool == nil || !v.Pool.Created)
 	lostEarlier := origin != "" && s.nodeGone(origin)
-	if r.From.Snapshot != "" || !neverCreated && !lostEarlier {
-		t.putRestore(r)
+	if r.From.Snapshot == "" && (neverCreated || lostEarlier) {
+		return
+	}
+
+	t.putRestore(r)
+	if neverCreated && v.Pool != nil { // it was created during the backup, so no node may make an empty one
+		v = editPool(v)
+		v.Pool.Created = true
+		t.putVolume(v)
 	}
 }
 

@@ -240,6 +240,6 @@ func (s *Snapshot) CheckNoRestore(key string) error {
 	}
 
 	o := s.VolumeOwner(key)
-	return fmt.Errorf("the volume is being restored from a backup; wait for that, or run `%s --volume %s`: %w",
-		suggest.Command("backup restore --cancel", o.Namespace), suggest.Quote(o.Name), ErrConflict)
+	return fmt.Errorf("the volume is being restored from a backup; wait for that, or run %s: %w",
+		suggest.Inline("backup restore --cancel --volume "+suggest.Quote(o.Name), o.Namespace), ErrConflict)
 }

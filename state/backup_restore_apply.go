@@ -151,6 +151,9 @@ func (t *tx) abandonRestore(r VolumeRestore, reason string) {
 
 	r.Ended, r.Problem = t.now, reason
 	t.putRestore(&r)
+	if r.NodeID != r.Origin {
+		t.dropNamedVolume(r.Key, r.Origin)
+	}
 	t.releaseKey(r.Key)
 }
 
@@ -174,13 +177,12 @@ func (c PlaceRestores) apply(t *tx) (any, error) {
 		}
 
 		r := *old
-		r.Standby, r.Empty, r.Generation, r.Copied = false, true, t.next.Generation(), 0
+		r.Standby, r.Empty, r.Generation, r.Copied, r.Problem = false, true, t.next.Generation(), 0, ""
 		if r.Origin != "" {
 			r.NodeID = c.NodeID
 		} else if err := t.recreateVolume(&r, c.NodeID); err != nil {
 			return nil, volumeError("restore", ref.Key)(err)
 		}
-		r.Problem = ""
 		t.putRestore(&r)
 	}
 	return Done{Index: t.index}, t.checkVolumeNode(c.NodeID)
@@ -196,6 +198,8 @@ func (t *tx) recreateVolume(r *VolumeRestore, nodeID string) error {
 			return err
 		}
 		t.ensureNamespace(v.Namespace)
+	} else if from == "" { // the last attempt to create it failed
+		r.Problem = old.Problem
 	}
 
 	id := fmt.Sprintf("%s-%x-%x", r.ID(), s.Generation(), t.index)

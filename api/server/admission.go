@@ -38,20 +38,20 @@ func admissions() map[admission]string {
 	return map[admission]string{
 		admitJobs: `job.register job.start job.scale job.revert job.dispatch job.periodic.force job.apply stack.revert`,
 		admitVolumes: `volume.create volume.move volume.update volume.convert volume.assign volume.adopt
-			csi.volume.create csi.volume.register`,
+			csi.volume.create csi.volume.register backup.restore`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
 		admitVariables: `variable.put variable.patch variable.revert`,
 		admitDownloads: `image.resolve job.parse job.convert job.generate`,
 		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag
 			deployment.promote deployment.fail deployment.pause deployment.health
 			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete
-			volume.delete volume.failover volume.share volume.allow-empty volume.snapshot.delete
+			volume.delete volume.failover volume.share volume.allow-empty volume.snapshot.delete backup.restore.cancel
 			csi.volume.deregister csi.volume.delete csi.volume.detach csi.snapshot.create csi.snapshot.delete
 			room search.prefix search.fuzzy login ui.logout acl.token.renew acl.token.link acl.token.exchange`,
 		admitOperators: `acl.policy.put acl.policy.delete acl.role.put acl.role.delete
 			acl.token.create acl.token.update acl.token.revoke invitation.create invitation.revoke
 			agent.join agent.leave agent.force-leave alert.configure alert.test image.import image.remove
-			backup.configure backup.disable backup.resume backup.create backup.verify
+			backup.configure backup.disable backup.resume backup.create backup.verify backup.lost-nodes
 			ingress.config.put ingress.config.delete ingress.entrypoint.set ingress.entrypoint.delete
 			ingress.prefix.set ingress.prefix.delete namespace.put namespace.delete quota.put quota.delete
 			node-pool.put node-pool.delete client.metadata.apply node.eligibility node.drain node.lost node.remove

@@ -41,6 +41,7 @@ func routes() ([]route, error) {
 		nodePoolHandlers(),
 		alertHandlers(),
 		backupHandlers(),
+		backupRestoreHandlers(),
 		logConfigHandlers(),
 		deploymentHandlers(),
 		evaluationHandlers(),

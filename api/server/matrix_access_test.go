@@ -36,7 +36,10 @@ func expected(r *api.Route, token string) access {
 		return denied
 	case token == "viewer" && r.Name == "volume.export": // it also needs read-fs
 		return denied
-	case token == "elsewhere" && (r.Name == "volume.adopt" || r.Name == "volume.allow-empty"):
+	case token == "elsewhere" && r.Name == "backup.restore.list":
+		return allowed
+	case token == "elsewhere" && strings.HasPrefix(r.Name, "backup.restore"),
+		token == "elsewhere" && (r.Name == "volume.adopt" || r.Name == "volume.allow-empty"):
 		return denied // the volume need not exist, so the request's namespace decides
 	case r.Name == "acl.token.renew" && (token == "expired" || token == "revoked" || token == "unknown"):
 		return denied

@@ -248,6 +248,9 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, snapshot s
 	if err != nil {
 		return nil, err
 	}
+	if err := snap.CheckNoRestore(v.Key()); err != nil {
+		return nil, err
+	}
 	if moving(v) {
 		return nil, api.NewError(api.CodeConflict, "try again after the move", "volume %s is being moved", c.id())
 	}

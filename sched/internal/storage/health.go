@@ -38,9 +38,10 @@ type inspector struct {
 
 // Inspect reports the problems of storage pools, and of the pool volumes in the namespaces for which visible is true.
 func (p *Planner) Inspect(visible func(namespace string) bool) (out Findings) {
+	p.inspectRestores(visible, &out)
 	for _, u := range p.units {
 		for _, v := range u.volumes {
-			if visible(v.Namespace) && !v.Deleted {
+			if visible(v.Namespace) && !v.Deleted && !p.snap.AwaitsRestore(v.Key()) {
 				inspector{p, &out, u, v}.inspect()
 			}
 		}

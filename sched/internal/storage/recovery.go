@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,8 +36,12 @@ func (i inspector) reportMissingDir() {
 func (i inspector) lastResort() string {
 	elsewhere := func(m state.PoolMember) bool { return m.NodeID != i.v.NodeID && m.HasData() }
 	_, lost := i.snap.PrimaryLost(i.v)
-	if !lost || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
+	if !lost || i.snap.AwaitsNode(i.v.NodeID) || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
 		return ""
+	}
+	if len(i.snap.Backups()) > 0 {
+		return " If its data is permanently lost, remove its node or delete it with --force, and run " +
+			suggest.Inline("backup restore --volume "+suggest.Quote(i.v.Name), i.v.Namespace) + "."
 	}
 	return " If its data is permanently lost, delete it with --force, create it again and import a backup; its jobs " +
 		"wait until then."

@@ -175,7 +175,7 @@ func Failover(p *PoolVolume, nodeID string, manual bool, until int64, at Step) e
 func OutdateCopies(p *PoolVolume, at Step) {
 	for i := range p.Members {
 		if m := &p.Members[i]; m.Role != RolePrimary {
-			m.Outdated, m.Epoch = at.Date, at.Index
+			m.Outdated = at.Date
 		}
 	}
 }

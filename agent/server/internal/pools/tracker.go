@@ -188,6 +188,8 @@ func matters(snap *state.Snapshot, v *state.Volume, nodeID string, r *state.Pool
 		return true
 	case r.AsOf == 0 || m.Role != state.PoolReplica || !m.HasData():
 		return false
+	case m.Outdated != 0:
+		return r.AsOf >= m.Outdated
 	}
 	limit := idleRefresh
 	if faulty {

@@ -1,0 +1,132 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/backupapi"
+	"github.com/drover-io/drover/state"
+)
+
+func backupRestoreHandlers() handlers {
+	return handlers{
+		"backup.restore.list":   read(listRestores, nil),
+		"backup.restore":        requireBackups(withBody(startRestore)),
+		"backup.restore.cancel": requireBackups(respond(cancelRestore)),
+		"backup.lost-nodes":     requireBackups(respond(removeLostNodes)),
+	}
+}
+
+func listRestores(c *call, snap *state.Snapshot) ([]*api.BackupRestore, error) {
+	viewer := c.backupViewer()
+
+	out := []*api.BackupRestore{}
+	for _, r := range snap.VolumeRestores() {
+		if slices.ContainsFunc(snap.VolumeOwner(r.Key).Namespaces(), viewer.Namespace) {
+			out = append(out, backupapi.Restore(snap, r))
+		}
+	}
+	return out, nil
+}
+
+// restorableVolume returns the ownership of a volume, which need not exist, if the caller may change it.
+func (c *call) restorableVolume(snap *state.Snapshot, name string) (*state.VolumeOwner, error) {
+	o := *snap.VolumeOwner(snap.VolumeKey(c.opts.namespace, name, true))
+	if !snap.VolumeExists(o.Key) {
+		o.Namespace = cmp.Or(o.Namespace, c.opts.namespace)
+	}
+	return &o, c.checkVolumeWrite(snap, append([]string{c.opts.namespace}, o.Namespaces()...)...)
+}
+
+func startRestore(c *call, req *api.BackupRestoreRequest) (*api.BackupRestore, error) {
+	snap := c.s.b.State.Snapshot()
+	target, err := c.restorableVolume(snap, cmp.Or(req.As, c.id()))
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkRestoreAccess(snap, target); err != nil {
+		return nil, err
+	}
+
+	cmd, err := backupapi.ChooseRestore(snap, c.opts.namespace, c.id(), req, c.grant.ManagesVolumes())
+	if err != nil {
+		return nil, err
+	}
+	if err := c.fitRestoreToNamespace(snap, &cmd); err != nil {
+		return nil, err
+	}
+
+	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
+	done, err := c.commit(cmd)
+	if err != nil {
+		return nil, err
+	}
+
+	snap = c.s.b.State.Snapshot()
+	for _, r := range snap.VolumeRestores() {
+		if r.Key == target.Key && r.CreateIndex == done.Index {
+			return backupapi.Restore(snap, r), nil
+		}
+	}
+	return nil, api.NewError(api.CodeConflict, "see `drover backup status`",
+		"the restore of volume %s has ended, and another request has changed the volume since", target.Name)
+}
+
+// checkRestoreAccess requires what an export of the source and an import into the target would.
+func (c *call) checkRestoreAccess(snap *state.Snapshot, target *state.VolumeOwner) error {
+	source := &state.VolumeOwner{Name: c.id(), Namespace: c.opts.namespace}
+	if key := snap.VolumeKey(c.opts.namespace, c.id(), true); snap.VolumeExists(key) {
+		source = snap.VolumeOwner(key)
+	}
+
+	if err := c.checkDataAccess(&volumeEntry{owner: source}, false); err != nil {
+		return err
+	}
+	return c.checkDataAccess(&volumeEntry{owner: target}, true)
+}
+
+// fitRestoreToNamespace restores a directory as a pool volume if the namespace may not create directories.
+func (c *call) fitRestoreToNamespace(snap *state.Snapshot, cmd *state.StartRestore) error {
+	if cmd.From.Type == api.VolumeTypePool {
+		return nil
+	}
+
+	req := &api.VolumeCreateRequest{}
+	err := c.fitToNamespace(snap, req, &state.Volume{Name: cmd.Name, Namespace: cmd.Namespace})
+	if req.CapacityMinMB > 0 {
+		withOverhead := cmd.From.Bytes >> 20 * 5 / 4
+		cmd.From.Type = api.VolumeTypePool
+		cmd.From.CapacityMB = max(req.CapacityMinMB, cmd.From.CapacityMB, withOverhead)
+	}
+	return err
+}
+
+func cancelRestore(c *call) (*api.WriteResponse, error) {
+	o, err := c.restorableVolume(c.s.b.State.Snapshot(), c.id())
+	if err != nil {
+		return nil, err
+	}
+	return c.commit(state.CancelRestore{RequestID: c.requestID, Key: o.Key, Time: c.s.b.Now()})
+}
+
+func removeLostNodes(c *call) (*api.LostNodes, error) {
+	cmd := state.RemoveLostNodes{RequestID: c.requestID, Time: c.s.b.Now()}
+	for _, p := range c.s.b.Cluster.RaftPeers() {
+		cmd.Except = append(cmd.Except, p.ID)
+	}
+
+	done, err := c.commit(cmd)
+	if err != nil {
+		return nil, err
+	}
+
+	out := &api.LostNodes{Names: []string{}}
+	for n := range c.s.b.State.Snapshot().RemovedNodes() {
+		if n.CreateIndex == done.Index {
+			out.Names = append(out.Names, n.Name)
+		}
+	}
+	slices.Sort(out.Names)
+	return out, nil
+}

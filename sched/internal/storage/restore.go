@@ -1,0 +1,216 @@
+package storage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// nodeSettleTime lets the jobs that were waiting for a new node take their share of it before a restore counts on it.
+const nodeSettleTime = 2 * time.Second
+
+// PlaceRestores returns the commands that give nodes to the restores that need one, or that record why none fits.
+func (p *Planner) PlaceRestores() (cmds []state.Command) {
+	units, load := restoreUnits(p.snap), map[string]int64{}
+	for _, u := range units {
+		if id := p.snap.RestoreTarget(u.restores[0]).NodeID; len(p.unplaced(u)) == 0 && p.takesRestores(id) {
+			p.placer.Reserve(u.waiting(p.snap), id)
+		}
+	}
+
+	taken := map[[2]string]bool{} // by key and node ID
+	for _, r := range p.snap.VolumeRestores() {
+		if r.Ended == 0 {
+			taken[[2]string{r.Key, r.NodeID}] = true
+		}
+		load[p.snap.RestoreTarget(r).NodeID] += r.From.Bytes
+	}
+
+	for _, u := range units {
+		if restores := p.unplaced(u); len(restores) > 0 {
+			cmds = append(cmds, restorePlacement{p, u, restores, taken, load}.decide()...)
+		}
+	}
+	return cmds
+}
+
+func (p *Planner) unplaced(u *restoreUnit) []*state.VolumeRestore {
+	placed := func(r *state.VolumeRestore) bool { return !p.snap.RestoreNeedsNode(r) }
+	return slices.DeleteFunc(slices.Clone(u.restores), placed)
+}
+
+func (p *Planner) takesRestores(nodeID string) bool {
+	n := p.snap.Node(nodeID)
+	return n != nil && n.TakesWork() && !p.snap.AwaitsNode(nodeID)
+}
+
+// restorePlacement chooses the node for one unit.
+type restorePlacement struct {
+	*Planner
+	u        *restoreUnit
+	restores []*state.VolumeRestore // those that need a node
+	taken    map[[2]string]bool     // the nodes that get data of a named volume
+	load     map[string]int64       // restored bytes by node
+}
+
+func (p restorePlacement) decide() (cmds []state.Command) {
+	obstacle, fewest := "no node is ready and eligible", 0
+	for _, n := range p.candidates() {
+		switch reasons := append(p.storageRejections(n), p.jobRejections(n)...); {
+		case len(reasons) == 0 && p.reached(n.StatusUpdatedAt+int64(nodeSettleTime)):
+			return []state.Command{p.place(n)}
+		case len(reasons) == 0:
+			return nil
+		case fewest == 0 || len(reasons) < fewest:
+			fewest = len(reasons)
+			obstacle = fmt.Sprintf("no node fits; the closest is %s: %.400s", n.Name, strings.Join(reasons, "; "))
+		}
+	}
+
+	for _, r := range p.restores {
+		if r.Problem != obstacle {
+			cmds = append(cmds, state.UpdateRestore{Term: p.snap.LeadTerm(), Restore: r.Ref(), Op: state.RestoreReport,
+				Problem: obstacle, Time: p.now})
+		}
+	}
+	return cmds
+}
+
+// candidates prefers a node that suits even the stopped jobs, then one with the name of the former node.
+func (p restorePlacement) candidates() (nodes []*state.Node) {
+	suits := map[*state.Node]bool{}
+	for n := range p.snap.PresentNodes() {
+		if p.takesRestores(n.ID) {
+			nodes = append(nodes, n)
+			suits[n] = !slices.ContainsFunc(p.u.users, func(u restoreUser) bool { return !p.admits(u, n) })
+		}
+	}
+
+	former := p.nodeName(p.restores[0].From.NodeID)
+	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
+		return cmp.Or(prefer(suits[a], suits[b]), prefer(a.Name == former, b.Name == former),
+			cmp.Compare(p.load[a.ID], p.load[b.ID]), cmp.Compare(p.free(b), p.free(a)))
+	})
+	return nodes
+}
+
+func (p restorePlacement) admits(u restoreUser, n *state.Node) bool {
+	return p.placer.InScope(u.User, n.ID) && p.placer.Admits(u.User, n.ID)
+}
+
+func (p restorePlacement) place(n *state.Node) state.Command {
+	cmd := state.PlaceRestores{Term: p.snap.LeadTerm(), NodeID: n.ID, Time: p.now}
+	for _, r := range p.restores {
+		cmd.Restores = append(cmd.Restores, r.Ref())
+		p.taken[[2]string{r.Key, n.ID}] = true
+		p.load[n.ID] += r.From.Bytes
+	}
+
+	pooled, _ := p.sizes()
+	p.used[n.ID] += needs(n.ID, pooled...)
+	p.placer.Reserve(p.u.waiting(p.snap), n.ID)
+	return cmd
+}
+
+// sizes returns the pool volumes to create, and the size of the other volumes' files.
+func (p restorePlacement) sizes() (pooled []*state.Volume, diskMB int64) {
+	for _, r := range p.restores {
+		if v := p.snap.RestoredVolume(r); v != nil && v.Pool != nil {
+			pooled = append(pooled, v)
+		} else {
+			diskMB += r.From.Bytes >> 20
+		}
+	}
+	return pooled, diskMB
+}
+
+// storageRejections returns why a node cannot take the data.
+func (p restorePlacement) storageRejections(n *state.Node) (reasons []string) {
+	if n.Attributes[state.AttrRestic] == "" {
+		reasons = append(reasons, "restic is not installed, or the agent is too old")
+	}
+
+	pooled, diskMB := p.sizes()
+	if reason := p.poolRejection(n, pooled...); len(pooled) > 0 && reason != "" {
+		reasons = append(reasons, reason)
+	}
+	if diskMB > int64(n.Resources.DiskMB) {
+		reasons = append(reasons, fmt.Sprintf("disk: requires %d MiB, has %d", diskMB, n.Resources.DiskMB))
+	}
+
+	for _, r := range p.restores {
+		o := p.snap.VolumeOwner(r.Key)
+		if p.snap.CheckVolumeNode(&state.Volume{Namespace: o.Namespace}, n.ID) != nil {
+			reasons = append(reasons, "the namespace may not use its node pool")
+		}
+		if p.taken[[2]string{r.Key, n.ID}] || slices.Contains(o.Nodes, n.ID) {
+			reasons = append(reasons, "it has other data under the same volume name")
+		}
+	}
+	return slices.Compact(reasons)
+}
+
+// jobRejections returns why the jobs that are not stopped could not use the data on a node.
+func (p restorePlacement) jobRejections(n *state.Node) []string {
+	reasons := p.placer.Rejections(p.u.waiting(p.snap), nil, n.ID)
+	for _, u := range p.u.users {
+		j := u.Job
+		if len(reasons) > 0 || j.Stop || state.RunsToEnd(j.Type) && p.snap.JobStatus(j) == state.JobStatusDead {
+			continue
+		}
+
+		keys := p.snap.VolumeKeysOn(j, u.Group, u.Index, n)
+		switch {
+		case !p.admits(u, n):
+			return []string{"it does not satisfy the constraints of a job that mounts the volume"}
+		case slices.ContainsFunc(u.keys, func(key string) bool { return !slices.Contains(keys, key) }):
+			return []string{"a job derives the volume's name from the node, and would mount another one there"}
+		case slices.ContainsFunc(keys, func(key string) bool { return p.lacks(n, key) }):
+			return []string{"it lacks another volume of the same allocation"}
+		}
+	}
+	return reasons
+}
+
+// lacks reports whether a volume is on another node and stays there.
+func (p restorePlacement) lacks(n *state.Node, key string) bool {
+	if slices.ContainsFunc(p.restores, func(r *state.VolumeRestore) bool { return r.Key == key }) {
+		return false
+	}
+	if v := p.snap.Volume(key); v != nil {
+		neverCreated := v.Pool != nil && !v.Pool.Created && p.snap.PrimaryFault(v) != ""
+		return !v.Remote() && !neverCreated && v.NodeID != n.ID
+	}
+
+	for _, r := range p.u.restores {
+		if r.Key == key && p.takesRestores(r.NodeID) {
+			return r.NodeID != n.ID
+		}
+	}
+	_, offers := n.HostVolumes[key]
+	return !offers && p.snap.OffersHostVolume(key)
+}
+
+// UnusedRestoreTrouble keeps a job from creating a named volume on a node while another node has restored data of it
+// that no allocation has used. It covers the jobs whose earlier allocations do not tie them to that data.
+func UnusedRestoreTrouble(snap *state.Snapshot, key, nodeID string) *state.VolumeTrouble {
+	for _, r := range snap.VolumeRestores() {
+		if r.Key != key || !r.Complete || r.Origin == r.NodeID || snap.Node(r.Origin) == nil {
+			continue
+		}
+
+		o, n := snap.VolumeOwner(key), snap.Node(r.NodeID)
+		elsewhere := n != nil && !n.Removed() && slices.Contains(o.Nodes, n.ID) && !slices.Contains(o.Nodes, nodeID)
+		if elsewhere && snap.Volume(key) == nil && len(snap.VolumeUsersOn(key, n.ID)) == 0 {
+			return &state.VolumeTrouble{Text: fmt.Sprintf("volume %q was restored on node %s", o.Name, n.Name),
+				Remedy: "let the job run on that node, or give up the data: " +
+					suggest.Command("volume delete", o.Namespace, o.Name)}
+		}
+	}
+	return nil
+}
