@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/cmd/drover/internal/access"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/backup"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/cluster"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
@@ -39,6 +40,7 @@ func commands(a *cli.App) []*cobra.Command {
 		resource.NewIngressCommand(a),
 		volume.NewCommand(a),
 		volume.NewPluginCommand(a),
+		backup.NewCommand(a),
 		resource.NewVarCommand(a),
 		resource.NewImageCommand(a),
 		resource.NewNamespaceCommand(a),

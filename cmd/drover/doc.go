@@ -14,6 +14,7 @@
 //   - node: node
 //   - resource: image, ingress, namespace, quota, service, var
 //   - volume: plugin, volume
+//   - backup: backup
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
 //   - operator: alert, operator, system
 //   - cluster: events, health, status, top, why

@@ -33,7 +33,7 @@ func TestForeignCommands(t *testing.T) {
 		"restart web":                     "did you mean `drover alloc restart` or `drover job restart`?",
 		"members":                         "did you mean `drover server members`?",
 		"get pods":                        "did you mean `drover status`?",
-		"backup":                          "`drover operator snapshot save <file>`",
+		"operator backup":                 "`drover operator snapshot save <file>`",
 		"upgrade":                         "servers first",
 		"logout":                          "`drover context delete <name>`",
 		"statsu":                          "did you mean `drover status`?",

@@ -22,10 +22,9 @@ func Everything() Viewer {
 
 // Volume is an existing volume of any type.
 type Volume struct {
-	Type     string // an api.VolumeType constant
-	Owner    *state.VolumeOwner
-	Nodes    []string // IDs of the nodes that have its data
-	Excluded bool
+	Type  string // an api.VolumeType constant
+	Owner *state.VolumeOwner
+	Nodes []string // IDs of the nodes that have its data
 }
 
 func namespaceOf(v state.BackupVolume) string { return cmp.Or(v.Namespace, api.DefaultNamespace) }
@@ -135,7 +134,7 @@ func (w Viewer) volumes(snap *state.Snapshot, existing []Volume) []api.BackupVol
 	out := []api.BackupVolumeStatus{}
 	for _, v := range existing {
 		row := api.BackupVolumeStatus{Key: v.Owner.Key, Namespace: v.Owner.Namespaces()[0], Name: v.Owner.Name,
-			Type: v.Type, Coverage: coverage(v)}
+			Type: v.Type, Coverage: coverage(snap, v)}
 		if row.Coverage == api.BackupNotCovered {
 			out = append(out, row)
 			continue
@@ -164,11 +163,11 @@ func (w Viewer) volumes(snap *state.Snapshot, existing []Volume) []api.BackupVol
 	return out
 }
 
-func coverage(v Volume) string {
+func coverage(snap *state.Snapshot, v Volume) string {
 	switch {
 	case !slices.Contains([]string{api.VolumeTypePool, api.VolumeTypeCreated, api.VolumeTypeNamed}, v.Type):
 		return api.BackupNotCovered
-	case v.Excluded:
+	case !snap.BacksUp(v.Owner.Key):
 		return api.BackupExcluded
 	case v.Type == api.VolumeTypePool:
 		return api.BackupFromSnapshot

@@ -19,8 +19,8 @@ func ForeignCommands() map[string]string {
 			"network`"
 		meta = "a node's class, pool and metadata are set in its agent configuration, see `drover node status -v " +
 			"<node>`"
-		backup = "`drover operator snapshot save <file>` backs up the cluster's state, `drover volume export <name>` " +
-			"the data of a volume"
+		backup = "`drover backup create` backs up the whole cluster, `drover operator snapshot save <file>` its " +
+			"state, and `drover volume export <name>` the data of a volume"
 	)
 	return map[string]string{
 		"drain": drain, "cordon": drain,
@@ -44,7 +44,7 @@ func ForeignCommands() map[string]string {
 		"push":   "`docker save <image> | drover image import -` distributes an image to all nodes",
 		"build":  "`docker save <image> | drover image import -` distributes an image to all nodes",
 
-		"drover backup": backup, "operator backup": backup, "volume backup": backup,
+		"operator backup": backup, "volume backup": backup,
 		"drover upgrade": "install the new binary and restart the agent on one machine at a time, servers first; " +
 			"`drover server members` shows their versions",
 		"logout": "`drover context delete <name>` removes a saved login, `drover acl token delete <name>` revokes " +

@@ -1,0 +1,251 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond
+	// failureWait is how long the command waits for the leader's retries to make progress.
+	failureWait = 20 * time.Second
+)
+
+// restore holds the flags of the restore command.
+type restore struct {
+	app       *cli.App
+	out       cli.Output
+	volume    string
+	req       api.BackupRestoreRequest
+	at        cli.BackupTimeFlag
+	detach    bool
+	cancel    bool
+	lostNodes bool
+}
+
+func newRestore(a *cli.App) *cobra.Command {
+	r := &restore{app: a}
+	cmd := &cobra.Command{
+		Use:   "restore",
+		Short: "Restore a volume from a backup",
+		Long: `Restore a volume from the newest backup, and wait for the result. With --as, the data
+goes into a new volume. Otherwise the volume must be unused or deleted, and its current
+contents are kept. The restore continues if you interrupt the command.
+
+To restore a whole cluster, use ` + "`drover up --restore`" + `. That cluster waits for its old
+machines until --lost-nodes declares that they will not return.`,
+		Example: "  drover backup restore --volume ledger --as ledger-copy\n" +
+			"  drover backup restore --volume ledger --at 2h\n" +
+			"  drover backup restore --lost-nodes",
+		Args: r.validate,
+		RunE: a.WithClient(r.run),
+	}
+
+	fs := cmd.Flags()
+	fs.StringVar(&r.volume, "volume", "", "`name` of the volume")
+	fs.StringVar(&r.req.As, "as", "", "restore into a new volume with this `name`")
+	fs.Var(&r.at, "at", "use the newest backup up to this time: a backup's ID, a time, or an age such as 2h")
+	fs.StringVar(&r.req.Node, "node", "", "`node` whose data to restore, if a named volume was on several")
+	fs.BoolVarP(&r.detach, "detach", "d", false, "do not wait for the result")
+	fs.BoolVar(&r.cancel, "cancel", false, "cancel the restore into the volume")
+	fs.BoolVar(&r.lostNodes, "lost-nodes", false,
+		"remove the machines that have not returned to a restored cluster, and restore their volumes")
+	r.out.AddJSONFlags(cmd)
+
+	cmd.MarkFlagsMutuallyExclusive("volume", "lost-nodes")
+	for _, name := range []string{"as", "at", "node"} {
+		cmd.MarkFlagsMutuallyExclusive(name, "cancel", "lost-nodes")
+	}
+	return cmd
+}
+
+func (r *restore) validate(cmd *cobra.Command, args []string) error {
+	switch {
+	case len(args) > 0:
+		return errors.New("`drover backup restore` takes no arguments; select a volume with --volume, and a backup " +
+			"with --at")
+	case r.volume == "" && !r.lostNodes:
+		return errors.New("specify a volume with --volume; to restore a whole cluster, use `drover up --restore`")
+	case r.req.As == "" && cmd.Flags().Changed("as"): // an unset shell variable must not replace the original
+		return errors.New("--as is empty; omit it to restore the volume in place")
+	}
+	return nil
+}
+
+func (r *restore) run(ctx context.Context, c *api.Client, _ []string) error {
+	switch {
+	case r.lostNodes:
+		return r.removeLostNodes(ctx, c)
+	case r.cancel:
+		res, err := c.CancelBackupRestore(ctx, r.volume, api.WriteOptions{})
+		if err != nil {
+			return err
+		}
+		return r.print(res, fmt.Sprintf("Canceled the restore of volume %s.", r.volume))
+	}
+
+	if !r.at.Time.IsZero() {
+		r.req.At = r.at.Time.UnixNano()
+	}
+	res, err := c.RestoreBackup(ctx, r.volume, &r.req, api.WriteOptions{})
+	if err != nil {
+		return err
+	}
+	if r.detach {
+		return r.print(res, "Restoring "+restoreText(res)+". `drover backup status` shows the progress.")
+	}
+
+	if res, err = r.wait(ctx, c, res); err != nil {
+		return err
+	}
+	return r.print(res, "Restored "+restoreText(res)+"."+previousText(res))
+}
+
+func (r *restore) print(v any, text string) error {
+	return r.out.Print(r.app.Out, v, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, text)
+		return err
+	})
+}
+
+func (r *restore) removeLostNodes(ctx context.Context, c *api.Client) error {
+	lost, err := c.RemoveLostNodes(ctx, api.WriteOptions{})
+	if err != nil {
+		return err
+	}
+
+	if len(lost.Names) == 0 {
+		return r.print(lost, "The cluster is not waiting for any machine.")
+	}
+	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.")
+}
+
+// wait returns the restore once it is complete. It tolerates an election, and a failure that a retry overcomes.
+func (r *restore) wait(ctx context.Context, c *api.Client, res *api.BackupRestore) (*api.BackupRestore, error) {
+	p := newProgress(r.app)
+	defer p.erase()
+
+	var copied int64
+	started := time.Now()
+	for advanced := started; res.Status != api.RestoreComplete; {
+		if res.Error == "" || res.Copied > copied {
+			advanced, copied = time.Now(), max(copied, res.Copied)
+		}
+		if res.Status == api.RestoreCanceled || time.Since(advanced) > failureWait {
+			return nil, restoreError(res)
+		}
+		if time.Since(started) > time.Second {
+			p.show(restoreProgress(res))
+		}
+
+		var err error
+		if res, err = pollRestore(ctx, c, res); err != nil {
+			return nil, err
+		}
+	}
+	return res, nil
+}
+
+// pollRestore reads a restore again after a pause.
+func pollRestore(ctx context.Context, c *api.Client, old *api.BackupRestore) (*api.BackupRestore, error) {
+	for deadline := time.Now().Add(cli.RetryTimeout); pause.For(ctx, pollInterval) == nil; {
+		all, _, err := c.BackupRestores(ctx, api.QueryOptions{Namespace: old.Namespace})
+		i := slices.IndexFunc(all, func(r api.BackupRestore) bool { return r.ID == old.ID })
+
+		switch {
+		case i >= 0:
+			return &all[i], nil
+		case err == nil:
+			return nil, fmt.Errorf("the restore of volume %s no longer exists; see `drover backup status`", old.Name)
+		case !cli.IsTemporary(err) || time.Now().After(deadline):
+			return nil, fmt.Errorf("cannot follow the restore, which continues: %w", err)
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func restoreError(r *api.BackupRestore) error {
+	if r.Status == api.RestoreCanceled {
+		return fmt.Errorf("the restore of volume %s was %s", r.Name, strings.TrimSuffix("canceled: "+r.Error, ": "))
+	}
+
+	next := fmt.Sprintf("the leader keeps trying, and jobs wait for the volume; to give up, run `%s --volume %s`",
+		suggest.Command("backup restore --cancel", r.Namespace), suggest.Quote(r.Name))
+	return api.NewError(api.CodeConflict, next, "cannot restore volume %s: %s", r.Name, r.Error)
+}
+
+func restoreText(r *api.BackupRestore) string {
+	text := "volume " + r.Source
+	if r.Name != r.Source {
+		text += " as " + r.Name
+	}
+	return fmt.Sprintf("%s from backup %s, with its data of %s", text, r.Backup, humanize.Time(r.Time))
+}
+
+func previousText(r *api.BackupRestore) string {
+	switch {
+	case r.Previous == "":
+		return ""
+	case strings.HasPrefix(r.Previous, "/"):
+		return fmt.Sprintf("\nIts previous files are in %s on node %s, until you delete them.", r.Previous, r.Node)
+	}
+	return "\nTo get its previous contents back, run " +
+		suggest.Inline("volume restore", r.Namespace, r.Name, r.Previous) + "."
+}
+
+func restoreProgress(r *api.BackupRestore) string {
+	switch r.Status {
+	case api.RestoreWaiting:
+		return "waiting for its old nodes"
+	case api.RestorePending:
+		return "waiting for a node with space"
+	case api.RestoreRunning:
+		text := fmt.Sprintf("restoring, %s of %s", humanize.Bytes(r.Copied), humanize.Bytes(r.Bytes))
+		if r.Error != "" {
+			text += ", after a failed attempt"
+		}
+		return text
+	}
+	return r.Status
+}
+
+func printRestores(w io.Writer, restores []api.BackupRestore) error {
+	if len(restores) == 0 {
+		return nil
+	}
+
+	var rows [][]string
+	for _, r := range restores {
+		rows = append(rows, []string{r.Name, r.Namespace, r.Backup, humanize.OrDash(r.Node), restoreProgress(&r)})
+	}
+
+	fmt.Fprintln(w, "\nRestores")
+	return cli.WriteTable(w, "Volume|Namespace|Backup|Node|Status", rows)
+}
+
+func restoreNotes(restores []api.BackupRestore) (lines []string) {
+	for _, r := range restores {
+		if r.Error != "" && r.Status != api.RestoreComplete {
+			lines = append(lines, fmt.Sprintf("Volume %s was not restored: %s", volumeName(r.Namespace, r.Name),
+				cli.OneLine(r.Error)))
+		}
+	}
+
+	if slices.ContainsFunc(restores, func(r api.BackupRestore) bool { return r.Status == api.RestoreWaiting }) {
+		lines = append(lines, "If the old nodes will not return, run `drover backup restore --lost-nodes`.")
+	}
+	return lines
+}
