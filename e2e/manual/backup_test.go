@@ -101,7 +101,7 @@ func quorumLost(l *lab, s section) {
 
 // backUp saves a snapshot and prints the recovery code, using the manual's commands.
 func (m *machine) backUp() {
-	s := readSection(m.lab.t, "backup.md: Save and restore")
+	s := readSection(m.lab.t, "cluster-snapshots.md: Save and restore")
 	m.follow(s.find(m.lab.t, "drover operator snapshot save"), s.find(m.lab.t, "drover operator recovery-code"))
 }
 

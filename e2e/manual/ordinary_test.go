@@ -11,7 +11,7 @@ import (
 // prepare creates the state that a page assumes, in addition to the files in testdata/home.
 var prepare = map[string]func(*machine){
 	"api.md":                 runWeb,
-	"backup.md":              runHello,
+	"cluster-snapshots.md":   runHello,
 	"ingress.md":             runShop,
 	"ingress-requests.md":    runShop,
 	"tasks.md":               runHello,

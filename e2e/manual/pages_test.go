@@ -24,7 +24,7 @@ var (
 	comment     = regexp.MustCompile(`(?m)\s+# .*$`)
 )
 
-// section returns the page and heading of the command, such as "backup.md: Save and restore".
+// section returns the page and heading of the command, such as "backup.md: Set up backups".
 func (c command) section() string { return c.page + ": " + c.heading }
 
 // code returns the command on one line, without its comment.
