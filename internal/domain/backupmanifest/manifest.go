@@ -1,0 +1,125 @@
+package backupmanifest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/state"
+)
+
+// Repository is the path of the cluster's repository below the location.
+const Repository = "cluster"
+
+const (
+	format       = 1
+	manifestFile = "manifest.json"
+	stateFile    = "state.snap"
+
+	tag = "manifest"
+	// These tags repeat fields of the backup, so that choosing one takes a single run of restic.
+	idTag, timeTag = "backup=", "started="
+)
+
+// Manifest describes a backup.
+type Manifest struct {
+	Format       int // set by Write
+	ClusterID    string
+	Backup       state.Backup
+	Passwords    map[string]string // by repository
+	RecoveryCode string            // opens the state of this backup, even after a rotation
+}
+
+// Entry is a backup in a listing.
+type Entry struct {
+	Snapshot string
+	ID       string
+	Time     time.Time // of its start
+}
+
+// Write saves a manifest with the state that writeState produces, and returns the ID of the snapshot.
+func Write(ctx context.Context, r *restic.Repository, m Manifest, writeState func(io.Writer) error) (string, error) {
+	m.Format, m.Backup.Snapshot = format, ""
+	data, err := json.MarshalIndent(m, "", "  ")
+	if err != nil {
+		return "", err
+	}
+
+	dir, err := r.MkdirTemp()
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir) // the owner of TempDir removes what is left
+
+	if err := os.WriteFile(filepath.Join(dir, manifestFile), append(data, '\n'), 0o600); err != nil {
+		return "", err
+	}
+	if err := atomicfile.WriteFunc(filepath.Join(dir, stateFile), atomicfile.Options{}, writeState); err != nil {
+		return "", fmt.Errorf("save the state: %w", err)
+	}
+
+	started := time.Unix(0, m.Backup.Time).UTC().Format(time.RFC3339Nano)
+	saved, err := r.Backup(ctx, restic.Source{Dir: dir, Tags: []string{tag, idTag + m.Backup.ID, timeTag + started}})
+	return saved.Snapshot, err
+}
+
+// List returns the backups in the cluster's repository, oldest first.
+func List(ctx context.Context, r *restic.Repository) ([]Entry, error) {
+	snapshots, err := r.Snapshots(ctx, tag)
+	if err != nil {
+		return nil, err
+	}
+
+	var entries []Entry
+	for _, s := range snapshots {
+		e := Entry{Snapshot: s.ID, Time: s.Time}
+		for _, t := range s.Tags {
+			if id, ok := strings.CutPrefix(t, idTag); ok {
+				e.ID = id
+			} else if started, err := time.Parse(timeTag+time.RFC3339Nano, t); err == nil {
+				e.Time = started
+			}
+		}
+		entries = append(entries, e)
+	}
+	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+	return entries, nil
+}
+
+// Read returns the manifest in a snapshot, with Backup.Snapshot set.
+func Read(ctx context.Context, r *restic.Repository, snapshot string) (*Manifest, error) {
+	var data bytes.Buffer
+	if err := r.Dump(ctx, snapshot, manifestFile, &data); err != nil {
+		return nil, err
+	}
+
+	var m Manifest
+	err := json.Unmarshal(data.Bytes(), &m)
+	if m.Format > format {
+		return nil, fmt.Errorf("a newer version has written the backup in snapshot %.8s; upgrade Drover", snapshot)
+	}
+	if err != nil || m.Backup.ID == "" {
+		return nil, fmt.Errorf("%w: snapshot %.8s has no valid manifest", restic.ErrDamaged, snapshot)
+	}
+	m.Backup.Snapshot = snapshot
+	return &m, nil
+}
+
+// ReadState returns the state in a snapshot. Manifest.RecoveryCode unseals it.
+func ReadState(ctx context.Context, r *restic.Repository, snapshot string) (*state.Snapshot, error) {
+	var data bytes.Buffer
+	if err := r.Dump(ctx, snapshot, stateFile, &data); err != nil {
+		return nil, err
+	}
+	return state.ReadSnapshot(&data)
+}
