@@ -79,6 +79,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.NodeLevel = a.client.ClusterLevel
 		b.SendPoolDelta = a.client.SendPoolDelta
 		b.VolumeData = a.client.VolumeData()
+		b.VolumeBackups = a.client.VolumeBackups()
 		resolver.Drivers = a.client.Drivers()
 	}
 	b.ResolveImages = resolver.Resolve

@@ -196,6 +196,29 @@ func (s *Store) Fill(dir string, fill func(staging string) error) error {
 	return syncDirs(filepath.Dir(staging))
 }
 
+// Exchange gives a directory, which need not exist, the contents of a staging directory on the same file system, all at
+// once. If it had files, they are then in the new directory keepAs, and kept is true.
+func Exchange(dir, staging, keepAs string) (kept bool, err error) {
+	if err := syncFS(staging); err != nil {
+		return false, err
+	}
+
+	err = unix.Rename(staging, dir)
+	if kept = errors.Is(err, fs.ErrExist); kept {
+		// The old files must never have the name of the staging directory, which is deleted after a crash.
+		if err := unix.Renameat2(unix.AT_FDCWD, staging, unix.AT_FDCWD, keepAs, unix.RENAME_NOREPLACE); err != nil {
+			return false, fmt.Errorf("create %s: %w", keepAs, err)
+		}
+		if err = unix.Renameat2(unix.AT_FDCWD, keepAs, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE); err != nil {
+			err = errors.Join(err, os.Rename(keepAs, staging))
+		}
+	}
+	if err != nil {
+		return false, fmt.Errorf("replace %s: %w", dir, err)
+	}
+	return kept, syncDirs(filepath.Dir(dir))
+}
+
 // Capacity returns the size of the file system that contains path, or 0 if it is unknown.
 func Capacity(path string) int64 {
 	var st unix.Statfs_t

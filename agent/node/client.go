@@ -88,6 +88,7 @@ type Client struct {
 	volumes       *volumeManager
 	pool          *poolvol.Manager
 	volumeData    *voldata.Manager
+	backups       *voldata.Backups
 	pods          *netsync.Pods // nil on simulated nodes
 	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
@@ -160,6 +161,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.volumes.changed = c.LookAgain
 	c.volumeData = &voldata.Manager{Pools: c.pool, Store: c.volumes.store, NamedPath: c.dockerVolume,
 		InUse: c.runner.WrittenVolumes, Log: c.volumes.log}
+	c.backups = c.volumeData.OpenBackups(voldata.BackupConfig{Dir: filepath.Join(cfg.DataDir, "volumes", "backup"),
+		Mounts: os.Geteuid() == 0 && cfg.Simulated == nil, Server: cfg.Peers.To, Changed: c.LookAgain})
 	c.openTable()
 	var setSubnet func(api.PodNetwork)
 	if cfg.Simulated == nil {
@@ -335,6 +338,9 @@ func (c *Client) Volumes() apiserver.Volumes { return c.volumes }
 
 // VolumeData returns the manager of the snapshots and archives of this node's volumes.
 func (c *Client) VolumeData() apiserver.VolumeData { return c.volumeData }
+
+// VolumeBackups returns what backs up and restores this node's volumes.
+func (c *Client) VolumeBackups() apiserver.VolumeBackups { return c.backups }
 
 // dockerVolume returns the path at which a container would create the named volume.
 func (c *Client) dockerVolume(name string) string {

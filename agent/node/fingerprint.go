@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/node/internal/netsync"
+	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -86,6 +87,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	c.describePorts(node)
 	c.pool.Describe(ctx, node)
 	c.describeFencing(node)
+	describeRestic(node)
 	describeCompatibility(node)
 	if problem := c.NamesProblem(); problem != "" {
 		node.Attributes[state.AttrNoNames] = problem
@@ -147,4 +149,10 @@ func (c *Client) current() *state.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.node
+}
+
+func describeRestic(node *state.Node) {
+	if p, err := restic.Find(); err == nil { // the leader reports a node that needs it and lacks it
+		node.Attributes[state.AttrRestic] = p.Version
+	}
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -59,4 +60,23 @@ func enforceCapacity(snap *state.Snapshot, req *api.VolumeCreateRequest, v *stat
 		req.CapacityMinMB, v.CapacityMinMB = sized.CapacityMinMB, sized.CapacityMinMB
 	}
 	return nil
+}
+
+// excludedByJob reports whether a job of a volume's namespace excludes it from off-site backups.
+func excludedByJob(snap *state.Snapshot, v *state.Volume) bool {
+	source, _, _ := strings.Cut(v.Name, "[")
+	for j := range snap.JobsByPrefix(v.Namespace, "") {
+		for i := range j.TaskGroups {
+			for _, r := range j.TaskGroups[i].Volumes {
+				mounts := r.Source == v.Name
+				if r.PerAlloc {
+					mounts = r.Source == source && source != v.Name
+				}
+				if mounts && r.NoBackup() && !j.Purge {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }

@@ -156,12 +156,13 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	return create(c, snap, req, v)
 }
 
-// setNoBackup sets v.NoBackup. By default, a volume that adopts the data of a named volume inherits its setting.
+// setNoBackup sets v.NoBackup. The default comes from the jobs that wait for it, or the named volume that it adopts.
 func setNoBackup(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) error {
 	local := slices.Contains([]string{"", api.VolumeTypeCreated, api.VolumeTypePool}, req.Type)
 	switch {
 	case req.Backup == nil:
-		v.NoBackup = local && hasNamedVolume(snap, v) && !snap.BacksUp(snap.VolumeKey(v.Namespace, v.Name, true))
+		inherited := hasNamedVolume(snap, v) && !snap.BacksUp(snap.VolumeKey(v.Namespace, v.Name, true))
+		v.NoBackup = local && (inherited || excludedByJob(snap, v))
 	case local:
 		v.NoBackup = !*req.Backup
 	case *req.Backup:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -99,41 +100,68 @@ func (p *Pool) editSnapshot(ctx context.Context, id, name string, edit func(*Sna
 	return p.writeFile(snapshotPath(dir, name, metaSuffix), data)
 }
 
-func (p *Pool) captureAll(ctx context.Context, ids []string, like Snapshot) ([]Snapshot, error) {
+// MountAll is like MountSnapshot for the present state of distinct volumes, at one instant. It returns the mount points
+// in the order of ids. Call UnmountSnapshot for each volume, also after an error.
+func (p *Pool) MountAll(ctx context.Context, ids []string, handle string) (dirs []string, err error) {
+	if err := CheckName(handle); err != nil {
+		return nil, err
+	}
+	err = p.withParts(ctx, ids, Snapshot{Kind: transient}, func(parts []*part) error {
+		for _, t := range parts {
+			if err := p.checkIntact(t.dir); err != nil {
+				return fmt.Errorf("volume %s: %w", t.ID, err)
+			}
+			dir, err := p.mountClone(ctx, t.clone, reader{t.ID, handle})
+			if err != nil {
+				return err
+			}
+			dirs = append(dirs, dir)
+		}
+		return nil
+	})
+	return dirs, err
+}
+
+func (p *Pool) captureAll(ctx context.Context, ids []string, like Snapshot) (all []Snapshot, err error) {
+	like.Time = cmp.Or(like.Time, time.Now())
+	err = p.withParts(ctx, ids, like, func(parts []*part) error {
+		var images []string
+		for _, t := range parts {
+			if t.clone.File != nil {
+				images = append(images, t.clone.Name())
+			}
+		}
+		return p.admitSnapshots(ctx, like, images, func() (err error) {
+			all, err = p.commitParts(parts, like)
+			return err
+		})
+	})
+	return all, err
+}
+
+// withParts calls do with the state of volumes at one instant, while it holds their locks.
+func (p *Pool) withParts(ctx context.Context, ids []string, like Snapshot, do func([]*part) error) error {
 	for _, id := range slices.Sorted(slices.Values(ids)) {
 		defer p.locks.Lock(id)()
 	}
-	like.Time = cmp.Or(like.Time, time.Now())
 
 	parts := make([]*part, len(ids))
 	for i, id := range ids {
 		parts[i] = &part{}
 		defer parts[i].close()
 		if err := p.preparePart(ctx, id, parts[i], like); err != nil {
-			return nil, err
+			return err
 		}
 	}
 
 	// If no volume has changed since it was cloned, the clones are of one instant already. Freezing writes to a file
 	// system, so it would also make idle volumes look busy.
-	if slices.ContainsFunc(parts, p.partChanged) {
+	if len(parts) > 1 && slices.ContainsFunc(parts, p.partChanged) {
 		if err := p.cloneFrozen(ctx, parts); err != nil {
-			return nil, err
+			return err
 		}
 	}
-
-	var images []string
-	for _, t := range parts {
-		if t.clone.File != nil {
-			images = append(images, t.clone.Name())
-		}
-	}
-	var all []Snapshot
-	err := p.admitSnapshots(ctx, like, images, func() (err error) {
-		all, err = p.commitParts(parts, like)
-		return err
-	})
-	return all, err
+	return do(parts)
 }
 
 func (t *part) close() {
@@ -166,7 +194,8 @@ func (p *Pool) preparePart(ctx context.Context, id string, t *part, like Snapsho
 		t.same = last
 		return nil
 	}
-	if t.Mounted || like.Kind != Base {
+	kept := like.Kind != Base && like.Kind != transient
+	if t.Mounted || kept {
 		if err := p.checkHeadroom(ctx); err != nil {
 			return err
 		}

@@ -59,6 +59,20 @@ func TestBusyVolumesAreCapturedAtOneInstant(t *testing.T) {
 		}
 	}
 
+	for range 5 {
+		roots, err := p.MountAll(t.Context(), unit, "test")
+		check(t, err)
+		var sizes [2]int64
+		for i, id := range unit {
+			info, err := os.Stat(filepath.Join(roots[i], "n"))
+			check(t, errors.Join(err, p.UnmountSnapshot(t.Context(), id, "test")))
+			sizes[i] = info.Size()
+		}
+		if ahead := sizes[0] - sizes[1]; ahead != 0 && ahead != 1 {
+			t.Fatalf("the mounted log has %d records and the data %d", sizes[0], sizes[1])
+		}
+	}
+
 	stop.Store(true)
 	writer.Wait()
 	first, err := p.CheckpointAll(t.Context(), unit)

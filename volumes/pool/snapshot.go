@@ -26,6 +26,8 @@ const (
 	Base      Kind = "base"      // sent to or received from another node; deleted next, unless it is the only copy
 	Manual    Kind = "manual"    // never deleted automatically
 	Lost      Kind = "lost"      // the live image of a former primary; never deleted automatically
+
+	transient Kind = "transient" // exists only as a mount
 )
 
 // Snapshot is an immutable image of a volume.
@@ -321,8 +323,12 @@ func (p *Pool) MountSnapshot(ctx context.Context, id, name, handle string) (stri
 		return "", err
 	}
 	defer t.discard()
+	return p.mountClone(ctx, t, reader{id, handle})
+}
 
-	p.readerBlocks.Store(reader{id, handle}, blockSet{}.with(p.extentsOf(t.Name())))
+func (p *Pool) mountClone(ctx context.Context, t tempImage, r reader) (string, error) {
+	target := p.mountDir(r.id + "@" + r.handle)
+	p.readerBlocks.Store(r, blockSet{}.with(p.extentsOf(t.Name())))
 	return target, p.sys.mount(ctx, t.Name(), target, true)
 }
 

@@ -135,9 +135,8 @@ func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.R
 	if req.PoolID != "" {
 		replace = m.importImage
 	}
-	if _, busy := m.importing.LoadOrStore(req.Key, true); busy {
-		return nil, api.NewError(api.CodeConflict, "try again when it has finished",
-			"another import into volume %s is in progress", req.Key)
+	if err := m.startImport(req.Key); err != nil {
+		return nil, err
 	}
 	defer m.importing.Delete(req.Key)
 
@@ -159,6 +158,15 @@ func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.R
 	}
 	res.Previous = previous
 	return res, nil
+}
+
+// startImport adds a volume to m.importing.
+func (m *Manager) startImport(key string) error {
+	if _, busy := m.importing.LoadOrStore(key, true); busy {
+		return api.NewError(api.CodeConflict, "try again when it has finished",
+			"another import into volume %s is in progress", key)
+	}
+	return nil
 }
 
 // extractFunc extracts an archive into a directory.
@@ -204,12 +212,17 @@ func (m *Manager) importDirectory(_ context.Context, req *api.VolumeDataRequest,
 	if err := errs.First(err, m.checkUnwritten(req)); err != nil {
 		return "", err
 	}
+	return "", m.Store.Fill(req.Dir, func(staging string) error {
+		return cmp.Or(extract(staging, directoryLimits(dir)), m.checkUnwritten(req))
+	})
+}
+
+// directoryLimits returns how much may be written to the file system of a directory.
+func directoryLimits(dir string) volumes.Limits {
 	free := func() (int64, error) {
 		var st unix.Statfs_t
 		err := unix.Statfs(dir, &st)
 		return int64(st.Bavail)*st.Bsize - min(int64(st.Blocks)*st.Bsize/10, maxDirectoryHeadroom), err
 	}
-	return "", m.Store.Fill(req.Dir, func(staging string) error {
-		return cmp.Or(extract(staging, volumes.Limits{Bytes: volumes.Capacity(dir), Free: free}), m.checkUnwritten(req))
-	})
+	return volumes.Limits{Bytes: volumes.Capacity(dir), Free: free}
 }

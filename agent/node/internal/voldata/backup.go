@@ -1,0 +1,214 @@
+package voldata
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/volumes/pool"
+)
+
+// emptyMarker is the only file in the backup of an empty volume, because restic refuses to save nothing.
+const emptyMarker = ".drover-empty-volume"
+
+// BackupConfig configures Backups.
+type BackupConfig struct {
+	Dir     string                        // for temporary files; it is created when needed
+	Mounts  bool                          // the agent can mount, and may be more privileged than its tasks
+	Server  func(addr string) *api.Client // returns the client of a server's peer address
+	Changed func()                        // is called when a named volume may have been created
+}
+
+// Backups saves and restores volumes with restic, one at a time.
+type Backups struct {
+	m    *Manager
+	cfg  BackupConfig
+	turn chan struct{} // held by the request that uses cfg.Dir
+}
+
+// OpenBackups removes what an earlier agent has left of a backup or a restore.
+func (m *Manager) OpenBackups(cfg BackupConfig) *Backups {
+	b := &Backups{m: m, cfg: cfg, turn: make(chan struct{}, 1)}
+	b.cleanOrLog()
+	return b
+}
+
+// source is a volume that is ready to be read.
+type source struct {
+	dir   string
+	check func() error // fails if reading must stop, or may have returned incomplete data
+}
+
+// Backup saves all volumes of a request, or returns an error.
+func (b *Backups) Backup(ctx context.Context, req *api.NodeBackupRequest,
+	progress func(api.NodeBackupProgress)) ([]api.SavedVolume, error) {
+	release, err := b.acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
+	snapshots, unmount, err := b.m.mountUnit(ctx, req.Volumes)
+	defer unmount()
+	if err != nil {
+		return nil, backupError(err, req.Volumes...)
+	}
+
+	saved := make([]api.SavedVolume, len(req.Volumes))
+	for i, v := range req.Volumes {
+		src, inPool := snapshots[v.Volume.PoolID]
+		if !inPool {
+			src, err = b.m.liveSource(&v.Volume)
+		}
+		if err == nil {
+			t := &transfer{server: b.cfg.Server(req.Gateway), access: v.Access, progress: progress, check: src.check,
+				live: !inPool, state: api.NodeBackupProgress{Key: v.Volume.Key}}
+			saved[i], err = b.save(ctx, t, &v, src.dir)
+		}
+		if err != nil {
+			return nil, backupError(err, v)
+		}
+	}
+	return saved, nil
+}
+
+// backupError is like apiError, but only a missing volume has the code "not found".
+func backupError(err error, unit ...api.NodeBackupVolume) error {
+	if errors.Is(err, context.Canceled) {
+		return err
+	}
+	code, text := api.CodeUnavailable, err.Error()
+	if errors.Is(err, pool.ErrNotFound) {
+		code = api.CodeNotFound
+	}
+	for _, v := range unit {
+		if v.Volume.PoolID != "" {
+			text = strings.ReplaceAll(text, v.Volume.PoolID, v.Volume.Key)
+		}
+	}
+	return api.NewError(code, "", "%s", text)
+}
+
+// mountUnit mounts the pool volumes of a unit at one instant, and returns them by ID. Always call unmount.
+func (m *Manager) mountUnit(ctx context.Context,
+	unit []api.NodeBackupVolume) (sources map[string]source, unmount func(), err error) {
+	p, handle := m.Pools.Pool(), "backup-"+rand.Text()
+	var ids []string
+	unmount = func() {
+		for _, id := range ids {
+			m.unmountExport(context.WithoutCancel(ctx), id, handle)
+		}
+	}
+
+	for _, v := range unit {
+		id := v.Volume.PoolID
+		if id == "" || slices.Contains(ids, id) {
+			continue
+		}
+		if err := m.Pools.WithPrimary(id, v.Volume.Generation, noChange); err != nil {
+			return nil, unmount, fmt.Errorf("volume %s: %w", id, err)
+		}
+		ids = append(ids, id)
+	}
+
+	dirs, err := p.MountAll(ctx, ids, handle)
+	sources = map[string]source{}
+	for i, dir := range dirs {
+		sources[ids[i]] = source{dir, func() error { return m.checkMountedSnapshot(ctx, ids[i], handle) }}
+	}
+	return sources, unmount, err
+}
+
+func noChange(api.PoolAssignment) error { return nil }
+
+// checkMountedSnapshot fails if a snapshot is unreadable, or holds on to blocks that the pool needs.
+func (m *Manager) checkMountedSnapshot(ctx context.Context, id, handle string) error {
+	p := m.Pools.Pool()
+	available, err := m.available(ctx)
+	if err := errs.First(p.CheckSnapshotMount(id, handle), err); err != nil || available >= 0 {
+		return err
+	}
+	if v, err := p.Volume(ctx, id); err != nil || !v.Mounted {
+		return err
+	}
+	return fmt.Errorf("%w to back up a volume that is in use; free space on its node", pool.ErrNoSpace)
+}
+
+// liveSource returns the directory of a created or named volume.
+func (m *Manager) liveSource(req *api.VolumeDataRequest) (source, error) {
+	dir, err := m.directory(req)
+	if err != nil {
+		return source{}, err
+	}
+	before, err := os.Stat(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("directory %s: %w", dir, pool.ErrNotFound)
+	}
+
+	// Files may vanish during a live read, so a volume that is being deleted would be saved in part.
+	return source{dir, func() error {
+		current, _ := m.directory(req) // "" after an error
+		if now, err := os.Stat(current); err != nil || !os.SameFile(before, now) {
+			return errors.New("the volume was moved, replaced or deleted during the backup")
+		}
+		return nil
+	}}, err
+}
+
+func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume, dir string) (api.SavedVolume, error) {
+	var top unix.Stat_t
+	empty, err := isEmpty(dir)
+	if err := errs.First(err, unix.Stat(dir, &top)); err != nil {
+		return api.SavedVolume{}, err
+	}
+	if empty {
+		if dir, err = os.MkdirTemp(b.cfg.Dir, "empty"); err == nil {
+			err = os.WriteFile(filepath.Join(dir, emptyMarker), nil, 0o600)
+		}
+		if err != nil {
+			return api.SavedVolume{}, err
+		}
+	}
+
+	var sum restic.Summary
+	err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
+		return b.confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
+			sum, err = r.Backup(ctx, restic.Source{Dir: dir, Live: t.live, Parent: v.Parent, Progress: t.advance})
+			return err
+		})
+	})
+	saved := api.SavedVolume{Key: v.Volume.Key, Snapshot: sum.Snapshot, Bytes: sum.Bytes, Uploaded: sum.Uploaded,
+		Live: t.live, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid)}
+	return saved, errs.First(t.check(), err)
+}
+
+// isEmpty reports whether a directory has nothing but sockets, which restic skips.
+func isEmpty(dir string) (bool, error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close() // read-only
+
+	for {
+		entries, err := f.ReadDir(1)
+		if errors.Is(err, io.EOF) {
+			return true, nil
+		}
+		if err != nil || entries[0].Type() != fs.ModeSocket {
+			return false, err
+		}
+	}
+}
