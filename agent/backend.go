@@ -67,6 +67,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Wake, b.RenewSingletons = s.Wake, s.RenewSingletons
 		b.CSISnapshots = s.CSISnapshots()
 		b.SyncPool = s.SyncPool
+		b.Backups, b.BackupGateway = s.Backups(), s.BackupGateway
 		b.StoreLogs, b.LogCopies = s.StoreLogs, s.LogCopies
 		b.Advice = s.Advice
 		b.ExplainName = explainName
@@ -233,6 +234,7 @@ func (a *Agent) addConditions(h api.AgentHealth) {
 		case c.Code == state.ConditionNotReplicating: // concerns another server
 		case condition.VolumeOf(c) != "": // this route needs no token, so it must not name a namespace's volume
 		case c.Code == state.ConditionRequestsLimited: // nor a client
+		case c.Code == state.ConditionBackupFailing: // nor the backup location
 		case condition.KindOf(c.Code).InFingerprint && role.Message != "": // the role already describes it
 		case c.Code == state.ConditionRaftLogFailing:
 			*h.Server = api.RoleHealth{Message: message}

@@ -22,6 +22,8 @@ type BackupSettings struct {
 	Seed SealedKey
 	// Password is the recovery code that opens the cluster's repository. It follows a rotation of the code.
 	Password SealedKey
+	// OldKeys is set while an earlier recovery code may still open the cluster's repository.
+	OldKeys bool `json:",omitempty"`
 	// Writer is a random ID that is also stored at the location. Only the cluster that has it writes there.
 	Writer string
 	// Paused is set in a restored cluster, which only reads from the location until a user resumes backups.
@@ -34,6 +36,13 @@ type BackupSettings struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 }
+
+// The names under which the secrets of BackupSettings are encrypted. The credentials are JSON.
+const (
+	SealedBackupCredentials = "backup\x00credentials"
+	SealedBackupSeed        = "backup\x00seed"
+	SealedBackupPassword    = "backup\x00password"
+)
 
 // BackupRetention is the number of hours, days and months of which the newest backup is kept.
 type BackupRetention struct {

@@ -42,6 +42,8 @@ const (
 	ConditionHeartbeatFailing ConditionCode = "HeartbeatFailing"
 	// ConditionSnapshotsFailing means that a server's scheduled snapshots fail. The subject is their directory.
 	ConditionSnapshotsFailing ConditionCode = "SnapshotsFailing"
+	// ConditionBackupFailing means that the leader's work at the backup location fails. The subject is the operation.
+	ConditionBackupFailing ConditionCode = "BackupFailing"
 	// ConditionDiskNearlyFull means that a worker's data directory, which is the subject, has little free space.
 	ConditionDiskNearlyFull ConditionCode = "DiskNearlyFull"
 	// ConditionPeerPortBlocked means that other agents cannot connect to the peer address, which is the subject.

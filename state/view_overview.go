@@ -109,6 +109,7 @@ const (
 	ProblemResize      = "resize"      // running tasks do not get their new CPU or memory limits
 	ProblemQuota       = "quota"       // a namespace has no effective quota, or no space for snapshots
 	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
+	ProblemBackup      = "backup"      // off-site backups are overdue, partial or damaged
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
 	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets

@@ -7,6 +7,7 @@ import apiserver "github.com/drover-io/drover/api/server"
 func Table() []apiserver.Metric {
 	list := append(agentMetrics(), serverMetrics()...)
 	list = append(list, leaderMetrics()...)
+	list = append(list, backupMetrics()...)
 	list = append(list, describe(groupSeries(), apiserver.OnServer, groupLabels())...)
 	list = append(list, clientMetrics()...)
 	list = append(list, describe(hostSeries(), apiserver.OnClient, nil)...)
@@ -166,5 +167,25 @@ func clientMetrics() []apiserver.Metric {
 		{Name: "drover_ingress_answer_seconds", Kind: apiserver.KindHistogram, Unit: "seconds",
 			Labels: []string{"namespace", "service"}, On: apiserver.OnClient,
 			Help: "Time from receiving an ingress request to the start of its response."},
+	}
+}
+
+func backupMetrics() []apiserver.Metric {
+	return []apiserver.Metric{
+		{Name: "drover_backups", Kind: apiserver.KindGauge, On: apiserver.OnServer,
+			Help: "Off-site backups at the location."},
+		{Name: "drover_backup_last_success_timestamp_seconds", Kind: apiserver.KindGauge, Unit: "seconds",
+			On: apiserver.OnServer, Help: "Unix time of the newest complete off-site backup; 0 if there is none."},
+		{Name: "drover_backup_overdue", Kind: apiserver.KindGauge, On: apiserver.OnServer,
+			Help: "1 if a scheduled off-site backup is overdue."},
+		{Name: "drover_backup_partial", Kind: apiserver.KindGauge, On: apiserver.OnServer,
+			Help: "1 if the newest off-site backup could not save a volume or an image."},
+		{Name: "drover_backup_last_verification_timestamp_seconds", Kind: apiserver.KindGauge, Unit: "seconds",
+			On: apiserver.OnServer, Help: "Unix time of the last verification of backups; 0 if there was none."},
+		{Name: "drover_backup_damaged_repositories", Kind: apiserver.KindGauge, On: apiserver.OnServer,
+			Help: "Repositories at the backup location that failed verification."},
+		{Name: "drover_backup_failures_total", Kind: apiserver.KindCounter, Labels: []string{"operation"},
+			On:   apiserver.OnServer,
+			Help: "This leader's failures at the backup location by operation: backup, prune, verify or rekey."},
 	}
 }

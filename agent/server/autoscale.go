@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/server/internal/load"
+	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
@@ -137,11 +138,13 @@ func (s *Server) overview(
 	}
 	problems = append(problems, s.verticalProblems(visible)...)
 	problems = append(problems, pools.NameConflicts(snap, s.orphans(snap), visible)...)
+	problems = append(problems, offsite.Problems(snap, visible, s.cfg.Clock())...)
 
 	out := sched.OverviewWith(snap, cluster, visible, now, problems)
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)
 	if t := s.term.Load(); t != nil {
 		out.Warnings = append(out.Warnings, t.pools.LossWarnings(snap, visible)...)
 	}
+	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible)...)
 	return out
 }

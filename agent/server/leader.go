@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
+	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/state"
@@ -32,6 +33,7 @@ type term struct {
 	scheduler        *scheduler
 	algorithm        string // applies if the cluster stores no scheduler configuration
 	pools            *pools.Tracker
+	offsite          *offsite.Service
 	reports          chan reportCall
 	pendingAllocs    atomic.Int64 // allocations in uncommitted reports
 	levels           *featureLevels
@@ -64,6 +66,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 		LeaseOnly: s.cfg.Server.LeaseOnly,
 	})
 	t.scheduler = newScheduler(t)
+	t.offsite = t.newOffsite()
 	if snap.ClusterID() == "" {
 		if err := s.initCluster(ctx, clock.Now()); err != nil {
 			return err
@@ -99,6 +102,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.storePoolReports(ctx) })
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return t.manageCertificates(ctx) })
+	g.Go(func() error { return t.manageBackups(ctx) })
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/server/internal/backup"
+	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/state"
 )
 
@@ -29,6 +30,8 @@ type counters struct {
 	stopped        prometheus.Counter
 	refused        prometheus.Counter
 	poolChanges    *prometheus.CounterVec
+
+	offsiteFailures *prometheus.CounterVec
 }
 
 func newCounters(m *metrics.Registry) counters {
@@ -44,6 +47,8 @@ func newCounters(m *metrics.Registry) counters {
 		stopped:        counter("drover_sched_copies_stopped_total"),
 		refused:        counter("drover_sched_refused_total"),
 		poolChanges:    m.Counter("drover_pool_volume_changes_total", state.PoolSwitch, state.PoolFailOver),
+
+		offsiteFailures: m.Counter("drover_backup_failures_total", offsite.Operations()...),
 	}
 }
 
@@ -73,6 +78,7 @@ func (c *counters) observePlan(r state.PlanResult) {
 func (s *Server) registerGauges(m *metrics.Registry) {
 	s.registerRaftGauges(m)
 	s.registerPoolGauges(m)
+	s.registerOffsiteGauges(m)
 	registerBackupGauges(m, s.backups)
 	snapshot := s.store.Snapshot
 	m.Gauge("drover_state_level", func() float64 { return float64(snapshot().Level()) })

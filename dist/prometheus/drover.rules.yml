@@ -46,6 +46,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A scheduled snapshot failed
+      - alert: DroverBackupOverdue
+        expr: max(drover_backup_overdue) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An off-site backup is overdue; run: drover backup status"
+      - alert: DroverBackupPartial
+        expr: max(drover_backup_partial) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest off-site backup lacks a volume or an image; run: drover backup status"
+      - alert: DroverBackupDamaged
+        expr: max(drover_backup_damaged_repositories) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Off-site backups failed verification; run: drover health"
       - alert: DroverGroupDegraded
         expr: >-
           max by (namespace, job_id, task_group) (drover_group_ready_allocations{job_type=~"service|system"})

@@ -60,6 +60,11 @@ func retryKinds() []Kind {
 			Summary: "is nearly full or abnormal",
 		},
 		{
+			Code:    state.ConditionBackupFailing,
+			Summary: "has a problem with off-site backups",
+			Advice:  "Tasks are not affected. Once the cause is fixed, `drover backup create` tries again at once.",
+		},
+		{
 			Code:    state.ConditionStateDiverged,
 			Summary: "has a state that differs from another server's",
 			Advice: "Save a snapshot. Then stop the server whose state is wrong, move raft/ out of its data " +

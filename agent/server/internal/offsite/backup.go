@@ -1,0 +1,216 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/rest"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/domain/backupmanifest"
+	"github.com/drover-io/drover/state"
+)
+
+// maxNodes limits the nodes that upload at once, because all data passes through the leader.
+const maxNodes = 4
+
+// take writes a backup and records it.
+func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Backup, error) {
+	snap, now := s.cfg.Store.Snapshot(), s.cfg.Clock()
+	b := &state.Backup{ID: newID(snap.Backups(), now), Time: now.UnixNano(), Manual: manual}
+	if _, err := restic.Find(); err != nil {
+		return nil, fmt.Errorf("on the leader, at %s: %w", s.cfg.Gateway, err)
+	}
+	if err := rest.RemoveLocks(ctx, l.store, clusterRepository); err != nil {
+		return nil, err
+	}
+
+	var err error
+	if b.Volumes, err = s.saveVolumes(ctx, l, snap); err != nil {
+		return nil, err
+	}
+
+	if err := l.checkMarker(ctx); err != nil { // another cluster may have taken over in the meantime
+		return nil, err
+	}
+	b.Finished = s.cfg.Clock().UnixNano()
+	if b.Snapshot, err = l.writeManifest(ctx, snap, b); err != nil {
+		return nil, err
+	}
+
+	s.cfg.Log.Info("wrote a backup", "id", b.ID, "volumes", len(b.Volumes), "partial", b.Partial())
+	return b, s.changeBackups(ctx, l, b)
+}
+
+// newID returns an unused ID for a backup that starts at a time.
+func newID(backups []*state.Backup, at time.Time) string {
+	for ; ; at = at.Add(time.Second) {
+		id := at.UTC().Format("20060102-150405")
+		if !slices.ContainsFunc(backups, func(b *state.Backup) bool { return b.ID == id }) {
+			return id
+		}
+	}
+}
+
+func (s *Service) changeBackups(ctx context.Context, l *location, add *state.Backup, remove ...string) error {
+	if add == nil && len(remove) == 0 {
+		return nil
+	}
+	return s.cfg.Commit(ctx, state.ChangeBackups{
+		Term: s.cfg.Term, Location: l.settings.Location, Add: add, Remove: remove, Time: s.cfg.Now(),
+	})
+}
+
+// saveVolumes returns an entry for each volume. It fails only if the location does.
+func (s *Service) saveVolumes(ctx context.Context, l *location, snap *state.Snapshot) ([]state.BackupVolume, error) {
+	previous := historyOf(backupsUntil(snap.Backups(), s.cfg.Clock()))
+	byNode := map[string][]unit{}
+	for _, u := range units(snap) {
+		for i := range u {
+			u[i].entry.Repository = l.repositoryOf(u[i].entry)
+		}
+		u = slices.DeleteFunc(u, func(v source) bool { return v.unborn && previous[v.entry.Repository].Snapshot == "" })
+		if len(u) > 0 {
+			byNode[u[0].entry.NodeID] = append(byNode[u[0].entry.NodeID], u)
+			s.advance(func(p *api.BackupProgress) { p.Total += len(u) })
+		}
+	}
+
+	var mu sync.Mutex
+	var all []state.BackupVolume
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxNodes)
+	for _, queue := range byNode {
+		g.Go(func() error {
+			saved, err := s.saveNode(ctx, l, queue, previous)
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, saved...)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+
+	all = append(all, previous.awaited(snap, all)...)
+	slices.SortFunc(all, func(a, b state.BackupVolume) int {
+		return slices.Compare([]string{a.Key, a.NodeID}, []string{b.Key, b.NodeID})
+	})
+	return all, nil
+}
+
+// saveNode saves the units of one node in turn.
+func (s *Service) saveNode(ctx context.Context, l *location, queue []unit,
+	previous history) (all []state.BackupVolume, _ error) {
+	for _, u := range queue {
+		saved, err := s.saveUnit(ctx, l, u, previous)
+
+		// A node has a named volume only once a container has started with it.
+		first := u[0].entry
+		mayBeAbsent := first.Type == api.VolumeTypeNamed && previous[first.Repository].Snapshot == ""
+		switch {
+		case err == nil:
+			all = append(all, saved...)
+		case ctx.Err() != nil || ofLocation(err):
+			return nil, err
+		case !mayBeAbsent || !errors.Is(err, api.ErrNotFound):
+			for _, v := range u {
+				all = append(all, previous.fallback(v.entry, err.Error()))
+			}
+		}
+		s.advance(func(p *api.BackupProgress) { p.Done += len(u) })
+	}
+	return all, nil
+}
+
+// saveUnit saves all volumes of a unit, or fails.
+func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous history) ([]state.BackupVolume, error) {
+	snap := s.cfg.Store.Snapshot()
+	if err := u.check(snap); err != nil {
+		return nil, err
+	}
+
+	req := &api.NodeBackupRequest{Gateway: s.cfg.Gateway}
+	var repositories []string
+	for _, v := range u {
+		if err := l.exclusively(ctx, v.entry.Repository, (*restic.Repository).Init); err != nil {
+			return nil, err
+		}
+		parent := previous[v.entry.Repository].Snapshot
+		req.Volumes = append(req.Volumes, api.NodeBackupVolume{Volume: v.request, Parent: parent})
+		repositories = append(repositories, v.entry.Repository)
+	}
+
+	node, started, report := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano(), s.countBytes(u)
+	var results []api.SavedVolume
+	err := s.withGrants(ctx, l, node.ID, rest.Append, repositories,
+		func(ctx context.Context, access []api.BackupAccess) (err error) {
+			for i := range access {
+				req.Volumes[i].Access = access[i]
+			}
+			results, err = s.cfg.Peer(node.PeerAddr).NodeBackup(ctx, req, report)
+			return err
+		})
+	if err != nil {
+		return nil, fmt.Errorf("node %s: %w", node.Name, err)
+	}
+
+	var saved []state.BackupVolume
+	for i, r := range results {
+		v := u[i].entry
+		stored, err := l.snapshots(ctx, v.Repository)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(stored, r.Snapshot) {
+			return nil, fmt.Errorf("node %s reported a snapshot that is not at the location", node.Name)
+		}
+
+		v.Snapshot, v.Time, v.Live = r.Snapshot, started, r.Live
+		v.Bytes, v.Uploaded = r.Bytes, r.Uploaded
+		v.Mode, v.UID, v.GID = r.Mode, r.UID, r.GID
+		saved = append(saved, v)
+		report(api.NodeBackupProgress{Key: v.Key, Done: v.Bytes, Total: v.Bytes})
+	}
+	return saved, nil
+}
+
+// countBytes returns a function that adds a node's progress with a unit to that of the backup.
+func (s *Service) countBytes(u unit) func(api.NodeBackupProgress) {
+	counted := make([]api.NodeBackupProgress, len(u))
+	return func(now api.NodeBackupProgress) {
+		i := slices.IndexFunc(u, func(v source) bool { return v.entry.Key == now.Key })
+		if i < 0 {
+			return
+		}
+
+		s.advance(func(p *api.BackupProgress) {
+			p.Bytes += now.Done - counted[i].Done
+			p.TotalBytes += now.Total - counted[i].Total
+		})
+		counted[i] = now
+	}
+}
+
+// writeManifest completes a backup and returns its snapshot.
+func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *state.Backup) (id string, err error) {
+	m := backupmanifest.Manifest{
+		ClusterID: l.clusterID, Backup: *b, Passwords: map[string]string{}, RecoveryCode: snap.RecoveryCode(),
+	}
+	for _, v := range b.Volumes {
+		m.Passwords[v.Repository] = l.password(v.Repository)
+	}
+
+	err = l.with(ctx, clusterRepository, rest.Append, func(ctx context.Context, r *restic.Repository) (err error) {
+		id, err = backupmanifest.Write(ctx, r, m, snap.Backup)
+		return err
+	})
+	return id, err
+}

@@ -1,0 +1,141 @@
+package offsite
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// source is a volume on a node.
+type source struct {
+	entry   state.BackupVolume // without Repository and the fields of a snapshot
+	request api.VolumeDataRequest
+	unborn  bool // it has never had data, unless an earlier backup says otherwise
+}
+
+// unit lists volumes of one node that are saved at one instant, or not at all.
+type unit []source
+
+// units returns the volumes that a backup must contain.
+func units(snap *state.Snapshot) (all []unit) {
+	seen := map[string]bool{}
+	for v := range snap.Volumes() {
+		if v.Deleted || v.Remote() || seen[v.Key()] {
+			continue
+		}
+
+		members := []*state.Volume{v}
+		if v.Pool != nil {
+			members = snap.PoolUnit(v)
+		}
+		var u unit
+		for _, m := range members {
+			if !seen[m.Key()] && snap.BacksUp(m.Key()) {
+				u = append(u, rowSource(snap, m))
+			}
+			seen[m.Key()] = true
+		}
+		if len(u) > 0 {
+			all = append(all, u)
+		}
+	}
+	return append(all, namedUnits(snap)...)
+}
+
+func namedUnits(snap *state.Snapshot) (all []unit) {
+	for o := range snap.VolumeOwners() {
+		if len(o.Nodes) == 0 || snap.Volume(o.Key) != nil || !snap.BacksUp(o.Key) {
+			continue
+		}
+		for _, id := range o.Nodes {
+			if n := snap.Node(id); n != nil && !n.Removed() {
+				all = append(all, unit{newSource(o, api.VolumeTypeNamed, id)})
+			}
+		}
+	}
+	return all
+}
+
+func newSource(o *state.VolumeOwner, kind, nodeID string) source {
+	return source{
+		entry:   state.BackupVolume{Key: o.Key, Namespace: o.Namespaces()[0], Name: o.Name, Type: kind, NodeID: nodeID},
+		request: api.VolumeDataRequest{Key: o.Key},
+	}
+}
+
+func rowSource(snap *state.Snapshot, v *state.Volume) source {
+	s := newSource(snap.VolumeOwner(v.Key()), v.Type(), v.NodeID)
+	s.entry.CapacityMB = v.RequestedMB()
+	if v.Pool == nil {
+		s.request.Dir, s.unborn = v.Dir, v.NodeID == ""
+		return s
+	}
+
+	s.entry.CapacityMB = v.Pool.CapacityMB
+	s.request.PoolID, s.request.Generation, s.unborn = v.Pool.ID, v.Pool.Generation, !v.Pool.Created
+	return s
+}
+
+// check returns why a unit cannot be saved, or nil.
+func (u unit) check(snap *state.Snapshot) error {
+	for _, s := range u {
+		switch v := snap.Volume(s.entry.Key); {
+		case snap.AwaitsData(s.entry.Key):
+			return fmt.Errorf("volume %s is waiting for its data", s.entry.Name)
+		case s.unborn:
+			return fmt.Errorf("volume %s is being created or converted", s.entry.Name)
+		case v != nil && v.Missing:
+			return fmt.Errorf("the directory of volume %s is missing", s.entry.Name)
+		}
+	}
+
+	switch n := snap.Node(u[0].entry.NodeID); {
+	case n == nil:
+		return fmt.Errorf("node %s no longer exists", u[0].entry.NodeID)
+	case n.Status != state.NodeStatusReady:
+		return fmt.Errorf("node %s is %s", n.Name, n.Status)
+	case n.Level < feature.Backups:
+		return fmt.Errorf("the agent on node %s is too old to take backups; upgrade it", n.Name)
+	}
+	return nil
+}
+
+// history has the newest entry with a snapshot of each repository.
+type history map[string]state.BackupVolume
+
+func historyOf(backups []*state.Backup) history {
+	h := history{}
+	for _, b := range backups {
+		for _, v := range b.Volumes {
+			if v.Snapshot != "" {
+				h[v.Repository] = v
+			}
+		}
+	}
+	return h
+}
+
+// fallback returns the entry of a volume that could not be saved, which names its previous snapshot.
+func (h history) fallback(v state.BackupVolume, reason string) state.BackupVolume {
+	v = cmp.Or(h[v.Repository], v)
+	v.Uploaded, v.Error = 0, shorten(reason)
+	return v
+}
+
+// awaited returns entries for the lost volumes that saved lacks. Their last backup must not expire while jobs wait.
+func (h history) awaited(snap *state.Snapshot, saved []state.BackupVolume) (all []state.BackupVolume) {
+	for repository, v := range h {
+		listed := func(s state.BackupVolume) bool { return s.Repository == repository }
+		if snap.AwaitsData(v.Key) && !slices.ContainsFunc(saved, listed) {
+			all = append(all, h.fallback(v, fmt.Sprintf("volume %s is waiting for its data", v.Name)))
+		}
+	}
+	return all
+}
+
+// shorten limits an error that is stored in the state.
+func shorten(message string) string { return fmt.Sprintf("%.500s", message) }

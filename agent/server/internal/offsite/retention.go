@@ -1,0 +1,85 @@
+package offsite
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// manualGrace is how long a manual backup is kept in any case, and so is a scheduled one that only it supersedes.
+	manualGrace = time.Hour
+	// maxSkew is how far ahead of this leader's clock a backup may be dated and still count.
+	maxSkew = 5 * time.Minute
+	// firstDelay is the time between configuring or resuming backups and the first scheduled one. It leaves time for
+	// a manual backup, which then replaces it.
+	firstDelay = time.Minute
+	// partialRetry is the time after which a partial backup is repeated, once.
+	partialRetry = 10 * time.Minute
+)
+
+// backupsUntil omits the backups that a wrong clock has dated in the future. They would suspend the schedule, and
+// displace newer backups.
+func backupsUntil(backups []*state.Backup, now time.Time) []*state.Backup {
+	limit := now.Add(maxSkew).UnixNano()
+	return slices.DeleteFunc(slices.Clone(backups), func(b *state.Backup) bool { return b.Time > limit })
+}
+
+// expired returns the backups that the retention does not keep. Only UTC periods that have a backup count, so time
+// alone never empties the list. backups are ordered oldest first.
+func expired(backups []*state.Backup, r state.BackupRetention, now time.Time) []*state.Backup {
+	backups = backupsUntil(backups, now)
+	keep := map[*state.Backup]bool{}
+
+	for layout, count := range map[string]int{"2006010215": r.Hourly, "20060102": r.Daily, "200601": r.Monthly} {
+		periods := map[string]bool{}
+		for _, b := range slices.Backward(backups) {
+			if period := time.Unix(0, b.Time).UTC().Format(layout); !periods[period] && len(periods) < count {
+				periods[period], keep[b] = true, true
+			}
+		}
+	}
+
+	var hasComplete, hasScheduled bool
+	for _, b := range slices.Backward(backups) {
+		newestComplete := !hasComplete && !b.Partial()
+		inGrace := now.Sub(time.Unix(0, b.Time)) < manualGrace && (b.Manual || !hasScheduled)
+		if newestComplete || inGrace {
+			keep[b] = true
+		}
+		hasComplete, hasScheduled = hasComplete || newestComplete, hasScheduled || !b.Manual
+	}
+	return slices.DeleteFunc(backups, func(b *state.Backup) bool { return keep[b] })
+}
+
+// writes reports whether the cluster writes to a location.
+func writes(s state.BackupSettings) bool { return s.Location != "" && !s.Paused }
+
+// nextBackup returns the time at which a backup is due, or the zero time if there is no schedule.
+func nextBackup(s state.BackupSettings, backups []*state.Backup, now time.Time) time.Time {
+	if !writes(s) || s.Every == 0 {
+		return time.Time{}
+	}
+
+	due := s.Since + int64(firstDelay)
+	if s.Since > now.Add(maxSkew).UnixNano() {
+		due = now.UnixNano()
+	}
+
+	backups = backupsUntil(backups, now)
+	if n := len(backups); n > 0 {
+		wait := s.Every
+		wasPartial := n > 1 && backups[n-2].Partial()
+		if backups[n-1].Partial() && !wasPartial {
+			wait = min(wait, partialRetry)
+		}
+		due = max(due, backups[n-1].Time+int64(wait))
+	}
+	return time.Unix(0, due)
+}
+
+// dailyDue reports whether daily work is due. The margin keeps daily backups of varying duration from skipping a day.
+func dailyDue(last int64, now time.Time) bool {
+	return now.Sub(time.Unix(0, last)).Abs() >= 23*time.Hour+30*time.Minute
+}

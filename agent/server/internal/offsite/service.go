@@ -1,0 +1,56 @@
+package offsite
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/state"
+)
+
+// Config configures a Service.
+type Config struct {
+	Store   *state.Store
+	Term    uint64
+	Now     func() int64     // cluster time
+	Clock   func() time.Time // wall clock
+	Commit  func(context.Context, state.Command) error
+	Seal    func(ctx context.Context, name string, secret []byte) (state.SealedKey, error)
+	Peer    func(addr string) *api.Client // returns the client for the agent at a peer address
+	Gateway string                        // this server's peer address
+	Dir     string                        // for temporary files
+	Failed  func(operation string)        // counts a failure
+	Log     hclog.Logger
+
+	Conditions *condition.Set
+}
+
+// Service performs the leader's work at the backup location. It is safe for concurrent use.
+type Service struct {
+	cfg     Config
+	grants  sync.Map // a *grant by its secret
+	pruning pruneGate
+
+	changing sync.Mutex // held from reading the settings to committing them
+	creates  chan chan outcome[*state.Backup]
+	verifies chan chan outcome[state.BackupVerification]
+	stopped  chan struct{} // closed when Run returns
+
+	mu        sync.Mutex
+	interrupt context.CancelCauseFunc // ends the running operation; nil if there is none
+	progress  *api.BackupProgress
+	failures  map[string]failure // by operation
+}
+
+// New returns a Service, which works once Run is called.
+func New(cfg Config) *Service {
+	return &Service{
+		cfg: cfg, failures: map[string]failure{}, stopped: make(chan struct{}),
+		creates:  make(chan chan outcome[*state.Backup]),
+		verifies: make(chan chan outcome[state.BackupVerification]),
+	}
+}

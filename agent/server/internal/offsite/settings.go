@@ -1,0 +1,249 @@
+package offsite
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/rest"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/state"
+)
+
+func errReconfigured() error {
+	return api.NewError(api.CodeConflict, "try again", "the backup settings were changed in the meantime")
+}
+
+// change applies a function to the stored settings, and commits the result unless it fails.
+func (s *Service) change(ctx context.Context, edit func(*state.BackupSettings) error) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+
+	next := s.cfg.Store.Snapshot().BackupSettings()
+	after := next.ModifyIndex
+	if err := edit(&next); err != nil {
+		return err
+	}
+	return s.cfg.Commit(ctx, state.SetBackupSettings{After: after, Settings: next, Time: s.cfg.Now()})
+}
+
+// update records the result of work at a location, unless the cluster has left it.
+func (s *Service) update(ctx context.Context, l *location, edit func(*state.BackupSettings)) error {
+	return s.change(ctx, func(next *state.BackupSettings) error {
+		if next.Location != l.settings.Location {
+			return errReconfigured()
+		}
+		edit(next)
+		return nil
+	})
+}
+
+// abandon ends the running operation and forgets the failures, which concern former settings.
+func (s *Service) abandon() {
+	s.mu.Lock()
+	if s.interrupt != nil {
+		s.interrupt(errReconfigured())
+	}
+	s.mu.Unlock()
+	s.forgetFailures()
+}
+
+// leave removes what belongs to the current location. The secrets stay, so that the cluster can return to it.
+func leave(s *state.BackupSettings) {
+	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
+		s.Writer = rand.Text()
+	}
+	s.Location, s.Region, s.CACert = "", "", ""
+	s.Credentials = state.SealedKey{}
+	s.Paused, s.PrunedAt, s.Verification = false, 0, state.BackupVerification{}
+}
+
+// Disable removes the location and its credentials from the settings.
+func (s *Service) Disable(ctx context.Context) error {
+	if s.cfg.Store.Snapshot().BackupSettings().Location == "" {
+		return nil
+	}
+
+	err := s.change(ctx, func(next *state.BackupSettings) error {
+		leave(next)
+		return nil
+	})
+	if err == nil {
+		s.abandon()
+	}
+	return err
+}
+
+// Resume makes this cluster the one that writes to the location.
+func (s *Service) Resume(ctx context.Context) error {
+	var resumed *location
+	err := s.change(ctx, func(next *state.BackupSettings) error {
+		l, err := s.open(s.cfg.Store.Snapshot())
+		if err != nil {
+			return err
+		}
+		writer, err := l.writer(ctx)
+		isWriter := writer == next.Writer && !next.Paused
+		if err != nil || isWriter {
+			return err
+		}
+		if err := s.findPassword(ctx, l, next); err != nil { // fail before displacing the other cluster
+			return err
+		}
+
+		resumed = l
+		next.Writer, next.Paused, next.Since = rand.Text(), false, s.cfg.Clock().UnixNano()
+		return l.writeMarker(ctx, next.Writer)
+	})
+	if err == nil && resumed != nil {
+		s.startAt(ctx, resumed)
+	}
+	return userError(err)
+}
+
+// startAt lists the backups that a location already has. If that fails, it is repeated after the next backup.
+func (s *Service) startAt(ctx context.Context, l *location) {
+	s.abandon()
+	s.record(opPrune, s.syncBackups(ctx, l))
+}
+
+// Configure tests a location and stores the settings. Without credentials, it keeps the stored ones.
+func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, given *api.BackupCredentials) error {
+	parsed, err := store.Parse(wanted.Location)
+	if err != nil {
+		return api.NewError(api.CodeInvalid, "", "%s", err)
+	}
+	if _, err := restic.Find(); err != nil {
+		return userError(fmt.Errorf("on the leader, at %s: %w", s.cfg.Gateway, err))
+	}
+
+	var l *location
+	var moved bool
+	err = s.change(ctx, func(next *state.BackupSettings) (err error) {
+		moved = next.Location != parsed.String()
+		newEndpoint := moved || next.CACert != wanted.CACert
+		if newEndpoint && parsed.Dir == "" && given == nil {
+			return errReconfigured()
+		}
+
+		if moved {
+			leave(next)
+		}
+		if moved || next.Every != wanted.Every {
+			next.Since = s.cfg.Clock().UnixNano()
+		}
+		next.Location, next.Region, next.CACert = parsed.String(), wanted.Region, wanted.CACert
+		next.Every, next.Retention, next.UploadLimit = wanted.Every, wanted.Retention, wanted.UploadLimit
+
+		if l, err = s.openWith(s.cfg.Store.Snapshot(), *next, given); err != nil {
+			return err
+		}
+		if err := s.accept(ctx, l, next, moved); err != nil || given == nil {
+			return err
+		}
+		text, _ := json.Marshal(given) // two strings
+		next.Credentials, err = s.cfg.Seal(ctx, state.SealedBackupCredentials, text)
+		return err
+	})
+
+	switch {
+	case err != nil:
+		return userError(err)
+	case moved:
+		s.startAt(ctx, l)
+	default:
+		s.retryNow()
+	}
+	return nil
+}
+
+// accept tests a location and, if it is new to the settings, prepares it.
+func (s *Service) accept(ctx context.Context, l *location, next *state.BackupSettings, moved bool) error {
+	writer, err := l.writer(ctx)
+	switch {
+	case err != nil:
+		return err
+	case writer == "" && !moved:
+		return l.errEmptied()
+	case next.Paused: // it must not write, and may have read-only credentials
+		return nil
+	}
+
+	if err := store.Probe(ctx, l.store); err != nil || !moved {
+		return err
+	}
+	if _, err := l.store.Size(ctx, path.Join(clusterRepository, "config")); err != nil && writer == "" {
+		return s.initialize(ctx, l, next)
+	}
+
+	stored, err := l.snapshots(ctx, clusterRepository)
+	switch {
+	case writer != "" && err != nil:
+		return err
+	case writer != "" && len(stored) == 0: // an earlier attempt, or settings under which no backup was taken
+		if err := s.initialize(ctx, l, next); err != nil {
+			return err
+		}
+		return s.findPassword(ctx, l, next)
+	}
+	return s.reuse(ctx, l, next, writer)
+}
+
+// initialize claims an unused location and creates the cluster's repository.
+func (s *Service) initialize(ctx context.Context, l *location, next *state.BackupSettings) (err error) {
+	if l.seed == nil { // sealing also gives an open cluster its recovery code
+		l.seed, next.Writer = []byte(rand.Text()+rand.Text()), rand.Text()
+		if next.Seed, err = s.cfg.Seal(ctx, state.SealedBackupSeed, l.seed); err != nil {
+			return err
+		}
+	}
+
+	l.code, next.OldKeys = s.cfg.Store.Snapshot().RecoveryCode(), false
+	if next.Password, err = s.cfg.Seal(ctx, state.SealedBackupPassword, []byte(l.code)); err != nil {
+		return err
+	}
+	if err := l.writeMarker(ctx, next.Writer); err != nil {
+		return err
+	}
+	return l.exclusively(ctx, clusterRepository, (*restic.Repository).Init)
+}
+
+// reuse returns to a location that has backups. They are paused if another copy of the cluster is its writer.
+func (s *Service) reuse(ctx context.Context, l *location, next *state.BackupSettings, writer string) error {
+	if l.seed == nil {
+		return fmt.Errorf("%w: %s has backups whose keys this cluster lacks; choose another prefix or directory",
+			store.ErrLocation, l.store)
+	}
+	if err := s.findPassword(ctx, l, next); err != nil {
+		return err
+	}
+
+	if writer == "" {
+		return l.writeMarker(ctx, next.Writer)
+	}
+	next.Paused = writer != next.Writer
+	return nil
+}
+
+// findPassword sets the password to the stored or the current recovery code, whichever opens the cluster's repository.
+func (s *Service) findPassword(ctx context.Context, l *location, next *state.BackupSettings) error {
+	for _, code := range []string{l.code, s.cfg.Store.Snapshot().RecoveryCode()} {
+		l.code = code
+		err := l.with(ctx, clusterRepository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
+			_, err := r.Snapshots(ctx, "")
+			return err
+		})
+		if err == nil {
+			next.Password, err = s.cfg.Seal(ctx, state.SealedBackupPassword, []byte(code))
+		}
+		if !errors.Is(err, restic.ErrPassword) {
+			return err
+		}
+	}
+	return fmt.Errorf("the backups at %s have another recovery code; configure another prefix or directory", l.store)
+}

@@ -1,0 +1,80 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/rest"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/state"
+)
+
+// verifyParts is the number of daily verifications that together read all data.
+const verifyParts = 30
+
+func (s *Service) verifyAll(ctx context.Context, l *location) error { return s.verify(ctx, l, true) }
+
+func (s *Service) verifyPart(ctx context.Context, l *location) error { return s.verify(ctx, l, false) }
+
+// verify checks the structure of each repository, reads all of its data or the next part, and commits the result.
+func (s *Service) verify(ctx context.Context, l *location, all bool) error {
+	if l.settings.Paused { // the cluster that writes may have let backups expire
+		if err := s.syncBackups(ctx, l); err != nil {
+			return err
+		}
+	}
+
+	last := l.settings.Verification
+	result := state.BackupVerification{Part: last.Part%verifyParts + 1, Errors: map[string]string{}}
+	wanted := referenced(s.cfg.Store.Snapshot())
+	for i, repository := range slices.Sorted(maps.Keys(wanted)) {
+		s.advance(func(p *api.BackupProgress) { p.Done, p.Total = i, len(wanted) })
+
+		part, parts := result.Part, verifyParts
+		if all || last.Errors[repository] != "" { // another part would not show that the damage is gone
+			part, parts = 1, 1
+		}
+
+		switch err := l.verify(ctx, repository, wanted[repository], part, parts); {
+		case err == nil:
+		case ctx.Err() != nil || !isDamage(err):
+			return err
+		default:
+			result.Errors[repository] = shorten(err.Error())
+		}
+	}
+
+	result.Time = s.cfg.Clock().UnixNano()
+	return s.update(ctx, l, func(next *state.BackupSettings) { next.Verification = result })
+}
+
+func (l *location) verify(ctx context.Context, repository string, snapshots []string, part, parts int) error {
+	stored, err := l.snapshots(ctx, repository)
+	if err != nil {
+		return err
+	}
+	if err := checkPresent(snapshots, stored); err != nil {
+		return err
+	}
+	return l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
+		return r.Check(ctx, part, parts)
+	})
+}
+
+// isDamage reports whether a verification has failed because of what is stored. The leader knows the right passwords.
+func isDamage(err error) bool {
+	return errors.Is(err, restic.ErrDamaged) || errors.Is(err, restic.ErrPassword) ||
+		errors.Is(err, restic.ErrNoRepository)
+}
+
+// checkPresent returns an error if a snapshot has been deleted, which restic cannot know.
+func checkPresent(wanted, stored []string) error {
+	if missing := without(wanted, stored); len(missing) > 0 {
+		return fmt.Errorf("%w: the file snapshots/%s is missing", restic.ErrDamaged, missing[0])
+	}
+	return nil
+}
