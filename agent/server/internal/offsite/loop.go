@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/state"
 )
 
@@ -118,25 +119,35 @@ func (s *Service) backUp(ctx context.Context, manual bool) (b *state.Backup, err
 		_ = s.perform(ctx, opRekey, s.rekey) // a backup under the old code is better than none
 	}
 
+	var full bool
 	err = s.perform(ctx, opBackup, func(ctx context.Context, l *location) (err error) {
 		b, err = s.take(ctx, l, manual)
+		full = errors.Is(err, store.ErrFull)
 		return err
 	})
+	if full { // no backup succeeds until something is deleted
+		s.expireIfDue(ctx)
+	}
 	return b, err
 }
 
 // maintain does the work that is due after a backup. perform records the errors.
 func (s *Service) maintain(ctx context.Context, after *state.Backup) {
-	snap, now := s.cfg.Store.Snapshot(), s.cfg.Clock()
-	settings := snap.BackupSettings()
-
+	settings := s.cfg.Store.Snapshot().BackupSettings()
 	verified := settings.Verification.Time
 	if after.Manual { // its user may be about to take another, or to restore it
 		verified = max(verified, settings.Since)
 	}
-	if _, failed := s.retryAt(opVerify); failed || dailyDue(verified, now) {
+
+	if _, failed := s.retryAt(opVerify); failed || dailyDue(verified, s.cfg.Clock()) {
 		_ = s.perform(ctx, opVerify, s.verifyPart)
 	}
+	s.expireIfDue(ctx)
+}
+
+func (s *Service) expireIfDue(ctx context.Context) {
+	snap, now := s.cfg.Store.Snapshot(), s.cfg.Clock()
+	settings := snap.BackupSettings()
 
 	_, failed := s.retryAt(opPrune)
 	hasExpired := len(expired(snap.Backups(), settings.Retention, now)) > 0

@@ -137,6 +137,9 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 		if moved || next.Every != wanted.Every {
 			next.Since = s.cfg.Clock().UnixNano()
 		}
+		if next.Retention != wanted.Retention {
+			next.PrunedAt = 0 // the user may need the space today
+		}
 		next.Location, next.Region, next.CACert = parsed.String(), wanted.Region, wanted.CACert
 		next.Every, next.Retention, next.UploadLimit = wanted.Every, wanted.Retention, wanted.UploadLimit
 
