@@ -195,7 +195,7 @@ func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why 
 	case v == nil && slices.ContainsFunc(n.layout.newVolumes(spec, index), creates):
 	case v == nil || v.Pool == nil:
 		return nil, false
-	case r.At != "" || v.Deleted || snap.AwaitsRestore(v.Key()):
+	case r.At != "", v.Deleted, snap.AwaitsRestore(v.Key()):
 	case v.NodeID == n.node.ID && n.node.Drain != nil:
 		return newWrongNode("cancel the drain", "volume %q has to leave this draining node", v.Name), true
 	case v.NodeID != n.node.ID:

@@ -86,11 +86,8 @@ func (t *tx) addStandby(b *Backup, key, origin string) {
 		}
 	}
 
-	for _, old := range s.activeRestores(key) {
-		same := old.Origin == origin || old.NodeID == origin
-		if same && (old.Empty || old.Standby) { // the backup was taken before the volume had its data back
-			return
-		}
+	if s.lacksRestoredData(key, origin) { // that restore continues
+		return
 	}
 
 	v := s.Volume(key)
@@ -106,6 +103,14 @@ func (t *tx) addStandby(b *Backup, key, origin string) {
 		v.Pool.Created = true
 		t.putVolume(v)
 	}
+}
+
+// lacksRestoredData reports whether a volume has yet to get its data back from an earlier backup.
+func (s *Snapshot) lacksRestoredData(key, origin string) bool {
+	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool {
+		same := r.Origin == origin || r.NodeID == origin
+		return same && (r.Empty || r.Standby)
+	})
 }
 
 // NoteNodeReturn records that the agent of an AwaitedNode has responded.

@@ -147,7 +147,9 @@ func (s *Snapshot) RestoredVolume(r *VolumeRestore) *Volume {
 	switch old := s.Volume(r.Key); {
 	case old != nil:
 		v = *old
-		v.NodeID, v.Dir, v.Path, v.Copy, v.Missing = "", "", "", nil, false
+		v.abortCopy("")
+		v.dropDirectory()
+		v.NodeID = ""
 		if old.Pool != nil {
 			v.Pool = &PoolVolume{CapacityMB: old.Pool.CapacityMB, Policy: old.Pool.Policy}
 		}
@@ -204,7 +206,7 @@ func (s *Snapshot) restoreTrouble(key, nodeID string) *VolumeTrouble {
 	}
 
 	o := s.VolumeOwner(key)
-	here := func(r *VolumeRestore) bool { return r.Origin == "" || r.NodeID == nodeID }
+	here := func(r *VolumeRestore) bool { return r.Origin == "" || r.NodeID == nodeID && !r.Standby }
 	if slices.Contains(o.Nodes, nodeID) && !slices.ContainsFunc(s.activeRestores(key), here) {
 		return nil
 	}

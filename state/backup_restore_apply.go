@@ -177,7 +177,8 @@ func (c PlaceRestores) apply(t *tx) (any, error) {
 		}
 
 		r := *old
-		r.Standby, r.Empty, r.Generation, r.Copied, r.Problem = false, true, t.next.Generation(), 0, ""
+		r.Standby, r.Empty, r.Generation = false, true, t.next.Generation()
+		r.Copied, r.Problem = 0, ""
 		if r.Origin != "" {
 			r.NodeID = c.NodeID
 		} else if err := t.recreateVolume(&r, c.NodeID); err != nil {
@@ -203,7 +204,7 @@ func (t *tx) recreateVolume(r *VolumeRestore, nodeID string) error {
 	}
 
 	id := fmt.Sprintf("%s-%x-%x", r.ID(), s.Generation(), t.index)
-	v.Copy, v.Problem = &VolumeCopy{NodeID: nodeID, Dir: id}, ""
+	v.Copy = &VolumeCopy{NodeID: nodeID, Dir: id}
 	t.dropOldDirs(v, func(d VolumeDir) bool { return s.nodeGone(d.NodeID) })
 	if v.Pool != nil {
 		if err := s.checkPoolCapacity(nodeID, v.Pool.CapacityMB); err != nil {
@@ -271,10 +272,12 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 }
 
 func (t *tx) completeRestore(r *VolumeRestore) {
-	r.Ended, r.Complete, r.Copied, r.Problem = t.now, true, r.From.Bytes, ""
+	r.Ended, r.Complete = t.now, true
+	r.Copied, r.Problem = r.From.Bytes, ""
 	t.putRestore(r)
 
-	if o := *t.next.VolumeOwner(r.Key); r.Origin != "" {
+	if r.Origin != "" {
+		o := *t.next.VolumeOwner(r.Key)
 		o.Nodes = sortedSet(append(without(o.Nodes, r.Origin), r.NodeID))
 		t.putOwner(&o)
 	}

@@ -136,7 +136,8 @@ func promote(p *PoolVolume, nodeID string, at Step) {
 	}
 	p.Generation++
 	m := Assign(p, nodeID, RolePrimary, at)
-	m.Epoch, m.KeepAs, m.AsOf, m.Outdated = at.Index, "", 0, 0
+	m.Epoch, m.KeepAs = at.Index, ""
+	m.AsOf, m.Outdated = 0, 0
 	m.Status.Keeps, m.Status.Conflict, m.Status.CaughtUp = nil, false, false
 }
 

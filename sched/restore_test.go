@@ -1,0 +1,211 @@
+package sched
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// restoreWorld simulates the nodes and the leader during restores.
+type restoreWorld struct{ *world }
+
+func newRestoreWorld(t *testing.T, j *state.Job) restoreWorld {
+	w := restoreWorld{newWorld(t, Options{})}
+	w.join("a", "b")
+	w.register(j)
+	w.settle()
+	return w
+}
+
+func (w restoreWorld) join(names ...string) {
+	for _, name := range names {
+		w.node(name, func(n *state.Node) {
+			n.Resources.PoolMB, n.Attributes[state.AttrRestic] = 1000, "0.14.0"
+			n.Drivers["containerd"] = n.Drivers["fake"]
+		})
+	}
+}
+
+func poolJob(replicas int, names ...string) *state.Job {
+	j := job("db")
+	g := &j.TaskGroups[0]
+	g.Volumes = map[string]state.VolumeRequest{}
+	for _, name := range names {
+		g.Volumes[name] = state.VolumeRequest{Name: name, Type: "host", Source: name, CapacityMB: 100,
+			Replicas: replicas}
+		g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts,
+			state.VolumeMount{Volume: name, Destination: "/" + name})
+	}
+	return j
+}
+
+// settle does everything except copying the data of restores.
+func (w restoreWorld) settle() {
+	for range 3 {
+		w.now += int64(3 * time.Second)
+		w.converge()
+		w.syncNodes()
+
+		cmds, _ := Volumes(w.snap(), w.now)
+		for _, cmd := range append(cmds, Restores(w.snap(), w.now)...) {
+			w.must(cmd)
+		}
+		for v := range w.snap().PoolVolumes() {
+			for _, m := range v.Pool.Members {
+				w.must(state.ReportPoolVolumes{Term: w.term, NodeID: m.NodeID, Time: w.now,
+					Reports: []state.PoolReport{{Key: v.Key(), ID: v.Pool.ID, AsOf: w.snap().Date(w.now),
+						Status: state.PoolStatus{Epoch: m.Epoch, Generation: v.Pool.Generation, Ready: true}}}})
+			}
+		}
+	}
+}
+
+// restoreCluster backs up all volumes, and continues with the state that `up --restore` makes of that.
+func (w restoreWorld) restoreCluster(lostNodes bool) {
+	b := &state.Backup{ID: "1"}
+	for o := range w.snap().VolumeOwners() {
+		for _, id := range append([]string{""}, o.Nodes...) {
+			b.Volumes = append(b.Volumes, state.BackupVolume{Key: o.Key, NodeID: id, Snapshot: "s"})
+		}
+	}
+
+	var file bytes.Buffer
+	next, err := w.snap().WithRestores(b, state.TrustedNode{NodeID: "leader", Server: true}, lostNodes)
+	if err := errors.Join(err, next.Save(&file), w.store.Restore(&file)); err != nil {
+		w.t.Fatal(err)
+	}
+	w.index, w.cur = next.Index(), NewCursor(Options{})
+}
+
+func (w restoreWorld) complete(r *state.VolumeRestore) {
+	w.must(state.UpdateRestore{Term: w.term, Restore: r.Ref(), Op: state.RestoreComplete,
+		Target: w.snap().RestoreTarget(r), Time: w.now})
+}
+
+func (w restoreWorld) wantRunning(want int) {
+	w.t.Helper()
+	w.settle()
+	live := slices.DeleteFunc(slices.Collect(w.snap().Allocs()), func(a *state.Alloc) bool { return !w.snap().Live(a) })
+	if len(live) != want {
+		w.t.Fatalf("%d allocations are running, want %d", len(live), want)
+	}
+}
+
+func TestRestoreKeepsTheVolumesOfAnAllocationTogether(t *testing.T) {
+	w := newRestoreWorld(t, poolJob(1, "data", "wal"))
+	w.restoreCluster(true)
+	w.node("bare")
+	w.wantRunning(0)
+	if got := w.snap().VolumeRestores()[0].Problem; !strings.Contains(got, "restic") {
+		t.Errorf("the problem is %q", got)
+	}
+
+	w.join("x", "y", "z")
+	w.wantRunning(0)
+	w.status(w.snap().Volume("data").NodeID, state.NodeStatusDown)
+	w.settle()
+	w.complete(w.snap().VolumeRestores()[0])
+	w.wantRunning(0)
+	if got := w.snap().Volume("wal").Pool.Replicas(); len(got) > 0 {
+		t.Errorf("the empty volume has replicas: %+v", got)
+	}
+
+	w.complete(w.snap().VolumeRestores()[1])
+	w.wantRunning(1)
+}
+
+func TestSurvivingReplicaWinsOverTheBackup(t *testing.T) {
+	w := newRestoreWorld(t, poolJob(1, "data"))
+	before := w.snap().Volume("data").Pool
+	w.restoreCluster(false)
+	w.join("x")
+	w.settle()
+
+	w.rejoin(before.Replicas()[0].NodeID)
+	w.must(state.RemoveLostNodes{Time: w.now})
+	w.wantRunning(0)
+	w.must(state.FailoverVolume{Name: "data", Time: w.now})
+	w.wantRunning(1)
+	if got := w.snap().Volume("data").Pool.ID; got != before.ID {
+		t.Errorf("the volume was replaced by %s", got)
+	}
+}
+
+func TestRestoredNamedVolumesKeepTheirIndexes(t *testing.T) {
+	for _, source := range []string{"data", "data-${NOMAD_ALLOC_INDEX}"} {
+		j := job("db")
+		g := &j.TaskGroups[0]
+		g.Count, g.Tasks[0].Resources.MemoryMB, g.Tasks[0].Driver = 2, 3000, "containerd"
+		g.Tasks[0].Config["volumes"] = []any{source + ":/data"}
+
+		w, slotOn := newRestoreWorld(t, j), map[string]string{}
+		for a := range w.snap().Allocs() {
+			n := *w.snap().Node(a.NodeID)
+			n.NamedVolumes, slotOn[n.ID] = w.snap().VolumeKeysOn(j, g, a.Index, &n), a.Name
+			w.must(state.RegisterNode{Node: &n, Time: w.now})
+		}
+
+		w.restoreCluster(true)
+		w.join("x")
+		w.wantRunning(0)
+		w.join("y")
+		w.wantRunning(0)
+		w.join("c", "d", "z")
+
+		for i, r := range w.snap().VolumeRestores() {
+			w.complete(r)
+			w.wantRunning(i + 1)
+			if a := w.latest(slotOn[r.Origin]); a.NodeID != r.NodeID {
+				t.Errorf("%s: %s runs on %s, but its data is on %s", source, a.Name, a.NodeID, r.NodeID)
+			}
+		}
+	}
+}
+
+func TestCanceledRestoreLeavesJobsWaiting(t *testing.T) {
+	w := newRestoreWorld(t, poolJob(0, "data"))
+	w.restoreCluster(true)
+	w.join("x")
+	w.settle()
+	for _, cmd := range []state.Command{state.ResumeVolume{Key: "data"}, state.DeleteVolume{Name: "data"}} {
+		if err, _ := w.try(cmd).(error); !errors.Is(err, state.ErrConflict) {
+			t.Errorf("%T during a restore: got %v", cmd, err)
+		}
+	}
+
+	r := w.snap().VolumeRestores()[0]
+	w.must(state.CancelRestore{Key: "data"})
+	w.complete(r)
+	w.wantRunning(0)
+	w.must(state.ResumeVolume{Key: "data"})
+	w.wantRunning(1)
+}
+
+func TestReplicaIsUnusableUntilItHasTheRestoredData(t *testing.T) {
+	j := poolJob(1, "data")
+	w := newRestoreWorld(t, j)
+	w.must(state.ChangeBackups{Term: w.term, Add: &state.Backup{ID: "1"}})
+	start := state.StartRestore{Namespace: "default", Name: "data", Backup: "1"}
+	if err, _ := w.try(start).(error); !errors.Is(err, state.ErrConflict) {
+		t.Errorf("restore a volume that is in use: got %v", err)
+	}
+
+	j.TaskGroups[0].Count = 0
+	w.register(j)
+	w.settle()
+	w.must(start)
+	w.complete(w.snap().VolumeRestores()[0])
+	if got := w.snap().FailoverTarget(w.snap().Volume("data")); got != "" {
+		t.Errorf("the volume could fail over to its former contents on %s", got)
+	}
+
+	w.settle()
+	if w.snap().FailoverTarget(w.snap().Volume("data")) == "" {
+		t.Error("the replica stays unusable")
+	}
+}
