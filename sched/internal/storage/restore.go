@@ -73,9 +73,10 @@ func (p restorePlacement) decide() (cmds []state.Command) {
 	}
 
 	for _, r := range p.restores {
-		if r.Problem != obstacle {
-			cmds = append(cmds, state.UpdateRestore{Term: p.snap.LeadTerm(), Restore: r.Ref(), Op: state.RestoreReport,
-				Problem: obstacle, Time: p.now})
+		report := state.UpdateRestore{Term: p.snap.LeadTerm(), Restore: r.Ref(), Op: state.RestoreReport,
+			Problem: obstacle, Time: p.now}
+		if r.Problem != report.Problem {
+			cmds = append(cmds, report)
 		}
 	}
 	return cmds
