@@ -97,7 +97,7 @@ func (s Source) vanished(path string, start time.Time) bool {
 
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st); err != nil {
-		return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR)
+		return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
 	}
 	return time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)).After(start)
 }

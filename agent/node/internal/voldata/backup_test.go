@@ -3,12 +3,14 @@ package voldata
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -117,7 +119,8 @@ func (n *backupNode) backUp(unit ...api.VolumeDataRequest) ([]api.SavedVolume, e
 }
 
 func (n *backupNode) restore(v api.VolumeDataRequest, from api.SavedVolume, ifEmpty bool) (api.RestoredVolume, error) {
-	req := &api.NodeRestoreRequest{Volume: v, From: from, IfEmpty: ifEmpty, Access: api.BackupAccess{Password: "secret"}}
+	req := &api.NodeRestoreRequest{Volume: v, From: from, IfEmpty: ifEmpty,
+		Access: api.BackupAccess{Password: "secret"}}
 	return n.Restore(n.t.Context(), req, func(api.NodeBackupProgress) {})
 }
 
@@ -140,7 +143,8 @@ func TestBackupOfDirectories(t *testing.T) {
 	res, err := n.restore(namedVolume("a"), saved[0], false)
 	must(t, err)
 	n.want("cat "+res.Previous+"/link; rm -r "+res.Previous, "new")
-	n.want("cd named/a; ls -AF; cat link; stat -c %h hard; stat -c %u:%g:%a .", "hard link@ pipe| sub/ old 2 70:71:2750")
+	n.want("cd named/a; ls -AF; cat link; stat -c %h hard; stat -c %u:%g:%a .",
+		"hard link@ pipe| sub/ old 2 70:71:2750")
 
 	_, err = n.restore(namedVolume("fresh"), saved[1], true)
 	must(t, err)
@@ -210,7 +214,8 @@ func TestResticCannotFollowLinksOutOfAVolume(t *testing.T) {
 
 func TestCleanupAfterCrash(t *testing.T) {
 	n := newBackupNode(t)
-	n.sh("mkdir -p named/a named/.restore-1/sub backup/volume; touch named/a/f; ln -s $PWD/named/.restore-1 backup/staging")
+	n.sh("mkdir -p named/a named/.restore-1/sub backup/volume; touch named/a/f")
+	n.sh("ln -s $PWD/named/.restore-1 backup/staging")
 	must(t, unix.Mount(n.dir+"/named/a", n.mountPoint(), "", unix.MS_BIND, ""))
 	n.m.OpenBackups(n.cfg)
 	n.want("find .", ". ./named ./named/a ./named/a/f")
@@ -235,4 +240,30 @@ func TestBlockedResticIsStopped(t *testing.T) {
 	if run.checkActive(later) == nil {
 		t.Error("an idle restic may continue")
 	}
+}
+
+func TestFilesVanishDuringALiveBackup(t *testing.T) {
+	n := newBackupNode(t).withRepository()
+	n.sh("mkdir -p named/a host; echo kept >named/a/kept; echo secret >host/f")
+	ctx, stop := context.WithCancel(t.Context())
+	var task sync.WaitGroup
+	task.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			path := fmt.Sprint(n.dir, "/named/a/", i%31)
+			_ = os.RemoveAll(path)
+			if i%3 == 0 {
+				_ = os.Symlink(n.dir+"/host", path)
+			} else if i%3 == 1 && os.Mkdir(path, 0o700) == nil {
+				_ = os.WriteFile(path+"/f", []byte("own"), 0o600)
+			}
+		}
+	})
+	saved, err := n.backUp(namedVolume("a"))
+	stop()
+	task.Wait()
+	must(t, err)
+
+	_, err = n.restore(namedVolume("copy"), saved[0], false)
+	must(t, err)
+	n.want("grep -rh -e kept -e secret named/copy", "kept")
 }
