@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/server"
+	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -32,7 +34,7 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 			return nil, err
 		}
 	}
-	backup, err := openBackup(membership.Restore, cmp.Or(membership.RecoveryCode, m.RecoveryCode))
+	backup, err := membership.savedState(m)
 	if err != nil {
 		return nil, fmt.Errorf("--restore %s: %w", membership.Restore, err)
 	}
@@ -49,6 +51,12 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 	if err := errors.Join(err, a.checkNoServerRunning(ctx, m, backup)); err != nil {
 		return nil, err
 	}
+	if fetched := membership.Backup; fetched != nil {
+		if backup, err = backup.WithRestores(fetched.Backup, self, membership.LostNodes); err != nil {
+			return nil, fmt.Errorf("--restore %s: %w", membership.Restore, err)
+		}
+	}
+
 	// Write the Raft log last: until it exists, the restore can be repeated.
 	if err := errors.Join(a.writeKeys(m), a.saveSnapshotMembers(backup)); err != nil {
 		return nil, err
@@ -56,9 +64,57 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 	if err := server.Refound(a.cfg.DataDir, backup, self, adv.RPC); err != nil {
 		return nil, err
 	}
+	membership.Backup = nil
 	a.log.Warn("restored the cluster from a snapshot; its nodes will rejoin automatically",
 		"cluster", backup.ClusterID(), "jobs", backup.JobCount(), "nodes", backup.NodeCount())
 	return m, nil
+}
+
+// savedState returns the unsealed state to restore. own holds the agent's existing keys.
+func (m *Membership) savedState(own *trust.Member) (*state.Snapshot, error) {
+	if m.Backup == nil {
+		return openBackup(m.Restore, cmp.Or(m.RecoveryCode, own.RecoveryCode))
+	}
+	saved, err := withLocation(m.Backup)
+	if err != nil || saved.Secured() {
+		return saved, err
+	}
+
+	// The backup is from an open cluster, but new machines can join only a secure one.
+	keys, err := trust.Founder(own.NodeID)
+	if err != nil {
+		return nil, err
+	}
+	return saved.WithKeyring(state.Keyring{
+		Certificate: keys.Authority.Certificate, Key: keys.Authority.Key, GossipKey: keys.GossipKeys[0],
+	}), nil
+}
+
+// withLocation returns the state of a backup with the location, credentials and code that have just worked. Those in
+// the state may have changed since.
+func withLocation(f *backupmanifest.Fetched) (*state.Snapshot, error) {
+	key := f.State.NewestDataKey()
+	if key == nil {
+		return nil, errors.New("the backup has no data key")
+	}
+
+	credentials, err := json.Marshal(f.From.Credentials)
+	seal := func(name string, secret []byte) state.SealedKey {
+		sealed, sealErr := trust.Seal(key.Key, name, secret)
+		err = errors.Join(err, sealErr)
+		return state.SealedKey{Sealed: sealed, DataKey: key.ID}
+	}
+
+	s := f.State.BackupSettings()
+	s.Location, s.Region, s.CACert, s.Credentials = f.From.Location, f.From.Region, f.From.CACert, state.SealedKey{}
+	s.Password = seal(state.SealedBackupPassword, []byte(f.Code))
+	if f.From.Credentials.AccessKeyID != "" {
+		s.Credentials = seal(state.SealedBackupCredentials, credentials)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.State.WithBackups(s, append(f.Earlier, f.Backup), f.Code)
 }
 
 // openBackup reads the snapshot of a secure cluster and decrypts its keys.

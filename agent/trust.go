@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -22,6 +23,9 @@ type Membership struct {
 	// Restore is a snapshot file from which this agent restores a cluster that has lost all its servers.
 	Restore      string
 	RecoveryCode string // decrypts Restore; "" means the code that this agent stored as a server
+	// Backup is set if Restore is a backup location. The restore clears it, to release its memory.
+	Backup    *backupmanifest.Fetched
+	LostNodes bool // none of the machines in Backup will return
 
 	// Timeout limits the retries of a join. 0 means five minutes, or one minute while no server is reachable. With 0,
 	// an existing member tries only once, so that its start never waits for the other servers.

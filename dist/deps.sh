@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs missing Debian packages. runc, xfsprogs and e2fsprogs are always needed.
+# Installs missing Debian packages. runc, xfsprogs, e2fsprogs and restic are always needed.
 # WITH_TESTS=1 adds the test dependencies, such as containerd 1.6 (tested in addition to the embedded one), WITH_UI=1 a
 # browser and Node, WITH_NGINX=1 nginx for bench-ingress and test-peers, WITH_HAPROXY=1 HAProxy for test-peers,
 # WITH_POSTGRES=1 PostgreSQL for the demo, the drills and bench-storage, and WITH_VM=1 the tools for virtual machines.
@@ -9,6 +9,7 @@ missing=()
 command -v runc >/dev/null || missing+=(runc)
 command -v mkfs.xfs >/dev/null || missing+=(xfsprogs) # for storage pools
 command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
+command -v restic >/dev/null || missing+=(restic) # for off-site backups
 if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
   command -v curl >/dev/null || missing+=(curl) # used by the manual's examples

@@ -43,10 +43,7 @@ func (t *tx) stopAwaiting(id string) {
 // WithRestores returns the unsealed state of a backup with a restore on standby for each of its volumes. self is the
 // server that restores the cluster. lostNodes removes all other members, which starts the restores.
 func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*Snapshot, error) {
-	t := &tx{next: s.clone(), index: s.index + 1, now: s.meta.LatestTime}
-	t.next.startBranch()
-	t.next.index = t.index
-
+	t := s.editBackup()
 	tableOf[TrustedNode](t.next).put(t, &self) // the only server could not be removed
 	for m := range s.TrustedNodes() {
 		tableOf[AwaitedNode](t.next).put(t, &AwaitedNode{NodeID: m.NodeID, Name: m.Name})

@@ -52,8 +52,9 @@ func (s *Snapshot) recovery() Recovery {
 }
 
 // RecoveryCode returns the recovery secret formatted for users, or "" if the cluster has no keys.
-func (s *Snapshot) RecoveryCode() string {
-	secret := s.recovery().Secret
+func (s *Snapshot) RecoveryCode() string { return formatRecoveryCode(s.recovery().Secret) }
+
+func formatRecoveryCode(secret []byte) string {
 	if secret == nil {
 		return ""
 	}
@@ -238,5 +239,6 @@ func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64
 	server.CreateIndex = c.index
 	server.ModifyIndex = c.index
 	tableOf[TrustedNode](c).insert(&server)
+	c.pauseBackups()
 	return c.Recovered(epoch, generation)
 }

@@ -99,7 +99,7 @@ func (r *Repository) prepare(ctx context.Context, p Program, temp string, args [
 
 	// The cache saves a request for each directory. One that outlived the run would hide damage at the location.
 	cmd.Env = append(baseEnv(), "RESTIC_REPOSITORY=rest:"+r.URL, "RESTIC_PASSWORD="+r.Password, "TMPDIR="+temp,
-		"RESTIC_CACHE_DIR="+filepath.Join(temp, "cache"), "RESTIC_PROGRESS_FPS=2")
+		"RESTIC_CACHE_DIR="+temp, "RESTIC_PROGRESS_FPS=2")
 	if p.atLeast(18) {
 		// Under a low upload limit, the socket buffers take longer to drain than the default allows.
 		cmd.Args = append(cmd.Args, "--stuck-request-timeout=1h")

@@ -76,12 +76,16 @@ func Write(ctx context.Context, r *restic.Repository, m Manifest, writeState fun
 // List returns the backups in the cluster's repository, oldest first.
 func List(ctx context.Context, r *restic.Repository) ([]Entry, error) {
 	snapshots, err := r.Snapshots(ctx, tag)
-	if err != nil {
-		return nil, err
-	}
+	return entriesOf(snapshots), err
+}
 
+func entriesOf(snapshots []restic.Snapshot) []Entry {
 	var entries []Entry
 	for _, s := range snapshots {
+		if !slices.Contains(s.Tags, tag) {
+			continue
+		}
+
 		e := Entry{Snapshot: s.ID, Time: s.Time}
 		for _, t := range s.Tags {
 			if id, ok := strings.CutPrefix(t, idTag); ok {
@@ -93,7 +97,7 @@ func List(ctx context.Context, r *restic.Repository) ([]Entry, error) {
 		entries = append(entries, e)
 	}
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
-	return entries, nil
+	return entries
 }
 
 // Read returns the manifest in a snapshot, with Backup.Snapshot set.

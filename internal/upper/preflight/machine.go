@@ -18,6 +18,7 @@ const (
 	NameRunc         = "runc"
 	NameCgroups      = "cgroups"
 	NamePool         = "storage-pool"
+	NameRestic       = "restic"
 	NamePorts        = "ports"
 	NameClock        = "clock"
 	NameFirewall     = "firewall"
@@ -78,6 +79,7 @@ type Facts struct {
 	Runc     Runc
 	Cgroups  Cgroups
 	Pool     Pool
+	Restic   Restic
 	Ports    []BusyPort
 	Clock    Clock
 	Firewall Firewall
@@ -87,7 +89,7 @@ type Facts struct {
 func Gather(ctx context.Context, s Spec) Facts {
 	return Facts{
 		Runc: findRunc(s.RuncPath), Cgroups: readCgroups("/sys/fs/cgroup"), Ports: BusyPorts(s), Clock: readClock(),
-		Firewall: readFirewall(ctx, s.Addr), Pool: readPool(s),
+		Firewall: readFirewall(ctx, s.Addr), Pool: readPool(s), Restic: findRestic(),
 	}
 }
 
@@ -102,6 +104,9 @@ func Check(s Spec, f Facts) []api.Finding {
 	}
 	if f.Pool != (Pool{}) {
 		out = append(out, checkPool(s, f.Pool))
+	}
+	if f.Restic != (Restic{}) {
+		out = append(out, checkRestic(f.Restic))
 	}
 	return slices.Concat(out, checkPorts(s, f.Ports), []api.Finding{checkClock(f.Clock)}, checkFirewall(s, f.Firewall))
 }

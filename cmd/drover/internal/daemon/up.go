@@ -30,8 +30,7 @@ func membershipFlags() []string {
 // NewUpCommand returns the `up` command.
 func NewUpCommand(a *cli.App) *cobra.Command {
 	var files []string
-	var restore string
-	var code func() string
+	var restore restoreFlags
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Create a cluster, or restart this node's agent",
@@ -47,23 +46,25 @@ at boot. Its data is stored in ` + host.DefaultDataDir + `. Root on this machine
 token. To give other users access, run "drover invite --user"; they then run
 "drover login" on their own machines.
 
-To restore a cluster that has lost all its servers, use --restore with a snapshot and
-the recovery code. The nodes reconnect automatically and keep their workloads. Like the
+To restore a cluster that has lost all its servers, use --restore with the recovery code
+and the location of its backups, or a snapshot file. A bucket needs AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY. Surviving nodes reconnect and keep their workloads. Like the
 service, --restore reads ` + host.ConfigDir + `, unless --config or --data-dir is given.`,
 		Example: "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd\n" +
+			"  drover up --restore s3:https://s3.example.com/bucket/prod --recovery-code dr1-…\n" +
 			"  drover up --restore backup.snap --recovery-code dr1-…",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if restore == "" && cmd.Flags().Changed("recovery-code") {
-				return errors.New("--recovery-code requires a snapshot: specify one with --restore")
+			membership, err := restore.membership(a, cmd)
+			if err != nil {
+				return err
 			}
-			return runMember(a, cmd, files, &agent.Membership{Restore: restore, RecoveryCode: code()})
+			return runMember(a, cmd, files, membership)
 		},
 	}
 	addMemberFlags(cmd, &files)
-	cmd.Flags().StringVar(&restore, "restore", "", "restore a lost cluster from this snapshot `file`")
-	code = AddRecoveryCodeFlag(a, cmd)
+	restore.add(a, cmd)
 	return cmd
 }
 

@@ -1,0 +1,127 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/domain/backupmanifest"
+	"github.com/drover-io/drover/state"
+)
+
+// restoreFlags are the flags of `up` that restore a cluster.
+type restoreFlags struct {
+	from      string
+	code      func() string
+	at        cli.BackupTimeFlag
+	lostNodes bool
+}
+
+func (f *restoreFlags) add(a *cli.App, cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.StringVar(&f.from, "restore", "", "restore a lost cluster from this backup location or snapshot `file`")
+	fs.Var(&f.at, "at", "restore the newest backup up to this time, age or backup ID")
+	fs.BoolVar(&f.lostNodes, "lost-nodes", false, "declare that none of the backup's machines will return")
+	f.code = AddRecoveryCodeFlag(a, cmd)
+}
+
+// membership returns how the agent starts. It reads a backup first, so that wrong input changes nothing on the machine.
+func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Membership, error) {
+	m := &agent.Membership{Restore: f.from, RecoveryCode: f.code(), LostNodes: f.lostNodes}
+	info, err := os.Stat(f.from)
+	isFile := err == nil && !info.IsDir()
+	isLocation := !isFile && (err == nil || strings.Contains(f.from, "://") || strings.HasPrefix(f.from, "s3:"))
+	needsLocation := f.lostNodes || !f.at.Time.IsZero()
+
+	switch {
+	case f.from == "" && cmd.Flags().Changed("recovery-code"):
+		return nil, errors.New("--recovery-code requires a snapshot: specify one with --restore")
+	case !isLocation && !needsLocation:
+		return m, nil
+	case f.from == "" || isFile:
+		return nil, errors.New("--at and --lost-nodes require --restore with a backup location")
+	case m.RecoveryCode == "":
+		return nil, errors.New("--recovery-code is required: the backups are encrypted with it")
+	}
+
+	from, err := locationConfig(a, f.from)
+	if err == nil {
+		m.Backup, err = backupmanifest.Fetch(cmd.Context(), from, m.RecoveryCode, f.at.Time)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--restore: %w", err)
+	}
+
+	if !m.Backup.State.Secured() {
+		fmt.Fprintln(a.Out, "The backup is from an open cluster. The restored one is secure: every machine and user "+
+			"needs an invitation.")
+	}
+	describeRestore(a.Out, m.Backup.Backup, f.lostNodes)
+	return m, nil
+}
+
+// locationConfig reads the same environment as `backup configure`.
+func locationConfig(a *cli.App, location string) (store.Config, error) {
+	if !strings.HasPrefix(location, "s3:") && !strings.Contains(location, "://") {
+		dir, err := filepath.Abs(location)
+		return store.Config{Location: dir}, err
+	}
+
+	cfg := store.Config{
+		Location: location, Region: cmp.Or(a.Getenv("AWS_REGION"), a.Getenv("AWS_DEFAULT_REGION")),
+		Credentials: store.Credentials{
+			AccessKeyID: a.Getenv("AWS_ACCESS_KEY_ID"), SecretAccessKey: a.Getenv("AWS_SECRET_ACCESS_KEY"),
+		},
+	}
+	if a.Getenv("AWS_SESSION_TOKEN") != "" {
+		return cfg, errors.New("AWS_SESSION_TOKEN is set, so these credentials will expire; use a permanent access key")
+	}
+	if file := a.Getenv("AWS_CA_BUNDLE"); file != "" {
+		pem, err := os.ReadFile(file)
+		if err != nil {
+			return cfg, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+		}
+		cfg.CACert = string(pem)
+	}
+	return cfg, nil
+}
+
+func describeRestore(w io.Writer, b *state.Backup, lostNodes bool) {
+	date := func(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }
+	fmt.Fprintf(w, "Restoring backup %s, taken at %s.\n", b.ID, date(b.Time))
+
+	if b.Partial() {
+		fmt.Fprintln(w, "This backup is partial:")
+	}
+	for _, v := range b.Volumes {
+		if v.Error == "" {
+			continue
+		}
+		content := "has never been saved"
+		if v.Snapshot != "" {
+			content = "has its data of " + date(v.Time)
+		}
+		fmt.Fprintf(w, "  volume %q in namespace %q %s\n", v.Name, v.Namespace, content)
+	}
+	for _, image := range b.Images {
+		if image.Error != "" {
+			fmt.Fprintf(w, "  image %s is missing; import it again\n", image.Digest)
+		}
+	}
+
+	if len(b.Volumes) > 0 && !lostNodes {
+		fmt.Fprintln(w, "Volumes wait for their nodes. If those are lost, join the new machines and run "+
+			"`drover backup restore --lost-nodes`.")
+	}
+	fmt.Fprint(w, "The restored cluster takes no backups until you run `drover backup resume`.\n\n")
+}

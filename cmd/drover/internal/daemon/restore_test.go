@@ -1,0 +1,31 @@
+package daemon
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/state"
+)
+
+func TestRestoreNamesWhatIsStale(t *testing.T) {
+	var got strings.Builder
+	describeRestore(&got, &state.Backup{
+		ID: "19700101-000100", Time: 60e9,
+		Volumes: []state.BackupVolume{
+			{Name: "current", Namespace: "a", Snapshot: "s"},
+			{Name: "stale", Namespace: "a", Snapshot: "s", Time: 1e9, Error: "down"},
+			{Name: "new", Namespace: "b", Error: "down"},
+		},
+		Images: []state.BackupImage{{Digest: "sha256:1"}, {Digest: "sha256:2", Error: "down"}},
+	}, true)
+
+	const want = `Restoring backup 19700101-000100, taken at 1970-01-01T00:01:00Z.
+This backup is partial:
+  volume "stale" in namespace "a" has its data of 1970-01-01T00:00:01Z
+  volume "new" in namespace "b" has never been saved
+  image sha256:2 is missing; import it again
+The restored cluster takes no backups`
+	if !strings.HasPrefix(got.String(), want) {
+		t.Errorf("got:\n%s\nwant:\n%s", &got, want)
+	}
+}
