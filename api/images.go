@@ -41,6 +41,8 @@ type ImageView struct {
 	*state.Image
 	HolderNodes []ImageHolder
 	Jobs        []state.JobKey // jobs that use the image
+	// Restoring is set while no ready node has the image, but an off-site backup does.
+	Restoring bool `json:",omitempty"`
 }
 
 // ImageImportRequest specifies how to name the images of an archive and where to store them.

@@ -96,7 +96,20 @@ func peerImageRoutes() []Route {
 			Peer: PeerServer, Capability: CapServer, Where: Here, Response: reflect.TypeFor[ImportStatus](),
 			Doc: "report whether this server is forwarding a user's import to a node",
 		},
+		{
+			Name: "node-protocol.images.restore", Method: put, Path: "/v1/node-protocol/images/restore/{id}",
+			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: 2, MaxBody: maxImageBody,
+			Media: []string{"application/json"}, Response: reflect.TypeFor[WriteResponse](),
+			Doc: "store an imported image from a backup on a node",
+		},
 	}
+}
+
+// RestoreImage makes another agent a holder of an image that the cluster knows. archive is an OCI layout.
+func (c *Client) RestoreImage(ctx context.Context, digest string, archive io.Reader) error {
+	x := apiCall{route: "node-protocol.images.restore", id: digest, stream: archive, length: -1}
+	_, err := callInto[WriteResponse](ctx, c, x)
+	return err
 }
 
 // ReadImageBlob streams an image blob from another agent, starting at offset. The caller must close the reader.

@@ -22,6 +22,8 @@ const (
 	// fetchRetryInitial and fetchRetryMax limit the delay after a round in which all holders failed.
 	fetchRetryInitial = 500 * time.Millisecond
 	fetchRetryMax     = 10 * time.Second
+	// restorePoll is how often a fetch checks whether its image has been restored from a backup.
+	restorePoll = 2 * time.Second
 	// fetchChunk is the size of one read.
 	fetchChunk = 256 << 10
 )
@@ -55,6 +57,7 @@ type ImageFetch struct {
 
 	mu         sync.Mutex
 	holders    []ImageHolder
+	restoring  bool
 	failed     map[string]time.Time // time of the last failure, by node ID
 	corrupt    map[string]bool      // node ID plus digest for which the node sent corrupt data
 	lastDataAt time.Time            // when data last arrived
@@ -88,11 +91,14 @@ func (f *ImageFetch) Blob(ctx context.Context, digest string, size int64, to Blo
 			}
 			failures = append(failures, fmt.Sprintf("%s: %v", h.Name, err))
 		}
-		if since := time.Since(f.lastData()); since >= f.Stall {
+
+		wait := backoff.Next()
+		if f.awaitRestore() {
+			wait = restorePoll
+		} else if since := time.Since(f.lastData()); since >= f.Stall {
 			return fmt.Errorf("fetch %s of image %s: no data for %s: %s", state.ShortDigest(digest), f.name(),
 				since.Round(time.Second), f.describeFailures(failures))
 		}
-		wait := backoff.Next()
 		if pause.For(ctx, wait/2+rand.N(wait)) != nil { // jitter spreads out the retries
 			return context.Cause(ctx)
 		}
@@ -107,6 +113,7 @@ func (f *ImageFetch) init() {
 	defer f.mu.Unlock()
 	if f.lastDataAt.IsZero() {
 		f.lastDataAt, f.holders = time.Now(), f.Image.From
+		f.restoring = f.Image.Restoring
 		f.failed = map[string]time.Time{}
 		f.corrupt = map[string]bool{}
 	}
@@ -131,7 +138,20 @@ func (f *ImageFetch) rankHolders(digest string) []ImageHolder {
 		}
 		ranks[rank] = append(ranks[rank], h)
 	}
+	if f.restoring { // each node that is down can delay the next look at the holders by blobIdleTimeout
+		ranks[2] = ranks[2][:min(len(ranks[2]), 1)]
+	}
 	return append(append(ranks[0], ranks[1]...), ranks[2]...)
+}
+
+// awaitRestore reports whether the image is being restored from a backup. That time does not count as a stall.
+func (f *ImageFetch) awaitRestore() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.restoring {
+		f.lastDataAt = time.Now()
+	}
+	return f.restoring
 }
 
 func (f *ImageFetch) lastData() time.Time {
@@ -161,7 +181,7 @@ func (f *ImageFetch) refresh(ctx context.Context) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.holders = img.From
+	f.holders, f.restoring = img.From, img.Restoring
 	for id, at := range f.failed {
 		if time.Since(at) > fetchRetryMax {
 			delete(f.failed, id)

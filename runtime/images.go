@@ -60,7 +60,8 @@ type Blob interface {
 // ClusterImage is an imported image and the nodes that hold it.
 type ClusterImage struct {
 	state.Image
-	From []ImageHolder
+	From      []ImageHolder
+	Restoring bool // the cluster is restoring it from a backup, so a fetch waits without a time limit
 }
 
 // ImageHolder is a node that has a complete copy of an image.

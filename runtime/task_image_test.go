@@ -144,3 +144,37 @@ func TestDownloadFailure(t *testing.T) {
 		}
 	})
 }
+
+// restoredPeer has its image from a given time on. Until then, the holders are nodes that do not respond.
+type restoredPeer struct {
+	*slowPeer
+	at time.Time
+}
+
+func (p restoredPeer) FindImage(context.Context, string) (*runtime.ClusterImage, error) {
+	if time.Now().Before(p.at) {
+		return &runtime.ClusterImage{Image: p.image.Image, From: make([]runtime.ImageHolder, 50), Restoring: true}, nil
+	}
+	return p.image, nil
+}
+
+func (p restoredPeer) ReadBlob(ctx context.Context, from runtime.ImageHolder, digest string,
+	offset int64) (io.ReadCloser, error) {
+	if !from.Up {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return p.slowPeer.ReadBlob(ctx, from, digest, offset)
+}
+
+func TestTaskWaitsForRestoreOfImage(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.driver.UseImages(restoredPeer{newSlowPeer(t, 100, 0), time.Now().Add(20 * time.Minute)})
+		h.run(service(task("a", conf{"image": "app:1"})))
+
+		h.sleep(20*time.Minute + 15*time.Second)
+		if a := h.view(allocID); a.Status != "running" || a.Tasks["a"].Restarts != 0 {
+			t.Errorf("want a running task without restarts: %s", describe(a))
+		}
+	})
+}

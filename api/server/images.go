@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/imagebackup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -81,7 +82,8 @@ func readImage(c *call, snap *state.Snapshot) (*api.ImageView, error) {
 		return nil, err
 	}
 	users := slices.DeleteFunc(snap.ImageUsers(img), func(j state.JobKey) bool { return !c.canSee(j.Namespace) })
-	return &api.ImageView{Image: snap.DatedImage(img), HolderNodes: ImageHoldersOf(snap, img), Jobs: users}, nil
+	return &api.ImageView{Image: snap.DatedImage(img), HolderNodes: ImageHoldersOf(snap, img), Jobs: users,
+		Restoring: imagebackup.NeedsRestore(snap, img)}, nil
 }
 
 // ImageHoldersOf returns the nodes that store an image.

@@ -255,3 +255,8 @@ func TestImagesAreListed(t *testing.T) {
 		}
 	})
 }
+
+func (imagesFake) Restore(_ context.Context, _ string, archive io.Reader) error {
+	_, err := io.Copy(io.Discard, archive)
+	return err
+}

@@ -154,6 +154,8 @@ func commonFixtures() map[string]fixture {
 			return api.ImageResolveRequest{Images: []api.ImageQuestion{{Image: "app:1"}}}
 		}},
 		"image.blob": {as: "s1", id: imageDigest, unknown: api.CodeInvalid},
+		"node-protocol.images.restore": {as: "s1", id: imageDigest, unknown: api.CodeInvalid,
+			body: func(*matrix) any { return []byte("an archive") }},
 		"node-protocol.images": {as: "n1",
 			body: func(*matrix) any { return api.ImagePollRequest{NodeID: "n1"} }},
 		"node-protocol.images.hold": {as: "n1",

@@ -21,7 +21,30 @@ func peerImageHandlers() handlers {
 		"node-protocol.images.hold":     withPeerBody(protoHold),
 		"node-protocol.images.announce": withPeerBody(protoAnnounceImage),
 		"node-protocol.images.import":   respond(importStatus),
+		"node-protocol.images.restore":  respond(restoreImage),
 	}
+}
+
+// ImageRestorer is an optional extension of Images. See api.Client.RestoreImage.
+type ImageRestorer interface {
+	Restore(ctx context.Context, digest string, archive io.Reader) error
+}
+
+func restoreImage(c *call) (*api.WriteResponse, error) {
+	if !state.ValidDigest(c.id()) {
+		return nil, api.NewError(api.CodeInvalid, "", "%.100q is not a digest", c.id())
+	}
+	images, ok := c.s.b.Images.(ImageRestorer)
+	if !ok {
+		return nil, api.NewError(api.CodeUnavailable, "", "this agent does not store images")
+	}
+
+	err := images.Restore(c.ctx, c.id(), c.in)
+	c.drain()
+	if err != nil {
+		return nil, api.NewError(api.CodeUnavailable, "", "%s", err)
+	}
+	return &api.WriteResponse{}, nil
 }
 
 // readImageBlob sends an image blob to another agent. It supports range requests.

@@ -340,7 +340,9 @@ func (m *Manager) FindImage(ctx context.Context, ref string) (*runtime.ClusterIm
 	case err != nil:
 		return nil, err
 	}
-	return clusterImage(view.Image, view.HolderNodes), nil
+	img := clusterImage(view.Image, view.HolderNodes)
+	img.Restoring = view.Restoring
+	return img, nil
 }
 
 func clusterImage(img *state.Image, holders []api.ImageHolder) *runtime.ClusterImage {

@@ -1,0 +1,2 @@
+// Package imagebackup finds imported images in off-site backups, and writes the archives that backups contain.
+package imagebackup
