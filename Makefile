@@ -119,8 +119,9 @@ test-otlp: build ## forward a real agent's task logs to the OpenTelemetry Collec
 
 test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manual on secure clusters (RUN=Procedures/install)
 	@WITH_NGINX=1 bash dist/deps.sh
-	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello \
-	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/manual -run '$(RUN)' -drill
+	@bash dist/peers.sh $(abspath $(PEERS)) rclone:rclone || echo "the backup procedures cannot run without rclone"
+	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello PEERS_BIN=$(abspath $(PEERS))/bin \
+	  $(GO) test -count=1 -timeout 30m -parallel 4 ./e2e/manual -run '$(RUN)' $(if $(V),-v) -drill
 
 man: build ## write a manual page for every command into bin/man
 	@$(BIN)/drover docs man $(BIN)/man
@@ -132,9 +133,12 @@ package: build ## write Debian packages for amd64 and arm64 into bin
 	  DROVER=$(BIN)/drover bash dist/package.sh $(BIN)/linux-$$arch/drover $$arch $(BIN) || exit 1; \
 	done
 
-drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres)
+drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres, DRILL=backup)
+ifneq ($(DRILL),backup)
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
-	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
+	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(filter-out backup,$(DRILL))
+endif
+	$(if $(filter backup,$(DRILL)),CI=true $(MAKE) test-manual RUN=Procedures/^backup V=1)
 	$(if $(DRILL),,$(MAKE) test-manual RUN=Procedures)
 	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestConcurrentBootstrapCreatesOneCA -foundings 50)
 	$(if $(DRILL),,$(GO) test -count=1 -timeout 30m ./volumes/pool -run TestStalls -stalls)

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Installs the programs that `make test-peers` runs from conda-forge, unless PREFIX/bin already has them.
+# Installs programs from conda-forge, unless PREFIX/bin already has them. The default is those of `make test-peers`.
 set -euo pipefail
-prefix=${1:?usage: peers.sh PREFIX}
+prefix=${1:?usage: peers.sh PREFIX [PROGRAM:PACKAGE...]}
 
 # Each entry is PROGRAM:PACKAGE.
 programs=(nomad:nomad traefik:traefik prometheus:prometheus)
+[ $# -eq 1 ] || programs=("${@:2}")
 
 missing=()
 for entry in "${programs[@]}"; do

@@ -33,16 +33,14 @@ const acmeConfig = `ingress {
 // publicCertificates orders certificates for the API and for a job. A client that trusts only the ACME server's root
 // checks them.
 func publicCertificates(l *lab, s section) {
-	need.Program(l.t, "pebble")
 	m := l.form(asService, 3)
 	ca := l.bootAs("acme")
 	ca.resolve("drover.example.com", m[1])
 	ca.resolve("shop.example.com", m[2])
 	startPebble(ca)
+	useACME(ca, m)
 	for _, server := range m {
-		server.resolve("acme.test", ca)
-		ca.copyTo(server, "acme.pem")
-		server.sh("echo '" + acmeConfig + "' >/etc/drover.d/acme.hcl && systemctl restart drover")
+		server.sh("systemctl restart drover")
 	}
 	l.healthy(m...)
 
@@ -65,23 +63,38 @@ func publicCertificates(l *lab, s section) {
 // startPebble runs Pebble, Let's Encrypt's ACME test server, as acme.test. It writes two files to the home directory:
 // acme.pem is Pebble's HTTPS certificate, and root.pem is the root of the certificates that it issues.
 func startPebble(m *machine) {
+	need.Program(m.lab.t, "pebble")
+	m.writeCertificate("acme", "acme.test")
+	m.lab.check(os.WriteFile(filepath.Join(m.Dir, "home", "pebble.json"), []byte(pebbleConfig), 0o600))
+	m.resolve("acme.test", m)
+	m.start("pebble.log", "PEBBLE_VA_NOSLEEP=1 exec pebble -config pebble.json")
+	m.shows("curl --cacert acme.pem https://acme.test:15000/roots/0 | tee root.pem", "BEGIN CERTIFICATE")
+}
+
+// useACME configures servers to order their certificates from Pebble.
+func useACME(ca *machine, servers []*machine) {
+	for _, server := range servers {
+		server.resolve("acme.test", ca)
+		ca.copyTo(server, "acme.pem")
+		server.sh("mkdir -p /etc/drover.d && echo '" + acmeConfig + "' >/etc/drover.d/acme.hcl")
+	}
+}
+
+// writeCertificate writes a self-signed certificate to BASE.pem in the home directory, and its key to BASE.key.
+func (m *machine) writeCertificate(base, host string) {
 	public, key, err := ed25519.GenerateKey(nil)
 	m.lab.check(err)
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "acme.test"}, DNSNames: []string{"acme.test"},
+		Subject: pkix.Name{CommonName: host}, DNSNames: []string{host},
 		NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour),
 	}
 	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, public, key)
 	der, keyErr := x509.MarshalPKCS8PrivateKey(key)
 	m.lab.check(errors.Join(certErr, keyErr))
 	for name, data := range map[string][]byte{
-		"pebble.json": []byte(pebbleConfig),
-		"acme.pem":    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
-		"acme.key":    pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
+		base + ".pem": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
+		base + ".key": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
 	} {
 		m.lab.check(os.WriteFile(filepath.Join(m.Dir, "home", name), data, 0o600))
 	}
-	m.resolve("acme.test", m)
-	m.start("pebble.log", "PEBBLE_VA_NOSLEEP=1 exec pebble -config pebble.json")
-	m.shows("curl --cacert acme.pem https://acme.test:15000/roots/0 | tee root.pem", "BEGIN CERTIFICATE")
 }

@@ -43,9 +43,11 @@ type machine struct {
 // setUp runs in the machine's mount namespace, with its disk and its name as arguments.
 const setUp = `set -e
 cd "$1"
-mkdir -p etc bin backups home /run/systemd/system
-cp -a /etc/. etc
-rm -rf etc/drover.d etc/systemd/system/drover*
+mkdir -p bin backups home /run/systemd/system
+if [ ! -d etc ]; then
+  cp -a /etc/. etc
+  rm -rf etc/drover.d etc/systemd/system/drover*
+fi
 mount --bind etc /etc
 mount --bind bin /usr/local/bin
 mount --bind . /var/lib
@@ -96,13 +98,19 @@ func (l *lab) bootAs(name string) *machine {
 	number := len(l.machines) + 1
 	m, err := l.wire.NewMachine(name, filepath.Join(l.dir, fmt.Sprint(number)), false)
 	l.check(err)
-	l.check(m.Boot())
-	_, err = m.Run(l.t.Context(), "/bin/sh", "-c", setUp, "sh", m.Dir, name)
-	l.check(err)
 	l.values[fmt.Sprintf("10.0.0.%d", number)] = m.IP.String()
 	l.machines = append(l.machines, &machine{Machine: m, lab: l})
+	l.machines[number-1].powerOn()
 	l.machines[number-1].newSession()
 	return l.machines[number-1]
+}
+
+// powerOn boots a machine, without starting its agent.
+func (m *machine) powerOn() {
+	m.lab.t.Helper()
+	m.lab.check(m.Boot())
+	_, err := m.Run(m.lab.t.Context(), "/bin/sh", "-c", setUp, "sh", m.Dir, m.Name)
+	m.lab.check(err)
 }
 
 // The sections that describe how to create a cluster.
