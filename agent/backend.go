@@ -234,7 +234,7 @@ func (a *Agent) addConditions(h api.AgentHealth) {
 		case c.Code == state.ConditionNotReplicating: // concerns another server
 		case condition.VolumeOf(c) != "": // this route needs no token, so it must not name a namespace's volume
 		case c.Code == state.ConditionRequestsLimited: // nor a client
-		case c.Code == state.ConditionBackupFailing: // nor the backup location
+		case c.Code == state.ConditionBackupFailing, c.Code == state.ConditionImageRestoreFailing: // nor the backups
 		case condition.KindOf(c.Code).InFingerprint && role.Message != "": // the role already describes it
 		case c.Code == state.ConditionRaftLogFailing:
 			*h.Server = api.RoleHealth{Message: message}

@@ -44,6 +44,8 @@ const (
 	ConditionSnapshotsFailing ConditionCode = "SnapshotsFailing"
 	// ConditionBackupFailing means that the leader's work at the backup location fails. The subject is the operation.
 	ConditionBackupFailing ConditionCode = "BackupFailing"
+	// ConditionImageRestoreFailing means that the leader cannot restore an imported image. The subject is its digest.
+	ConditionImageRestoreFailing ConditionCode = "ImageRestoreFailing"
 	// ConditionDiskNearlyFull means that a worker's data directory, which is the subject, has little free space.
 	ConditionDiskNearlyFull ConditionCode = "DiskNearlyFull"
 	// ConditionPeerPortBlocked means that other agents cannot connect to the peer address, which is the subject.

@@ -65,6 +65,11 @@ func retryKinds() []Kind {
 			Advice:  "Tasks are not affected. Once the cause is fixed, `drover backup create` tries again at once.",
 		},
 		{
+			Code:    state.ConditionImageRestoreFailing,
+			Summary: "cannot restore an imported image from a backup",
+			Advice:  "It keeps retrying, and tasks that need the image wait. Fix the cause, or import the image again.",
+		},
+		{
 			Code:    state.ConditionStateDiverged,
 			Summary: "has a state that differs from another server's",
 			Advice: "Save a snapshot. Then stop the server whose state is wrong, move raft/ out of its data " +

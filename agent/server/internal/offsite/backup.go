@@ -35,6 +35,9 @@ func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Ba
 	if b.Volumes, err = s.saveVolumes(ctx, l, snap); err != nil {
 		return nil, err
 	}
+	if b.Images, err = s.saveImages(ctx, l, snap); err != nil {
+		return nil, err
+	}
 
 	if err := l.checkMarker(ctx); err != nil { // another cluster may have taken over in the meantime
 		return nil, err
