@@ -106,8 +106,9 @@ func withLocation(f *backupmanifest.Fetched) (*state.Snapshot, error) {
 	}
 
 	s := f.State.BackupSettings()
-	s.Location, s.Region, s.CACert, s.Credentials = f.From.Location, f.From.Region, f.From.CACert, state.SealedKey{}
+	s.Location, s.Region, s.CACert = f.From.Location, f.From.Region, f.From.CACert
 	s.Password = seal(state.SealedBackupPassword, []byte(f.Code))
+	s.Credentials = state.SealedKey{}
 	if f.From.Credentials.AccessKeyID != "" {
 		s.Credentials = seal(state.SealedBackupCredentials, credentials)
 	}

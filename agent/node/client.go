@@ -26,6 +26,7 @@ import (
 	"github.com/drover-io/drover/checks"
 	"github.com/drover-io/drover/csi"
 	"github.com/drover-io/drover/csi/manager"
+	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -82,6 +83,7 @@ type Client struct {
 	agent         Agent
 	peers         *peers.Peers
 	log           hclog.Logger
+	restic        restic.Finder
 	drivers       map[string]runtime.Driver
 	cpusets       *runtime.Cpusets // nil if the node cannot reserve cores
 	images        *images.Manager  // nil if no driver stores images

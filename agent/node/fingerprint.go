@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -87,7 +86,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	c.describePorts(node)
 	c.pool.Describe(ctx, node)
 	c.describeFencing(node)
-	describeRestic(node)
+	c.describeRestic(node)
 	describeCompatibility(node)
 	if problem := c.NamesProblem(); problem != "" {
 		node.Attributes[state.AttrNoNames] = problem
@@ -151,8 +150,12 @@ func (c *Client) current() *state.Node {
 	return c.node
 }
 
-func describeRestic(node *state.Node) {
-	if p, err := restic.Find(); err == nil { // the leader reports a node that needs it and lacks it
+func (c *Client) describeRestic(node *state.Node) {
+	if c.cfg.Simulated != nil { // a simulation has too many nodes to start a program for each
+		node.Attributes[state.AttrRestic] = "simulated"
+		return
+	}
+	if p, err := c.restic.Find(); err == nil { // the leader reports a node that needs it and lacks it
 		node.Attributes[state.AttrRestic] = p.Version
 	}
 }

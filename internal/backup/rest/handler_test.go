@@ -9,11 +9,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/testing/s3test"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 func idOf(content string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(content))) }
@@ -92,7 +92,7 @@ type failing struct {
 func (f failing) Size(context.Context, string) (int64, error) { return 0, f.err }
 
 func TestGivesUpWithTheCause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for cause, want := range map[error]int{store.ErrFull: 1, store.ErrThrottled: 5} {
 			h, ctx := New(t.Context(), Config{Store: failing{err: cause}})
 			attempts := 0
@@ -108,7 +108,7 @@ func TestGivesUpWithTheCause(t *testing.T) {
 }
 
 func TestUploadLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h, ctx := New(t.Context(), Config{Store: directory(t), Repository: "r", Mode: Append, Limit: NewLimit(1000)})
 		pack, start := strings.Repeat("p", 600_000), time.Now()
 		send(h, "POST", "/data/"+idOf(pack), pack)

@@ -112,7 +112,8 @@ func follow(progress Progress, summary *message) io.Writer {
 		if m.Type == "summary" {
 			*summary = m
 		}
-		if done := max(m.Done, m.Restored, m.Processed); progress != nil {
+		if progress != nil {
+			done := max(m.Done, m.Restored, m.Processed)
 			progress(done, max(done, m.Total))
 		}
 	}}

@@ -32,14 +32,15 @@ func TestOnlyVanishedFilesAreExcused(t *testing.T) {
 }
 
 func TestFindFollowsAnInstallation(t *testing.T) {
+	var finder Finder
 	for version, want := range map[string]error{"0.12.1": ErrNotInstalled, "0.14.0": nil, "1.0.0-dev": nil} {
 		dir := t.TempDir()
 		t.Setenv("PATH", dir)
-		_, err := Find()
+		_, err := finder.Find()
 		expect(t, err, ErrNotInstalled)
 
 		expect(t, os.WriteFile(dir+"/restic", []byte("#!/bin/sh\necho restic "+version+" compiled\n"), 0o700), nil)
-		_, err = Find()
+		_, err = finder.Find()
 		expect(t, err, want)
 	}
 }

@@ -29,15 +29,18 @@ type Program struct {
 	major, minor int
 }
 
-// found is the last result of Find.
-var found struct {
-	sync.Mutex
+// Find returns the restic in $PATH, or ErrNotInstalled.
+func Find() (Program, error) { return new(Finder).Find() }
+
+// Finder looks for restic repeatedly. The zero value is ready for concurrent use.
+type Finder struct {
+	mu      sync.Mutex
 	file    os.FileInfo
 	program Program
 }
 
-// Find returns the restic in $PATH, or ErrNotInstalled. It starts the program only if the file has changed.
-func Find() (Program, error) {
+// Find is like the function Find, but starts the program only if its file has changed.
+func (f *Finder) Find() (Program, error) {
 	path, err := exec.LookPath("restic")
 	if err != nil {
 		return Program{}, fmt.Errorf("%w; install the package restic", ErrNotInstalled)
@@ -47,20 +50,20 @@ func Find() (Program, error) {
 		return Program{}, fmt.Errorf("%w: %v", ErrNotInstalled, err)
 	}
 
-	found.Lock()
-	defer found.Unlock()
-	if found.program.Path != path || !os.SameFile(found.file, file) || !found.file.ModTime().Equal(file.ModTime()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.program.Path != path || !os.SameFile(f.file, file) || !f.file.ModTime().Equal(file.ModTime()) {
 		p, err := identify(path)
 		if err != nil {
 			return Program{}, fmt.Errorf("%w: run `%s version`: %v", ErrNotInstalled, path, err)
 		}
-		found.file, found.program = file, p
+		f.file, f.program = file, p
 	}
 
-	if !found.program.atLeast(14) {
-		return Program{}, fmt.Errorf("%w: %s is version %s; upgrade it", ErrNotInstalled, path, found.program.Version)
+	if !f.program.atLeast(14) {
+		return Program{}, fmt.Errorf("%w: %s is version %s; upgrade it", ErrNotInstalled, path, f.program.Version)
 	}
-	return found.program, nil
+	return f.program, nil
 }
 
 func identify(path string) (Program, error) {

@@ -95,7 +95,7 @@ func (f *fixture) stream(t *testing.T) {
 	saved, err := r.Backup(ctx, src)
 	expect(t, err, nil)
 	var got strings.Builder
-	if err := r.Dump(ctx, saved.Snapshot, "a.tar", &got); got.String() != "whole" {
+	if err := r.Dump(ctx, saved.Snapshot, "a.tar", &got); err != nil || got.String() != "whole" {
 		t.Errorf("Dump = %q, %v", &got, err)
 	}
 }

@@ -40,15 +40,17 @@ func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Member
 	m := &agent.Membership{Restore: f.from, RecoveryCode: f.code(), LostNodes: f.lostNodes}
 	info, err := os.Stat(f.from)
 	isFile := err == nil && !info.IsDir()
-	isLocation := !isFile && (err == nil || strings.Contains(f.from, "://") || strings.HasPrefix(f.from, "s3:"))
+	isLocation := !isFile && (err == nil || isURL(f.from))
 	needsLocation := f.lostNodes || !f.at.Time.IsZero()
 
 	switch {
 	case f.from == "" && cmd.Flags().Changed("recovery-code"):
 		return nil, errors.New("--recovery-code requires a snapshot: specify one with --restore")
+	case f.from != "" && !isFile && !isLocation:
+		return nil, fmt.Errorf("--restore: %w; name a snapshot file, a mounted backup directory or a bucket", err)
 	case !isLocation && !needsLocation:
 		return m, nil
-	case f.from == "" || isFile:
+	case !isLocation:
 		return nil, errors.New("--at and --lost-nodes require --restore with a backup location")
 	case m.RecoveryCode == "":
 		return nil, errors.New("--recovery-code is required: the backups are encrypted with it")
@@ -70,9 +72,11 @@ func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Member
 	return m, nil
 }
 
+func isURL(text string) bool { return strings.HasPrefix(text, "s3:") || strings.Contains(text, "://") }
+
 // locationConfig reads the same environment as `backup configure`.
 func locationConfig(a *cli.App, location string) (store.Config, error) {
-	if !strings.HasPrefix(location, "s3:") && !strings.Contains(location, "://") {
+	if !isURL(location) {
 		dir, err := filepath.Abs(location)
 		return store.Config{Location: dir}, err
 	}
