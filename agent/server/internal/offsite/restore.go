@@ -43,7 +43,7 @@ func (s *Service) RunRestores(ctx context.Context) error {
 	running := map[restoreTask]context.CancelFunc{}
 
 	for ctx.Err() == nil {
-		changed := s.cfg.Store.Watch(state.KeyAll())
+		changed := s.cfg.Store.Watch(state.KeyIndex()) // KeyAll misses restores, whose table has no topic
 		wanted := restoreTasks(s.cfg.Store.Snapshot())
 		for task, cancel := range running {
 			if !wanted[task] {
