@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,8 @@ import (
 const (
 	// gatewayPatience is how long the server may be unreachable. restic would retry for up to 15 minutes.
 	gatewayPatience = 15 * time.Second
+	// probeInterval and probeTimeout apply to watchGrant. A probe may share a saturated link with the transfer.
+	probeInterval, probeTimeout = 5 * time.Second, 30 * time.Second
 	// maxIdle is how long restic may neither read nor transfer anything of a live directory. It blocks forever on a
 	// file that a task has replaced with a named pipe.
 	maxIdle = 10 * time.Minute
@@ -68,8 +71,27 @@ func (t *transfer) run(ctx context.Context, temp string, work func(context.Conte
 			}
 		}
 	})
+	guard.Go(func() { t.watchGrant(ctx) })
 	err = work(ctx, &restic.Repository{URL: listener.URL, Password: t.access.Password, TempDir: temp})
 	return errs.First(context.Cause(ctx), err)
+}
+
+// watchGrant ends the run once the server no longer waits for it. One that loses power closes no connection, so restic
+// would keep the next leader's requests waiting until TCP gives up.
+func (t *transfer) watchGrant(ctx context.Context) {
+	// The server checks the grant, and then refuses this path without a request to the location.
+	probe := (&http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/"}}).WithContext(ctx)
+	silent := func() { t.cancel(fmt.Errorf("the leader has not responded for %s", probeTimeout)) }
+
+	for pause.For(ctx, probeInterval) == nil {
+		timeout := time.AfterFunc(probeTimeout, silent)
+		res, err := t.server.BackupGateway(t.access.Grant, probe)
+		timeout.Stop()
+		if err == nil {
+			_ = res.Body.Close() // only read
+		}
+		t.noteGateway(err)
+	}
 }
 
 func (t *transfer) advance(done, total int64) {
