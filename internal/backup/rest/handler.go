@@ -11,7 +11,6 @@ import (
 	"path"
 	"regexp"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -49,10 +48,9 @@ type Config struct {
 
 // Handler serves a repository for one operation. The paths of requests are relative to it, such as "/config".
 type Handler struct {
-	cfg      Config
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	uploaded atomic.Int64
+	cfg    Config
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 
 	mu       sync.Mutex
 	fatal    error              // why the handler has given up
@@ -67,9 +65,6 @@ func New(ctx context.Context, cfg Config) (*Handler, context.Context) {
 	h.ctx, h.cancel = context.WithCancelCause(ctx)
 	return h, h.ctx
 }
-
-// Uploaded returns the bytes that the handler has stored.
-func (h *Handler) Uploaded() int64 { return h.uploaded.Load() }
 
 // request is a request for an object or a listing.
 type request struct {

@@ -111,9 +111,9 @@ func TestUploadLimit(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		h, ctx := New(t.Context(), Config{Store: directory(t), Repository: "r", Mode: Append, Limit: NewLimit(1000)})
 		pack, start := strings.Repeat("p", 600_000), time.Now()
-		send(h, "POST", "/data/"+idOf(pack), pack)
-		if took := time.Since(start).Round(time.Second); took != 10*time.Minute || h.Uploaded() != 600_000 {
-			t.Errorf("uploaded %d bytes in %s: %v", h.Uploaded(), took, context.Cause(ctx))
+		status := send(h, "POST", "/data/"+idOf(pack), pack)
+		if took := time.Since(start).Round(time.Second); took != 10*time.Minute || status != http.StatusOK {
+			t.Errorf("status %d after %s: %v", status, took, context.Cause(ctx))
 		}
 	})
 }

@@ -117,23 +117,19 @@ func (h *Handler) put(r *request) error {
 	return err
 }
 
-func (h *Handler) create(r *request, body io.Reader) (err error) {
+func (h *Handler) create(r *request, body io.Reader) error {
 	if r.kind == "locks" && !h.addLock(r.name) {
 		return errForbidden
 	}
 
 	if r.ContentLength > maxBuffered {
-		err = h.cfg.Store.Put(r.Context(), r.name, body, r.ContentLength, r.id)
-	} else {
-		var data []byte
-		if data, err = io.ReadAll(body); err == nil {
-			err = store.Write(r.Context(), h.cfg.Store, r.name, data)
-		}
+		return h.cfg.Store.Put(r.Context(), r.name, body, r.ContentLength, r.id)
 	}
-	if err == nil {
-		h.uploaded.Add(r.ContentLength)
+	data, err := io.ReadAll(body)
+	if err != nil {
+		return err
 	}
-	return err
+	return store.Write(r.Context(), h.cfg.Store, r.name, data)
 }
 
 // upload withholds the end of a body that does not match its name, so the store never completes the object.
