@@ -5,14 +5,14 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 func TestTransferEndsWhenTheLeaderIsSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server, err := api.New(api.Config{Addr: "http://127.0.0.1:1",
 			Dial: func(context.Context, string, string) (net.Conn, error) {
 				conn, _ := net.Pipe()
