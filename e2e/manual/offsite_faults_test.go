@@ -18,6 +18,9 @@ import (
 // ledgerMB is enough data for several pack files.
 const ledgerMB = 40
 
+// pruneTimeout covers the scheduled backups that precede pruning.
+const pruneTimeout = 4 * time.Minute
+
 // backupFaults has three servers, and a worker with the volume ledger.
 type backupFaults struct {
 	*lab
@@ -92,12 +95,13 @@ func killPruning(l *lab, _ section) {
 
 	f.kill(leader, f.awaitRestic(leader, "prune", isLocked))
 	f.admin.sh("drover backup verify")
-	l.eventually("pruning", func() error {
+	_, err := waitfor.Poll(l.t.Context(), pruneTimeout, time.Second, func(context.Context) error {
 		if mb := f.bucket.size() >> 20; mb > ledgerMB*3/2 {
 			return fmt.Errorf("the bucket has %d MB", mb)
 		}
 		return nil
 	})
+	l.check(err)
 	f.admin.sh("drover backup verify && drover backup restore --volume ledger")
 	hasReport(f.admin, "ledger")
 	l.healthy(f.members...)
@@ -121,7 +125,7 @@ func (f backupFaults) leader() (found *machine) {
 // awaitRestic returns the PID of a machine's `restic VERB` once it has reached a point.
 func (f backupFaults) awaitRestic(m *machine, verb string, reached func(pid int) bool) (pid int) {
 	f.t.Helper()
-	_, err := waitfor.Poll(f.t.Context(), waitTimeout, 200*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(f.t.Context(), pruneTimeout, 200*time.Millisecond, func(ctx context.Context) error {
 		for _, p := range testbed.Named(m.Processes(), "restic") {
 			if !slices.Contains(p.Args, verb) {
 				continue
@@ -153,4 +157,26 @@ func (f backupFaults) kill(m *machine, restic int) {
 	m.powerOn()
 	m.sh("systemctl start drover")
 	f.admin.shows("drover node status "+m.Name+" -t '{{.Status}}'", "ready")
+}
+
+// restoreDamagedImage loses the only node with an image while the image's backup is damaged, and then repairs that.
+func restoreDamagedImage(l *lab, _ section) {
+	b := startBucket(l, "")
+	m := b.bootAll("n1", "n2", "n3")
+	l.formWith(m)
+	admin := m[0]
+	saveImage(admin)
+	admin.sh("drover image import app.tar --node n3 --copies 1")
+	admin.follow(readSection(l.t, backupSetUp)...)
+
+	b.sh(`pack=$(ls -S objects/bucket/prod/cluster/data/*/* | sed -n 1p) && cp $pack intact &&
+		printf damage | dd of=$pack bs=1 seek=1000000 conv=notrunc`)
+	destroy(m[2:])
+	admin.sh("drover deploy --detach --name app app:1")
+	l.t.Log(admin.shows("! drover health", "cannot restore an imported image"))
+	admin.shows("drover ps app -t '{{.ClientStatus}}'", "pending")
+
+	b.sh("cp intact $pack")
+	admin.shows("drover alloc logs app", "listens on")
+	admin.shows("! { drover health || true; } | grep 'imported image'", "")
 }

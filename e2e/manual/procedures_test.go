@@ -25,6 +25,7 @@ func procedures() []procedure {
 		{"restore-in-foreground", restoreInForeground, nil},
 		{"backup-cluster", loseAllMachines, []string{backupCluster}},
 		{"backup-volume", backUpVolume, []string{backupSetUp, backupVolume, backupFile}},
+		{"backup-image", restoreDamagedImage, nil},
 		{"backup-kill-transfers", killTransfers, nil},
 		{"backup-kill-pruning", killPruning, nil},
 		{"up-and-join", restartInForeground, []string{inForeground}},
