@@ -99,3 +99,19 @@ func errSeveralNodes(snap *state.Snapshot, found []state.BackupVolume) error {
 	return api.NewError(api.CodeConflict, "choose one with --node", "volume %s had separate data on %.500s",
 		found[0].Name, strings.Join(nodes, ", "))
 }
+
+// followRestores attributes the backups of a named volume to the node on which its data was restored.
+func followRestores(snap *state.Snapshot, saved map[source]history) {
+	for _, r := range snap.VolumeRestores() {
+		from := sourceOf(namespaceOf(r.From), r.Key, api.VolumeTypeNamed, r.Origin)
+		h, found := saved[from]
+		if !found || !r.Complete || r.Origin == r.NodeID {
+			continue
+		}
+
+		to := from
+		to.nodeID = r.NodeID
+		saved[to] = cmp.Or(saved[to], h)
+		delete(saved, from)
+	}
+}

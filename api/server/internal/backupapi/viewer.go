@@ -130,6 +130,7 @@ func histories(backups []*state.Backup) map[source]history {
 // volumes returns the status of the existing volumes, and of those that exist only in backups.
 func (w Viewer) volumes(snap *state.Snapshot, existing []Volume) []api.BackupVolumeStatus {
 	saved := histories(snap.Backups())
+	followRestores(snap, saved)
 
 	out := []api.BackupVolumeStatus{}
 	for _, v := range existing {
