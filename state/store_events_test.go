@@ -121,6 +121,10 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"alerts":             "the webhook receives them",
 		"alert-receivers":    "secret",
 		"log-settings":       "secret",
+		"backup-settings":    "secret",
+		"backups":            "restricted by ACLs",
+		"volume-restores":    "same",
+		"awaited-nodes":      "bookkeeping",
 		"quotas":             "their usage changes with every allocation",
 		"certificates":       "they hold keys; the overview reports failures"}
 	for _, table := range tables() {
