@@ -48,6 +48,7 @@ const NamespacesPage = page(async () => (await import("./pages/namespaces")).Nam
 const NamespacePage = page(async () => (await import("./pages/namespaces")).NamespacePage);
 const TokensPage = page(async () => (await import("./pages/tokens")).TokensPage);
 const AlertsPage = page(async () => (await import("./pages/alerts")).AlertsPage);
+const BackupsPage = page(async () => (await import("./pages/backups")).BackupsPage);
 const AuditPage = page(async () => (await import("./pages/audit")).AuditPage);
 const NodePage = page(async () => (await import("./pages/node")).NodePage);
 
@@ -59,6 +60,7 @@ export const routes: Route[] = [
   { path: "variables", title: "Variables", page: VariablesPage, icon: "variables", group: "Data", key: "a" },
   { path: "volumes", title: "Volumes", page: VolumesPage, icon: "volumes", group: "Data", key: "d" },
   { path: "images", title: "Images", page: ImagesPage, icon: "images", group: "Data", capability: "image:read" },
+  { path: "backups", title: "Backups", page: BackupsPage, icon: "backups", group: "Data" },
   { path: "clients", title: "Nodes", page: NodesPage, icon: "nodes", group: "Cluster", key: "n", tab: true },
   { path: "servers", title: "Servers", page: ServersPage, icon: "servers", group: "Cluster", key: "s" },
   { path: "events", title: "Events", page: EventsPage, icon: "events", group: "Cluster", key: "e", tab: true },

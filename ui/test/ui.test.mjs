@@ -1,4 +1,4 @@
-// Browser tests of the UI against real agents. The files share one cluster (open.mjs and deploy.mjs have their own)
+// Browser tests of the UI against real agents. The files share one cluster (a few start their own)
 // and run in this order. journey.mjs runs separately, next to a real machine.
 import "./allpages.mjs";
 import "./overview.mjs";
@@ -28,4 +28,5 @@ import "./details.mjs";
 import "./deploy.mjs";
 import "./open.mjs";
 import "./volumes.mjs";
+import "./backups.mjs";
 import "./outage.mjs";

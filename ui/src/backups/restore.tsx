@@ -1,0 +1,133 @@
+// Starts, shows and cancels restores of volumes.
+import { query, request, write } from "../api";
+import { Panel } from "../components/common";
+import { Action } from "../components/dialog";
+import { type State, Status } from "../components/icons";
+import type { Column } from "../components/table";
+import { capitalize, formatBytes, formatDate } from "../format";
+import { DialogForm, flags, SelectField, TextField, useForm } from "../manage/form";
+import { actionColumn } from "../manage/list";
+import type { Backup, BackupRestore, BackupVolume, BackupVolumeStatus } from "../types";
+import { Rows, VolumeName } from "./rows";
+
+type Volume = { Name: string; Namespace: string };
+
+const restorePath = (v: Volume) =>
+  query(`v1/backups/restore/${encodeURIComponent(v.Name)}`, { namespace: v.Namespace });
+const command = (v: Volume) =>
+  `drover backup restore${flags({ namespace: v.Namespace !== "default" && v.Namespace, volume: v.Name })}`;
+
+export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; backups: Backup[] }) {
+  const isSaved = (s: BackupVolume) => s.Key === volume.Key && s.Namespace === volume.Namespace && Boolean(s.Snapshot);
+  const choices = backups.flatMap((b) => {
+    const saved = b.Volumes?.find(isSaved);
+    return saved ? [{ id: b.ID, at: b.Time, label: formatDate(saved.Time ?? b.Time) }] : [];
+  });
+  const deleted = volume.Coverage === "deleted";
+  const { values: v, bind } = useForm({
+    backup: choices[0]?.id ?? "",
+    target: deleted ? "same" : "copy",
+    name: `${volume.Name}-copy`,
+  });
+
+  const chosen = choices.find((c) => c.id === v.backup);
+  const as = v.target === "copy" ? v.name.trim() : undefined;
+  const node = volume.Type === "named" ? volume.Node : undefined;
+  const run = async () => {
+    // A JavaScript number rounds nanoseconds, possibly to before the backup.
+    await write(restorePath(volume), { As: as, At: chosen!.at + 1e6, Node: node });
+  };
+
+  return (
+    <DialogForm
+      submit="Restore"
+      command={command(volume) + flags({ as, at: v.backup, node })}
+      ready={Boolean(chosen) && as !== ""}
+      run={run}
+    >
+      <SelectField label="Data of" options={choices.map((c) => [c.id, c.label])} {...bind("backup")} />
+      <SelectField
+        label="Restore into"
+        options={[
+          ["copy", "a new volume"],
+          ["same", volume.Name],
+        ]}
+        hint={v.target === "same" && !deleted ? "Stop its jobs first. Its current contents are kept on its node." : ""}
+        {...bind("target")}
+      />
+      {v.target === "copy" && <TextField label="Name of the new volume" {...bind("name")} />}
+    </DialogForm>
+  );
+}
+
+function progress(r: BackupRestore): [State, string] {
+  const active = r.Error ? "failed" : "pending";
+  const known: Record<string, [State, string]> = {
+    waiting: ["blocked", "waiting for its old nodes"],
+    pending: [active, "waiting for a node with space"],
+    running: [active, `${formatBytes(r.Copied)} of ${formatBytes(r.Bytes)}`],
+    complete: ["complete", "restored"],
+  };
+  return known[r.Status] ?? ["unknown", r.Status];
+}
+
+const columns: Column<BackupRestore>[] = [
+  {
+    title: "Volume",
+    cell: (r) => (
+      <>
+        <VolumeName volume={r} />
+        <small>
+          from {r.Source} in {r.Backup}
+          {r.Node && `, on ${r.Node}`}
+        </small>
+      </>
+    ),
+  },
+  {
+    title: "Status",
+    cell: (r) => (
+      <>
+        <Status state={progress(r)[0]}>{progress(r)[1]}</Status>
+        {r.Error && <small class="failed">{capitalize(r.Error)}</small>}
+        {r.Previous && <small>Previous contents: {r.Previous}</small>}
+      </>
+    ),
+  },
+  actionColumn("112px", (r) =>
+    r.Status === "complete" || r.Status === "canceled" ? null : (
+      <Action
+        label="Cancel"
+        confirmLabel="Cancel the restore"
+        title={`Cancel the restore of ${r.Name}?`}
+        capability="volume:write"
+        namespace={r.Namespace}
+        command={`${command(r)} --cancel`}
+        run={() => request(restorePath(r), { method: "DELETE" })}
+      >
+        The volume keeps its current contents. If it has none, its jobs keep waiting.
+      </Action>
+    ),
+  ),
+];
+
+export function RestoresPanel({ restores }: { restores: BackupRestore[] }) {
+  return (
+    <Panel title="Restores">
+      <Rows columns={columns} rows={restores} id={(r) => r.ID} />
+      {restores.some((r) => r.Status === "waiting") && (
+        <div class="buttons footer">
+          <Action
+            label="Remove the old nodes"
+            title="Are the old nodes lost?"
+            capability="acl:write"
+            command="drover backup restore --lost-nodes"
+            run={() => write("v1/backups/lost-nodes")}
+          >
+            The machines that have not returned can never rejoin, and their volumes are restored from the backup.
+          </Action>
+        </div>
+      )}
+    </Panel>
+  );
+}
