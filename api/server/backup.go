@@ -16,7 +16,7 @@ import (
 // Backups takes off-site backups on the leader. Errors that the caller should see are of type *api.Error. The handlers
 // derive the list of backups and the status of each volume from the state, and write the audit log.
 type Backups interface {
-	// Configure tests the location and stores the settings, which are complete and, apart from the location, valid.
+	// Configure tests the location and stores the settings, which are complete and valid.
 	// credentials is nil for a directory, or to keep the stored ones. It fails unless the stored settings still have
 	// that location and CA certificate in the latter case.
 	Configure(ctx context.Context, settings api.BackupSettings, credentials *api.BackupCredentials) error
@@ -115,13 +115,11 @@ func configureBackups(c *call, req *api.BackupSettingsRequest) (*api.BackupStatu
 		return nil, err
 	}
 
-	// A location that was rejected may contain a password, so it is not recorded.
-	if err := c.s.b.Backups.Configure(c.ctx, settings, req.Credentials); err != nil {
-		c.audit("the backup settings", err)
+	err = c.s.b.Backups.Configure(c.ctx, settings, req.Credentials)
+	c.audit("backups at "+settings.Location, err)
+	if err != nil {
 		return nil, err
 	}
-
-	c.audit("backups at "+settings.Location, nil)
 	return readBackupStatus(c, c.s.b.State.Snapshot())
 }
 

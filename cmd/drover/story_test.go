@@ -19,7 +19,9 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/testing/alertsink"
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/story"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the expected output with the current output")
@@ -32,7 +34,7 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output with the c
 //
 // In a command line, @name expands to the ID of the node, token or newest allocation with that name, $TMP to a
 // temporary directory, $NOMAD to the URL of a fakeNomad, and $WEBHOOK to that of a receiver of alerts. The cluster is
-// secure unless the first line ends in "Open cluster."
+// secure unless the first line ends in "Open cluster." If it ends in "Runs restic.", sizes and widths are ignored.
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -42,10 +44,20 @@ func TestStories(t *testing.T) {
 				t.Fatal(err)
 			}
 			start := newStoryCluster
-			if heading, _, _ := strings.Cut(string(text), "\n"); strings.HasSuffix(heading, "Open cluster.") {
+			heading, _, _ := strings.Cut(string(text), "\n")
+			if strings.HasSuffix(heading, "Open cluster.") {
 				start = newOpenStoryCluster
 			}
+			runsRestic := strings.HasSuffix(heading, "Runs restic.")
+			if runsRestic {
+				tier.Slow(t, "runs restic")
+				need.Program(t, "restic")
+			}
+
 			got := start(t).ready().runStory(string(text))
+			if runsRestic {
+				got = story.NormalizePortable(got)
+			}
 			if *rewrite {
 				if err := os.WriteFile(path, []byte(got), 0o600); err != nil {
 					t.Fatal(err)

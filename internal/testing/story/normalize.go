@@ -65,6 +65,10 @@ func hostRules() []rule {
 		{`\blinux/(amd64|arm64)\b`, "linux/ARCH"},
 		{`\bsha256:[0-9a-f]{12,64}`, "sha256:DIGEST"}, // digests of freshly built images
 		{`\b(2\d{4}|3[01]\d{3})\b`, "PORT_"},          // dynamic ports
+		// The ID, duration and progress of a backup.
+		{`\bxxxxxxxx-\d{6}\b`, "xxxxxxxx-xxxxxx"},
+		{`(?m)^(Backup .* in )\w+\.$`, "${1}1s."},
+		{`(?m)^Progress(:| +=) .*\n`, ""},
 		// The URLs of published ports depend on the placement.
 		{`(?m)^URL(:|s +=) https?://(IP)?[\d.]+:.*\n`, ""},
 		// Column widths depend on addresses and versions.

@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/state"
 )
 
@@ -23,14 +24,21 @@ func settingsOf(s state.BackupSettings) api.BackupSettings {
 		Retention: s.Retention, UploadLimit: s.UploadLimit}
 }
 
-// Merge returns the settings that result from a request. It does not parse the location.
+// Merge returns the settings that result from a request.
 func Merge(old state.BackupSettings, req *api.BackupSettingsRequest) (api.BackupSettings, error) {
 	s := settingsOf(old)
 	if old.Retention == (state.BackupRetention{}) {
 		s.Every, s.Retention = time.Hour, state.BackupRetention{Hourly: 24, Daily: 14, Monthly: 6}
 	}
-	if req.Location != "" && strings.TrimRight(req.Location, "/") != old.Location {
-		s.Location, s.Region, s.CACert = req.Location, "", ""
+
+	if req.Location != "" {
+		location, err := store.Parse(req.Location)
+		if err != nil {
+			return s, invalid("", "%s", err)
+		}
+		if location.String() != old.Location {
+			s.Location, s.Region, s.CACert = location.String(), "", ""
+		}
 	}
 
 	set(&s.Region, req.Region)

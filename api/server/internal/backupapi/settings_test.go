@@ -12,7 +12,7 @@ import (
 type request = api.BackupSettingsRequest
 
 func stored() state.BackupSettings {
-	return state.BackupSettings{Location: "s3:https://s3.test/a", Region: "eu", Every: 2 * time.Hour,
+	return state.BackupSettings{Location: "s3:https://s3.test/bucket", Region: "eu", Every: 2 * time.Hour,
 		Retention: state.BackupRetention{Daily: 7}}
 }
 
@@ -24,7 +24,7 @@ func TestMerge(t *testing.T) {
 	}{
 		"defaults": {req: request{Location: "/mnt"}, want: api.BackupSettings{Location: "/mnt", Every: time.Hour,
 			Retention: state.BackupRetention{Hourly: 24, Daily: 14, Monthly: 6}}},
-		"one field": {stored(), request{Location: stored().Location + "/", Every: new(time.Duration(0))},
+		"one field": {stored(), request{Location: "s3:S3.test/bucket/", Every: new(time.Duration(0))},
 			api.BackupSettings{Location: stored().Location, Region: "eu", Retention: stored().Retention}},
 		"new location": {stored(), request{Location: "/mnt"},
 			api.BackupSettings{Location: "/mnt", Every: 2 * time.Hour, Retention: stored().Retention}},
@@ -37,7 +37,7 @@ func TestMerge(t *testing.T) {
 
 func TestMergeRejects(t *testing.T) {
 	for want, req := range map[string]request{
-		"credentials are required": {Location: "s3:https://other.test/a"},
+		"credentials are required": {Location: "s3:https://other.test/bucket"},
 		"need both":                {Credentials: &api.BackupCredentials{AccessKeyID: "a"}},
 		"line break":               {Credentials: &api.BackupCredentials{AccessKeyID: "a", SecretAccessKey: "b\r"}},
 		"a directory has no":       {Location: "/mnt", Region: new("eu")},
