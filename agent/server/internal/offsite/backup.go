@@ -113,7 +113,7 @@ func (s *Service) saveVolumes(ctx context.Context, l *location, snap *state.Snap
 func (s *Service) saveNode(ctx context.Context, l *location, queue []unit,
 	previous history) (all []state.BackupVolume, _ error) {
 	for _, u := range queue {
-		saved, err := s.saveUnit(ctx, l, u, previous)
+		saved, err := s.followUnit(ctx, l, u, previous)
 
 		// A node has a named volume only once a container has started with it.
 		first := u[0].entry
@@ -134,7 +134,8 @@ func (s *Service) saveNode(ctx context.Context, l *location, queue []unit,
 }
 
 // saveUnit saves all volumes of a unit, or fails.
-func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous history) ([]state.BackupVolume, error) {
+func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous history,
+	report func(api.NodeBackupProgress)) ([]state.BackupVolume, error) {
 	snap := s.cfg.Store.Snapshot()
 	if err := u.check(snap); err != nil {
 		return nil, err
@@ -151,7 +152,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 		repositories = append(repositories, v.entry.Repository)
 	}
 
-	node, started, report := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano(), s.countBytes(u)
+	node, started := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano()
 	var results []api.SavedVolume
 	err := s.withGrants(ctx, l, node.ID, rest.Append, repositories,
 		func(ctx context.Context, access []api.BackupAccess) (err error) {

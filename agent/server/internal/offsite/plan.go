@@ -14,7 +14,8 @@ import (
 type source struct {
 	entry   state.BackupVolume // without Repository and the fields of a snapshot
 	request api.VolumeDataRequest
-	unborn  bool // it has never had data, unless an earlier backup says otherwise
+	created uint64 // CreateIndex of its row, if it has one
+	unborn  bool   // it has never had data, unless an earlier backup says otherwise
 }
 
 // unit lists volumes of one node that are saved at one instant, or not at all.
@@ -69,7 +70,7 @@ func newSource(o *state.VolumeOwner, kind, nodeID string) source {
 
 func rowSource(snap *state.Snapshot, v *state.Volume) source {
 	s := newSource(snap.VolumeOwner(v.Key()), v.Type(), v.NodeID)
-	s.entry.CapacityMB = v.RequestedMB()
+	s.created, s.entry.CapacityMB = v.CreateIndex, v.RequestedMB()
 	if v.Pool == nil {
 		s.request.Dir, s.unborn = v.Dir, v.NodeID == ""
 		return s
