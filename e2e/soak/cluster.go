@@ -141,6 +141,13 @@ func (c *cluster) Reinstall(ctx context.Context, node int) error {
 	return c.bed.Nodes[node].Reinstall(false, i.Server, "--token", i.Token)
 }
 
+func (c *cluster) BackupLocation() string { return filepath.Join(c.bed.Dir, "backups") }
+
+func (c *cluster) Restore(node int, backupID, recoveryCode string) error {
+	return c.bed.Nodes[node].ReinstallWith(false, "up", "--restore", c.BackupLocation(), "--at", backupID,
+		"--recovery-code", recoveryCode, "--lost-nodes")
+}
+
 func (c *cluster) Cut(a, b int, cut bool) error {
 	x, y := c.bed.Nodes[a], c.bed.Nodes[b]
 	return errors.Join(dropTo(x, y.IP, cut), dropTo(y, x.IP, cut))

@@ -113,6 +113,9 @@ func runRounds(ctx context.Context, dir string, o options) error {
 		if c.csi, err = testbed.NewCSIPlugin(dir); err != nil {
 			return err
 		}
+		if err := os.Mkdir(c.BackupLocation(), 0o700); err != nil {
+			return err
+		}
 
 		if err := soak.Run(ctx, c, o.Options); err != nil {
 			selection := fmt.Sprint("ROUNDS=", o.Rounds)

@@ -27,8 +27,8 @@ func (n *Node) dataDir() string { return filepath.Join(n.Dir, "data") }
 
 // command returns the subcommand that starts the agent. A machine without keys, new or wiped, joins its cluster.
 func (n *Node) command() []string {
-	if n.join != nil {
-		return append([]string{"join"}, n.join...)
+	if n.firstCommand != nil {
+		return n.firstCommand
 	}
 	if n.roleInConfig() {
 		return []string{"agent"}

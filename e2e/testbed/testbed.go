@@ -88,7 +88,7 @@ type Node struct {
 	basePort      int // API port; RPC and gossip use the next two
 	agentPID      int // PID of the agent on the machine; 0 when none was started
 	containerdPID int
-	join          []string // arguments of `drover join`, during Reinstall
+	firstCommand  []string // starts the agent during ReinstallWith
 }
 
 // New boots the machines and starts their agents. Use WaitReady to wait until the nodes are ready.

@@ -119,6 +119,10 @@ type Kernel interface {
 	PodPackets() (encrypted, plaintext int, err error)
 	// Usage returns a node's resource counts by name, such as "goroutines".
 	Usage(ctx context.Context, node int) (map[string]int, error)
+	// BackupLocation returns a location for off-site backups that no fault affects.
+	BackupLocation() string
+	// Restore boots a powered-off machine with an empty disk, and runs `drover up --restore --lost-nodes` on it.
+	Restore(node int, backupID, recoveryCode string) error
 }
 
 // ErrNotRunning is returned by Kernel.KillDaemon.

@@ -76,6 +76,10 @@ func (m *model) converge(ctx context.Context) error {
 			j.markConverged(specOf(stored))
 		}
 	}
+
+	if err := m.backupsRecover(ctx); err != nil {
+		return fmt.Errorf("I40: %w", err)
+	}
 	return nil
 }
 

@@ -13,6 +13,8 @@
 //	I5  no deployment, drain, stop, volume move or key rotation is in progress
 //	I6  `drover health` exits with 0 exactly when I1 to I5 hold
 //	I7  no links, mounts, cgroups, directories, goroutines or file descriptors have leaked
+//	I40 only a fault makes a backup fail or partial; none is damaged, and the next one is complete
+//	I41 at the end, new machines restore from the last complete backup all that was acknowledged before it began
 //	I11 the desired number of servers are voters, and no removed machine is listed anywhere
 //	I12 login tokens work until they are revoked, and keep the expiry that was last acknowledged
 //	I25 the workload identities of running tasks work, also those that expire, and those of stopped ones do not
@@ -54,8 +56,6 @@
 //	monitors.go    an invariant that holds at all times
 //
 // [RunScenarios] runs many jobs of package jobgen with their edits, and without faults (`make soak-jobs`). Its oracle
-// derives what to expect from the generator's description of a job, never from the parsed or stored job:
-//
-//	oracle.go          a rule that holds once an edit has finished; those about traffic are in oracle_network.go
-//	oracle_updates.go  a rule that holds during an edit
+// derives what to expect from the generator's description of a job, never from the parsed or stored job. The rules
+// for a finished edit are in oracle.go and oracle_network.go, and those that hold during one in oracle_updates.go.
 package soak

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -277,6 +276,7 @@ func (m *model) checkVolumeLocation(v *api.VolumeView) error {
 // healthIsOK checks one direction of I6. See detectOutage for the other.
 func healthIsOK(ctx context.Context, m *model, _ *view) error {
 	problems, err := m.cluster.Health(ctx, m.nextNode())
+	problems = slices.DeleteFunc(problems, m.backups.explains) // until backupsRecover
 	if err == nil && len(problems) > 0 {
 		err = fmt.Errorf("health reports: %s", describeProblems(problems...))
 	}
@@ -289,19 +289,22 @@ func recordsAreDurable(ctx context.Context, m *model, v *view) error {
 	acknowledged := slices.Clone(m.records)
 	m.mu.Unlock()
 	for _, p := range v.processesOf(m.job("db")) {
-		body, err := p.request(ctx, http.MethodGet, "/records")
+		stored, err := storedEntries(ctx, p)
 		if err != nil {
 			return err
 		}
-		stored := slices.Sorted(strings.FieldsSeq(string(body)))
-		lost := slices.DeleteFunc(slices.Clone(acknowledged), func(record string) bool {
-			_, found := slices.BinarySearch(stored, record)
-			return found
-		})
-		if len(lost) > 0 {
-			return fmt.Errorf("%s is missing %d of %d acknowledged records, from %s to %s", m.describe(p), len(lost),
-				len(acknowledged), lost[0], lost[len(lost)-1])
+		if err := m.hasRecords(p, acknowledged, stored); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func (m *model) hasRecords(p Process, acknowledged []entry, stored map[string]bool) error {
+	lost := slices.DeleteFunc(slices.Clone(acknowledged), func(e entry) bool { return stored[e.name] })
+	if len(lost) > 0 {
+		return fmt.Errorf("%s is missing %d of %d acknowledged records, from %s to %s", m.describe(p), len(lost),
+			len(acknowledged), lost[0].name, lost[len(lost)-1].name)
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func singleWriter(ctx context.Context, m *model) error {
 		record := strconv.FormatInt(time.Since(m.startTime).Milliseconds(), 10) + "ms"
 		if _, err := p.request(ctx, http.MethodPut, "/records/"+record); err == nil {
 			m.mu.Lock()
-			m.records = append(m.records, record)
+			m.records = append(m.records, entry{name: record, acked: time.Now()})
 			m.mu.Unlock()
 		}
 	}

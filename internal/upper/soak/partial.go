@@ -121,6 +121,9 @@ func (m *model) runPartialFault(ctx context.Context, f PartialFault) error {
 	m.printDuringOutage(ctx)
 	m.disrupt(n)
 	m.counts.partialFaults++
+	if err := m.startBackup(ctx, nil); err != nil {
+		return err
+	}
 	heal, err := partialKinds()[i].inject(ctx, m, n, r)
 	if err != nil {
 		return fmt.Errorf("inject %s: %w", f.Kind, err)

@@ -209,12 +209,12 @@ func (m *model) healthNames(ctx context.Context, faulty *node) error {
 	return errors.Join(errs...)
 }
 
-// namesNode reports whether a problem of the machines names a node. It is not enough that a job fails there.
+// namesNode reports whether a problem of the machines names a node. A failed job or backup is not enough.
 func namesNode(problems []state.Problem, name string) bool {
 	word := regexp.MustCompile(`\b` + regexp.QuoteMeta(name) + `\b`)
 	return slices.ContainsFunc(problems, func(p state.Problem) bool {
 		return slices.Contains([]string{"node", "server", "cluster"}, p.Subject.Type) &&
-			word.MatchString(describeProblems(p))
+			!concernsBackups(p) && word.MatchString(describeProblems(p))
 	})
 }
 

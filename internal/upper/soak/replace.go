@@ -23,6 +23,7 @@ func (m *model) replaceMachine(ctx context.Context, r *rand.Rand) error {
 	dead := r.IntN(2) == 0
 	m.log("node remove %s (dead: %t)", n.name, dead)
 	m.disrupt(n)
+	m.backups.disturbed = true
 	if dead {
 		m.change(n, func() { n.off, n.removed = true, true })
 		err = m.cluster.PowerOff(n.index)

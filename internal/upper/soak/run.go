@@ -52,6 +52,7 @@ type model struct {
 	autoscaled  *job
 	trials      [generatedJobs]*trial
 	load        load
+	backups     backups
 	counter     int
 	baseline    map[string]int         // see usageWithinLimit
 	orphaned    map[Resource]time.Time // when nothingLeaked first found each resource without its allocation
@@ -69,8 +70,8 @@ type model struct {
 
 	mu       sync.Mutex
 	nodes    []*node
-	lastNode int      // see nextNode
-	records  []string // records that db has acknowledged
+	lastNode int     // see nextNode
+	records  []entry // records that db has acknowledged
 	history  []string
 }
 
@@ -99,6 +100,9 @@ func (m *model) runAll(ctx context.Context) error {
 	if err := m.setUp(ctx); err != nil {
 		return err
 	}
+	if err := m.enableBackups(ctx); err != nil {
+		return err
+	}
 
 	planner := newPlanner(m.Options)
 	for i := range max(m.Rounds, len(m.PartialFaults)) {
@@ -114,6 +118,15 @@ func (m *model) runAll(ctx context.Context) error {
 			}
 		}
 	}
+	return m.finish(ctx)
+}
+
+// finish checks the invariants of the end of a run, and logs the summary.
+func (m *model) finish(ctx context.Context) error {
+	backup, err := m.finishBackups(ctx)
+	if err != nil {
+		return fmt.Errorf("I40: %w", err)
+	}
 	if err := m.alertsAreResolved(ctx); err != nil {
 		return err
 	}
@@ -124,6 +137,13 @@ func (m *model) runAll(ctx context.Context) error {
 		fired, _ := m.Webhook.alerts()
 		m.log("SUMMARY %d alerts fired, and none is open; %d rounds without faults or broken jobs raised none",
 			len(fired), m.counts.quietRounds)
+	}
+
+	if backup == nil {
+		return nil
+	}
+	if err := m.backupRestores(ctx, backup); err != nil {
+		return fmt.Errorf("I41: restore backup %s: %w", backup.ID, err)
 	}
 	return nil
 }
@@ -226,6 +246,7 @@ func grantFlags(ctx context.Context, c *api.Client) error {
 // beginRound resets what the last round or partial fault has allowed.
 func (m *model) beginRound(faulty bool) {
 	m.roundStart, m.faulty, m.breaksJob = time.Now(), faulty, false
+	m.backups.disturbed = faulty
 	for _, n := range m.nodes {
 		n.disrupted = false
 	}
@@ -310,6 +331,10 @@ func (m *model) withMonitors(ctx context.Context, f func(context.Context) error)
 
 // runPlan runs the operations and the faults of a plan concurrently. It returns when all faults are healed.
 func (m *model) runPlan(ctx context.Context, p plan) error {
+	if err := m.startBackup(ctx, p.faults); err != nil {
+		return err
+	}
+
 	m.sleeper.begin(m.Seed, m.round)
 	defer m.sleeper.end()
 	g, ctx := errgroup.WithContext(ctx)
