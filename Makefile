@@ -164,7 +164,7 @@ bench: deps-postgres bench-binary $(BIN)/hello ## benchmark one agent, the pod n
 	  $(BIN)/bench ingress $(INGRESS) || missed=1; $(BIN)/bench scaling $(SCALING) || missed=1; \
 	  $(BIN)/bench storage $(STORAGE) || missed=1; exit $$missed
 
-bench-storage: deps-postgres bench-binary ## measure PostgreSQL on a pool volume: throughput, a move and a failover (STORAGE="--only move --runs 1")
+bench-storage: deps-postgres bench-binary ## measure pool volumes: PostgreSQL, a move, a failover, and a backup beside plain restic (STORAGE="--only backup --runs 1")
 	@$(BIN)/bench storage $(STORAGE)
 
 bench-scaling: deps bench-binary $(BIN)/hello ## measure a load step, waking from zero and usage collection (SCALING="--only wake --runs 1")

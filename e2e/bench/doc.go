@@ -4,7 +4,7 @@
 //	network   the pod network, compared with direct connections
 //	ingress   the reverse proxy, compared with nginx
 //	scaling   the response to a load step, waking from zero, and the cost of collecting usage
-//	storage   PostgreSQL on pool volumes: throughput, a move and a failover
+//	storage   PostgreSQL on pool volumes: throughput, a move and a failover; backups, compared with plain restic
 //	services  the cost of simulated nodes that watch the services
 //	failover  the time until the work of a dead node runs elsewhere
 //	sched     the scheduler alone, in this process: CPU time per placement

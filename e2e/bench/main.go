@@ -44,8 +44,8 @@ func subcommands() []subcommand {
 			"scaling", "the autoscaler's response to a load step, waking from zero, and the cost of collecting usage",
 			"--only wake --runs 1", true, scalingFlags,
 		}, {
-			"storage", "PostgreSQL's throughput on a pool volume, its downtime during a move, and the time to fail " +
-				"over",
+			"storage", "PostgreSQL's throughput on a pool volume, its downtime during a move, the time to fail " +
+				"over, and a backup and restore of 1 GB, compared with plain restic",
 			"--only move --runs 1", true, storageFlags,
 		}, {
 			"failover", "the time from a node's loss of power until its allocation runs on another node",

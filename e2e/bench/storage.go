@@ -27,37 +27,50 @@ type storageBench struct {
 
 func storageFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
-	only := f.String("only", "", "take only this measurement: throughput, move or failover")
+	only := f.String("only", "", "take only this measurement: throughput, move, failover or backup")
 	seconds := f.Int("seconds", 5, "duration of one run of pgbench")
 	return func(ctx context.Context) (err error) {
 		s := &storageBench{bench: b, seconds: *seconds}
-		type part struct {
-			name    string
-			measure func(context.Context) error
-		}
-		parts := []part{{"throughput", s.measureThroughput}, {"move", s.measureMove}, {"failover", s.measureFailover}}
-		if parts, err = testbed.SelectByName("measurement", parts, func(p part) string { return p.name },
+		names := []string{"throughput", "move", "failover", "backup"}
+		if names, err = testbed.SelectByName("measurement", names, func(name string) string { return name },
 			strings.Fields(*only)); err != nil {
 			return err
 		}
 		if s.seconds < 1 {
 			return errors.New("--seconds must be at least 1")
 		}
-		o := testbed.Options{Dir: b.dir, Drover: b.drover, Servers: 3,
-			Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(4096)}
-		return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
-			s.bed = bed
-			if err := s.prepare(ctx); err != nil {
-				return err
-			}
-			for _, p := range parts {
-				if err := p.measure(ctx); err != nil {
-					return fmt.Errorf("%s: %w", p.name, err)
-				}
-			}
-			return nil
-		})
+
+		if err := s.measureDatabases(ctx, names); err != nil || !slices.Contains(names, "backup") {
+			return err
+		}
+		return b.measureBackups(ctx)
 	}
+}
+
+// measureDatabases takes those of the named measurements that use PostgreSQL.
+func (s *storageBench) measureDatabases(ctx context.Context, names []string) error {
+	parts := map[string]func(context.Context) error{
+		"throughput": s.measureThroughput, "move": s.measureMove, "failover": s.measureFailover,
+	}
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return parts[name] == nil })
+	if len(names) == 0 {
+		return nil
+	}
+
+	o := testbed.Options{Dir: s.dir, Drover: s.drover, Servers: 3,
+		Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(4096)}
+	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+		s.bed = bed
+		if err := s.prepare(ctx); err != nil {
+			return err
+		}
+		for _, name := range names {
+			if err := parts[name](ctx); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		}
+		return nil
+	})
 }
 
 func (s *storageBench) prepare(ctx context.Context) (err error) {
