@@ -124,11 +124,28 @@ func (r *Repository) Prune(ctx context.Context) error {
 	return r.run(ctx, command{args: []string{"prune", "--quiet"}})
 }
 
+// PruneWholePacks is like Prune for a full location: it keeps the packs that it would have to rewrite.
+func (r *Repository) PruneWholePacks(ctx context.Context) error {
+	return r.run(ctx, command{args: []string{"prune", "--quiet", "--max-repack-size=0"}})
+}
+
 // Check verifies the structure of the repository, and reads one part of its data: 1 <= part <= parts <= 256. It returns
 // ErrDamaged for a fault. Nothing may write to the repository meanwhile.
 func (r *Repository) Check(ctx context.Context, part, parts int) error {
 	subset := fmt.Sprintf("--read-data-subset=%d/%d", part, parts)
 	return r.run(ctx, command{args: []string{"check", "--no-lock", "--quiet", subset}, failed: ErrDamaged})
+}
+
+// MasterKey encrypts and authenticates the files of a repository.
+type MasterKey struct {
+	Encrypt []byte
+	MAC     struct{ K, R []byte }
+}
+
+// MasterKey returns the key that the password unlocks.
+func (r *Repository) MasterKey(ctx context.Context) (key MasterKey, err error) {
+	err = r.query(ctx, &key, "cat", "masterkey")
+	return key, err
 }
 
 // AddKey lets another password open the repository, unless it does already.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,8 +9,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -29,7 +32,9 @@ const (
 // bucket is a location on an S3-compatible server.
 type bucket struct {
 	Location
-	core *minio.Core
+	core     *minio.Core
+	tempDir  string
+	needsMD5 atomic.Bool
 }
 
 func openBucket(l Location, cfg Config) (Store, error) {
@@ -57,7 +62,7 @@ func openBucket(l Location, cfg Config) (Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrLocation, l, err)
 	}
-	return &bucket{l, core}, nil
+	return &bucket{Location: l, core: core, tempDir: cmp.Or(cfg.TempDir, os.TempDir())}, nil
 }
 
 func (b *bucket) key(name string) string { return path.Join(b.Prefix, name) }
@@ -84,13 +89,6 @@ func (b *bucket) Get(ctx context.Context, name string, offset, length int64) (io
 		return nil, 0, explain(err)
 	}
 	return download{body, body, explain}, info.Size, nil
-}
-
-func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64, sum string) error {
-	// The signature covers sum. The option only turns off the signing of chunks, which some servers lack.
-	opts := minio.PutObjectOptions{DisableContentSha256: true}
-	_, err := b.core.PutObject(ctx, b.Bucket, b.key(name), r, size, "", sum, opts)
-	return b.explain(ctx, name, err, ErrReadOnly)
 }
 
 func (b *bucket) Remove(ctx context.Context, name string) error {

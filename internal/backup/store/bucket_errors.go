@@ -61,7 +61,7 @@ func causeOf(res minio.ErrorResponse, denied error) error {
 		return ErrFull
 	case "SlowDown", "SlowDownRead", "SlowDownWrite", "RequestLimitExceeded", "Throttling":
 		return ErrThrottled
-	case "RequestTimeout", "IncompleteBody", "OperationAborted", "XAmzContentSHA256Mismatch":
+	case "RequestTimeout", "IncompleteBody", "OperationAborted", "BadDigest", "XAmzContentSHA256Mismatch":
 		return ErrUnreachable
 	}
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"strings"
 	"syscall"
 
@@ -64,6 +65,24 @@ func (d directory) Put(_ context.Context, name string, r io.Reader, _ int64, _ s
 			return err
 		})
 	return d.explainWrite(name, err)
+}
+
+// temporary matches the name that a file of a repository has while Put writes it.
+var temporary = regexp.MustCompile(`/([0-9a-f]{64}|config)\.\d+$`)
+
+// RemoveIncomplete deletes what killed calls of Put have left in a repository. None may be in progress there.
+func RemoveIncomplete(ctx context.Context, s Store, repository string) error {
+	if _, isDirectory := s.(directory); !isDirectory {
+		return nil
+	}
+
+	objects, err := s.List(ctx, repository)
+	for _, o := range objects {
+		if temporary.MatchString(o.Name) {
+			err = errs.First(err, s.Remove(ctx, o.Name))
+		}
+	}
+	return err
 }
 
 // makeDirs durably creates dir and its parents below the location.

@@ -55,6 +55,7 @@ type Config struct {
 	Region      string // "" asks the server
 	CACert      string // PEM certificates that replace the system's roots
 	Credentials Credentials
+	TempDir     string // for uploads that cannot be streamed; "" for the system's
 }
 
 // Open returns the store of a location. It sends no request, and the store needs no closing.

@@ -1,13 +1,18 @@
 package store_test
 
 import (
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/drover-io/drover/internal/backup/store"
@@ -147,4 +152,40 @@ func TestCredentialsAreNotTakenFromTheEnvironment(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", server.Config.Credentials.SecretAccessKey)
 	_, err := store.Open(store.Config{Location: server.Config.Location})
 	expect(t, err, store.ErrCredentials)
+}
+
+// killed ends its reader's goroutine, so nothing cleans up.
+type killed struct{}
+
+func (killed) Read([]byte) (int, error) {
+	runtime.Goexit()
+	return 0, nil
+}
+
+func TestRemoveIncomplete(t *testing.T) {
+	ctx, s := t.Context(), open(t, store.Config{Location: t.TempDir()})
+	pack := "r/data/00/" + strings.Repeat("0", 64)
+	expect(t, errors.Join(store.WriteMarker(ctx, s, store.Marker{}), store.Write(ctx, s, pack, []byte("x"))), nil)
+	var wg sync.WaitGroup
+	wg.Go(func() { t.Error(s.Put(ctx, pack, killed{}, 1, "")) })
+	wg.Wait()
+
+	before, _ := s.List(ctx, "r")
+	expect(t, store.RemoveIncomplete(ctx, s, "r"), nil)
+	if after, _ := s.List(ctx, "r"); len(before) != 2 || !slices.Equal(after, []store.Object{{Name: pack, Size: 1}}) {
+		t.Errorf("of %v, %v remain", before, after)
+	}
+}
+
+func TestCustomCA(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+
+	for cert, want := range map[string]error{"": store.ErrLocation, string(ca): fs.ErrNotExist} {
+		s := open(t, store.Config{Location: "s3:" + server.URL + "/bucket", Region: "here", CACert: cert,
+			Credentials: store.Credentials{AccessKeyID: "id", SecretAccessKey: "secret"}})
+		_, err := s.Size(t.Context(), "object")
+		expect(t, err, want)
+	}
 }

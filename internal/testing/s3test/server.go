@@ -25,6 +25,8 @@ const (
 	Full              // it rejects uploads
 	Throttled         // it asks the client to slow down
 	ReadOnly          // it denies uploads and deletions
+	NearlyFull        // it rejects uploads of packs
+	ObjectLock        // it rejects uploads without Content-MD5
 )
 
 // Server has one bucket. It checks the ID of the access key, but not the signature.
@@ -81,6 +83,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	uploads := r.Method == http.MethodPut
 	switch fault := Fault(s.fault.Load()); {
 	case fault == Unreachable:
 		panic(http.ErrAbortHandler)
@@ -88,7 +91,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		reject(http.StatusForbidden, "InvalidAccessKeyId")
 	case fault == Throttled:
 		reject(http.StatusServiceUnavailable, "SlowDown")
-	case fault == Full && r.Method == http.MethodPut:
+	case fault == ObjectLock && uploads && r.Header.Get("Content-MD5") == "":
+		reject(http.StatusBadRequest, "InvalidRequest")
+	case fault == Full && uploads, fault == NearlyFull && uploads && strings.Contains(r.URL.Path, "/data/"):
 		reject(http.StatusForbidden, "QuotaExceeded")
 	case fault == ReadOnly && !reads:
 		reject(http.StatusForbidden, "AccessDenied")

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/domain/backupmanifest"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -148,22 +149,31 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 			return nil, err
 		}
 		parent := previous[v.entry.Repository].Snapshot
+		if l.settings.Verification.Errors[v.entry.Repository] != "" {
+			parent = "" // it may be unreadable
+		}
 		req.Volumes = append(req.Volumes, api.NodeBackupVolume{Volume: v.request, Parent: parent})
 		repositories = append(repositories, v.entry.Repository)
 	}
 
 	node, started := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano()
+	idle, watched, stop := watchIdle(ctx, l.store)
+	defer stop()
+
 	var results []api.SavedVolume
-	err := s.withGrants(ctx, l, node.ID, rest.Append, repositories,
+	err := s.withGrants(watched, l.through(idle), node.ID, rest.Append, repositories,
 		func(ctx context.Context, access []api.BackupAccess) (err error) {
 			for i := range access {
 				req.Volumes[i].Access = access[i]
 			}
-			results, err = s.cfg.Peer(node.PeerAddr).NodeBackup(ctx, req, report)
+			results, err = s.cfg.Peer(node.PeerAddr).NodeBackup(ctx, req, func(p api.NodeBackupProgress) {
+				idle.observe(p)
+				report(p)
+			})
 			return err
 		})
 	if err != nil {
-		return nil, fmt.Errorf("node %s: %w", node.Name, err)
+		return nil, fmt.Errorf("node %s: %w", node.Name, errs.First(context.Cause(watched), err))
 	}
 
 	var saved []state.BackupVolume

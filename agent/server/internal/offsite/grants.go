@@ -22,7 +22,8 @@ func (s *Service) withGrants(ctx context.Context, l *location, nodeID string, mo
 	var access []api.BackupAccess
 	for _, repository := range repositories {
 		var h *rest.Handler
-		h, ctx = rest.New(ctx, rest.Config{Store: l.store, Repository: repository, Mode: mode, Limit: l.limit})
+		cfg := rest.Config{Store: l.guarded(ctx, repository), Repository: repository, Mode: mode, Limit: l.limit}
+		h, ctx = rest.New(ctx, cfg)
 		secret := rand.Text()
 		s.grants.Store(secret, &grant{nodeID, h})
 		defer func() {

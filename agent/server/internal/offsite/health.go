@@ -38,7 +38,7 @@ func Problems(snap *state.Snapshot, visible func(namespace string) bool, now tim
 		p.Since = due.UnixNano()
 		all = append(all, p)
 	}
-	if codeLags(snap) {
+	if codeLags(snap) { // `recovery-code --rotate` waits for the problem with this ID
 		all = append(all, clusterProblem("code", "the new recovery code has not replaced the old one yet",
 			"Keep both codes until the leader has changed the key at the location.", "See why", "backup status"))
 	}

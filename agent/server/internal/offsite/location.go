@@ -57,7 +57,8 @@ func (s *Service) openWith(snap *state.Snapshot, settings state.BackupSettings,
 	code, codeErr := unseal(snap, state.SealedBackupPassword, settings.Password)
 	stored, err := unseal(snap, state.SealedBackupCredentials, settings.Credentials)
 
-	cfg := store.Config{Location: settings.Location, Region: settings.Region, CACert: settings.CACert}
+	cfg := store.Config{Location: settings.Location, Region: settings.Region, CACert: settings.CACert,
+		TempDir: s.cfg.Dir}
 	if credentials != nil {
 		cfg.Credentials, err = store.Credentials(*credentials), nil
 	} else if len(stored) > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/state"
 )
@@ -145,6 +146,9 @@ func (s *Service) pruneAll(ctx context.Context, l *location) (failures error) {
 
 // prune reduces a repository to the given snapshots. It deletes that of a volume if there are none.
 func (l *location) prune(ctx context.Context, repository string, keep []string) error {
+	if err := store.RemoveIncomplete(ctx, l.store, repository); err != nil {
+		return err
+	}
 	if len(keep) == 0 && repository != clusterRepository {
 		return l.destroy(ctx, repository)
 	}
@@ -157,12 +161,16 @@ func (l *location) prune(ctx context.Context, repository string, keep []string) 
 		return err
 	}
 
-	return l.exclusively(ctx, repository, func(r *restic.Repository, ctx context.Context) error {
+	err = l.exclusively(ctx, repository, func(r *restic.Repository, ctx context.Context) error {
 		if err := r.Forget(ctx, without(stored, keep)...); err != nil {
 			return err
 		}
 		return r.Prune(ctx)
 	})
+	if errors.Is(err, store.ErrFull) {
+		return l.exclusively(ctx, repository, (*restic.Repository).PruneWholePacks)
+	}
+	return err
 }
 
 // destroy deletes a repository, in an order that leaves a valid one or none if it is interrupted.

@@ -3,12 +3,16 @@ package offsite
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -176,6 +180,57 @@ func (c *testCluster) litter(dir string, count int) {
 	for i := range count {
 		c.ok(store.Write(c.t.Context(), bucket, fmt.Sprintf("%s/%064x", dir, i), []byte("x")))
 	}
+}
+
+func TestJunkFromANode(t *testing.T) {
+	c := newBackedUpCluster(t)
+	c.s3.Fail(s3test.ObjectLock)
+	content := randomBytes(1 << 20)
+	c.addVolume("ledger", content)
+	c.ok(c.tryBackup())
+	c.wantHealth()
+
+	c.onSave = func(req *api.NodeBackupRequest) error {
+		for _, kind := range []string{"data", "data", "snapshots", "locks", "index"} {
+			path := fmt.Sprintf("/%s/%x", kind, sha256.Sum256([]byte("junk")))
+			upload := httptest.NewRequest("POST", path, strings.NewReader("junk"))
+			c.Gateway("n1", req.Volumes[0].Access.Grant).ServeHTTP(httptest.NewRecorder(), upload)
+		}
+		return errors.New("done")
+	}
+	c.ok(c.tryBackup())
+	c.ok(c.perform(t.Context(), opVerify, c.verifyAll))
+	c.wantHealth("node n1: refused an index")
+
+	v := c.newest().Volumes[0]
+	if got, err := c.dump(v.Repository, "", v.Snapshot, "file"); !bytes.Equal(got, content) {
+		t.Errorf("the earlier snapshot is lost: %v", err)
+	}
+}
+
+func TestPruningFreesAFullBucket(t *testing.T) {
+	c := newBackedUpCluster(t)
+	c.addVolume("ledger", randomBytes(1000))
+	backUp := func() {
+		c.ok(os.WriteFile(filepath.Join(c.volumes, "ledger", "log"), randomBytes(1000), 0o600))
+		c.ok(c.tryBackup())
+		c.wantHealth()
+	}
+	backUp() // half of its pack stays in use
+	backUp()
+
+	v := c.newest().Volumes[0]
+	l, err := c.open(c.snap())
+	c.ok(err)
+	before := len(c.objects(v.Repository + "/data"))
+	c.s3.Fail(s3test.NearlyFull)
+	c.ok(l.prune(t.Context(), v.Repository, []string{v.Snapshot}))
+	if after := len(c.objects(v.Repository + "/data")); after >= before {
+		t.Errorf("%d of %d packs remain", after, before)
+	}
+
+	c.s3.Fail(s3test.None)
+	backUp() // reads the index that pruning has written
 }
 
 func TestFailingBucket(t *testing.T) {

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/state"
 )
 
@@ -60,9 +62,27 @@ func (l *location) verify(ctx context.Context, repository string, snapshots []st
 	if err := checkPresent(snapshots, stored); err != nil {
 		return err
 	}
+
+	if repository != clusterRepository { // a node may have added unreadable snapshots, which no backup needs
+		l = l.through(selection{l.store, snapshots})
+	}
 	return l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
 		return r.Check(ctx, part, parts)
 	})
+}
+
+// selection is a store that lists only the given snapshots.
+type selection struct {
+	store.Store
+	snapshots []string
+}
+
+// List implements store.Store.
+func (s selection) List(ctx context.Context, dir string) ([]store.Object, error) {
+	objects, err := s.Store.List(ctx, dir)
+	return slices.DeleteFunc(objects, func(o store.Object) bool {
+		return path.Base(dir) == "snapshots" && !slices.Contains(s.snapshots, path.Base(o.Name))
+	}), err
 }
 
 // isDamage reports whether a verification has failed because of what is stored. The leader knows the right passwords.

@@ -2,15 +2,23 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
+
+// rekeyWait is how long a rotation waits for the leader to change the key at the backup location.
+const rekeyWait = 20 * time.Second
 
 func newRecoveryCode(a *cli.App) *cobra.Command {
 	var rotate bool
@@ -39,13 +47,46 @@ cluster.`,
 				return err
 			}
 			_, err = fmt.Fprintln(a.Out, got.Code)
+			if rotate {
+				fmt.Fprint(a.Err, backupCodeNote(ctx, c, rekeyWait))
+			}
 			return err
 		}),
 	}
-	cmd.Flags().BoolVar(&rotate, "rotate", false, "generate a new code for future snapshots")
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "generate a new code for future snapshots and all off-site backups")
 	r.AddStaleFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("rotate", "stale")
 	return cmd
+}
+
+// backupCodeNote returns the lines that say which code opens the off-site backups after a rotation.
+func backupCodeNote(ctx context.Context, c *api.Client, wait time.Duration) string {
+	const pending = "Off-site backups may still require the old code, and will require the new one.\n" +
+		"Keep both codes while `drover health` reports that the old one has not been replaced.\n"
+
+	status, _, err := c.BackupStatus(ctx, api.QueryOptions{})
+	refusal, refused := errors.AsType[*api.Error](err)
+	switch {
+	case refused && refusal.Code == api.CodeNoRoute: // a version without off-site backups
+		return ""
+	case err != nil:
+		return pending
+	case !status.Configured:
+		return ""
+	case status.Paused:
+		return "Off-site backups are paused, so they require the old code until you run `drover backup resume`.\n"
+	}
+
+	lags := func(p state.Problem) bool { return p.Kind == state.ProblemBackup && p.Subject.ID == "code" }
+	for deadline := time.Now().Add(wait); ; {
+		health, err := c.Overview(ctx)
+		if err == nil && health.More == 0 && !slices.ContainsFunc(health.Problems, lags) {
+			return "All off-site backups now require the new code. Store it outside the cluster.\n"
+		}
+		if time.Now().After(deadline) || pause.For(ctx, time.Second/2) != nil {
+			return pending
+		}
+	}
 }
 
 // writeLockedVariables lists the variables that could not be decrypted after a restore.
