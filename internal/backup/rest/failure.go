@@ -114,12 +114,17 @@ func (h *Handler) Finish(err error) error {
 	return err
 }
 
-// RemoveLocks deletes all locks of a repository. The caller must know that no restic is writing to it.
+// RemoveLocks deletes all locks of a repository, and the incomplete files of the runs that have left them. The caller
+// must know that no restic is writing to it.
 func RemoveLocks(ctx context.Context, s store.Store, repository string) error {
 	locks, err := s.List(ctx, path.Join(repository, "locks"))
-	if err != nil {
+	if err != nil || len(locks) == 0 {
 		return err
 	}
+	if err := store.RemoveIncomplete(ctx, s, repository); err != nil {
+		return err
+	}
+
 	for _, lock := range locks {
 		if err := s.Remove(ctx, lock.Name); err != nil {
 			return err

@@ -125,8 +125,8 @@ func (s *Service) backUp(ctx context.Context, manual bool) (b *state.Backup, err
 		full = errors.Is(err, store.ErrFull)
 		return err
 	})
-	if full { // no backup succeeds until something is deleted
-		s.expireIfDue(ctx)
+	if full { // no backup succeeds until something is deleted, such as what this one has uploaded
+		s.expireNow(ctx, true)
 	}
 	return b, err
 }
@@ -152,10 +152,14 @@ func (s *Service) expireIfDue(ctx context.Context) {
 	_, failed := s.retryAt(opPrune)
 	hasExpired := len(expired(snap.Backups(), settings.Retention, now)) > 0
 	if failed || hasExpired || dailyDue(max(settings.PrunedAt, settings.Since), now) {
-		_ = s.perform(ctx, opPrune, func(ctx context.Context, l *location) error {
-			return s.pruning.run(ctx, func(ctx context.Context) error { return s.expire(ctx, l) })
-		})
+		s.expireNow(ctx, dailyDue(settings.PrunedAt, now))
 	}
+}
+
+func (s *Service) expireNow(ctx context.Context, prune bool) {
+	_ = s.perform(ctx, opPrune, func(ctx context.Context, l *location) error {
+		return s.pruning.run(ctx, func(ctx context.Context) error { return s.expire(ctx, l, prune) })
+	})
 }
 
 // perform runs an operation at the location, and records its result. The error is for the user who requested it.

@@ -93,10 +93,20 @@ func without(all, omit []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(omit, s) })
 }
 
-// expire deletes the manifests of expired backups. Once a day, it also deletes the data that no manifest names.
-func (s *Service) expire(ctx context.Context, l *location) error {
+// expire deletes the manifests of expired backups. With prune, it also deletes the data that no manifest names.
+func (s *Service) expire(ctx context.Context, l *location, prune bool) error {
 	if l.settings.Verification.Errors[clusterRepository] != "" {
 		return nil // a lost manifest may be brought back, and then needs its data
+	}
+
+	stored, err := l.snapshots(ctx, clusterRepository)
+	if err != nil {
+		return err
+	}
+	// Another writer may have let the backups from before Since expire.
+	lost := func(b *state.Backup) bool { return b.Time > l.settings.Since && !slices.Contains(stored, b.Snapshot) }
+	if slices.ContainsFunc(s.cfg.Store.Snapshot().Backups(), lost) {
+		return s.verifyPart(ctx, l) // records the damage
 	}
 	if err := s.syncBackups(ctx, l); err != nil {
 		return err
@@ -113,7 +123,7 @@ func (s *Service) expire(ctx context.Context, l *location) error {
 		}
 	}
 
-	if !dailyDue(l.settings.PrunedAt, now) {
+	if !prune {
 		return nil
 	}
 	if err := s.pruneAll(ctx, l); err != nil {

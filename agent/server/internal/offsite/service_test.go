@@ -216,21 +216,30 @@ func TestPruningFreesAFullBucket(t *testing.T) {
 		c.ok(c.tryBackup())
 		c.wantHealth()
 	}
+	c.ok(c.configure(1))
 	backUp() // half of its pack stays in use
+	c.elapsed.Add(int64(manualGrace))
 	backUp()
 
-	v := c.newest().Volumes[0]
-	l, err := c.open(c.snap())
-	c.ok(err)
-	before := len(c.objects(v.Repository + "/data"))
+	packs := c.newest().Volumes[0].Repository + "/data"
+	before := len(c.objects(packs))
+	c.edit(func(s *state.BackupSettings) { s.PrunedAt = noon.UnixNano() })
 	c.s3.Fail(s3test.NearlyFull)
-	c.ok(l.prune(t.Context(), v.Repository, []string{v.Snapshot}))
-	if after := len(c.objects(v.Repository + "/data")); after >= before {
+	c.fails(c.tryBackup(), "is full")
+	if after := len(c.objects(packs)); after >= before {
 		t.Errorf("%d of %d packs remain", after, before)
 	}
 
 	c.s3.Fail(s3test.None)
 	backUp() // reads the index that pruning has written
+}
+
+func TestDeletedBackupIsNoticed(t *testing.T) {
+	c := newBackedUpCluster(t)
+	c.pass(firstDelay)
+	c.ok(c.s3.Store(t).Remove(t.Context(), "cluster/snapshots/"+c.newest().Snapshot))
+	c.expireNow(t.Context(), true)
+	c.wantHealth("is missing")
 }
 
 func TestFailingBucket(t *testing.T) {
@@ -242,6 +251,10 @@ func TestFailingBucket(t *testing.T) {
 	} {
 		c.s3.Fail(fault)
 		c.pass(5 * time.Minute)
+		if fault == s3test.Full { // not even the lock of a prune fits
+			c.wantHealth(want.Error(), want.Error())
+			c.record(opPrune, nil)
+		}
 		c.wantHealth(want.Error())
 	}
 
