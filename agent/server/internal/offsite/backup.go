@@ -173,7 +173,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 			return err
 		})
 	if err != nil {
-		return nil, fmt.Errorf("node %s: %w", node.Name, errs.First(context.Cause(watched), err))
+		return nil, nodeError(node.Name, errs.First(context.Cause(watched), err))
 	}
 
 	var saved []state.BackupVolume

@@ -129,7 +129,7 @@ func (s *Service) restoreImage(ctx context.Context, snap *state.Snapshot, img *s
 	}
 	return pipe(ctx, dump, func(r io.Reader) error {
 		if err := s.cfg.Peer(node.PeerAddr).RestoreImage(ctx, img.Digest, r); err != nil {
-			return fmt.Errorf("node %s: %w", node.Name, err)
+			return nodeError(node.Name, err)
 		}
 		return nil
 	})

@@ -243,7 +243,7 @@ func (s *Service) restoreOnNode(ctx context.Context, snap *state.Snapshot,
 		func(ctx context.Context, access []api.BackupAccess) (err error) {
 			req.Gateway, req.Access = s.cfg.Gateway, access[0]
 			if restored, err = s.cfg.Peer(n.PeerAddr).NodeRestore(ctx, req, progress); err != nil {
-				return fmt.Errorf("node %s: %w", n.Name, err)
+				return nodeError(n.Name, err)
 			}
 			return nil
 		})
