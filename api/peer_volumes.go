@@ -25,6 +25,8 @@ type VolumeOrder struct {
 
 	// Check only looks for the directory: VolumeWork.Path is "" if it is missing. Agents below level 5 would create it.
 	Check bool `json:",omitempty"`
+	// A Check without Dir looks for any directory of the volume that the node got after this wall-clock time.
+	After int64 `json:",omitempty"`
 }
 
 // VolumeWork is the progress of a VolumeOrder. The leader repeats the order until it is done.

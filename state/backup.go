@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // Backup describes an off-site backup. The rows repeat the manifests at the location, so that listing backups sends no
@@ -30,6 +31,8 @@ type BackupVolume struct {
 	Type       string // "pool", "created" or "named"
 	NodeID     string // the node that read it; a named volume has an entry for each of its nodes
 	CapacityMB int64  `json:",omitempty"`
+	// Incarnation is that of the namespace, see Snapshot.Incarnation.
+	Incarnation uint64 `json:",omitempty"`
 
 	Repository string // a path below the location
 	Snapshot   string `json:",omitempty"` // "" if the volume has never been saved
@@ -72,6 +75,32 @@ func backupTable() tableSpec[Backup] {
 
 // Backups returns the off-site backups, oldest first.
 func (s *Snapshot) Backups() []*Backup { return slices.Collect(tableOf[Backup](s).all()) }
+
+// Incarnation tells a namespace from deleted ones of the same name, which may have belonged to other teams.
+func (s *Snapshot) Incarnation(namespace string) uint64 {
+	if n := s.Namespace(namespace); n != nil && namespace != NamespaceDefault {
+		return n.CreateIndex
+	}
+	return 0
+}
+
+// OfDeletedNamespace reports whether the namespace of a saved volume has been deleted since.
+func (s *Snapshot) OfDeletedNamespace(v BackupVolume) bool {
+	return v.Incarnation != s.Incarnation(v.Namespace)
+}
+
+// RestoreCommand returns the command that restores a volume from a backup, or "" if no backup has it.
+func (s *Snapshot) RestoreCommand(namespace, name string) string {
+	saved := func(v BackupVolume) bool {
+		return v.Namespace == namespace && v.Name == name && v.Snapshot != "" && !s.OfDeletedNamespace(v)
+	}
+	for _, b := range slices.Backward(s.Backups()) {
+		if slices.ContainsFunc(b.Volumes, saved) {
+			return suggest.Command("backup restore --volume "+suggest.Quote(name), namespace)
+		}
+	}
+	return ""
+}
 
 // ChangeBackups records that a backup has been written, or that some have expired.
 type ChangeBackups struct {

@@ -77,10 +77,8 @@ func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*S
 func (t *tx) addStandby(b *Backup, key, origin string) {
 	s := t.next
 	r := &VolumeRestore{Key: key, Origin: origin, NodeID: origin, Backup: b.ID, Standby: true}
-	for _, saved := range b.Volumes {
-		if saved.Key == key && (origin == "" || saved.NodeID == origin) && !s.VolumeOwner(key).DataLost {
-			r.From = saved
-		}
+	if !s.VolumeOwner(key).DataLost {
+		r.From = s.newestSaved(b, key, origin)
 	}
 
 	if s.lacksRestoredData(key, origin) { // that restore continues
@@ -100,6 +98,24 @@ func (t *tx) addStandby(b *Backup, key, origin string) {
 		v.Pool.Created = true
 		t.putVolume(v)
 	}
+}
+
+// newestSaved returns the data to restore for a volume. If b lacks it because it has not been saved since it was
+// restored onto another node or under another name, that is the source of that restore.
+func (s *Snapshot) newestSaved(b *Backup, key, origin string) (newest BackupVolume) {
+	for _, saved := range b.Volumes {
+		same := saved.Key == key && (origin == "" || saved.NodeID == origin)
+		if same && !s.OfDeletedNamespace(saved) && saved.Time >= newest.Time {
+			newest = saved
+		}
+	}
+
+	for r := range tableOf[VolumeRestore](s).prefixed(rowKey(key, "")) {
+		if newest.Error != "" && newest.Snapshot == "" && r.Complete && r.NodeID == origin {
+			return r.From
+		}
+	}
+	return newest
 }
 
 // lacksRestoredData reports whether a volume has yet to get its data back from an earlier backup.

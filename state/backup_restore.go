@@ -19,6 +19,8 @@ type VolumeRestore struct {
 	Backup string       // see Backup.ID
 	From   BackupVolume // has no Snapshot if the backup lacks the volume
 
+	// Requested is set if a user has asked for this backup, which then wins over any data that nodes have.
+	Requested bool `json:",omitempty"`
 	// Standby is set in a restored cluster while the volume's data may have survived.
 	Standby bool `json:",omitempty"`
 	// Empty is set if the volume was created for the restore, so that it has no contents to fall back on.
@@ -93,6 +95,15 @@ func (s *Snapshot) AwaitsRestore(key string) bool {
 	})
 }
 
+// AwaitsDataOn is like AwaitsData, but ignores the restores of a named volume on other nodes.
+func (s *Snapshot) AwaitsDataOn(key, nodeID string) bool {
+	return s.VolumeOwner(key).DataLost || s.awaitsImage(key) || s.restoreTrouble(key, nodeID) != nil
+}
+
+func (s *Snapshot) restoreRequested(key string) bool {
+	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool { return r.Requested })
+}
+
 func (s *Snapshot) nodeGone(id string) bool {
 	n := s.Node(id)
 	return n == nil || n.Removed()
@@ -134,6 +145,15 @@ func (s *Snapshot) RestoreNeedsNode(r *VolumeRestore) bool {
 	default:
 		return r.Empty && r.Generation == s.Generation() && s.Node(id).Status == NodeStatusDown
 	}
+}
+
+// LostDirectory returns the volume of a restore if it is a directory whose node has not returned to a restored cluster
+// and is gone. It may have been moved to another node after the backup.
+func (s *Snapshot) LostDirectory(r *VolumeRestore) *Volume {
+	if v := s.Volume(r.Key); v != nil && v.Pool == nil && r.Standby && s.RestoreNeedsNode(r) {
+		return v
+	}
+	return nil
 }
 
 // RestoredVolume returns the volume that placing a restore creates, without a node. It is nil for a named volume.

@@ -37,7 +37,7 @@ func (c StartRestore) validate() error {
 func (c StartRestore) apply(t *tx) (any, error) {
 	s := t.next
 	key := s.VolumeKey(c.Namespace, c.Name, true)
-	r := &VolumeRestore{Key: key, Backup: c.Backup, From: c.From, Generation: s.Generation()}
+	r := &VolumeRestore{Key: key, Backup: c.Backup, From: c.From, Requested: true, Generation: s.Generation()}
 
 	err := errs.First(s.CheckNoRestore(key), s.checkNoImage(key), s.checkNotDeleted(c.Namespace))
 	switch {
@@ -227,6 +227,7 @@ const (
 	RestoreComplete = "complete" // Target has the data
 	RestoreAbandon  = "abandon"  // because of Problem
 	RestoreDrop     = "drop"     // the volume's own data has survived
+	RestoreAdopt    = "adopt"    // the directory was moved to Target and Path after the backup
 )
 
 // UpdateRestore records the progress or the end of a restore.
@@ -238,6 +239,7 @@ type UpdateRestore struct {
 	Problem  string        `json:",omitempty"`
 	Target   RestoreTarget `json:",omitzero"`
 	Previous string        `json:",omitempty"`
+	Path     string        `json:",omitempty"`
 	Time     int64
 }
 
@@ -263,12 +265,32 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 		t.completeRestore(&r)
 	case RestoreAbandon:
 		t.abandonRestore(r, truncate(c.Problem, maxTextBytes))
+	case RestoreAdopt:
+		if err := t.adoptDirectory(old, c.Target, c.Path); err != nil {
+			return nil, err
+		}
+		fallthrough
 	case RestoreDrop:
 		tableOf[VolumeRestore](t.next).remove(t, r.rowKey())
 	default:
 		return nil, fmt.Errorf("update a restore: unknown operation %.40q: %w", c.Op, ErrInvalid)
 	}
 	return Done{Index: t.index}, nil
+}
+
+func (t *tx) adoptDirectory(r *VolumeRestore, at RestoreTarget, path string) error {
+	old := t.next.LostDirectory(r)
+	if old == nil {
+		return fmt.Errorf("the volume no longer needs a node: %w", ErrConflict)
+	}
+
+	v := *old
+	v.abortCopy("")
+	t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == at.Dir || t.next.nodeGone(d.NodeID) })
+	v.NodeID, v.Dir = at.NodeID, at.Dir
+	v.Path, v.Missing = path, false
+	t.putVolume(&v, old.NodeID, v.NodeID)
+	return t.checkVolumeNode(at.NodeID)
 }
 
 func (t *tx) completeRestore(r *VolumeRestore) {

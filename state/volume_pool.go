@@ -111,7 +111,7 @@ func validPoolID(id string) bool {
 // AdoptsImage reports whether a node's report is about data whose volume a restore of the cluster has removed, and a
 // new volume of that name is about to be created. The new volume then takes over the data instead of starting empty.
 func (s *Snapshot) AdoptsImage(r *PoolReport) bool {
-	if r.Restore >= s.Generation() || r.Status.Generation == 0 || r.Status.Removed {
+	if r.Restore >= s.Generation() || r.Status.Generation == 0 || r.Status.Removed || s.restoreRequested(r.Key) {
 		return false
 	}
 	v := s.Volume(r.Key)

@@ -50,10 +50,12 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	command := func(verb string) string { return suggest.Command("volume "+verb, o.Namespace, o.Name) }
 	text := fmt.Sprintf("the data of volume %q was lost", o.Name)
 	remedy := "import a backup with `" + command("import") + " FILE`"
-	switch {
+	switch restore := s.RestoreCommand(o.Namespaces()[0], o.Name); {
 	case s.awaitsImage(key):
 		text = fmt.Sprintf("a node has data of volume %q from an earlier installation", o.Name)
 		remedy = "use that data with `" + command("adopt") + "`"
+	case restore != "":
+		remedy = "restore it with `" + restore + "`"
 	case v == nil || v.Deleted:
 		remedy = "run `" + command("create") + "` and " + remedy
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -47,6 +48,12 @@ func (s *Store) Path(name string) string {
 	return s.data(filepath.Base(dir))
 }
 
+// ArrivedAfter reports whether a volume was created on this node, or moved to it, after a time.
+func (s *Store) ArrivedAfter(name string, t time.Time) bool {
+	link, err := os.Lstat(s.link(name))
+	return err == nil && link.ModTime().After(t)
+}
+
 // Make creates an empty volume and returns its path. If adopted is an existing directory that a container created, that
 // directory becomes the volume and keeps its owner and data.
 func (s *Store) Make(name, dir, adopted string, o Owner) (string, error) {
@@ -57,6 +64,7 @@ func (s *Store) Make(name, dir, adopted string, o Owner) (string, error) {
 		return s.claim(name, dir)
 	}
 	if err := os.Rename(adopted, s.data(dir)); adopted != "" && err == nil {
+		moveReplaced(adopted, s.data(dir))
 		return s.claim(name, dir)
 	} else if adopted != "" && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -147,14 +155,14 @@ func syncDirs(dirs ...string) error {
 	return nil
 }
 
-// Remove deletes a volume's directory, including any partial copy.
+// Remove deletes a volume's directory, including any partial copy and the files that restores have replaced.
 func (s *Store) Remove(name, dir string) error {
 	if s.Path(name) == s.data(dir) {
 		if err := os.Remove(s.link(name)); err != nil {
 			return err
 		}
 	}
-	return errors.Join(mountsafe.RemoveAll(s.data("."+dir)), mountsafe.RemoveAll(s.data(dir)))
+	return errors.Join(mountsafe.RemoveAll(s.data("."+dir)), RemoveDirectory(s.data(dir)))
 }
 
 // ErrNotEmpty is the error of Fill for a volume that has data.
@@ -194,29 +202,6 @@ func (s *Store) Fill(dir string, fill func(staging string) error) error {
 		return errors.Join(err, mountsafe.RemoveAll(staging))
 	}
 	return syncDirs(filepath.Dir(staging))
-}
-
-// Exchange gives a directory, which need not exist, the contents of a staging directory on the same file system, all at
-// once. If it had files, they are then in the new directory keepAs, and kept is true.
-func Exchange(dir, staging, keepAs string) (kept bool, err error) {
-	if err := syncFS(staging); err != nil {
-		return false, err
-	}
-
-	err = unix.Rename(staging, dir)
-	if kept = errors.Is(err, fs.ErrExist); kept {
-		// The old files must never have the name of the staging directory, which is deleted after a crash.
-		if err := unix.Renameat2(unix.AT_FDCWD, staging, unix.AT_FDCWD, keepAs, unix.RENAME_NOREPLACE); err != nil {
-			return false, fmt.Errorf("create %s: %w", keepAs, err)
-		}
-		if err = unix.Renameat2(unix.AT_FDCWD, keepAs, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE); err != nil {
-			err = errors.Join(err, os.Rename(keepAs, staging))
-		}
-	}
-	if err != nil {
-		return false, fmt.Errorf("replace %s: %w", dir, err)
-	}
-	return kept, syncDirs(filepath.Dir(dir))
 }
 
 // Capacity returns the size of the file system that contains path, or 0 if it is unknown.

@@ -17,7 +17,6 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -133,7 +132,11 @@ func (v *volumeManager) TendVolume(ctx context.Context, order *api.VolumeOrder) 
 // findDir returns the path of a volume's directory if tasks can mount it.
 func (v *volumeManager) findDir(order *api.VolumeOrder) *api.VolumeWork {
 	path := v.store.Path(order.Name)
-	if _, err := os.Stat(path); err != nil || filepath.Base(path) != order.Dir {
+	matches := filepath.Base(path) == order.Dir
+	if order.Dir == "" {
+		matches = v.store.ArrivedAfter(order.Name, time.Unix(0, order.After))
+	}
+	if _, err := os.Stat(path); err != nil || !matches {
 		path = ""
 	}
 	return &api.VolumeWork{Done: true, Path: path}
@@ -209,7 +212,7 @@ func (v *volumeManager) removeNamed(key string) error {
 	if slices.Contains(v.inUse(), key) {
 		return errors.New("an allocation may still be writing to it")
 	}
-	return mountsafe.RemoveAll(v.namedPath(key))
+	return volumes.RemoveDirectory(v.namedPath(key))
 }
 
 // namedVolumes lists the keys of the volumes that containers have created, for the node's registration.

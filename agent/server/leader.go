@@ -103,7 +103,6 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return t.manageCertificates(ctx) })
 	g.Go(func() error { return t.manageBackups(ctx) })
-	g.Go(func() error { return t.offsite.RunRestores(ctx) })
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)
 	return err

@@ -38,6 +38,7 @@ func (t *term) manageBackups(ctx context.Context) error {
 
 	var loops errgroup.Group
 	loops.Go(func() error { return t.offsite.Run(ctx) })
+	loops.Go(func() error { return t.offsite.RunRestores(ctx) })
 	loops.Go(func() error { return t.offsite.RestoreImages(ctx) })
 
 	// A call into a network file system cannot be canceled, and must not keep the term from ending.

@@ -67,8 +67,9 @@ func (c *call) backupViewer() backupapi.Viewer {
 	requested := c.query.Get("namespace")
 	all := requested == "" || requested == api.AllNamespaces
 	operator := c.grant.Allows(api.CapOperatorRead, "")
+	inherited := c.s.b.State.Snapshot().OfDeletedNamespace
 
-	return backupapi.Viewer{Operator: operator, Namespace: func(name string) bool {
+	return backupapi.Viewer{Operator: operator, Inherited: inherited, Namespace: func(name string) bool {
 		return (all || name == requested) && c.grant.Allows(api.CapVolumeRead, name)
 	}}
 }

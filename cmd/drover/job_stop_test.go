@@ -54,6 +54,10 @@ func TestJobStopOnUnreachableNode(t *testing.T) {
 	h.must("node", "lost", "n2")
 	stop("db")
 	h.wantOutput("job wait --for stopped db", 0, "1 allocation on unreachable nodes may still be running")
+	h.must("node", "remove", "--yes", "n2")
+	if out := stop("db"); strings.Contains(out, "drover node lost") {
+		t.Errorf("the advice would affect a new node with the name of the removed one:\n%s", out)
+	}
 	if out := stop("--purge", "db"); !strings.Contains(out, "The job was deleted") {
 		t.Errorf("the output does not report the deletion:\n%s", out)
 	}

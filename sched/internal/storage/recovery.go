@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,14 +21,30 @@ func (i inspector) reportAwaitedData() {
 	restore := i.suggest("Import a backup", "import")
 	restore.Command += " FILE"
 	i.problem("volume is waiting for a restore", "Its data was lost, so it is empty, and no job may use it.",
-		restore, allow)
+		append(i.suggestRestore(), restore, allow)...)
+}
+
+// suggestRestore returns nothing unless an off-site backup has the volume.
+func (i inspector) suggestRestore() []state.Suggested {
+	if command := i.snap.RestoreCommand(i.v.Namespace, i.v.Name); command != "" {
+		return []state.Suggested{{Text: "Restore the newest backup, or an earlier one with --at", Command: command}}
+	}
+	return nil
+}
+
+// afterDeletion returns the steps that bring back a deleted volume.
+func (i inspector) afterDeletion() string {
+	if command := i.snap.RestoreCommand(i.v.Namespace, i.v.Name); command != "" {
+		return "and run `" + command + "`; its jobs wait until then."
+	}
+	return "create it again and import a backup; its jobs wait until then."
 }
 
 // reportMissingDir reports a directory volume whose node no longer has it.
 func (i inspector) reportMissingDir() {
 	i.problem("volume's directory is missing", fmt.Sprintf("Node %s does not find %s. Mount its disk again. If the "+
-		"data is permanently lost, delete the volume with --force, create it again and import a backup; its jobs "+
-		"wait until then.", i.nodeName(i.v.NodeID), i.v.Path))
+		"data is permanently lost, delete the volume with --force, %s", i.nodeName(i.v.NodeID), i.v.Path,
+		i.afterDeletion()))
 }
 
 // lastResort returns the way out for an unavailable volume of which no other node has data, or "".
@@ -39,10 +54,5 @@ func (i inspector) lastResort() string {
 	if !lost || i.snap.AwaitsNode(i.v.NodeID) || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
 		return ""
 	}
-	if len(i.snap.Backups()) > 0 {
-		return " If its data is permanently lost, remove its node or delete it with --force, and run " +
-			suggest.Inline("backup restore --volume "+suggest.Quote(i.v.Name), i.v.Namespace) + "."
-	}
-	return " If its data is permanently lost, delete it with --force, create it again and import a backup; its jobs " +
-		"wait until then."
+	return " If its data is permanently lost, delete it with --force, " + i.afterDeletion()
 }

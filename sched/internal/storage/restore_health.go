@@ -43,7 +43,7 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 		reported := v != nil && v.Pool != nil
 		if !r.Complete && !reported && i.snap.VolumeOwner(r.Key).DataLost {
 			problem.What, problem.Why = "volume was not restored", sentence.From(r.Problem)+" No job may use it."
-			problem.Suggestions = []state.Suggested{i.suggest("Start without the data", "allow-empty")}
+			problem.Suggestions = append(i.suggestRestore(), i.suggest("Start without the data", "allow-empty"))
 			i.out.Problems = append(i.out.Problems, problem)
 		}
 		return

@@ -63,7 +63,7 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
 function progress(r: BackupRestore): [State, string] {
   const active = r.Error ? "failed" : "pending";
   const known: Record<string, [State, string]> = {
-    waiting: ["blocked", "waiting for its old nodes"],
+    waiting: ["blocked", r.Error ? "waiting for a failover" : "waiting for its old nodes"],
     pending: [active, "waiting for a node with space"],
     running: [active, `${formatBytes(r.Copied)} of ${formatBytes(r.Bytes)}`],
     complete: ["complete", "restored"],
@@ -115,7 +115,7 @@ export function RestoresPanel({ restores }: { restores: BackupRestore[] }) {
   return (
     <Panel title="Restores">
       <Rows columns={columns} rows={restores} id={(r) => r.ID} />
-      {restores.some((r) => r.Status === "waiting") && (
+      {restores.some((r) => r.Status === "waiting" && !r.Error) && (
         <div class="buttons footer">
           <Action
             label="Remove the old nodes"

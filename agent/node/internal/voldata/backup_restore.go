@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -101,6 +100,9 @@ func (b *Backups) restoreDirectory(ctx context.Context, v *api.VolumeDataRequest
 	if target, err := filepath.EvalSymlinks(dir); err == nil { // an operator may have moved it to another disk
 		dir = target
 	}
+	if err := volumes.CheckExchange(dir); err != nil {
+		return "", api.NewError(api.CodeConflict, "", "%s", err)
+	}
 
 	// The names of volumes and of their directories do not start with a dot.
 	parent := filepath.Dir(dir)
@@ -117,9 +119,8 @@ func (b *Backups) restoreDirectory(ctx context.Context, v *api.VolumeDataRequest
 	}
 
 	defer b.cfg.Changed()
-	name := fmt.Sprintf(".%.150s.%s-%s", filepath.Base(dir), v.KeepAs, time.Now().UTC().Format("20060102-150405.000"))
-	previous := filepath.Join(parent, name)
-	if kept, err := volumes.Exchange(dir, staging, previous); err != nil || !kept {
+	previous, err := volumes.Exchange(dir, staging)
+	if err != nil || previous == "" {
 		return "", err
 	}
 	b.m.Log.Info("replaced the contents of a volume", "volume", v.Key, "previous", previous)

@@ -142,7 +142,7 @@ func TestBackupOfDirectories(t *testing.T) {
 	}
 	res, err := n.restore(namedVolume("a"), saved[0], false)
 	must(t, err)
-	n.want("cat "+res.Previous+"/link; rm -r "+res.Previous, "new")
+	n.want("cat "+res.Previous+"/link; rm -r named/.before-restore", "new")
 	n.want("cd named/a; ls -AF; cat link; stat -c %h hard; stat -c %u:%g:%a .",
 		"hard link@ pipe| sub/ old 2 70:71:2750")
 

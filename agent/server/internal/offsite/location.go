@@ -95,7 +95,7 @@ func (l *location) derive(words ...string) string {
 
 // repositoryOf returns the repository of a volume, which stays the same when the volume moves.
 func (l *location) repositoryOf(v state.BackupVolume) string {
-	words := []string{"repository", v.Namespace, v.Key}
+	words := []string{"repository", v.Namespace, fmt.Sprint(v.Incarnation), v.Key}
 	if v.Type == api.VolumeTypeNamed {
 		words = append(words, v.NodeID)
 	}

@@ -54,22 +54,23 @@ func namedUnits(snap *state.Snapshot) (all []unit) {
 		}
 		for _, id := range o.Nodes {
 			if n := snap.Node(id); n != nil && !n.Removed() {
-				all = append(all, unit{newSource(o, api.VolumeTypeNamed, id)})
+				all = append(all, unit{newSource(snap, o, api.VolumeTypeNamed, id)})
 			}
 		}
 	}
 	return all
 }
 
-func newSource(o *state.VolumeOwner, kind, nodeID string) source {
+func newSource(snap *state.Snapshot, o *state.VolumeOwner, kind, nodeID string) source {
 	return source{
-		entry:   state.BackupVolume{Key: o.Key, Namespace: o.Namespaces()[0], Name: o.Name, Type: kind, NodeID: nodeID},
+		entry: state.BackupVolume{Key: o.Key, Namespace: o.Namespaces()[0], Name: o.Name, Type: kind, NodeID: nodeID,
+			Incarnation: snap.Incarnation(o.Namespaces()[0])},
 		request: api.VolumeDataRequest{Key: o.Key},
 	}
 }
 
 func rowSource(snap *state.Snapshot, v *state.Volume) source {
-	s := newSource(snap.VolumeOwner(v.Key()), v.Type(), v.NodeID)
+	s := newSource(snap, snap.VolumeOwner(v.Key()), v.Type(), v.NodeID)
 	s.created, s.entry.CapacityMB = v.CreateIndex, v.RequestedMB()
 	if v.Pool == nil {
 		s.request.Dir, s.unborn = v.Dir, v.NodeID == ""
@@ -85,7 +86,7 @@ func rowSource(snap *state.Snapshot, v *state.Volume) source {
 func (u unit) check(snap *state.Snapshot) error {
 	for _, s := range u {
 		switch v := snap.Volume(s.entry.Key); {
-		case snap.AwaitsData(s.entry.Key):
+		case snap.AwaitsDataOn(s.entry.Key, s.entry.NodeID):
 			return fmt.Errorf("volume %s is waiting for its data", s.entry.Name)
 		case s.unborn:
 			return fmt.Errorf("volume %s is being created or converted", s.entry.Name)
@@ -130,8 +131,11 @@ func (h history) fallback(v state.BackupVolume, reason string) state.BackupVolum
 // awaited returns entries for the lost volumes that saved lacks. Their last backup must not expire while jobs wait.
 func (h history) awaited(snap *state.Snapshot, saved []state.BackupVolume) (all []state.BackupVolume) {
 	for repository, v := range h {
-		listed := func(s state.BackupVolume) bool { return s.Repository == repository }
-		if snap.AwaitsData(v.Key) && !slices.ContainsFunc(saved, listed) {
+		listed := func(s state.BackupVolume) bool {
+			supersedes := s.Key == v.Key && s.Type != api.VolumeTypeNamed && s.Snapshot != ""
+			return s.Repository == repository || supersedes
+		}
+		if snap.AwaitsData(v.Key) && !snap.OfDeletedNamespace(v) && !slices.ContainsFunc(saved, listed) {
 			all = append(all, h.fallback(v, fmt.Sprintf("volume %s is waiting for its data", v.Name)))
 		}
 	}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/rest"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -19,6 +21,7 @@ const (
 	restorePoll = 100 * time.Millisecond // the least time between two looks at the state
 	// placeInterval is the time between attempts to place the same restores, and to contact a former member.
 	placeInterval    = 2 * time.Second
+	lookupTimeout    = 10 * time.Second
 	progressInterval = 2 * time.Second
 	// Each attempt downloads the volume again, so the delay doubles.
 	minRestoreRetry = 2 * time.Second
@@ -113,7 +116,15 @@ func (s *Service) runRestoreTask(ctx context.Context, task restoreTask) {
 }
 
 func (s *Service) placeRestores(ctx context.Context) {
-	for _, cmd := range sched.Restores(s.cfg.Store.Snapshot(), s.cfg.Now()) {
+	snap := s.cfg.Store.Snapshot()
+	for _, r := range snap.VolumeRestores() {
+		if found, err := s.adoptMovedDirectory(ctx, snap, r); found || err != nil {
+			s.reportRestore(ctx, r.Ref(), err)
+			return
+		}
+	}
+
+	for _, cmd := range sched.Restores(snap, s.cfg.Now()) {
 		err := s.cfg.Commit(ctx, cmd)
 		if placement, is := cmd.(state.PlaceRestores); is {
 			for _, ref := range placement.Restores {
@@ -121,6 +132,35 @@ func (s *Service) placeRestores(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// adoptMovedDirectory ends a restore if a surviving node got the volume after the backup. Unlike pool volumes and named
+// volumes, nodes do not report their directory volumes.
+func (s *Service) adoptMovedDirectory(ctx context.Context, snap *state.Snapshot,
+	r *state.VolumeRestore) (found bool, _ error) {
+	if snap.LostDirectory(r) == nil {
+		return false, nil
+	}
+
+	for n := range snap.PresentNodes() {
+		survivor := n.CreateIndex < r.CreateIndex && n.Status == state.NodeStatusReady && !snap.AwaitsNode(n.ID)
+		if !survivor || n.Level < feature.Backups {
+			continue
+		}
+
+		reqCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		order := &api.VolumeOrder{Name: r.Key, Check: true, After: r.From.Time}
+		dir, err := s.cfg.Peer(n.PeerAddr).TendVolume(reqCtx, order)
+		cancel()
+		if err != nil {
+			return false, fmt.Errorf("look for newer data on node %s: %w", n.Name, err)
+		}
+		if dir.Path != "" {
+			return true, s.updateRestore(ctx, r.Ref(), state.UpdateRestore{Op: state.RestoreAdopt, Path: dir.Path,
+				Target: state.RestoreTarget{NodeID: n.ID, Dir: path.Base(dir.Path)}})
+		}
+	}
+	return false, nil
 }
 
 // contactMember records the return of a member that has no reason to register again.
@@ -169,7 +209,8 @@ func (s *Service) advanceRestore(ctx context.Context, task restoreTask) (attempt
 		return false, nil
 	}
 
-	if r.Standby {
+	adopted := r.PoolID != "" && r.PoolID != task.target.PoolID // see Snapshot.AdoptsImage
+	if r.Standby || adopted {
 		return false, s.updateRestore(ctx, r.Ref(), state.UpdateRestore{Op: state.RestoreDrop})
 	}
 	if reason := abandonReason(snap, r); reason != "" {
@@ -193,8 +234,6 @@ func abandonReason(snap *state.Snapshot, r *state.VolumeRestore) string {
 	switch {
 	case r.From.Snapshot == "":
 		return fmt.Sprintf("backup %s does not have the volume", r.Backup)
-	case r.PoolID != "" && r.PoolID != snap.RestoreTarget(r).PoolID:
-		return "a node has returned with data of the volume"
 	case r.Generation != snap.Generation() && !r.Empty:
 		return "the cluster's state was restored in the meantime, so the volume may have newer data"
 	}

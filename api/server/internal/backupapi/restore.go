@@ -31,6 +31,9 @@ func Restore(snap *state.Snapshot, r *state.VolumeRestore) *api.BackupRestore {
 		view.Status, view.Node = api.RestorePending, ""
 	case r.Standby:
 		view.Status = api.RestoreWaiting
+		if snap.RemovedNode(snap.RestoreTarget(r).NodeID) != nil {
+			view.Error = "another node has a copy, which wins over the backup; see `drover health`"
+		}
 	default:
 		view.Status = api.RestoreRunning
 	}
@@ -42,16 +45,14 @@ func Restore(snap *state.Snapshot, r *state.VolumeRestore) *api.BackupRestore {
 func ChooseRestore(snap *state.Snapshot, namespace, name string, req *api.BackupRestoreRequest,
 	operator bool) (state.StartRestore, error) {
 	cmd := state.StartRestore{Namespace: namespace, Name: cmp.Or(req.As, name), Copy: req.As != ""}
-	own := snap.Namespace(namespace)
+	hidden := func(v state.BackupVolume) bool { return !operator && snap.OfDeletedNamespace(v) }
 
 	for _, b := range slices.Backward(snap.Backups()) {
-		inherited := namespace != state.NamespaceDefault && (own == nil || b.CreateIndex < own.CreateIndex)
-		tooNew := req.At != 0 && b.Time-b.Time%int64(time.Second) > req.At // users see whole seconds
-		if tooNew || inherited && !operator {
+		if req.At != 0 && b.Time-b.Time%int64(time.Second) > req.At { // users see whole seconds
 			continue
 		}
 
-		switch found := savedCopies(snap, b, namespace, name, req.Node); {
+		switch found := slices.DeleteFunc(savedCopies(snap, b, namespace, name, req.Node), hidden); {
 		case len(found) > 1:
 			return cmd, errSeveralNodes(snap, found)
 		case len(found) == 1 && found[0].Snapshot != "":
@@ -74,7 +75,8 @@ func ChooseRestore(snap *state.Snapshot, namespace, name string, req *api.Backup
 func savedCopies(snap *state.Snapshot, b *state.Backup, namespace, name, node string) (found []state.BackupVolume) {
 	for _, v := range b.Volumes {
 		onNode := strings.HasPrefix(v.NodeID, node) && len(node) >= 8 || node == "" || savedOn(snap, v) == node
-		if v.Namespace == namespace && v.Name == name && onNode {
+		counts := v.Snapshot != "" || v.Type == api.VolumeTypeNamed // another node's data is no substitute
+		if v.Namespace == namespace && v.Name == name && onNode && counts {
 			found = append(found, v)
 		}
 	}

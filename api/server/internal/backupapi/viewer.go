@@ -13,6 +13,8 @@ import (
 type Viewer struct {
 	Operator  bool                   // it sees the settings and the images
 	Namespace func(name string) bool // it sees the volumes of this namespace
+	// Inherited reports whether a volume is from a deleted namespace. It is called unless Operator is set.
+	Inherited func(state.BackupVolume) bool
 }
 
 // Everything returns a Viewer without restrictions.
@@ -29,13 +31,15 @@ type Volume struct {
 
 func namespaceOf(v state.BackupVolume) string { return cmp.Or(v.Namespace, api.DefaultNamespace) }
 
+func (w Viewer) hides(v state.BackupVolume) bool { return !w.Operator && w.Inherited(v) }
+
 // Backup returns the visible part of a backup.
 func (w Viewer) Backup(b *state.Backup) *api.Backup {
 	out := &api.Backup{ID: b.ID, Time: b.Time, Finished: b.Finished, Manual: b.Manual,
 		Volumes: []state.BackupVolume{}, Images: []state.BackupImage{}}
 
 	for _, v := range b.Volumes {
-		if v.Namespace = namespaceOf(v); w.Namespace(v.Namespace) {
+		if v.Namespace = namespaceOf(v); w.Namespace(v.Namespace) && !w.hides(v) {
 			out.Volumes = append(out.Volumes, v)
 			out.Bytes += v.Bytes
 			out.Uploaded += v.Uploaded
@@ -130,6 +134,7 @@ func histories(backups []*state.Backup) map[source]history {
 // volumes returns the status of the existing volumes, and of those that exist only in backups.
 func (w Viewer) volumes(snap *state.Snapshot, existing []Volume) []api.BackupVolumeStatus {
 	saved := histories(snap.Backups())
+	maps.DeleteFunc(saved, func(_ source, h history) bool { return w.hides(h.newest) })
 	followRestores(snap, saved)
 
 	out := []api.BackupVolumeStatus{}

@@ -200,7 +200,8 @@ func previousText(r *api.BackupRestore) string {
 	case r.Previous == "":
 		return ""
 	case strings.HasPrefix(r.Previous, "/"):
-		return fmt.Sprintf("\nIts previous files are in %s on node %s, until you delete them.", r.Previous, r.Node)
+		return fmt.Sprintf("\nIts previous files are in %s on node %s, until the volume is deleted or moved.",
+			r.Previous, r.Node)
 	}
 	return "\nTo get its previous contents back, run " +
 		suggest.Inline("volume restore", r.Namespace, r.Name, r.Previous) + "."
@@ -209,6 +210,9 @@ func previousText(r *api.BackupRestore) string {
 func restoreProgress(r *api.BackupRestore) string {
 	switch r.Status {
 	case api.RestoreWaiting:
+		if r.Error != "" {
+			return "waiting for a failover"
+		}
 		return "waiting for its old nodes"
 	case api.RestorePending:
 		return "waiting for a node with space"
@@ -244,7 +248,8 @@ func restoreNotes(restores []api.BackupRestore) (lines []string) {
 		}
 	}
 
-	if slices.ContainsFunc(restores, func(r api.BackupRestore) bool { return r.Status == api.RestoreWaiting }) {
+	awaitsNodes := func(r api.BackupRestore) bool { return r.Status == api.RestoreWaiting && r.Error == "" }
+	if slices.ContainsFunc(restores, awaitsNodes) {
 		lines = append(lines, "If the old nodes will not return, run `drover backup restore --lost-nodes`.")
 	}
 	return lines

@@ -107,7 +107,7 @@ func (w *jobWatcher) waitForStop(ctx context.Context) error {
 		case active > 0 || w.lastIndex < w.changeIndex:
 			w.progress(fmt.Sprintf("%s still running", humanize.Plural(active, "allocation")))
 		case len(unreachable) > 0:
-			return w.printUnconfirmed(unreachable)
+			return w.printUnconfirmed(ctx, unreachable)
 		default:
 			return w.printf("All allocations stopped after %.1f s.\n", w.elapsed())
 		}
@@ -144,11 +144,12 @@ func (w *jobWatcher) printPurged(ctx context.Context) error {
 	if len(unreachable) == 0 {
 		return w.printf("The job stopped after %.1f s and was deleted.\n", w.elapsed())
 	}
-	return errors.Join(w.printf("The job was deleted after %.1f s.\n", w.elapsed()), w.printUnconfirmed(unreachable))
+	return errors.Join(w.printf("The job was deleted after %.1f s.\n", w.elapsed()),
+		w.printUnconfirmed(ctx, unreachable))
 }
 
 // printUnconfirmed reports allocations whose nodes have not confirmed the stop.
-func (w *jobWatcher) printUnconfirmed(allocs []api.AllocListItem) error {
+func (w *jobWatcher) printUnconfirmed(ctx context.Context, allocs []api.AllocListItem) error {
 	var nodes []string
 	for _, x := range allocs {
 		nodes = append(nodes, x.NodeName)
@@ -161,7 +162,14 @@ func (w *jobWatcher) printUnconfirmed(allocs []api.AllocListItem) error {
 	}
 	text := fmt.Sprintf("%s may still be running on unreachable %s %s, and will stop on reconnection.\n",
 		humanize.Plural(len(allocs), "allocation"), noun, strings.Join(nodes, ", "))
-	if slices.ContainsFunc(w.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() }) {
+
+	// A removed node holds no claims, and a running one may have taken its name.
+	mayClaim := func(x api.AllocListItem) bool {
+		n, _, err := w.client.Node(ctx, x.NodeID, api.QueryOptions{})
+		return !cli.IsNotFound(err) && (err != nil || !n.Removed())
+	}
+	mounts := slices.ContainsFunc(w.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() })
+	if mounts && slices.ContainsFunc(allocs, mayClaim) {
 		text += "  Volumes remain claimed until then. If the node is powered off, release them with: " +
 			suggest.Command("node lost", "", name) + "\n"
 	}
