@@ -106,7 +106,11 @@ func (s *Snapshot) unusable(v *Volume) bool {
 	return v != nil && (v.Missing || v.Pool != nil && s.PrimaryFault(v) != "")
 }
 
-func (t *tx) putRestore(r *VolumeRestore) { tableOf[VolumeRestore](t.next).put(t, r) }
+// putRestore stores a restore and wakes the scheduler, which a table without events does not do by itself.
+func (t *tx) putRestore(r *VolumeRestore) {
+	tableOf[VolumeRestore](t.next).put(t, r)
+	t.changes.dirty = true
+}
 
 func (t *tx) dropRestores(match func(*VolumeRestore) bool) {
 	for _, r := range t.next.VolumeRestores() {
@@ -272,6 +276,7 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 		fallthrough
 	case RestoreDrop:
 		tableOf[VolumeRestore](t.next).remove(t, r.rowKey())
+		t.changes.dirty = true
 	default:
 		return nil, fmt.Errorf("update a restore: unknown operation %.40q: %w", c.Op, ErrInvalid)
 	}
