@@ -28,11 +28,15 @@ func tagPrivileges(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (us
 		}
 
 		for _, tag := range slices.Concat(s.Tags, s.CanaryTags) {
-			key, _, _ := strings.Cut(strings.ToLower(tagVariable.ReplaceAllStringFunc(tag, expand)), "=")
+			key, value, _ := strings.Cut(strings.ToLower(tagVariable.ReplaceAllStringFunc(tag, expand)), "=")
+			mayBeStored := strings.Contains(value, "@file") || strings.Contains(value, "${")
 			switch {
 			case strings.Contains(key, ".forwardauth.address"):
 				uses = append(uses, fmt.Sprintf("a forwardauth address in service %q that is reached with the node's "+
 					"network access (use a stored middleware, or restrict the namespace)", s.Name))
+			case strings.Contains(key, ".errors.service") && mayBeStored:
+				uses = append(uses, fmt.Sprintf("error pages in service %q that could read any path of a stored "+
+					"service (use a stored middleware, or name a service of the namespace)", s.Name))
 			case mayBecomeMiddleware(snap.IngressConfig(), key):
 				uses = append(uses, fmt.Sprintf("the tag %.100q, whose variable could turn it into any middleware "+
 					"(start it with other text, or restrict the namespace)", tag))

@@ -83,6 +83,8 @@ func TestCIPolicy(t *testing.T) {
 		`address in service "a"`:        {tagged("a", auth+"http://auth.service.consul:9091")},
 		`address in service "b"`:        {tagged("b", strings.Replace(auth, "auth", "${NOMAD_META_x}", 1)+"http://a")},
 		"into any middleware":           {tagged("c", "traefik.${meta.tag}")},
+		`error pages in service "d"`:    {tagged("d", "traefik.http.middlewares.e.errors.service=nas@File")},
+		`error pages in service "e"`:    {tagged("e", "traefik.http.middlewares.e.errors.service=${meta.pages}")},
 		`host volume "etc"`:             {volume("etc")},
 		"does not exist":                {`volume "v" { source = "later" }`},
 		`"scripts" of a privileged job`: {volume("scripts")},
