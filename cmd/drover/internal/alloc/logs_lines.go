@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -71,6 +72,10 @@ func (p *LinePrinter) Printed() bool { return len(p.offsets) > 0 }
 // Run prints the logs until they end. In follow mode it reconnects after a lost connection and resumes where it
 // stopped.
 func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
+	if p.timestamps {
+		p.warnOfOldServer(ctx, c)
+	}
+
 	req := p.Request
 	for start := time.Now(); ; {
 		err := c.JobLogs(ctx, &req, p.receive)
@@ -90,6 +95,21 @@ func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
 		p.replaying = true
 		if pause.For(ctx, cli.RetryInterval) != nil {
 			return nil
+		}
+	}
+}
+
+// warnOfOldServer warns if a server is too old to mark approximate times.
+func (p *LinePrinter) warnOfOldServer(ctx context.Context, c *api.Client) {
+	all, err := c.AgentMembers(ctx)
+	if err != nil {
+		return // reading logs does not require the permission to list agents
+	}
+
+	for _, m := range all.Members {
+		if m.Server && m.Status == api.MemberAlive && m.Level < feature.LogTimes {
+			fmt.Fprintf(p.merger.app.Err, "Warning: times may be approximate until server %s is upgraded\n", m.Name)
+			return
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package alloc
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -94,6 +97,30 @@ func TestCurrentAllocs(t *testing.T) {
 		}
 		if got := strings.Join(ids, " "); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTimestampsWarnOfOldServer(t *testing.T) {
+	const warning = "Warning: times may be approximate until server a is upgraded\n"
+	for level, want := range map[int]string{4: warning, 5: ""} {
+		members := []api.Member{{Name: "a", Server: true, Status: api.MemberAlive, Level: level}}
+		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/agent/members" {
+				_ = json.NewEncoder(w).Encode(api.MembersResponse{Members: members})
+			}
+		}))
+		defer agent.Close()
+		c, err := api.New(api.Config{Addr: agent.URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+
+		var out strings.Builder
+		p := (&LogOptions{timestamps: true}).LinePrinter(&cli.App{Out: &out, Err: &out}, "default", "web")
+		if err := p.Run(t.Context(), c); err != nil || out.String() != want {
+			t.Errorf("level %d: printed %q, %v; want %q", level, out.String(), err, want)
 		}
 	}
 }
