@@ -92,6 +92,9 @@ func (a *alloc) restore(rec *record) {
 			"error", err)
 	}
 	a.loadTokens()
+	if a.rebooted {
+		a.recordLogCrash(rec)
+	}
 	if rec != nil && rec.Stop != "" {
 		a.setDesired(desiredStop)
 	}

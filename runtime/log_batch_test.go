@@ -146,16 +146,28 @@ func TestOverwrittenLog(t *testing.T) {
 		h.run(service(task("a", nil)))
 		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
 		var cursor tasklog.Offsets
-		for _, text := range []string{"one", "two", "longer", "x"} {
+		long := strings.Repeat("x", 5000)
+		for i, text := range []string{"one", "two", "longer", "x", long, "a" + long, "bb" + long, "down" + long} {
+			down := strings.HasPrefix(text, "down")
+			if down {
+				h.sleep(time.Second)
+				h.kill()
+			}
 			err := os.WriteFile(path, []byte(text+"\n"), 0)
 			if err := errors.Join(err, os.Chtimes(path, time.Now(), time.Now())); err != nil {
 				t.Fatal(err)
 			}
+			if down {
+				h.open()
+			}
 			h.sleep(time.Second)
 
 			b := h.readLines(cursor, 1)
+			if got, want := b.Skipped[tasklog.Stdout], int64(min(i, 1)); got != want {
+				t.Errorf("write %d left a gap of %d, want %d", i, got, want)
+			}
 			if len(b.Lines) != 1 || string(b.Lines[0].Text) != text {
-				t.Errorf("after %q: got %+v", text, b)
+				t.Errorf("after %.9q: got %d lines up to %v", text, len(b.Lines), b.Next)
 			}
 			cursor = b.Next
 		}

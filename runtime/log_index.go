@@ -1,7 +1,6 @@
 package runtime
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +27,8 @@ const (
 	activeSamples, minActiveSamples, maxActiveSamples = 160, 2, 8
 	// indexSaveInterval is the shortest interval between writes of a task's new marks.
 	indexSaveInterval = time.Second
-	// maxShortLog is the size up to which a sample also compares a file's content.
-	maxShortLog = 4 << 10
+	// logHeadSize is how much of a file is compared to detect that it was overwritten.
+	logHeadSize = 4 << 10
 )
 
 // taskLog is the pair of log files of a task, with their index.
@@ -44,10 +43,9 @@ type taskLog struct {
 	savedAt  time.Time
 	saveErr  error
 	statErr  error
-	trimmed  tasklog.Offsets  // up to where the index has been trimmed
-	survived *tasklog.Offsets // the end of the output from before a reboot; nil if there was no reboot
+	trimmed  tasklog.Offsets // up to where the index has been trimmed
 	sampled  [2]logindex.File
-	short    [2][]byte // the content of a file of at most maxShortLog bytes, as last sampled
+	steady   [2]bool // the file is long, and its last change was a small append
 }
 
 // taskLog returns the log of a task. The first call loads the index and adds the output that it lacks.
@@ -67,9 +65,6 @@ func (a *alloc) taskLog(task string) *taskLog {
 	}
 	l.index = index
 	l.sampleLocked()
-	if a.rebooted {
-		l.survived = new(index.Sizes())
-	}
 
 	if a.taskLogs == nil {
 		a.taskLogs = map[string]*taskLog{}
@@ -178,7 +173,7 @@ func (l *taskLog) sampleLocked() {
 	now := time.Now()
 	for s, file := range files {
 		if file != l.sampled[s] {
-			l.detectOverwrite(tasklog.Stream(s), file.Size)
+			l.detectOverwrite(tasklog.Stream(s), file)
 		}
 	}
 	l.sampled = files
@@ -187,25 +182,25 @@ func (l *taskLog) sampleLocked() {
 	}
 }
 
-// detectOverwrite records a truncation that the size does not show, as when a task repeats `date >/dev/stdout`.
-func (l *taskLog) detectOverwrite(s tasklog.Stream, size int64) {
-	before := l.short[s]
-	l.short[s] = nil
-	if size > maxShortLog && len(before) == 0 {
-		return
+// detectOverwrite records a truncation, even if the size does not show it, as when a task repeats `date >/dev/stdout`.
+func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
+	growth, wasSteady := l.index.Growth(s, file), l.steady[s]
+	l.steady[s] = growth > 0 && growth < logHeadSize && file.Size-growth >= logHeadSize
+	if wasSteady && l.steady[s] {
+		return // the usual case must cost no more than a stat
 	}
 
-	base := l.index.Base()[s]
-	_, data, err := l.readAt(s, base, base+size, maxShortLog)
-	if err != nil {
-		return // readers report it
+	if growth < 0 || !l.checkHead(s, file) {
+		l.index.Truncate(s)
+		l.steady[s] = false
+		l.checkHead(s, file)
 	}
-	if !bytes.HasPrefix(data, before) {
-		l.index.Shift(s, int64(len(before)))
-	}
-	if size <= maxShortLog {
-		l.short[s] = data
-	}
+}
+
+// checkHead records the oldest output in a file, and reports whether it is unchanged.
+func (l *taskLog) checkHead(s tasklog.Stream, file logindex.File) bool {
+	offset, data, err := l.readAt(s, l.index.HeadOffset(s), l.index.Base()[s]+file.Size, logHeadSize)
+	return err != nil || l.index.CheckHead(s, offset, data) // readers report the error
 }
 
 func (l *taskLog) saveLocked() { l.savedAt, l.saveErr = time.Now(), l.index.Save() }

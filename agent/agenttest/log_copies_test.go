@@ -307,6 +307,7 @@ func TestJobThatReusesANameLacksThePurgedLogs(t *testing.T) {
 					if got, err := readAllocLog(t, server, api.LogsRequest{AllocID: old.ID}); err == nil {
 						t.Errorf("the purged allocation has the log %q", got)
 					}
+					wantPurged(t, server, old.ID)
 					var s logCollector
 					err := server.API.JobLogs(t.Context(), &api.JobLogsRequest{JobID: "web", All: true}, s.add)
 					if got := s.drain(); strings.Contains(got, "purged") || !strings.HasSuffix(got, "new") {

@@ -56,6 +56,30 @@ func (c *Client) Logs(ctx context.Context, req api.LogsRequest, emit func(offset
 	return log.ReadUntil(ctx, offset, until, req.Follow && !req.Previous, emit)
 }
 
+// LogGaps describes the output that Logs cannot return. It leaves errors for Logs to report.
+func (c *Client) LogGaps(req api.LogsRequest) []string {
+	task, err := c.taskOf(req)
+	if err != nil {
+		return nil
+	}
+	log, err := c.runner.OpenLog(req.AllocID, task, runtime.LogKind(req.Type))
+	if err != nil {
+		return nil
+	}
+	offset, _, err := logRange(log, req)
+	if err != nil {
+		return nil
+	}
+	return gapNotes(log, req.AllocID, task, offset)
+}
+
+func gapNotes(log *runtime.LogReader, allocID, task string, offset int64) (notes []string) {
+	for _, gap := range log.Gaps(offset) {
+		notes = append(notes, fmt.Sprintf("task %q in allocation %.8s: %s", task, allocID, gap))
+	}
+	return notes
+}
+
 // logRange returns the byte range of the log that req selects.
 func logRange(log *runtime.LogReader, req api.LogsRequest) (offset, until int64, err error) {
 	first, end, err := log.Range()

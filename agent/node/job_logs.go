@@ -73,6 +73,7 @@ type taskLines struct {
 	match       func(line []byte) bool
 	next, until tasklog.Offsets // both 0 for a stream that is not selected
 	skipped     int64           // trimmed bytes that have not been reported yet
+	notes       []string        // other gaps that have not been reported yet
 	lines       []api.LogLine   // read but not yet emitted
 	drained     bool            // no more lines are available for now
 	finished    bool            // the log no longer grows
@@ -124,6 +125,12 @@ func (l *taskLines) seek(ctx context.Context, req *api.JobLogsRequest) error {
 		_, end, err := log.Range()
 		if err != nil {
 			return err
+		}
+
+		for _, note := range gapNotes(log, l.alloc, l.task, stream.offset) {
+			if !slices.Contains(l.notes, note) {
+				l.notes = append(l.notes, note)
+			}
 		}
 
 		l.next[s], l.until[s] = min(stream.offset, end), stream.until
@@ -205,12 +212,7 @@ func (l *taskLines) fill(ctx context.Context) error {
 		l.next, l.finished = batch.Next, batch.Finished
 		l.drained = len(batch.Lines) == 0
 
-		l.skipped += batch.Skipped[tasklog.Stdout] + batch.Skipped[tasklog.Stderr]
-		if l.skipped > 0 && !l.drained {
-			l.lines = append(l.lines, api.LogLine{Time: batch.Lines[0].Time, Note: fmt.Sprintf(
-				"%d bytes of task %q in allocation %.8s are missing: its log was trimmed", l.skipped, l.task, l.alloc)})
-			l.skipped = 0
-		}
+		l.reportGaps(batch)
 		for _, line := range batch.Lines {
 			if l.match(line.Text) {
 				l.lines = append(l.lines, api.LogLine{
@@ -223,6 +225,26 @@ func (l *taskLines) fill(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// reportGaps buffers the notes that precede a batch.
+func (l *taskLines) reportGaps(batch tasklog.Batch) {
+	l.skipped += batch.Skipped[tasklog.Stdout] + batch.Skipped[tasklog.Stderr]
+	if l.skipped > 0 && !l.drained {
+		l.notes = append(l.notes, fmt.Sprintf(
+			"%d bytes of task %q in allocation %.8s are missing: its log was trimmed or truncated",
+			l.skipped, l.task, l.alloc))
+		l.skipped = 0
+	}
+
+	at := time.Now().UnixNano()
+	if !l.drained {
+		at = batch.Lines[0].Time
+	}
+	for _, note := range l.notes {
+		l.lines = append(l.lines, api.LogLine{Time: at, Note: note})
+	}
+	l.notes = nil
 }
 
 // emitMerged emits all available lines in time order and reports whether there were any.

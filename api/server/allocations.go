@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -131,14 +132,15 @@ func readLogs(c *call) error {
 		return readLogCopy(c, req, out.plain)
 	}
 
-	emit := func(offset int64, data []byte) error {
-		if len(data) == 0 { // send the headers, so that the client knows that the stream is open
-			_, err := out.w.Write(nil)
-			return err
+	if owner, ok := c.s.b.Owner.(gapReporter); ok {
+		for _, note := range owner.LogGaps(req) {
+			if err := out.emit(gapFrame(note, req.Type, out.plain)); err != nil {
+				return c.streamError(ctx, err)
+			}
 		}
-		return out.emit(api.StreamFrame{Offset: offset + int64(len(data)), Data: data, File: req.Type})
 	}
-	if err := c.s.b.Owner.Logs(ctx, req, emit); err != nil && !c.w.started() {
+
+	if err := c.s.b.Owner.Logs(ctx, req, logEmitter(out, req.Type)); err != nil && !c.w.started() {
 		return err
 	} else if err != nil {
 		return c.streamError(ctx, err) // the client must not mistake the end of the stream for the task's exit
@@ -147,6 +149,39 @@ func readLogs(c *call) error {
 		c.w.WriteHeader(http.StatusOK) // no output yet
 	}
 	return nil
+}
+
+// gapReporter is an Owner that knows which output is missing from a log.
+type gapReporter interface {
+	LogGaps(req api.LogsRequest) []string
+}
+
+// gapFrame marks a gap in a node's log. Unlike the notes of a server's copy, it names its stream.
+func gapFrame(note, stream string, plain bool) api.StreamFrame {
+	if plain {
+		return api.StreamFrame{Data: []byte("(" + note + ")\n")}
+	}
+	return api.StreamFrame{Note: note, File: stream}
+}
+
+// logEmitter returns a function that sends the chunks of a log, and marks the gaps between them.
+func logEmitter(out frameWriter, stream string) func(offset int64, data []byte) error {
+	var next int64
+	return func(offset int64, data []byte) error {
+		if next > 0 && offset > next {
+			note := fmt.Sprintf("%d bytes of %s are missing: the log was trimmed or truncated", offset-next, stream)
+			if err := out.emit(gapFrame(note, stream, out.plain)); err != nil {
+				return err
+			}
+		}
+		next = offset + int64(len(data))
+
+		if len(data) == 0 { // send the headers, so that the client knows that the stream is open
+			_, err := out.w.Write(nil)
+			return err
+		}
+		return out.emit(api.StreamFrame{Offset: next, Data: data, File: stream})
+	}
 }
 
 // clusterNow returns the current time for computed views. A follower's clock may be behind the newest row.

@@ -227,10 +227,11 @@ func newestCopies(servers []api.Member, responses []*api.LogCopiesResponse) (cop
 	return copies, note
 }
 
-// orLogCopy returns this server instead of t for an authorized request for a log that its node cannot serve.
+// orLogCopy returns this server instead of t for an authorized request for a log that its node cannot serve. It
+// refuses every request to the node of a purged allocation.
 func (s *Server) orLogCopy(c *call, t target) target {
 	forNode := t.final || t.local || t.err != nil
-	if c.rt.Name != "alloc.logs" || s.b.State == nil || !forNode {
+	if c.rt.Where != api.AtOwner || s.b.State == nil || !forNode {
 		return t
 	}
 	snap := s.b.State.Snapshot()
@@ -238,7 +239,7 @@ func (s *Server) orLogCopy(c *call, t target) target {
 	switch {
 	case a != nil && isPurged(snap, a):
 		return target{err: api.NewError(api.CodeNotFound, "", "allocation %s was purged with its job", a.ID)}
-	case a == nil, t.local:
+	case a == nil, t.local, c.rt.Name != "alloc.logs":
 		return t
 	}
 

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
@@ -42,5 +43,20 @@ func TestLogTimesOfOldNodesAreApproximate(t *testing.T) {
 		if e := <-j.events; e.line.Approximate != want {
 			t.Errorf("level %d: got %+v", n.Level, e.line)
 		}
+	}
+}
+
+func TestGapInFollowedLogIsMarked(t *testing.T) {
+	var out strings.Builder
+	emit := logEmitter(frameWriter{w: &out, plain: true}, api.LogStdout)
+	for _, offset := range []int64{4, 6, 11} {
+		if err := emit(offset, []byte("a\n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	want := "a\na\n(3 bytes of stdout are missing: the log was trimmed or truncated)\na\n"
+	if got := out.String(); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -43,7 +43,11 @@ type Run struct {
 type layout struct {
 	Base     tasklog.Offsets
 	Runs     []Run
-	Restored int64 `json:",omitempty"` // see Index.Restored
+	Restored int64    `json:",omitempty"` // the original time of the newest restored line
+	Crashes  []*Crash `json:",omitempty"` // oldest first
+
+	Heads     [2]head
+	Truncated tasklog.Offsets // see Index.Truncated
 }
 
 // Index holds the times of one task's output.
@@ -60,6 +64,9 @@ type Index struct {
 func Open(dir, task string, files [2]File, rebooted bool) (*Index, error) {
 	x := &Index{dir: dir, task: task}
 	err := x.loadLayout()
+	if rebooted {
+		x.layout.Heads = [2]head{} // they may describe lost output
+	}
 	for s := range x.streams {
 		x.streams[s].path = x.path(tasklog.Stream(s).String())
 		err = errors.Join(err, x.streams[s].load(), x.dropLostTail(s, files[s], rebooted))
@@ -83,6 +90,7 @@ func (x *Index) loadLayout() error {
 	if min(l.Base[0], l.Base[1]) < 0 || max(l.Base[0], l.Base[1]) > maxOffset {
 		return fmt.Errorf("read %s: invalid offsets %v", x.path("json"), l.Base)
 	}
+	l.Crashes = slices.DeleteFunc(l.Crashes, func(c *Crash) bool { return c == nil })
 	x.layout = l
 	return nil
 }
@@ -144,8 +152,8 @@ func (x *Index) Sample(now time.Time, files [2]File) (grown bool) {
 
 	elapsed := now.Sub(x.sampledAt)
 	for _, s := range order {
-		if indexed := x.Sizes()[s] - x.layout.Base[s]; files[s].Size < indexed {
-			x.Shift(tasklog.Stream(s), indexed) // the file was truncated
+		if x.Growth(tasklog.Stream(s), files[s]) < 0 {
+			x.Truncate(tasklog.Stream(s))
 		}
 
 		age := time.Duration(now.UnixNano() - files[s].ModTime)
@@ -182,15 +190,12 @@ func (x *Index) add(s int, m Mark) bool {
 // Restore records that a line from a server's copy has been appended, and ends at l.End. A line that is late, because
 // it follows newer output, gets the time of the last sample as an approximation.
 func (x *Index) Restore(l tasklog.Line, late bool) {
-	x.layout.Restored, x.layoutChanged = l.Time, true
+	x.layout.Restored, x.layoutChanged = max(x.layout.Restored, l.Time), true
 	if late {
 		l.Time, l.Approximate = x.sampledAt.UnixNano(), true
 	}
 	x.add(int(l.Stream), Mark{End: l.End, At: l.Time, Approximate: l.Approximate})
 }
-
-// Restored returns the original time of the last restored line, or 0.
-func (x *Index) Restored() int64 { return x.layout.Restored }
 
 // Sizes returns the offsets of the streams' ends at the last sample.
 func (x *Index) Sizes() (sizes tasklog.Offsets) {
@@ -250,7 +255,8 @@ func (x *Index) write() error {
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.Write(x.path("json"), data, atomicfile.Options{}); err != nil {
+	options := atomicfile.Options{Sync: len(x.AwaitedServers()) > 0} // a pending restore must survive another crash
+	if err := atomicfile.Write(x.path("json"), data, options); err != nil {
 		return err
 	}
 	x.layoutChanged = false

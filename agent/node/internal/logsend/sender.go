@@ -33,8 +33,9 @@ type Logs interface {
 	ReadTaskLogUntil(allocID, task string, from, until tasklog.Offsets, budget int) (tasklog.Batch, error)
 	// PreviousRun delimits the output of the run before the last restart. Both are zero if it is unknown.
 	PreviousRun(allocID, task string) (start, end tasklog.Offsets)
-	RebootedLogs() []tasklog.Info
-	RestoreLog(allocID, task string, lines []byte) error
+	SetLogServer(id, name string) error
+	RebootedLogs(serverID string) []tasklog.Info
+	RestoreLog(serverID, allocID, task string, lines []byte) error
 }
 
 // Config configures a Sender.
@@ -55,10 +56,12 @@ type Sender struct {
 	storeID        string
 	lastRequest    time.Time
 	budget, credit int64 // see plan
-	unreadable     error // why a log could not be read in the last round
+	diskErr        error // what failed on the node's disk in the last round
 
-	rebooted []tasklog.Info      // the logs that may have lost their end
-	restored map[[3]string]error // the results of RestoreLog, by server, allocation and task
+	recorded string                    // the ID that SetLogServer has saved
+	crashed  bool                      // some log has been through a reboot
+	rebooted map[string][]tasklog.Info // the logs to restore, by server
+	restored map[[3]string]error       // the results of RestoreLog, by server, allocation and task
 }
 
 // task is a log and what the current server has of it.
@@ -79,7 +82,8 @@ type task struct {
 func New(cfg Config) *Sender {
 	return &Sender{
 		cfg: cfg, tasks: map[[2]string]*task{}, budget: maxBudget / 4,
-		rebooted: cfg.Logs.RebootedLogs(), restored: map[[3]string]error{},
+		crashed:  len(cfg.Logs.RebootedLogs("")) > 0,
+		rebooted: map[string][]tasklog.Info{}, restored: map[[3]string]error{},
 	}
 }
 
@@ -105,7 +109,7 @@ func (s *Sender) Round(ctx context.Context) error {
 
 	last := s.server
 	if last != nil && try(*last) {
-		return s.unreadable
+		return s.diskErr
 	}
 	anyAlive := false
 	for _, m := range s.cfg.Servers() {
@@ -115,7 +119,7 @@ func (s *Sender) Round(ctx context.Context) error {
 		}
 		s.lastRequest = time.Time{}
 		if try(m) {
-			return s.unreadable
+			return s.diskErr
 		}
 	}
 
@@ -128,7 +132,7 @@ func (s *Sender) Round(ctx context.Context) error {
 // Restore takes the output that was lost in a crash from the live servers, any of which may have the newest copy.
 // It reports whether there is nothing left to wait for.
 func (s *Sender) Restore(ctx context.Context) (done bool) {
-	if len(s.rebooted) == 0 {
+	if !s.crashed {
 		return true
 	}
 
@@ -146,7 +150,10 @@ func (s *Sender) restoreFrom(ctx context.Context, m api.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, Interval)
 	defer cancel()
 
-	for _, log := range s.rebooted {
+	if _, listed := s.rebooted[m.ID]; !listed {
+		s.rebooted[m.ID] = s.cfg.Logs.RebootedLogs(m.ID)
+	}
+	for _, log := range s.rebooted[m.ID] {
 		key := [3]string{m.ID, log.AllocID, log.Task}
 		if err, tried := s.restored[key]; tried && (err == nil || errors.Is(err, runtime.ErrNotFound)) {
 			continue
@@ -157,7 +164,7 @@ func (s *Sender) restoreFrom(ctx context.Context, m api.Member) error {
 		if err != nil {
 			return err
 		}
-		s.restored[key] = s.cfg.Logs.RestoreLog(log.AllocID, log.Task, resp.Lines)
+		s.restored[key] = s.cfg.Logs.RestoreLog(m.ID, log.AllocID, log.Task, resp.Lines)
 	}
 	return nil
 }
@@ -198,6 +205,7 @@ func (s *Sender) send(ctx context.Context) error {
 	}
 
 	req, updates := s.read()
+	s.diskErr = errors.Join(s.diskErr, s.recordServer()) // a full disk must not stop the copies
 	if len(updates) == 0 && time.Since(s.lastRequest) < s.cfg.IdleInterval() {
 		return nil
 	}
@@ -214,6 +222,18 @@ func (s *Sender) send(ctx context.Context) error {
 	for i, u := range updates {
 		u.apply(slices.Contains(resp.Rejected, i))
 	}
+	return nil
+}
+
+// recordServer saves which server has the copies, if that has changed.
+func (s *Sender) recordServer() error {
+	if s.recorded == s.server.ID {
+		return nil
+	}
+	if err := s.cfg.Logs.SetLogServer(s.server.ID, s.server.Name); err != nil {
+		return fmt.Errorf("record which server has the copies: %w", err)
+	}
+	s.recorded = s.server.ID
 	return nil
 }
 
@@ -266,7 +286,7 @@ func (s *Sender) read() (req *api.StoreLogsRequest, updates []update) {
 	var transfers []transfer
 	transfers, s.credit = plan(due, s.budget, min(s.credit, 0)+s.budget)
 
-	req, s.unreadable = &api.StoreLogsRequest{Time: now.UnixNano()}, nil
+	req, s.diskErr = &api.StoreLogsRequest{Time: now.UnixNano()}, nil
 	encoded := 0
 	for _, t := range transfers {
 		if encoded >= maxEncoded {
@@ -278,7 +298,7 @@ func (s *Sender) read() (req *api.StoreLogsRequest, updates []update) {
 		switch {
 		case errors.Is(err, runtime.ErrNotFound): // just collected
 		case err != nil:
-			req.Time, s.unreadable = 0, fmt.Errorf("read the logs of allocation %s: %w", t.AllocID, err)
+			req.Time, s.diskErr = 0, fmt.Errorf("read the logs of allocation %s: %w", t.AllocID, err)
 		default:
 			req.Copies, updates = append(req.Copies, c), append(updates, u)
 			encoded += len(c.Lines)
@@ -308,9 +328,11 @@ func (s *Sender) readTask(t transfer) (api.LogCopy, update, error) {
 		}
 	}
 
+	// The server may have lines that a truncation has removed from the node.
+	complete := len(lines) > 0 && sum(batch.Skipped[:]) == 0 && batch.Next == t.Sizes
 	c := api.LogCopy{
 		AllocID: t.AllocID, Task: t.Task, Time: t.listed.UnixNano(),
-		Lines: logcopy.Encode(t.withoutFragments(lines)), Replace: t.replaces() && len(lines) > 0,
+		Lines: logcopy.Encode(t.withoutFragments(lines)), Replace: t.replaces() && complete,
 	}
 	if t.RunStart != (tasklog.Offsets{}) {
 		c.PreviousStart, c.PreviousEnd = s.cfg.Logs.PreviousRun(t.AllocID, t.Task)

@@ -88,3 +88,14 @@ func TestRestartAfterPartialWrite(t *testing.T) {
 		t.Errorf("got the lines %v", got)
 	}
 }
+
+func TestLostOutputWaitsForTheStateToBeReplayed(t *testing.T) {
+	s := New(t.TempDir(), state.NewStore().Snapshot, nil)
+	write(t, s.files, "a", "copied", 0, 1)
+	for id, want := range map[string]bool{"copied": true, "other": false} {
+		_, err := s.ReadLost(t.Context(), &api.StoreLogsRequest{After: &api.LogEnd{AllocID: id, Task: "t"}})
+		if (err != nil) != want {
+			t.Errorf("%s: got %v, want an error: %t", id, err, want)
+		}
+	}
+}

@@ -145,9 +145,17 @@ func (s *Store) Read(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCo
 
 // ReadLost returns the lines beyond req.After, if they are from the authenticated req.NodeID.
 func (s *Store) ReadLost(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error) {
-	a := retained(s.snapshot(), req.After.AllocID)
+	var a *state.Alloc
+	err := s.locked(ctx, func(snap *state.Snapshot) error {
+		a = retained(snap, req.After.AllocID)
+		f := s.files.byKey[keyOf(req.After.AllocID, req.After.Task)]
+		if a == nil && f != nil && snap.Index() < f.index { // the node would take an empty response as final
+			return errors.New("the server's state is still older than its copies of logs")
+		}
+		return nil
+	})
 	if a == nil || a.NodeID != req.NodeID {
-		return &api.StoreLogsResponse{}, nil
+		return &api.StoreLogsResponse{}, err
 	}
 
 	c, err := s.readTask(ctx, a, req.After.Task, logcopy.Window)

@@ -77,6 +77,8 @@ func (f *logFollower) write(frame api.StreamFrame) error {
 	f.opened, f.failingSince = true, time.Time{}
 	switch {
 	case frame.Note == "":
+	case frame.File != "": // a gap on the node
+		f.warn(frame.Note)
 	case !f.resumed:
 		f.fromCopy = true
 		f.warn(frame.Note)

@@ -40,3 +40,11 @@ func TestLogFollowerReadsCopyOnlyAtStart(t *testing.T) {
 		t.Errorf("printed %q, then %v", out.String(), err)
 	}
 }
+
+func TestResumedLogFollowerReportsGapOnNode(t *testing.T) {
+	var got string
+	f := &logFollower{resumed: true, warn: func(note string) { got = note }}
+	if err := f.write(api.StreamFrame{Note: "gap", File: api.LogStdout}); err != nil || got != "gap" {
+		t.Errorf("warned of %q, then %v", got, err)
+	}
+}

@@ -1,0 +1,106 @@
+package logindex
+
+import (
+	"hash/crc32"
+	"math/bits"
+	"slices"
+
+	"github.com/drover-io/drover/internal/tasklog"
+)
+
+// maxCrashes is the number of crashes whose lost output can still be restored.
+const maxCrashes = 16
+
+// Server identifies a server that keeps copies of logs.
+type Server struct{ ID, Name string }
+
+// Crash records that a log may have lost its end in a reboot. It is kept after the restore, because a server that the
+// node does not know yet may return with a longer copy.
+type Crash struct {
+	BootID  string          // of the boot that followed
+	Holder  Server          // where the node was sending its logs; zero if nowhere
+	End     tasklog.Offsets // of the output that has survived or been restored, in the offsets from before the crash
+	After   int64           // lines up to this time were restored after an earlier crash
+	Checked []string        // the IDs of the servers whose copies have nothing more to restore
+}
+
+// AddCrash records that the log has survived up to the last sample, unless the boot is known.
+func (x *Index) AddCrash(bootID string, holder Server) {
+	crashes := x.layout.Crashes
+	if slices.ContainsFunc(crashes, func(c *Crash) bool { return c.BootID == bootID }) {
+		return
+	}
+
+	crashes = append(crashes, &Crash{BootID: bootID, Holder: holder, End: x.Sizes(), After: x.layout.Restored})
+	x.layout.Crashes, x.layoutChanged = crashes[max(0, len(crashes)-maxCrashes):], true
+}
+
+// UncheckedCrash returns the first crash since a server's copy was last checked, or nil. The server has received
+// nothing since that crash. The caller advances End with each line that it passes to Restore.
+func (x *Index) UncheckedCrash(serverID string) *Crash {
+	for _, c := range x.layout.Crashes {
+		if !slices.Contains(c.Checked, serverID) {
+			return c
+		}
+	}
+	return nil
+}
+
+// MarkChecked records that a server's copy has nothing more to restore.
+func (x *Index) MarkChecked(serverID string) {
+	for _, c := range x.layout.Crashes {
+		if !slices.Contains(c.Checked, serverID) {
+			c.Checked, x.layoutChanged = append(c.Checked, serverID), true
+		}
+	}
+}
+
+// AwaitedServers returns the names of the servers that had the copy during a crash, and have not been checked since.
+func (x *Index) AwaitedServers() (names []string) {
+	for _, c := range x.layout.Crashes {
+		if c.Holder.ID != "" && !slices.Contains(c.Checked, c.Holder.ID) {
+			names = append(names, c.Holder.Name)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// head is the checksum of the oldest output in a file.
+type head struct {
+	Offset int64
+	Size   uint
+	Sum    uint32
+}
+
+// HeadOffset returns the offset that was last passed to CheckHead.
+func (x *Index) HeadOffset(s tasklog.Stream) int64 { return x.layout.Heads[s].Offset }
+
+// CheckHead records the oldest output in a file, and reports whether it agrees with what was at that offset before.
+func (x *Index) CheckHead(s tasklog.Stream, offset int64, data []byte) bool {
+	old, now := x.layout.Heads[s], head{offset, uint(len(data)), crc32.ChecksumIEEE(data)}
+	if offset == old.Offset && crc32.ChecksumIEEE(data[:min(old.Size, now.Size)]) != old.Sum {
+		return false
+	}
+
+	x.layout.Heads[s] = now
+	if offset != old.Offset || bits.Len(now.Size) > bits.Len(old.Size) { // a shorter head on disk remains valid
+		x.layoutChanged = true
+	}
+	return true
+}
+
+// Growth returns by how many bytes a file has grown since the last sample.
+func (x *Index) Growth(s tasklog.Stream, f File) int64 {
+	return x.layout.Base[s] + f.Size - x.Sizes()[s]
+}
+
+// Truncate records that the task has emptied a file. One offset is left out for the unknown output since the last
+// sample, so that even a reader that was up to date finds a gap.
+func (x *Index) Truncate(s tasklog.Stream) {
+	start := x.Sizes()[s] + 1
+	x.layout.Base[s], x.layout.Truncated[s] = start, start
+	x.layout.Heads[s], x.layoutChanged = head{Offset: start}, true
+}
+
+// Truncated returns the offsets at which the streams continued after their last truncation, or 0.
+func (x *Index) Truncated() tasklog.Offsets { return x.layout.Truncated }
