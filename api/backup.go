@@ -59,6 +59,7 @@ type Backup struct {
 // BackupStatus describes the backups of the cluster and of each volume.
 type BackupStatus struct {
 	Configured bool
+	Disabled   bool  `json:",omitempty"` // it is no longer configured, so a former location may have backups
 	Paused     bool  // the cluster was restored, and does not write to the location
 	Last       int64 `json:",omitempty"` // time of the newest backup
 	Complete   int64 `json:",omitempty"` // time of the newest complete backup

@@ -209,3 +209,69 @@ func TestReplicaIsUnusableUntilItHasTheRestoredData(t *testing.T) {
 		t.Error("the replica stays unusable")
 	}
 }
+
+// restoreDirectories starts restores of 60 MiB each in a cluster whose nodes have some free bytes.
+func restoreDirectories(t *testing.T, free map[string]string, names ...string) restoreWorld {
+	w := restoreWorld{newWorld(t, Options{})}
+	for name, bytes := range free {
+		w.node(name, func(n *state.Node) {
+			n.Attributes[state.AttrRestic], n.Attributes["unique.storage.bytesfree"] = "0.14.0", bytes
+		})
+	}
+
+	w.must(state.ChangeBackups{Term: w.term, Add: &state.Backup{ID: "1"}})
+	for _, name := range names {
+		w.must(state.StartRestore{Namespace: "default", Name: name, Backup: "1",
+			From: state.BackupVolume{Bytes: 60 << 20}})
+	}
+	w.settle()
+	return w
+}
+
+func TestRestoresShareTheFreeDiskSpace(t *testing.T) {
+	w := restoreDirectories(t, map[string]string{"a": "104857600"}, "first", "second")
+	if got := w.snap().VolumeRestores()[1].Problem; !strings.Contains(got, "requires 60 MiB, 40 free") {
+		t.Errorf("the problem is %q", got)
+	}
+}
+
+func TestFailingRestoreTriesEachNodeOnce(t *testing.T) {
+	w := restoreDirectories(t, map[string]string{"a": "104857600", "b": "0", "c": "104857600"}, "data")
+
+	var got []string
+	for range 3 {
+		r := w.snap().VolumeRestores()[0]
+		got = append(got, w.snap().Node(w.snap().RestoreTarget(r).NodeID).Name)
+		w.must(state.UpdateRestore{Term: w.term, Restore: r.Ref(), Op: state.RestoreReport, Failing: true})
+		w.settle()
+	}
+	if want := []string{"a", "c", "c"}; !slices.Equal(got, want) {
+		t.Errorf("it was tried on %q, want %q", got, want)
+	}
+}
+
+func TestDeletionDoesNotWaitForANewerImage(t *testing.T) {
+	for _, reportedFirst := range []bool{true, false} {
+		w := restoreWorld{newWorld(t, Options{})}
+		w.join("a")
+		w.must(state.AdoptVolume{Namespace: "default", Name: "data", NodeID: "a", ID: "image", Generation: 1,
+			Live: true, CapacityMB: 100})
+		if !reportedFirst {
+			w.must(state.DeleteVolume{Name: "data"})
+		}
+
+		status := state.PoolStatus{Epoch: w.snap().Volume("data").Pool.Members[0].Epoch, Generation: 2, Conflict: true}
+		w.must(state.ReportPoolVolumes{Term: w.term, NodeID: "a",
+			Reports: []state.PoolReport{{Key: "data", ID: "image", Status: status}}})
+		if reportedFirst {
+			if err, _ := w.try(state.DeleteVolume{Name: "data"}).(error); !errors.Is(err, state.ErrConflict) {
+				t.Errorf("delete without force: got %v", err)
+			}
+			w.must(state.DeleteVolume{Name: "data", Force: true})
+		}
+
+		if v := w.snap().Volume("data"); v != nil {
+			t.Errorf("the deletion waits for %+v", v.Pool.Members)
+		}
+	}
+}

@@ -33,6 +33,8 @@ type BackupVolume struct {
 	CapacityMB int64  `json:",omitempty"`
 	// Incarnation is that of the namespace, see Snapshot.Incarnation.
 	Incarnation uint64 `json:",omitempty"`
+	// Settings is nil for a named volume.
+	Settings *BackupVolumeSettings `json:",omitempty"`
 
 	Repository string // a path below the location
 	Snapshot   string `json:",omitempty"` // "" if the volume has never been saved
@@ -48,6 +50,12 @@ type BackupVolume struct {
 
 	// Error is why the volume could not be saved. Snapshot is then that of an earlier backup.
 	Error string `json:",omitempty"`
+}
+
+// BackupVolumeSettings are given to a volume that a restore creates.
+type BackupVolumeSettings struct {
+	AccessModes []string     `json:",omitempty"`
+	Policy      VolumePolicy `json:",omitzero"` // of a pool volume
 }
 
 // BackupImage is an imported image in a backup.

@@ -1,12 +1,16 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/internal/suggest"
 )
+
+// maxRestoreNodes limits the nodes that a failing restore tries, because the backup itself may be at fault.
+const maxRestoreNodes = 5
 
 // VolumeRestore is the restore of a volume from an off-site backup. No job may use the volume until it has ended. From
 // level 5 on.
@@ -27,6 +31,9 @@ type VolumeRestore struct {
 	Empty      bool   `json:",omitempty"`
 	PoolID     string `json:",omitempty"` // of the pool volume that was created for it
 	Generation uint64 `json:",omitempty"` // Snapshot.Generation when it was started or placed
+
+	Tried   []string `json:",omitempty"` // IDs of the nodes on which it was placed, the latest last
+	Failing bool     `json:",omitempty"` // it has failed repeatedly on its node
 
 	Copied   int64  `json:",omitempty"` // bytes
 	Problem  string `json:",omitempty"` // why the last attempt failed, or why it was canceled
@@ -88,10 +95,12 @@ func (s *Snapshot) activeRestores(key string) []*VolumeRestore {
 }
 
 // AwaitsRestore reports whether a restore keeps jobs off a volume. One on standby does so only for a named volume,
-// which any node would create empty.
+// which any node would create empty, and for a missing directory that some node could not be asked for.
 func (s *Snapshot) AwaitsRestore(key string) bool {
 	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool {
-		return !r.Standby || r.Origin != "" || s.RestoreNeedsNode(r)
+		v := s.StandbyDirectory(r)
+		searching := v != nil && v.Missing && r.Problem != ""
+		return !r.Standby || r.Origin != "" || searching || s.RestoreNeedsNode(r)
 	})
 }
 
@@ -147,13 +156,27 @@ func (s *Snapshot) RestoreNeedsNode(r *VolumeRestore) bool {
 	}
 }
 
-// LostDirectory returns the volume of a restore if it is a directory whose node has not returned to a restored cluster
-// and is gone. It may have been moved to another node after the backup.
-func (s *Snapshot) LostDirectory(r *VolumeRestore) *Volume {
-	if v := s.Volume(r.Key); v != nil && v.Pool == nil && r.Standby && s.RestoreNeedsNode(r) {
+// RestoreMayMove reports whether a restore can start again on another node, because its directory is still empty. The
+// space of a pool volume is reserved, and its image would stay behind.
+func (s *Snapshot) RestoreMayMove(r *VolumeRestore) bool {
+	empty := r.Ended == 0 && r.Empty && r.Generation == s.Generation()
+	return empty && s.RestoreTarget(r).PoolID == "" && len(r.Tried) < maxRestoreNodes
+}
+
+// StandbyDirectory returns the volume of a restore if it is a directory that a restored cluster has not found yet. It
+// may have been moved to another node after the backup.
+func (s *Snapshot) StandbyDirectory(r *VolumeRestore) *Volume {
+	if v := s.Volume(r.Key); v != nil && v.Pool == nil && r.Standby && r.Origin == "" && r.Ended == 0 {
 		return v
 	}
 	return nil
+}
+
+// MayHaveMoved reports whether a volume is a StandbyDirectory.
+func (s *Snapshot) MayHaveMoved(key string) bool {
+	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool {
+		return s.StandbyDirectory(r) != nil
+	})
 }
 
 // RestoredVolume returns the volume that placing a restore creates, without a node. It is nil for a named volume.
@@ -162,8 +185,8 @@ func (s *Snapshot) RestoredVolume(r *VolumeRestore) *Volume {
 		return nil
 	}
 
-	o := s.VolumeOwner(r.Key)
-	v := Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: !o.Bare()}
+	o, saved := s.VolumeOwner(r.Key), cmp.Or(r.From.Settings, &BackupVolumeSettings{})
+	v := Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: !o.Bare(), AccessModes: saved.AccessModes}
 	switch old := s.Volume(r.Key); {
 	case old != nil:
 		v = *old
@@ -174,7 +197,7 @@ func (s *Snapshot) RestoredVolume(r *VolumeRestore) *Volume {
 			v.Pool = &PoolVolume{CapacityMB: old.Pool.CapacityMB, Policy: old.Pool.Policy}
 		}
 	case r.From.Type == VolumeTypePool:
-		v.Pool = &PoolVolume{CapacityMB: r.From.CapacityMB}
+		v.Pool = &PoolVolume{CapacityMB: r.From.CapacityMB, Policy: saved.Policy}
 	default:
 		v.CapacityMinMB = r.From.CapacityMB
 	}
@@ -261,7 +284,27 @@ func (s *Snapshot) CheckNoRestore(key string) error {
 		return nil
 	}
 
-	o := s.VolumeOwner(key)
 	return fmt.Errorf("the volume is being restored from a backup; wait for that, or run %s: %w",
-		suggest.Inline("backup restore --cancel --volume "+suggest.Quote(o.Name), o.Namespace), ErrConflict)
+		s.cancelRestoreCommand(key), ErrConflict)
+}
+
+// CheckBackupLocation returns an error if a restore needs the current location, and the given one differs from it.
+func (s *Snapshot) CheckBackupLocation(location string) error {
+	if current := s.BackupSettings().Location; current == "" || current == location {
+		return nil
+	}
+
+	for _, r := range s.VolumeRestores() {
+		if r.Ended == 0 && r.From.Snapshot != "" {
+			return fmt.Errorf("leave the backup location: the restore of volume %q needs it; wait for the restores in "+
+				"`drover backup status` or, if the location is gone, cancel each, starting with %s: %w",
+				volumeName(r.Key), s.cancelRestoreCommand(r.Key), ErrConflict)
+		}
+	}
+	return nil
+}
+
+func (s *Snapshot) cancelRestoreCommand(key string) string {
+	o := s.VolumeOwner(key)
+	return suggest.Inline("backup restore --cancel --volume "+suggest.Quote(o.Name), o.Namespace)
 }

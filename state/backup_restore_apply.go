@@ -47,7 +47,7 @@ func (c StartRestore) apply(t *tx) (any, error) {
 	case !s.VolumeExists(key):
 		t.claimVolume(key, c.Namespace)
 		r.Empty = true
-		err = errs.First(t.checkRevoke(s.VolumeOwner(key), c.Namespace), s.checkVolumeQuota(s.RestoredVolume(r)))
+		err = errs.First(t.checkRevoke(s.VolumeOwner(key), c.Namespace), s.checkQuotaFits(s.RestoredVolume(r)))
 	case c.Copy:
 		err = fmt.Errorf("a volume of this name exists; choose another name: %w", ErrConflict)
 	default:
@@ -94,7 +94,11 @@ func (t *tx) checkReplaceable(r *VolumeRestore) error {
 		return fmt.Errorf("it is being deleted; try again afterwards: %w", ErrConflict)
 	case s.RestoreNeedsNode(r):
 		return nil
-	case t.checkVolumeNode(target.NodeID) != nil || s.AwaitsNode(target.NodeID) || s.unusable(v):
+	case s.AwaitsNode(target.NodeID):
+		return fmt.Errorf("node %s may still return with newer data; restore a copy with --as or, if no former "+
+			"machine will return, run %s: %w", s.nodeName(target.NodeID),
+			suggest.Inline("backup restore --lost-nodes", ""), ErrConflict)
+	case t.checkVolumeNode(target.NodeID) != nil || s.unusable(v):
 		return fmt.Errorf("it is unavailable on node %s; restore a copy with --as or, if its data is permanently "+
 			"lost, first run %s: %w", s.nodeName(target.NodeID),
 			suggest.Inline("volume delete --force", o.Namespace, o.Name), ErrConflict)
@@ -176,13 +180,15 @@ func (c PlaceRestores) info() commandInfo {
 func (c PlaceRestores) apply(t *tx) (any, error) {
 	for _, ref := range c.Restores {
 		old := t.next.ActiveRestore(ref)
-		if old == nil || !t.next.RestoreNeedsNode(old) {
+		moves := old != nil && t.next.RestoreMayMove(old) && !slices.Contains(old.Tried, c.NodeID)
+		if old == nil || !(moves || t.next.RestoreNeedsNode(old)) {
 			return nil, volumeError("restore", ref.Key)(fmt.Errorf("it no longer needs a node: %w", ErrConflict))
 		}
 
 		r := *old
 		r.Standby, r.Empty, r.Generation = false, true, t.next.Generation()
-		r.Copied, r.Problem = 0, ""
+		r.Copied, r.Problem, r.Failing = 0, "", false
+		r.Tried = append(without(r.Tried, c.NodeID), c.NodeID)
 		if r.Origin != "" {
 			r.NodeID = c.NodeID
 		} else if err := t.recreateVolume(&r, c.NodeID); err != nil {
@@ -199,7 +205,7 @@ func (t *tx) recreateVolume(r *VolumeRestore, nodeID string) error {
 	s := t.next
 	old, v, from := s.Volume(r.Key), s.RestoredVolume(r), s.RestoreTarget(r).NodeID
 	if old == nil {
-		if err := s.checkVolumeQuota(v); err != nil {
+		if err := s.checkQuotaFits(v); err != nil {
 			return err
 		}
 		t.ensureNamespace(v.Namespace)
@@ -227,7 +233,7 @@ func (t *tx) recreateVolume(r *VolumeRestore, nodeID string) error {
 
 // Operations of UpdateRestore.
 const (
-	RestoreReport   = "report"   // stores Copied and Problem
+	RestoreReport   = "report"   // stores Copied, Problem and Failing
 	RestoreComplete = "complete" // Target has the data
 	RestoreAbandon  = "abandon"  // because of Problem
 	RestoreDrop     = "drop"     // the volume's own data has survived
@@ -241,6 +247,7 @@ type UpdateRestore struct {
 	Op       string
 	Copied   int64         `json:",omitempty"`
 	Problem  string        `json:",omitempty"`
+	Failing  bool          `json:",omitempty"`
 	Target   RestoreTarget `json:",omitzero"`
 	Previous string        `json:",omitempty"`
 	Path     string        `json:",omitempty"`
@@ -259,7 +266,7 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 
 	switch r := *old; c.Op {
 	case RestoreReport:
-		r.Copied, r.Problem = c.Copied, truncate(c.Problem, maxTextBytes)
+		r.Copied, r.Problem, r.Failing = c.Copied, truncate(c.Problem, maxTextBytes), c.Failing
 		t.putRestore(&r)
 	case RestoreComplete:
 		if c.Target != t.next.RestoreTarget(old) {
@@ -284,9 +291,13 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 }
 
 func (t *tx) adoptDirectory(r *VolumeRestore, at RestoreTarget, path string) error {
-	old := t.next.LostDirectory(r)
+	old := t.next.StandbyDirectory(r)
 	if old == nil {
 		return fmt.Errorf("the volume no longer needs a node: %w", ErrConflict)
+	}
+
+	if old.NodeID != at.NodeID {
+		t.stopPrimaryUsers(old, fmt.Sprintf("volume %q was found on node %s", old.Name, t.next.nodeName(at.NodeID)))
 	}
 
 	v := *old

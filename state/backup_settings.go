@@ -97,6 +97,9 @@ func (c SetBackupSettings) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("set the backup settings: another request has changed them, so try again: %w",
 			ErrConflict)
 	}
+	if err := t.next.CheckBackupLocation(c.Settings.Location); err != nil {
+		return nil, err
+	}
 
 	if old.Location != c.Settings.Location {
 		for _, b := range t.next.Backups() {

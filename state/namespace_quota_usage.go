@@ -197,13 +197,21 @@ func (s *Snapshot) volumeUsage(q *Quota) QuotaLine {
 
 // checkVolumeQuota refuses a new volume that exceeds the quota of its namespace.
 func (s *Snapshot) checkVolumeQuota(v *Volume) error {
+	return s.volumeQuotaError(v, "request less with --capacity, or delete a volume")
+}
+
+// checkQuotaFits is like checkVolumeQuota for a volume whose size the user cannot choose.
+func (s *Snapshot) checkQuotaFits(v *Volume) error {
+	return s.volumeQuotaError(v, "delete a volume, or raise storage.host_volumes in the quota")
+}
+
+func (s *Snapshot) volumeQuotaError(v *Volume, remedy string) error {
 	q := s.QuotaOf(v.Namespace)
 	if q == nil {
 		return nil
 	}
 	if line := s.volumeUsage(q); !line.Allows(v.QuotaMB()) {
-		return fmt.Errorf("quota %q is exhausted: %s; request less with --capacity, or delete a volume: %w",
-			q.Name, line.Shortage(v.QuotaMB()), ErrConflict)
+		return fmt.Errorf("quota %q is exhausted: %s; %s: %w", q.Name, line.Shortage(v.QuotaMB()), remedy, ErrConflict)
 	}
 	return nil
 }

@@ -433,6 +433,10 @@ func (c TendVolume) apply(t *tx) (any, error) {
 
 // deletePoolVolume tells all members to delete their data.
 func (t *tx) deletePoolVolume(old *Volume, force bool) error {
+	if err := t.next.checkNoNewerImage(old); err != nil && !force {
+		return err
+	}
+
 	gone := force && t.next.lostOnLiveNode(old)
 	if gone {
 		t.stopPrimaryUsers(old, fmt.Sprintf("the data of volume %q was lost", old.Name))
@@ -456,6 +460,7 @@ func (t *tx) deletePoolVolume(old *Volume, force bool) error {
 		})
 		t.dropOldDirs(v, func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil })
 	}
+	t.orphanNewerImages(v)
 	t.putPoolVolume(v)
 	return nil
 }

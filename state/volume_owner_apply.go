@@ -140,7 +140,7 @@ func (t *tx) checkTransferQuota(key, namespace string) error {
 	}
 	v := *old
 	v.Namespace = namespace
-	return t.next.checkVolumeQuota(&v)
+	return t.next.checkQuotaFits(&v)
 }
 
 // checkRevoke returns an error if allocations of the namespace are using the volume.

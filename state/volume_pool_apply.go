@@ -462,6 +462,7 @@ func (c ReportPoolVolumes) apply(t *tx) (any, error) {
 		}
 		poolvolume.Record(v.Pool, c.NodeID, r, t.poolStep())
 		t.noteCopyFaults(old, v)
+		t.orphanNewerImages(v)
 		switch primary := v.Pool.Primary(); {
 		case v.Dir != "" && v.Pool.Created:
 			v.dropDirectory()

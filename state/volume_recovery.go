@@ -110,6 +110,25 @@ func (s *Snapshot) lostOnLiveNode(v *Volume) bool {
 	return lost && v.Pool.Created && !slices.ContainsFunc(v.Pool.Members, hasCopy)
 }
 
+// checkNoNewerImage returns an error if a node would refuse to delete its image of a pool volume.
+func (s *Snapshot) checkNoNewerImage(v *Volume) error {
+	m := v.Pool.Successor()
+	if m == nil || v.Deleted || s.meta.Level < feature.VolumeRecovery {
+		return nil
+	}
+	return fmt.Errorf("node %s has newer data than the cluster knows of, and will not delete it; first fail over as "+
+		"`drover health` says, or use --force to leave that image in `drover volume orphans`: %w",
+		s.nodeName(m.NodeID), ErrConflict)
+}
+
+// orphanNewerImages completes a deletion that only waits for nodes with newer data, which they never delete.
+func (t *tx) orphanNewerImages(v *Volume) {
+	deletes := func(m PoolMember) bool { return m.Status.Generation <= v.Pool.Generation }
+	if v.Deleted && t.next.meta.Level >= feature.VolumeRecovery && !slices.ContainsFunc(v.Pool.Members, deletes) {
+		v.Pool.Members = nil
+	}
+}
+
 // anyJobMounts reports whether a job refers to a volume, or would at a higher count.
 func (s *Snapshot) anyJobMounts(o *VolumeOwner) bool {
 	matches := func(u VolumeUse) bool {

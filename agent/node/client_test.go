@@ -22,6 +22,7 @@ func TestSameFingerprint(t *testing.T) {
 	}{
 		{"nothing", func(*state.Node) {}, true},
 		{"free bytes", func(n *state.Node) { n.Attributes["unique.storage.bytesfree"] = "2" }, true},
+		{"many free bytes", func(n *state.Node) { n.Attributes[attrFreeBytes] = "2000000000" }, false},
 		{"a little less disk", func(n *state.Node) { n.Resources.DiskMB = 950 }, true},
 		{"a little more disk", func(n *state.Node) { n.Resources.DiskMB = 1050 }, true},
 		{"much less disk", func(n *state.Node) { n.Resources.DiskMB = 800 }, false},

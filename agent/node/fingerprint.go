@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"reflect"
+	"strconv"
 	"strings"
 	"time"
 
@@ -121,16 +122,23 @@ func describeCompatibility(n *state.Node) {
 	}
 }
 
-// volatileAttributes returns the attributes that change constantly and do not justify a new registration.
-func volatileAttributes() []string { return []string{"unique.storage.bytesfree"} }
+// attrFreeBytes changes constantly. Restores are placed by it, so a large change justifies a new registration.
+const attrFreeBytes = "unique.storage.bytesfree"
+
+// sameFreeSpace reports whether the free disk space in two fingerprints differs by at most 10% or 100 MiB.
+func sameFreeSpace(x, y *state.Node) bool {
+	a, _ := strconv.ParseInt(x.Attributes[attrFreeBytes], 10, 64) // 0 if it is unknown
+	b, _ := strconv.ParseInt(y.Attributes[attrFreeBytes], 10, 64) // likewise
+	return max(a-b, b-a) <= max(a/10, b/10, 100<<20)
+}
 
 // sameFingerprint reports whether two fingerprints are equal, ignoring insignificant changes.
 func sameFingerprint(x, y *state.Node) bool {
 	a, b := *x, *y
 	a.Attributes, b.Attributes = maps.Clone(a.Attributes), maps.Clone(b.Attributes)
-	for _, name := range volatileAttributes() {
-		delete(a.Attributes, name)
-		delete(b.Attributes, name)
+	if sameFreeSpace(x, y) {
+		delete(a.Attributes, attrFreeBytes)
+		delete(b.Attributes, attrFreeBytes)
 	}
 	// Free disk space changes with every log line, so ignore changes of less than 10%.
 	if diff := a.Resources.DiskMB - b.Resources.DiskMB; max(diff, -diff) < max(a.Resources.DiskMB,

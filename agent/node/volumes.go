@@ -237,6 +237,11 @@ func (c *Client) namedVolumes() []string {
 
 // copy creates a volume from the data on another node.
 func (v *volumeManager) copy(ctx context.Context, op *volumeOp) (string, error) {
+	// A restored cluster may repeat a move whose source has been deleted. A failure would delete this copy too.
+	if found := v.findDir(&op.order); found.Path != "" {
+		return found.Path, nil
+	}
+
 	from, err := v.peers.To(op.order.FromAddr).ReadVolume(ctx, op.order.FromDir)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", volumes.ErrSource, err)

@@ -70,6 +70,7 @@ func (c *volumeController) round(ctx context.Context) (busy bool, err error) {
 	var g errgroup.Group
 	g.SetLimit(maxVolumeOps)
 	for v := range snap.Volumes() {
+		busy = busy || v.Copy != nil && snap.MayHaveMoved(v.Key()) // no watch fires when that ends
 		for _, op := range pendingVolumeOps(snap, v) {
 			busy = true
 			g.Go(func() error { return c.run(ctx, op) })
@@ -99,6 +100,7 @@ func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
 		case to != nil && to.Status == state.NodeStatusReady:
 			op.addr = to.PeerAddr
 			out = append(out, op)
+		case snap.MayHaveMoved(v.Key()): // a failure would delete the copy, which may be the only one by now
 		case to == nil || v.NodeID != "" && to.Status == state.NodeStatusDown:
 			op.result = &state.TendVolume{Problem: "the destination node is down"}
 			out = append(out, op)

@@ -47,7 +47,7 @@ func (p *Planner) Inspect(visible func(namespace string) bool) (out Findings) {
 		}
 	}
 	for v := range p.snap.Volumes() {
-		if v.Missing && visible(v.Namespace) {
+		if v.Missing && visible(v.Namespace) && !p.snap.AwaitsRestore(v.Key()) {
 			inspector{Planner: p, out: &out, v: v}.reportMissingDir()
 		}
 	}

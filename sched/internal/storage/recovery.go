@@ -42,9 +42,13 @@ func (i inspector) afterDeletion() string {
 
 // reportMissingDir reports a directory volume whose node no longer has it.
 func (i inspector) reportMissingDir() {
-	i.problem("volume's directory is missing", fmt.Sprintf("Node %s does not find %s. Mount its disk again. If the "+
-		"data is permanently lost, delete the volume with --force, %s", i.nodeName(i.v.NodeID), i.v.Path,
-		i.afterDeletion()))
+	remedy := "Mount its disk again."
+	if i.snap.MayHaveMoved(i.v.Key()) {
+		remedy += " If the volume was moved after the backup to a node that is not a member, let that node join."
+	}
+
+	i.problem("volume's directory is missing", fmt.Sprintf("Node %s does not find %s. %s If the data is permanently "+
+		"lost, delete the volume with --force, %s", i.nodeName(i.v.NodeID), i.v.Path, remedy, i.afterDeletion()))
 }
 
 // lastResort returns the way out for an unavailable volume of which no other node has data, or "".

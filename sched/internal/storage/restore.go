@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,16 +25,25 @@ func (p *Planner) PlaceRestores() (cmds []state.Command) {
 	}
 
 	taken := map[[2]string]bool{} // by key and node ID
+	incomingMB := map[string]int64{}
 	for _, r := range p.snap.VolumeRestores() {
 		if r.Ended == 0 {
 			taken[[2]string{r.Key, r.NodeID}] = true
 		}
-		load[p.snap.RestoreTarget(r).NodeID] += r.From.Bytes
+
+		target := p.snap.RestoreTarget(r)
+		load[target.NodeID] += r.From.Bytes
+		if r.Ended == 0 && !r.Standby && target.PoolID == "" {
+			incomingMB[target.NodeID] += max(0, r.From.Bytes-r.Copied) >> 20
+		}
 	}
 
 	for _, u := range units {
-		if restores := p.unplaced(u); len(restores) > 0 {
-			cmds = append(cmds, restorePlacement{p, u, restores, taken, load}.decide()...)
+		placement := restorePlacement{p, u, p.unplaced(u), taken, load, incomingMB}
+		if len(placement.restores) > 0 {
+			cmds = append(cmds, placement.decide()...)
+		} else {
+			cmds = append(cmds, placement.moveFailing()...)
 		}
 	}
 	return cmds
@@ -52,10 +62,44 @@ func (p *Planner) takesRestores(nodeID string) bool {
 // restorePlacement chooses the node for one unit.
 type restorePlacement struct {
 	*Planner
-	u        *restoreUnit
-	restores []*state.VolumeRestore // those that need a node
-	taken    map[[2]string]bool     // the nodes that get data of a named volume
-	load     map[string]int64       // restored bytes by node
+	u          *restoreUnit
+	restores   []*state.VolumeRestore // those that need a node
+	taken      map[[2]string]bool     // the nodes that get data of a named volume
+	load       map[string]int64       // restored bytes by node
+	incomingMB map[string]int64       // what restores have yet to write outside the storage pool, by node
+}
+
+// moveFailing gives a unit that keeps failing a node that it has not tried. If none fits, it is retried where it is.
+func (p restorePlacement) moveFailing() []state.Command {
+	stays := func(r *state.VolumeRestore) bool { return !p.snap.RestoreMayMove(r) }
+	p.restores = slices.DeleteFunc(slices.Clone(p.u.restores), stays)
+	if !slices.ContainsFunc(p.restores, func(r *state.VolumeRestore) bool { return r.Failing }) {
+		return nil
+	}
+
+	for _, n := range p.candidates() {
+		if p.lastTried(n) == 0 && len(p.storageRejections(n)) == 0 && len(p.jobRejections(n)) == 0 {
+			return []state.Command{p.place(n)}
+		}
+	}
+	return nil
+}
+
+// lastTried is 0 for a node on which the restores have never been placed, and highest for the latest one.
+func (p restorePlacement) lastTried(n *state.Node) (rank int) {
+	for _, r := range p.restores {
+		rank = max(rank, 1+slices.Index(r.Tried, n.ID))
+	}
+	return rank
+}
+
+// freeDiskMB returns the space that a node has for more files. Resources.DiskMB includes what allocations occupy.
+func (p restorePlacement) freeDiskMB(n *state.Node) int64 {
+	free := int64(n.Resources.DiskMB)
+	if bytes, err := strconv.ParseInt(n.Attributes["unique.storage.bytesfree"], 10, 64); err == nil {
+		free = min(free, bytes>>20)
+	}
+	return max(0, free-p.incomingMB[n.ID])
 }
 
 func (p restorePlacement) decide() (cmds []state.Command) {
@@ -82,7 +126,8 @@ func (p restorePlacement) decide() (cmds []state.Command) {
 	return cmds
 }
 
-// candidates prefers a node that suits even the stopped jobs, then one with the name of the former node.
+// candidates prefers a node that has not failed, then one that suits even the stopped jobs, then one with the name of
+// the former node.
 func (p restorePlacement) candidates() (nodes []*state.Node) {
 	suits := map[*state.Node]bool{}
 	for n := range p.snap.PresentNodes() {
@@ -94,7 +139,8 @@ func (p restorePlacement) candidates() (nodes []*state.Node) {
 
 	former := p.nodeName(p.restores[0].From.NodeID)
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
-		return cmp.Or(prefer(suits[a], suits[b]), prefer(a.Name == former, b.Name == former),
+		return cmp.Or(cmp.Compare(p.lastTried(a), p.lastTried(b)),
+			prefer(suits[a], suits[b]), prefer(a.Name == former, b.Name == former),
 			cmp.Compare(p.load[a.ID], p.load[b.ID]), cmp.Compare(p.free(b), p.free(a)))
 	})
 	return nodes
@@ -112,7 +158,8 @@ func (p restorePlacement) place(n *state.Node) state.Command {
 		p.load[n.ID] += r.From.Bytes
 	}
 
-	pooled, _ := p.sizes()
+	pooled, diskMB := p.sizes()
+	p.incomingMB[n.ID] += diskMB
 	p.used[n.ID] += needs(n.ID, pooled...)
 	p.placer.Reserve(p.u.waiting(p.snap), n.ID)
 	return cmd
@@ -140,8 +187,8 @@ func (p restorePlacement) storageRejections(n *state.Node) (reasons []string) {
 	if reason := p.poolRejection(n, pooled...); len(pooled) > 0 && reason != "" {
 		reasons = append(reasons, reason)
 	}
-	if diskMB > int64(n.Resources.DiskMB) {
-		reasons = append(reasons, fmt.Sprintf("disk: requires %d MiB, has %d", diskMB, n.Resources.DiskMB))
+	if free := p.freeDiskMB(n); diskMB > free {
+		reasons = append(reasons, fmt.Sprintf("disk: requires %d MiB, %d free", diskMB, free))
 	}
 
 	for _, r := range p.restores {

@@ -47,6 +47,8 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 			i.out.Problems = append(i.out.Problems, problem)
 		}
 		return
+	case i.snap.StandbyDirectory(r) != nil && !i.snap.RestoreNeedsNode(r) && r.Problem != "":
+		problem.What, problem.Why = "volume's directory has not been found yet", sentence.From(r.Problem)
 	case r.Standby && !i.snap.RestoreNeedsNode(r):
 		return
 	case r.Problem != "":

@@ -63,7 +63,7 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
 function progress(r: BackupRestore): [State, string] {
   const active = r.Error ? "failed" : "pending";
   const known: Record<string, [State, string]> = {
-    waiting: ["blocked", r.Error ? "waiting for a failover" : "waiting for its old nodes"],
+    waiting: ["blocked", r.Error ? "waiting for newer data" : "waiting for its old nodes"],
     pending: [active, "waiting for a node with space"],
     running: [active, `${formatBytes(r.Copied)} of ${formatBytes(r.Bytes)}`],
     complete: ["complete", "restored"],

@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"context"
+	"reflect"
 	"slices"
 	"time"
 
@@ -29,7 +30,7 @@ func (s *Service) followUnit(ctx context.Context, l *location, u unit, previous 
 
 		moved := s.awaitMove(ctx, u)
 		now := u.locate(s.cfg.Store.Snapshot())
-		if !moved && slices.Equal(now, u) {
+		if !moved && reflect.DeepEqual(now, u) {
 			return nil, err
 		}
 		u = now

@@ -202,7 +202,7 @@ func errNotConfigured() error {
 
 // userError makes the API show an error's text. Its code keeps clients from repeating the request.
 func userError(err error) error {
-	if _, typed := errors.AsType[*api.Error](err); typed || err == nil {
+	if _, typed := errors.AsType[*api.Error](err); typed || err == nil || errors.Is(err, state.ErrConflict) {
 		return err
 	}
 	return api.NewError(api.CodeConflict, "", "%s", err)

@@ -72,12 +72,13 @@ func newSource(snap *state.Snapshot, o *state.VolumeOwner, kind, nodeID string) 
 func rowSource(snap *state.Snapshot, v *state.Volume) source {
 	s := newSource(snap, snap.VolumeOwner(v.Key()), v.Type(), v.NodeID)
 	s.created, s.entry.CapacityMB = v.CreateIndex, v.RequestedMB()
+	s.entry.Settings = &state.BackupVolumeSettings{AccessModes: v.AccessModes}
 	if v.Pool == nil {
 		s.request.Dir, s.unborn = v.Dir, v.NodeID == ""
 		return s
 	}
 
-	s.entry.CapacityMB = v.Pool.CapacityMB
+	s.entry.CapacityMB, s.entry.Settings.Policy = v.Pool.CapacityMB, v.Pool.Policy
 	s.request.PoolID, s.request.Generation, s.unborn = v.Pool.ID, v.Pool.Generation, !v.Pool.Created
 	return s
 }

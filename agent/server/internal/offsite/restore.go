@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/rest"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -26,6 +25,8 @@ const (
 	// Each attempt downloads the volume again, so the delay doubles.
 	minRestoreRetry = 2 * time.Second
 	maxRestoreRetry = 5 * time.Minute
+	// nodeAttempts is the number of failures after which a restore tries another node.
+	nodeAttempts = 3
 )
 
 // errNotYet means that the node is still preparing the volume.
@@ -80,6 +81,10 @@ func restoreTasks(snap *state.Snapshot) map[restoreTask]bool {
 	}
 
 	for _, r := range snap.VolumeRestores() {
+		if r.Failing && snap.RestoreMayMove(r) {
+			wanted[restoreTask{}] = true
+		}
+
 		target := snap.RestoreTarget(r)
 		switch n := snap.Node(target.NodeID); {
 		case r.Ended != 0:
@@ -97,7 +102,7 @@ func restoreTasks(snap *state.Snapshot) map[restoreTask]bool {
 
 // runRestoreTask repeats a task until the state no longer calls for it.
 func (s *Service) runRestoreTask(ctx context.Context, task restoreTask) {
-	for retry := minRestoreRetry; ctx.Err() == nil; {
+	for retry, failures := minRestoreRetry, 0; ctx.Err() == nil; {
 		delay := placeInterval
 		switch {
 		case task == restoreTask{}:
@@ -106,7 +111,10 @@ func (s *Service) runRestoreTask(ctx context.Context, task restoreTask) {
 			s.contactMember(ctx, task.member)
 		default:
 			attempted, err := s.advanceRestore(ctx, task)
-			s.reportRestore(ctx, task.restore, err)
+			if err != nil && !errors.Is(err, errNotYet) && !ofLocation(err) {
+				failures++
+			}
+			s.reportRestore(ctx, task.restore, err, failures >= nodeAttempts)
 			if attempted {
 				delay, retry = retry, min(2*retry, maxRestoreRetry)
 			}
@@ -116,51 +124,37 @@ func (s *Service) runRestoreTask(ctx context.Context, task restoreTask) {
 }
 
 func (s *Service) placeRestores(ctx context.Context) {
-	snap := s.cfg.Store.Snapshot()
+	snap, searching := s.cfg.Store.Snapshot(), map[state.RestoreRef]bool{}
 	for _, r := range snap.VolumeRestores() {
-		if found, err := s.adoptMovedDirectory(ctx, snap, r); found || err != nil {
-			s.reportRestore(ctx, r.Ref(), err)
-			return
-		}
-	}
-
-	for _, cmd := range sched.Restores(snap, s.cfg.Now()) {
-		err := s.cfg.Commit(ctx, cmd)
-		if placement, is := cmd.(state.PlaceRestores); is {
-			for _, ref := range placement.Restores {
-				s.reportRestore(ctx, ref, err)
-			}
-		}
-	}
-}
-
-// adoptMovedDirectory ends a restore if a surviving node got the volume after the backup. Unlike pool volumes and named
-// volumes, nodes do not report their directory volumes.
-func (s *Service) adoptMovedDirectory(ctx context.Context, snap *state.Snapshot,
-	r *state.VolumeRestore) (found bool, _ error) {
-	if snap.LostDirectory(r) == nil {
-		return false, nil
-	}
-
-	for n := range snap.PresentNodes() {
-		survivor := n.CreateIndex < r.CreateIndex && n.Status == state.NodeStatusReady && !snap.AwaitsNode(n.ID)
-		if !survivor || n.Level < feature.Backups {
+		if snap.StandbyDirectory(r) == nil || !snap.RestoreNeedsNode(r) {
 			continue
 		}
 
-		reqCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
-		order := &api.VolumeOrder{Name: r.Key, Check: true, After: r.From.Time}
-		dir, err := s.cfg.Peer(n.PeerAddr).TendVolume(reqCtx, order)
-		cancel()
-		if err != nil {
-			return false, fmt.Errorf("look for newer data on node %s: %w", n.Name, err)
+		found, err := s.adoptMovedDirectory(ctx, snap, r)
+		s.reportRestore(ctx, r.Ref(), err, false)
+		if found {
+			return
 		}
-		if dir.Path != "" {
-			return true, s.updateRestore(ctx, r.Ref(), state.UpdateRestore{Op: state.RestoreAdopt, Path: dir.Path,
-				Target: state.RestoreTarget{NodeID: n.ID, Dir: path.Base(dir.Path)}})
+		searching[r.Ref()] = err != nil
+	}
+
+	for _, cmd := range sched.Restores(snap, s.cfg.Now()) {
+		var refs []state.RestoreRef
+		switch cmd := cmd.(type) {
+		case state.PlaceRestores:
+			refs = cmd.Restores
+		case state.UpdateRestore:
+			refs = append(refs, cmd.Restore)
+		}
+		if slices.ContainsFunc(refs, func(ref state.RestoreRef) bool { return searching[ref] }) {
+			continue
+		}
+
+		err := s.cfg.Commit(ctx, cmd)
+		for _, ref := range refs {
+			s.reportRestore(ctx, ref, err, false)
 		}
 	}
-	return false, nil
 }
 
 // contactMember records the return of a member that has no reason to register again.
@@ -188,14 +182,14 @@ func (s *Service) updateRestore(ctx context.Context, ref state.RestoreRef, cmd s
 }
 
 // reportRestore stores why a restore has failed, unless that is known.
-func (s *Service) reportRestore(ctx context.Context, ref state.RestoreRef, err error) {
+func (s *Service) reportRestore(ctx context.Context, ref state.RestoreRef, err error, failing bool) {
 	r := s.cfg.Store.Snapshot().ActiveRestore(ref)
 	if r == nil || err == nil || errors.Is(err, errNotYet) || ctx.Err() != nil {
 		return
 	}
 
-	report := state.UpdateRestore{Op: state.RestoreReport, Problem: shorten(err.Error())}
-	if r.Problem != report.Problem {
+	report := state.UpdateRestore{Op: state.RestoreReport, Problem: shorten(err.Error()), Failing: failing}
+	if r.Problem != report.Problem || r.Failing != failing {
 		s.cfg.Log.Warn("cannot restore a volume", "volume", ref.Key, "error", err)
 		_ = s.updateRestore(ctx, ref, report) // the next attempt reports again
 	}
@@ -209,6 +203,9 @@ func (s *Service) advanceRestore(ctx context.Context, task restoreTask) (attempt
 		return false, nil
 	}
 
+	if snap.StandbyDirectory(r) != nil {
+		return false, s.locateDirectory(ctx, snap, r)
+	}
 	adopted := r.PoolID != "" && r.PoolID != task.target.PoolID // see Snapshot.AdoptsImage
 	if r.Standby || adopted {
 		return false, s.updateRestore(ctx, r.Ref(), state.UpdateRestore{Op: state.RestoreDrop})

@@ -7,11 +7,14 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"reflect"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
@@ -24,10 +27,14 @@ func (c *testCluster) join(id string, named ...string) {
 
 // restoreCluster continues with the state that `up --restore --lost-nodes` creates on a node.
 func (c *testCluster) restoreCluster(on string, saved ...state.BackupVolume) {
+	c.restoreState(on, true, saved...)
+}
+
+func (c *testCluster) restoreState(on string, lostNodes bool, saved ...state.BackupVolume) {
 	var file bytes.Buffer
 	self := state.TrustedNode{NodeID: on, Server: true}
 	secured := c.snap().WithKeyring(state.Keyring{})
-	restored, err := secured.WithRestores(&state.Backup{ID: "1", Volumes: saved}, self, true)
+	restored, err := secured.WithRestores(&state.Backup{ID: "1", Volumes: saved}, self, lostNodes)
 	c.ok(err)
 	c.ok(errors.Join(restored.Recovered(on, c.snap().Generation()+1).Save(&file), c.cfg.Store.Restore(&file)))
 	c.apply(state.Lead{NodeID: on})
@@ -150,4 +157,122 @@ func TestSavedVolumeBelongsToItsNamespace(t *testing.T) {
 	if entry := units(c.snap())[0].locate(c.snap())[0].entry; c.snap().OfDeletedNamespace(entry) {
 		t.Errorf("its team could not restore %+v", entry)
 	}
+}
+
+// newMovedCluster restores a cluster on n3 whose backup has the volume db on n1. dirs is what the nodes have now.
+func newMovedCluster(t *testing.T, dirs map[string]string) *testCluster {
+	c := newTestCluster(t, "prod")
+	c.addVolume("db", nil)
+	c.join("n2")
+	c.join("n5")
+	c.restoreState("n3", false, state.BackupVolume{Key: "db", Snapshot: "s"})
+
+	c.cfg.Peer = func(id string) *api.Client {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var order api.VolumeOrder
+			var work api.VolumeWork
+			if json.NewDecoder(r.Body).Decode(&order) == nil && (order.Dir == "" || order.Dir == dirs[id]) {
+				work.Path = dirs[id]
+			}
+			_ = json.NewEncoder(w).Encode(work) // the result is checked
+		}))
+		t.Cleanup(node.Close)
+		client, err := api.New(api.Config{Addr: node.URL})
+		c.ok(err)
+		return client
+	}
+	return c
+}
+
+func (c *testCluster) advanceRestores() {
+	c.placeRestores(c.t.Context())
+	for task := range restoreTasks(c.snap()) {
+		_, err := c.advanceRestore(c.t.Context(), task)
+		c.reportRestore(c.t.Context(), task.restore, err, false)
+	}
+}
+
+func TestDirectoryIsFoundAlthoughItsFormerNodeReturns(t *testing.T) {
+	for name, want := range map[string]state.VolumeDir{
+		"not moved":           {NodeID: "n1", Dir: "db"},
+		"moved":               {NodeID: "n2", Dir: "moved"},
+		"moved and back":      {NodeID: "n1", Dir: "moved"},
+		"moved to a new node": {NodeID: "n4", Dir: "moved"},
+	} {
+		c := newMovedCluster(t, map[string]string{want.NodeID: want.Dir})
+		for _, id := range []string{"n1", "n2", "n4"} {
+			c.join(id)
+			c.advanceRestores()
+		}
+		if v := c.snap().Volume("db"); v.NodeID != want.NodeID || v.Dir != want.Dir || c.snap().MayHaveMoved("db") {
+			t.Errorf("%s: got %+v, want %+v", name, v, want)
+		}
+	}
+}
+
+func TestMissingDirectoryIsNotGivenUpWhileANodeIsAwaited(t *testing.T) {
+	c := newMovedCluster(t, nil)
+	c.join("n1")
+	c.advanceRestores()
+	c.apply(state.NoteVolumeDir{Term: 1, Key: "db", Dir: "db", Missing: true})
+	c.fails(errors.New(c.snap().VolumeRestores()[0].Problem), "moved to node n2 or n5")
+	c.fails(c.commit(t.Context(), state.DeleteVolume{Name: "db", Force: true}), "being restored")
+
+	c.apply(state.RemoveLostNodes{})
+	c.advanceRestores()
+	c.apply(state.DeleteVolume{Name: "db", Force: true})
+}
+
+func TestDirectoryOfARemovedNodeWaitsForTheOthers(t *testing.T) {
+	c := newMovedCluster(t, nil)
+	c.apply(state.RemoveNode{NodeID: "n1"})
+	c.advanceRestores()
+	c.fails(errors.New(c.snap().VolumeRestores()[0].Problem), "moved to node n2")
+}
+
+func TestRestoredCopyHasTheSettingsOfItsSource(t *testing.T) {
+	c := newTestCluster(t, "prod")
+	c.join("n2")
+	modes := []string{"single-node-single-writer"}
+	policy := state.VolumePolicy{Replicas: 1, Snapshots: []state.SnapshotSchedule{{Every: time.Hour, Keep: 3}}}
+	c.apply(state.CreateVolume{Volume: &state.Volume{Name: "db", AccessModes: modes,
+		Copy: &state.VolumeCopy{NodeID: "n2", Dir: "db"},
+		Pool: &state.PoolVolume{ID: "db", CapacityMB: 100, Policy: policy}}})
+
+	c.apply(state.ChangeBackups{Term: 1, Add: &state.Backup{ID: "1"}},
+		state.StartRestore{Namespace: "default", Name: "copy", Backup: "1", From: units(c.snap())[0][0].entry})
+	c.place(c.snap().VolumeRestores()[0], "n2")
+	v := c.snap().Volume("copy")
+	if !reflect.DeepEqual(v.AccessModes, modes) || !reflect.DeepEqual(v.Pool.Policy, policy) {
+		t.Errorf("got the modes %q and the policy %+v", v.AccessModes, v.Pool.Policy)
+	}
+}
+
+func TestLocationStaysDuringARestore(t *testing.T) {
+	need.Program(t, "restic")
+	c, other := newTestCluster(t, "prod"), t.TempDir()
+	c.edit(func(s *state.BackupSettings) { s.Location = "/gone" })
+	c.apply(state.ChangeBackups{Term: 1, Location: "/gone", Add: &state.Backup{ID: "1"}},
+		state.StartRestore{Namespace: "default", Name: "db", Backup: "1", From: state.BackupVolume{Snapshot: "s"}})
+
+	c.fails(c.Disable(t.Context()), "--cancel --volume db")
+	c.fails(c.Configure(t.Context(), api.BackupSettings{Location: other}, nil), "--cancel --volume db")
+	if written, err := os.ReadDir(other); err != nil || len(written) > 0 {
+		t.Errorf("the refused location has %v; error %v", written, err)
+	}
+
+	c.edit(func(s *state.BackupSettings) { s.Credentials.Sealed = []byte("new") })
+	c.apply(state.CancelRestore{Key: "db", Time: 1})
+	c.ok(c.Disable(t.Context()))
+}
+
+func TestRestoreBeyondTheQuotaSuggestsRaisingIt(t *testing.T) {
+	c := newTestCluster(t, "prod")
+	limit := state.QuotaLimit{RegionLimit: state.QuotaResources{Storage: state.QuotaStorage{HostVolumesMB: 1}}}
+	c.apply(state.PutQuota{Quota: &state.Quota{Name: "small", Limits: []state.QuotaLimit{limit}}},
+		state.PutNamespace{Namespace: &state.Namespace{Name: "shop", Quota: "small"}},
+		state.ChangeBackups{Term: 1, Add: &state.Backup{ID: "1"}})
+
+	c.fails(c.commit(t.Context(), state.StartRestore{Namespace: "shop", Name: "db", Backup: "1"}),
+		"in use; delete a volume, or raise storage.host_volumes")
 }

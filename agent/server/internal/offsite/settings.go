@@ -125,6 +125,10 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 	var l *location
 	var moved bool
 	err = s.change(ctx, func(next *state.BackupSettings) (err error) {
+		if err := s.cfg.Store.Snapshot().CheckBackupLocation(parsed.String()); err != nil {
+			return err // before anything is written there
+		}
+
 		moved = next.Location != parsed.String()
 		newEndpoint := moved || next.CACert != wanted.CACert
 		if newEndpoint && parsed.Dir == "" && given == nil {

@@ -33,6 +33,8 @@ func Restore(snap *state.Snapshot, r *state.VolumeRestore) *api.BackupRestore {
 		view.Status = api.RestoreWaiting
 		if snap.RemovedNode(snap.RestoreTarget(r).NodeID) != nil {
 			view.Error = "another node has a copy, which wins over the backup; see `drover health`"
+		} else if v := snap.StandbyDirectory(r); v != nil && v.Missing {
+			view.Error = cmp.Or(r.Problem, "its node has returned without the directory; see `drover health`")
 		}
 	default:
 		view.Status = api.RestoreRunning

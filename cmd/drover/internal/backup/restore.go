@@ -211,7 +211,7 @@ func restoreProgress(r *api.BackupRestore) string {
 	switch r.Status {
 	case api.RestoreWaiting:
 		if r.Error != "" {
-			return "waiting for a failover"
+			return "waiting for newer data"
 		}
 		return "waiting for its old nodes"
 	case api.RestorePending:

@@ -71,6 +71,8 @@ func backupCodeNote(ctx context.Context, c *api.Client, wait time.Duration) stri
 		return ""
 	case err != nil:
 		return pending
+	case status.Disabled:
+		return "Off-site backups are disabled, so the existing ones still require the old code. Keep it.\n"
 	case !status.Configured:
 		return ""
 	case status.Paused:

@@ -14,10 +14,11 @@ import (
 func TestRotationSaysWhichCodeOpensBackups(t *testing.T) {
 	lagging := []state.Problem{{Kind: state.ProblemBackup, Subject: state.Subject{ID: "code"}}}
 	for want, response := range map[string]map[string]any{
-		"":                         {},
-		"now require the new code": {"Configured": true},
-		"Keep both codes":          {"Configured": true, "Problems": lagging},
-		"drover backup resume":     {"Configured": true, "Paused": true},
+		"":                           {},
+		"now require the new code":   {"Configured": true},
+		"still require the old code": {"Disabled": true},
+		"Keep both codes":            {"Configured": true, "Problems": lagging},
+		"drover backup resume":       {"Configured": true, "Paused": true},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_ = json.NewEncoder(w).Encode(response) // serves as the status and as the overview
