@@ -5,7 +5,7 @@ import "testing"
 func TestEndOfRestoreWakesTheScheduler(t *testing.T) {
 	for _, end := range []Command{
 		CancelRestore{Key: "db"},
-		UpdateRestore{Term: 1, Restore: RestoreRef{Key: "db", CreateIndex: 4}, Op: RestoreDrop},
+		UpdateRestore{Term: 1, Restore: RestoreRef{Key: "db", CreateIndex: 5}, Op: RestoreDrop},
 	} {
 		store := NewStore()
 		apply := func(cmd Command) {
@@ -16,6 +16,7 @@ func TestEndOfRestoreWakesTheScheduler(t *testing.T) {
 		apply(InitCluster{ClusterID: "c"})
 		apply(Lead{NodeID: "a"})
 		apply(RaiseLevel{Term: 1, Level: MaxLevel})
+		apply(ChangeBackups{Term: 1, Add: &Backup{ID: "1"}})
 		apply(StartRestore{Namespace: NamespaceDefault, Name: "db", Backup: "1"})
 
 		watch := store.Watch(KeyAll())
