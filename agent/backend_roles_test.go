@@ -16,8 +16,9 @@ import (
 func TestBackendIsComplete(t *testing.T) {
 	serverOnly := strings.Fields(`State Writer Operator Recovery Nodes Servers Trust Audit Alerts Decider CSISnapshots
 		ImageNodes Seal Unseal ExplainName Meets CheckJob RaisesLevel Issuer CheckQuorum Responds ScalingLoad SyncPool
-		RenewSingletons Wake Catalog Advice StoreLogs LogCopies`)
-	clientOnly := strings.Fields(`Owner Inside Images Volumes VolumeData NodeLevel SendPoolDelta CallCSI Load Usage`)
+		RenewSingletons Wake Catalog Advice StoreLogs LogCopies Backups BackupGateway`)
+	clientOnly := strings.Fields(`Owner Inside Images Volumes VolumeData NodeLevel SendPoolDelta CallCSI Load Usage
+		VolumeBackups`)
 
 	for role, absent := range map[string][]string{"server": clientOnly, "client": serverOnly} {
 		b := openWithRole(t, role).backend()

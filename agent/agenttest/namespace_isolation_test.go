@@ -157,6 +157,7 @@ func (n *neighbors) bodies() map[string][]any {
 		"search.fuzzy":    {api.FuzzySearchRequest{Text: secretName[:3]}},
 		"room":            {state.RoomAsk{MemoryMB: 1 << 30}},
 
+		"backup.configure":       {api.BackupSettingsRequest{}},
 		"volume.snapshot.create": {api.VolumeSnapshotRequest{}},
 		"volume.restore":         {api.VolumeSnapshotRequest{Name: "daily"}},
 		"csi.volume.register": {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs",

@@ -134,6 +134,7 @@ const emptyLine: LogLine = {
   Task: "",
   Stream: "",
   Line: "",
+  Raw: "",
   Offset: 0,
   Note: "",
   Approximate: false,
