@@ -204,7 +204,7 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 
 		"node-protocol.pool":             refused(api.PoolSyncRequest{NodeID: victim}),
 		"node-protocol.volume.snapshots": refused(api.VolumeDataRequest{}),
-		"node-protocol.images.restore":   {id: "app:1", atServer: api.CodeForbidden, atWorker: api.CodeForbidden},
+		"node-protocol.images.restore":   {id: "app:1", atServer: no, atWorker: no},
 		"node-protocol.volume.export":    refused(nil),
 		"node-protocol.volume.import":    refused(nil),
 

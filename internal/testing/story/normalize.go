@@ -68,7 +68,7 @@ func hostRules() []rule {
 		// The ID, duration and progress of a backup.
 		{`\bxxxxxxxx-\d{6}\b`, "xxxxxxxx-xxxxxx"},
 		{`(?m)^(Backup .* in )\w+\.$`, "${1}1s."},
-		{`(?m)^Progress(:| +=) .*\n`, ""},
+		{`(?m)^Progress(: | += \D).*\n`, ""}, // that of a batch job starts with a number
 		// The URLs of published ports depend on the placement.
 		{`(?m)^URL(:|s +=) https?://(IP)?[\d.]+:.*\n`, ""},
 		// Column widths depend on addresses and versions.
