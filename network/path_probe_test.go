@@ -1,6 +1,7 @@
 package network
 
 import (
+	"errors"
 	"net/netip"
 	"os/exec"
 	"testing"
@@ -18,6 +19,15 @@ func TestProbesFailOnlyIfTheTunnelIsBlocked(t *testing.T) {
 			all := lan(t, 1500, 1500)
 			if transport == "encrypted" {
 				encrypt(t, all)
+				all[0].in(t, func() error { // the handshake may take longer than a round of probes
+					peer := all[1].cfg.Number
+					for range 30 {
+						if got, err := all[0].Probe(t.Context(), map[int]int{peer: 1}); err != nil || got[peer] > 0 {
+							return err
+						}
+					}
+					return errors.New("the tunnel did not come up")
+				})
 			}
 
 			for _, c := range []struct {
