@@ -58,7 +58,7 @@ type Handler struct {
 	locks    map[string]bool    // that the client has written and not deleted
 }
 
-// New returns a handler, and the context in which to run restic. That context ends when the store has failed for good,
+// New returns a handler, and the context in which to run restic. That context ends when the store fails permanently,
 // because restic would retry for up to 15 minutes. The caller must call Finish.
 func New(ctx context.Context, cfg Config) (*Handler, context.Context) {
 	h := &Handler{cfg: cfg, failures: map[string]failure{}, locks: map[string]bool{}}

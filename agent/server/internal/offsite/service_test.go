@@ -50,7 +50,7 @@ func checkEncrypted(c *testCluster, content []byte) {
 	v := m.Backup.Volumes[0]
 	got, err := c.dump(v.Repository, m.Passwords[v.Repository], v.Snapshot, "file")
 	if m.Passwords[v.Repository] == "" || !bytes.Equal(got, content) {
-		c.t.Fatalf("the recovery code does not lead to the file: %v", err)
+		c.t.Fatalf("the recovery code does not recover the file: %v", err)
 	}
 
 	stored := c.objects(clusterRepository)
