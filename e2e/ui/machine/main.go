@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -64,6 +67,10 @@ func run(drover, guestbook string, command []string) (err error) {
 	if err := writeImages(guestbook, dir); err != nil {
 		return err
 	}
+	if err := disableIPv6(); err != nil {
+		return err
+	}
+
 	ca := &testbed.ACME{Dir: dir, Env: []string{"PEBBLE_WFE_NONCEREJECT=0"}}
 	o := testbed.Options{
 		Dir: dir, Drover: drover, Servers: 1, Driver: testbed.DriverContainerd,
@@ -72,6 +79,16 @@ func run(drover, guestbook string, command []string) (err error) {
 	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
 		return runNextTo(ctx, bed, ca, command)
 	})
+}
+
+// disableIPv6 keeps the links of this program's network namespace from getting IPv6 addresses. Those appear up to two
+// seconds after the link, and Chromium aborts its requests with ERR_NETWORK_CHANGED whenever an address changes.
+func disableIPv6() error {
+	err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0)
+	if errors.Is(err, fs.ErrNotExist) { // the kernel has no IPv6
+		return nil
+	}
+	return err
 }
 
 // runNextTo starts the ACME server and runs the command.
@@ -85,15 +102,19 @@ func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *testbed.ACME, comm
 	}
 
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
 	cmd.Env = slices.Concat(os.Environ(), node.Env(), []string{"IMAGES=" + bed.Dir, "ACME_ROOT=" + rootFile})
 	if err := cmd.Run(); err != nil {
 		log, readErr := os.ReadFile(filepath.Join(node.Dir, "agent.log"))
 		log = regexp.MustCompile(`.*\[DEBUG\].*\n`).ReplaceAll(log, nil)
-		return errors.Join(fmt.Errorf("%w; the agent's log ends with:\n%s", err, log[max(0, len(log)-3000):]), readErr)
+		return errors.Join(readErr, fmt.Errorf("%w; the agent's log ends with:\n%s\nThe command's output ends with:\n%s",
+			err, tail(log), tail(output.Bytes())))
 	}
 	return nil
 }
+
+func tail(text []byte) []byte { return text[max(0, len(text)-3000):] }
 
 // writeImages writes the archives of both versions of the guestbook.
 func writeImages(program, dir string) error {
