@@ -24,9 +24,12 @@ type VolumeOrder struct {
 	UID, GID int    `json:",omitempty"`
 
 	// Check only looks for the directory: VolumeWork.Path is "" if it is missing. Agents below level 5 would create it.
+	// Without Name, it lists the directories of all volumes.
 	Check bool `json:",omitempty"`
 	// A Check without Dir looks for any directory of the volume that the node got after this wall-clock time.
 	After int64 `json:",omitempty"`
+	// Confirm, with Check, is the restore generation in which the leader has accepted Dir as the volume's current data.
+	Confirm uint64 `json:",omitempty"`
 }
 
 // VolumeWork is the progress of a VolumeOrder. The leader repeats the order until it is done.
@@ -38,6 +41,11 @@ type VolumeWork struct {
 	Total    int64  `json:",omitempty"`
 	Problem  string `json:",omitempty"` // why the order failed
 	Again    bool   `json:",omitempty"` // the failure may be transient
+
+	// Sent means that a move has read the directory and no task has used it since, so another node may have newer data.
+	Sent bool `json:",omitempty"`
+	// Paths has the directories by volume key, for a Check without Name.
+	Paths map[string]string `json:",omitempty"`
 }
 
 // DataTransferRequest asks whether a node may read a volume or an ephemeral disk that the sender has.

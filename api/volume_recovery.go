@@ -18,7 +18,7 @@ type OrphanedImage struct {
 }
 
 // VolumeAdoptRequest selects among the orphaned images with a volume's name. By default, there must be a single former
-// volume, and its last primary's image is used.
+// volume, and its last primary's image is used. For a directory volume, NodeID alone selects among its copies.
 type VolumeAdoptRequest struct {
 	ID     string `json:",omitempty"` // a prefix of the image's ID
 	NodeID string `json:",omitempty"`

@@ -52,6 +52,8 @@ type Config struct {
 	Weigh func(cgroup string, shares int64) error
 	// Volume returns the path of a volume that an operator created on this node, or "". It may be nil.
 	Volume func(name string) string
+	// UseVolume is called with the key of each volume before a task starts, which waits while it fails. It may be nil.
+	UseVolume func(key string) error
 	// VolumeBackends mount the volumes that are not plain directories, by volume type.
 	VolumeBackends map[string]VolumeBackend
 	// Plugins supports the tasks that are CSI plugins. If it is nil, such tasks cannot start.

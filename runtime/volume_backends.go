@@ -147,6 +147,15 @@ func (r *record) taskVolumeKeys(t *state.Task) (keys []string) {
 // mountVolumes mounts the volumes of a task that need a backend. With an error, it also returns the event type.
 func (a *alloc) mountVolumes(ctx context.Context, task string) (string, error) {
 	rec := a.record()
+	if use := a.r.cfg.UseVolume; use != nil {
+		for _, key := range rec.taskVolumeKeys(rec.task(task)) {
+			if err := use(key); err != nil {
+				_, name := state.SplitVolumeKey(key)
+				return mountFailure(VolumeUse{Name: name}, err)
+			}
+		}
+	}
+
 	uses := rec.volumeUses()
 	if len(uses) == 0 {
 		return "", nil

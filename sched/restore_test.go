@@ -75,7 +75,8 @@ func (w restoreWorld) restoreCluster(lostNodes bool) {
 	}
 
 	var file bytes.Buffer
-	next, err := w.snap().WithRestores(b, state.TrustedNode{NodeID: "leader", Server: true}, lostNodes)
+	secured := w.snap().WithKeyring(state.Keyring{})
+	next, err := secured.WithRestores(b, state.TrustedNode{NodeID: "leader", Server: true}, lostNodes)
 	if err := errors.Join(err, next.Save(&file), w.store.Restore(&file)); err != nil {
 		w.t.Fatal(err)
 	}
@@ -273,5 +274,44 @@ func TestDeletionDoesNotWaitForANewerImage(t *testing.T) {
 		if v := w.snap().Volume("data"); v != nil {
 			t.Errorf("the deletion waits for %+v", v.Pool.Members)
 		}
+	}
+}
+
+func TestFailingPoolRestoreMovesToAnotherNode(t *testing.T) {
+	w := newRestoreWorld(t, poolJob(1, "data", "wal"))
+	w.restoreCluster(true)
+	w.join("x", "y")
+	w.wantRunning(0)
+
+	first := w.snap().Volume("data").NodeID
+	w.must(state.UpdateRestore{Term: w.term, Restore: w.snap().VolumeRestores()[0].Ref(), Op: state.RestoreReport,
+		Failing: true})
+	w.wantRunning(0)
+	for _, r := range w.snap().VolumeRestores() {
+		v := w.snap().Volume(r.Key)
+		if m := v.Pool.Member(first); m == nil || m.Role != state.PoolRemoved || v.Pool.ID != r.PoolID {
+			t.Fatalf("%s does not delete its image of %s: %+v", first, r.Key, v.Pool)
+		}
+		w.complete(r)
+	}
+	w.wantRunning(1)
+}
+
+func TestReturnedNamedVolumeIsReported(t *testing.T) {
+	w := restoreWorld{newWorld(t, Options{})}
+	w.node("a", func(n *state.Node) { n.NamedVolumes = []string{"data"} })
+	returned := *w.snap().Node("a")
+	w.restoreCluster(true)
+	w.join("x")
+	w.settle()
+	w.complete(w.snap().VolumeRestores()[0])
+
+	w.must(state.Invite{Invitation: state.Invitation{ID: "i", SecretHash: "h", Uses: -1, TTL: time.Hour}, Time: w.now})
+	w.must(state.Enrol{Invitation: "i", SecretHash: "h", NodeID: "a", Key: "k", Role: state.RoleWorker, Time: w.now})
+	returned.NamedVolumes = []string{"data"}
+	w.must(state.RegisterNode{Node: &returned, Time: w.now})
+	got := newVolumePlanner(w.snap(), w.now).Inspect(func(string) bool { return true }).Warnings
+	if len(got) != 1 || !strings.Contains(got[0].Why, "Node a may have newer data") {
+		t.Errorf("the warnings are %+v", got)
 	}
 }

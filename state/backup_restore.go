@@ -27,6 +27,8 @@ type VolumeRestore struct {
 	Requested bool `json:",omitempty"`
 	// Standby is set in a restored cluster while the volume's data may have survived.
 	Standby bool `json:",omitempty"`
+	// Sent is set on standby if a move has read the volume's directory, so that another node may have newer data.
+	Sent bool `json:",omitempty"`
 	// Empty is set if the volume was created for the restore, so that it has no contents to fall back on.
 	Empty      bool   `json:",omitempty"`
 	PoolID     string `json:",omitempty"` // of the pool volume that was created for it
@@ -95,11 +97,12 @@ func (s *Snapshot) activeRestores(key string) []*VolumeRestore {
 }
 
 // AwaitsRestore reports whether a restore keeps jobs off a volume. One on standby does so only for a named volume,
-// which any node would create empty, and for a missing directory that some node could not be asked for.
+// which any node would create empty, for a directory that was sent, and for a missing one that may be elsewhere.
 func (s *Snapshot) AwaitsRestore(key string) bool {
 	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool {
 		v := s.StandbyDirectory(r)
-		searching := v != nil && v.Missing && r.Problem != ""
+		missing := v != nil && v.Missing && r.Problem != ""
+		searching := missing || v != nil && r.Sent
 		return !r.Standby || r.Origin != "" || searching || s.RestoreNeedsNode(r)
 	})
 }
@@ -156,11 +159,17 @@ func (s *Snapshot) RestoreNeedsNode(r *VolumeRestore) bool {
 	}
 }
 
-// RestoreMayMove reports whether a restore can start again on another node, because its directory is still empty. The
-// space of a pool volume is reserved, and its image would stay behind.
+// RestoreMayMove reports whether a restore can start again on another node, because its volume is still empty. An
+// image that was not created for the restore has data, see AdoptsImage.
 func (s *Snapshot) RestoreMayMove(r *VolumeRestore) bool {
+	if v := s.Volume(r.Key); v != nil && v.Pool != nil {
+		if v.Pool.ID != r.PoolID || v.Pool.Move != nil || len(v.Pool.Replicas()) > 0 {
+			return false
+		}
+	}
+
 	empty := r.Ended == 0 && r.Empty && r.Generation == s.Generation()
-	return empty && s.RestoreTarget(r).PoolID == "" && len(r.Tried) < maxRestoreNodes
+	return empty && len(r.Tried) < maxRestoreNodes
 }
 
 // StandbyDirectory returns the volume of a restore if it is a directory that a restored cluster has not found yet. It

@@ -59,6 +59,7 @@ func (c StartRestore) apply(t *tx) (any, error) {
 		return nil, volumeError("restore", key)(err)
 	}
 
+	t.declineOtherCopies(key)
 	t.dropRestores(func(old *VolumeRestore) bool {
 		locatesData := old.Origin != old.NodeID && slices.Contains(s.VolumeOwner(old.Key).Nodes, old.NodeID)
 		return old.Ended != 0 && time.Duration(t.now-old.Ended) > restoreHistory && !locatesData
@@ -185,18 +186,35 @@ func (c PlaceRestores) apply(t *tx) (any, error) {
 			return nil, volumeError("restore", ref.Key)(fmt.Errorf("it no longer needs a node: %w", ErrConflict))
 		}
 
-		r := *old
+		r, needsNode := *old, t.next.RestoreNeedsNode(old)
 		r.Standby, r.Empty, r.Generation = false, true, t.next.Generation()
 		r.Copied, r.Problem, r.Failing = 0, "", false
 		r.Tried = append(without(r.Tried, c.NodeID), c.NodeID)
 		if r.Origin != "" {
 			r.NodeID = c.NodeID
-		} else if err := t.recreateVolume(&r, c.NodeID); err != nil {
+		} else if err := t.placeVolume(&r, c.NodeID, needsNode); err != nil {
 			return nil, volumeError("restore", ref.Key)(err)
 		}
 		t.putRestore(&r)
 	}
 	return Done{Index: t.index}, t.checkVolumeNode(c.NodeID)
+}
+
+// placeVolume gives the volume of a restore empty storage on a node. A pool volume whose node is still there keeps its
+// ID, so that this node deletes the empty image and frees its space.
+func (t *tx) placeVolume(r *VolumeRestore, nodeID string, nodeLost bool) error {
+	old := t.next.Volume(r.Key)
+	if old == nil || old.Pool == nil || nodeLost {
+		return t.recreateVolume(r, nodeID)
+	}
+	if err := t.checkNewMember(nodeID, old); err != nil {
+		return err
+	}
+
+	v := editPool(old)
+	poolvolume.Recreate(v.Pool, nodeID, t.poolStep())
+	t.putPoolVolume(v)
+	return nil
 }
 
 // recreateVolume gives the volume of a restore empty storage with a new ID, so that a node that returns with the old
@@ -238,6 +256,7 @@ const (
 	RestoreAbandon  = "abandon"  // because of Problem
 	RestoreDrop     = "drop"     // the volume's own data has survived
 	RestoreAdopt    = "adopt"    // the directory was moved to Target and Path after the backup
+	RestoreSent     = "sent"     // sets VolumeRestore.Sent
 )
 
 // UpdateRestore records the progress or the end of a restore.
@@ -274,10 +293,13 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 		}
 		r.Previous = truncate(c.Previous, maxPathBytes)
 		t.completeRestore(&r)
+	case RestoreSent:
+		r.Sent = true
+		t.putRestore(&r)
 	case RestoreAbandon:
 		t.abandonRestore(r, truncate(c.Problem, maxTextBytes))
 	case RestoreAdopt:
-		if err := t.adoptDirectory(old, c.Target, c.Path); err != nil {
+		if err := t.adoptDirectory(old, c.Target.NodeID, c.Path); err != nil {
 			return nil, err
 		}
 		fallthrough
@@ -290,23 +312,12 @@ func (c UpdateRestore) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-func (t *tx) adoptDirectory(r *VolumeRestore, at RestoreTarget, path string) error {
+func (t *tx) adoptDirectory(r *VolumeRestore, nodeID, path string) error {
 	old := t.next.StandbyDirectory(r)
 	if old == nil {
 		return fmt.Errorf("the volume no longer needs a node: %w", ErrConflict)
 	}
-
-	if old.NodeID != at.NodeID {
-		t.stopPrimaryUsers(old, fmt.Sprintf("volume %q was found on node %s", old.Name, t.next.nodeName(at.NodeID)))
-	}
-
-	v := *old
-	v.abortCopy("")
-	t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == at.Dir || t.next.nodeGone(d.NodeID) })
-	v.NodeID, v.Dir = at.NodeID, at.Dir
-	v.Path, v.Missing = path, false
-	t.putVolume(&v, old.NodeID, v.NodeID)
-	return t.checkVolumeNode(at.NodeID)
+	return t.switchDirectory(old, nodeID, path, r.Sent)
 }
 
 func (t *tx) completeRestore(r *VolumeRestore) {

@@ -43,6 +43,9 @@ type Volume struct {
 	Missing bool `json:",omitempty"`
 	// NoBackup excludes it from off-site backups; from level 5 on.
 	NoBackup bool `json:",omitempty"`
+	// OtherCopies are the directories of a directory volume that nodes had after a restore, and that the restored state
+	// did not list. They are never deleted automatically. From level 5 on.
+	OtherCopies []DirectoryCopy `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.
@@ -103,6 +106,7 @@ func volumeTable() tableSpec[Volume] {
 			command[UpdateVolume](), command[ConvertVolume](), command[FailoverVolume](),
 			command[ChangePoolVolumes](), command[ReportPoolVolumes](),
 			command[ResumeVolume](), command[AdoptVolume](), command[NoteVolumeDir](),
+			command[NoteDirectoryCopy](), command[AdoptDirectory](),
 			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
 		},

@@ -48,6 +48,21 @@ func (s *Store) Path(name string) string {
 	return s.data(filepath.Base(dir))
 }
 
+// Paths returns the directories of all volumes by name.
+func (s *Store) Paths() map[string]string {
+	paths, root := map[string]string{}, os.DirFS(s.dir)
+	bare, _ := fs.Glob(root, "names/*") // the patterns are valid
+	scoped, _ := fs.Glob(root, "namespaces/*/*")
+
+	for _, link := range append(bare, scoped...) {
+		_, name, _ := strings.Cut(link, "/")
+		if _, err := os.Stat(s.Path(name)); err == nil {
+			paths[name] = s.Path(name)
+		}
+	}
+	return paths
+}
+
 // ArrivedAfter reports whether a volume was created on this node, or moved to it, after a time.
 func (s *Store) ArrivedAfter(name string, t time.Time) bool {
 	link, err := os.Lstat(s.link(name))
@@ -162,7 +177,7 @@ func (s *Store) Remove(name, dir string) error {
 			return err
 		}
 	}
-	return errors.Join(mountsafe.RemoveAll(s.data("."+dir)), RemoveDirectory(s.data(dir)))
+	return errors.Join(mountsafe.RemoveAll(s.data("."+dir)), RemoveDirectory(s.data(dir)), s.UnmarkSent(dir))
 }
 
 // ErrNotEmpty is the error of Fill for a volume that has data.

@@ -183,6 +183,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
+	c.volumes.cluster = c.generationAndLevel
 	c.logForwarder = c.newLogForwarder()
 	c.registerGauges(cfg.Metrics)
 	return c, nil

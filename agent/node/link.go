@@ -289,6 +289,13 @@ func (l *Link) register(ctx context.Context) error {
 	return nil
 }
 
+// generationAndLevel returns the cluster's restore generation and feature level as of the last poll.
+func (l *Link) generationAndLevel() (uint64, int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.session.restore, l.level
+}
+
 // clusterLevel returns the cluster's feature level as of the last poll.
 func (l *Link) clusterLevel() int {
 	l.mu.Lock()

@@ -20,6 +20,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Devices = c.devices
 	cfg.Probe = c.prober.probe
 	cfg.Volume = c.volumes.store.Path
+	cfg.UseVolume = c.volumes.useDir
 	cfg.VolumeBackends = c.volumeBackends
 	cfg.Steps = c.steps
 	cfg.Plugins = c.csi

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -48,6 +49,8 @@ type volumeManager struct {
 	inUse func() []string
 	// changed is called when the set of named volumes may have changed.
 	changed func()
+	// cluster returns the cluster's restore generation and feature level, as of the last poll.
+	cluster func() (generation uint64, level int)
 	ctx     context.Context
 	cancel  context.CancelFunc
 
@@ -72,7 +75,7 @@ type volumeOp struct {
 func openVolumes(dir string, p *peers.Peers, log hclog.Logger, namedPath func(string) string) *volumeManager {
 	v := &volumeManager{
 		store: volumes.Open(dir), peers: p, log: log.Named("volumes"), namedPath: namedPath,
-		ops: map[string]*volumeOp{}, changed: func() {},
+		ops: map[string]*volumeOp{}, changed: func() {}, cluster: func() (uint64, int) { return 0, 0 },
 	}
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
@@ -95,6 +98,12 @@ func (v *volumeManager) SendVolume(ctx context.Context, dir string, w io.Writer)
 			return fmt.Errorf("wait for the volume's writer to stop: %w", err)
 		}
 	}
+
+	generation, _ := v.cluster()
+	if err := v.store.MarkSent(dir, generation); err != nil { // a volume must be able to leave a failing disk
+		v.log.Warn("cannot mark a volume's directory as sent", "dir", dir, "error", err)
+	}
+
 	err := v.store.Send(ctx, dir, w)
 	if errors.Is(err, fs.ErrNotExist) {
 		return api.NewError(api.CodeNotFound, "", "the volume's directory is not on this node: %s", err)
@@ -105,7 +114,7 @@ func (v *volumeManager) SendVolume(ctx context.Context, dir string, w io.Writer)
 // TendVolume starts a volume operation unless it is already running, waits briefly, and returns its progress.
 func (v *volumeManager) TendVolume(ctx context.Context, order *api.VolumeOrder) (*api.VolumeWork, error) {
 	if order.Check {
-		return v.findDir(order), nil
+		return v.check(order)
 	}
 
 	op, err := v.startOp(order, panics.FromContext(ctx))
@@ -129,7 +138,39 @@ func (v *volumeManager) TendVolume(ctx context.Context, order *api.VolumeOrder) 
 	return &result, nil
 }
 
-// findDir returns the path of a volume's directory if tasks can mount it.
+// useDir returns an error if a task must not start on a volume's directory, because the cluster was restored since a
+// move read it. Without a restore, a task on this node proves that the move has failed or was canceled.
+func (v *volumeManager) useDir(key string) error {
+	dir := filepath.Base(v.store.Path(key))
+	sentIn, sent := v.store.Sent(dir)
+	if !sent {
+		return nil
+	}
+
+	generation, level := v.cluster()
+	leaderConfirms := level == 0 || level >= feature.VolumeDirChecks // 0 until the first poll
+	if sentIn != generation && leaderConfirms {
+		return errors.New("it may have been moved to another node before the cluster was restored; see `drover health`")
+	}
+	return v.store.UnmarkSent(dir)
+}
+
+// check carries out an order with Check.
+func (v *volumeManager) check(order *api.VolumeOrder) (*api.VolumeWork, error) {
+	if order.Name == "" {
+		return &api.VolumeWork{Done: true, Paths: v.store.Paths()}, nil
+	}
+
+	// A mark of the order's generation may be from a move that is newer than the order.
+	if sentIn, sent := v.store.Sent(order.Dir); sent && sentIn < order.Confirm {
+		if err := v.store.UnmarkSent(order.Dir); err != nil {
+			return nil, err
+		}
+	}
+	return v.findDir(order), nil
+}
+
+// findDir returns the path of a volume's directory if the node has it.
 func (v *volumeManager) findDir(order *api.VolumeOrder) *api.VolumeWork {
 	path := v.store.Path(order.Name)
 	matches := filepath.Base(path) == order.Dir
@@ -137,9 +178,11 @@ func (v *volumeManager) findDir(order *api.VolumeOrder) *api.VolumeWork {
 		matches = v.store.ArrivedAfter(order.Name, time.Unix(0, order.After))
 	}
 	if _, err := os.Stat(path); err != nil || !matches {
-		path = ""
+		return &api.VolumeWork{Done: true}
 	}
-	return &api.VolumeWork{Done: true, Path: path}
+
+	_, sent := v.store.Sent(filepath.Base(path))
+	return &api.VolumeWork{Done: true, Path: path, Sent: sent}
 }
 
 // startOp returns the running operation for order, or starts one. A conflicting operation on the same directory is

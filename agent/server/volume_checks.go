@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,10 +17,15 @@ import (
 // dirCheckInterval is the time between two checks of all directory volumes.
 const dirCheckInterval = 15 * time.Second
 
-// checkVolumeDirs records which directory volumes have disappeared from their nodes, until ctx is canceled.
+// checkVolumeDirs records which directory volumes have disappeared from their nodes, and which have other copies since
+// a restore, until ctx is canceled.
 func (t *term) checkVolumeDirs(ctx context.Context) error {
 	for {
 		if err := pause.For(ctx, dirCheckInterval); err != nil {
+			return err
+		}
+
+		if err := t.findOtherCopies(ctx); err != nil { // first, because a copy prevents a confirmation
 			return err
 		}
 
@@ -28,10 +34,8 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 		g.SetLimit(maxVolumeOps)
 		for v := range snap.Volumes() {
 			n := snap.Node(v.NodeID)
-			canCheck := n != nil && n.Status == state.NodeStatusReady &&
-				min(n.Level, snap.Level()) >= feature.VolumeDirChecks
-			if canCheck && v.Pool == nil && v.Dir != "" {
-				g.Go(func() error { return t.checkVolumeDir(ctx, v, n) })
+			if checksDirs(snap, n) && v.Pool == nil && v.Dir != "" {
+				g.Go(func() error { return t.checkVolumeDir(ctx, snap, v, n) })
 			}
 		}
 		if err := g.Wait(); err != nil {
@@ -40,10 +44,19 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 	}
 }
 
-func (t *term) checkVolumeDir(ctx context.Context, v *state.Volume, n *state.Node) error {
+func checksDirs(snap *state.Snapshot, n *state.Node) bool {
+	return n != nil && n.Status == state.NodeStatusReady && min(n.Level, snap.Level()) >= feature.VolumeDirChecks
+}
+
+func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
+	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Check: true}
+	if !snap.MayHaveMoved(v.Key()) && !slices.ContainsFunc(v.OtherCopies, state.DirectoryCopy.Undecided) {
+		order.Confirm = snap.Generation()
+	}
+
 	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
-	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Check: true})
+	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, order)
 	if err != nil { // an unreachable node is a problem already
 		return ctx.Err()
 	}
@@ -55,6 +68,48 @@ func (t *term) checkVolumeDir(ctx context.Context, v *state.Volume, n *state.Nod
 	note := state.NoteVolumeDir{Term: t.number, Key: v.Key(), Dir: v.Dir, Missing: missing, Time: t.clock.Now()}
 	if _, _, err := t.s.commit(ctx, note); err != nil {
 		return fmt.Errorf("store the status of volume %s: %w", v.Key(), err)
+	}
+	return nil
+}
+
+// findOtherCopies updates Volume.OtherCopies in a cluster that has been restored. A node may return at any time.
+func (t *term) findOtherCopies(ctx context.Context) error {
+	snap := t.s.store.Snapshot()
+	directories := slices.DeleteFunc(slices.Collect(snap.Volumes()), func(v *state.Volume) bool {
+		return v.Deleted || v.Type() != state.VolumeTypeCreated
+	})
+	if snap.Generation() == 0 || len(directories) == 0 {
+		return nil
+	}
+
+	var g errgroup.Group
+	g.SetLimit(maxVolumeOps)
+	for n := range snap.PresentNodes() {
+		if checksDirs(snap, n) && !snap.AwaitsNode(n.ID) {
+			g.Go(func() error { return t.findOtherCopiesOn(ctx, n, directories) })
+		}
+	}
+	return g.Wait()
+}
+
+func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*state.Volume) error {
+	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
+	defer cancel()
+	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, &api.VolumeOrder{Check: true})
+	if err != nil { // an unreachable node is a problem already
+		return ctx.Err()
+	}
+
+	for _, v := range volumes {
+		note, changed := v.NoteCopy(n.ID, found.Paths[v.Key()])
+		if !changed {
+			continue
+		}
+
+		note.Term, note.Time = t.number, t.clock.Now()
+		if _, _, err := t.s.commit(ctx, note); err != nil {
+			return fmt.Errorf("store a copy of volume %s: %w", v.Key(), err)
+		}
 	}
 	return nil
 }

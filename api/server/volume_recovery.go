@@ -44,6 +44,12 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 		return &api.WriteResponse{Index: index, RequestID: c.requestID}, nil
 	}
 
+	key := snap.VolumeKey(c.opts.namespace, c.id(), true)
+	v, onlyNode := snap.Volume(key), req.NodeID != "" && req.ID == "" && req.As == ""
+	if v != nil && v.Type() == state.VolumeTypeCreated && !v.Deleted && onlyNode {
+		return c.commit(state.AdoptDirectory{RequestID: c.requestID, Key: key, NodeID: req.NodeID, Time: c.s.b.Now()})
+	}
+
 	copies := slices.DeleteFunc(c.orphans(snap), func(o api.OrphanedImage) bool {
 		return o.Name != c.id() || o.Namespace != c.opts.namespace || !strings.HasPrefix(o.ID, req.ID)
 	})

@@ -50,6 +50,9 @@ func (p *Planner) Inspect(visible func(namespace string) bool) (out Findings) {
 		if v.Missing && visible(v.Namespace) && !p.snap.AwaitsRestore(v.Key()) {
 			inspector{Planner: p, out: &out, v: v}.reportMissingDir()
 		}
+		if v.Type() == state.VolumeTypeCreated && !v.Deleted && visible(v.Namespace) {
+			inspector{Planner: p, out: &out, v: v}.inspectOtherCopies()
+		}
 	}
 	for n := range p.snap.PresentNodes() {
 		if n.Status == state.NodeStatusReady {

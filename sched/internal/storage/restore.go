@@ -196,7 +196,10 @@ func (p restorePlacement) storageRejections(n *state.Node) (reasons []string) {
 		if p.snap.CheckVolumeNode(&state.Volume{Namespace: o.Namespace}, n.ID) != nil {
 			reasons = append(reasons, "the namespace may not use its node pool")
 		}
-		if p.taken[[2]string{r.Key, n.ID}] || slices.Contains(o.Nodes, n.ID) {
+
+		v := p.snap.Volume(r.Key)
+		hasCopy := v != nil && v.OtherCopyOn(n.ID).Undecided()
+		if hasCopy || p.taken[[2]string{r.Key, n.ID}] || slices.Contains(o.Nodes, n.ID) {
 			reasons = append(reasons, "it has other data under the same volume name")
 		}
 	}

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/sentence"
@@ -40,6 +41,7 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 
 	switch v := i.snap.Volume(r.Key); {
 	case r.Ended != 0:
+		i.inspectReturnedOrigin(r)
 		reported := v != nil && v.Pool != nil
 		if !r.Complete && !reported && i.snap.VolumeOwner(r.Key).DataLost {
 			problem.What, problem.Why = "volume was not restored", sentence.From(r.Problem)+" No job may use it."
@@ -49,6 +51,10 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 		return
 	case i.snap.StandbyDirectory(r) != nil && !i.snap.RestoreNeedsNode(r) && r.Problem != "":
 		problem.What, problem.Why = "volume's directory has not been found yet", sentence.From(r.Problem)
+		if r.Sent && !v.Missing {
+			problem.What = "volume may have been moved after the backup"
+			problem.Suggestions = []state.Suggested{i.suggestCopy("If no newer copy has survived, use", v.NodeID)}
+		}
 	case r.Standby && !i.snap.RestoreNeedsNode(r):
 		return
 	case r.Problem != "":
@@ -59,4 +65,65 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 		})
 	}
 	i.out.Problems = append(i.out.Problems, problem)
+}
+
+// inspectReturnedOrigin reports a removed node that has joined again with the data of a restored named volume.
+func (i inspector) inspectReturnedOrigin(r *state.VolumeRestore) {
+	nodes, n := i.snap.VolumeOwner(r.Key).Nodes, i.snap.Node(r.Origin)
+	both := r.Origin != r.NodeID && slices.Contains(nodes, r.Origin) && slices.Contains(nodes, r.NodeID)
+	if r.Complete && both && n != nil && !n.Removed() {
+		i.warn("a node has returned with data of a restored volume", fmt.Sprintf("Node %s may have newer data than "+
+			"backup %s, which was restored on node %s. Both copies are kept, and a task uses that of its node.",
+			n.Name, r.Backup, i.nodeName(r.NodeID)))
+	}
+}
+
+// inspectOtherCopies reports the copies of a directory volume that jobs do not use.
+func (i inspector) inspectOtherCopies() {
+	var why []string
+	var choices []state.Suggested
+	for _, c := range i.v.OtherCopies {
+		switch n := i.snap.Node(c.NodeID); {
+		case n == nil || n.Removed():
+		case c.Declined:
+			i.warn("a node keeps an unused copy of the volume",
+				fmt.Sprintf("Once you no longer need it, delete %s on node %s.", c.Path, n.Name))
+		default:
+			why = append(why, fmt.Sprintf("Node %s has %s.", n.Name, c.Path))
+			choices = append(choices, i.suggestCopy("Use", n.ID))
+		}
+	}
+	if len(choices) == 0 {
+		return
+	}
+
+	why = append(why, "The restored cluster cannot tell which data is newer. Compare the files and choose; the other "+
+		"copies are kept.")
+	i.problem("a node may have newer data of the volume", strings.Join(why, " "),
+		append(choices, i.suggestDeclining()...)...)
+}
+
+func (i inspector) suggestCopy(verb, nodeID string) state.Suggested {
+	return i.suggest(verb+" the copy on node "+i.nodeName(nodeID), "adopt --node "+i.nodeArg(nodeID))
+}
+
+// suggestDeclining returns the way to continue without a volume's other copies, if there is one.
+func (i inspector) suggestDeclining() []state.Suggested {
+	n := i.snap.Node(i.v.NodeID)
+	if n != nil && !n.Removed() {
+		if i.v.Missing || i.v.OtherCopyOn(n.ID).Path != "" {
+			return nil
+		}
+		return []state.Suggested{i.suggestCopy("Keep using", n.ID)}
+	}
+
+	restore := i.snap.RestoreCommand(i.v.Namespace, i.v.Name)
+	if restore == "" {
+		return nil
+	}
+	if i.snap.AwaitsRestore(i.v.Key()) {
+		cancel := suggest.Command("backup restore --cancel --volume "+suggest.Quote(i.v.Name), i.v.Namespace)
+		restore = cancel + " && " + restore
+	}
+	return []state.Suggested{{Text: "Restore the newest backup instead", Command: restore}}
 }

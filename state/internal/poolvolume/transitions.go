@@ -191,6 +191,13 @@ func Relocate(p *PoolVolume, nodeID string, at Step) error {
 	return nil
 }
 
+// Recreate makes another node create a volume whose image is empty. The former primary deletes that image.
+func Recreate(p *PoolVolume, nodeID string, at Step) {
+	Assign(p, p.Primary().NodeID, RoleRemoved, at)
+	promote(p, nodeID, at)
+	p.Created = false
+}
+
 // PoolReport is a node's status for one volume, as the leader records it.
 type PoolReport struct {
 	Key     string

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"reflect"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -73,7 +74,7 @@ func TestMovedDirectoryWinsOverTheBackup(t *testing.T) {
 
 	survivor := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var order api.VolumeOrder
-		if json.NewDecoder(r.Body).Decode(&order) == nil && order.Check && order.After == 7 {
+		if json.NewDecoder(r.Body).Decode(&order) == nil && order.Check && order.After <= 7 {
 			_ = json.NewEncoder(w).Encode(api.VolumeWork{Done: true, Path: "/data/moved"}) // the result is checked
 		}
 	}))
@@ -159,7 +160,8 @@ func TestSavedVolumeBelongsToItsNamespace(t *testing.T) {
 	}
 }
 
-// newMovedCluster restores a cluster on n3 whose backup has the volume db on n1. dirs is what the nodes have now.
+// newMovedCluster restores a cluster on n3 whose backup has the volume db on n1. dirs is what the nodes have now,
+// with the suffix " sent" if a move has read it.
 func newMovedCluster(t *testing.T, dirs map[string]string) *testCluster {
 	c := newTestCluster(t, "prod")
 	c.addVolume("db", nil)
@@ -171,8 +173,9 @@ func newMovedCluster(t *testing.T, dirs map[string]string) *testCluster {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			var order api.VolumeOrder
 			var work api.VolumeWork
-			if json.NewDecoder(r.Body).Decode(&order) == nil && (order.Dir == "" || order.Dir == dirs[id]) {
-				work.Path = dirs[id]
+			dir, sent := strings.CutSuffix(dirs[id], " sent")
+			if json.NewDecoder(r.Body).Decode(&order) == nil && (order.Dir == "" || order.Dir == dir) {
+				work.Path, work.Sent = dir, sent
 			}
 			_ = json.NewEncoder(w).Encode(work) // the result is checked
 		}))
@@ -206,6 +209,58 @@ func TestDirectoryIsFoundAlthoughItsFormerNodeReturns(t *testing.T) {
 		}
 		if v := c.snap().Volume("db"); v.NodeID != want.NodeID || v.Dir != want.Dir || c.snap().MayHaveMoved("db") {
 			t.Errorf("%s: got %+v, want %+v", name, v, want)
+		}
+	}
+}
+
+func TestSourceOfAMoveDoesNotWin(t *testing.T) {
+	c := newMovedCluster(t, map[string]string{"n1": "db sent", "n2": "second sent", "n4": "third"})
+	for _, id := range []string{"n1", "n2", "n5"} {
+		c.join(id)
+		c.advanceRestores()
+		if !c.snap().AwaitsData("db") {
+			t.Fatalf("after %s has joined, jobs may use %+v", id, c.snap().Volume("db"))
+		}
+	}
+	c.fails(c.commit(t.Context(), state.MoveVolume{Name: "db", To: state.VolumeDir{NodeID: "n5", Dir: "x"}}), "newer")
+
+	c.join("n4")
+	c.advanceRestores()
+	v := c.snap().Volume("db")
+	if v.NodeID != "n4" || c.snap().AwaitsData("db") || !v.OtherCopyOn("n1").Declined || len(v.Old) > 0 {
+		t.Errorf("got %+v, want the directory on n4, and the others kept", v)
+	}
+}
+
+func TestSourceOfAFailedMoveCanBeChosen(t *testing.T) {
+	c := newMovedCluster(t, map[string]string{"n1": "db sent"})
+	c.join("n1")
+	c.apply(state.RemoveLostNodes{})
+	c.advanceRestores()
+	c.fails(errors.New(c.snap().VolumeRestores()[0].Problem), "node n1 has sent the volume")
+
+	c.fails(c.commit(t.Context(), state.AdoptDirectory{Key: "db", NodeID: "n2"}), "has no copy")
+	c.apply(state.AdoptDirectory{Key: "db", NodeID: "n1"})
+	if c.snap().AwaitsData("db") || c.snap().MayHaveMoved("db") {
+		t.Error("jobs still wait")
+	}
+}
+
+func TestCopyOnANewNodeHoldsBackTheRestore(t *testing.T) {
+	for want, choice := range map[string][]state.Command{
+		"n4": {state.AdoptDirectory{Key: "db", NodeID: "n4"}},
+		"n1": {state.CancelRestore{Key: "db", Time: 1},
+			state.StartRestore{Namespace: "default", Name: "db", Backup: "1"}},
+	} {
+		c := newMovedCluster(t, map[string]string{"n4": "moved"})
+		c.join("n4")
+		c.apply(state.RemoveLostNodes{}, state.ChangeBackups{Term: 1, Add: &state.Backup{ID: "1"}})
+		c.advanceRestores()
+		c.fails(errors.New(c.snap().VolumeRestores()[0].Problem), "node n4 has a copy")
+
+		c.apply(choice...)
+		if v := c.snap().Volume("db"); v.NodeID != want || v.OtherCopyOn("n4").Undecided() {
+			t.Errorf("got %+v, want it on %s", v, want)
 		}
 	}
 }

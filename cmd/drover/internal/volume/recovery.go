@@ -63,6 +63,9 @@ func newVolumeAdopt(a *cli.App) *cobra.Command {
 		Long: `Create a pool volume from an image that "drover volume orphans" lists, with its former
 name, its data and its snapshots. Start all nodes first, so that the newest copy is known.
 
+If several nodes have a copy of a directory volume after the cluster was restored, --node
+selects the one that jobs use. Its jobs restart there, and the other copies are kept.
+
 This command requires the volume:write capability in all namespaces.`,
 		Example: "  drover volume adopt pg\n  drover volume adopt --namespace shop pg --node m2",
 		Args:    cli.RangeArgs(1, 1),
@@ -76,7 +79,7 @@ This command requires the volume:write capability in all namespaces.`,
 			}
 
 			m := &volumeMonitor{App: a, client: c, name: cmp.Or(req.As, args[0]), namespace: namespace}
-			return m.until(ctx, m.promoted)
+			return m.until(ctx, m.adopted)
 		}),
 	}
 	cmd.Flags().StringVar(&node, "node", "", "use the copy on this node (default: the last primary)")
@@ -84,6 +87,15 @@ This command requires the volume:write capability in all namespaces.`,
 	cmd.Flags().StringVar(&req.As, "as", "", "name of the volume (default: its former name)")
 	_ = cmd.RegisterFlagCompletionFunc("node", completeNodeFlag(a)) // cannot fail: the flag is defined above
 	return cmd
+}
+
+// adopted reports whether the node uses the adopted data. A directory needs no confirmation.
+func (m *volumeMonitor) adopted(v *api.VolumeView) (done bool, err error) {
+	if v.Pool != nil {
+		return m.promoted(v)
+	}
+	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, v.NodeName)
+	return true, err
 }
 
 func newVolumeAllowEmpty(a *cli.App) *cobra.Command {

@@ -1,0 +1,162 @@
+package state
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+)
+
+// DirectoryCopy is one of Volume.OtherCopies. A node has at most one of a volume.
+type DirectoryCopy struct {
+	NodeID string
+	Path   string
+	// Declined is set once other data has been chosen. Until then, this copy may be the newest.
+	Declined bool `json:",omitempty"`
+}
+
+// OtherCopyOn returns the one of OtherCopies on a node, or the zero value.
+func (v *Volume) OtherCopyOn(nodeID string) DirectoryCopy {
+	if i := slices.IndexFunc(v.OtherCopies, func(c DirectoryCopy) bool { return c.NodeID == nodeID }); i >= 0 {
+		return v.OtherCopies[i]
+	}
+	return DirectoryCopy{}
+}
+
+// Undecided reports whether the copy exists, and no other data has been chosen instead.
+func (c DirectoryCopy) Undecided() bool { return c.Path != "" && !c.Declined }
+
+// tracks reports whether a path on a node is the volume's directory, the target of its move, or awaits deletion.
+func (v *Volume) tracks(nodeID, dirPath string) bool {
+	d := VolumeDir{nodeID, path.Base(dirPath)}
+	incoming := v.Copy != nil && d == VolumeDir{v.Copy.NodeID, v.Copy.Dir}
+	return incoming || d == VolumeDir{v.NodeID, v.Dir} || slices.Contains(v.Old, d)
+}
+
+// setOtherCopy replaces the copy on a node, or removes it if c has no path.
+func (v *Volume) setOtherCopy(c DirectoryCopy) {
+	onNode := func(old DirectoryCopy) bool { return old.NodeID == c.NodeID }
+	v.OtherCopies = slices.DeleteFunc(slices.Clone(v.OtherCopies), onNode)
+	if c.Path != "" {
+		v.OtherCopies = append(v.OtherCopies, c)
+	}
+}
+
+// declineOtherCopies records that a user has chosen other data than those of a volume's OtherCopies.
+func (t *tx) declineOtherCopies(key string) {
+	old := t.next.Volume(key)
+	if old == nil || len(old.OtherCopies) == 0 {
+		return
+	}
+
+	v := *old
+	v.OtherCopies = slices.Clone(v.OtherCopies)
+	for i := range v.OtherCopies {
+		v.OtherCopies[i].Declined = true
+	}
+	t.putVolume(&v)
+}
+
+// checkNoNewerCopy returns an error if moving a directory to a node could hide newer data of the volume.
+func (s *Snapshot) checkNoNewerCopy(v *Volume, nodeID string) error {
+	sent := slices.ContainsFunc(s.activeRestores(v.Key()), func(r *VolumeRestore) bool { return r.Standby && r.Sent })
+	if sent || v.OtherCopyOn(nodeID).Undecided() {
+		return fmt.Errorf("another node may have newer data of it; first choose a copy as `drover health` says: %w",
+			ErrConflict)
+	}
+	return nil
+}
+
+// NoteDirectoryCopy records which of Volume.OtherCopies a node has. It has no effect if the volume has changed since
+// the node was asked, because a move may have created or deleted the directory.
+type NoteDirectoryCopy struct {
+	Term   uint64
+	Volume VolumeRef
+	NodeID string
+	Path   string `json:",omitempty"` // "" if the node has none
+	Time   int64
+}
+
+// NoteCopy returns the command, without its term and time, for the directory that a node has of a volume, or "" for
+// none. changed is false if the command would record nothing new.
+func (v *Volume) NoteCopy(nodeID, dirPath string) (c NoteDirectoryCopy, changed bool) {
+	c = NoteDirectoryCopy{Volume: VolumeRef{v.Key(), v.ModifyIndex}, NodeID: nodeID}
+	if !v.tracks(nodeID, dirPath) && len(dirPath) <= maxPathBytes {
+		c.Path = dirPath
+	}
+	return c, c.Path != v.OtherCopyOn(nodeID).Path
+}
+
+func (c NoteDirectoryCopy) info() commandInfo {
+	return commandInfo{kind: "NoteDirectoryCopy", level: feature.Backups, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c NoteDirectoryCopy) apply(t *tx) (any, error) {
+	if old := t.next.Volume(c.Volume.Key); old != nil && old.ModifyIndex == c.Volume.ModifyIndex {
+		v := *old
+		v.setOtherCopy(DirectoryCopy{NodeID: c.NodeID, Path: c.Path})
+		t.putVolume(&v)
+	}
+	return Done{Index: t.index}, nil
+}
+
+// AdoptDirectory chooses the data of a directory volume after a restore: the one of Volume.OtherCopies on a node, or
+// else its directory on that node. It deletes no data.
+type AdoptDirectory struct {
+	RequestID string
+	Key       string
+	NodeID    string
+	Time      int64
+}
+
+func (c AdoptDirectory) info() commandInfo {
+	return commandInfo{kind: "AdoptDirectory", level: feature.Backups, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Key}
+}
+
+func (c AdoptDirectory) apply(t *tx) (any, error) {
+	fail, v := volumeError("adopt", c.Key), t.next.Volume(c.Key)
+	if v == nil || v.Deleted || v.Type() != VolumeTypeCreated {
+		return nil, fail(ErrNotFound)
+	}
+
+	other := v.OtherCopyOn(c.NodeID).Path
+	switch {
+	case other != "":
+		if err := t.switchDirectory(v, c.NodeID, other, !v.Missing); err != nil {
+			return nil, fail(err)
+		}
+		t.clearDataLoss(c.Key)
+	case c.NodeID != v.NodeID || v.Missing || t.next.nodeGone(c.NodeID):
+		return nil, fail(fmt.Errorf("node %s has no copy of it; see `drover health`: %w",
+			t.next.nodeName(truncate(c.NodeID, maxNameBytes)), ErrConflict))
+	}
+
+	t.declineOtherCopies(c.Key)
+	t.dropRestores(func(r *VolumeRestore) bool {
+		return r.Key == c.Key && r.Ended == 0 && (r.Standby || other != "")
+	})
+	t.changes.dirty = true
+	return Done{Index: t.index}, nil
+}
+
+// switchDirectory makes a directory that a node already has the volume's data. With keep, the former directory becomes
+// one of OtherCopies.
+func (t *tx) switchDirectory(old *Volume, nodeID, dirPath string, keep bool) error {
+	v, dir := *old, path.Base(dirPath)
+	if old.NodeID != nodeID {
+		t.stopPrimaryUsers(old, fmt.Sprintf("volume %q was found on node %s", old.Name, t.next.nodeName(nodeID)))
+	}
+	if keep && !t.next.nodeGone(old.NodeID) {
+		v.setOtherCopy(DirectoryCopy{NodeID: old.NodeID, Path: old.Path, Declined: true})
+	}
+	v.setOtherCopy(DirectoryCopy{NodeID: nodeID})
+
+	v.abortCopy("")
+	t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == dir || t.next.nodeGone(d.NodeID) })
+	v.NodeID, v.Dir = nodeID, dir
+	v.Path, v.Missing = dirPath, false
+	t.putVolume(&v, old.NodeID, v.NodeID)
+	return t.checkVolumeNode(nodeID)
+}
