@@ -21,6 +21,9 @@ import (
 // lastOutputDelay is how long after a task's exit its last output has been copied to the files and sampled.
 const lastOutputDelay = time.Second + quietSampleInterval
 
+// maxLogReads limits the attempts to read a log that its task keeps overwriting.
+const maxLogReads = 8
+
 // TaskLogs lists the logs on this node by allocation and task, including those of ended allocations.
 func (r *Runner) TaskLogs() []tasklog.Info {
 	var logs []tasklog.Info
@@ -103,6 +106,23 @@ func (l *taskLog) readChunks(from, until tasklog.Offsets, size int64) (chunks [2
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	for range maxLogReads {
+		truncated := l.index.Truncated()
+		chunks, err = l.readSampled(from, until, size)
+		if upToDate := from == l.index.Sizes(); err != nil || upToDate {
+			return chunks, err
+		}
+
+		l.sampleLocked() // the data is from another write if the task has overwritten a file since the last sample
+		if l.index.Truncated() == truncated {
+			return chunks, nil
+		}
+	}
+	return [2]logChunk{{offset: from[0]}, {offset: from[1]}}, nil
+}
+
+// readSampled implements readChunks for files that have not been overwritten since the last sample.
+func (l *taskLog) readSampled(from, until tasklog.Offsets, size int64) (chunks [2]logChunk, err error) {
 	for i, end := range l.index.Sizes() {
 		s, c := tasklog.Stream(i), &chunks[i]
 		c.offset, c.end = from[s], end

@@ -147,14 +147,18 @@ func TestOverwrittenLog(t *testing.T) {
 		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
 		var cursor tasklog.Offsets
 		long := strings.Repeat("x", 5000)
-		for i, text := range []string{"one", "two", "longer", "x", long, "a" + long, "bb" + long, "down" + long} {
+		for i, text := range []string{
+			"one", "two", "two", "longer", "x", long, "a" + long, "bb" + long, "down" + long,
+			long + "a", long + "bb", long + "bb", long + "1" + long, long + "2" + long, "down" + long + "a",
+			"down" + long + "bb",
+		} {
 			down := strings.HasPrefix(text, "down")
 			if down {
 				h.sleep(time.Second)
 				h.kill()
 			}
 			err := os.WriteFile(path, []byte(text+"\n"), 0)
-			if err := errors.Join(err, os.Chtimes(path, time.Now(), time.Now())); err != nil {
+			if err := errors.Join(err, os.Chtimes(path, time.Time{}, time.Now())); err != nil {
 				t.Fatal(err)
 			}
 			if down {
@@ -172,4 +176,51 @@ func TestOverwrittenLog(t *testing.T) {
 			cursor = b.Next
 		}
 	})
+}
+
+func TestOverwriteBetweenSampleAndRead(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		for range 4 {
+			h.write("a", runtime.Stdout, strings.Repeat("x", 2999)+"\n")
+			h.sleep(time.Second)
+		}
+
+		text := strings.Repeat("y", 12_100)
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
+		if err := os.WriteFile(path, []byte(text+"\n"), 0); err != nil {
+			t.Fatal(err)
+		}
+
+		b := h.readLines(tasklog.Offsets{9000}, 1)
+		if len(b.Lines) != 1 || string(b.Lines[0].Text) != text || b.Skipped[tasklog.Stdout] != 3001 {
+			t.Errorf("got %d lines up to %v, and skipped %v", len(b.Lines), b.Next, b.Skipped)
+		}
+	})
+}
+
+func TestNewModificationTimeIsNotAlwaysAnOverwrite(t *testing.T) {
+	for name, change := range map[string]func(h *harness, path string) error{
+		"touch":   func(_ *harness, path string) error { return os.Chtimes(path, time.Now(), time.Now()) },
+		"hole":    func(h *harness, _ string) error { return h.runner.TrimStdout(allocID, "a", 100, true) },
+		"rewrite": func(h *harness, _ string) error { _ = h.runner.TrimStdout(allocID, "a", 100, false); return nil },
+	} {
+		withHarness(t, func(t *testing.T, h *harness) {
+			h.run(service(task("a", nil)))
+			h.write("a", runtime.Stdout, strings.Repeat("line\n", 2500))
+			h.sleep(time.Second)
+			cursor := h.readLines(tasklog.Offsets{}, 1<<20).Next
+
+			if err := change(h, filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")); err != nil {
+				t.Fatal(err)
+			}
+			h.sleep(time.Second)
+			h.write("a", runtime.Stdout, "next\n")
+			h.sleep(time.Second)
+
+			if b := h.readLines(cursor, 1<<20); len(b.Lines) != 1 || b.Skipped[tasklog.Stdout] != 0 {
+				t.Errorf("%s: got %d lines, and skipped %v", name, len(b.Lines), b.Skipped)
+			}
+		})
+	}
 }

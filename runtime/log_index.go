@@ -27,8 +27,6 @@ const (
 	activeSamples, minActiveSamples, maxActiveSamples = 160, 2, 8
 	// indexSaveInterval is the shortest interval between writes of a task's new marks.
 	indexSaveInterval = time.Second
-	// logHeadSize is how much of a file is compared to detect that it was overwritten.
-	logHeadSize = 4 << 10
 )
 
 // taskLog is the pair of log files of a task, with their index.
@@ -45,7 +43,6 @@ type taskLog struct {
 	statErr  error
 	trimmed  tasklog.Offsets // up to where the index has been trimmed
 	sampled  [2]logindex.File
-	steady   [2]bool // the file is long, and its last change was a small append
 }
 
 // taskLog returns the log of a task. The first call loads the index and adds the output that it lacks.
@@ -182,27 +179,6 @@ func (l *taskLog) sampleLocked() {
 	}
 }
 
-// detectOverwrite records a truncation, even if the size does not show it, as when a task repeats `date >/dev/stdout`.
-func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
-	growth, wasSteady := l.index.Growth(s, file), l.steady[s]
-	l.steady[s] = growth > 0 && growth < logHeadSize && file.Size-growth >= logHeadSize
-	if wasSteady && l.steady[s] {
-		return // the usual case must cost no more than a stat
-	}
-
-	if growth < 0 || !l.checkHead(s, file) {
-		l.index.Truncate(s)
-		l.steady[s] = false
-		l.checkHead(s, file)
-	}
-}
-
-// checkHead records the oldest output in a file, and reports whether it is unchanged.
-func (l *taskLog) checkHead(s tasklog.Stream, file logindex.File) bool {
-	offset, data, err := l.readAt(s, l.index.HeadOffset(s), l.index.Base()[s]+file.Size, logHeadSize)
-	return err != nil || l.index.CheckHead(s, offset, data) // readers report the error
-}
-
 func (l *taskLog) saveLocked() { l.savedAt, l.saveErr = time.Now(), l.index.Save() }
 
 // sample brings the index up to date, and returns the offsets at which the files start and end.
@@ -218,7 +194,7 @@ func (l *taskLog) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sampleLocked()
-	l.saveLocked()
+	l.savedAt, l.saveErr = time.Now(), l.index.Flush()
 }
 
 // markRunStart records that further output belongs to the task's current run.

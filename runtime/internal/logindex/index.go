@@ -46,8 +46,8 @@ type layout struct {
 	Restored int64    `json:",omitempty"` // the original time of the newest restored line
 	Crashes  []*Crash `json:",omitempty"` // oldest first
 
-	Heads     [2]head
-	Truncated tasklog.Offsets // see Index.Truncated
+	Heads, Tails [2]Checksum
+	Truncated    tasklog.Offsets // see Index.Truncated
 }
 
 // Index holds the times of one task's output.
@@ -57,6 +57,8 @@ type Index struct {
 	layout        layout
 	layoutChanged bool
 	sampledAt     time.Time // zero until the first sample
+
+	checksumsChanged bool // since the layout was saved
 }
 
 // Open loads the index of a task from dir, given the present state of its logs. The index is usable even with an error;
@@ -65,7 +67,7 @@ func Open(dir, task string, files [2]File, rebooted bool) (*Index, error) {
 	x := &Index{dir: dir, task: task}
 	err := x.loadLayout()
 	if rebooted {
-		x.layout.Heads = [2]head{} // they may describe lost output
+		x.layout.Heads, x.layout.Tails = [2]Checksum{}, [2]Checksum{} // they may describe lost output
 	}
 	for s := range x.streams {
 		x.streams[s].path = x.path(tasklog.Stream(s).String())
@@ -211,6 +213,7 @@ func (x *Index) Base() tasklog.Offsets { return x.layout.Base }
 // Shift records that n bytes were cut from the start of a log file.
 func (x *Index) Shift(s tasklog.Stream, n int64) {
 	x.layout.Base[s] += n
+	x.layout.Heads[s], x.layout.Tails[s] = Checksum{}, Checksum{}
 	x.layoutChanged = true
 }
 
@@ -259,7 +262,7 @@ func (x *Index) write() error {
 	if err := atomicfile.Write(x.path("json"), data, options); err != nil {
 		return err
 	}
-	x.layoutChanged = false
+	x.layoutChanged, x.checksumsChanged = false, false
 	return os.RemoveAll(filepath.Join(x.dir, x.task)) // an imported text index
 }
 

@@ -1,7 +1,6 @@
 package logindex
 
 import (
-	"hash/crc32"
 	"math/bits"
 	"slices"
 
@@ -65,28 +64,32 @@ func (x *Index) AwaitedServers() (names []string) {
 	return slices.Compact(names)
 }
 
-// head is the checksum of the oldest output in a file.
-type head struct {
+// Checksum identifies a part of a stream.
+type Checksum struct {
 	Offset int64
 	Size   uint
 	Sum    uint32
 }
 
-// HeadOffset returns the offset that was last passed to CheckHead.
-func (x *Index) HeadOffset(s tasklog.Stream) int64 { return x.layout.Heads[s].Offset }
+// Checksums returns the checksums of the oldest and the newest output in a file. An unknown one has the size 0.
+func (x *Index) Checksums(s tasklog.Stream) (head, tail Checksum) {
+	return x.layout.Heads[s], x.layout.Tails[s]
+}
 
-// CheckHead records the oldest output in a file, and reports whether it agrees with what was at that offset before.
-func (x *Index) CheckHead(s tasklog.Stream, offset int64, data []byte) bool {
-	old, now := x.layout.Heads[s], head{offset, uint(len(data)), crc32.ChecksumIEEE(data)}
-	if offset == old.Offset && crc32.ChecksumIEEE(data[:min(old.Size, now.Size)]) != old.Sum {
-		return false
-	}
-
-	x.layout.Heads[s] = now
-	if offset != old.Offset || bits.Len(now.Size) > bits.Len(old.Size) { // a shorter head on disk remains valid
+// SetChecksums records the oldest and the newest output in a file. It rarely requires a save, because earlier checksums
+// on disk remain valid.
+func (x *Index) SetChecksums(s tasklog.Stream, head, tail Checksum) {
+	if old := x.layout.Heads[s]; head.Offset != old.Offset || bits.Len(head.Size) > bits.Len(old.Size) {
 		x.layoutChanged = true
 	}
-	return true
+	x.layout.Heads[s], x.layout.Tails[s] = head, tail
+	x.checksumsChanged = true
+}
+
+// Flush is like Save but also writes the latest checksums.
+func (x *Index) Flush() error {
+	x.layoutChanged = x.layoutChanged || x.checksumsChanged
+	return x.Save()
 }
 
 // Growth returns by how many bytes a file has grown since the last sample.
@@ -99,7 +102,8 @@ func (x *Index) Growth(s tasklog.Stream, f File) int64 {
 func (x *Index) Truncate(s tasklog.Stream) {
 	start := x.Sizes()[s] + 1
 	x.layout.Base[s], x.layout.Truncated[s] = start, start
-	x.layout.Heads[s], x.layoutChanged = head{Offset: start}, true
+	x.layout.Heads[s], x.layout.Tails[s] = Checksum{}, Checksum{}
+	x.layoutChanged = true
 }
 
 // Truncated returns the offsets at which the streams continued after their last truncation, or 0.
