@@ -96,8 +96,18 @@ func (v *pullVerifier) Resolve(ctx context.Context, ref string) (_ string, _ oci
 // Fetcher returns a fetcher that records what the registry delivers.
 func (v *pullVerifier) Fetcher(ctx context.Context, _ string) (remotes.Fetcher, error) {
 	f, err := v.ResolverWithOptions.Fetcher(ctx, v.p.ref)
-	v.fetcher = images.RecordingFetcher{Next: f, To: v.p.Delivery}
+	v.fetcher = images.RecordingFetcher{Next: registryFetcher{f}, To: v.p.Delivery}
 	return v.fetcher, err
+}
+
+// registryFetcher ignores the external URLs that a manifest gives for a blob. containerd would request them with
+// http.DefaultClient, which no netguard.Guard restricts.
+type registryFetcher struct{ next remotes.Fetcher }
+
+// Fetch downloads a blob from the registry or its mirrors.
+func (f registryFetcher) Fetch(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
+	desc.URLs = nil
+	return f.next.Fetch(ctx, desc)
 }
 
 // findUsable collects the content that needs no verification. The blob digests of other images do not count, because a

@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -16,6 +17,9 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/runtime"
@@ -782,5 +786,28 @@ func TestConfinedPullsFollowRedirectsOnlyToConfiguredHosts(t *testing.T) {
 		if err == nil || !strings.Contains(permanentCause(err, p.auth), want) {
 			t.Errorf("got %v, want a permanent error with %q", err, want)
 		}
+	}
+}
+
+func TestPullsIgnoreExternalURLs(t *testing.T) {
+	external := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the pull requested a layer's external URL")
+	}))
+	defer external.Close()
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "layer")
+	}))
+	defer registry.Close()
+
+	ctx, host := netguard.NewContext(t.Context(), &netguard.Guard{}), registry.Listener.Addr().String()
+	p := newPullState(host+"/app:1", host, taskconfig.Options{}, time.Minute)
+	v := &pullVerifier{ResolverWithOptions: new(Driver).resolver(ctx, p).(remotes.ResolverWithOptions), p: p}
+	if _, err := v.Fetcher(ctx, p.ref); err != nil {
+		t.Fatal(err)
+	}
+
+	layer := ocispec.Descriptor{Digest: digest.FromString("layer"), Size: 5, URLs: []string{external.URL}}
+	if err := v.verifyBlob(ctx, layer); err != nil {
+		t.Error(err)
 	}
 }
