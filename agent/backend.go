@@ -36,7 +36,7 @@ func (a *Agent) backend() apiserver.Backend {
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow, Links: links{a},
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
-		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
+		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer, CheckPurged: a.checkPurged,
 		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}

@@ -178,6 +178,16 @@ func (a *Agent) checkTransfer(ctx context.Context, req *api.DataTransferRequest)
 	return allowed, err
 }
 
+// checkPurged asks the leader whether an allocation on this node was purged.
+func (a *Agent) checkPurged(ctx context.Context, req *api.PurgedRequest) (purged bool, err error) {
+	err = a.peers.Each(ctx, func(ctx context.Context, server *api.Client) error {
+		got, err := server.CheckPurged(ctx, req)
+		purged = err == nil && got.Purged
+		return err
+	})
+	return purged, err
+}
+
 func (p *peerTLS) dial(ctx context.Context, network Network, addr string, server bool) (net.Conn, error) {
 	raw, err := network.Dial(ctx, addr)
 	m := p.keys()

@@ -59,6 +59,17 @@ type DeletedLogs struct {
 	Allocs []string `json:",omitempty"`
 }
 
+// PurgedRequest asks whether an allocation that is still on a node was purged.
+type PurgedRequest struct {
+	NodeID  string
+	AllocID string
+}
+
+// PurgedResponse is the response to a PurgedRequest.
+type PurgedResponse struct {
+	Purged bool `json:",omitempty"` // also set if the allocation was garbage collected
+}
+
 func peerLogRoutes() []Route {
 	return []Route{
 		{
@@ -79,6 +90,12 @@ func peerLogRoutes() []Route {
 			Request: reflect.TypeFor[DeletedLogs](), Response: reflect.TypeFor[DeletedLogs](),
 			Doc: "select the allocations whose logs are no longer on this node",
 		},
+		{
+			Name: "node-protocol.purged", Method: put, Path: "/v1/node-protocol/purged", Peer: PeerSelf,
+			Capability: CapNode, Where: AtLeader, Retry: true,
+			Request: reflect.TypeFor[PurgedRequest](), Response: reflect.TypeFor[PurgedResponse](),
+			Doc: "check whether an allocation on a node was purged",
+		},
 	}
 }
 
@@ -95,4 +112,9 @@ func (c *Client) LogCopies(ctx context.Context, req *LogCopiesRequest) (*LogCopi
 // DeletedLogs selects the allocations whose logs the connected agent does not have.
 func (c *Client) DeletedLogs(ctx context.Context, req *DeletedLogs) (*DeletedLogs, error) {
 	return callInto[DeletedLogs](ctx, c, apiCall{route: "node-protocol.logs.deleted", body: req})
+}
+
+// CheckPurged asks the leader whether an allocation was purged.
+func (c *Client) CheckPurged(ctx context.Context, req *PurgedRequest) (*PurgedResponse, error) {
+	return callInto[PurgedResponse](ctx, c, apiCall{route: "node-protocol.purged", body: req})
 }

@@ -174,7 +174,7 @@ func TestLogCopiesWithTwoServers(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		n.Die()
 
-		got, err := readAllocLog(t, other, api.LogsRequest{AllocID: a.ID})
+		got, err := readMarkedLog(t, other, a.ID)
 		gap := fmt.Sprintf("(1737906 bytes of the stdout of task t in allocation %.8s are missing here)\n", a.ID)
 		if err != nil || got != gap+strings.Repeat(line, 2621)+"last\n" {
 			t.Errorf("got %d bytes that start with %.200q, %v", len(got), got, err)
@@ -302,11 +302,9 @@ func TestJobThatReusesANameLacksThePurgedLogs(t *testing.T) {
 				c.succeed(server.API.StopJob(t.Context(), "web", true, api.WriteOptions{}))
 				time.Sleep(time.Second)
 				runLogger(t, c, worker, "web", "new", again)
+				wantPurged(t, worker, old.ID)
 
 				for _, next := range []func(){worker.Die, func() {}} {
-					if got, err := readAllocLog(t, server, api.LogsRequest{AllocID: old.ID}); err == nil {
-						t.Errorf("the purged allocation has the log %q", got)
-					}
 					wantPurged(t, server, old.ID)
 					var s logCollector
 					err := server.API.JobLogs(t.Context(), &api.JobLogsRequest{JobID: "web", All: true}, s.add)

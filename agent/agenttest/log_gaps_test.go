@@ -14,10 +14,31 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
+// readMarkedLog returns an allocation's stdout with each gap as a line in parentheses. It checks that the plain text
+// has only the task's bytes.
+func readMarkedLog(t *testing.T, via *Node, allocID string) (string, error) {
+	t.Helper()
+	req := api.LogsRequest{AllocID: allocID}
+	var marked, data strings.Builder
+	err := via.API.LogFrames(t.Context(), req, func(f api.StreamFrame) error {
+		if f.Note != "" && !strings.Contains(f.Note, "showing the copy") {
+			fmt.Fprintf(&marked, "(%s)\n", f.Note)
+		}
+		marked.Write(f.Data)
+		data.Write(f.Data)
+		return nil
+	})
+
+	if plain, _ := readAllocLog(t, via, req); plain != data.String() {
+		t.Errorf("the plain text is %.200q, want %.200q", plain, data.String())
+	}
+	return marked.String(), err
+}
+
 // wantLog checks an allocation's stdout, and that its job's log has a note equally often.
 func wantLog(t *testing.T, via *Node, a api.AllocListItem, pattern, note string) {
 	t.Helper()
-	got, err := readAllocLog(t, via, api.LogsRequest{AllocID: a.ID})
+	got, err := readMarkedLog(t, via, a.ID)
 	if err != nil || !regexp.MustCompile(pattern).MatchString(got) {
 		t.Errorf("got %q, %v; want %s", got, err, pattern)
 	}
@@ -89,12 +110,35 @@ func TestTruncatedLogKeepsItsCopy(t *testing.T) {
 // wantPurged checks that the routes to an allocation's node refuse it.
 func wantPurged(t *testing.T, via *Node, allocID string) {
 	t.Helper()
+	_, logsErr := readAllocLog(t, via, api.LogsRequest{AllocID: allocID})
 	_, filesErr := via.API.ListFiles(t.Context(), api.FileRequest{AllocID: allocID})
 	_, statsErr := via.API.AllocationStats(t.Context(), allocID)
 	_, checksErr := via.API.AllocationChecks(t.Context(), allocID)
-	for route, err := range map[string]error{"files": filesErr, "stats": statsErr, "checks": checksErr} {
+	for route, err := range map[string]error{
+		"logs": logsErr, "files": filesErr, "stats": statsErr, "checks": checksErr,
+	} {
 		if !errors.Is(err, api.ErrNotFound) {
 			t.Errorf("%s of a purged allocation: got %v, want not found", route, err)
 		}
 	}
+}
+
+func TestNodeRefusesItsPurgedAllocation(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+		server, worker := c.Nodes[0], c.Nodes[1]
+		for _, n := range c.Nodes {
+			a := runLogger(t, c, n, "web", "purged")
+			c.succeed(server.API.StopJob(t.Context(), "web", true, api.WriteOptions{}))
+			time.Sleep(2 * time.Second)
+			wantPurged(t, n, a.ID)
+		}
+
+		a := runLogger(t, c, worker, "web", "kept")
+		for _, prepare := range []func(){func() {}, server.Die} {
+			prepare()
+			if got, err := readAllocLog(t, worker, api.LogsRequest{AllocID: a.ID}); err != nil || got != "kept\n" {
+				t.Errorf("got %q, %v", got, err)
+			}
+		}
+	})
 }

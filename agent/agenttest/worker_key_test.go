@@ -201,6 +201,7 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.logs.copies": refused(api.LogCopiesRequest{}),
 
 		"node-protocol.logs.deleted": refused(api.DeletedLogs{}),
+		"node-protocol.purged":       refused(api.PurgedRequest{NodeID: victim}),
 
 		"node-protocol.pool":             refused(api.PoolSyncRequest{NodeID: victim}),
 		"node-protocol.volume.snapshots": refused(api.VolumeDataRequest{}),

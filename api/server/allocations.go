@@ -134,7 +134,7 @@ func readLogs(c *call) error {
 
 	if owner, ok := c.s.b.Owner.(gapReporter); ok {
 		for _, note := range owner.LogGaps(req) {
-			if err := out.emit(gapFrame(note, req.Type, out.plain)); err != nil {
+			if err := out.emit(gapFrame(note, req.Type)); err != nil {
 				return c.streamError(ctx, err)
 			}
 		}
@@ -156,13 +156,8 @@ type gapReporter interface {
 	LogGaps(req api.LogsRequest) []string
 }
 
-// gapFrame marks a gap in a node's log. Unlike the notes of a server's copy, it names its stream.
-func gapFrame(note, stream string, plain bool) api.StreamFrame {
-	if plain {
-		return api.StreamFrame{Data: []byte("(" + note + ")\n")}
-	}
-	return api.StreamFrame{Note: note, File: stream}
-}
+// gapFrame marks a gap in a node's log. Unlike the notes of a server's copy, it names its stream. Plain text omits it.
+func gapFrame(note, stream string) api.StreamFrame { return api.StreamFrame{Note: note, File: stream} }
 
 // logEmitter returns a function that sends the chunks of a log, and marks the gaps between them.
 func logEmitter(out frameWriter, stream string) func(offset int64, data []byte) error {
@@ -170,7 +165,7 @@ func logEmitter(out frameWriter, stream string) func(offset int64, data []byte) 
 	return func(offset int64, data []byte) error {
 		if next > 0 && offset > next {
 			note := fmt.Sprintf("%d bytes of %s are missing: the log was trimmed or truncated", offset-next, stream)
-			if err := out.emit(gapFrame(note, stream, out.plain)); err != nil {
+			if err := out.emit(gapFrame(note, stream)); err != nil {
 				return err
 			}
 		}

@@ -118,6 +118,8 @@ type Backend struct {
 	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk on this node. Agents
 	// that run allocations; nil denies every worker.
 	CheckTransfer func(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error)
+	// CheckPurged asks the leader whether an allocation on this node was purged. It may be nil.
+	CheckPurged func(ctx context.Context, req *api.PurgedRequest) (purged bool, err error)
 	// CheckQuorum returns an error if the cluster would lose quorum without the node. Servers only, optional.
 	CheckQuorum func(ctx context.Context, nodeID string) error
 	// Responds reports whether the agent of a node responds at a peer address. Servers only, optional.

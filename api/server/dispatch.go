@@ -105,6 +105,9 @@ func (s *Server) attempt(c *call, t target) attempt {
 		if err := c.checkReceiver(); err != nil {
 			return attempt{err: err, final: true}
 		}
+		if err := c.refusePurged(); err != nil {
+			return attempt{err: err, final: true}
+		}
 		if err := c.admitBody(); err != nil { // receive has skipped it if the first target was another agent
 			return attempt{err: err, final: true}
 		}

@@ -93,12 +93,6 @@ func (s *Server) deletedLogs(ctx context.Context, n *state.Node, allocs ...strin
 	return resp.Allocs
 }
 
-// isPurged reports whether an allocation still exists only because its job was started again during a purge.
-func isPurged(snap *state.Snapshot, a *state.Alloc) bool {
-	job := snap.Job(a.Namespace, a.JobID)
-	return job != nil && a.CreateIndex < job.PurgeIndex && !snap.Holds(a)
-}
-
 // responds reports whether the agent with the given ID responds promptly at addr.
 func (s *Server) responds(ctx context.Context, id, addr string, down bool) bool {
 	if id == s.self().NodeID {
@@ -238,7 +232,7 @@ func (s *Server) orLogCopy(c *call, t target) target {
 	a := snap.Alloc(c.id())
 	switch {
 	case a != nil && isPurged(snap, a):
-		return target{err: api.NewError(api.CodeNotFound, "", "allocation %s was purged with its job", a.ID)}
+		return target{err: errPurged(a.ID)}
 	case a == nil, t.local, c.rt.Name != "alloc.logs":
 		return t
 	}
@@ -283,7 +277,7 @@ func readLogCopy(c *call, req api.LogsRequest, plain bool) error {
 	out := frameWriter{w: buffer, plain: plain}
 	_ = out.emit(api.StreamFrame{Note: note}) // Flush returns the error
 	for e := range (logview.Query{LogsRequest: req, Now: time.Now()}).Select(found.copies) {
-		if err := out.emit(frameOf(e, plain)); err != nil {
+		if err := out.emit(frameOf(e)); err != nil {
 			return err
 		}
 	}
@@ -294,14 +288,11 @@ func readLogCopy(c *call, req api.LogsRequest, plain bool) error {
 	return unreachable // the task may still be running, so the stream must not end as if it had exited
 }
 
-func frameOf(e logview.Entry, plain bool) api.StreamFrame {
-	switch {
-	case e.Missing == 0:
-		return api.StreamFrame{Offset: e.End, File: e.Stream.String(), Data: append(e.Text, e.Terminator()...)}
-	case plain:
-		return api.StreamFrame{Data: []byte("(" + e.Note() + ")\n")}
+func frameOf(e logview.Entry) api.StreamFrame {
+	if e.Missing > 0 {
+		return api.StreamFrame{Note: e.Note()}
 	}
-	return api.StreamFrame{Note: e.Note()}
+	return api.StreamFrame{Offset: e.End, File: e.Stream.String(), Data: append(e.Text, e.Terminator()...)}
 }
 
 // errCopySent ends a part of a job's logs whose node does not respond. The client has been told why.

@@ -20,6 +20,7 @@ func logHandlers() handlers {
 		"node-protocol.logs.store":   respond(storeLogs),
 		"node-protocol.logs.copies":  withPeerBody(readLogCopies),
 		"node-protocol.logs.deleted": withPeerBody(listDeletedLogs),
+		"node-protocol.purged":       withPeerBody(checkPurged),
 	}
 }
 

@@ -62,7 +62,7 @@ func senderOf(body any) string {
 	return storageSenderOf(body)
 }
 
-// storageSenderOf is the part of senderOf for the routes about images and volumes.
+// storageSenderOf is the part of senderOf for the routes about images, volumes and files.
 func storageSenderOf(body any) string {
 	switch req := body.(type) {
 	case *api.ImagePollRequest:
@@ -76,6 +76,8 @@ func storageSenderOf(body any) string {
 	case *api.ShareMountRequest:
 		return req.NodeID
 	case *api.CSIMountRequest:
+		return req.NodeID
+	case *api.PurgedRequest:
 		return req.NodeID
 	case *api.DataTransferRequest:
 		return req.NodeID
