@@ -146,6 +146,7 @@ func TestOverwrittenLog(t *testing.T) {
 		h.run(service(task("a", nil)))
 		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
 		var cursor tasklog.Offsets
+		var previous string
 		long := strings.Repeat("x", 5000)
 		for i, text := range []string{
 			"one", "two", "two", "longer", "x", long, "a" + long, "bb" + long, "down" + long,
@@ -167,13 +168,15 @@ func TestOverwrittenLog(t *testing.T) {
 			h.sleep(time.Second)
 
 			b := h.readLines(cursor, 1)
-			if got, want := b.Skipped[tasklog.Stdout], int64(min(i, 1)); got != want {
-				t.Errorf("write %d left a gap of %d, want %d", i, got, want)
+			least := int64(min(i, 1))
+			most := least + int64(max(0, len(text)-len(previous))) // growth that was taken for an append
+			if got := b.Skipped[tasklog.Stdout]; got < least || got > most {
+				t.Errorf("write %d left a gap of %d, want %d to %d", i, got, least, most)
 			}
 			if len(b.Lines) != 1 || string(b.Lines[0].Text) != text {
 				t.Errorf("after %.9q: got %d lines up to %v", text, len(b.Lines), b.Next)
 			}
-			cursor = b.Next
+			cursor, previous = b.Next, text
 		}
 	})
 }

@@ -43,6 +43,9 @@ type taskLog struct {
 	statErr  error
 	trimmed  tasklog.Offsets // up to where the index has been trimmed
 	sampled  [2]logindex.File
+
+	verified   [2]logindex.File // the last samples that detectOverwrite has checked
+	verifiedAt [2]time.Time
 }
 
 // taskLog returns the log of a task. The first call loads the index and adds the output that it lacks.
@@ -138,7 +141,7 @@ func (l *taskLog) poll(ended bool) (active bool) {
 	defer l.mu.Unlock()
 
 	if !ended {
-		l.sampleLocked()
+		l.sampleFiles(logVerifyInterval)
 	}
 	if l.index.Unsaved() && time.Since(l.savedAt) >= indexSaveInterval {
 		l.saveLocked()
@@ -160,7 +163,11 @@ func (l *taskLog) stat() (files [2]logindex.File, err error) {
 	return files, nil
 }
 
-func (l *taskLog) sampleLocked() {
+func (l *taskLog) sampleLocked() { l.sampleFiles(0) }
+
+// sampleFiles updates the index. It does not check a long file that has grown if the last check is newer than maxAge.
+// The checksums of that check still reveal an overwrite to the next, and every read includes one.
+func (l *taskLog) sampleFiles(maxAge time.Duration) {
 	var files [2]logindex.File
 	files, l.statErr = l.stat()
 	if l.statErr != nil {
@@ -169,8 +176,12 @@ func (l *taskLog) sampleLocked() {
 
 	now := time.Now()
 	for s, file := range files {
-		if file != l.sampled[s] {
+		head, _ := l.index.Checksums(tasklog.Stream(s))
+		looksAppended := file == l.sampled[s] || l.index.Growth(tasklog.Stream(s), file) > 0
+		canWait := looksAppended && head.Size == logChecksumSize && now.Sub(l.verifiedAt[s]) < maxAge
+		if file != l.verified[s] && !canWait {
 			l.detectOverwrite(tasklog.Stream(s), file)
+			l.verified[s], l.verifiedAt[s] = file, now
 		}
 	}
 	l.sampled = files

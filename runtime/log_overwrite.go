@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -16,6 +17,8 @@ import (
 const (
 	// logChecksumSize is how much of each end of a file is compared to detect that it was overwritten.
 	logChecksumSize = 4 << 10
+	// logVerifyInterval is how often a long file that grows is compared while nobody reads it.
+	logVerifyInterval = 2 * time.Second
 	// minLogSpace is the free disk space below which a task's writes may be failing.
 	minLogSpace = 16 << 20
 )
@@ -32,7 +35,8 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	oldHead, oldTail := l.index.Checksums(s)
 	log := logFile{File: f, base: l.index.Base()[s], size: file.Size, buf: make([]byte, logChecksumSize)}
 
-	onlyTimeChanged := file.Size == l.sampled[s].Size && l.index.Growth(s, file) == 0
+	sameSize := file.Size == l.sampled[s].Size && l.index.Growth(s, file) == 0
+	onlyTimeChanged := sameSize && file != l.sampled[s]
 	touched := onlyTimeChanged && log.wasTouched()
 
 	// The new checksums come first, so that a concurrent rewrite contradicts either them or the old ones.
