@@ -108,7 +108,7 @@ func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *testbed.ACME, comm
 	if err := cmd.Run(); err != nil {
 		log, readErr := os.ReadFile(filepath.Join(node.Dir, "agent.log"))
 		log = regexp.MustCompile(`.*\[DEBUG\].*\n`).ReplaceAll(log, nil)
-		return errors.Join(readErr, fmt.Errorf("%w; the agent's log ends with:\n%s\nThe command's output ends with:\n%s",
+		return errors.Join(readErr, fmt.Errorf("%w; the agent's log ends with:\n%s\nThe output ends with:\n%s",
 			err, tail(log), tail(output.Bytes())))
 	}
 	return nil
