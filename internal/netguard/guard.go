@@ -17,7 +17,7 @@ import (
 var ErrInternal = errors.New("the job's namespace may not use the host network, so nodes do not connect to other " +
 	"allocations or to their own ports on its behalf")
 
-// Guard describes the addresses at which a node has more access than an allocation. A nil Guard allows all.
+// Guard describes the addresses at which a node has more access than an allocation.
 type Guard struct {
 	Pods  netip.Prefix // the range of pods and services
 	Nodes []netip.Addr
@@ -92,16 +92,19 @@ func matches(host, addr string) bool {
 }
 
 // Restrict makes a transport connect with d, and check each address after DNS resolution, which the job's owner may
-// control. The transport's Proxy must be set.
+// control. The transport's Proxy must be set. A nil Guard restricts only where the registry except.OnNodes redirects.
 func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
 	t.DialContext = d.DialContext
-	if g == nil {
+	if g == nil && except.OnNodes == "" {
 		return
 	}
 
 	check := func(addr string, to netip.AddrPort) error {
-		if slices.ContainsFunc(except.Trusted, func(host string) bool { return matches(host, addr) }) {
+		switch {
+		case except.trusts(addr):
 			return nil
+		case g == nil:
+			return except.checkUnconfined(addr, to)
 		}
 		return g.check(to, except.allowsNodes(addr, to.Addr()))
 	}
@@ -114,6 +117,9 @@ func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
 			return nil, err
 		}
 		proxies.Store(addrOf(proxy), true)
+		if g == nil && net.ParseIP(req.URL.Hostname()) == nil {
+			return proxy, nil // the node may have no resolver for names that are meant for the proxy
+		}
 		return proxy, checkName(req.Context(), addrOf(req.URL), check)
 	}
 

@@ -169,6 +169,8 @@ func permanentCause(err error, auth taskconfig.Credentials) string {
 	case errors.Is(err, netguard.ErrInternal):
 		return "the job's namespace may not use this address; an operator can allow its host with a registry block " +
 			"in the agent's configuration"
+	case errors.Is(err, netguard.ErrNodeLocal):
+		return "an operator can allow that host with a registry block in the agent's configuration"
 	case refused && auth.Username == "":
 		return "the image does not exist, or the registry requires credentials (config.auth or the node's)" + importHint
 	case refused:
