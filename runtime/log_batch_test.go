@@ -227,3 +227,28 @@ func TestNewModificationTimeIsNotAlwaysAnOverwrite(t *testing.T) {
 		})
 	}
 }
+
+// A reader lists the logs and then reads up to the listed size, which must not be that of replaced output.
+func TestListedSizeOfRepeatedlyOverwrittenLog(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
+		var cursor tasklog.Offsets
+		for i := range 6 {
+			text := strings.Repeat(fmt.Sprint(i), 5000+i)
+			if err := os.WriteFile(path, []byte(text+"\n"), 0); err != nil {
+				t.Fatal(err)
+			}
+			h.sleep(time.Second)
+
+			b, err := h.runner.ReadTaskLogUntil(allocID, "a", cursor, h.runner.TaskLogs()[0].Sizes, 1<<20)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if firstOverwrite := i == 1; !firstOverwrite && (len(b.Lines) != 1 || string(b.Lines[0].Text) != text) {
+				t.Errorf("write %d: got %d lines up to %v", i, len(b.Lines), b.Next)
+			}
+			cursor = b.Next
+		}
+	})
+}

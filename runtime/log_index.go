@@ -166,7 +166,8 @@ func (l *taskLog) stat() (files [2]logindex.File, err error) {
 func (l *taskLog) sampleLocked() { l.sampleFiles(0) }
 
 // sampleFiles updates the index. It does not check a long file that has grown if the last check is newer than maxAge.
-// The checksums of that check still reveal an overwrite to the next, and every read includes one.
+// The checksums of that check still reveal an overwrite to the next, and every read includes one. A file that was
+// ever truncated is always checked, or readers would keep being given sizes of output that has been replaced.
 func (l *taskLog) sampleFiles(maxAge time.Duration) {
 	var files [2]logindex.File
 	files, l.statErr = l.stat()
@@ -178,7 +179,8 @@ func (l *taskLog) sampleFiles(maxAge time.Duration) {
 	for s, file := range files {
 		head, _ := l.index.Checksums(tasklog.Stream(s))
 		looksAppended := file == l.sampled[s] || l.index.Growth(tasklog.Stream(s), file) > 0
-		canWait := looksAppended && head.Size == logChecksumSize && now.Sub(l.verifiedAt[s]) < maxAge
+		onlyAppends := looksAppended && l.index.Truncated()[s] == 0
+		canWait := onlyAppends && head.Size == logChecksumSize && now.Sub(l.verifiedAt[s]) < maxAge
 		if file != l.verified[s] && !canWait {
 			l.detectOverwrite(tasklog.Stream(s), file)
 			l.verified[s], l.verifiedAt[s] = file, now
