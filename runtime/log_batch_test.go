@@ -252,3 +252,24 @@ func TestListedSizeOfRepeatedlyOverwrittenLog(t *testing.T) {
 		}
 	})
 }
+
+func TestTouchingAnAppendedLogIsNoOverwrite(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		for range 2 {
+			h.write("a", runtime.Stdout, "line\n")
+			h.sleep(time.Second)
+		}
+		cursor := h.readLines(tasklog.Offsets{}, 1<<20).Next
+
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
+		if err := os.Chtimes(path, time.Time{}, time.Now()); err != nil { // as after touch -m, or a touch and a read
+			t.Fatal(err)
+		}
+		h.sleep(time.Second)
+
+		if b := h.readLines(cursor, 1<<20); len(b.Lines) != 0 || b.Next != cursor {
+			t.Errorf("got %d lines again, and skipped %v", len(b.Lines), b.Skipped)
+		}
+	})
+}

@@ -42,7 +42,7 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	// The new checksums come first, so that a concurrent rewrite contradicts either them or the old ones.
 	head, tail := log.checksums(oldHead.Offset)
 	overwritten := l.index.Growth(s, file) < 0 || log.contradicts(oldHead) || log.contradicts(oldTail)
-	repeated := onlyTimeChanged && !touched && log.wasRepeated()
+	repeated := onlyTimeChanged && !touched && l.writtenAtOnce(s) && log.wasRepeated()
 	if overwritten || repeated {
 		l.index.Truncate(s)
 		log.base = l.index.Base()[s]
@@ -50,6 +50,17 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	}
 
 	l.index.SetChecksums(s, head, tail)
+}
+
+// writtenAtOnce reports whether a file's output took so little time that a task could repeat it between two samples.
+func (l *taskLog) writtenAtOnce(s tasklog.Stream) bool {
+	start, end := l.index.Base()[s], l.index.Sizes()[s]
+	if start == end {
+		return false
+	}
+
+	first, last := l.index.Marks(s, start, start+1)[0], l.index.Marks(s, end-1, end)[0]
+	return time.Duration(last.At-first.At) <= quietSampleInterval
 }
 
 // logFile is an open log file as of a sample.
