@@ -30,6 +30,7 @@ import (
 	"github.com/drover-io/drover/csi"
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"
@@ -67,6 +68,8 @@ type Options struct {
 	// ConfineTemplates renders templates in child processes with hard limits. The program must call
 	// runtime.TemplateMain when its first argument is runtime.TemplateCommand. Set it unless all users are trusted.
 	ConfineTemplates bool
+	// Installer replaces the binary in an upgrade of the cluster. nil refuses upgrades.
+	Installer upgrade.Installer
 }
 
 // Agent runs one node in the server role, the client role, or both.
@@ -357,6 +360,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.watchKeys(ctx) })
 	g.Go(func() error { return a.watchRemoval(ctx) })
 	g.Go(func() error { return a.forgetRemoved(ctx) })
+	if a.opts.Installer != nil {
+		g.Go(func() error { return a.runInstaller(ctx) })
+	}
 	if a.server != nil {
 		g.Go(func() error { return a.server.Run(ctx) })
 		g.Go(func() error { return a.alerts.Run(ctx) })

@@ -38,6 +38,7 @@ func (a *Agent) backend() apiserver.Backend {
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer, CheckPurged: a.checkPurged,
 		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
+		SyncUpgrade:       a.syncUpgrade,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
@@ -70,6 +71,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Backups, b.BackupGateway = s.Backups(), s.BackupGateway
 		b.StoreLogs, b.LogCopies = s.StoreLogs, s.LogCopies
 		b.Advice = s.Advice
+		b.Upgrades = s.Upgrades()
 		b.ExplainName = explainName
 		b.Meets = stickyBackend
 	}

@@ -222,6 +222,8 @@ type SingletonResponse struct {
 	Generation uint64   `json:",omitempty"` // the restore generation, for fencing tokens
 	// ExtendOnly restricts the grant to leases that are still valid when the response arrives.
 	ExtendOnly bool `json:",omitempty"`
+	// Extension makes the leases last that much longer, because an upgrade restarts the agent or the only leader.
+	Extension time.Duration `json:",omitempty"`
 }
 
 // NodeRenewSingletons renews the leases of a node's singletons with the leader.

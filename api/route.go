@@ -200,6 +200,7 @@ func Routes() []Route {
 		backupRoutes(),
 		backupRestoreRoutes(),
 		logConfigRoutes(),
+		upgradeRoutes(),
 		roomRoutes(),
 		topologyRoutes(),
 		uiRoutes(),

@@ -53,12 +53,15 @@ type LeaseGrant struct {
 	Granted    []string // allocation IDs; the leader refuses the others
 	Generation uint64   // the cluster's restore generation
 	ExtendOnly bool     // leases that have lapsed by now stay lapsed
+
+	Extension time.Duration // how much longer than usual the leases last
 }
 
 // lease is the lease of one allocation.
 type lease struct {
 	a          *alloc
-	renewed    time.Duration   // when the last successful renewal was sent; 0 for never
+	sent       time.Duration   // when this agent process sent the last successful renewal
+	renewed    time.Duration   // the same plus its extension, also for earlier processes; 0 for never
 	lapsed     chan struct{}   // closed while the lease is not valid; replaced when it is granted again
 	inherited  <-chan struct{} // the first value of lapsed, which applies to runs from before this agent process
 	generation uint64          // the restore generation in which it became valid; 0 before this agent process
@@ -76,6 +79,8 @@ type leaseHolder struct {
 	mu      sync.Mutex
 	leases  map[string]*lease
 	failure error // of the latest renewal
+
+	extendAfter time.Duration // renewals that were sent earlier get no extension; guarded by watchdogMu
 }
 
 // openLeases adopts the leases that the watchdog enforces for the recorded allocations.
@@ -237,17 +242,20 @@ func (h *leaseHolder) extend(ids []string, grant LeaseGrant, sent time.Duration)
 	defer h.watchdogMu.Unlock()
 	w := h.r.cfg.Watchdog
 	h.mu.Lock()
-	renewed := h.renewals()
+	renewed, until := h.renewals(), sent
+	if sent > h.extendAfter {
+		until += grant.Extension
+	}
 	var extended []*lease
 	for _, id := range ids {
 		l := h.leases[id]
-		if l == nil || sent <= l.renewed {
+		if l == nil || sent <= l.sent {
 			continue
 		}
 		l.expire(w.Now())
 		l.refused = !slices.Contains(grant.Granted, id)
 		if !l.refused && (l.valid() || !grant.ExtendOnly) {
-			renewed[id], extended = sent, append(extended, l)
+			renewed[id], extended = until, append(extended, l)
 		}
 	}
 	h.mu.Unlock()
@@ -261,12 +269,35 @@ func (h *leaseHolder) extend(ids []string, grant LeaseGrant, sent time.Duration)
 	defer h.mu.Unlock()
 	for _, l := range extended {
 		l.expire(w.Now()) // the watchdog may have acted on the old deadline until Set returned
-		l.renewed = sent
+		l.sent, l.renewed = sent, until
 		if !l.valid() {
 			l.lapsed, l.generation = make(chan struct{}), grant.Generation
 		}
 	}
 	return nil
+}
+
+// LeasesExtended reports whether a singleton's lease lasts longer than usual. With end, renewals that are in flight get
+// no extension, so that the result stays false unless the leader extends leases again.
+func (r *Runner) LeasesExtended(end bool) bool {
+	h := r.leases
+	if !h.enabled() {
+		return false
+	}
+
+	h.watchdogMu.Lock()
+	defer h.watchdogMu.Unlock()
+	now := r.cfg.Watchdog.Now()
+	if end {
+		h.extendAfter = now
+	}
+
+	for _, renewed := range r.cfg.Watchdog.Leases() {
+		if renewed > now {
+			return true
+		}
+	}
+	return false
 }
 
 // checkLease returns an error if the allocation is a singleton without a valid lease. No process may start in it then.

@@ -48,7 +48,7 @@ func NodeLoss(
 	}
 	for _, o := range obs {
 		if n := snap.Node(o.NodeID); n != nil && (o.Boot == 0 || o.Boot >= n.Boot) {
-			lp.observe(n, o)
+			lp.observe(n, lp.excuseRestart(snap, o))
 		}
 	}
 	next = g.admit(lp, snap.EvictionsAllowedAt())
@@ -111,6 +111,15 @@ func (p *poolLiveness) count(n *state.Node, g Guard, now int64) {
 		p.size++
 		p.unreachable++
 	}
+}
+
+// excuseRestart discards the evidence against an agent that an upgrade restarts, unless its machine is unreachable.
+func (lp *livenessPass) excuseRestart(snap *state.Snapshot, o Observation) Observation {
+	onlyAgentMissing := o.Evidence != EvidenceFresh && o.Evidence != EvidenceSilent
+	if onlyAgentMissing && snap.UpgradeNode(o.NodeID).Status == state.UpgradeNodeRestarting {
+		o.Evidence, lp.wake = EvidenceNone, earlier(lp.wake, lp.now+int64(time.Second))
+	}
+	return o
 }
 
 // observe applies the evidence table to one node.

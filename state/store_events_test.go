@@ -120,6 +120,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"deleted-namespaces": "bookkeeping",
 		"alerts":             "the webhook receives them",
 		"alert-receivers":    "secret",
+		"upgrade":            "only operators may read it",
 		"log-settings":       "secret",
 		"backup-settings":    "secret",
 		"backups":            "restricted by ACLs",

@@ -55,6 +55,7 @@ func tables() []anyTable {
 		newTable(backupTable()),
 		newTable(volumeRestoreTable()),
 		newTable(awaitedNodeTable()),
+		newTable(upgradeTable()),
 	}
 }
 

@@ -110,6 +110,7 @@ const (
 	ProblemQuota       = "quota"       // a namespace has no effective quota, or no space for snapshots
 	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
 	ProblemBackup      = "backup"      // off-site backups are overdue, partial or damaged
+	ProblemUpgrade     = "upgrade"     // an upgrade has failed or is unfinished, or the agents' versions differ
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
 	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets

@@ -158,6 +158,7 @@ func (n *neighbors) bodies() map[string][]any {
 		"room":            {state.RoomAsk{MemoryMB: 1 << 30}},
 
 		"backup.configure":       {api.BackupSettingsRequest{}},
+		"upgrade.plan":           {api.UpgradeRequest{}},
 		"volume.snapshot.create": {api.VolumeSnapshotRequest{}},
 		"volume.restore":         {api.VolumeSnapshotRequest{Name: "daily"}},
 		"csi.volume.register": {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs",

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -214,6 +215,9 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.backup.gateway.get":    refused(nil),
 		"node-protocol.backup.gateway.put":    refused(nil),
 		"node-protocol.backup.gateway.delete": refused(nil),
+
+		"node-protocol.upgrade":      refused(upgrade.Order{NodeID: victim}),
+		"node-protocol.upgrade.file": {id: img.Digest, atServer: api.CodeNotFound, atWorker: no},
 
 		"node-protocol.audit":     refused(nil),
 		"node-protocol.webhook":   refused(nil),

@@ -34,6 +34,8 @@ type Config struct {
 	LeaveOnInterrupt bool // leave the cluster on SIGINT instead of only exiting
 	LeaveOnTerminate bool // leave the cluster on SIGTERM instead of only exiting
 
+	RemoteUpgrade string // "allow", "refuse" or ""; see RefusesUpgrades
+
 	Addresses Addrs // IP addresses to listen on; "" means BindAddr
 	Advertise Addrs // IP address or host name with optional port; "" means the bind address
 	Ports     Ports

@@ -64,6 +64,10 @@ func agentKeys() []Key {
 		{"leave_on_terminate", "", "",
 			"leave the cluster on SIGTERM, which service managers also send on restart (default false)",
 			func(c *Config) any { return &c.LeaveOnTerminate }},
+		{"remote_upgrade", "", "",
+			"whether `drover upgrade` may replace this agent: allow or refuse (default: refuse if exec or raw_exec " +
+				"is disabled)",
+			func(c *Config) any { return &c.RemoteUpgrade }},
 		{"acl.enabled", "", "",
 			"has no effect in a secure cluster, which always requires tokens; must be false in an open cluster",
 			func(c *Config) any { return &c.ACL.Enabled }},

@@ -9,7 +9,7 @@ import (
 // reloadableKeys returns the keys that a running agent can reload. All other keys require a restart.
 func reloadableKeys() []string {
 	keys := []string{
-		"log_level", "leave_on_interrupt", "leave_on_terminate",
+		"log_level", "leave_on_interrupt", "leave_on_terminate", "remote_upgrade",
 		"server.retry_join", "server.retry_interval", "server.snapshots.interval", "server.snapshots.retain",
 		"server.snapshots.directory",
 		"client.meta", "client.storage_pool.replication_rate", "ingress.trusted_proxies",

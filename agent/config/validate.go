@@ -71,6 +71,7 @@ func (c Config) validate(local bool) error {
 	v.names()
 	v.dataDir()
 	v.oneOf("log_level", strings.ToLower(c.LogLevel), "trace", "debug", "info", "warn", "error")
+	v.oneOf("remote_upgrade", c.RemoteUpgrade, "", upgradeAllow, upgradeRefuse)
 	v.ports()
 	if v.addresses() { // skip checks that would only repeat an address error
 		if local {

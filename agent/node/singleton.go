@@ -62,6 +62,9 @@ func (c *Client) renewSingletons(ctx context.Context, allocIDs []string) (grant 
 	return grant, err
 }
 
+// LeasesExtended calls runtime.Runner.LeasesExtended.
+func (c *Client) LeasesExtended(end bool) bool { return c.runner.LeasesExtended(end) }
+
 // describeFencing records on the node why it cannot run singletons.
 func (c *Client) describeFencing(node *state.Node) {
 	if c.noWatchdog != nil {

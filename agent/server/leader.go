@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/agent/server/internal/upgrades"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/state"
 )
@@ -34,6 +35,7 @@ type term struct {
 	algorithm        string // applies if the cluster stores no scheduler configuration
 	pools            *pools.Tracker
 	offsite          *offsite.Service
+	upgrades         *upgrades.Controller
 	reports          chan reportCall
 	pendingAllocs    atomic.Int64 // allocations in uncommitted reports
 	levels           *featureLevels
@@ -67,6 +69,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	})
 	t.scheduler = newScheduler(t)
 	t.offsite = t.newOffsite()
+	t.upgrades = t.newUpgrades()
 	if snap.ClusterID() == "" {
 		if err := s.initCluster(ctx, clock.Now()); err != nil {
 			return err
@@ -103,6 +106,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return t.manageCertificates(ctx) })
 	g.Go(func() error { return t.manageBackups(ctx) })
+	g.Go(func() error { return t.manageUpgrades(ctx) })
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)
 	return err

@@ -31,7 +31,10 @@ func (s *Server) RenewSingletons(ctx context.Context, req *api.SingletonRequest)
 	}
 	snap := s.store.Snapshot()
 	granted, extendOnly := t.fencing.Renew(snap, req.NodeID, req.AllocIDs, time.Now())
-	return &api.SingletonResponse{Granted: granted, Generation: snap.Generation(), ExtendOnly: extendOnly}, nil
+	return &api.SingletonResponse{
+		Granted: granted, Generation: snap.Generation(), ExtendOnly: extendOnly,
+		Extension: fencing.Extension(snap, req.NodeID, t.clock.Now()),
+	}, nil
 }
 
 // fenceSingletons fences the allocations whose leases have expired, until ctx is canceled.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -32,6 +33,7 @@ type Backend struct {
 	Audit    Audit          // servers only
 	Alerts   Alerts         // servers only, optional
 	Backups  Backups        // servers only, optional
+	Upgrades Upgrades       // servers only, optional
 	Owner    Owner          // agents that run allocations
 	Inside   Inside         // agents that run allocations
 	Jobs     Jobs           // every agent
@@ -145,6 +147,8 @@ type Backend struct {
 	// StoreLogs and LogCopies write and read this server's copies of task logs. Servers only, optional.
 	StoreLogs func(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error)
 	LogCopies func(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCopiesResponse, error)
+	// SyncUpgrade gives this agent the next step of an upgrade. Every agent, optional.
+	SyncUpgrade func(ctx context.Context, order upgrade.Order) (*upgrade.Report, error)
 	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
 }
@@ -474,25 +478,4 @@ type File interface {
 	io.ReaderAt
 	io.Closer
 	Size() (int64, error)
-}
-
-// Tools lets an operator inspect and control one agent.
-type Tools interface {
-	// Monitor writes the agent's log at or above a level, one Write per line, until ctx is done. It starts with the
-	// recent lines.
-	Monitor(ctx context.Context, req api.MonitorRequest, w io.Writer) error
-	// Join joins other agents through gossip at addrs (host or host:port) and returns how many responded.
-	Join(ctx context.Context, addrs []string) (int, error)
-	// ForceLeave removes a failed member. Unless local is set, it also removes the member on the other servers.
-	ForceLeave(ctx context.Context, id string, local bool) error
-	// Leave makes this agent leave the cluster and exit. With force, it does so even if allocations are running. On
-	// error the agent stays in the cluster.
-	Leave(ctx context.Context, force bool) (*api.LeaveResponse, error)
-	// Snapshots lists the scheduled snapshots on this server's disk.
-	Snapshots(ctx context.Context) (*api.SnapshotFiles, error)
-	// IngressLogs writes the node's ingress access log, one Write per line. If req follows the log, it continues until
-	// ctx is done.
-	IngressLogs(ctx context.Context, req api.IngressLogsRequest, w io.Writer) error
-	// HostStats reads the CPU, memory and disk usage of the node.
-	HostStats(ctx context.Context) (*api.HostStats, error)
 }

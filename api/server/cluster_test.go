@@ -119,6 +119,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.CSISnapshots = csiSnapshotsFake{}
 	b.VolumeData = volumeDataFake{}
 	b.VolumeBackups, b.BackupGateway = volumeDataFake{}, echoGateway
+	b.SyncUpgrade = syncUpgradeFake
 	b.Doctor = doctorFake{}
 	b.Wake = func(context.Context, *api.WakeRequest) (*api.WakeResponse, error) { return &api.WakeResponse{}, nil }
 	b.Catalog = func(context.Context, *api.CatalogRequest) (*api.CatalogUpdate, error) {
@@ -150,6 +151,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		b.Audit = &auditFake{}
 		b.Alerts = alertsFake{}
 		b.Backups = backupsFake{}
+		b.Upgrades = upgradesFake{}
 		b.Seal, b.Unseal = fakeSeal, fakeUnseal
 		b.Issuer = "https://drover.example.com"
 		b.ExplainName = func(_ *state.Snapshot, _, name string) []state.NameMeaning {

@@ -43,6 +43,7 @@ func routes() ([]route, error) {
 		backupHandlers(),
 		backupRestoreHandlers(),
 		logConfigHandlers(),
+		upgradeHandlers(),
 		deploymentHandlers(),
 		evaluationHandlers(),
 		imageHandlers(),

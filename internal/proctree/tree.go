@@ -12,6 +12,7 @@ import (
 type Stat struct {
 	Parent int
 	Start  uint64 // clock ticks since boot
+	Exited bool   // it is a zombie, and none of its threads runs
 }
 
 // ReadStat reads the status of a process.
@@ -35,7 +36,7 @@ func parseStat(s string) (Stat, error) {
 		return Stat{}, err
 	}
 	start, err := strconv.ParseUint(f[19], 10, 64)
-	return Stat{Parent: parent, Start: start}, err
+	return Stat{Parent: parent, Start: start, Exited: f[0] == "Z" && f[17] == "1"}, err
 }
 
 // Children returns the direct children of all threads of a process.

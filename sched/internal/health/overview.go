@@ -89,6 +89,7 @@ func (in Input) Overview(
 	o.checkCatalog()
 	o.checkConditions()
 	o.checkPaths()
+	o.checkUpgrade()
 	o.out.Problems = slices.Concat(o.out.Problems, csivolumes.Problems(snap, visible), extra)
 
 	o.linkCauses()

@@ -62,9 +62,20 @@ func (t *Table) Renew(snap *state.Snapshot, nodeID string, allocIDs []string, no
 	return granted, t.generation != 0 && now.Sub(t.restored) < state.LeaseFenceAfter
 }
 
+// Extension returns how much longer than usual the leases of a node last, if they are renewed at the given cluster
+// time. It ends a fifth before the time that the state has, because the node's clock may be slow.
+func Extension(snap *state.Snapshot, nodeID string, now int64) time.Duration {
+	n := snap.UpgradeNode(nodeID)
+	if !n.ExtendLeases {
+		return 0
+	}
+	return time.Duration(max(n.LeasesUntil-now, 0)) * 4 / 5
+}
+
 // Expire returns the allocations to fence, whose leases are never renewed again, and how long to wait until the next
 // call. A lease that was never renewed counts from the call that first saw it. So does every lease after the leader was
-// stalled, because it could not have received renewals in that time.
+// stalled, because it could not have received renewals in that time. A lease that an upgrade may have extended counts
+// from the end of the extension.
 func (t *Table) Expire(snap *state.Snapshot, now time.Time) (allocIDs []string, wait time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -72,7 +83,8 @@ func (t *Table) Expire(snap *state.Snapshot, now time.Time) (allocIDs []string, 
 	stalled := now.Sub(t.checked) > maxStall
 	t.checked, wait = now, CheckInterval
 	for a := range snap.LeasedAllocs() {
-		if at := t.renewed[a.ID]; at.IsZero() || stalled && now.After(at) {
+		extended := snap.UpgradeNode(a.NodeID).LeasesUntil != 0
+		if at := t.renewed[a.ID]; at.IsZero() || (stalled || extended) && now.After(at) {
 			t.renewed[a.ID] = now
 		}
 		if left := t.renewed[a.ID].Add(state.LeaseFenceAfter).Sub(now); left > 0 && !t.expired[a.ID] {
