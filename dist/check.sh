@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the static checks: formatting, vet, staticcheck, size limits, import rules, documented names, API compatibility
-# and go mod tidy. Prints one line per check, and exits non-zero if any fails.
+# Runs the static checks: formatting, vet, staticcheck, size limits, import rules, documented names, API compatibility,
+# the clients for macOS and Windows, and go mod tidy. Prints one line per check, and exits non-zero if any fails.
 set -u
 cd "$(dirname "$0")/.."
 fail=0
@@ -19,6 +19,11 @@ step vet go vet ./...
 step staticcheck go tool staticcheck ./...
 step "size limits, import rules, documented names" go test -count=1 ./internal/arch
 step "API compatibility" bash dist/apidiff.sh
+client() { # optimization and debug information would only make a cold build slower
+  GOOS=$1 GOARCH=$2 CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/drover
+}
+step "client for darwin/arm64" client darwin arm64
+step "client for windows/amd64" client windows amd64
 step tidy go mod tidy -diff
 nomadclient() { # a separate module, because it depends on Nomad's client
   local staticcheck

@@ -3,10 +3,10 @@ package runtime
 import (
 	"context"
 	"errors"
-	"strings"
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,7 +19,7 @@ var (
 	ErrUnavailable = errors.New("driver unavailable")
 	// ErrNotRetryable means that a restart on this node cannot succeed, for example because an image file is missing or
 	// the configuration is invalid.
-	ErrNotRetryable = errors.New("not retryable")
+	ErrNotRetryable = taskconfig.ErrNotRetryable
 )
 
 // Driver runs tasks. Its methods are safe for concurrent use and are idempotent where possible. Everything that a
@@ -234,17 +234,5 @@ func CanonicalDriver(name string) string {
 	return state.CanonicalDriver(name)
 }
 
-// ConfigProblem is a driver's error or warning about a task's config block.
-type ConfigProblem struct {
-	Key  string // such as "ports", or "mount[1]" for the second mount block
-	Text string
-}
-
-// Error returns a message such as "config.ports: must be a list of strings, not true".
-func (p ConfigProblem) Error() string { return "config." + p.Key + ": " + p.Text }
-
-// Option returns the key without its index, such as "mount".
-func (p ConfigProblem) Option() string {
-	name, _, _ := strings.Cut(p.Key, "[")
-	return name
-}
+// ConfigProblem is a driver's error or warning about one key of a task's config block.
+type ConfigProblem = taskconfig.ConfigProblem

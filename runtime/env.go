@@ -3,13 +3,12 @@ package runtime
 import (
 	"fmt"
 	"maps"
-	"net"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/domain/taskenv"
 	"github.com/drover-io/drover/state"
 )
 
@@ -113,75 +112,29 @@ func addPrefixed(env, builtin map[string]string) {
 // BuiltinVariables returns the sorted names of the built-in environment variables that a task can get in an allocation,
 // with the prefix NOMAD_.
 func BuiltinVariables(j *state.Job, g *state.TaskGroup, t *state.Task, a *state.Alloc) (names []string) {
-	in := envInput{alloc: a, job: j, group: g, task: t, node: &state.Node{}, spec: TaskSpec{Cgroup: "/"}}
-	env, _ := in.builtin() // the names are complete even if a value is too large
-	env["UNIX_ADDR"] = ""
-	for i := range t.Identities {
-		if w := &t.Identities[i]; w.Env {
-			env[w.EnvName()] = ""
-		}
-	}
-	if t.Resources.MemoryMaxMB > 0 {
-		env["MEMORY_MAX_LIMIT"] = ""
-	}
-	if t.Resources.Cores > 0 {
-		env["CPU_CORES"] = ""
-	}
-	for _, name := range slices.Sorted(maps.Keys(env)) {
-		names = append(names, envPrefixes[0]+name)
-	}
-	return names
+	return taskenv.Names(j, g, t, a)
 }
 
 // builtin returns the variables that every task gets, without prefixes.
 func (in envInput) builtin() (map[string]string, error) {
-	a := in.alloc
-	env := a.Variables(in.node)
-	maps.Copy(env, map[string]string{
-		"TASK_NAME":    in.task.Name,
-		"JOB_ID":       in.job.ID,
-		"JOB_NAME":     in.job.Name,
-		"CPU_LIMIT":    strconv.Itoa(in.task.Resources.CPUOn(&in.node.Resources)),
-		"MEMORY_LIMIT": strconv.Itoa(in.task.Resources.MemoryMB),
-		"ALLOC_DIR":    in.spec.Dirs.Alloc,
-		"TASK_DIR":     in.spec.Dirs.Local,
-		"SECRETS_DIR":  in.spec.Dirs.Secrets,
-	})
-	if in.job.ParentID != "" {
-		env["JOB_PARENT_ID"] = in.job.ParentID
+	task := taskenv.Task{
+		Job: in.job, Group: in.group, Task: in.task, Alloc: in.alloc, Node: in.node, Cgroup: in.spec.Cgroup,
+		AllocDir: in.spec.Dirs.Alloc, TaskDir: in.spec.Dirs.Local, SecretsDir: in.spec.Dirs.Secrets,
 	}
 	if in.inContainer {
-		env["ALLOC_DIR"] = "/alloc"
-		env["TASK_DIR"] = "/local"
-		env["SECRETS_DIR"] = "/secrets"
+		task.AllocDir, task.TaskDir, task.SecretsDir = "/alloc", "/local", "/secrets"
 	}
-	if soft := in.spec.Limits.MemorySoftMB; soft > 0 {
-		env["MEMORY_MAX_LIMIT"] = strconv.FormatInt(in.spec.Limits.MemoryMB, 10)
-	}
-	if own := in.group.TaskCores(&a.Resources, in.task.Name); len(own) > 0 {
-		env["CPU_CORES"] = FormatCores(own)
-	}
-	if in.spec.Cgroup != "" {
-		env["PARENT_CGROUP"] = filepath.Dir(in.spec.Cgroup)
+	if in.spec.Limits.MemorySoftMB > 0 {
+		task.MemoryMaxMB = &in.spec.Limits.MemoryMB
 	}
 	if in.apiSocket {
-		env["UNIX_ADDR"] = "unix://" + filepath.Join(env["SECRETS_DIR"], apiSocketName)
+		task.APISocket = filepath.Join(task.SecretsDir, apiSocketName)
 	}
-	in.addUpstreams(env)
+
+	env := task.Variables()
 	err := in.addMeta(env)
 	maps.Copy(env, in.tokens)
 	return env, err
-}
-
-// addUpstreams adds the variables for the allocation's upstreams.
-func (in envInput) addUpstreams(env map[string]string) {
-	for _, u := range in.group.Upstreams() {
-		name := state.EnvName(u.DestinationName)
-		port := strconv.Itoa(u.LocalBindPort)
-		env["UPSTREAM_IP_"+name] = u.Address()
-		env["UPSTREAM_PORT_"+name] = port
-		env["UPSTREAM_ADDR_"+name] = net.JoinHostPort(u.Address(), port)
-	}
 }
 
 // addMeta adds the meta of the job, group and task. Its values may refer to the node and to the variables in env.

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/state"
 )
@@ -236,20 +234,6 @@ func Dev() Config {
 	c.Client.Enabled = true
 	c.Server.RaftTimeout = 200 * time.Millisecond
 	return c
-}
-
-// MakeDataDir creates a temporary data directory for a Dev agent that has none, and returns a function that removes it.
-// It does nothing for other configurations.
-func (c *Config) MakeDataDir() (remove func() error, err error) {
-	if c.DataDir != "" || !c.Dev {
-		return func() error { return nil }, nil
-	}
-	dir, err := os.MkdirTemp("", "drover-dev-")
-	if err != nil {
-		return nil, fmt.Errorf("create a data directory: %w", err)
-	}
-	c.DataDir = dir
-	return func() error { return mountsafe.RemoveAll(dir) }, nil
 }
 
 // BackupDir returns the directory for scheduled snapshots.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/drover-io/drover/runtime/containerd"
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 )
 
 // Containers holds the drivers.containerd settings that control what containers may do on this node and where images
@@ -31,7 +31,7 @@ type Containers struct {
 	AuthHelper      string        // docker-credential-<AuthHelper>
 	GCImages        bool
 	GCImageDelay    time.Duration // how long to keep an unused image; 0 disables removal by age
-	Registries      map[string]*containerd.Registry
+	Registries      map[string]*taskconfig.Registry
 }
 
 func defaultContainers() Containers {
@@ -44,13 +44,13 @@ func defaultContainers() Containers {
 const registryBlock = "drivers.containerd.registry.*"
 
 // registry returns the settings of the registry whose block is being decoded, creating them if necessary.
-func (c *Config) registry() *containerd.Registry {
+func (c *Config) registry() *taskconfig.Registry {
 	all := &c.Drivers.Containers.Registries
 	if *all == nil {
-		*all = map[string]*containerd.Registry{}
+		*all = map[string]*taskconfig.Registry{}
 	}
 	if (*all)[c.block] == nil {
-		(*all)[c.block] = &containerd.Registry{}
+		(*all)[c.block] = &taskconfig.Registry{}
 	}
 	return (*all)[c.block]
 }
@@ -60,7 +60,7 @@ func containerKeys() []Key {
 	containers := func(field func(c *Containers) any) func(*Config) any {
 		return func(c *Config) any { return field(&c.Drivers.Containers) }
 	}
-	registry := func(field func(r *containerd.Registry) any) func(*Config) any {
+	registry := func(field func(r *taskconfig.Registry) any) func(*Config) any {
 		return func(c *Config) any { return field(c.registry()) }
 	}
 	return []Key{
@@ -97,21 +97,21 @@ func containerKeys() []Key {
 		{prefix + "gc.image_delay", "", "", "how long to keep an unused image; 0 keeps it until disk space runs low",
 			containers(func(c *Containers) any { return &c.GCImageDelay })},
 		{registryBlock + ".mirrors", "", "", "mirror hosts or URLs to try before the registry",
-			registry(func(r *containerd.Registry) any { return &r.Mirrors })},
+			registry(func(r *taskconfig.Registry) any { return &r.Mirrors })},
 		{registryBlock + ".override_path", "", "",
 			"treat each mirror URL as the API root and do not append /v2",
-			registry(func(r *containerd.Registry) any { return &r.OverridePath })},
+			registry(func(r *taskconfig.Registry) any { return &r.OverridePath })},
 		{registryBlock + ".plain_http", "", "", "connect to the registry without TLS",
-			registry(func(r *containerd.Registry) any { return &r.PlainHTTP })},
+			registry(func(r *taskconfig.Registry) any { return &r.PlainHTTP })},
 		{registryBlock + ".username", "", "", "user name for the registry",
-			registry(func(r *containerd.Registry) any { return &r.Username })},
+			registry(func(r *taskconfig.Registry) any { return &r.Username })},
 		{registryBlock + ".password", "", "", "password for the registry",
-			registry(func(r *containerd.Registry) any { return &r.Password })},
+			registry(func(r *taskconfig.Registry) any { return &r.Password })},
 		{registryBlock + ".ca_file", "", "", "CA certificates to trust for the registry, in addition to the system's",
-			registry(func(r *containerd.Registry) any { return &r.CAFile })},
+			registry(func(r *taskconfig.Registry) any { return &r.CAFile })},
 		{registryBlock + ".skip_verify", "", "",
 			"do not verify the registry's certificate; an attacker on the network could then replace images",
-			registry(func(r *containerd.Registry) any { return &r.SkipVerify })},
+			registry(func(r *taskconfig.Registry) any { return &r.SkipVerify })},
 	}
 }
 
@@ -169,28 +169,6 @@ func (d *decoder) plugin(block *hcl.Block) {
 	}
 }
 
-// Policy returns what containers may do on this node.
-func (c Containers) Policy() containerd.Policy {
-	return containerd.Policy{
-		Privileged: c.AllowPrivileged, Caps: c.AllowCaps, Devices: c.AllowDevices, Unconfined: c.AllowUnconfined,
-		HostPaths: c.HostVolumes,
-	}
-}
-
-// Pulls returns the configuration for image pulls. plainHTTP lists registries to contact without TLS, in addition to
-// those in c.Registries.
-func (c Containers) Pulls(plainHTTP []string) containerd.PullConfig {
-	p := containerd.PullConfig{
-		Timeout: c.PullTimeout, StallTimeout: c.StallTimeout, PlainHTTP: plainHTTP, DockerConfig: c.AuthFile,
-		Helper:     c.AuthHelper,
-		Registries: map[string]containerd.Registry{},
-	}
-	for host, r := range c.Registries {
-		p.Registries[containerd.CanonicalRegistry(host)] = *r
-	}
-	return p
-}
-
 var (
 	registryHost = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?(:[0-9]{1,5})?$|^\[[0-9a-fA-F:.]+\](:[0-9]{1,5})?$`)
 	authHelper   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*$`)
@@ -201,7 +179,7 @@ func (v *validator) containers() {
 	const prefix = "drivers.containerd."
 	c := v.c.Drivers.Containers
 	for _, name := range c.AllowCaps {
-		if !containerd.KnownCap(name) {
+		if !taskconfig.KnownCap(name) {
 			v.fail(prefix+"allow_caps", "%q is not a capability; see capabilities(7)", name)
 		}
 	}
@@ -232,14 +210,14 @@ func (v *validator) containers() {
 	}
 }
 
-func (v *validator) registry(host string, r containerd.Registry) {
+func (v *validator) registry(host string, r taskconfig.Registry) {
 	keyPath := func(name string) string { return registryBlock + "." + name }
 	if !registryHost.MatchString(host) {
 		v.errs = append(v.errs,
 			fmt.Errorf("drivers.containerd.registry %q: must be a host name with an optional port", host))
 	}
 	for _, m := range r.Mirrors {
-		if _, err := containerd.ParseMirror(m); err != nil {
+		if _, err := taskconfig.ParseMirror(m); err != nil {
 			v.fail(keyPath("mirrors"), "registry %s: %q: %v", host, m, err)
 		}
 	}

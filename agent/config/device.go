@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/internal/cpulist"
 	"github.com/drover-io/drover/state"
 )
 
@@ -152,23 +152,21 @@ func (d *decoder) decodeMap(body hcl.Body, into *map[string]string) {
 	}
 }
 
-// HostDevice converts the block to the device that the node offers. An instance that has no paths and whose ID starts
-// with /dev/ uses its ID as its path.
-func (c Device) HostDevice() runtime.HostDevice {
+// nodeDevice returns the device that the node offers, and the paths of its instances by ID.
+func (c Device) nodeDevice() (state.NodeDevice, map[string][]string) {
 	parts := append(strings.SplitN(c.Name, "/", 3), "", "", "")
-	h := runtime.HostDevice{
-		NodeDevice: state.NodeDevice{Vendor: parts[0], Type: parts[1], Name: parts[2], Shared: c.Shared,
-			Attributes: c.Attributes},
-		Paths: c.Paths, InstPaths: map[string][]string{}, Env: c.Env,
-	}
+	device := state.NodeDevice{Vendor: parts[0], Type: parts[1], Name: parts[2], Shared: c.Shared,
+		Attributes: c.Attributes}
+
+	paths := map[string][]string{}
 	for _, in := range c.Instances {
-		h.Instances = append(h.Instances, state.DeviceInstance{ID: in.ID, Healthy: true})
-		h.InstPaths[in.ID] = in.Paths
+		device.Instances = append(device.Instances, state.DeviceInstance{ID: in.ID, Healthy: true})
+		paths[in.ID] = in.Paths
 		if len(in.Paths) == 0 && strings.HasPrefix(in.ID, "/dev/") {
-			h.InstPaths[in.ID] = []string{in.ID}
+			paths[in.ID] = []string{in.ID}
 		}
 	}
-	return h
+	return device, paths
 }
 
 // devices validates the device blocks.
@@ -183,9 +181,9 @@ func (v *validator) devices() {
 		if len(dev.Instances) == 0 {
 			v.fail(path, "has no instances; add ids = [...] or instance \"ID\" { paths = [...] }")
 		}
-		h := dev.HostDevice()
-		offered = append(offered, h.NodeDevice)
-		for _, paths := range append([][]string{h.Paths}, slices.Collect(maps.Values(h.InstPaths))...) {
+		device, instancePaths := dev.nodeDevice()
+		offered = append(offered, device)
+		for _, paths := range append([][]string{dev.Paths}, slices.Collect(maps.Values(instancePaths))...) {
 			for _, p := range paths {
 				if !strings.HasPrefix(p, "/dev/") || strings.Contains(p, "..") {
 					v.fail(path, "paths must be below /dev, not %q", p)
@@ -209,7 +207,7 @@ func (v *validator) devices() {
 	if err := n.Validate(); err != nil {
 		v.errs = append(v.errs, fmt.Errorf("client.%w", err))
 	}
-	if _, err := runtime.ParseCores(v.c.Client.Reserved.Cores); err != nil {
+	if _, err := cpulist.Parse(v.c.Client.Reserved.Cores); err != nil {
 		v.fail("client.reserved.cores", "%v", err)
 	}
 }

@@ -9,17 +9,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	_ "github.com/drover-io/drover/cmd/drover/internal/early" // runs the init processes of tasks
-	"github.com/drover-io/drover/internal/fsfreeze"
-	"github.com/drover-io/drover/jobspecs/apart"
-	"github.com/drover-io/drover/network/edge"
-	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/artifacts"
-	"github.com/drover-io/drover/runtime/containerd/embedded"
-	"github.com/drover-io/drover/runtime/watchdog"
-	"github.com/drover-io/drover/volumes/sharemount"
 )
 
 // version is set by the linker.
@@ -29,33 +20,13 @@ func main() {
 	cli.Version = version
 
 	// The agent re-executes this binary for its helper processes. Dispatch those before initializing anything else.
-	if handled, code := embedded.Main(os.Args); handled {
-		os.Exit(code)
-	}
-	if len(os.Args) > 1 && os.Args[1] == artifacts.Command {
-		os.Exit(artifacts.Main(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == apart.Command {
-		os.Exit(apart.Main(agent.CheckJob))
-	}
-	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand {
-		os.Exit(runtime.TemplateMain())
-	}
-	if len(os.Args) > 1 && os.Args[1] == watchdog.Command {
-		os.Exit(watchdog.Main(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == sharemount.Command {
-		os.Exit(sharemount.Main())
-	}
-	if len(os.Args) > 1 && os.Args[1] == fsfreeze.Command {
-		os.Exit(fsfreeze.Main(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == edge.Command {
-		os.Exit(edge.Main(os.Args[2:]))
-	}
+	runHelper()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // restores the default handler, so that a second signal terminates the process
+	restoreConsole := cli.EnableANSI()
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
+	restoreConsole()
 	stop()
 	os.Exit(code)
 }

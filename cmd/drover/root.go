@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
+	"github.com/drover-io/drover/internal/domain/jobcheck"
 )
 
 // Command groups in `help all` and in the reference.
@@ -38,7 +38,7 @@ func rootFor(a *cli.App, args []string) *cobra.Command {
 
 // newRootWith builds a command tree with the given top-level commands.
 func newRootWith(a *cli.App, cmds ...*cobra.Command) *cobra.Command {
-	a.CheckJob, a.StartHint = agent.CheckJob, daemon.StartHint
+	a.CheckJob, a.StartHint = jobcheck.Check, daemon.StartHint
 
 	root := &cobra.Command{
 		Use:   "drover",

@@ -121,7 +121,7 @@ var allowedImports = map[string][]string{
 
 // testImports may be imported by the tests of every package.
 var testImports = []string{"runtime/fake", "internal/upper/csiplugin", "runtime/containerd/embedded", "state",
-	"agent/agenttest", "network/proxy", "jobspecs",
+	"agent/agenttest", "network/proxy", "jobspecs", "runtime",
 	"agent", "jobspecs/apart"} // for a TestMain that serves as the job parser of its agents
 
 // isTestHelper reports whether a package is only for tests, unless allowedImports lists it.
@@ -243,6 +243,25 @@ func TestRepositoryRoot(t *testing.T) {
 	for _, e := range entries {
 		if !slices.Contains(allowed, e.Name()) {
 			t.Errorf("unexpected %s in the repository root", e.Name())
+		}
+	}
+}
+
+// TestClientsDoNotLinkTheAgent checks the builds for systems that cannot run an agent.
+func TestClientsDoNotLinkTheAgent(t *testing.T) {
+	for _, system := range []string{"darwin", "windows"} {
+		cmd := exec.Command("go", "list", "-e", "-deps", "./cmd/drover")
+		cmd.Dir, cmd.Env = root(t), append(os.Environ(), "GOOS="+system)
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("list packages for %s: %v", system, err)
+		}
+
+		for _, path := range ours(strings.Fields(string(out))) {
+			top, _, _ := strings.Cut(path, "/")
+			if slices.Contains([]string{"agent", "runtime", "network", "volumes"}, top) && path != "agent/config" {
+				t.Errorf("the client for %s depends on %s; import it only in _linux.go files", system, path)
+			}
 		}
 	}
 }

@@ -191,7 +191,7 @@ func undocumented(t *testing.T, path string, d *ast.GenDecl) {
 
 // earlyDispatch is the only file with an init function. It runs the helper processes that exist once per task before
 // the other packages are initialized, which main cannot do.
-const earlyDispatch = "cmd/drover/internal/early/early.go"
+const earlyDispatch = "cmd/drover/internal/early/early_linux.go"
 
 func TestForbiddenCalls(t *testing.T) {
 	fset, all := sources(t)

@@ -42,7 +42,7 @@ func WriteFunc(path string, opts Options, write func(io.Writer) error) error {
 	}
 	err = errors.Join(err, temp.Close())
 	if err == nil {
-		err = os.Rename(temp.Name(), path)
+		err = rename(temp.Name(), path)
 	}
 	if err != nil {
 		_ = os.Remove(temp.Name()) // best effort: err is the error to report
@@ -59,13 +59,4 @@ func createTemp(path string, opts Options) (*os.File, error) {
 		return os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	}
 	return os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-}
-
-// SyncDir flushes a directory to disk, which makes earlier renames and deletions in it durable.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

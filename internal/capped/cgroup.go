@@ -10,8 +10,6 @@ import (
 	"runtime/metrics"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // FollowCgroup makes the garbage collector stay below the memory limit of this process's cgroup, unless GOMEMLIMIT is
@@ -53,9 +51,7 @@ func MakeRoom(n int) {
 
 // AvailableMemory returns the bytes of the machine's memory, or the limit of this process's cgroup if that is lower.
 func AvailableMemory() int {
-	var info unix.Sysinfo_t
-	_ = unix.Sysinfo(&info) // fails only for a bad pointer
-	return int(min(int64(info.Totalram)*int64(info.Unit), cgroupLimit(os.DirFS("/")), math.MaxInt))
+	return int(min(machineMemory(), cgroupLimit(os.DirFS("/")), math.MaxInt))
 }
 
 // JobShare returns the bytes that the stored jobs of one namespace may take.

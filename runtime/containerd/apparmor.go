@@ -13,8 +13,8 @@ import (
 
 	"github.com/containerd/containerd/v2/contrib/apparmor"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 const (

@@ -22,11 +22,11 @@ import (
 	"github.com/google/uuid"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/internal/sources"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // fileImagePrefix starts the names of images loaded from files. The file's hash follows, so a replaced file is a new

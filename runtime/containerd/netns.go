@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/internal/thread"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // netNSDir is where agents pin their network namespaces. The daemon's runc opens the path, so it must be mounted in the

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // Policy lists the privileged features that a node allows its containers to use.

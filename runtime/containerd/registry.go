@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/internal/netguard"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // PullConfig configures image pulls. The zero value pulls anonymously from each image's own registry.
@@ -34,16 +34,7 @@ type PullConfig struct {
 }
 
 // Registry is a node's configuration for one registry.
-type Registry struct {
-	Mirrors []string // tried in order before the registry; each is a host, or a URL with a scheme or a path
-	// OverridePath uses the path of each mirror URL as its API root. Otherwise /v2 is appended if it is missing.
-	OverridePath bool
-	PlainHTTP    bool
-	Username     string
-	Password     string
-	CAFile       string // CA certificates to trust in addition to the system's
-	SkipVerify   bool   // do not verify the registry's certificate
-}
+type Registry = taskconfig.Registry
 
 // registry returns the node's configuration for a registry.
 func (c PullConfig) registry(host string) Registry {
@@ -155,20 +146,7 @@ func apiRoot(path string, override bool) string {
 }
 
 // ParseMirror parses the address of a mirror. The scheme is "" if the address has none.
-func ParseMirror(address string) (*url.URL, error) {
-	if !strings.Contains(address, "://") {
-		address = "//" + address
-	}
-	u, err := url.Parse(address)
-	switch {
-	case err != nil:
-		return nil, err
-	case u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" ||
-		!slices.Contains([]string{"", "http", "https"}, u.Scheme):
-		return nil, fmt.Errorf("must be a host such as mirror.example.com:5000, or a URL")
-	}
-	return u, nil
-}
+func ParseMirror(address string) (*url.URL, error) { return taskconfig.ParseMirror(address) }
 
 // client returns an HTTP client with timeouts for everything but the body, which stallBody covers.
 func (t *pullTransport) client(r Registry, guard *netguard.Guard, except netguard.Exceptions) (*http.Client, error) {

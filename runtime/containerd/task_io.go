@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/containerd/v2/pkg/cio"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // taskIO returns the creator of a task's standard streams.

@@ -6,19 +6,13 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
 // CheckDestination validates the path at which a volume is mounted in a container.
-func CheckDestination(path string) error {
-	if taskconfig.HasExpression(path) {
-		return nil
-	}
-	m := taskconfig.MountOption{Type: taskconfig.MountBind, Source: "/volume", Target: inContainer(path)}
-	return m.CheckTarget()
-}
+func CheckDestination(path string) error { return taskconfig.CheckDestination(path) }
 
 // inContainer returns the container path of a path that is relative to the task directory.
 func inContainer(p string) string { return path.Join("/", p) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/drover-io/drover/internal/domain/execconfig"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
@@ -40,7 +41,7 @@ func TestConfigErrors(t *testing.T) {
 			"config.args[0]: contains a NUL byte"},
 		"NUL in command": {map[string]any{"command": "\x00"}, "config.command: contains a NUL byte"},
 	} {
-		_, err := parseConfig(c.block)
+		_, err := execconfig.Decode(c.block)
 		if err == nil || !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
@@ -48,8 +49,8 @@ func TestConfigErrors(t *testing.T) {
 			t.Errorf("%s: got %d problems", name, n)
 		}
 	}
-	got, err := parseConfig(map[string]any{"command": "x", "args": []any{"a", 1, int64(2), 1e6, 0.5, true}})
-	if diff := cmp.Diff([]string{"a", "1", "2", "1000000", "0.5", "true"}, got.args); err != nil || diff != "" {
+	got, err := execconfig.Decode(map[string]any{"command": "x", "args": []any{"a", 1, int64(2), 1e6, 0.5, true}})
+	if diff := cmp.Diff([]string{"a", "1", "2", "1000000", "0.5", "true"}, got.Args); err != nil || diff != "" {
 		t.Errorf("got %v %s", err, diff)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/domain/execconfig"
 	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
@@ -87,7 +88,7 @@ func (d *Driver) attach(ctx context.Context, name string) (runtime.Started, bool
 
 // newStartRequest validates the task's configuration and builds the request for init.
 func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.StartRequest, error) {
-	c, err := parseConfig(spec.Config)
+	c, err := execconfig.Decode(spec.Config)
 	if err != nil {
 		return execinit.StartRequest{}, err
 	}
@@ -98,7 +99,7 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.S
 	if err != nil {
 		return execinit.StartRequest{}, err
 	}
-	req.Args = append([]string{c.command}, c.args...)
+	req.Args = append([]string{c.Command}, c.Args...)
 	if d.mode.namespaces && d.cfg.DataDir != "" {
 		req.Hide = d.cfg.DataDir
 		req.Keep = outermostBelow(d.cfg.DataDir, req.Dir, spec.Dirs.Alloc, spec.Dirs.Local, spec.Dirs.Secrets)
@@ -106,16 +107,16 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.S
 	if err := d.prepareVolumes(&req, spec); err != nil {
 		return execinit.StartRequest{}, err
 	}
-	if req.Command, err = findCommand(c.command, req.Dir, spec.Dirs.Local, req.Env); err != nil {
+	if req.Command, err = findCommand(c.Command, req.Dir, spec.Dirs.Local, req.Env); err != nil {
 		return execinit.StartRequest{}, err
 	}
 	if req.Hide != "" && isBelow(req.Command, req.Hide) && !slices.ContainsFunc(req.Keep,
 		func(d string) bool { return isBelow(req.Command, d) }) {
 		return execinit.StartRequest{},
 			fmt.Errorf("command %q: %s is in the agent's data directory, which is hidden from tasks: %w",
-				c.command, req.Command, runtime.ErrNotRetryable)
+				c.Command, req.Command, runtime.ErrNotRetryable)
 	}
-	req.Dir = cmp.Or(c.workDir, req.Dir) // commands and volumes remain relative to the task's directory
+	req.Dir = cmp.Or(c.WorkDir, req.Dir) // commands and volumes remain relative to the task's directory
 	return req, nil
 }
 

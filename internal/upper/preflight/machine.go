@@ -1,31 +1,16 @@
+//go:build linux
+
 package preflight
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/volumes/pool"
-)
-
-// Check names. Scripts depend on these values.
-const (
-	NameRunc         = "runc"
-	NameCgroups      = "cgroups"
-	NamePool         = "storage-pool"
-	NameRestic       = "restic"
-	NamePorts        = "ports"
-	NameClock        = "clock"
-	NameFirewall     = "firewall"
-	NameAgent        = "agent"
-	NameLeader       = "leader"
-	NameReachability = "reachability"
-	NameSkew         = "clock-skew"
 )
 
 // AgentState specifies whether an agent is expected to hold its ports.
@@ -113,37 +98,3 @@ func Check(s Spec, f Facts) []api.Finding {
 
 // PreventsStart reports whether the agent cannot start because of a finding.
 func PreventsStart(f api.Finding) bool { return f.Check == NamePorts && f.Status == api.FindingFailed }
-
-func finding(check, status, format string, args ...any) api.Finding {
-	return api.Finding{Check: check, Status: status, Message: fmt.Sprintf(format, args...)}
-}
-
-func withFix(f api.Finding, fix string, commands ...string) api.Finding {
-	f.Fix, f.Commands = fix, commands
-	return f
-}
-
-// maxListed is the maximum number of items listed in a message.
-const maxListed = 8
-
-// List joins items for a message: "a, b and c".
-func List[T any](items []T) string {
-	var words []string
-	for _, x := range items[:min(len(items), maxListed)] {
-		words = append(words, fmt.Sprint(x))
-	}
-	if n := len(items) - len(words); n > 0 {
-		words = append(words, fmt.Sprintf("%d more", n))
-	}
-	if last := len(words) - 1; last > 0 {
-		return strings.Join(words[:last], ", ") + " and " + words[last]
-	}
-	return strings.Join(words, "")
-}
-
-func appendUnique[T comparable](list []T, x T) []T {
-	if slices.Contains(list, x) {
-		return list
-	}
-	return append(list, x)
-}

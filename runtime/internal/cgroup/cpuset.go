@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
+
+	"github.com/drover-io/drover/internal/cpulist"
 )
 
 // Cpusets pins cgroups to CPU cores with the kernel's cpuset controller.
@@ -30,7 +29,7 @@ func OpenCpusets(mount string) (*Cpusets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the cpuset controller: %w", err)
 	}
-	if c.Cores, err = ParseCores(string(text)); err != nil || len(c.Cores) == 0 {
+	if c.Cores, err = cpulist.Parse(string(text)); err != nil || len(c.Cores) == 0 {
 		return nil, fmt.Errorf("read %s: %w", file, errors.Join(err, errors.New("no cores are available")))
 	}
 	if err := c.probe(); err != nil {
@@ -45,7 +44,7 @@ func (c *Cpusets) probe() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), FormatCores(c.Cores[:1])), os.Remove(dir))
+	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), cpulist.Format(c.Cores[:1])), os.Remove(dir))
 }
 
 // Pin restricts the cgroup at path to cores. It returns fs.ErrNotExist if the cgroup does not exist.
@@ -53,8 +52,8 @@ func (c *Cpusets) Pin(path string, cores []int) error {
 	if err := validatePath(path); err != nil {
 		return err
 	}
-	if err := writeControl(filepath.Join(c.Root, path, "cpuset.cpus"), FormatCores(cores)); err != nil {
-		return fmt.Errorf("pin to cores %s: %w", FormatCores(cores), err)
+	if err := writeControl(filepath.Join(c.Root, path, "cpuset.cpus"), cpulist.Format(cores)); err != nil {
+		return fmt.Errorf("pin to cores %s: %w", cpulist.Format(cores), err)
 	}
 	return nil
 }
@@ -67,49 +66,4 @@ func writeControl(file, text string) error {
 	}
 	_, err = f.WriteString(text)
 	return errors.Join(err, f.Close())
-}
-
-// maxCore limits core numbers, so that a short range cannot exhaust memory.
-const maxCore = 1 << 16
-
-// FormatCores formats cores in the kernel's list format, such as "0-2,5".
-func FormatCores(cores []int) string {
-	sorted := slices.Compact(slices.Sorted(slices.Values(cores)))
-	var parts []string
-	for i := 0; i < len(sorted); {
-		last := i
-		for last+1 < len(sorted) && sorted[last+1] == sorted[last]+1 {
-			last++
-		}
-		part := strconv.Itoa(sorted[i])
-		if last > i {
-			part += "-" + strconv.Itoa(sorted[last])
-		}
-		parts = append(parts, part)
-		i = last + 1
-	}
-	return strings.Join(parts, ",")
-}
-
-// ParseCores parses the kernel's list format. The result is sorted and has no duplicates.
-func ParseCores(text string) ([]int, error) {
-	var cores []int
-	for _, part := range strings.Split(strings.TrimSpace(text), ",") {
-		if part = strings.TrimSpace(part); part == "" {
-			continue
-		}
-		first, last, isRange := strings.Cut(part, "-")
-		if !isRange {
-			last = first
-		}
-		lo, err := strconv.Atoi(first)
-		hi, err2 := strconv.Atoi(last)
-		if err != nil || err2 != nil || lo < 0 || hi < lo || hi > maxCore {
-			return nil, fmt.Errorf("%q is not a list of cores such as \"0-2,5\"", text)
-		}
-		for c := lo; c <= hi; c++ {
-			cores = append(cores, c)
-		}
-	}
-	return slices.Compact(slices.Sorted(slices.Values(cores))), nil
 }

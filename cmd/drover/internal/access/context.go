@@ -32,8 +32,9 @@ The easiest way to create a context is "drover login", with an invitation from
 "drover invite --user". To create one by hand, you need a token and the output of
 "drover operator ca cert".
 
-Contexts are files in ~/.config/drover/contexts that only you can read. A token is
-sent only to the servers of its context.`
+Contexts are files that only you can read, in drover/contexts below ~/.config on Linux,
+~/Library/Application Support on macOS, and %AppData% on Windows. A token is sent only
+to the servers of its context.`
 	return cli.SuggestFor(cmd, "contexts", "ctx", "config", "cluster", "profile")
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"time"
 
@@ -163,8 +164,18 @@ func respondsWithTrustedCertificate(ctx context.Context, address string) bool {
 
 // openBrowser opens link in a browser and reports whether that succeeded.
 func openBrowser(a *cli.App, link string) bool {
-	if cmp.Or(a.Getenv("DISPLAY"), a.Getenv("WAYLAND_DISPLAY")) == "" || os.Geteuid() == 0 {
+	isWeb := strings.HasPrefix(link, "https://") || strings.HasPrefix(link, "http://") // the openers also run programs
+	if !isWeb || os.Geteuid() == 0 {
 		return false
 	}
-	return exec.Command("xdg-open", link).Run() == nil
+
+	onDesktop := a.Getenv("SSH_CONNECTION") == ""
+	switch runtime.GOOS {
+	case "darwin":
+		return onDesktop && exec.Command("open", link).Run() == nil
+	case "windows":
+		return onDesktop && exec.Command("rundll32", "url.dll,FileProtocolHandler", link).Run() == nil
+	}
+	hasDisplay := cmp.Or(a.Getenv("DISPLAY"), a.Getenv("WAYLAND_DISPLAY")) != ""
+	return hasDisplay && exec.Command("xdg-open", link).Run() == nil
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 
@@ -74,7 +75,9 @@ type location struct{ ref, path string }
 // one could name a job, that one is treated as remote.
 func parseLocations(a, b string) (from, to location) {
 	from, to = parseLocation(a), parseLocation(b)
-	maybeRemote := func(s string) bool { return strings.Contains(s, ":") && !strings.ContainsAny(s[:1], "./:") }
+	maybeRemote := func(s string) bool {
+		return strings.Contains(s, ":") && !strings.ContainsAny(s[:1], "./:") && !filepath.IsAbs(s)
+	}
 	switch {
 	case from.ref != "" || to.ref != "" || maybeRemote(a) == maybeRemote(b):
 	case maybeRemote(a):
@@ -87,7 +90,8 @@ func parseLocations(a, b string) (from, to location) {
 
 func parseLocation(s string) location {
 	ref, _, ok := strings.Cut(s, ":")
-	if !ok || ref == "" || strings.Contains(ref, "/") || ref == "." || ref == ".." {
+	isPath := strings.Contains(ref, "/") || filepath.IsAbs(s) // on Windows, the colon may follow a drive letter
+	if !ok || ref == "" || isPath || ref == "." || ref == ".." {
 		return location{path: s}
 	}
 	return remoteLocation(s)
@@ -119,7 +123,7 @@ func (cp *copier) download(ctx context.Context, from, to string) error {
 	if err != nil {
 		return withListHint(err, humanize.ShortID(cp.base.AllocID, false))
 	}
-	if local, err := os.Stat(to); err == nil && local.IsDir() || strings.HasSuffix(to, "/") {
+	if local, err := os.Stat(to); err == nil && local.IsDir() || strings.HasSuffix(filepath.ToSlash(to), "/") {
 		to = filepath.Join(to, path.Base(path.Clean("/"+from)))
 	}
 	dir, name := to, ""
@@ -210,7 +214,7 @@ func (cp *copier) extractEntry(root *os.Root, to string, h *tar.Header, r io.Rea
 		cp.copied++
 		return root.Chtimes(to, h.ModTime, h.ModTime)
 	case tar.TypeSymlink:
-		if filepath.IsAbs(h.Linkname) || !filepath.IsLocal(filepath.Join(filepath.Dir(to), h.Linkname)) {
+		if linksOutside(to, h.Linkname) {
 			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
 				cli.OneLine(h.Name), cli.OneLine(h.Linkname))
 			return nil
@@ -218,10 +222,30 @@ func (cp *copier) extractEntry(root *os.Root, to string, h *tar.Header, r io.Rea
 		if err := root.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+		err := root.Symlink(h.Linkname, to)
+		if err != nil && runtime.GOOS == "windows" { // most users may not create links
+			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: %s\n", cli.OneLine(h.Name), cli.OneLine(err.Error()))
+			return nil
+		}
 		cp.copied++
-		return root.Symlink(h.Linkname, to)
+		return err
 	}
 	return nil
+}
+
+// linksOutside reports whether the target of a link is outside the directory to which the link's name is relative.
+func linksOutside(name, target string) bool {
+	absolute := path.IsAbs(filepath.ToSlash(target)) || filepath.VolumeName(target) != ""
+	return absolute || !filepath.IsLocal(filepath.Join(filepath.Dir(name), target))
+}
+
+// uploadPerm returns the permissions of a local file in the allocation. Windows reports every file as writable by all
+// and as not executable, so its files get the mode that Docker gives them.
+func uploadPerm(info fs.FileInfo) fs.FileMode {
+	if runtime.GOOS == "windows" {
+		return 0o755
+	}
+	return info.Mode().Perm()
 }
 
 // upload copies files to the allocation, with the same destination rules as cp -r.
@@ -289,7 +313,7 @@ func (cp *copier) pack(w io.Writer, from, name string) error {
 }
 
 func (cp *copier) packEntry(tw *tar.Writer, p, name string, info fs.FileInfo) error {
-	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
+	h := &tar.Header{Name: name, Mode: int64(uploadPerm(info)), ModTime: info.ModTime()}
 	switch {
 	case info.IsDir():
 		h.Typeflag, h.Name = tar.TypeDir, name+"/"
@@ -299,12 +323,12 @@ func (cp *copier) packEntry(tw *tar.Writer, p, name string, info fs.FileInfo) er
 		if err != nil {
 			return err
 		}
-		if filepath.IsAbs(target) || !filepath.IsLocal(filepath.Join(path.Dir(name), target)) {
+		if linksOutside(name, target) {
 			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
 				p, target)
 			return nil
 		}
-		h.Typeflag, h.Linkname = tar.TypeSymlink, target
+		h.Typeflag, h.Linkname = tar.TypeSymlink, filepath.ToSlash(target)
 		cp.copied++
 		return tw.WriteHeader(h)
 	case !info.Mode().IsRegular():

@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -127,15 +124,17 @@ func attach(ctx context.Context, a *cli.App, c *api.Client, req api.ExecRequest,
 		streams.Stdout = cli.RawWriter(a.Out)
 		streams.Stderr = cli.RawWriter(a.Err)
 	}
-	restore := func() {}
+	in, restore := a.In, func() {}
 	if file, ok := a.In.(*os.File); ok && req.TTY && cli.IsTerminal(file) {
-		if streams.Resize, restore, err = rawTerminal(ctx, file); err != nil {
-			return err
+		var restoreMode func()
+		if in, restoreMode, err = makeRaw(file); err != nil {
+			return fmt.Errorf("set the terminal to raw mode: %w", err)
 		}
+		streams.Resize, restore = followTerminal(ctx, file, sync.OnceFunc(restoreMode))
 		defer restore()
 	}
 	if stdin {
-		streams.Stdin = newInterruptibleReader(a.In)
+		streams.Stdin = newInterruptibleReader(in)
 		if req.TTY && escape != 0 {
 			streams.Stdin = &escapeReader{r: streams.Stdin, char: escape, onDisconnect: func() {
 				cancel(errDisconnected)
@@ -163,30 +162,26 @@ func execOutcome(ctx context.Context, a *cli.App, code int, err error) error {
 	return nil
 }
 
-// rawTerminal puts a terminal into raw mode and sends its size on sizes, initially and after each resize. The mode is
-// restored when restore is called or ctx is canceled.
-func rawTerminal(ctx context.Context, tty *os.File) (sizes <-chan api.TTYSize, restore func(), err error) {
-	saved, err := term.MakeRaw(int(tty.Fd()))
-	if err != nil {
-		return nil, nil, fmt.Errorf("set the terminal to raw mode: %w", err)
-	}
+// followTerminal sends the size of a terminal on sizes, initially and after each resize. It calls restoreMode when
+// restore is called or ctx is canceled.
+func followTerminal(ctx context.Context, tty *os.File, restoreMode func()) (sizes <-chan api.TTYSize, restore func()) {
 	ch, done := make(chan api.TTYSize, 1), make(chan struct{})
-	changed := make(chan os.Signal, 1)
-	signal.Notify(changed, syscall.SIGWINCH)
-	reportSize(tty, ch, done) // send the initial size before the command starts
+	changed, stopWatching := watchSize()
+	last := reportSize(tty, api.TTYSize{}, ch, done) // send the initial size before the command starts
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		defer signal.Stop(changed)
+		defer stopWatching()
 		for {
 			select {
 			case <-changed:
-				reportSize(tty, ch, done)
+				last = reportSize(tty, last, ch, done)
 			case <-done:
 				return
 			}
 		}
 	})
-	restoreMode := sync.OnceFunc(func() { _ = term.Restore(int(tty.Fd()), saved) }) // a failure cannot be handled
+
 	// Restore the terminal on the first signal, because a second signal terminates the process immediately.
 	stop := context.AfterFunc(ctx, restoreMode)
 	return ch, sync.OnceFunc(func() {
@@ -194,7 +189,7 @@ func rawTerminal(ctx context.Context, tty *os.File) (sizes <-chan api.TTYSize, r
 		restoreMode()
 		close(done)
 		wg.Wait()
-	}), nil
+	})
 }
 
 func (o execOptions) escapeChar() (byte, error) {
@@ -207,14 +202,19 @@ func (o execOptions) escapeChar() (byte, error) {
 	return o.escape[0], nil
 }
 
-// reportSize sends the size of the terminal on sizes, unless done is closed first.
-func reportSize(tty *os.File, sizes chan<- api.TTYSize, done <-chan struct{}) {
-	if width, height, err := term.GetSize(int(tty.Fd())); err == nil {
-		select {
-		case sizes <- api.TTYSize{Width: width, Height: height}:
-		case <-done:
-		}
+// reportSize returns the size of the terminal. It sends a size that differs from last, unless done is closed first.
+func reportSize(tty *os.File, last api.TTYSize, sizes chan<- api.TTYSize, done <-chan struct{}) api.TTYSize {
+	width, height, err := terminalSize(tty)
+	size := api.TTYSize{Width: width, Height: height}
+	if err != nil || size == last {
+		return last
 	}
+
+	select {
+	case sizes <- size:
+	case <-done:
+	}
+	return size
 }
 
 // escapeReader filters terminal input for escape sequences at the start of a line.

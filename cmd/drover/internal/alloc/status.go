@@ -16,8 +16,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cpulist"
 	"github.com/drover-io/drover/internal/suggest"
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -271,7 +271,7 @@ func FormatResources(r *state.AllocResources) string {
 	}
 	text += fmt.Sprintf(", %d MiB disk", r.DiskMB)
 	if len(r.Cores) > 0 {
-		text += ", cores " + runtime.FormatCores(r.Cores)
+		text += ", cores " + cpulist.Format(r.Cores)
 	}
 	for i := range r.Devices {
 		text += ", " + r.Devices[i].ID() + " " + strings.Join(r.Devices[i].IDs, " ")

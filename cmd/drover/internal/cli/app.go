@@ -20,7 +20,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/jobspecs"
-	"github.com/drover-io/drover/runtime"
 )
 
 // App holds the state that all commands share: the standard streams, the global flags and the API client.
@@ -47,10 +46,9 @@ type App struct {
 	Conn         *Connection    // nil if the client uses a Unix socket
 	promptReader *bufio.Reader  // buffers In for Confirm
 
-	Getenv  func(name string) string
-	Notify  func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
-	Dial    clienttls.DialFunc                             // for tests; nil means TCP
-	Drivers map[string]runtime.Driver                      // overrides the agent's drivers in tests
+	Getenv func(name string) string
+	Notify func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
+	Dial   clienttls.DialFunc                             // for tests; nil means TCP
 
 	Machine host.Machine // where services are installed
 
@@ -64,6 +62,7 @@ type App struct {
 	CheckJob  jobspecs.Check            // validates the driver configuration of a job's tasks
 	StartHint func(host.Machine) string // how to start the machine's agent; "" if it has none
 	Inspector any                       // a daemon.Inspector in tests; nil means the real machine
+	Drivers   any                       // a map[string]runtime.Driver in tests; nil means the real drivers
 }
 
 // NewApp returns an App that uses the given streams and the environment of the process.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"sort"
 	"strings"
 	"sync"
@@ -53,8 +54,13 @@ func (a *App) ConfigDir() string {
 	if dir := a.Getenv("XDG_CONFIG_HOME"); filepath.IsAbs(dir) {
 		return filepath.Join(dir, "drover")
 	}
-	if home := a.Getenv("HOME"); home != "" {
-		return filepath.Join(home, ".config", "drover")
+
+	if runtime.GOOS == "linux" {
+		if home := a.Getenv("HOME"); home != "" {
+			return filepath.Join(home, ".config", "drover")
+		}
+	} else if dir, err := os.UserConfigDir(); err == nil {
+		return filepath.Join(dir, "drover")
 	}
 	return ""
 }
@@ -66,7 +72,7 @@ func (a *App) ContextPath(name string) (string, error) {
 	}
 	dir := a.ConfigDir()
 	if dir == "" {
-		return "", errors.New("cannot locate contexts: neither HOME nor XDG_CONFIG_HOME is set")
+		return "", fmt.Errorf("cannot locate contexts: neither %s nor XDG_CONFIG_HOME is set", homeVariable)
 	}
 	return filepath.Join(dir, "contexts", name+contextExt), nil
 }

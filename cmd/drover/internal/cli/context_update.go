@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -25,16 +24,17 @@ const lockTimeout = 2 * time.Second
 // LockContexts keeps other commands from changing contexts until unlock is called. Readers need no lock, because
 // files are replaced atomically. On a file system that does not support locks, it proceeds without one.
 func (a *App) LockContexts() (unlock func(), err error) {
-	dir, err := os.Open(filepath.Join(a.ConfigDir(), "contexts"))
+	file, err := openLock(filepath.Join(a.ConfigDir(), "contexts"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return func() {}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	unlock = func() { _ = dir.Close() } // read-only
+
+	unlock = func() { _ = file.Close() } // nothing was written
 	for start := time.Now(); time.Since(start) < lockTimeout; time.Sleep(5 * time.Millisecond) {
-		if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+		if busy := tryLock(file); !busy {
 			return unlock, nil
 		}
 	}
@@ -67,7 +67,7 @@ func (a *App) UpdateContext(name string, change func(*SavedContext)) error {
 	if err != nil {
 		return err
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); info.Mode()&0o200 == 0 || ok && int(stat.Uid) != os.Geteuid() {
+	if info.Mode()&0o200 == 0 || ownedByOther(info) {
 		return &fs.PathError{Op: "write", Path: path, Err: fs.ErrPermission}
 	}
 	return a.WriteContext(c)

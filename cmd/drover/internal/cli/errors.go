@@ -169,3 +169,9 @@ func WithHint(err error, next string) error {
 
 // IsNotFound reports whether err means that the requested object does not exist.
 func IsNotFound(err error) bool { return errors.Is(err, api.ErrNotFound) }
+
+// NeedsLinux returns the error of a command that this system cannot run.
+func NeedsLinux(cmd *cobra.Command) error {
+	return fmt.Errorf("`%s` needs Linux\n  Run it on a node. On this system, drover is only a client; connect it to a "+
+		"cluster with `drover login`", cmd.CommandPath())
+}

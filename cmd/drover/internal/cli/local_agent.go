@@ -9,9 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // An agent announces its API to local commands by listening on an abstract Unix socket whose name contains the URL. The
@@ -107,7 +106,7 @@ func (a *App) LocalAgents() (found LocalAgents) {
 		own := uid == 0 || uid == os.Geteuid()
 		switch {
 		case err != nil: // any error but EAGAIN means that the agent has exited
-			found.Unknown = found.Unknown || errors.Is(err, unix.EAGAIN)
+			found.Unknown = found.Unknown || errors.Is(err, syscall.EAGAIN)
 		case !serving:
 			found.Starting = found.Starting || own
 		case own:
@@ -129,21 +128,4 @@ func listenerUID(name string) (int, error) {
 	}
 	defer func() { _ = conn.Close() }() // nothing was written
 	return peerUID(conn)
-}
-
-// peerUID returns the user ID of the peer of a Unix connection.
-func peerUID(conn net.Conn) (int, error) {
-	raw, err := conn.(*net.UnixConn).SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var cred *unix.Ucred
-	var credErr error
-	err = raw.Control(func(fd uintptr) {
-		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	})
-	if err = errors.Join(err, credErr); err != nil {
-		return 0, err
-	}
-	return int(cred.Uid), nil
 }

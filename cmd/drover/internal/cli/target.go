@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -88,6 +89,10 @@ func (a *App) ChooseAgent(agents LocalAgents) (Target, *LocalAgent) {
 	url, err := pickAgent(own, a.FallbackURL)
 	t := Target{URL: url, Err: err, Source: SourceDefault, Hint: "no agent is running on this machine: start one " +
 		"with `drover agent --dev`, or select a remote agent with --address, DROVER_ADDR or `drover context`"}
+	if runtime.GOOS != "linux" {
+		t.Hint = "connect to a cluster with `drover login`, or select one with --address, DROVER_ADDR or " +
+			"`drover context`"
+	}
 	if i := slices.Index(own, url); i >= 0 {
 		t.Source = SourceLocal
 		t.Hint = "the agent is running but not responding: check its log"

@@ -67,7 +67,11 @@ func (v *Verifier) shortestPath(chain []*x509.Certificate) ([]*x509.Certificate,
 	paths, err := chain[0].Verify(opts)
 	if system && errors.As(err, &x509.UnknownAuthorityError{}) {
 		opts.Roots = nil
-		paths, err = chain[0].Verify(opts)
+		// The verifier of macOS has errors of its own for a private CA, so keep the error that callers recognize.
+		systemPaths, systemErr := chain[0].Verify(opts)
+		if systemErr == nil || errors.As(systemErr, &x509.CertificateInvalidError{}) {
+			paths, err = systemPaths, systemErr
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -1,13 +1,9 @@
 package daemon
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
@@ -45,7 +41,7 @@ To check a configuration without starting an agent, use "drover config validate"
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			src := config.Sources{Dev: f.dev, Files: f.configs, Env: a.Getenv, Flags: changedConfigFlags(cmd.Flags())}
-			return runAgent(cmd.Context(), a, src, nil)
+			return runForeground(a, cmd, src)
 		},
 	}
 	fs := cmd.Flags()
@@ -89,76 +85,4 @@ func changedConfigFlags(fs *pflag.FlagSet) []config.Flag {
 		out = append(out, config.Flag{Name: k.Flag, Value: f.Value.String()})
 	}
 	return out
-}
-
-// loadConfig reads and checks a configuration, and prints its warnings.
-func loadConfig(a *cli.App, src config.Sources, member bool) (config.Config, error) {
-	cfg, warnings, err := config.Load(src)
-	cfg.Secure = member || agent.WillHaveKeys(cfg)
-	for _, w := range warnings {
-		fmt.Fprintln(a.Err, "Warning:", w)
-	}
-	if err != nil {
-		return cfg, err
-	}
-	if err := cfg.Validate(); err != nil {
-		return cfg, err
-	}
-	for _, w := range cfg.Warnings() {
-		fmt.Fprintln(a.Err, "Warning:", w)
-	}
-	return cfg, nil
-}
-
-// printBanner prints the agent's identity, its listen addresses and suggested next commands.
-func printBanner(a *cli.App, cfg config.Config, ag *agent.Agent) {
-	w := a.Out
-	name, _ := cli.BuildVersion()
-	_, peer, gossip := ag.Addrs()
-	var roles []string
-	self := ag.Self()
-	if self.Server {
-		roles = append(roles, "server")
-	}
-	if self.Client {
-		roles = append(roles, "client")
-	}
-	mode := strings.Join(roles, " and ")
-	if cfg.Dev {
-		mode += " (development)"
-	}
-	ui := ag.URL() + "/ui/"
-	if ag.Secured() {
-		ui += "  (log in with: drover ui)"
-	}
-	fmt.Fprintf(w, `Drover %s
-
-        Node  %s  (%s)
-        Mode  %s
-         API  %s
-          UI  %s
-       Peers  %s
-      Gossip  %s
-        Data  %s
-`, name, cfg.Name, ag.NodeID(), mode, ag.URL(), ui, peer, gossip, cfg.DataDir)
-	if addr := ag.NomadAddr(); addr != "" {
-		fmt.Fprintf(w, "       Nomad  http://%s  (for Nomad API clients)\n", addr)
-	}
-	if ag.Secured() {
-		fmt.Fprint(w, "      Access  root on this machine, users with a token, invited agents\n")
-	}
-	fmt.Fprint(w, "\nNext, in another terminal:\n")
-	local := "http://" + ag.LocalAddr()
-	if ag.Secured() {
-		local = "unix://" + ag.Socket()
-	}
-	// commands would select a different agent
-	if t, _ := a.ChooseAgent(a.LocalAgents()); t.URL != "http://"+ag.LocalAddr() {
-		fmt.Fprintf(w, "  export DROVER_ADDR=%s\n", local)
-	}
-	if cfg.Dev {
-		fmt.Fprint(w, "  drover job init && drover job run hello.nomad.hcl\n  drover job status hello\n\n")
-		return
-	}
-	fmt.Fprint(w, "  drover server members\n  drover node status\n\n")
 }

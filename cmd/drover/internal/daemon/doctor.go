@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/upper/preflight"
 )
@@ -215,4 +216,33 @@ func (r *doctorReport) write(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "\n%d passed, %d skipped, %s, %d failed.\n", r.count(api.FindingOK),
 		r.count(api.FindingSkipped), humanize.Plural(r.count(api.FindingWarning), "warning"), r.Failed)
 	return err
+}
+
+// formatFix returns the fix for a finding as indented lines to append to its message.
+func formatFix(f api.Finding, indent string) string {
+	if f.Fix == "" {
+		return ""
+	}
+	text := "\n" + indent + f.Fix
+	for _, command := range f.Commands {
+		text += "\n" + indent + "  " + command
+	}
+	return text
+}
+
+// localSetup holds the configuration of the local agent, and the error from loading it.
+type localSetup struct {
+	cfg config.Config
+	err error
+}
+
+// doctorConfig loads the given configuration files, or the service's configuration if there are none.
+func doctorConfig(a *cli.App, files []string, flags []config.Flag) (config.Config, error) {
+	if len(files) == 0 && a.Machine.Exists(host.ConfigDir) {
+		files = []string{a.Machine.Path(host.ConfigDir)}
+	}
+	flags = append(flags, config.Flag{Name: "client", Value: "true"})
+	cfg, _, err := config.Load(config.Sources{Files: files, Env: a.Getenv, Flags: flags})
+	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))
+	return cfg, err
 }

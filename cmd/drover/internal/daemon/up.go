@@ -1,25 +1,31 @@
 package daemon
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/access"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/state"
 )
+
+// restoreFlags are the flags of `up` that restore a cluster.
+type restoreFlags struct {
+	from      string
+	code      func() string
+	at        cli.BackupTimeFlag
+	lostNodes bool
+}
+
+func (f *restoreFlags) add(a *cli.App, cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.StringVar(&f.from, "restore", "", "restore a lost cluster from this backup location or snapshot `file`")
+	fs.Var(&f.at, "at", "restore the newest backup up to this time, age or backup ID")
+	fs.BoolVar(&f.lostNodes, "lost-nodes", false, "declare that none of the backup's machines will return")
+	f.code = AddRecoveryCodeFlag(a, cmd)
+}
 
 // membershipFlags returns the configuration flags that `up` and `join` do not accept, because their values are
 // determined by how the agent joined the cluster.
@@ -56,11 +62,7 @@ service, --restore reads ` + host.ConfigDir + `, unless --config or --data-dir i
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			membership, err := restore.membership(a, cmd)
-			if err != nil {
-				return err
-			}
-			return runMember(a, cmd, files, membership)
+			return runUp(a, cmd, files, &restore)
 		},
 	}
 	addMemberFlags(cmd, &files)
@@ -68,11 +70,17 @@ service, --restore reads ` + host.ConfigDir + `, unless --config or --data-dir i
 	return cmd
 }
 
+// joinFlags holds the flags of `drover join` that are not configuration keys.
+type joinFlags struct {
+	files          []string
+	token          string
+	timeout        time.Duration
+	worker, server bool
+}
+
 // NewJoinCommand returns the `join` command.
 func NewJoinCommand(a *cli.App) *cobra.Command {
-	var files []string
-	var membership agent.Membership
-	var worker, server bool
+	var f joinFlags
 	cmd := &cobra.Command{
 		Use:   "join <address>... --token <token>",
 		Short: "Join this machine to a cluster",
@@ -94,38 +102,17 @@ invitation.`,
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(1, 9),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			membership.Servers, membership.Retrying = args, reportJoinRetry(a)
-			switch {
-			case membership.Timeout < 0:
-				return fmt.Errorf("--timeout must not be negative, got %s", membership.Timeout)
-			case worker && server:
-				return errors.New("--worker and --server cannot be used together")
-			case worker:
-				membership.Role = state.RoleWorker
-			case server:
-				membership.Role = state.RoleServer
-			}
-			if membership.Token == "" {
-				return errors.New("--token is required: create one with `drover invite` on a server; for an open " +
-					"cluster, use `drover server join`")
-			}
-			return runMember(a, cmd, files, &membership)
+			return runJoin(a, cmd, args, f)
 		},
 	}
-	addMemberFlags(cmd, &files)
-	cmd.Flags().StringVar(&membership.Token, "token", a.Getenv("DROVER_JOIN_TOKEN"),
+	addMemberFlags(cmd, &f.files)
+	cmd.Flags().StringVar(&f.token, "token", a.Getenv("DROVER_JOIN_TOKEN"),
 		"invitation token (default: DROVER_JOIN_TOKEN)")
-	cmd.Flags().DurationVar(&membership.Timeout, "timeout", 0,
+	cmd.Flags().DurationVar(&f.timeout, "timeout", 0,
 		"how long to retry (default 5m, or 1m while no server can be reached)")
-	cmd.Flags().BoolVar(&worker, "worker", false, "join as a worker only")
-	cmd.Flags().BoolVar(&server, "server", false, "join as a server, regardless of the current number of servers")
+	cmd.Flags().BoolVar(&f.worker, "worker", false, "join as a worker only")
+	cmd.Flags().BoolVar(&f.server, "server", false, "join as a server, regardless of the current number of servers")
 	return cmd
-}
-
-func reportJoinRetry(a *cli.App) func(reason error, remaining time.Duration) {
-	return func(reason error, remaining time.Duration) {
-		fmt.Fprintf(a.Err, "Not joined yet, retrying for up to %s: %v\n", remaining.Round(time.Second), reason)
-	}
 }
 
 // addMemberFlags adds the flags of `drover agent` that `up` and `join` accept.
@@ -133,97 +120,4 @@ func addMemberFlags(cmd *cobra.Command, files *[]string) {
 	addConfigFlags(cmd.Flags(), files, func(k config.Key) bool { return !slices.Contains(membershipFlags(), k.Flag) })
 	cmd.Flags().Lookup("data-dir").DefValue = host.DefaultDataDir
 	cmd.Flags().Bool("service", false, "install the agent as a systemd service and start it")
-}
-
-// runMember runs the agent of a secure cluster, or installs it as a service.
-func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent.Membership) error {
-	given := slices.DeleteFunc(changedConfigFlags(cmd.Flags()), func(f config.Flag) bool {
-		return slices.Contains(membershipFlags(), f.Name)
-	})
-	if service, err := cmd.Flags().GetBool("service"); service || err != nil {
-		var installed []string
-		if a.Machine.Exists(host.ConfigDir) {
-			installed = []string{a.Machine.Path(host.ConfigDir)}
-		}
-		if err := errs.First(err, applyRoleSettings(config.Sources{Files: installed}, membership)); err != nil {
-			return err
-		}
-		return installService(a, cmd, files, given, membership)
-	}
-	if membership.Restore != "" && len(files) == 0 && !cmd.Flags().Changed("data-dir") &&
-		a.Machine.Exists(host.ConfigDir) {
-		files = []string{a.Machine.Path(host.ConfigDir)} // restore into the service's data directory
-	}
-	if err := applyRoleSettings(config.Sources{Files: files, Env: a.Getenv}, membership); err != nil {
-		return err
-	}
-	src := config.Sources{Files: files, Env: a.Getenv, Flags: append(given, config.Flag{Name: "client", Value: "true"})}
-	cfg, _, err := config.Load(src)
-	if err != nil {
-		return err
-	}
-	if cfg.DataDir == "" {
-		src.Flags = append(src.Flags, config.Flag{Name: "data-dir", Value: host.DefaultDataDir})
-	}
-	return runAgent(cmd.Context(), a, src, membership)
-}
-
-// applyRoleSettings makes the agent a dedicated server if the configuration disables the client, and makes it
-// join as a worker if the configuration disables the server. A flag takes precedence over the latter.
-func applyRoleSettings(src config.Sources, membership *agent.Membership) error {
-	cfg, _, err := config.Load(src)
-	membership.ServerOnly = err == nil && cfg.ClientDisabled() // the caller reports an invalid configuration
-	if membership.ServerOnly && membership.Role == state.RoleWorker {
-		return errors.New("--worker cannot be used with client { enabled = false }: a worker only runs tasks")
-	}
-
-	joinsInAnyRole := membership.Token != "" && membership.Role == state.RoleAny && !membership.ServerOnly
-	if joinsInAnyRole && cfg.ServerDisabled() {
-		membership.Role = state.RoleWorker
-	}
-	return nil
-}
-
-// firstInviteTimeout limits the wait for a new cluster to be able to create an invitation.
-const firstInviteTimeout = 10 * time.Minute
-
-// inviteNoticeInterval is how often a notice is printed during that wait.
-const inviteNoticeInterval = 15 * time.Second
-
-// printServiceInvitation calls printInvitation for the service's agent. It always uses the agent's socket, regardless
-// of the environment.
-func printServiceInvitation(ctx context.Context, a *cli.App) error {
-	cfg, err := serviceConfig(a.Machine, "")
-	if err != nil {
-		return err
-	}
-	return printInvitation(ctx, a, "unix://"+filepath.Join(cfg.DataDir, "api.sock"))
-}
-
-// printInvitation creates the first invitation of a new cluster and prints the join command.
-func printInvitation(ctx context.Context, a *cli.App, url string) error {
-	c, err := api.New(api.Config{Addr: url})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, firstInviteTimeout)
-	defer cancel()
-	for lastNotice := time.Now(); ; {
-		i, err := c.Invite(ctx, &api.InvitationRequest{})
-		if err == nil {
-			fmt.Fprintf(a.Out, "To add other machines, run this on them within 24 hours:\n  %s\n\n",
-				access.JoinCommandLine(i))
-			fmt.Fprint(a.Out, "Restoring a backup requires the recovery code. Print it and store it elsewhere:\n  "+
-				"drover operator recovery-code\n\n")
-			return nil
-		}
-		if time.Since(lastNotice) >= inviteNoticeInterval {
-			lastNotice = time.Now()
-			fmt.Fprintln(a.Err, "Waiting for the agent to start and elect a leader.")
-		}
-		if pause.For(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("create an invitation: %w; try `drover invite`", err)
-		}
-	}
 }

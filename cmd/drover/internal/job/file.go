@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -139,7 +138,7 @@ func readSource(a *cli.App, path string) (src jobspecs.Source, dir string, err e
 	switch {
 	case os.IsNotExist(err):
 		return src, "", fmt.Errorf("%w\n  Run `drover job init` to create an example job file", err)
-	case errors.Is(err, syscall.EISDIR):
+	case err != nil && isDir(path):
 		return src, "", fmt.Errorf("%s is a directory\n  Use `drover apply -f %s` to run all job files in it",
 			path, humanize.ShellQuote(path))
 	}
@@ -155,4 +154,9 @@ func totalCount(job *state.Job) int {
 		n += g.Count
 	}
 	return n
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }

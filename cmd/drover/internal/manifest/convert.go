@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/domain/jobcheck"
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
-	"github.com/drover-io/drover/runtime/containerd"
 )
 
 // convertOptions holds the flags of `convert`.
@@ -103,7 +103,7 @@ func (o *convertOptions) input(a *cli.App) (in compose.Input, err error) {
 	in.EnvFiles = o.envFiles
 	in.Profiles = o.profiles
 	in.OneGroup = o.oneGroup
-	in.DefaultCaps = containerd.DefaultCaps()
+	in.DefaultCaps = taskconfig.DefaultCaps()
 	return in, nil
 }
 
@@ -168,7 +168,7 @@ func (o *convertOptions) validate(a *cli.App, dir string, r *compose.Result) err
 	if name == "" || name == "-" {
 		name = r.Name + ".nomad.hcl"
 	}
-	in := jobspecs.Inputs{BaseDir: dir, Env: os.Environ(), Check: agent.CheckJob}
+	in := jobspecs.Inputs{BaseDir: dir, Env: os.Environ(), Check: jobcheck.Check}
 	for name, value := range r.Vars {
 		in.Vars = append(in.Vars, name+"="+value)
 	}

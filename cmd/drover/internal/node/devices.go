@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/internal/cpulist"
 )
 
 // resourceRows returns a table row with the allocated and total amount of each resource of a node.
@@ -21,8 +21,8 @@ func resourceRows(n *api.NodeView) [][]string {
 		{"Disk", fmt.Sprintf("%d MiB", u.DiskMB), fmt.Sprintf("%d MiB", r.DiskMB)},
 	}
 	if len(r.Cores) > 0 {
-		rows = append(rows, []string{"Cores", humanize.OrDash(runtime.FormatCores(u.Cores)),
-			fmt.Sprintf("%s at %d MHz", runtime.FormatCores(r.Cores), r.MHzPerCore)})
+		rows = append(rows, []string{"Cores", humanize.OrDash(cpulist.Format(u.Cores)),
+			fmt.Sprintf("%s at %d MHz", cpulist.Format(r.Cores), r.MHzPerCore)})
 	}
 	return rows
 }

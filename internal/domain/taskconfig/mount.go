@@ -359,3 +359,12 @@ func IsBelow(p, dir string) bool { return strings.HasPrefix(p, dir+"/") }
 
 // IsOrBelow reports whether p is dir or is inside it.
 func IsOrBelow(p, dir string) bool { return p == dir || IsBelow(p, dir) }
+
+// CheckDestination validates the path at which a volume is mounted in a container.
+func CheckDestination(destination string) error {
+	if HasExpression(destination) {
+		return nil
+	}
+	m := MountOption{Type: MountBind, Source: "/volume", Target: path.Join("/", destination)}
+	return m.CheckTarget()
+}

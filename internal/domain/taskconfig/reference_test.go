@@ -87,7 +87,7 @@ func containersPage() string {
 
 // TestContainersPage checks that docs/reference/container-options.md matches the option tables.
 func TestContainersPage(t *testing.T) {
-	const path = "../../../../docs/reference/container-options.md"
+	const path = "../../../docs/reference/container-options.md"
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(containersPage()), 0o644); err != nil {
 			t.Fatal(err)
@@ -98,7 +98,7 @@ func TestContainersPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != containersPage() {
-		t.Errorf("%s is stale: go test ./runtime/containerd/internal/taskconfig -run ContainersPage -rewrite", path)
+		t.Errorf("%s is stale: go test ./internal/domain/taskconfig -run ContainersPage -rewrite", path)
 	}
 }
 

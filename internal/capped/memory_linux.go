@@ -33,3 +33,9 @@ func LimitMemory(extra int) error {
 	debug.SetMemoryLimit(int64(extra / 2))
 	return nil
 }
+
+func machineMemory() int64 {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // fails only for a bad pointer
+	return int64(info.Totalram) * int64(info.Unit)
+}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
@@ -18,23 +17,6 @@ import (
 	"github.com/drover-io/drover/internal/upper/preflight"
 	"github.com/drover-io/drover/trust"
 )
-
-// localSetup holds the configuration of the local agent, and the error from loading it.
-type localSetup struct {
-	cfg config.Config
-	err error
-}
-
-// doctorConfig loads the given configuration files, or the service's configuration if there are none.
-func doctorConfig(a *cli.App, files []string, flags []config.Flag) (config.Config, error) {
-	if len(files) == 0 && a.Machine.Exists(host.ConfigDir) {
-		files = []string{a.Machine.Path(host.ConfigDir)}
-	}
-	flags = append(flags, config.Flag{Name: "client", Value: "true"})
-	cfg, _, err := config.Load(config.Sources{Files: files, Env: a.Getenv, Flags: flags})
-	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))
-	return cfg, err
-}
 
 // diagnoseWithoutAgent records why the agent returned no diagnosis, and checks this machine unless the user selected a
 // specific agent.

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd"
-	"github.com/drover-io/drover/runtime/exec"
+	"github.com/drover-io/drover/internal/domain/execconfig"
+	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -43,14 +42,14 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 			}
 			f := findings{group: g, task: &g.Tasks[j]}
 			f.checkSecrets()
-			switch runtime.CanonicalDriver(f.task.Driver) {
+			switch state.CanonicalDriver(f.task.Driver) {
 			case "containerd":
 				f.checkContainer()
 			case "exec":
-				for _, p := range exec.CheckConfig(f.task.Config) {
+				for _, p := range execconfig.Check(f.task.Config) {
 					f.reject("config."+p.Key, "%s", p.Text)
 				}
-				for _, w := range exec.ConfigWarnings(f.task.Config) {
+				for _, w := range execconfig.Warnings(f.task.Config) {
 					f.warn("config."+w.Key, "%s", w.Text)
 				}
 			}
@@ -83,7 +82,7 @@ func (f *findings) warn(field, format string, args ...any) {
 
 func (f *findings) checkContainer() {
 	t := f.task
-	problems, warnings := containerd.CheckConfig(t.Config, portLabels(f.group), f.group.Shares(t))
+	problems, warnings := taskconfig.CheckConfig(t.Config, portLabels(f.group), f.group.Shares(t))
 	for _, p := range problems {
 		f.reject("config."+p.Key, "%s", p.Text)
 	}
@@ -95,13 +94,13 @@ func (f *findings) checkContainer() {
 	}
 	f.checkEnvironment()
 	for _, m := range t.VolumeMounts {
-		if err := containerd.CheckDestination(m.Destination); err != nil {
+		if err := taskconfig.CheckDestination(m.Destination); err != nil {
 			f.reject("volume_mount."+m.Volume+".destination", "%v", err)
 		}
 	}
 	for i := range t.Templates {
 		dir, rest, err := state.TaskPath(t.Templates[i].DestPath)
-		if err == nil && dir == "" && !t.Templates[i].Envvars && !containerd.Sees(t.Config, rest) {
+		if err == nil && dir == "" && !t.Templates[i].Envvars && !taskconfig.Sees(t.Config, rest) {
 			f.warn(fmt.Sprintf("template[%d].destination", i),
 				"%s is not visible in the container; use local/%s, or mount it with volumes", rest, rest)
 		}

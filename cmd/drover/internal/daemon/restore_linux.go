@@ -19,22 +19,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// restoreFlags are the flags of `up` that restore a cluster.
-type restoreFlags struct {
-	from      string
-	code      func() string
-	at        cli.BackupTimeFlag
-	lostNodes bool
-}
-
-func (f *restoreFlags) add(a *cli.App, cmd *cobra.Command) {
-	fs := cmd.Flags()
-	fs.StringVar(&f.from, "restore", "", "restore a lost cluster from this backup location or snapshot `file`")
-	fs.Var(&f.at, "at", "restore the newest backup up to this time, age or backup ID")
-	fs.BoolVar(&f.lostNodes, "lost-nodes", false, "declare that none of the backup's machines will return")
-	f.code = AddRecoveryCodeFlag(a, cmd)
-}
-
 // membership returns how the agent starts. It reads a backup first, so that wrong input changes nothing on the machine.
 func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Membership, error) {
 	m := &agent.Membership{Restore: f.from, RecoveryCode: f.code(), LostNodes: f.lostNodes}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -134,7 +133,7 @@ func (p Policy) Check(o Options) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", runtime.ErrNotRetryable, errors.Join(errs...))
+	return fmt.Errorf("%w: %w", ErrNotRetryable, errors.Join(errs...))
 }
 
 func (p Policy) missingDevices(o Options) []string {

@@ -6,16 +6,19 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/runtime"
 )
 
 // leaveTimeout limits how long an agent may take to leave the cluster after a signal.
@@ -45,7 +48,7 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *a
 	manager := newNotifier(a.Getenv, log)
 	name, _ := cli.BuildVersion()
 	ag, err := agent.Open(ctx, cfg, agent.Options{
-		Version: name, Logger: log, Drivers: a.Drivers, Ready: manager.ready,
+		Version: name, Logger: log, Drivers: drivers(a), Ready: manager.ready,
 		Membership: membership, ConfineTemplates: a.Drivers == nil,
 	})
 	if err != nil {
@@ -225,4 +228,87 @@ func (s *supervisor) reload() {
 	for _, w := range append(warnings, cfg.Warnings()...) {
 		s.log.Warn("configuration", "warning", w)
 	}
+}
+
+// printBanner prints the agent's identity, its listen addresses and suggested next commands.
+func printBanner(a *cli.App, cfg config.Config, ag *agent.Agent) {
+	w := a.Out
+	name, _ := cli.BuildVersion()
+	_, peer, gossip := ag.Addrs()
+	var roles []string
+	self := ag.Self()
+	if self.Server {
+		roles = append(roles, "server")
+	}
+	if self.Client {
+		roles = append(roles, "client")
+	}
+	mode := strings.Join(roles, " and ")
+	if cfg.Dev {
+		mode += " (development)"
+	}
+	ui := ag.URL() + "/ui/"
+	if ag.Secured() {
+		ui += "  (log in with: drover ui)"
+	}
+	fmt.Fprintf(w, `Drover %s
+
+        Node  %s  (%s)
+        Mode  %s
+         API  %s
+          UI  %s
+       Peers  %s
+      Gossip  %s
+        Data  %s
+`, name, cfg.Name, ag.NodeID(), mode, ag.URL(), ui, peer, gossip, cfg.DataDir)
+	if addr := ag.NomadAddr(); addr != "" {
+		fmt.Fprintf(w, "       Nomad  http://%s  (for Nomad API clients)\n", addr)
+	}
+	if ag.Secured() {
+		fmt.Fprint(w, "      Access  root on this machine, users with a token, invited agents\n")
+	}
+	fmt.Fprint(w, "\nNext, in another terminal:\n")
+	local := "http://" + ag.LocalAddr()
+	if ag.Secured() {
+		local = "unix://" + ag.Socket()
+	}
+	// commands would select a different agent
+	if t, _ := a.ChooseAgent(a.LocalAgents()); t.URL != "http://"+ag.LocalAddr() {
+		fmt.Fprintf(w, "  export DROVER_ADDR=%s\n", local)
+	}
+	if cfg.Dev {
+		fmt.Fprint(w, "  drover job init && drover job run hello.nomad.hcl\n  drover job status hello\n\n")
+		return
+	}
+	fmt.Fprint(w, "  drover server members\n  drover node status\n\n")
+}
+
+// runForeground runs `drover agent`.
+func runForeground(a *cli.App, cmd *cobra.Command, src config.Sources) error {
+	return runAgent(cmd.Context(), a, src, nil)
+}
+
+// drivers returns the drivers that a test has set, or nil.
+func drivers(a *cli.App) map[string]runtime.Driver {
+	set, _ := a.Drivers.(map[string]runtime.Driver)
+	return set
+}
+
+// loadConfig reads and checks a configuration, and prints its warnings.
+func loadConfig(a *cli.App, src config.Sources, member bool) (config.Config, error) {
+	cfg, warnings, err := config.Load(src)
+	cfg.Secure = member || agent.WillHaveKeys(cfg)
+	for _, w := range warnings {
+		fmt.Fprintln(a.Err, "Warning:", w)
+	}
+	if err != nil {
+		return cfg, err
+	}
+	if err := cfg.Validate(); err != nil {
+		return cfg, err
+	}
+	for _, w := range cfg.Warnings() {
+		fmt.Fprintln(a.Err, "Warning:", w)
+	}
+	return cfg, nil
 }

@@ -117,15 +117,3 @@ func printWarnings(a *cli.App, findings []api.Finding) {
 		}
 	}
 }
-
-// formatFix returns the fix for a finding as indented lines to append to its message.
-func formatFix(f api.Finding, indent string) string {
-	if f.Fix == "" {
-		return ""
-	}
-	text := "\n" + indent + f.Fix
-	for _, command := range f.Commands {
-		text += "\n" + indent + "  " + command
-	}
-	return text
-}

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	gocmp "github.com/google/go-cmp/cmp"
-
-	"github.com/drover-io/drover/runtime"
 )
 
 func parseConfig(t *testing.T, text string) map[string]any {
@@ -163,7 +161,7 @@ func TestDecodeErrors(t *testing.T) {
 			text = `"image": "nginx", ` + text
 		}
 		_, err := Decode(parseConfig(t, "{"+text+"}"))
-		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), want) {
+		if !errors.Is(err, ErrNotRetryable) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
@@ -263,7 +261,7 @@ func TestPolicy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := (Policy{}).Check(o); !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(),
+		if err := (Policy{}).Check(o); !errors.Is(err, ErrNotRetryable) || !strings.Contains(err.Error(),
 			want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
@@ -353,7 +351,7 @@ func FuzzOptions(f *testing.F) {
 		CheckConfig(config, nil, false)
 		o, err := Decode(config)
 		if err != nil {
-			if !errors.Is(err, runtime.ErrNotRetryable) {
+			if !errors.Is(err, ErrNotRetryable) {
 				t.Errorf("%v is retryable", err)
 			}
 			return

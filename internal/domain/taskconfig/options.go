@@ -14,13 +14,13 @@ import (
 	"github.com/distribution/reference"
 
 	"github.com/drover-io/drover/internal/nearest"
-	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/internal/sources"
 )
 
 // Options is the decoded config block of a task.
 type Options struct {
-	ImageUser  runtime.ImageUser   // the tenant on whose behalf the image is used
-	LocalFiles *runtime.LocalFiles // the host paths from which an image file may be read
+	ImageUser  ImageUser      // the tenant on whose behalf the image is used
+	LocalFiles *sources.Local // the host paths from which an image file may be read
 
 	Image       string
 	Command     string
@@ -89,7 +89,7 @@ func (c Credentials) Empty() bool { return c.Username == "" && c.Password == "" 
 const DefaultPullTimeout = 5 * time.Minute
 
 // Problem is an error or a warning about one key of a config block.
-type Problem = runtime.ConfigProblem
+type Problem = ConfigProblem
 
 // CheckConfig validates a config block without access to a node. Values with an expression such as ${meta.size} pass if
 // they could be valid once it is resolved. ports holds the group's port labels, and ownNetwork reports whether the task
@@ -176,7 +176,7 @@ func Decode(config map[string]any) (Options, error) {
 	for i, p := range problems {
 		errs[i] = p
 	}
-	return Options{}, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, errors.Join(errs...))
+	return Options{}, fmt.Errorf("%w: %w", ErrNotRetryable, errors.Join(errs...))
 }
 
 // readOptions decodes a config block with the option table.

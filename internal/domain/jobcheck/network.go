@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,7 +30,7 @@ func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 			}
 		}
 	}
-	inContainer := func(t state.Task) bool { return runtime.CanonicalDriver(t.Driver) == "containerd" }
+	inContainer := func(t state.Task) bool { return state.CanonicalDriver(t.Driver) == "containerd" }
 	if len(g.Networks) == 0 || g.Networks[0].DNS == nil || !slices.ContainsFunc(g.Tasks, inContainer) {
 		return warnings
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/domain/taskenv"
 	"github.com/drover-io/drover/internal/nearest"
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -215,7 +215,7 @@ func builtinName(name string) string {
 
 // onNode returns a function that checks a value that the node interpolates for a task.
 func (c variableCheck) onNode(t *state.Task) func(field, effect string, v any) {
-	known := sync.OnceValue(func() []string { return runtime.BuiltinVariables(c.job, c.group, t, c.alloc) })
+	known := sync.OnceValue(func() []string { return taskenv.Names(c.job, c.group, t, c.alloc) })
 	has := func(name string) bool { _, found := slices.BinarySearch(known(), name); return found }
 	// An env template can define any variable, but only for what is interpolated after it is rendered.
 	rendered := slices.ContainsFunc(t.Templates, func(t state.Template) bool { return t.Envvars })

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"os"
+
+	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/internal/fsfreeze"
+	"github.com/drover-io/drover/jobspecs/apart"
+	"github.com/drover-io/drover/network/edge"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/artifacts"
+	"github.com/drover-io/drover/runtime/containerd/embedded"
+	"github.com/drover-io/drover/runtime/watchdog"
+	"github.com/drover-io/drover/volumes/sharemount"
+)
+
+// runHelper runs one of the agent's helper processes and exits, if the arguments name one.
+func runHelper() {
+	if handled, code := embedded.Main(os.Args); handled {
+		os.Exit(code)
+	}
+	if len(os.Args) > 1 && os.Args[1] == artifacts.Command {
+		os.Exit(artifacts.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == apart.Command {
+		os.Exit(apart.Main(agent.CheckJob))
+	}
+	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand {
+		os.Exit(runtime.TemplateMain())
+	}
+	if len(os.Args) > 1 && os.Args[1] == watchdog.Command {
+		os.Exit(watchdog.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == sharemount.Command {
+		os.Exit(sharemount.Main())
+	}
+	if len(os.Args) > 1 && os.Args[1] == fsfreeze.Command {
+		os.Exit(fsfreeze.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == edge.Command {
+		os.Exit(edge.Main(os.Args[2:]))
+	}
+}

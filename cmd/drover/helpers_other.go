@@ -1,0 +1,6 @@
+//go:build !linux
+
+package main
+
+// runHelper does nothing, because only agents have helper processes.
+func runHelper() {}

@@ -1,0 +1,54 @@
+//go:build !linux
+
+package daemon
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/upper/preflight"
+)
+
+// This file replaces the _linux.go files on systems that cannot run an agent.
+
+func runForeground(_ *cli.App, cmd *cobra.Command, _ config.Sources) error {
+	return cli.NeedsLinux(cmd)
+}
+
+func runUp(_ *cli.App, cmd *cobra.Command, _ []string, _ *restoreFlags) error {
+	return cli.NeedsLinux(cmd)
+}
+
+func runJoin(_ *cli.App, cmd *cobra.Command, _ []string, _ joinFlags) error {
+	return cli.NeedsLinux(cmd)
+}
+
+func runShutdown(_ *cli.App, cmd *cobra.Command, _ string) error { return cli.NeedsLinux(cmd) }
+
+func (*uninstallOptions) run(_ context.Context, a *cli.App) error { return cli.NeedsLinux(a.Cmd) }
+
+func runConfigValidate(_ *cli.App, cmd *cobra.Command, _ []string, _ bool) error {
+	return cli.NeedsLinux(cmd)
+}
+
+// StartHint returns "", because this machine cannot be a member of a cluster.
+func StartHint(host.Machine) string { return "" }
+
+// diagnoseWithoutAgent records why the agent returned no diagnosis.
+func diagnoseWithoutAgent(_ context.Context, a *cli.App, r *doctorReport, _ localSetup, cause error) {
+	message, fix, _ := strings.Cut(cli.FormatError(a, cause), "\n  ")
+	f := api.Finding{Check: preflight.NameAgent, Status: api.FindingFailed, Message: message, Fix: fix}
+	if e := new(api.Error); errors.As(cause, &e) && e.Code == api.CodeNoRoute {
+		f = api.Finding{Check: preflight.NameAgent, Status: api.FindingSkipped, Message: skipReason(cause)}
+	}
+
+	r.Findings = append(r.Findings, f)
+	r.skip("", "machine", "checking this machine needs Linux; run `drover doctor` on a node")
+}
