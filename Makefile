@@ -2,7 +2,7 @@
 SHELL       := /bin/bash
 GO          ?= go
 BIN         := bin
-VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION     ?= $(shell bash dist/version.sh)
 LDFLAGS     := -s -w -X main.version=$(VERSION)
 # -trimpath lets checkouts share the build cache. All targets use the same flags, so each package is compiled once. Only
 # the race detector needs cgo.

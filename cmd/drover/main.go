@@ -13,8 +13,8 @@ import (
 	_ "github.com/drover-io/drover/cmd/drover/internal/early" // runs the init processes of tasks
 )
 
-// version is set by the linker.
-var version = "dev"
+// version overrides the version in dist/VERSION. The linker sets it.
+var version string
 
 func main() {
 	cli.Version = version
