@@ -12,7 +12,7 @@ export CGO_ENABLED := 0
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-mistakes bench-logs bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-mistakes bench-logs bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -126,12 +126,15 @@ test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manua
 man: build ## write a manual page for every command into bin/man
 	@$(BIN)/drover docs man $(BIN)/man
 
-package: build ## write Debian packages for amd64 and arm64 into bin
+release: ## write archives, packages and checksums into bin/release (PLATFORMS=linux/amd64 VERSION=1.2.3)
+	@UI=required bash dist/ui.sh
+	@VERSION='$(VERSION)' PLATFORMS='$(PLATFORMS)' bash dist/release.sh $(BIN)/release
+
+package: build ## write only the Debian packages for amd64 and arm64 into bin (ARCHS=amd64)
 	@rm -f $(BIN)/drover_*.deb
-	@for arch in $(or $(ARCHS),amd64 arm64); do \
-	  GOARCH=$$arch $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/linux-$$arch/drover ./cmd/drover && \
-	  DROVER=$(BIN)/drover bash dist/package.sh $(BIN)/linux-$$arch/drover $$arch $(BIN) || exit 1; \
-	done
+	@VERSION='$(VERSION)' PLATFORMS='$(addprefix linux/,$(or $(ARCHS),amd64 arm64))' FORMATS=deb DROVER=$(BIN)/drover \
+	  bash dist/release.sh $(BIN)/package >/dev/null
+	@mv $(BIN)/package/*.deb $(BIN) && rm -r $(BIN)/package && ls $(BIN)/drover_*.deb
 
 drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres, DRILL=backup)
 ifneq ($(DRILL),backup)

@@ -13,7 +13,7 @@ command -v restic >/dev/null || missing+=(restic) # for off-site backups
 if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
   command -v curl >/dev/null || missing+=(curl) # used by the manual's examples
-  for tool in git jq openssl rpm; do command -v $tool >/dev/null || missing+=($tool); done
+  for tool in git jq openssl rpm zip unzip; do command -v $tool >/dev/null || missing+=($tool); done
   for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # for completion tests
   [ -e /usr/share/bash-completion/bash_completion ] || missing+=(bash-completion)
   # The tests list, save and flush the pod network's rules with the standard tools.

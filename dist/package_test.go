@@ -22,7 +22,7 @@ type host struct {
 // newHost returns a host with a fake systemctl that records its arguments.
 func newHost(t *testing.T) *host {
 	t.Helper()
-	tier.Slow(t, "builds a Debian package")
+	tier.Slow(t, "builds nFPM and packages")
 	for _, program := range []string{"dpkg", "dpkg-deb"} {
 		need.Program(t, program)
 	}
@@ -31,7 +31,8 @@ func newHost(t *testing.T) *host {
 		need.Missing(t, "DROVER_BIN, which `make test-full` sets, to generate the manual pages")
 	}
 	h := &host{t: t, root: t.TempDir(), bin: t.TempDir()}
-	h.env = append(os.Environ(), "DROVER="+drover, "COMPRESSION=none", "PATH="+h.bin+":"+os.Getenv("PATH")+":/sbin")
+	h.env = append(os.Environ(), "DROVER="+drover, "BINARY="+filepath.Join(h.bin, "drover"), "NOTICES=LICENSE",
+		"PLATFORMS=linux/amd64", "PATH="+h.bin+":"+os.Getenv("PATH")+":/sbin")
 	for _, dir := range []string{"var/lib/dpkg/updates", "var/lib/dpkg/info", "run/systemd/system"} {
 		if err := os.MkdirAll(filepath.Join(h.root, dir), 0o755); err != nil {
 			t.Fatal(err)
@@ -72,11 +73,18 @@ func (h *host) run(name string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// buildPackage builds a package and returns its path. An empty version selects the version of the current commit.
+// release builds a release and returns its directory. An empty version selects the version of the current commit.
+func (h *host) release(version string, env ...string) string {
+	h.t.Helper()
+	dir := h.t.TempDir()
+	h.run("env", append(env, "VERSION="+version, "./release.sh", dir)...)
+	return dir
+}
+
+// buildPackage builds a Debian package and returns its path.
 func (h *host) buildPackage(version string) string {
 	h.t.Helper()
-	h.env = append(h.env, "PACKAGE_VERSION="+version)
-	return h.run("./package.sh", filepath.Join(h.bin, "drover"), "amd64", h.t.TempDir())
+	return filepath.Join(h.release(version, "FORMATS=deb"), "drover_"+version+"_linux_amd64.deb")
 }
 
 // dpkg runs dpkg on the host and returns the systemctl calls that it made.
@@ -91,13 +99,13 @@ func (h *host) dpkg(args ...string) (calls []string) {
 // stopped, and that the user's configuration is preserved.
 func TestPackage(t *testing.T) {
 	h := newHost(t)
-	first, second := h.buildPackage("0~r0"), h.buildPackage("")
-	if h.read(second) != h.read(h.buildPackage("")) {
-		t.Error("two packages of one commit differ")
+	first, second := h.buildPackage("1.2.3-rc.1"), h.buildPackage("1.2.3+45.gabcdef")
+	for file, order := range map[string]string{first: "lt", second: "gt"} {
+		version := h.run("dpkg-deb", "--field", file, "Version")
+		h.run("dpkg", "--compare-versions", version, order, "1.2.3")
+		h.run("dpkg", "--compare-versions", version, "gt", "0~r9999") // the packages without a semantic version
 	}
-	version := h.run("dpkg-deb", "--field", second, "Version")
-	h.run("dpkg", "--validate-version", version)
-	h.run("dpkg", "--compare-versions", version, "gt", "0~r0")
+
 	steps := []struct {
 		args       []string
 		calls      []string
@@ -121,6 +129,7 @@ func TestPackage(t *testing.T) {
 				"usr/share/fish/vendor_completions.d/drover.fish", "usr/share/doc/drover/examples/server.hcl",
 				"usr/lib/systemd/system/drover-shutdown.service", "usr/share/man/man1/drover-agent-shutdown.1.gz",
 				"usr/share/drover/prometheus/drover.rules.yml", "usr/share/drover/grafana/drover.json",
+				"usr/share/doc/drover/copyright", "usr/share/doc/drover/THIRD_PARTY_NOTICES.txt",
 			} {
 				if info, err := os.Stat(h.path(name)); err != nil || info.Size() == 0 {
 					t.Errorf("%s: %v", name, err)
@@ -136,16 +145,28 @@ func TestPackage(t *testing.T) {
 	}
 }
 
-func TestPackageOutsideGit(t *testing.T) {
-	h, dir := newHost(t), t.TempDir()
-	script := filepath.Join(dir, "dist/package.sh")
-	h.run("cp", "-r", "../dist", "../LICENSE", dir)
-	h.run("touch", "-d", "2026-01-02T03:04:05Z", script)
-	h.env = append(h.env, "PACKAGE_VERSION=", "SOURCE_DATE_EPOCH=")
+// TestPackageScripts runs the scripts with the arguments that dpkg and rpm pass.
+func TestPackageScripts(t *testing.T) {
+	h := &host{t: t, root: t.TempDir(), bin: t.TempDir()}
+	h.env = []string{"PATH=" + h.bin + ":" + os.Getenv("PATH"), "DPKG_ROOT=" + h.root}
+	h.run("mkdir", "-p", h.path("run/systemd/system"))
+	h.write(filepath.Join(h.bin, "systemctl"), "#!/bin/sh\necho \"$1\"\n")
 
-	deb := h.run(script, filepath.Join(h.bin, "drover"), "amd64", dir)
-	if got, want := h.run("dpkg-deb", "--field", deb, "Version"), "0~r0.20260102030405"; got != want {
-		t.Errorf("got version %s, want %s", got, want)
+	for command, want := range map[string]string{
+		"sh package/postinst configure 1.2.3":               "daemon-reload\ntry-restart",
+		"sh package/postinst 2":                             "daemon-reload\ntry-restart",
+		"sh package/postinst abort-upgrade 1.2.3":           "",
+		"sh package/prerm upgrade 1.2.3":                    "",
+		"sh package/prerm 1":                                "",
+		"sh package/prerm 0":                                "disable\nstop",
+		"DROVER_NO_RESTART=1 sh package/postinst configure": "daemon-reload",
+		"DROVER_NO_RESTART=1 sh package/postinst 2":         "daemon-reload",
+		"DROVER_NO_RESTART=1 sh package/prerm remove":       "",
+		"DROVER_NO_RESTART=1 sh package/postrm 1":           "daemon-reload",
+	} {
+		if got := h.run("env", strings.Fields(command)...); got != want {
+			t.Errorf("%s: got systemctl calls %q, want %q", command, got, want)
+		}
 	}
 }
 
