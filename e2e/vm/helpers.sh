@@ -1,5 +1,7 @@
 # Functions for the steps of all sections. Steps run under `set -e`, which ignores commands that are negated or followed by &&.
 
+released=2406dcca
+
 fail() {
   echo "$*" >&2
   return 1
@@ -39,4 +41,20 @@ inventory() {
     grep drover /sys/kernel/security/apparmor/profiles; systemctl list-units --all --plain --no-legend "*drover*"
     find /etc /usr /var /run /dev/shm /sys/fs/cgroup /root /tmp -iname "*drover*" -prune 2>/dev/null
     find /run/containerd/s -type s 2>/dev/null; sysctl net.ipv4.ip_forward'
+}
+
+# build_released writes the package of the last release, unless it exists.
+build_released() {
+  [ ! -e "$cache/$released.deb" ] || return 0
+  echo "building the package of $released"
+  local source=$work/source
+  mkdir "$source"
+  git -C "$here/../.." archive $released | tar -x -C "$source"
+  (
+    cd "$source"
+    CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$released" ./cmd/drover
+    PACKAGE_VERSION=0~r1 SOURCE_DATE_EPOCH=1700000000 COMPRESSION=gzip bash dist/package.sh drover amd64 . >/dev/null
+    mv drover_*.deb "$cache/$released.deb"
+  )
+  rm -rf "$source"
 }

@@ -1,8 +1,6 @@
 # Upgrades, encryption, reboots and uninstallation. m1 is a server that uses Debian's containerd, m2 a worker that uses
 # the built-in one.
 
-released=2406dcca
-
 section_cluster() {
   build_released
   step "two Debian $suite machines boot" boot
@@ -19,22 +17,6 @@ section_cluster() {
   step "node remove and uninstall leave nothing on m2" uninstall_worker
   step "a new installation joins behind ufw, with the commands that it prints" join_behind_firewall
   step "uninstall leaves nothing on m1" uninstall_server
-}
-
-# build_released writes the package of the last release, unless it exists.
-build_released() {
-  [ ! -e "$cache/$released.deb" ] || return 0
-  echo "building the package of $released"
-  local source=$work/source
-  mkdir "$source"
-  git -C "$here/../.." archive $released | tar -x -C "$source"
-  (
-    cd "$source"
-    CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$released" ./cmd/drover
-    PACKAGE_VERSION=0~r1 SOURCE_DATE_EPOCH=1700000000 COMPRESSION=gzip bash dist/package.sh drover amd64 . >/dev/null
-    mv drover_*.deb "$cache/$released.deb"
-  )
-  rm -rf "$source"
 }
 
 # request SERVICE PATH prints a command that sends a request from a node to the address of a service.
