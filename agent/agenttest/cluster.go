@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/upper/csiplugin"
@@ -88,6 +89,8 @@ type Node struct {
 	done    chan error
 	exited  chan int
 	wg      sync.WaitGroup
+
+	installer upgrade.Installer // nil refuses upgrades
 }
 
 // New creates a cluster and starts its agents, unless o.Idle is set. It must be called inside a synctest bubble.
@@ -240,8 +243,8 @@ func (n *Node) TryStart() error {
 	a, err := agent.Open(ctx, n.config(), agent.Options{
 		Version: "test", Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
 		Drivers: drivers, Writable: n.writable, ProbeDisk: n.probeDisk, Proxy: n.startIngress(), CSIHost: n.CSI,
-		MachineID: n.MachineID,
-		Clock:     func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
+		MachineID: n.MachineID, Installer: n.installer,
+		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
 		Exit: func(code int) {
 			select {
 			case exited <- code:
