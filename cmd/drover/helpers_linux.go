@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/internal/domain/selfupgrade"
 	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
@@ -30,6 +31,9 @@ func runHelper() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == watchdog.Command {
 		os.Exit(watchdog.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == selfupgrade.WatchdogCommand {
+		os.Exit(selfupgrade.WatchdogMain(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == sharemount.Command {
 		os.Exit(sharemount.Main())

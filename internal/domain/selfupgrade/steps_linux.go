@@ -254,7 +254,7 @@ func (in *runner) install(ctx context.Context, r record) error {
 		return err
 	}
 	if err := in.change(func(r *record) error {
-		r.Phase = installing
+		r.Phase, r.Process = installing, processOf(os.Getpid())
 		return nil
 	}); err != nil {
 		return err

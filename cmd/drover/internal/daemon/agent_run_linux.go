@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -29,9 +30,35 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *a
 	if err != nil {
 		return err
 	}
+	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{
+		Name: "drover", Level: hclog.LevelFromString(cfg.LogLevel), JSONFormat: cfg.LogJSON, Output: a.Err,
+	})
+	opts := agent.Options{Logger: log, Membership: membership}
+	if cfg.Dev {
+		return serve(ctx, a, cfg, src, opts)
+	}
+
+	installer, err := openInstaller(cfg.DataDir, src, membership != nil, log)
+	if err != nil {
+		return err
+	}
+	opts.Installer = installer
+	if err = serve(ctx, a, cfg, src, opts); errors.Is(err, upgrade.ErrRestart) {
+		if ctx.Err() == nil {
+			return installer.Restart()
+		}
+		err = nil // it was stopped in the meantime, and continues the upgrade when it starts
+	}
+	installer.Close(err)
+	return err
+}
+
+// serve runs an agent until it is stopped, fails, or must restart for an upgrade.
+func serve(ctx context.Context, a *cli.App, cfg config.Config, src config.Sources, opts agent.Options) error {
+	log := opts.Logger
 	endStartup := a.AnnounceStart()
 	defer endStartup()
-	stopChecks, err := checkStart(ctx, a, cfg, membership)
+	stopChecks, err := checkStart(ctx, a, cfg, opts.Membership)
 	if err != nil {
 		return err
 	}
@@ -41,16 +68,11 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *a
 	if err != nil {
 		return err
 	}
-	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{
-		Name: "drover", Level: hclog.LevelFromString(cfg.LogLevel), JSONFormat: cfg.LogJSON, Output: a.Err,
-	})
 	capped.FollowCgroup()
 	manager := newNotifier(a.Getenv, log)
-	name, _ := cli.BuildVersion()
-	ag, err := agent.Open(ctx, cfg, agent.Options{
-		Version: name, Logger: log, Drivers: drivers(a), Ready: manager.ready,
-		Membership: membership, ConfineTemplates: a.Drivers == nil,
-	})
+	opts.Version, _ = cli.BuildVersion()
+	opts.Drivers, opts.Ready, opts.ConfineTemplates = drivers(a), manager.ready, a.Drivers == nil
+	ag, err := agent.Open(ctx, cfg, opts)
 	if err != nil {
 		return errors.Join(err, discard()) // no task has used the directory yet
 	}
@@ -80,7 +102,9 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *a
 		})
 	}
 	err = ag.Run(ctx)
-	manager.stopping()
+	if !errors.Is(err, upgrade.ErrRestart) { // the process continues, and systemd must not start its stop timeout
+		manager.stopping()
+	}
 	release()
 	inviting.Wait()
 	if err = errors.Join(err, stopAnnouncing()); err != nil {

@@ -6,6 +6,9 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
+// forUpgradeFlag is passed by an agent to the binary that is about to replace it.
+const forUpgradeFlag = "for-upgrade"
+
 // NewConfigValidateCommand returns the `config validate` command.
 func NewConfigValidateCommand(a *cli.App) *cobra.Command {
 	var dev bool
@@ -24,5 +27,7 @@ the files can omit the roles and the data directory, which "drover up" sets.`,
 		},
 	}
 	cmd.Flags().BoolVar(&dev, "dev", false, "validate the configuration for an agent started with --dev")
+	cmd.Flags().Bool(forUpgradeFlag, false, "validate the configuration that an agent writes to standard input")
+	cmd.Flags().Lookup(forUpgradeFlag).Hidden = true
 	return cmd
 }

@@ -13,7 +13,11 @@ import (
 )
 
 // runConfigValidate runs `drover config validate`. The result depends on the files and addresses of this machine.
-func runConfigValidate(a *cli.App, _ *cobra.Command, args []string, dev bool) error {
+func runConfigValidate(a *cli.App, cmd *cobra.Command, args []string, dev bool) error {
+	if cmd.Flags().Changed(forUpgradeFlag) {
+		return validateForUpgrade(a)
+	}
+
 	src := config.Sources{Dev: dev, Files: args, Env: a.Getenv}
 	if !dev {
 		src.Flags = impliedByUp(a, src)

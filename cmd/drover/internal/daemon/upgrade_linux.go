@@ -1,0 +1,110 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/domain/selfupgrade"
+	"github.com/drover-io/drover/internal/subprocess"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	validationTimeout  = time.Minute
+	maxValidationBytes = 1 << 20
+)
+
+// validationRequest is the input of `config validate --for-upgrade`, and validationResult its output. The running agent
+// and the binary that replaces it have different versions, so fields may only be added.
+type (
+	validationRequest struct {
+		Files  []string
+		Flags  []config.Flag
+		Member bool // the agent was started by `drover up` or `drover join`
+	}
+	validationResult struct {
+		Version string
+		Level   int // the highest feature level that the binary supports
+	}
+)
+
+// openInstaller returns the installer of an agent with the given configuration.
+func openInstaller(dataDir string, src config.Sources, member bool, log hclog.Logger) (*selfupgrade.Installer, error) {
+	req := validationRequest{Files: src.Files, Flags: src.Flags, Member: member}
+	return selfupgrade.Open(selfupgrade.Config{
+		DataDir: dataDir, Args: req.restartArgs(), Validate: req.validateWith, Logger: log.Named("upgrade"),
+	})
+}
+
+// restartArgs returns the command line that restarts the agent. A member must not repeat its join or its restore.
+func (r validationRequest) restartArgs() []string {
+	args := []string{os.Args[0], "agent"}
+	if r.Member {
+		args[1] = "up"
+	}
+
+	for _, file := range r.Files {
+		args = append(args, "--config="+file)
+	}
+	for _, f := range r.Flags {
+		if !r.Member || !slices.Contains(membershipFlags(), f.Name) {
+			args = append(args, "--"+f.Name+"="+f.Value)
+		}
+	}
+	return args
+}
+
+// validateWith has another binary validate the configuration.
+func (r validationRequest) validateWith(ctx context.Context, binary string) (version string, level int, err error) {
+	input, err := json.Marshal(r)
+	if err != nil {
+		return "", 0, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, binary, "config", "validate", "--"+forUpgradeFlag, "-")
+	cmd.Args[0], cmd.WaitDelay = "drover", time.Second
+	out, err := subprocess.Run(cmd, subprocess.Options{Stdin: input, MaxStdout: maxValidationBytes, MaxStderr: 600})
+
+	var result validationResult
+	switch {
+	case !out.Started:
+		return "", 0, fmt.Errorf("the binary cannot run on this machine: %w", err)
+	case err != nil:
+		return "", 0, fmt.Errorf("the binary failed to validate the node's configuration (%w): %s", err,
+			strings.Join(strings.Fields(string(out.Stderr)), " "))
+	case json.Unmarshal(out.Stdout, &result) != nil || result.Version == "":
+		return "", 0, fmt.Errorf("the binary is not Drover 0.5.0 or newer: it printed %.100q", out.Stdout)
+	}
+	return result.Version, result.Level, nil
+}
+
+// validateForUpgrade runs `drover config validate --for-upgrade`.
+func validateForUpgrade(a *cli.App) error {
+	var req validationRequest
+	if err := json.NewDecoder(io.LimitReader(a.In, maxValidationBytes)).Decode(&req); err != nil {
+		return fmt.Errorf("read the agent's configuration from standard input: %w", err)
+	}
+
+	// Warnings would displace the error in the part of the output that the agent reports.
+	quiet := cli.NewApp(a.In, io.Discard, io.Discard)
+	src := config.Sources{Files: req.Files, Flags: req.Flags, Env: a.Getenv}
+	if _, err := loadConfig(quiet, src, req.Member); err != nil {
+		return err
+	}
+
+	version, _ := cli.BuildVersion()
+	return json.NewEncoder(a.Out).Encode(validationResult{Version: version, Level: state.MaxLevel})
+}
