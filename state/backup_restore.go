@@ -199,7 +199,7 @@ func (s *Snapshot) RestoredVolume(r *VolumeRestore) *Volume {
 	switch old := s.Volume(r.Key); {
 	case old != nil:
 		v = *old
-		v.abortCopy("")
+		s.abortMove(&v, "")
 		v.dropDirectory()
 		v.NodeID = ""
 		if old.Pool != nil {

@@ -93,6 +93,8 @@ type VolumeCopy struct {
 	Dir    string
 	Copied int64 `json:",omitempty"` // bytes
 	Total  int64 `json:",omitempty"`
+	// Generation is the restore generation in which a move was started; from level 5 on.
+	Generation uint64 `json:",omitempty"`
 }
 
 func volumeTable() tableSpec[Volume] {

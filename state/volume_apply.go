@@ -293,7 +293,7 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 	case v.NodeID == "":
 		return nil, fail(fmt.Errorf("the volume has not been created yet: %w", ErrConflict))
 	case v.NodeID == c.To.NodeID:
-		v.abortCopy("")
+		t.next.abortMove(v, "")
 		t.putVolume(v, v.NodeID)
 		return Done{Index: t.index}, nil
 	case v.Copy != nil && v.Copy.NodeID == c.To.NodeID:
@@ -305,8 +305,11 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 	if err := t.checkVolumeNode(v.NodeID); err != nil {
 		return nil, fail(fmt.Errorf("cannot read the volume's data: %w", err))
 	}
-	v.abortCopy("")
+	t.next.abortMove(v, "")
 	v.Copy = &VolumeCopy{NodeID: c.To.NodeID, Dir: c.To.Dir}
+	if t.next.meta.Level >= feature.Backups {
+		v.Copy.Generation = t.next.Generation()
+	}
 	t.putVolume(v, v.NodeID)
 	return Done{Index: t.index}, nil
 }
@@ -414,7 +417,7 @@ func (c TendVolume) apply(t *tx) (any, error) {
 	case v.Copy == nil || v.Copy.Dir != c.Dir: // the report is for a cancelled operation
 		return Done{Index: t.index}, nil
 	case c.Problem != "":
-		v.abortCopy(truncate(c.Problem, maxTextBytes))
+		t.next.abortMove(&v, truncate(c.Problem, maxTextBytes))
 	case c.Path != "":
 		if nodeID != "" {
 			v.Old = append(slices.Clone(v.Old), VolumeDir{nodeID, v.Dir})
@@ -425,7 +428,8 @@ func (c TendVolume) apply(t *tx) (any, error) {
 		v.Capacity = c.Capacity
 		v.Copy, v.Problem = nil, ""
 	default:
-		v.Copy = &VolumeCopy{NodeID: v.Copy.NodeID, Dir: c.Dir, Copied: c.Copied, Total: c.Total}
+		v.Copy = new(*v.Copy)
+		v.Copy.Copied, v.Copy.Total = c.Copied, c.Total
 	}
 	t.putVolume(&v, nodeID, v.NodeID)
 	return Done{Index: t.index}, nil

@@ -58,6 +58,16 @@ func (t *tx) declineOtherCopies(key string) {
 	t.putVolume(&v)
 }
 
+// abortMove is like abortCopy, but keeps the target of a move from before a restore. That move may have been completed,
+// which makes its target the newest copy or the only one. The leader then finds it as one of OtherCopies.
+func (s *Snapshot) abortMove(v *Volume, problem string) {
+	moving := v.Copy != nil && v.NodeID != ""
+	if moving && s.meta.Level >= feature.Backups && v.Copy.Generation != s.Generation() {
+		v.Copy = nil
+	}
+	v.abortCopy(problem)
+}
+
 // checkNoNewerCopy returns an error if moving a directory to a node could hide newer data of the volume.
 func (s *Snapshot) checkNoNewerCopy(v *Volume, nodeID string) error {
 	sent := slices.ContainsFunc(s.activeRestores(v.Key()), func(r *VolumeRestore) bool { return r.Standby && r.Sent })
@@ -153,7 +163,7 @@ func (t *tx) switchDirectory(old *Volume, nodeID, dirPath string, keep bool) err
 	}
 	v.setOtherCopy(DirectoryCopy{NodeID: nodeID})
 
-	v.abortCopy("")
+	t.next.abortMove(&v, "")
 	t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == dir || t.next.nodeGone(d.NodeID) })
 	v.NodeID, v.Dir = nodeID, dir
 	v.Path, v.Missing = dirPath, false
