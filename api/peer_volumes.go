@@ -28,7 +28,7 @@ type VolumeOrder struct {
 	Check bool `json:",omitempty"`
 	// A Check without Dir looks for any directory of the volume that the node got after this wall-clock time.
 	After int64 `json:",omitempty"`
-	// Confirm, with Check, is the restore generation in which the leader has accepted Dir as the volume's current data.
+	// Confirm, with Check, is the restore generation in which a user has accepted Dir as the volume's current data.
 	Confirm uint64 `json:",omitempty"`
 }
 
@@ -43,7 +43,8 @@ type VolumeWork struct {
 	Again    bool   `json:",omitempty"` // the failure may be transient
 
 	// Sent means that a move has read the directory and no task has used it since, so another node may have newer data.
-	Sent bool `json:",omitempty"`
+	Sent   bool   `json:",omitempty"`
+	SentIn uint64 `json:",omitempty"` // the restore generation of that move
 	// Paths has the directories by volume key, for a Check without Name.
 	Paths map[string]string `json:",omitempty"`
 }

@@ -46,6 +46,10 @@ type Volume struct {
 	// OtherCopies are the directories of a directory volume that nodes had after a restore, and that the restored state
 	// did not list. They are never deleted automatically. From level 5 on.
 	OtherCopies []DirectoryCopy `json:",omitempty"`
+	// Sent is set while no task can start on the directory, because a move read it before the cluster was restored.
+	// Chosen is the restore generation in which it was accepted nevertheless. From level 5 on.
+	Sent   bool   `json:",omitempty"`
+	Chosen uint64 `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.

@@ -165,6 +165,7 @@ func (c CreateVolume) createOnNode(t *tx) (any, error) {
 	v.Dir = ""
 	v.Capacity = 0
 	v.Old, v.OtherCopies = nil, nil
+	v.Sent, v.Chosen = false, 0
 	v.Deleted = false
 	v.Problem = ""
 	v.Copy = &VolumeCopy{NodeID: c.Volume.Copy.NodeID, Dir: c.Volume.Copy.Dir}
@@ -299,7 +300,7 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 	case v.Copy != nil && v.Copy.NodeID == c.To.NodeID:
 		return Done{Index: t.index}, nil
 	}
-	if err := cmp.Or(t.checkVolumeTarget(v, c.To.NodeID), t.next.checkNoNewerCopy(v, c.To.NodeID)); err != nil {
+	if err := cmp.Or(t.checkVolumeTarget(v, c.To.NodeID), t.next.checkNoNewerCopy(v)); err != nil {
 		return nil, fail(err)
 	}
 	if err := t.checkVolumeNode(v.NodeID); err != nil {

@@ -27,6 +27,11 @@ func (v *Volume) OtherCopyOn(nodeID string) DirectoryCopy {
 // Undecided reports whether the copy exists, and no other data has been chosen instead.
 func (c DirectoryCopy) Undecided() bool { return c.Path != "" && !c.Declined }
 
+// HasUndecidedCopy reports whether one of OtherCopies may be newer than the volume's directory.
+func (v *Volume) HasUndecidedCopy() bool {
+	return slices.ContainsFunc(v.OtherCopies, DirectoryCopy.Undecided)
+}
+
 // tracks reports whether a path on a node is the volume's directory, the target of its move, or awaits deletion.
 func (v *Volume) tracks(nodeID, dirPath string) bool {
 	d := VolumeDir{nodeID, path.Base(dirPath)}
@@ -43,14 +48,15 @@ func (v *Volume) setOtherCopy(c DirectoryCopy) {
 	}
 }
 
-// declineOtherCopies records that a user has chosen other data than those of a volume's OtherCopies.
+// declineOtherCopies records that a user has chosen a volume's directory, and none of its OtherCopies.
 func (t *tx) declineOtherCopies(key string) {
 	old := t.next.Volume(key)
-	if old == nil || len(old.OtherCopies) == 0 {
+	if old == nil || old.Type() != VolumeTypeCreated {
 		return
 	}
 
 	v := *old
+	v.Sent, v.Chosen = false, t.next.Generation()
 	v.OtherCopies = slices.Clone(v.OtherCopies)
 	for i := range v.OtherCopies {
 		v.OtherCopies[i].Declined = true
@@ -68,10 +74,10 @@ func (s *Snapshot) abortMove(v *Volume, problem string) {
 	v.abortCopy(problem)
 }
 
-// checkNoNewerCopy returns an error if moving a directory to a node could hide newer data of the volume.
-func (s *Snapshot) checkNoNewerCopy(v *Volume, nodeID string) error {
+// checkNoNewerCopy returns an error if moving or converting a directory could hide newer data of the volume.
+func (s *Snapshot) checkNoNewerCopy(v *Volume) error {
 	sent := slices.ContainsFunc(s.activeRestores(v.Key()), func(r *VolumeRestore) bool { return r.Standby && r.Sent })
-	if sent || v.OtherCopyOn(nodeID).Undecided() {
+	if sent || v.Sent || v.HasUndecidedCopy() {
 		return fmt.Errorf("another node may have newer data of it; first choose a copy as `drover health` says: %w",
 			ErrConflict)
 	}
@@ -166,7 +172,7 @@ func (t *tx) switchDirectory(old *Volume, nodeID, dirPath string, keep bool) err
 	t.next.abortMove(&v, "")
 	t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == dir || t.next.nodeGone(d.NodeID) })
 	v.NodeID, v.Dir = nodeID, dir
-	v.Path, v.Missing = dirPath, false
+	v.Path, v.Missing, v.Sent = dirPath, false, false
 	t.putVolume(&v, old.NodeID, v.NodeID)
 	return t.checkVolumeNode(nodeID)
 }

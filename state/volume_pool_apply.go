@@ -299,7 +299,7 @@ func (c ConvertVolume) apply(t *tx) (any, error) {
 	}
 	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: c.CapacityMB, Policy: c.Policy}
 	v.Copy, v.Problem = &VolumeCopy{NodeID: v.NodeID}, ""
-	if err := errs.First(t.checkVolumeNode(v.NodeID), t.initPoolVolume(v)); err != nil {
+	if err := errs.First(t.checkVolumeNode(v.NodeID), t.next.checkNoNewerCopy(v), t.initPoolVolume(v)); err != nil {
 		return nil, fail(err)
 	}
 	if err := t.checkQuotaGrowth(t.next.Volume(c.Name), v); err != nil {

@@ -159,6 +159,7 @@ type NoteVolumeDir struct {
 	Key     string
 	Dir     string
 	Missing bool
+	Sent    bool `json:",omitempty"` // see Volume.Sent
 	Time    int64
 }
 
@@ -170,6 +171,7 @@ func (c NoteVolumeDir) apply(t *tx) (any, error) {
 	if old := t.next.Volume(c.Key); old != nil && old.Pool == nil && old.Dir == c.Dir {
 		v := *old
 		v.Missing = c.Missing
+		v.Sent = c.Sent && v.Chosen != t.next.Generation() // a user may have chosen it since the node was asked
 		t.putVolume(&v)
 		t.touchVolumeNodes(c.Key)
 	}

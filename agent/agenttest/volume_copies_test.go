@@ -30,11 +30,20 @@ func TestOutdatedDirectoryIsNotUsedAfterARestore(t *testing.T) {
 		from.Crash()
 		link, mark := filepath.Join(from.Dir, "volumes/names/pg"), filepath.Join(from.Dir, "volumes/sent."+old.Dir)
 		v.must(nil, errors.Join(os.Mkdir(old.Path, 0o755), os.Symlink(old.Path, link), os.Symlink("0", mark)))
+		to.Crash()
 		c.restore(server, backup)
 		from.Restart()
 
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute)
+		v.must(os.Readlink(mark))
 		o, err := server.API.Overview(ctx)
+		if want := "adopt --node " + from.Name; err != nil || !strings.Contains(fmt.Sprint(o.Problems), want) {
+			t.Errorf("while the newer copy is away, the problems lack %q: %+v, %v", want, o, err)
+		}
+
+		to.Restart()
+		time.Sleep(time.Minute)
+		o, err = server.API.Overview(ctx)
 		v.must(o, err)
 		if want := "drover volume adopt --node " + to.Name + " pg"; !strings.Contains(fmt.Sprint(o.Problems), want) {
 			t.Errorf("the problems lack %q: %v", want, o.Problems)

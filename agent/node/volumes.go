@@ -181,8 +181,8 @@ func (v *volumeManager) findDir(order *api.VolumeOrder) *api.VolumeWork {
 		return &api.VolumeWork{Done: true}
 	}
 
-	_, sent := v.store.Sent(filepath.Base(path))
-	return &api.VolumeWork{Done: true, Path: path, Sent: sent}
+	sentIn, sent := v.store.Sent(filepath.Base(path))
+	return &api.VolumeWork{Done: true, Path: path, Sent: sent, SentIn: sentIn}
 }
 
 // startOp returns the running operation for order, or starts one. A conflicting operation on the same directory is

@@ -25,7 +25,7 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 			return err
 		}
 
-		if err := t.findOtherCopies(ctx); err != nil { // first, because a copy prevents a confirmation
+		if err := t.findOtherCopies(ctx); err != nil {
 			return err
 		}
 
@@ -49,11 +49,7 @@ func checksDirs(snap *state.Snapshot, n *state.Node) bool {
 }
 
 func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
-	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Check: true}
-	if !snap.MayHaveMoved(v.Key()) && !slices.ContainsFunc(v.OtherCopies, state.DirectoryCopy.Undecided) {
-		order.Confirm = snap.Generation()
-	}
-
+	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Check: true, Confirm: v.Chosen}
 	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
 	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, order)
@@ -62,10 +58,12 @@ func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *stat
 	}
 
 	missing := found.Path == ""
-	if missing == v.Missing {
+	sent := found.Sent && found.SentIn < snap.Generation()
+	if missing == v.Missing && sent == v.Sent {
 		return nil
 	}
-	note := state.NoteVolumeDir{Term: t.number, Key: v.Key(), Dir: v.Dir, Missing: missing, Time: t.clock.Now()}
+	note := state.NoteVolumeDir{Term: t.number, Key: v.Key(), Dir: v.Dir, Missing: missing, Sent: sent,
+		Time: t.clock.Now()}
 	if _, _, err := t.s.commit(ctx, note); err != nil {
 		return fmt.Errorf("store the status of volume %s: %w", v.Key(), err)
 	}

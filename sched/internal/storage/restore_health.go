@@ -94,6 +94,12 @@ func (i inspector) inspectOtherCopies() {
 		}
 	}
 	if len(choices) == 0 {
+		if i.v.Sent && !i.snap.AwaitsRestore(i.v.Key()) {
+			i.problem("volume may have been moved after the backup", fmt.Sprintf("Node %s has sent the volume to "+
+				"another node, and no ready node has that copy. If the move was completed, start the node with the "+
+				"newer data, or let it join.", i.nodeName(i.v.NodeID)),
+				i.suggestCopy("If no newer copy has survived, use", i.v.NodeID))
+		}
 		return
 	}
 

@@ -29,3 +29,23 @@ func TestTargetOfARestoredMoveIsKept(t *testing.T) {
 		}
 	}
 }
+
+func TestDoubtfulDirectoryIsNeitherMovedNorConverted(t *testing.T) {
+	c := newTestCluster(t, "prod")
+	c.addVolume("db", nil)
+	c.join("n2")
+	c.restoreState("n3", false)
+	move := state.MoveVolume{Name: "db", To: state.VolumeDir{NodeID: "n2", Dir: "x"}}
+	sent := state.NoteVolumeDir{Term: 1, Key: "db", Dir: "db", Sent: true}
+
+	c.apply(sent)
+	c.fails(c.commit(t.Context(), move), "newer data")
+
+	c.apply(state.AdoptDirectory{Key: "db", NodeID: "n1"}, sent)
+	note, _ := c.snap().Volume("db").NoteCopy("n4", "/data/moved")
+	note.Term = 1
+	c.apply(note)
+	c.fails(c.commit(t.Context(), state.ConvertVolume{Name: "db", ID: "id", CapacityMB: 100}), "newer data")
+
+	c.apply(state.AdoptDirectory{Key: "db", NodeID: "n1"}, move)
+}
