@@ -310,8 +310,30 @@ func TestReturnedNamedVolumeIsReported(t *testing.T) {
 	w.must(state.Enrol{Invitation: "i", SecretHash: "h", NodeID: "a", Key: "k", Role: state.RoleWorker, Time: w.now})
 	returned.NamedVolumes = []string{"data"}
 	w.must(state.RegisterNode{Node: &returned, Time: w.now})
-	got := newVolumePlanner(w.snap(), w.now).Inspect(func(string) bool { return true }).Warnings
-	if len(got) != 1 || !strings.Contains(got[0].Why, "Node a may have newer data") {
-		t.Errorf("the warnings are %+v", got)
+	got := newVolumePlanner(w.snap(), w.now).Inspect(func(string) bool { return true }).Problems
+	if len(got) != 1 || got[0].Suggestions[0].Command != "drover volume create --node a data" {
+		t.Errorf("the problems are %+v", got)
+	}
+}
+
+func TestNamedVolumeOnANewNodeIsReported(t *testing.T) {
+	w := restoreWorld{newWorld(t, Options{})}
+	withData := func(n *state.Node) { n.NamedVolumes = []string{"data"} }
+	w.node("a", withData)
+	w.restoreCluster(true)
+	w.join("x")
+	w.settle()
+	w.complete(w.snap().VolumeRestores()[0])
+
+	w.node("b", withData)
+	got := newVolumePlanner(w.snap(), w.now).Inspect(func(string) bool { return true }).Problems
+	if len(got) != 1 || !strings.Contains(got[0].Why, "Node b may have newer data") {
+		t.Errorf("the problems are %+v", got)
+	}
+
+	w.must(state.NoteUnlistedCopy{Term: w.snap().LeadTerm(), Key: "data", NodeID: "b", Path: "/dir", Time: w.now})
+	got = newVolumePlanner(w.snap(), w.now).Inspect(func(string) bool { return true }).Problems
+	if len(got) != 2 || got[1].Suggestions[0].Command != "drover volume adopt --node b data" {
+		t.Errorf("with a directory, the problems are %+v", got)
 	}
 }

@@ -29,6 +29,8 @@ type VolumeRestore struct {
 	Standby bool `json:",omitempty"`
 	// Sent is set on standby if a move has read the volume's directory, so that another node may have newer data.
 	Sent bool `json:",omitempty"`
+	// Survivors are the IDs of other nodes that have joined with data of the named volume since the restore began.
+	Survivors []string `json:",omitempty"`
 	// Empty is set if the volume was created for the restore, so that it has no contents to fall back on.
 	Empty      bool   `json:",omitempty"`
 	PoolID     string `json:",omitempty"` // of the pool volume that was created for it

@@ -112,7 +112,7 @@ func volumeTable() tableSpec[Volume] {
 			command[UpdateVolume](), command[ConvertVolume](), command[FailoverVolume](),
 			command[ChangePoolVolumes](), command[ReportPoolVolumes](),
 			command[ResumeVolume](), command[AdoptVolume](), command[NoteVolumeDir](),
-			command[NoteDirectoryCopy](), command[AdoptDirectory](),
+			command[NoteDirectoryCopy](), command[NoteUnlistedCopy](), command[AdoptDirectory](),
 			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
 		},

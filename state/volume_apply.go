@@ -157,7 +157,8 @@ func (c CreateVolume) createOnNode(t *tx) (any, error) {
 	if err := t.scopeVolume(&v); err != nil {
 		return nil, fail(err)
 	}
-	if err := t.checkVolumeTarget(&v, v.Copy.NodeID); err != nil {
+	if err := cmp.Or(t.checkVolumeTarget(&v, v.Copy.NodeID),
+		t.next.checkNoUnlistedCopy(v.Key(), v.Copy.NodeID)); err != nil {
 		return nil, fail(err)
 	}
 	v.NodeID = ""
@@ -428,6 +429,9 @@ func (c TendVolume) apply(t *tx) (any, error) {
 		v.Path = c.Path
 		v.Capacity = c.Capacity
 		v.Copy, v.Problem = nil, ""
+		if nodeID == "" && t.next.hasSurvivor(c.Name) { // a user has chosen between the copies
+			t.stopUsersElsewhere(&v)
+		}
 	default:
 		v.Copy = new(*v.Copy)
 		v.Copy.Copied, v.Copy.Total = c.Copied, c.Total

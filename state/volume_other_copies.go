@@ -39,13 +39,15 @@ func (v *Volume) tracks(nodeID, dirPath string) bool {
 	return incoming || d == VolumeDir{v.NodeID, v.Dir} || slices.Contains(v.Old, d)
 }
 
-// setOtherCopy replaces the copy on a node, or removes it if c has no path.
-func (v *Volume) setOtherCopy(c DirectoryCopy) {
-	onNode := func(old DirectoryCopy) bool { return old.NodeID == c.NodeID }
-	v.OtherCopies = slices.DeleteFunc(slices.Clone(v.OtherCopies), onNode)
+func (v *Volume) setOtherCopy(c DirectoryCopy) { v.OtherCopies = withCopy(v.OtherCopies, c) }
+
+// withCopy replaces the copy on a node, or removes it if c has no path.
+func withCopy(copies []DirectoryCopy, c DirectoryCopy) []DirectoryCopy {
+	copies = slices.DeleteFunc(slices.Clone(copies), func(old DirectoryCopy) bool { return old.NodeID == c.NodeID })
 	if c.Path != "" {
-		v.OtherCopies = append(v.OtherCopies, c)
+		copies = append(copies, c)
 	}
+	return copies
 }
 
 // declineOtherCopies records that a user has chosen a volume's directory, and none of its OtherCopies.
@@ -117,8 +119,8 @@ func (c NoteDirectoryCopy) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// AdoptDirectory chooses the data of a directory volume after a restore: the one of Volume.OtherCopies on a node, or
-// else its directory on that node. It deletes no data.
+// AdoptDirectory chooses the data of a directory volume after a restore: the one of Volume.OtherCopies or
+// VolumeOwner.Unlisted on a node, or else its directory on that node. It deletes no data.
 type AdoptDirectory struct {
 	RequestID string
 	Key       string
@@ -132,7 +134,14 @@ func (c AdoptDirectory) info() commandInfo {
 }
 
 func (c AdoptDirectory) apply(t *tx) (any, error) {
-	fail, v := volumeError("adopt", c.Key), t.next.Volume(c.Key)
+	fail := volumeError("adopt", c.Key)
+	if len(t.next.UnlistedCopies(c.Key)) > 0 {
+		if err := t.adoptUnlisted(c.Key, c.NodeID); err != nil {
+			return nil, fail(err)
+		}
+	}
+
+	v := t.next.Volume(c.Key)
 	if v == nil || v.Deleted || v.Type() != VolumeTypeCreated {
 		return nil, fail(ErrNotFound)
 	}
@@ -145,8 +154,10 @@ func (c AdoptDirectory) apply(t *tx) (any, error) {
 		}
 		t.clearDataLoss(c.Key)
 	case c.NodeID != v.NodeID || v.Missing || t.next.nodeGone(c.NodeID):
-		return nil, fail(fmt.Errorf("node %s has no copy of it; see `drover health`: %w",
-			t.next.nodeName(truncate(c.NodeID, maxNameBytes)), ErrConflict))
+		return nil, fail(errNoCopy(t.next, c.NodeID))
+	case t.next.AwaitsNode(c.NodeID): // the restore on standby is still needed if it never does
+		return nil, fail(fmt.Errorf("node %s has not returned; start it first: %w", t.next.nodeName(c.NodeID),
+			ErrConflict))
 	}
 
 	t.declineOtherCopies(c.Key)
@@ -155,6 +166,11 @@ func (c AdoptDirectory) apply(t *tx) (any, error) {
 	})
 	t.changes.dirty = true
 	return Done{Index: t.index}, nil
+}
+
+func errNoCopy(s *Snapshot, nodeID string) error {
+	return fmt.Errorf("node %s has no copy of it; see `drover health`: %w", s.nodeName(truncate(nodeID, maxNameBytes)),
+		ErrConflict)
 }
 
 // switchDirectory makes a directory that a node already has the volume's data. With keep, the former directory becomes

@@ -34,6 +34,9 @@ type VolumeOwner struct {
 	ImageDeclined bool   `json:",omitempty"`
 	// NoBackup is Volume.NoBackup for a named volume; from level 5 on.
 	NoBackup bool `json:",omitempty"`
+	// Unlisted are the directories that nodes have of a directory volume that a restored state lacks, for example
+	// because it was still a named volume. From level 5 on.
+	Unlisted []DirectoryCopy `json:",omitempty"`
 }
 
 func volumeOwnerTable() tableSpec[VolumeOwner] {

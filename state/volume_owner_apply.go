@@ -272,6 +272,7 @@ func (t *tx) recordNamedVolumes(n *Node, keys []string) {
 		}
 		o.Nodes = sortedSet(append(slices.Clone(o.Nodes), n.ID))
 		t.putOwner(&o)
+		t.noteSurvivor(key, n.ID)
 	}
 }
 

@@ -70,13 +70,17 @@ func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *stat
 	return nil
 }
 
-// findOtherCopies updates Volume.OtherCopies in a cluster that has been restored. A node may return at any time.
+// findOtherCopies updates Volume.OtherCopies and VolumeOwner.Unlisted in a cluster that has been restored. A node may
+// return at any time.
 func (t *term) findOtherCopies(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	directories := slices.DeleteFunc(slices.Collect(snap.Volumes()), func(v *state.Volume) bool {
 		return v.Deleted || v.Type() != state.VolumeTypeCreated
 	})
-	if snap.Generation() == 0 || len(directories) == 0 {
+	unlisted := slices.DeleteFunc(slices.Collect(snap.VolumeOwners()), func(o *state.VolumeOwner) bool {
+		return snap.Volume(o.Key) != nil
+	})
+	if snap.Generation() == 0 || len(directories)+len(unlisted) == 0 {
 		return nil
 	}
 
@@ -84,13 +88,14 @@ func (t *term) findOtherCopies(ctx context.Context) error {
 	g.SetLimit(maxVolumeOps)
 	for n := range snap.PresentNodes() {
 		if checksDirs(snap, n) && !snap.AwaitsNode(n.ID) {
-			g.Go(func() error { return t.findOtherCopiesOn(ctx, n, directories) })
+			g.Go(func() error { return t.findOtherCopiesOn(ctx, n, directories, unlisted) })
 		}
 	}
 	return g.Wait()
 }
 
-func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*state.Volume) error {
+func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*state.Volume,
+	unlisted []*state.VolumeOwner) error {
 	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
 	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, &api.VolumeOrder{Check: true})
@@ -107,6 +112,18 @@ func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*
 		note.Term, note.Time = t.number, t.clock.Now()
 		if _, _, err := t.s.commit(ctx, note); err != nil {
 			return fmt.Errorf("store a copy of volume %s: %w", v.Key(), err)
+		}
+	}
+
+	for _, o := range unlisted {
+		note, changed := o.NoteUnlisted(n.ID, found.Paths[o.Key])
+		if !changed {
+			continue
+		}
+
+		note.Term, note.Time = t.number, t.clock.Now()
+		if _, _, err := t.s.commit(ctx, note); err != nil {
+			return fmt.Errorf("store a copy of volume %s: %w", o.Key, err)
 		}
 	}
 	return nil

@@ -46,7 +46,8 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 
 	key := snap.VolumeKey(c.opts.namespace, c.id(), true)
 	v, onlyNode := snap.Volume(key), req.NodeID != "" && req.ID == "" && req.As == ""
-	if v != nil && v.Type() == state.VolumeTypeCreated && !v.Deleted && onlyNode {
+	directory := v != nil && v.Type() == state.VolumeTypeCreated && !v.Deleted
+	if onlyNode && (directory || len(snap.UnlistedCopies(key)) > 0) {
 		return c.commit(state.AdoptDirectory{RequestID: c.requestID, Key: key, NodeID: req.NodeID, Time: c.s.b.Now()})
 	}
 

@@ -33,6 +33,13 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 			inspector{Planner: p, out: out, v: v}.inspectRestore(r)
 		}
 	}
+
+	for o := range p.snap.VolumeOwners() {
+		if len(o.Unlisted) > 0 && visible(o.Namespaces()[0]) {
+			v := &state.Volume{Name: o.Name, Namespace: o.Namespaces()[0]}
+			inspector{Planner: p, out: out, v: v}.inspectUnlisted(o.Key)
+		}
+	}
 }
 
 func (i inspector) inspectRestore(r *state.VolumeRestore) {
@@ -41,7 +48,7 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 
 	switch v := i.snap.Volume(r.Key); {
 	case r.Ended != 0:
-		i.inspectReturnedOrigin(r)
+		i.inspectSurvivors(r)
 		reported := v != nil && v.Pool != nil
 		if !r.Complete && !reported && i.snap.VolumeOwner(r.Key).DataLost {
 			problem.What, problem.Why = "volume was not restored", sentence.From(r.Problem)+" No job may use it."
@@ -55,7 +62,7 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 			problem.What = "volume may have been moved after the backup"
 			problem.Suggestions = []state.Suggested{i.suggestCopy("If no newer copy has survived, use", v.NodeID)}
 		}
-	case r.Standby && !i.snap.RestoreNeedsNode(r):
+	case r.Standby && !i.snap.RestoreNeedsNode(r) && (r.Origin == "" || r.Problem == ""):
 		return
 	case r.Problem != "":
 		problem.What, problem.Why = "volume cannot be restored", sentence.From(r.Problem)+" The restore is retried."
@@ -67,14 +74,39 @@ func (i inspector) inspectRestore(r *state.VolumeRestore) {
 	i.out.Problems = append(i.out.Problems, problem)
 }
 
-// inspectReturnedOrigin reports a removed node that has joined again with the data of a restored named volume.
-func (i inspector) inspectReturnedOrigin(r *state.VolumeRestore) {
-	nodes, n := i.snap.VolumeOwner(r.Key).Nodes, i.snap.Node(r.Origin)
-	both := r.Origin != r.NodeID && slices.Contains(nodes, r.Origin) && slices.Contains(nodes, r.NodeID)
-	if r.Complete && both && n != nil && !n.Removed() {
-		i.warn("a node has returned with data of a restored volume", fmt.Sprintf("Node %s may have newer data than "+
-			"backup %s, which was restored on node %s. Both copies are kept, and a task uses that of its node.",
-			n.Name, r.Backup, i.nodeName(r.NodeID)))
+// inspectSurvivors reports the nodes that have joined with data of a named volume that was restored elsewhere.
+func (i inspector) inspectSurvivors(r *state.VolumeRestore) {
+	nodes := i.snap.VolumeOwner(r.Key).Nodes
+	if !r.Complete || !slices.Contains(nodes, r.NodeID) || i.snap.Volume(r.Key) != nil {
+		return
+	}
+
+	for _, id := range nodes {
+		n, survivor := i.snap.Node(id), id == r.Origin || slices.Contains(r.Survivors, id)
+		if id == r.NodeID || !survivor || n == nil || n.Removed() {
+			continue
+		}
+
+		what := "a node has returned with data of a restored volume"
+		why := fmt.Sprintf("Node %s may have newer data than backup %s, which was restored on node %s. Both copies "+
+			"are kept, and a task uses that of its node.", n.Name, r.Backup, i.nodeName(r.NodeID))
+		if len(nodes) > 2 { // each node has its own data, which one directory volume cannot replace
+			i.warn(what, why)
+			continue
+		}
+
+		i.problem(what, why+" To choose, make one copy a directory volume; its jobs restart there.",
+			i.suggest("Use the copy on node "+n.Name, "create --node "+i.nodeArg(id)),
+			i.suggest("Keep using the copy on node "+i.nodeName(r.NodeID), "create --node "+i.nodeArg(r.NodeID)))
+	}
+}
+
+// inspectUnlisted reports the directories of a volume that the cluster does not list as a directory volume.
+func (i inspector) inspectUnlisted(key string) {
+	for _, c := range i.snap.UnlistedCopies(key) {
+		i.problem("a node has a directory volume that the restored cluster lacks", fmt.Sprintf("Node %s has %s, "+
+			"which may be the newest data and is not backed up. If you do not need it, delete that directory.",
+			i.nodeName(c.NodeID), c.Path), i.suggestCopy("Use", c.NodeID))
 	}
 }
 
@@ -117,7 +149,7 @@ func (i inspector) suggestCopy(verb, nodeID string) state.Suggested {
 func (i inspector) suggestDeclining() []state.Suggested {
 	n := i.snap.Node(i.v.NodeID)
 	if n != nil && !n.Removed() {
-		if i.v.Missing || i.v.OtherCopyOn(n.ID).Path != "" {
+		if i.v.Missing || i.snap.AwaitsNode(n.ID) || i.v.OtherCopyOn(n.ID).Path != "" {
 			return nil
 		}
 		return []state.Suggested{i.suggestCopy("Keep using", n.ID)}

@@ -54,9 +54,10 @@ func newTestCluster(t *testing.T, id string) *testCluster {
 	c.Service = New(Config{
 		Store: state.NewStore(), Term: 1, Commit: c.commit, Dir: t.TempDir(),
 		Log: hclog.NewNullLogger(), Conditions: new(condition.Set), Failed: func(string) {},
-		Now:   func() int64 { return 1 },
-		Clock: func() time.Time { return noon.Add(time.Duration(c.elapsed.Load())) },
-		Peer:  func(string) *api.Client { return client },
+		Orphans: func(*state.Snapshot) []api.OrphanedImage { return nil },
+		Now:     func() int64 { return 1 },
+		Clock:   func() time.Time { return noon.Add(time.Duration(c.elapsed.Load())) },
+		Peer:    func(string) *api.Client { return client },
 		Seal: func(_ context.Context, name string, secret []byte) (state.SealedKey, error) {
 			key := c.snap().NewestDataKey()
 			sealed, err := trust.Seal(key.Key, name, secret)

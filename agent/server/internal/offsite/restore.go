@@ -126,11 +126,18 @@ func (s *Service) runRestoreTask(ctx context.Context, task restoreTask) {
 func (s *Service) placeRestores(ctx context.Context) {
 	snap, searching := s.cfg.Store.Snapshot(), map[state.RestoreRef]bool{}
 	for _, r := range snap.VolumeRestores() {
-		if snap.StandbyDirectory(r) == nil || !snap.RestoreNeedsNode(r) {
+		if !r.Standby || !snap.RestoreNeedsNode(r) {
 			continue
 		}
 
-		found, err := s.adoptMovedDirectory(ctx, snap, r)
+		var found bool
+		var err error
+		if snap.StandbyDirectory(r) != nil {
+			found, err = s.adoptMovedDirectory(ctx, snap, r)
+		}
+		if !found && err == nil {
+			err = s.checkNotConverted(ctx, snap, r)
+		}
 		s.reportRestore(ctx, r.Ref(), err, false)
 		if found {
 			return
@@ -205,6 +212,12 @@ func (s *Service) advanceRestore(ctx context.Context, task restoreTask) (attempt
 
 	if snap.StandbyDirectory(r) != nil {
 		return false, s.locateDirectory(ctx, snap, r)
+	}
+	returnedEmpty := r.Standby && r.Origin != "" && !slices.Contains(snap.VolumeOwner(r.Key).Nodes, r.Origin)
+	if returnedEmpty {
+		if err := s.checkNotConverted(ctx, snap, r); err != nil {
+			return false, err
+		}
 	}
 	adopted := r.PoolID != "" && r.PoolID != task.target.PoolID // see Snapshot.AdoptsImage
 	if r.Standby || adopted {

@@ -1,8 +1,10 @@
 package offsite
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,6 +37,8 @@ func TestDoubtfulDirectoryIsNeitherMovedNorConverted(t *testing.T) {
 	c.addVolume("db", nil)
 	c.join("n2")
 	c.restoreState("n3", false)
+	c.fails(c.commit(t.Context(), state.AdoptDirectory{Key: "db", NodeID: "n1"}), "has not returned")
+	c.join("n1")
 	move := state.MoveVolume{Name: "db", To: state.VolumeDir{NodeID: "n2", Dir: "x"}}
 	sent := state.NoteVolumeDir{Term: 1, Key: "db", Dir: "db", Sent: true}
 
@@ -48,4 +52,52 @@ func TestDoubtfulDirectoryIsNeitherMovedNorConverted(t *testing.T) {
 	c.fails(c.commit(t.Context(), state.ConvertVolume{Name: "db", ID: "id", CapacityMB: 100}), "newer data")
 
 	c.apply(state.AdoptDirectory{Key: "db", NodeID: "n1"}, move)
+}
+
+func TestConvertedNamedVolumeWinsOverTheBackup(t *testing.T) {
+	for _, originReturns := range []bool{false, true} {
+		c := newTestCluster(t, "prod")
+		c.join("n2", "db")
+		c.restoreState("n3", !originReturns, state.BackupVolume{Key: "db", NodeID: "n2", Snapshot: "s"})
+		c.cfg.Peer = newMovedCluster(t, map[string]string{"n4": "moved"}).cfg.Peer
+		c.join("n4")
+		if originReturns {
+			c.join("n2")
+		}
+
+		c.advanceRestores()
+		if all := c.snap().VolumeRestores(); len(all) != 1 || !all[0].Standby {
+			t.Fatalf("the restores are %+v, want one on standby", all)
+		}
+		c.fails(errors.New(c.snap().VolumeRestores()[0].Problem), "node n4 has it as a directory volume")
+
+		c.apply(state.NoteUnlistedCopy{Term: 1, Key: "db", NodeID: "n4", Path: "/data/moved"})
+		c.fails(c.commit(t.Context(), state.AdoptDirectory{Key: "db", NodeID: "n1"}), "has no copy")
+		c.apply(state.AdoptDirectory{Key: "db", NodeID: "n4"})
+		if v := c.snap().Volume("db"); v.NodeID != "n4" || v.Dir != "moved" || c.snap().AwaitsData("db") {
+			t.Errorf("got %+v, want the directory on n4", v)
+		}
+	}
+}
+
+func TestConvertedDirectoryHoldsBackTheRestore(t *testing.T) {
+	c := newMovedCluster(t, nil)
+	c.cfg.Orphans = func(*state.Snapshot) []api.OrphanedImage {
+		return []api.OrphanedImage{{Namespace: "default", Name: "db", NodeName: "n4"}}
+	}
+	c.join("n4")
+	c.apply(state.RemoveLostNodes{})
+
+	c.advanceRestores()
+	c.fails(errors.New(c.snap().VolumeRestores()[0].Problem), "node n4 has it as a pool volume")
+}
+
+func TestNewVolumeDoesNotHideAnUnlistedDirectory(t *testing.T) {
+	c := newTestCluster(t, "prod")
+	c.join("n2", "db")
+	c.join("n4")
+	c.apply(state.NoteUnlistedCopy{Term: 1, Key: "db", NodeID: "n4", Path: "/data/moved"})
+
+	empty := &state.Volume{Name: "db", Copy: &state.VolumeCopy{NodeID: "n4", Dir: "new"}}
+	c.fails(c.commit(t.Context(), state.CreateVolume{Volume: empty}), "has earlier data")
 }

@@ -27,6 +27,7 @@ type Config struct {
 	Log     hclog.Logger
 
 	Conditions *condition.Set
+	Orphans    func(*state.Snapshot) []api.OrphanedImage // lists the pool images that belong to no volume
 }
 
 // Service performs the leader's work at the backup location. It is safe for concurrent use.
