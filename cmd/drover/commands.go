@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 	"github.com/drover-io/drover/cmd/drover/internal/operator"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/upgrade"
 	"github.com/drover-io/drover/cmd/drover/internal/volume"
 )
 
@@ -46,6 +47,7 @@ func commands(a *cli.App) []*cobra.Command {
 		resource.NewNamespaceCommand(a),
 		resource.NewQuotaCommand(a),
 		access.NewACLCommand(a),
+		upgrade.NewCommand(a),
 		operator.NewAlertCommand(a),
 		operator.NewOperatorCommand(a),
 		operator.NewSystemCommand(a),

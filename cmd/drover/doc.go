@@ -20,6 +20,8 @@
 //   - cluster: events, health, status, top, why
 //   - manifest: apply, convert, explain, fmt, stack
 //   - migrate: migrate, config convert
+//   - release: reading and verifying the files of a release
+//   - upgrade: upgrade
 //
 // To add a command, write its constructor in a file named after it, such as internal/job/scale.go, and add it to its
 // parent, such as job.NewCommand. Top-level commands are listed in commands.go. Shell completion, the manual pages and

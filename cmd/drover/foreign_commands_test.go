@@ -34,7 +34,6 @@ func TestForeignCommands(t *testing.T) {
 		"members":                         "did you mean `drover server members`?",
 		"get pods":                        "did you mean `drover status`?",
 		"operator backup":                 "`drover operator snapshot save <file>`",
-		"upgrade":                         "servers first",
 		"logout":                          "`drover context delete <name>`",
 		"statsu":                          "did you mean `drover status`?",
 		"nothing at all":                  "See `drover --help`",

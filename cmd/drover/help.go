@@ -70,7 +70,7 @@ func commonCommands(root *cobra.Command) string {
 	return section(root, "Set up a cluster:", "up", "join", "invite", "login") +
 		section(root, "Deploy applications:", "deploy", "job", "var", "volume") +
 		section(root, "Inspect and debug:", "status", "why", "logs", "exec") +
-		section(root, "Operate the cluster:", "health", "doctor", "node", "ui")
+		section(root, "Operate the cluster:", "health", "doctor", "node", "upgrade", "ui")
 }
 
 // allCommands returns the text of `help all`.

@@ -45,8 +45,6 @@ func ForeignCommands() map[string]string {
 		"build":  "`docker save <image> | drover image import -` distributes an image to all nodes",
 
 		"operator backup": backup, "volume backup": backup,
-		"drover upgrade": "install the new binary and restart the agent on one machine at a time, servers first; " +
-			"`drover server members` shows their versions",
 		"logout": "`drover context delete <name>` removes a saved login, `drover acl token delete <name>` revokes " +
 			"its token",
 
