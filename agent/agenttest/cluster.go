@@ -78,6 +78,7 @@ type Node struct {
 	Pool     string       // configured node pool; "" for the default
 
 	MachineID string // if set, the agent checks that its data directory belongs to this machine
+	Version   string // the version that the agent reports; default "test"
 
 	c       *Cluster
 	index   int
@@ -241,7 +242,7 @@ func (n *Node) TryStart() error {
 		membership = f(n.index)
 	}
 	a, err := agent.Open(ctx, n.config(), agent.Options{
-		Version: "test", Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
+		Version: cmp.Or(n.Version, "test"), Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
 		Drivers: drivers, Writable: n.writable, ProbeDisk: n.probeDisk, Proxy: n.startIngress(), CSIHost: n.CSI,
 		MachineID: n.MachineID, Installer: n.installer,
 		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },

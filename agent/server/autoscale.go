@@ -146,5 +146,6 @@ func (s *Server) overview(
 		out.Warnings = append(out.Warnings, t.pools.LossWarnings(snap, visible)...)
 	}
 	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible)...)
+	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)
 	return out
 }

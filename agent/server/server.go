@@ -115,6 +115,7 @@ type Server struct {
 
 	conditions *condition.Set
 	voterPoll  atomic.Pointer[voterPoll] // the latest; never nil
+	mixedFor   atomic.Int64              // nanoseconds for which the agents have run different versions
 
 	duplicates sync.Map // a duplicate by node ID
 
@@ -208,6 +209,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.adoptCluster(ctx) })
 	g.Go(func() error { return s.compareStateHashes(ctx) })
 	g.Go(func() error { return s.watchRaft(ctx) })
+	g.Go(func() error { return s.watchVersions(ctx) })
 	g.Go(func() error { return s.pollVoters(ctx) })
 	g.Go(func() error { return s.backups.Run(ctx) })
 	g.Go(func() error { return s.watchFiles(ctx) })

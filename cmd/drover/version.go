@@ -1,14 +1,22 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"runtime"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/domain/versionmix"
 )
+
+// clusterVersionsTimeout limits how long `version` waits for the cluster.
+const clusterVersionsTimeout = 2 * time.Second
 
 // versionView is the output of `version`.
 type versionView struct {
@@ -17,25 +25,69 @@ type versionView struct {
 	OS      string
 	Arch    string
 	Commit  string `json:",omitempty"` // set only if Version does not include the commit
+
+	Cluster []versionmix.Group `json:",omitempty"` // set only if a cluster has responded
 }
 
 func newVersionCommand(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Version"}
+	var clientOnly bool
 	cmd := &cobra.Command{
-		Use:         "version",
-		Short:       "Print the version",
-		Example:     "  drover version\n  drover version --json",
-		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Use:   "version",
+		Short: "Print the version",
+		Long: `Print the version of this command. If a cluster responds within two seconds, also
+list the versions of its agents. The cluster is selected as for other commands.`,
+		Example:     "  drover version\n  drover version --client --json",
+		Annotations: map[string]string{cli.AnnotationOffline: "true"}, // it must work with an invalid context
 		Args:        cli.RangeArgs(0, 0),
-		RunE: func(*cobra.Command, []string) error {
-			name, commit := cli.BuildVersion()
-			v := versionView{name, runtime.Version(), runtime.GOOS, runtime.GOARCH, commit}
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			v := versionView{Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
+			v.Version, v.Commit = cli.BuildVersion()
+			if !clientOnly {
+				v.Cluster = clusterVersions(cmd.Context(), a)
+			}
+
 			return s.Print(a.Out, v, func(w io.Writer) error {
-				_, err := fmt.Fprintln(w, cli.VersionLine())
+				text := cli.VersionLine() + "\n"
+				for _, g := range v.Cluster {
+					text += cli.OneLine(fmt.Sprintf("Cluster: %s on %s", g.Version, humanize.Names(g.Agents))) + "\n"
+				}
+				_, err := io.WriteString(w, text)
 				return err
 			})
 		},
 	}
 	s.AddFlags(cmd)
+	cmd.Flags().BoolVar(&clientOnly, "client", false, "do not contact a cluster")
 	return cmd
+}
+
+// clusterVersions returns the versions of the cluster's agents, or nil after any error. It prints no warnings.
+func clusterVersions(ctx context.Context, a *cli.App) []versionmix.Group {
+	ctx, cancel := context.WithTimeout(ctx, clusterVersionsTimeout)
+	defer cancel()
+
+	quiet := *a
+	quiet.Err, quiet.AgentTimeout = io.Discard, clusterVersionsTimeout/4
+
+	var err error
+	if quiet.Context, err = quiet.ActiveContext(); err != nil {
+		return nil
+	}
+	c, err := quiet.Client()
+	if err != nil {
+		return nil
+	}
+	resp, err := c.AgentMembers(ctx)
+	if err != nil {
+		return nil
+	}
+
+	agents := map[string]versionmix.Agent{}
+	for _, m := range resp.Members {
+		if m.Status != api.MemberLeft {
+			agents[m.ID] = versionmix.Agent{Name: m.Name, Version: m.Version}
+		}
+	}
+	return versionmix.Groups(agents)
 }

@@ -1,0 +1,44 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/drover-io/drover/internal/domain/versionmix"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+)
+
+// versionCheckInterval is how often a server compares the versions of the agents.
+const versionCheckInterval = time.Minute
+
+// watchVersions maintains mixedFor until ctx is canceled. Every server does, so an election does not reset it.
+func (s *Server) watchVersions(ctx context.Context) error {
+	for pause.For(ctx, versionCheckInterval) == nil {
+		if s.versionMix(s.store.Snapshot()) == nil {
+			s.mixedFor.Store(0)
+		} else {
+			s.mixedFor.Add(int64(versionCheckInterval))
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *Server) versionMix(snap *state.Snapshot) []versionmix.Group {
+	servers := map[string]versionmix.Agent{}
+	for _, m := range s.members.AliveServers() {
+		servers[m.ID] = versionmix.Agent{Name: m.Name, Version: m.Version}
+	}
+	return versionmix.Find(snap, servers)
+}
+
+// versionWarnings returns a warning if the agents have run different versions for a long time.
+func (s *Server) versionWarnings(snap *state.Snapshot) []state.Problem {
+	if time.Duration(s.mixedFor.Load()) < versionmix.Grace {
+		return nil
+	}
+	if mix := s.versionMix(snap); mix != nil {
+		return []state.Problem{versionmix.Warning(mix)}
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package versionmix
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// Grace is how long agents may run different versions without a warning, as they do during an upgrade by hand.
+const Grace = time.Hour
+
+// maxListed limits the versions in a warning, and the agents that it names for each.
+const maxListed = 3
+
+// Agent is a server or a worker.
+type Agent struct{ Name, Version string }
+
+// Group lists the agents that run one version.
+type Group struct {
+	Version string
+	Agents  []string // names, sorted
+}
+
+// Groups returns the groups of agents, which are keyed by ID. The largest group is first. Agents of unknown version
+// are left out.
+func Groups(agents map[string]Agent) []Group {
+	names := map[string][]string{}
+	for a := range maps.Values(agents) {
+		if a.Version != "" {
+			names[a.Version] = append(names[a.Version], a.Name)
+		}
+	}
+
+	var groups []Group
+	for version, agents := range names {
+		slices.Sort(agents)
+		groups = append(groups, Group{Version: version, Agents: agents})
+	}
+	slices.SortFunc(groups, func(a, b Group) int {
+		return cmp.Or(cmp.Compare(len(b.Agents), len(a.Agents)), cmp.Compare(a.Version, b.Version))
+	})
+	return groups
+}
+
+// Find returns the groups of the ready nodes and of the live servers, which are keyed by ID. It returns nil if they
+// all run one version, or if an upgrade is in progress.
+func Find(snap *state.Snapshot, servers map[string]Agent) []Group {
+	if u := snap.Upgrade(); u != nil && u.Active() {
+		return nil
+	}
+
+	agents := map[string]Agent{}
+	for n := range snap.Nodes() {
+		if n.Status == state.NodeStatusReady {
+			agents[n.ID] = Agent{Name: n.Name, Version: n.Attributes["drover.version"]}
+		}
+	}
+	maps.Copy(agents, servers)
+
+	if groups := Groups(agents); len(groups) > 1 {
+		return groups
+	}
+	return nil
+}
+
+// Warning describes a mix that Find has returned.
+func Warning(mix []Group) state.Problem {
+	var parts []string
+	for _, g := range mix {
+		parts = append(parts, fmt.Sprintf("%.64s on %s", g.Version, list(g.Agents, ", ")))
+	}
+
+	return state.Problem{
+		Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "cluster", Name: "Agents"},
+		What: fmt.Sprintf("%d different versions are running", len(mix)),
+		Why:  "Older agents may lack features and fixes. Versions: " + list(parts, "; ") + ".",
+		Suggestions: []state.Suggested{
+			{Text: "List the agents and their versions", Command: "drover server members --all"},
+			{Text: "See how to upgrade them", Command: "drover upgrade --help"},
+		},
+	}
+}
+
+func list(items []string, separator string) string {
+	if len(items) <= maxListed {
+		return strings.Join(items, separator)
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListed], separator), len(items)-maxListed)
+}
