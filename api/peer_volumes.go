@@ -45,8 +45,16 @@ type VolumeWork struct {
 	// Sent means that a move has read the directory and no task has used it since, so another node may have newer data.
 	Sent   bool   `json:",omitempty"`
 	SentIn uint64 `json:",omitempty"` // the restore generation of that move
-	// Paths has the directories by volume key, for a Check without Name.
-	Paths map[string]string `json:",omitempty"`
+	// Paths has the directories by volume key, for a Check without Name. The pointer keeps VolumeWork comparable.
+	Paths *map[string]string `json:",omitempty"`
+}
+
+// PathOf returns the directory of a volume in Paths, or "".
+func (w *VolumeWork) PathOf(key string) string {
+	if w.Paths == nil {
+		return ""
+	}
+	return (*w.Paths)[key]
 }
 
 // DataTransferRequest asks whether a node may read a volume or an ephemeral disk that the sender has.

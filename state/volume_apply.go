@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state/internal/poolvolume"
@@ -157,7 +158,7 @@ func (c CreateVolume) createOnNode(t *tx) (any, error) {
 	if err := t.scopeVolume(&v); err != nil {
 		return nil, fail(err)
 	}
-	if err := cmp.Or(t.checkVolumeTarget(&v, v.Copy.NodeID),
+	if err := errs.First(t.checkVolumeTarget(&v, v.Copy.NodeID),
 		t.next.checkNoUnlistedCopy(v.Key(), v.Copy.NodeID)); err != nil {
 		return nil, fail(err)
 	}
@@ -301,7 +302,7 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 	case v.Copy != nil && v.Copy.NodeID == c.To.NodeID:
 		return Done{Index: t.index}, nil
 	}
-	if err := cmp.Or(t.checkVolumeTarget(v, c.To.NodeID), t.next.checkNoNewerCopy(v)); err != nil {
+	if err := errs.First(t.checkVolumeTarget(v, c.To.NodeID), t.next.checkNoNewerCopy(v)); err != nil {
 		return nil, fail(err)
 	}
 	if err := t.checkVolumeNode(v.NodeID); err != nil {

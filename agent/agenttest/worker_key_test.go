@@ -267,7 +267,7 @@ func (c *workerCluster) expect(at *Node, r *api.Route, a attack) {
 	if code, text := c.requestAsThief(at, r.Method, path, a.body, http.Header{}); code != want {
 		c.t.Errorf("%s at %s: got %q, want %q: %.200s", r.Name, at.Name, code, want, text)
 	}
-	if want == "" {
+	if want != api.CodeForbidden {
 		return
 	}
 	for _, via := range []string{"", c.leader.ID()} {

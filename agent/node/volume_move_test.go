@@ -62,7 +62,7 @@ func TestSentDirectoryWaitsForTheLeaderAfterARestore(t *testing.T) {
 		}
 	}
 
-	if all, err := v.check(&api.VolumeOrder{Check: true}); err != nil || all.Paths["shop/db"] == "" {
+	if all, err := v.check(&api.VolumeOrder{Check: true}); err != nil || all.PathOf("shop/db") == "" {
 		t.Errorf("the listing is %+v; error %v", all, err)
 	}
 }

@@ -158,7 +158,7 @@ func (v *volumeManager) useDir(key string) error {
 // check carries out an order with Check.
 func (v *volumeManager) check(order *api.VolumeOrder) (*api.VolumeWork, error) {
 	if order.Name == "" {
-		return &api.VolumeWork{Done: true, Paths: v.store.Paths()}, nil
+		return &api.VolumeWork{Done: true, Paths: new(v.store.Paths())}, nil
 	}
 
 	// A mark of the order's generation may be from a move that is newer than the order.

@@ -104,7 +104,7 @@ func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*
 	}
 
 	for _, v := range volumes {
-		note, changed := v.NoteCopy(n.ID, found.Paths[v.Key()])
+		note, changed := v.NoteCopy(n.ID, found.PathOf(v.Key()))
 		if !changed {
 			continue
 		}
@@ -116,7 +116,7 @@ func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*
 	}
 
 	for _, o := range unlisted {
-		note, changed := o.NoteUnlisted(n.ID, found.Paths[o.Key])
+		note, changed := o.NoteUnlisted(n.ID, found.PathOf(o.Key))
 		if !changed {
 			continue
 		}
