@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -134,7 +135,9 @@ func (c *upgradeCluster) start() {
 	if err := via.UploadUpgradeFile(c.t.Context(), file, strings.NewReader("new")); err != nil {
 		c.t.Fatal(err)
 	}
-	c.succeed(via.StartUpgrade(c.t.Context(), &api.UpgradeRequest{Files: []state.UpgradeFile{file}}, api.WriteOptions{}))
+
+	req := &api.UpgradeRequest{Files: []state.UpgradeFile{file}}
+	c.succeed(via.StartUpgrade(c.t.Context(), req, api.WriteOptions{}))
 }
 
 // runUntil restarts agents until the upgrade satisfies a condition, and returns it.
@@ -201,6 +204,9 @@ func (c *upgradeCluster) runSingletons() *holderLog {
 func TestUpgradeKeepsSingletonsRunning(t *testing.T) {
 	for _, servers := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
+			if servers > 1 {
+				tier.Slow(t, "restarts every agent twice")
+			}
 			withUpgrades(t, Options{Servers: servers, Clients: 2}, func(t *testing.T, c *upgradeCluster) {
 				holders, leader := c.runSingletons(), c.Leader()
 
@@ -237,6 +243,7 @@ func TestUpgradeKeepsSingletonsRunning(t *testing.T) {
 }
 
 func TestLeasesReturnToNormalAfterAnUpgrade(t *testing.T) {
+	tier.Slow(t, "runs a cluster for several minutes of virtual time")
 	withUpgrades(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *upgradeCluster) {
 		holders, worker := c.runSingletons(), c.Nodes[3]
 		c.start()
@@ -247,7 +254,9 @@ func TestLeasesReturnToNormalAfterAnUpgrade(t *testing.T) {
 		time.Sleep(state.LeaseFenceAfter + 2*time.Second)
 		allocs, _ := c.Allocs(c.Leader(), "db")
 		fenced := slices.ContainsFunc(allocs, func(a api.AllocListItem) bool { return a.ClientStatus == "lost" })
-		stopped := slices.ContainsFunc(holders.all(), func(h holder) bool { return h.node == worker && !h.ended.IsZero() })
+		stopped := slices.ContainsFunc(holders.all(), func(h holder) bool {
+			return h.node == worker && !h.ended.IsZero()
+		})
 		if !fenced || !stopped {
 			t.Errorf("fenced: %v, stopped: %v; want both", fenced, stopped)
 		}
@@ -255,10 +264,13 @@ func TestLeasesReturnToNormalAfterAnUpgrade(t *testing.T) {
 }
 
 func TestAnExtendedLeaseDelaysFencing(t *testing.T) {
+	tier.Slow(t, "runs a cluster for several minutes of virtual time")
 	withUpgrades(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *upgradeCluster) {
 		worker, holders := c.Nodes[3], watchHolders(t, c.Cluster) // which fails the test if two runs overlap
 		job := singletonJob(1, "1")
-		job.Affinities = []state.Affinity{{LTarget: "${node.unique.name}", Operand: "=", RTarget: worker.Name, Weight: 100}}
+		job.Affinities = []state.Affinity{
+			{LTarget: "${node.unique.name}", Operand: "=", RTarget: worker.Name, Weight: 100},
+		}
 		c.succeed(nil, c.Run(c.Leader(), job))
 		c.WaitRunning(c.Leader(), "db", 1, time.Minute)
 		worker.Machine.SetClockRate(0.86)
@@ -283,6 +295,7 @@ func TestAnExtendedLeaseDelaysFencing(t *testing.T) {
 }
 
 func TestUpgradeSurvivesTheLeaderAndIncludesAWorkerThatReturns(t *testing.T) {
+	tier.Slow(t, "runs a cluster for several minutes of virtual time")
 	withUpgrades(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *upgradeCluster) {
 		leader, absent := c.Leader(), c.Nodes[4]
 		absent.Die()
@@ -317,7 +330,8 @@ func TestUpgradeStopsAtTheFirstFailure(t *testing.T) {
 		c.runUntil(hasStatus(state.UpgradeFailed))
 
 		time.Sleep(time.Minute)
-		if c.superviseAgents(); len(c.restarts) != 1 {
+		c.superviseAgents()
+		if len(c.restarts) != 1 {
 			t.Errorf("%d agents restarted, want 1", len(c.restarts))
 		}
 		overview, err := c.Leader().API.Overview(t.Context())

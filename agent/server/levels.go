@@ -38,14 +38,20 @@ func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool)
 	return level, len(servers) > 0
 }
 
+// heldLevel limits a level to the one that the agents from before an upgrade support. u may be nil.
+func heldLevel(u *state.Upgrade, level int) int {
+	if u == nil || u.Ended() {
+		return level
+	}
+	return min(level, u.Level)
+}
+
 // raiseLevel raises the feature level once every server in the Raft configuration supports it, unless an upgrade can
 // still be rolled back.
 func (t *term) raiseLevel(ctx context.Context) error {
 	t.levels.set(t.s.cfg.NodeID, state.MaxLevel)
 	level, known := t.levels.common(t.s.raft.Peers())
-	if u := t.s.store.Snapshot().Upgrade(); u != nil && !u.Ended() {
-		level = min(level, u.Level)
-	}
+	level = heldLevel(t.s.store.Snapshot().Upgrade(), level)
 	if !known || level <= t.s.store.Snapshot().Level() {
 		return nil
 	}

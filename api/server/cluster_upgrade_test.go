@@ -49,6 +49,7 @@ func (fixtureSets) Upgrades() map[string]fixture {
 	files := []state.UpgradeFile{newBinaryFile()}
 	request := func(*matrix) any { return api.UpgradeRequest{Files: files} }
 	digest := func(*matrix) string { return files[0].Digest }
+	content := func(*matrix) any { return []byte(newBinary) }
 	complete := func(m *matrix) {
 		if m.h.agents["s1"].store.Snapshot().Upgrade() != nil {
 			return
@@ -65,7 +66,7 @@ func (fixtureSets) Upgrades() map[string]fixture {
 		"upgrade.rollback": {prepare: complete},
 		"upgrade.plan":     {body: request},
 		"upgrade.start":    {body: request},
-		"upgrade.upload":   {id: digest, unknown: api.CodeInvalid, body: func(*matrix) any { return []byte(newBinary) }},
+		"upgrade.upload":   {id: digest, unknown: api.CodeInvalid, body: content},
 
 		"node-protocol.upgrade":      {as: "s1", body: func(*matrix) any { return upgrade.Order{NodeID: "n1"} }},
 		"node-protocol.upgrade.file": {as: "n1", id: digest, unknown: api.CodeInvalid},
@@ -90,7 +91,8 @@ func TestUpgradeRequests(t *testing.T) {
 			"two of a kind":   {Files: []state.UpgradeFile{file, file}},
 			"a short timeout": {Files: []state.UpgradeFile{file}, ReadyTimeout: time.Second},
 		} {
-			if _, err := c.StartUpgrade(ctx, &req, api.WriteOptions{}); !errors.Is(err, &api.Error{Code: api.CodeInvalid}) {
+			_, err := c.StartUpgrade(ctx, &req, api.WriteOptions{})
+			if !errors.Is(err, &api.Error{Code: api.CodeInvalid}) {
 				t.Errorf("%s: got %v, want an invalid request", name, err)
 			}
 		}

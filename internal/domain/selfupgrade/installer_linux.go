@@ -199,8 +199,8 @@ func (in *Installer) Sync(ctx context.Context, order upgrade.Order) (*upgrade.Re
 
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	isNewest := cmp.Or(cmp.Compare(order.Generation, in.order.Generation), cmp.Compare(order.Index, in.order.Index)) >= 0
-	if order.ID != "" && isNewest {
+	age := cmp.Or(cmp.Compare(in.order.Generation, order.Generation), cmp.Compare(in.order.Index, order.Index))
+	if order.ID != "" && age <= 0 {
 		in.order = order
 		select {
 		case in.wake <- struct{}{}:

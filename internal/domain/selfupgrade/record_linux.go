@@ -70,6 +70,11 @@ func (d directory) path(name string) string { return filepath.Join(string(d), na
 
 func (d directory) previousPackage(format string) string { return d.path(previousFile + "." + format) }
 
+// targetPrevious makes the binary and the package from before the upgrade the target.
+func (d directory) targetPrevious(r *record) {
+	r.Target, r.TargetFile, r.TargetPackage = r.Previous, d.path(previousFile), d.previousPackage(r.Format)
+}
+
 // read returns the record, which is the zero value if there is none.
 func (d directory) read() (r record, err error) {
 	data, err := os.ReadFile(d.path(recordFile))

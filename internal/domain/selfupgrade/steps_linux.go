@@ -98,7 +98,8 @@ func (in *runner) fail(ctx context.Context, order upgrade.Order, err error) {
 		if r.Origin != order.Origin {
 			*r = record{StalePackage: r.StalePackage, Path: r.Path, Format: r.Format}
 		}
-		r.ID, r.Origin, r.Phase, r.Reason = order.ID, order.Origin, failed, err.Error()
+		r.ID, r.Origin = order.ID, order.Origin
+		r.Phase, r.Reason = failed, err.Error()
 		return nil
 	}
 	in.logError("record the failure of the upgrade", in.change(mark))
@@ -126,7 +127,7 @@ func (in *runner) verify(ctx context.Context, order upgrade.Order, old record) e
 	}
 
 	if order.Rollback {
-		r.Target, r.TargetFile, r.TargetPackage = r.Previous, in.dir.path(previousFile), in.dir.previousPackage(r.Format)
+		in.dir.targetPrevious(&r)
 	} else if err := in.fetch(ctx, order, self, &r); err != nil {
 		return err
 	}
@@ -296,7 +297,8 @@ func installTarget(ctx context.Context, r record) error {
 
 // beginStart records that this process is about to execute the target.
 func (in *runner) beginStart(r *record) error {
-	r.Phase, r.NotReady, r.Crashes, r.Failing = starting, "", 0, nil
+	r.Phase, r.Crashes = starting, 0
+	r.NotReady, r.Failing = "", nil
 	for _, c := range in.agent.Failing() {
 		r.Failing = append(r.Failing, c.Code)
 	}
@@ -336,7 +338,7 @@ func (in *runner) awaitReady(r record) error {
 
 // reinstallPackage makes the package database agree with a restored binary.
 func (in *runner) reinstallPackage(ctx context.Context, r record) {
-	r.Target, r.TargetFile, r.TargetPackage = r.Previous, in.dir.path(previousFile), in.dir.previousPackage(r.Format)
+	in.dir.targetPrevious(&r)
 	err := installTarget(ctx, r)
 	if err == nil {
 		err = in.change(func(r *record) error {

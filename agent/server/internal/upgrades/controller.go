@@ -134,15 +134,11 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 		}
 		order := base
 		order.EndLeaseExtension = !n.ExtendLeases
-		switch {
-		case isNext:
+		if isNext {
 			order.Step, order.Servers = upgrade.StepVerify, downloadSources(ordered, m)
-		case n.Status == state.UpgradeNodeRestarting && mayRestart(u.Status):
-			if leasesExtended || c.cfg.Now() > n.Since+int64(leaseWait) {
-				order.Step = upgrade.StepRestart
-			}
-		case n.Status == state.UpgradeNodeDone && u.Ended() && !(m.Server && filesNeeded):
-			order.Step = upgrade.StepClean
+		} else {
+			leasesReady := leasesExtended || c.cfg.Now() > n.Since+int64(leaseWait)
+			order.Step = laterStep(u, n, leasesReady, m.Server && filesNeeded)
 		}
 
 		hasWork := order.Step != "" && !n.Unreachable
@@ -151,6 +147,17 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 		}
 	}
 	return orders
+}
+
+// laterStep returns the step of a node that has been verified, or "".
+func laterStep(u *state.Upgrade, n state.UpgradeNode, leasesReady, keepFiles bool) upgrade.Step {
+	switch {
+	case n.Status == state.UpgradeNodeRestarting && mayRestart(u.Status) && leasesReady:
+		return upgrade.StepRestart
+	case n.Status == state.UpgradeNodeDone && u.Ended() && !keepFiles:
+		return upgrade.StepClean
+	}
+	return ""
 }
 
 func (c *Controller) isDue(u *state.Upgrade, m *Machine) bool {

@@ -53,7 +53,8 @@ func decide(u *state.Upgrade, generation uint64, machines map[string]*Machine, s
 	d.advance(generation)
 	d.extendLeases()
 
-	update := state.UpdateUpgrade{After: u.ModifyIndex, Status: d.Status, Reason: d.Reason, Version: d.Version, Time: now}
+	update := state.UpdateUpgrade{After: u.ModifyIndex, Time: now}
+	update.Status, update.Reason, update.Version = d.Status, d.Reason, d.Version
 	for _, old := range u.Nodes {
 		if *d.nodes[old.ID] == old {
 			delete(d.nodes, old.ID)
@@ -120,7 +121,20 @@ func (d *decision) observe(n *state.UpgradeNode, o observation) {
 
 func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
 	current := r.ID == d.ID
-	replacedWhileAway := n.Unreachable && !d.Active() && !current && n.From != "" && r.Version != n.From
+	switch reason := d.manualReason(n, r); {
+	case r.Status == state.UpgradeNodeRestarting: // perhaps for an earlier attempt
+	case d.Ended() && n.Status == state.UpgradeNodeDone:
+		n.Cleaned = r.ID == ""
+	case reason != "" && d.needsNoChange(r):
+		d.set(n, state.UpgradeNodeDone, "")
+	case reason != "":
+		d.set(n, state.UpgradeNodeManual, reason)
+	case current:
+		d.applyProgress(n, r)
+	case n.Status != state.UpgradeNodeDone:
+		d.set(n, state.UpgradeNodePending, "")
+	}
+
 	n.Unreachable, n.Version = false, fmt.Sprintf("%.100s", r.Version)
 	if !n.ExtendLeases && !r.LeasesExtended {
 		n.LeasesUntil = 0
@@ -128,24 +142,29 @@ func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
 	if current && !d.Rollback && n.Server {
 		d.Version = cmp.Or(d.Version, fmt.Sprintf("%.100s", r.NewVersion))
 	}
+}
 
-	isUpgraded := !d.Rollback && r.Runs(d.Files)
-	byHand := n.Status == state.UpgradeNodeManual || r.Refusal != "" && !current
+// manualReason returns why the upgrade leaves a node to an operator, or "". That does not change until the upgrade is
+// repeated, so that a version which the operator installs is not replaced.
+func (d *decision) manualReason(n *state.UpgradeNode, r *upgrade.Report) string {
+	returnsLate := n.Unreachable && !d.Active() && !d.Rollback
 	switch {
-	case r.Status == state.UpgradeNodeRestarting: // perhaps for an earlier attempt
-	case d.Ended() && n.Status == state.UpgradeNodeDone:
-		n.Cleaned = r.ID == ""
-	case byHand && (isUpgraded || d.Rollback && r.ID == ""):
-		d.set(n, state.UpgradeNodeDone, "")
-	case byHand:
-		d.set(n, state.UpgradeNodeManual, cmp.Or(r.Refusal, n.Reason))
-	case replacedWhileAway && !isUpgraded && !d.Rollback:
-		d.set(n, state.UpgradeNodeManual, "its binary was replaced while it was unreachable")
-	case current:
-		d.applyProgress(n, r)
-	case n.Status != state.UpgradeNodeDone:
-		d.set(n, state.UpgradeNodePending, "")
+	case n.Status == state.UpgradeNodeManual:
+		return cmp.Or(r.Refusal, n.Reason)
+	case r.ID == d.ID:
+		return ""
+	case returnsLate && n.From != "" && r.Version != n.From:
+		return "its binary was replaced while it was unreachable"
 	}
+	return r.Refusal
+}
+
+// needsNoChange reports whether an agent runs the wanted binary without having carried out an order.
+func (d *decision) needsNoChange(r *upgrade.Report) bool {
+	if d.Rollback {
+		return r.ID == ""
+	}
+	return r.Runs(d.Files)
 }
 
 func (d *decision) applyProgress(n *state.UpgradeNode, r *upgrade.Report) {

@@ -120,7 +120,9 @@ func neededFiles(files []state.UpgradeFile, machines []*Machine, seen map[string
 }
 
 func planNode(files []state.UpgradeFile, m *Machine, o observation) api.UpgradePlanNode {
-	n := api.UpgradePlanNode{ID: m.ID, Name: m.Name, Server: m.Server, Leader: m.Leader, Version: m.Version, Arch: m.Arch}
+	n := api.UpgradePlanNode{ID: m.ID, Name: m.Name, Server: m.Server, Leader: m.Leader}
+	n.Version, n.Arch = m.Version, m.Arch
+
 	r := o.report
 	switch {
 	case o.tooOld:
