@@ -137,7 +137,8 @@ func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) er
 	ctx, cancel := context.WithCancel(context.Background())
 	a, err := agent.Open(ctx, cfg, agent.Options{
 		Version: "test", Drivers: drivers, Membership: membership, ConfineTemplates: true, CSIHost: storage,
-		Exit: func(code int) { h.t.Errorf("the agent tried to exit with code %d", code) },
+		Installer: fakeInstaller{},
+		Exit:      func(code int) { h.t.Errorf("the agent tried to exit with code %d", code) },
 	})
 	if err != nil {
 		cancel()

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/testing/alertsink"
@@ -30,11 +31,13 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output with the c
 //
 //	$ drover …       runs a command; its output follows, and its exit code unless that is 0
 //	= job N status   waits until N allocations of a job have a client status
+//	= upgrade status waits until the latest upgrade has a status
 //	# …              is a comment
 //
 // In a command line, @name expands to the ID of the node, token or newest allocation with that name, $TMP to a
-// temporary directory, $NOMAD to the URL of a fakeNomad, and $WEBHOOK to that of a receiver of alerts. The cluster is
-// secure unless the first line ends in "Open cluster." If it ends in "Runs restic.", sizes and widths are ignored.
+// temporary directory, $BINARY to a fakeBinary, $NOMAD to the URL of a fakeNomad, and $WEBHOOK to that of a receiver of
+// alerts. The cluster is secure unless the first line ends in "Open cluster." If it ends in "Runs restic.", sizes and
+// widths are ignored. If it ends in "Accepts upgrades.", the agent does.
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -54,7 +57,12 @@ func TestStories(t *testing.T) {
 				need.Program(t, "restic")
 			}
 
-			got := start(t).ready().runStory(string(text))
+			var edit []func(*config.Config)
+			if strings.HasSuffix(heading, "Accepts upgrades.") {
+				edit = append(edit, func(c *config.Config) { c.Dev, c.RemoteUpgrade = false, "allow" })
+			}
+
+			got := start(t, edit...).ready().runStory(string(text))
 			if runsRestic {
 				got = story.NormalizePortable(got)
 			}
@@ -86,10 +94,15 @@ func (h *storyCluster) runStory(text string) string {
 	return story.Run(text, h)
 }
 
-// Wait handles a story's "= job N status" line.
+// Wait handles a story's "= job N status" or "= upgrade status" line.
 func (h *storyCluster) Wait(line string) {
 	h.t.Helper()
 	f := strings.Fields(line)
+	if len(f) == 2 && f[0] == "upgrade" {
+		h.waitUpgrade(f[1])
+		return
+	}
+
 	if len(f) != 3 {
 		h.t.Fatalf("= %s: want = job N status", line)
 	}
@@ -122,6 +135,9 @@ var wordPattern = regexp.MustCompile(`'[^']*'|\S+`)
 func (h *storyCluster) words(line string) (args []string, in string) {
 	for _, w := range wordPattern.FindAllString(strings.TrimPrefix(line, "drover"), -1) {
 		w = strings.ReplaceAll(strings.Trim(w, "'"), "$TMP", h.tmp)
+		if w == "$BINARY" {
+			w = h.fakeBinary()
+		}
 		if w == "$NOMAD" {
 			w = newFakeNomad(h.t).URL
 		}
