@@ -313,6 +313,12 @@ func TestUpgradeSurvivesTheLeaderAndIncludesAWorkerThatReturns(t *testing.T) {
 		c.wantBinary("new", c.Nodes[:4]...)
 		c.succeed(c.Leader().API.FinalizeUpgrade(t.Context(), api.WriteOptions{}))
 
+		// A watchdog must not restore a binary that is too old for the feature level.
+		time.Sleep(2 * time.Second)
+		if r, _ := c.installers[leader].Sync(t.Context(), upgrade.Order{}); r.ID != "" {
+			t.Error("a server keeps its previous binary while a worker is absent")
+		}
+
 		absent.Restart()
 		c.runUntil(func(u *state.Upgrade) bool {
 			return !slices.ContainsFunc(u.Nodes, func(n state.UpgradeNode) bool { return !n.Cleaned })

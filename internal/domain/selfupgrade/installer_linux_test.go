@@ -223,6 +223,9 @@ func TestUpgradeAndRollbackKeepTheProcess(t *testing.T) {
 	m := newMachine(t)
 	m.awaitStatus(state.UpgradeNodeDone, m.upgradeTo(good, time.Minute))
 
+	m.order.ID, m.order.Origin = "repeated", "repeated" // which must not make the node forget its previous binary
+	m.verifyAndRestart()
+
 	m.order.ID, m.order.Rollback = "rollback", true
 	m.verifyAndRestart()
 	m.awaitStatus(state.UpgradeNodeDone, m.old)

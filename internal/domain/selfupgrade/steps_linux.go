@@ -76,7 +76,7 @@ func (in *runner) step(ctx context.Context) error {
 		in.reinstallPackage(ctx, r)
 	case order.Step == upgrade.StepVerify && order.ID != r.ID:
 		in.fail(ctx, order, in.verify(ctx, order, r))
-	case order.Step == upgrade.StepClean && r.ID != "" && !r.StalePackage:
+	case order.Step == upgrade.StepClean && !r.StalePackage:
 		in.logError("delete the files of the upgrade", in.clean(order))
 	case r.Watched && time.Since(in.started) > r.ReadyTimeout+watchPeriod:
 		in.logError("stop the watchdog of the upgrade", in.change(func(r *record) error {
@@ -122,7 +122,8 @@ func (in *runner) verify(ctx context.Context, order upgrade.Order, old record) e
 
 	r := record{ID: order.ID, Origin: order.Origin, Phase: verified, ReadyTimeout: order.ReadyTimeout}
 	r.Path, r.Format = in.path, self.Format
-	if old.Origin == order.Origin {
+	repeated := !order.Rollback && old.Target == self.Digest && self.Runs(order.Files)
+	if old.Origin == order.Origin || repeated {
 		r.Previous = old.Previous
 	}
 

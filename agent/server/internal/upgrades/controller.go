@@ -55,6 +55,7 @@ type Controller struct {
 type contact struct {
 	at, failingSince time.Time
 	leasesExtended   bool
+	hasRecord        bool // it has not cleaned up after an upgrade
 }
 
 // New returns a controller.
@@ -114,9 +115,7 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 		Files: u.Files, Level: snap.Level(), ReadyTimeout: u.ReadyTimeout, Rollback: u.Rollback,
 	}
 	leasesExtended := c.leasesExtended(snap, ordered)
-	filesNeeded := !u.Rollback && slices.ContainsFunc(u.Nodes, func(n state.UpgradeNode) bool {
-		return n.Status == state.UpgradeNodePending
-	})
+	keepFiles := filesNeeded(u)
 
 	orders := map[*Machine]upgrade.Order{}
 	quota := map[state.UpgradeNodeStatus]int{
@@ -132,17 +131,18 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 		if isNext {
 			quota[n.Status]--
 		}
+
 		order := base
 		order.EndLeaseExtension = !n.ExtendLeases
+		order.Step = laterStep(u, n, leasesExtended || c.cfg.Now() > n.Since+int64(leaseWait))
 		if isNext {
 			order.Step, order.Servers = upgrade.StepVerify, downloadSources(ordered, m)
-		} else {
-			leasesReady := leasesExtended || c.cfg.Now() > n.Since+int64(leaseWait)
-			order.Step = laterStep(u, n, leasesReady, m.Server && filesNeeded)
+		}
+		if order.Step == upgrade.StepClean && m.Server && keepFiles {
+			order.Files = nil
 		}
 
-		hasWork := order.Step != "" && !n.Unreachable
-		if hasWork || n.LeasesUntil != 0 || c.isDue(u, m) {
+		if c.isDue(u, n, order) {
 			orders[m] = order
 		}
 	}
@@ -150,22 +150,33 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 }
 
 // laterStep returns the step of a node that has been verified, or "".
-func laterStep(u *state.Upgrade, n state.UpgradeNode, leasesReady, keepFiles bool) upgrade.Step {
+func laterStep(u *state.Upgrade, n state.UpgradeNode, leasesReady bool) upgrade.Step {
 	switch {
 	case n.Status == state.UpgradeNodeRestarting && mayRestart(u.Status) && leasesReady:
 		return upgrade.StepRestart
-	case n.Status == state.UpgradeNodeDone && u.Ended() && !keepFiles:
+	case n.Status == state.UpgradeNodeDone && u.Ended():
 		return upgrade.StepClean
 	}
 	return ""
 }
 
-func (c *Controller) isDue(u *state.Upgrade, m *Machine) bool {
+// filesNeeded reports whether a node has yet to download its files from the servers.
+func filesNeeded(u *state.Upgrade) bool {
+	isPending := func(n state.UpgradeNode) bool { return n.Status == state.UpgradeNodePending }
+	return !u.Rollback && slices.ContainsFunc(u.Nodes, isPending)
+}
+
+// isDue reports whether an order gives a node work, or the node should be polled.
+func (c *Controller) isDue(u *state.Upgrade, n state.UpgradeNode, order upgrade.Order) bool {
+	last := c.contacts[n.ID]
+	onlyKeepsFiles := order.Files == nil && !last.hasRecord
+	hasWork := order.Step != "" && !n.Unreachable && !onlyKeepsFiles
+
 	interval := idleInterval
 	if u.Active() {
 		interval = activeInterval
 	}
-	return time.Since(c.contacts[m.ID].at) >= interval
+	return hasWork || n.LeasesUntil != 0 || time.Since(last.at) >= interval
 }
 
 // leasesExtended reports whether the singletons that must survive the next restart hold extended leases.
@@ -214,7 +225,10 @@ func (c *Controller) send(ctx context.Context, orders map[*Machine]upgrade.Order
 // record updates the contacts, and marks the agents that keep failing to respond as unreachable.
 func (c *Controller) record(seen map[string]observation) {
 	for id, o := range seen {
-		next := contact{at: time.Now(), leasesExtended: o.report != nil && o.report.LeasesExtended}
+		next := contact{at: time.Now()}
+		if o.report != nil {
+			next.leasesExtended, next.hasRecord = o.report.LeasesExtended, o.report.ID != ""
+		}
 		if o == (observation{}) {
 			if next.failingSince = c.contacts[id].failingSince; next.failingSince.IsZero() {
 				next.failingSince = next.at

@@ -124,7 +124,8 @@ func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
 	switch reason := d.manualReason(n, r); {
 	case r.Status == state.UpgradeNodeRestarting: // perhaps for an earlier attempt
 	case d.Ended() && n.Status == state.UpgradeNodeDone:
-		n.Cleaned = r.ID == ""
+		keepsFiles := n.Server && filesNeeded(&d.Upgrade)
+		n.Cleaned = r.ID == "" && !keepsFiles
 	case reason != "" && d.needsNoChange(r):
 		d.set(n, state.UpgradeNodeDone, "")
 	case reason != "":

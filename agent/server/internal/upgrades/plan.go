@@ -24,10 +24,15 @@ func (c *Controller) Plan(ctx context.Context, req *api.UpgradeRequest) *api.Upg
 	p := plan(req, machines, c.inspect(ctx, machines, planTimeout))
 	if u := snap.Upgrade(); u != nil && u.Active() {
 		p.Errors = []string{"another upgrade is in progress; see `drover upgrade status`"}
-	} else if u != nil && u.Status == state.UpgradeComplete && !u.Rollback {
+	} else if u != nil && u.Status == state.UpgradeComplete && !u.Rollback && !repeats(u, req) {
 		p.Warnings = append(p.Warnings, "the last upgrade is not finalized; a rollback will undo only this one")
 	}
 	return p
+}
+
+// repeats reports whether a request has a file of an upgrade.
+func repeats(u *state.Upgrade, req *api.UpgradeRequest) bool {
+	return slices.ContainsFunc(req.Files, func(f state.UpgradeFile) bool { return slices.Contains(u.Files, f) })
 }
 
 // Prepare returns the row of an upgrade if the servers allow it. Workers are checked before any node restarts.

@@ -126,6 +126,9 @@ func run(ctx context.Context, a *cli.App, c *api.Client, o options) error {
 		return err
 	} else if !needed {
 		fmt.Fprintln(a.Out, "\nNo node would change.")
+		if slices.ContainsFunc(plan.Nodes, isManual) && !o.dryRun {
+			return cli.ExitCode(exitPartial)
+		}
 		return nil
 	}
 
@@ -170,6 +173,8 @@ func makePlan(
 	req.Files = r.Files
 	return c.PlanUpgrade(ctx, &req)
 }
+
+func isManual(n api.UpgradePlanNode) bool { return n.Action == api.UpgradeManually }
 
 // isNeeded reports whether a plan changes a node, or replaces an upgrade that has failed.
 func isNeeded(ctx context.Context, c *api.Client, plan *api.UpgradePlan) (bool, error) {
