@@ -119,6 +119,8 @@ func TestCommands(t *testing.T) {
 			want: []string{"=> the upgrade cannot start:\n  - no quorum"}},
 		{name: "nothing to do", script: script{plan: planned(api.UpgradeUnchanged), read: {api.ErrNotFound}},
 			want: []string{"No node would change.\n=> <nil>"}},
+		{name: "only by hand", script: script{plan: planned(api.UpgradeManually), read: {api.ErrNotFound}},
+			want: []string{"No node would change.", "exit code 2"}},
 		{name: "repeat", script: script{plan: planned(api.UpgradeUnchanged), read: {failed, complete}},
 			want: []string{"is complete", "=> <nil>"}},
 		{name: "old server", script: script{plan: {noRoute}, "GET /v1/agent/members": members(4)},
