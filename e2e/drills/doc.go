@@ -11,6 +11,10 @@
 // after its restore, and those before the announced period at a failover. The "postgres-wal" drill injects twenty
 // faults, in an order that SEED determines, into a database with two volumes.
 //
+// The "cluster-upgrade" drill runs `drover upgrade` under load, with a different fault in each run, and
+// "cluster-upgrade-single" does so on a single server. Both build other versions from the working directory, which must
+// be the repository. Their time is that of a whole run.
+//
 // The "limits" drill sends the largest inputs of every write route of users to a server with 512 MiB of memory. Its
 // time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. INPUTS
 // selects inputs with a regular expression.

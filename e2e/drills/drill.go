@@ -30,6 +30,8 @@ type drill struct {
 	memoryMB         int           // limits the memory of a single machine; 0 means no limit
 	openCluster      bool          // use an open cluster instead of a secure one
 	released         string        // commit of the release that the agents start with; each run upgrades one
+	ownBinaries      bool          // each machine has its own copy of the binary
+	cases            int           // the number of runs of a drill whose runs all differ
 
 	prepare func(context.Context, *rig) error                       // called once, after the cluster is ready
 	run     func(context.Context, *rig, int) (time.Duration, error) // injects the fault and returns the measured time
@@ -48,7 +50,7 @@ const (
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
-		volumeUpgradeDrills(), limitDrills())
+		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills())
 }
 
 // runs returns how many times the fault is injected.
@@ -56,6 +58,8 @@ func (d drill) runs(o options) int {
 	switch {
 	case d.released != "":
 		return d.servers + d.clients
+	case d.cases > 0:
+		return d.cases
 	case d.once:
 		return 1
 	case d.maxRuns > 0:
@@ -118,7 +122,7 @@ func (d drill) open(o options) (*rig, error) {
 	}
 	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}}}
 	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
-		Open: d.openCluster, Config: d.config}
+		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries}
 	if d.released != "" {
 		opts.Prepare = func(n *testbed.Node) error {
 			n.Binary = o.released[d.released]

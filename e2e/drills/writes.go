@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
@@ -21,6 +22,8 @@ const (
 
 // writeLog records the acknowledged job registrations of all runs.
 type writeLog struct {
+	pause time.Duration // after each acknowledged write
+
 	mu   sync.Mutex
 	job  *state.Job
 	acks []ack
@@ -131,6 +134,7 @@ func (r *rig) write(ctx context.Context, run, writer int) {
 		if err == nil {
 			a.done = time.Now()
 			r.writes.add(a)
+			_ = pause.For(ctx, r.writes.pause) // the loop checks ctx
 			continue
 		}
 		select {

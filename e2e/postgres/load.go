@@ -50,8 +50,12 @@ type Commit struct {
 
 // Load writes to a database from several connections, and reconnects after errors.
 type Load struct {
+	// Pause is the time between two transactions of a connection. It must not change while the writers run.
+	Pause time.Duration
+
 	db     *Database
 	lastID atomic.Int64
+	failed atomic.Int64
 
 	mu      sync.Mutex
 	commits []Commit // ordered by Acked
@@ -61,7 +65,7 @@ type Load struct {
 // NewLoad creates the tables of a load.
 func NewLoad(ctx context.Context, db *Database) (*Load, error) {
 	_, err := db.Query(ctx, schema)
-	return &Load{db: db}, err
+	return &Load{Pause: writePause, db: db}, err
 }
 
 // Start starts the writers, which run until stop is called.
@@ -86,8 +90,8 @@ func (l *Load) Start(ctx context.Context) (stop func()) {
 
 // session writes through one connection until it fails. The outcome of its last transaction is unknown, and is not
 // recorded.
-func (l *Load) session(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+func (l *Load) session(parent context.Context) error {
+	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
 	cmd, err := l.db.command(ctx, "psql", psqlFlags()...)
 	if err != nil {
@@ -102,7 +106,7 @@ func (l *Load) session(ctx context.Context) error {
 	}
 	timeout := time.AfterFunc(commitTimeout, cancel)
 	defer timeout.Stop()
-	for lines := bufio.NewScanner(out); pause.For(ctx, writePause) == nil; timeout.Reset(commitTimeout) {
+	for lines := bufio.NewScanner(out); pause.For(ctx, l.Pause) == nil; timeout.Reset(commitTimeout) {
 		c := Commit{ID: l.lastID.Add(1), Sent: time.Now()}
 		// psql prints the row only after the server has reported the commit.
 		if _, err := fmt.Fprintf(in, transaction, c.ID); err != nil || !lines.Scan() ||
@@ -114,10 +118,16 @@ func (l *Load) session(ctx context.Context) error {
 		l.commits = append(l.commits, c)
 		l.mu.Unlock()
 	}
+	if parent.Err() == nil {
+		l.failed.Add(1)
+	}
 	cancel()
 	err = cmd.Wait()
 	return fmt.Errorf("psql: %v: %s", err, stderr.String())
 }
+
+// Failed returns the number of transactions that have failed or timed out.
+func (l *Load) Failed() int { return int(l.failed.Load()) }
 
 // Commits returns the commits so far, oldest first.
 func (l *Load) Commits() []Commit {

@@ -15,7 +15,7 @@ import (
 
 // request is a command for a machine's init, sent as one line of JSON.
 type request struct {
-	Op     string   // start, signal, status, keep
+	Op     string   // start, adopt, signal, status, keep
 	Args   []string `json:",omitempty"`
 	Env    []string `json:",omitempty"`
 	Log    string   `json:",omitempty"` // file that the output is appended to
@@ -102,6 +102,11 @@ func (s *initServer) serve(req request) reply {
 	switch req.Op {
 	case "start":
 		return s.start(req)
+	case "adopt":
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.owned[req.PID] = true
+		return reply{}
 	case "signal":
 		if err := syscall.Kill(req.PID, syscall.Signal(req.Signal)); err != nil {
 			return reply{Error: err.Error()}

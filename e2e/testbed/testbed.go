@@ -42,6 +42,8 @@ type Options struct {
 	// OwnDisks puts each data directory on a separate file system, which a test can break. It needs root and machines
 	// with their own mounts. Use Machine.Path to reach the files.
 	OwnDisks bool
+	// OwnBinaries gives each machine a copy of Drover, which `drover upgrade` may replace.
+	OwnBinaries bool
 	// ServersOnly makes the servers run no allocations.
 	ServersOnly bool
 	// Loopback runs all agents on the host's loopback interface, each with its own ports, instead of on machines. It is
@@ -162,7 +164,7 @@ func (tb *Testbed) addNode(c *cluster, server bool) error {
 		m.IP, m.local = net.IPv4(127, 0, 0, 1), newLocalMachine()
 		tb.Wire.machines = append(tb.Wire.machines, m)
 	}
-	if err := n.connect(); err != nil {
+	if err := errors.Join(n.connect(), n.installBinary()); err != nil {
 		return err
 	}
 	tb.Nodes, c.nodes = append(tb.Nodes, n), append(c.nodes, n)
