@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,7 +88,12 @@ type ImageSource interface {
 const MaxImageBytes = 64 << 30
 
 // ImageUser identifies on whose behalf a task uses its image. The zero value may use every cached image.
-type ImageUser = taskconfig.ImageUser
+type ImageUser struct {
+	// Tenant identifies the namespace; a namespace that is deleted and created again is another tenant.
+	Tenant string
+	// Inherited is set if the namespace used the image before nodes recorded who had pulled what.
+	Inherited bool
+}
 
 func (r *record) imageUser(t *state.Task) ImageUser {
 	if r.Images == nil {

@@ -31,7 +31,7 @@ type Containers struct {
 	AuthHelper      string        // docker-credential-<AuthHelper>
 	GCImages        bool
 	GCImageDelay    time.Duration // how long to keep an unused image; 0 disables removal by age
-	Registries      map[string]*taskconfig.Registry
+	Registries      map[string]*registryConfig
 }
 
 func defaultContainers() Containers {
@@ -44,13 +44,13 @@ func defaultContainers() Containers {
 const registryBlock = "drivers.containerd.registry.*"
 
 // registry returns the settings of the registry whose block is being decoded, creating them if necessary.
-func (c *Config) registry() *taskconfig.Registry {
+func (c *Config) registry() *registryConfig {
 	all := &c.Drivers.Containers.Registries
 	if *all == nil {
-		*all = map[string]*taskconfig.Registry{}
+		*all = map[string]*registryConfig{}
 	}
 	if (*all)[c.block] == nil {
-		(*all)[c.block] = &taskconfig.Registry{}
+		(*all)[c.block] = &registryConfig{}
 	}
 	return (*all)[c.block]
 }
@@ -60,7 +60,7 @@ func containerKeys() []Key {
 	containers := func(field func(c *Containers) any) func(*Config) any {
 		return func(c *Config) any { return field(&c.Drivers.Containers) }
 	}
-	registry := func(field func(r *taskconfig.Registry) any) func(*Config) any {
+	registry := func(field func(r *registryConfig) any) func(*Config) any {
 		return func(c *Config) any { return field(c.registry()) }
 	}
 	return []Key{
@@ -97,21 +97,21 @@ func containerKeys() []Key {
 		{prefix + "gc.image_delay", "", "", "how long to keep an unused image; 0 keeps it until disk space runs low",
 			containers(func(c *Containers) any { return &c.GCImageDelay })},
 		{registryBlock + ".mirrors", "", "", "mirror hosts or URLs to try before the registry",
-			registry(func(r *taskconfig.Registry) any { return &r.Mirrors })},
+			registry(func(r *registryConfig) any { return &r.Mirrors })},
 		{registryBlock + ".override_path", "", "",
 			"treat each mirror URL as the API root and do not append /v2",
-			registry(func(r *taskconfig.Registry) any { return &r.OverridePath })},
+			registry(func(r *registryConfig) any { return &r.OverridePath })},
 		{registryBlock + ".plain_http", "", "", "connect to the registry without TLS",
-			registry(func(r *taskconfig.Registry) any { return &r.PlainHTTP })},
+			registry(func(r *registryConfig) any { return &r.PlainHTTP })},
 		{registryBlock + ".username", "", "", "user name for the registry",
-			registry(func(r *taskconfig.Registry) any { return &r.Username })},
+			registry(func(r *registryConfig) any { return &r.Username })},
 		{registryBlock + ".password", "", "", "password for the registry",
-			registry(func(r *taskconfig.Registry) any { return &r.Password })},
+			registry(func(r *registryConfig) any { return &r.Password })},
 		{registryBlock + ".ca_file", "", "", "CA certificates to trust for the registry, in addition to the system's",
-			registry(func(r *taskconfig.Registry) any { return &r.CAFile })},
+			registry(func(r *registryConfig) any { return &r.CAFile })},
 		{registryBlock + ".skip_verify", "", "",
 			"do not verify the registry's certificate; an attacker on the network could then replace images",
-			registry(func(r *taskconfig.Registry) any { return &r.SkipVerify })},
+			registry(func(r *registryConfig) any { return &r.SkipVerify })},
 	}
 }
 
@@ -210,7 +210,7 @@ func (v *validator) containers() {
 	}
 }
 
-func (v *validator) registry(host string, r taskconfig.Registry) {
+func (v *validator) registry(host string, r registryConfig) {
 	keyPath := func(name string) string { return registryBlock + "." + name }
 	if !registryHost.MatchString(host) {
 		v.errs = append(v.errs,

@@ -51,3 +51,6 @@ func (c *Config) MakeDataDir() (remove func() error, err error) {
 	c.DataDir = dir
 	return func() error { return mountsafe.RemoveAll(dir) }, nil
 }
+
+// registryConfig is a node's configuration for one registry.
+type registryConfig = containerd.Registry

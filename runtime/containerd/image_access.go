@@ -97,7 +97,7 @@ func (d *Driver) taskAccess(ctx context.Context, img client.Image, o taskconfig.
 	if img == nil {
 		return afterPull
 	}
-	access := d.access(ctx, img, o.ImageUser)
+	access := d.access(ctx, img, runtime.ImageUser(o.ImageUser))
 	if access == ifUnreachable && o.PullTimeout != 0 { // a short timeout makes any registry unreachable
 		return afterPull
 	}

@@ -206,7 +206,7 @@ type pullState struct {
 
 func newPullState(ref, registry string, o taskconfig.Options, stall time.Duration) *pullState {
 	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall,
-		user: o.ImageUser, Delivery: &images.Delivery{}}
+		user: runtime.ImageUser(o.ImageUser), Delivery: &images.Delivery{}}
 }
 
 // handle records each blob before it is fetched.

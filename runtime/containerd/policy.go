@@ -81,7 +81,15 @@ type Problem = runtime.ConfigProblem
 // ${meta.size} pass if they could be valid once it is resolved. ports holds the group's port labels, and own reports
 // whether the task runs in its allocation's own network namespace, to which all of those ports are forwarded.
 func CheckConfig(config map[string]any, ports []string, own bool) (problems, warnings []Problem) {
-	return taskconfig.CheckConfig(config, ports, own)
+	rejected, warned := taskconfig.CheckConfig(config, ports, own)
+	return exportProblems(rejected), exportProblems(warned)
+}
+
+func exportProblems(found []taskconfig.ConfigProblem) (problems []runtime.ConfigProblem) {
+	for _, p := range found {
+		problems = append(problems, runtime.ConfigProblem(p))
+	}
+	return problems
 }
 
 // Sees reports whether the mounts of a config block expose a file of the task directory to the container.

@@ -34,7 +34,16 @@ type PullConfig struct {
 }
 
 // Registry is a node's configuration for one registry.
-type Registry = taskconfig.Registry
+type Registry struct {
+	Mirrors []string // tried in order before the registry; each is a host, or a URL with a scheme or a path
+	// OverridePath uses the path of each mirror URL as its API root. Otherwise /v2 is appended if it is missing.
+	OverridePath bool
+	PlainHTTP    bool
+	Username     string
+	Password     string
+	CAFile       string // CA certificates to trust in addition to the system's
+	SkipVerify   bool   // do not verify the registry's certificate
+}
 
 // registry returns the node's configuration for a registry.
 func (c PullConfig) registry(host string) Registry {

@@ -201,7 +201,7 @@ func (d *Driver) options(spec runtime.TaskSpec) (taskconfig.Options, error) {
 	for _, p := range o.CheckNetwork(spec.NetNS != "") {
 		return o, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, p)
 	}
-	o.ImageUser, o.LocalFiles = spec.ImageUser, spec.LocalFiles
+	o.ImageUser, o.LocalFiles = taskconfig.ImageUser(spec.ImageUser), spec.LocalFiles
 	return o, taskconfig.Policy(d.cfg.Policy).Check(o)
 }
 

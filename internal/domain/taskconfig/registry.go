@@ -37,18 +37,6 @@ type ImageUser struct {
 	Inherited bool
 }
 
-// Registry is a node's configuration for one registry.
-type Registry struct {
-	Mirrors []string // tried in order before the registry; each is a host, or a URL with a scheme or a path
-	// OverridePath uses the path of each mirror URL as its API root. Otherwise /v2 is appended if it is missing.
-	OverridePath bool
-	PlainHTTP    bool
-	Username     string
-	Password     string
-	CAFile       string // CA certificates to trust in addition to the system's
-	SkipVerify   bool   // do not verify the registry's certificate
-}
-
 // ParseMirror parses the address of a mirror. The scheme is "" if the address has none.
 func ParseMirror(address string) (*url.URL, error) {
 	if !strings.Contains(address, "://") {
