@@ -104,6 +104,13 @@ test-cli: deps-test build $(BIN)/hello ## run the command line in a shell agains
 	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 
+.PHONY: test-windows
+test-windows: build $(BIN)/hello ## run the Windows client under Wine against a secure cluster
+	@WITH_WINE=1 bash dist/deps.sh
+	@GOOS=windows GOARCH=amd64 $(GO) build -o $(BIN)/drover.exe ./cmd/drover
+	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
+	@bash e2e/cli/windows/run.sh $(BIN) $(CLI)
+
 PEERS ?= $(BIN)/peers
 
 peers: ## install Nomad, Traefik and Prometheus from conda-forge, for tests and benchmarks

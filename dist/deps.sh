@@ -40,6 +40,10 @@ fi
 if [ "${WITH_POSTGRES:-}" = 1 ]; then
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
 fi
+if [ "${WITH_WINE:-}" = 1 ]; then # for test-windows
+  command -v wine >/dev/null || missing+=(wine wine64)
+  command -v x86_64-w64-mingw32-ld >/dev/null || missing+=(binutils-mingw-w64-x86-64)
+fi
 if [ "${WITH_VM:-}" = 1 ]; then
   for tool in mmdebstrap:mmdebstrap qemu-system-x86_64:qemu-system-x86 qemu-system-aarch64:qemu-system-arm \
     qemu-img:qemu-utils mkfs.ext4:e2fsprogs ip:iproute2 ssh:openssh-client cpio:cpio depmod:kmod; do

@@ -1,0 +1,7 @@
+name: site
+services:
+  web:
+    image: nginx
+    volumes:
+      - ./data/www:/www
+      - /srv/logs:/logs
