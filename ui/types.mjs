@@ -76,6 +76,7 @@ const rootTypes = [
   "NamespaceView",
   "NewInvitation",
   "QuotaView",
+  "Upgrade",
 ];
 
 /** Returns the contents of src/types.ts for an OpenAPI document. */

@@ -27,6 +27,9 @@ const irregular: Record<string, string> = {
   "operator.recovery-code": "Read recovery code",
   "operator.secure": "Secure cluster",
   "system.gc": "Collect garbage",
+  "upgrade.finalize": "Finalize upgrade",
+  "upgrade.rollback": "Roll back upgrade",
+  "upgrade.upload": "Upload upgrade file",
   "volume.failover": "Fail over volume",
 };
 

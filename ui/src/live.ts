@@ -25,6 +25,7 @@ class Poller {
   private timer = 0;
   private fetching = false;
   private dirty = false;
+  private notFoundDelay = retryDelay; // doubles up to the interval while the object does not exist
 
   constructor(
     readonly path: string,
@@ -55,6 +56,7 @@ class Poller {
     try {
       const { data, meta } = await read(this.path, this.etag);
       this.etag = meta.tag;
+      this.notFoundDelay = retryDelay;
       if (data !== undefined) this.result.value = { data, nextToken: meta.nextToken, total: meta.total };
       else if (this.result.value.error) this.result.value = { ...this.result.value, error: undefined };
       recordContact(meta.lastContact, meta.knownLeader);
@@ -63,7 +65,8 @@ class Poller {
       if (error.code === unreachable) connection.value = { ...connection.value, reachable: false };
       // Drop the data of a deleted object. Other errors may be temporary, so keep the last data.
       this.result.value = error.code === "not_found" ? { error } : { ...this.result.value, error };
-      wait = retryDelay;
+      wait = error.code === "not_found" ? this.notFoundDelay : retryDelay;
+      this.notFoundDelay = Math.max(retryDelay, Math.min(2 * wait, this.interval));
     }
     this.fetching = false;
     this.schedule(this.dirty ? this.minInterval : wait);

@@ -3,7 +3,7 @@
 import { mkdirSync } from "node:fs";
 import { after, before } from "node:test";
 import { logIn, startCluster } from "./cluster.mjs";
-import { launch, screenshotDir, viewports } from "./screenshots.mjs";
+import { isBug, launch, screenshotDir, viewports } from "./screenshots.mjs";
 import { seedCluster } from "./seed.mjs";
 
 const timeout = 30_000;
@@ -29,9 +29,7 @@ export async function newPage(url = cluster.url, token = undefined) {
   context.setDefaultTimeout(timeout);
   await logIn(context, url, token);
   const page = await context.newPage();
-  // An agent responds with 5xx while it cannot reach another agent, and the page retries. Every other console error is
-  // a bug in the page.
-  page.on("console", (m) => m.type() === "error" && !/status of 50\d/.test(m.text()) && browserErrors.push(m.text()));
+  page.on("console", (m) => isBug(m) && browserErrors.push(m.text()));
   page.on("pageerror", (e) => browserErrors.push(String(e)));
   page.on(
     "request",

@@ -12,6 +12,15 @@ export const viewports = { 1440: { width: 1440, height: 960 }, 390: { width: 390
 export const launch = (args = []) =>
   chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu", ...args] });
 
+/**
+ * Reports whether a console message shows a bug in the page. An agent responds with 5xx while it cannot reach another
+ * agent, and the page retries. A cluster that has had no upgrade responds with 404.
+ */
+export function isBug(message) {
+  const expected = message.location().url.includes("/v1/upgrade?") ? /status of (50\d|404)/ : /status of 50\d/;
+  return message.type() === "error" && !expected.test(message.text());
+}
+
 /** The selector that appears when a page has loaded, for pages where ".panel" is not enough. */
 export const readySelectors = {
   nodes: ".card",
@@ -85,7 +94,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
           if (only && only !== `${theme}-${width}`) continue;
           const page = await browser.newPage({ viewport, colorScheme: theme });
           await logIn(page.context(), cluster.url);
-          page.on("console", (m) => m.type() === "error" && console.log(name, m.text()));
+          page.on("console", (m) => isBug(m) && console.log(name, m.text()));
           page.on("pageerror", (e) => console.log(name, String(e)));
           await page.goto(`${cluster.url}/ui/${path}`);
           await waitUntil("a heading", () => page.locator("h1").count(), 5000).catch((e) =>

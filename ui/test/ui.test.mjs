@@ -29,4 +29,5 @@ import "./deploy.mjs";
 import "./open.mjs";
 import "./volumes.mjs";
 import "./backups.mjs";
+import "./upgrade.mjs";
 import "./outage.mjs";

@@ -8,6 +8,7 @@ import { jobID, JobTable, useJobs } from "../components/jobtable";
 import { StatusIcon } from "../components/icons";
 import { lazy } from "../components/lazy";
 import { ProblemItem, problemKey } from "../components/problem";
+import { UpgradeNotice } from "../components/upgradenotice";
 import { eventsURL } from "../router";
 import type { JobListItem, Overview, Problem } from "../types";
 import { formatCount, pluralize, formatMiB, formatMHz } from "../format";
@@ -21,6 +22,7 @@ export function OverviewPage() {
   return (
     <>
       <Headline data={data} problems={problems} />
+      <UpgradeNotice />
       <div class="cols">
         <div class="stack">
           {data.Jobs === 0 && <Welcome />}

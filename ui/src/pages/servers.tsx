@@ -6,6 +6,7 @@ import { Ago, Panel, Summary, ErrorPanel } from "../components/common";
 import { Action } from "../components/dialog";
 import { StatusIcon, Status } from "../components/icons";
 import { ScheduledSnapshots } from "../components/snapshots";
+import { UpgradePanel } from "../components/upgrade";
 import { useCan } from "../manage/form";
 import { VolumesAtStake } from "../nodes/losses";
 import type { AgentSelf, ClusterHealth, RecoveryView, ServerHealth } from "../types";
@@ -45,6 +46,7 @@ export function ServersPage() {
         </div>
       </div>
       {!c.Leader && !hasQuorum && <QuorumRecovery />}
+      <UpgradePanel />
       <Panel title="Raft peers" note={`${pluralize(c.Voters, "voter")}, quorum ${quorum}`}>
         <table>
           <colgroup>
