@@ -8,11 +8,13 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/internal/domain/versionmix"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
 // TestLastingVersionMix checks the warning about a dedicated server and a worker that run different versions.
 func TestLastingVersionMix(t *testing.T) {
+	tier.Slow(t, "simulates an hour")
 	dedicated := func(i int, c *config.Config) { c.Client.Enabled = i > 0 }
 	inBubble(t, Options{Servers: 1, Clients: 1, Config: dedicated, Idle: true}, func(t *testing.T, c *Cluster) {
 		server, worker := c.Nodes[0], c.Nodes[1]
@@ -42,7 +44,8 @@ func TestLastingVersionMix(t *testing.T) {
 		}
 
 		worker.Version = server.Version
-		worker.Restart()
+		worker.Stop()
+		worker.Start()
 		if got := warningAfter(10 * time.Second); got != "" {
 			t.Errorf("warning after the upgrade: %s", got)
 		}
