@@ -60,7 +60,7 @@ install_released() {
 upgrade() {
   install_package current.deb m1
   install_package current.deb m2
-  want 'version of m2' "$(on m2 drover version)" "$(on m1 drover version)"
+  want 'version of m2' "$(on m2 drover --version)" "$(on m1 drover --version)"
   eventually on m1 "drover server members | grep -q m1 && ! drover server members | grep $released"
   eventually healthy
   eventually on m1 "$web"
