@@ -12,6 +12,8 @@ import (
 var notRun = map[string]string{
 	"make":                        "works on the repository; TestDocsTargets of cmd/drover checks the target",
 	"apt ":                        "needs apt and systemd; make test-vm installs and removes the package",
+	"sh install.sh":               "needs a release and apt; make test-vm runs it, and so do the tests of dist",
+	"sh release/install.sh":       "needs a release and apt; the tests of dist run it",
 	"ufw ":                        "needs ufw, which the test machines do not have",
 	"docker save":                 "needs Docker; the next line of its page imports the same kind of archive",
 	"systemctl reboot":            "needs systemd; make test-vm reboots a node",

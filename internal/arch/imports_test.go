@@ -235,7 +235,7 @@ func TestCommandsDoNotLinkTheAgent(t *testing.T) {
 func TestRepositoryRoot(t *testing.T) {
 	allowed := strings.Fields(`README.md ARCHITECTURE.md CONTRIBUTING.md LICENSE Makefile go.mod go.sum
 		cmd agent checks consensus csi gossip identity network sched runtime jobspecs state trust volumes ui api internal e2e examples
-		docs dist usage bin .git .gitignore .gitattributes .golangci.yml .editorconfig .ci`)
+		docs dist usage bin .git .gitignore .gitattributes .golangci.yml .editorconfig .ci .github`)
 	entries, err := os.ReadDir(root(t))
 	if err != nil {
 		t.Fatal(err)
