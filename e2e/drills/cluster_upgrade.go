@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,6 +48,7 @@ func clusterUpgradeDrills() []drill {
 
 	single := &clusterUpgrade{}
 	single.cases = []upgradeCase{
+		{name: "a truncated file", run: single.truncatedFile},
 		{name: "a binary that crashes", run: single.crashingBinary},
 		{name: "an upgrade", run: single.upgrade},
 		{name: "a rollback", run: single.rollBack},
@@ -72,7 +74,10 @@ func (c *clusterUpgrade) prepare(ctx context.Context, r *rig) error {
 	}
 	r.writes.pause = 250 * time.Millisecond
 
-	job := testbed.Job{Count: len(r.bed.Nodes), Env: numberedLines(), Group: checkedService}
+	r.ingressHost = "web.example.com"
+	ingress := fmt.Sprintf("ingress { hosts = [%q] }\n", r.ingressHost)
+	service := strings.Replace(checkedService, "check {", ingress+"check {", 1)
+	job := testbed.Job{Count: len(r.bed.Nodes), Env: numberedLines(), Group: service}
 	if err := r.start(ctx, job); err != nil {
 		return err
 	}

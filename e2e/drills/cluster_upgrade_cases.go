@@ -1,17 +1,21 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
@@ -66,7 +70,8 @@ func (c *clusterUpgrade) status(ctx context.Context) (u state.Upgrade, err error
 	if err != nil {
 		return u, fmt.Errorf("drover upgrade status: %w: %s", err, out)
 	}
-	return u, json.Unmarshal([]byte(out), &u)
+	err = json.Unmarshal([]byte(out), &u)
+	return u, err
 }
 
 // waitUpgraded waits until an upgrade is complete on all nodes, including those that it has skipped at first.
@@ -121,21 +126,49 @@ func (c *clusterUpgrade) failingUpgrade(ctx context.Context, binary string) (str
 	return reason, nil
 }
 
-// truncatedFile tries half of a binary. If the CLI accepts it, the nodes must reject it.
+// truncatedFile tries half of a binary. The CLI must reject it, and so must the nodes if it is sent through the API.
 func (c *clusterUpgrade) truncatedFile(ctx context.Context) error {
 	binary, err := os.ReadFile(c.next)
-	truncated := filepath.Join(c.dir, "drover-truncated")
-	if err := errors.Join(err, os.WriteFile(truncated, binary[:len(binary)/2], 0o755)); err != nil {
+	half, path := binary[:len(binary)/2], filepath.Join(c.dir, "drover-truncated")
+	if err := errors.Join(err, os.WriteFile(path, half, 0o755)); err != nil {
+		return err
+	}
+	if _, err := c.failingUpgrade(ctx, path); err != nil {
 		return err
 	}
 
-	if _, err := c.failingUpgrade(ctx, truncated); err != nil {
+	if c.startThroughAPI(ctx, half, sha256.Sum256(binary)) == nil {
+		return errors.New("the leader has accepted a file that differs from its digest")
+	}
+	if err := c.startThroughAPI(ctx, half, sha256.Sum256(half)); err != nil {
 		return err
 	}
-	if err := c.bed.CheckBinary(c.original); err != nil {
+
+	var u state.Upgrade
+	if err := eventually(ctx, func(ctx context.Context) (err error) {
+		if u, err = c.status(ctx); err == nil && u.Status != state.UpgradeFailed {
+			err = fmt.Errorf("the upgrade to a truncated binary is %s", u.Status)
+		}
+		return err
+	}); err != nil {
 		return err
 	}
-	return c.rollBack(ctx)
+	c.progress("as expected: %s", u.Reason)
+
+	return errors.Join(c.bed.CheckBinary(c.original), c.rollBack(ctx))
+}
+
+// startThroughAPI starts an upgrade without the checks of the CLI.
+func (c *clusterUpgrade) startThroughAPI(ctx context.Context, binary []byte, digest [sha256.Size]byte) error {
+	client := c.bed.Nodes[0].API
+	f := state.UpgradeFile{Arch: runtime.GOARCH, Digest: fmt.Sprintf("sha256:%x", digest), Size: int64(len(binary))}
+	if err := client.UploadUpgradeFile(ctx, f, bytes.NewReader(binary)); err != nil {
+		return err
+	}
+
+	req := &api.UpgradeRequest{Source: "drill", Files: []state.UpgradeFile{f}}
+	_, err := client.StartUpgrade(ctx, req, api.WriteOptions{})
+	return err
 }
 
 // crashingBinary upgrades to a binary that crashes on the database's node, and then rolls the other nodes back.

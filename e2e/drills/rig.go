@@ -28,6 +28,8 @@ type rig struct {
 
 	memory *testbed.MemoryLimit // nil without drill.memoryMB
 
+	ingressHost string // if set, the service is also called through each node's ingress
+
 	allocCount int      // number of allocations of the watched job
 	writes     writeLog // acknowledged writes, for the drills that write
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -67,12 +68,24 @@ func (r *rig) waitServing(ctx context.Context, want int) error {
 		for _, n := range r.bed.Nodes {
 			for range 5 * want { // enough requests to reach every allocation
 				if err == nil {
-					err = callService(ctx, n, requestTimeout)
+					err = r.call(ctx, n)
 				}
 			}
 		}
 		return err
 	})
+	return err
+}
+
+// call sends a request to the service from node n, and one through its ingress if the service has a host.
+func (r *rig) call(ctx context.Context, n *testbed.Node) error {
+	if err := callService(ctx, n, requestTimeout); err != nil || r.ingressHost == "" {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := testbed.GetVia(ctx, &http.Transport{DisableKeepAlives: true}, n.IP.String()+":80", r.ingressHost)
 	return err
 }
 
@@ -100,7 +113,7 @@ func (r *rig) withTraffic(ctx context.Context, nodes []*testbed.Node, do func(co
 	for _, n := range nodes {
 		wg.Go(func() {
 			for trafficCtx.Err() == nil {
-				err := callService(ctx, n, requestTimeout)
+				err := r.call(ctx, n)
 				mu.Lock()
 				if err == nil {
 					acked++
