@@ -136,6 +136,7 @@ func withCluster(ctx context.Context, bed testbed.Options, o options, f func(*cl
 	}
 
 	bed.Drover, bed.Driver, bed.Config = o.drover, testbed.DriverContainerd, testbed.CSIConfig
+	bed.OwnBinaries = true
 	return testbed.With(ctx, bed, o.ConvergeTimeout, func(bed *testbed.Testbed) error {
 		return f(&cluster{bed: bed, workload: o.workload, image: image})
 	})

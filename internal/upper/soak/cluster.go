@@ -119,6 +119,9 @@ type Kernel interface {
 	PodPackets() (encrypted, plaintext int, err error)
 	// Usage returns a node's resource counts by name, such as "goroutines".
 	Usage(ctx context.Context, node int) (map[string]int, error)
+	// Upgrade runs `drover upgrade` with a new binary, and then finalizes the upgrade or rolls it back. It returns an
+	// error unless every agent then runs the expected binary.
+	Upgrade(ctx context.Context, node int, rollBack bool) error
 	// BackupLocation returns a location for off-site backups that no fault affects.
 	BackupLocation() string
 	// Restore boots a powered-off machine with an empty disk, and runs `drover up --restore --lost-nodes` on it.

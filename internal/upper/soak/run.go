@@ -295,9 +295,11 @@ func (m *model) runRound(ctx context.Context, p plan) (err error) {
 		}
 	}
 	if p.replace != nil {
-		return m.replaceMachine(ctx, p.replace)
+		if err := m.replaceMachine(ctx, p.replace); err != nil {
+			return err
+		}
 	}
-	return nil
+	return m.upgradeAgents(ctx)
 }
 
 // withMonitors calls f while the monitors run, and returns the first error from f or a monitor.
