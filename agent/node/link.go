@@ -177,7 +177,7 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 		if err == nil {
 			registered, err = l.poll(ctx)
 		}
-		l.setHealth(err)
+		l.setHealth(ctx, err)
 		return err
 	}
 
@@ -220,15 +220,14 @@ func (l *Link) fatalError(ctx context.Context, err error) error {
 	return fmt.Errorf("the servers reject this agent: %w", err)
 }
 
-func (l *Link) setHealth(err error) {
+func (l *Link) setHealth(ctx context.Context, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch prev := l.healthErr; {
 	case errors.Is(err, api.ErrConflict) && (prev == nil || prev.Error() != err.Error()):
 		// Another node has this ID. It may be this node under a previous address, in which case the conflict expires.
 		l.log.Error("the servers reject this node", "error", err)
-	// cancellation means that the agent is stopping
-	case err != nil && prev == nil && !errors.Is(err, context.Canceled):
+	case err != nil && prev == nil && ctx.Err() == nil: // cancellation means that the agent is stopping
 		l.log.Warn("lost contact with the servers; allocations keep running", "error", err)
 	}
 	l.healthErr = err

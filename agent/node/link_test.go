@@ -89,11 +89,19 @@ func TestStopPollingWaitsForRegistration(t *testing.T) {
 
 // TestCancellationIsNotLostContact checks that only a server failure is logged as lost contact.
 func TestCancellationIsNotLostContact(t *testing.T) {
-	for cause, want := range map[error]bool{context.Canceled: false, errors.New("connection refused"): true} {
+	for cause, want := range map[error]bool{
+		context.Canceled: false, errors.New("the agent restarts"): false, errors.New("connection refused"): true,
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		if !want {
+			cancel(cause)
+		}
+
 		var logs strings.Builder
 		l := NewLink(anyCluster{}, nil, LinkConfig{Logger: hclog.New(&hclog.LoggerOptions{Output: &logs})})
-		l.setHealth(nil)
-		l.setHealth(fmt.Errorf("poll the servers: %w", cause))
+		l.setHealth(ctx, nil)
+		l.setHealth(ctx, fmt.Errorf("poll the servers: %w", cause))
 		if got := strings.Contains(logs.String(), "lost contact"); got != want {
 			t.Errorf("log after %v: %q", cause, &logs)
 		}
