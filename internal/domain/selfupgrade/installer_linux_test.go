@@ -31,6 +31,7 @@ const (
 	good         = "\nbehavior: good"
 	panics       = "\nbehavior: panics"
 	neverReady   = "\nbehavior: never ready"
+	hangs        = "\nbehavior: hangs once it is done"
 	rejects      = "\nbehavior: rejects the configuration"
 )
 
@@ -84,8 +85,16 @@ func runTestAgent(dir string) error {
 	if behaves(runningBinary, neverReady) {
 		notReady = errors.New("no leader")
 	}
+	willHang := behaves(runningBinary, hangs)
+	ready := func() error {
+		if willHang && in.current().Phase == done {
+			select {}
+		}
+		return notReady
+	}
+
 	err = in.Run(context.Background(), upgrade.Agent{
-		Ready: func() error { return notReady }, Failing: func() []state.Condition { return nil },
+		Ready: ready, Failing: func() []state.Condition { return nil },
 	})
 	return errors.Join(err, in.Restart())
 }
@@ -252,6 +261,13 @@ func TestSecondCrashOfAReadyAgentRestoresThePreviousBinary(t *testing.T) {
 
 	_ = syscall.Kill(m.agentPID(), syscall.SIGKILL)
 	m.wantFailure("the new agent exited")
+}
+
+func TestReadyAgentThatHangsIsReplaced(t *testing.T) {
+	tier.Slow(t, "waits for the agent to stay ready, and for the timeout")
+	m := newMachine(t)
+	m.awaitStatus(state.UpgradeNodeDone, m.upgradeTo(hangs, upgrade.MinReadyTimeout))
+	m.wantFailure("did not respond for 20s")
 }
 
 func TestNewBinaryRestoresThePreviousOneWithoutAWatchdog(t *testing.T) {

@@ -22,7 +22,7 @@ const (
 	recordFile   = "state.json"
 	previousFile = "previous"      // the binary from before the upgrade
 	crashFile    = "crash.txt"     // why the agent last exited, if it could tell
-	watchdogLock = "watchdog.lock" // locked by the running watchdog
+	watchdogLock = "watchdog.lock" // locked by the running watchdog; see also heartbeat
 )
 
 // phase is the progress of an order on this machine.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/internal/domain/upgrade"
@@ -37,6 +38,13 @@ type runner struct {
 // Run implements upgrade.Installer.
 func (in *Installer) Run(ctx context.Context, agent upgrade.Agent) error {
 	run := &runner{Installer: in, agent: agent, started: time.Now()}
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() { run.sendHeartbeats(ctx) })
+
 	for {
 		if err := run.step(ctx); err != nil {
 			return err
@@ -52,6 +60,14 @@ func (in *Installer) Run(ctx context.Context, agent upgrade.Agent) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+}
+
+// sendHeartbeats shows the watchdog that the agent does not hang, for as long as it is watched.
+func (in *runner) sendHeartbeats(ctx context.Context) {
+	for in.current().Watched && pause.For(ctx, checkInterval) == nil {
+		_ = in.agent.Ready() // blocks in a deadlock; an error may be the fault of another machine
+		_ = os.Chtimes(in.dir.path(watchdogLock), time.Time{}, time.Now())
 	}
 }
 

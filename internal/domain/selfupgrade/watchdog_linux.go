@@ -84,11 +84,12 @@ func WatchdogMain(args []string) int {
 func (d directory) watch() (path string, crashed bool) {
 	var watched process
 	var since time.Time
+	var pulse heartbeat
 	for reported := false; ; time.Sleep(watchInterval) {
 		finished := false
 		r, err := d.update(func(r *record) (err error) {
 			if r.Process != watched {
-				watched, since = r.Process, time.Now()
+				watched, since, pulse = r.Process, time.Now(), heartbeat{}
 			}
 
 			switch {
@@ -101,6 +102,10 @@ func (d directory) watch() (path string, crashed bool) {
 				_ = unix.Kill(watched.PID, unix.SIGKILL) // the next check sees whether it has exited
 				d.noteCrash(fmt.Sprintf("it was not ready within %s: %s", r.ReadyTimeout,
 					cmp.Or(r.NotReady, "it did not finish starting")))
+			case r.Phase == done && pulse.silence(d) > r.ReadyTimeout:
+				r.Crashes = maxCrashes // another attempt would cost as much time again
+				_ = unix.Kill(watched.PID, unix.SIGKILL)
+				d.noteCrash(fmt.Sprintf("it did not respond for %s", r.ReadyTimeout))
 			}
 
 			if finished { // before the lock of the record, so that the next agent starts another watchdog
@@ -120,6 +125,26 @@ func (d directory) watch() (path string, crashed bool) {
 			return r.Path, crashed
 		}
 	}
+}
+
+// heartbeat follows the modification time of watchdogLock, which a watched agent updates.
+type heartbeat struct {
+	last   time.Time
+	missed int // checks since the last update
+}
+
+// silence returns for how long the agent has not updated the time. It counts checks, so that the agent is not blamed
+// for a time in which the whole machine was paused.
+func (h *heartbeat) silence(d directory) time.Duration {
+	h.missed++
+
+	path := d.path(watchdogLock)
+	if info, err := os.Stat(path); err != nil || unix.Access(path, unix.W_OK) != nil {
+		h.missed = 0 // the agent cannot update it either
+	} else if !info.ModTime().Equal(h.last) {
+		h.last, h.missed = info.ModTime(), 0
+	}
+	return time.Duration(h.missed) * watchInterval
 }
 
 // recordCrash handles an agent that has exited without being stopped, and restores the previous binary if necessary.
