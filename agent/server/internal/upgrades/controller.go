@@ -103,7 +103,7 @@ func settled(u *state.Upgrade, n state.UpgradeNode) bool {
 	if n.LeasesUntil != 0 {
 		return false
 	}
-	final := n.Cleaned || n.Status == state.UpgradeNodeManual || n.Status == state.UpgradeNodeFailed
+	final := n.Cleaned || n.Status == state.UpgradeNodeManual
 	return n.Status == state.UpgradeNodeRemoved || u.Ended() && final
 }
 

@@ -126,7 +126,7 @@ func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
 	case d.Ended() && n.Status == state.UpgradeNodeDone:
 		keepsFiles := n.Server && filesNeeded(&d.Upgrade)
 		n.Cleaned = r.ID == "" && !keepsFiles
-	case reason != "" && d.needsNoChange(r):
+	case (reason != "" || d.failedLate(n)) && d.needsNoChange(r):
 		d.set(n, state.UpgradeNodeDone, "")
 	case reason != "":
 		d.set(n, state.UpgradeNodeManual, reason)
@@ -152,6 +152,8 @@ func (d *decision) manualReason(n *state.UpgradeNode, r *upgrade.Report) string 
 	switch {
 	case n.Status == state.UpgradeNodeManual:
 		return cmp.Or(r.Refusal, n.Reason)
+	case d.Rollback && r.ID == d.ID && r.Status == state.UpgradeNodeDone && r.Runs(d.Files):
+		return "it runs the new version, and has no previous binary"
 	case r.ID == d.ID:
 		return ""
 	case returnsLate && n.From != "" && r.Version != n.From:
@@ -160,10 +162,15 @@ func (d *decision) manualReason(n *state.UpgradeNode, r *upgrade.Report) string 
 	return r.Refusal
 }
 
+// failedLate reports whether a node has failed after the upgrade was finalized.
+func (d *decision) failedLate(n *state.UpgradeNode) bool {
+	return d.Status == state.UpgradeFinalized && n.Status == state.UpgradeNodeFailed
+}
+
 // needsNoChange reports whether an agent runs the wanted binary without having carried out an order.
 func (d *decision) needsNoChange(r *upgrade.Report) bool {
 	if d.Rollback {
-		return r.ID == ""
+		return r.ID == "" && !r.Runs(d.Files)
 	}
 	return r.Runs(d.Files)
 }

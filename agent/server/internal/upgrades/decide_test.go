@@ -1,0 +1,61 @@
+package upgrades
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/state"
+)
+
+// withWorker returns an upgrade to the binary "new" that has one node.
+func withWorker(status state.UpgradeStatus, worker state.UpgradeNodeStatus) *state.Upgrade {
+	return &state.Upgrade{ID: "u", Status: status, BatchSize: 1, Files: []state.UpgradeFile{{Digest: "new"}},
+		Nodes: []state.UpgradeNode{{ID: "w", Status: worker}}}
+}
+
+// afterReport returns the upgrade after its only node has sent a report twice.
+func afterReport(u state.Upgrade, r upgrade.Report) state.Upgrade {
+	for range 2 {
+		update, _ := decide(&u, 0, map[string]*Machine{"w": {ID: "w"}}, map[string]observation{"w": {report: &r}}, 1)
+		u.Status, u.Reason = update.Status, update.Reason
+		if len(update.Nodes) > 0 {
+			u.Nodes = update.Nodes
+		}
+	}
+	return u
+}
+
+func TestRollbackNamesNodesThatKeepTheNewBinary(t *testing.T) {
+	const done, manual = state.UpgradeNodeDone, state.UpgradeNodeManual
+	for name, c := range map[string]struct {
+		report upgrade.Report
+		want   state.UpgradeNodeStatus
+	}{
+		"rolled back":             {upgrade.Report{ID: "u", Status: done, Digest: "old"}, done},
+		"upgraded by hand":        {upgrade.Report{ID: "u", Status: done, Digest: "new"}, manual},
+		"refuses, never upgraded": {upgrade.Report{Refusal: "no", Digest: "old"}, done},
+		"refuses, upgraded":       {upgrade.Report{Refusal: "no", Digest: "new"}, manual},
+	} {
+		u := withWorker(state.UpgradePreparing, state.UpgradeNodePending)
+		u.Rollback = true
+		if got := afterReport(*u, c.report).Nodes[0].Status; got != c.want {
+			t.Errorf("%s: the node is %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestAFailureAfterFinalizationEndsWithAManualUpgrade(t *testing.T) {
+	u := withWorker(state.UpgradeFinalized, state.UpgradeNodeFailed)
+	if settled(u, u.Nodes[0]) {
+		t.Fatal("the leader would notice neither a manual upgrade of the node nor its removal")
+	}
+
+	for digest, want := range map[string]state.UpgradeNodeStatus{
+		"old": state.UpgradeNodeFailed, "new": state.UpgradeNodeDone,
+	} {
+		got := afterReport(*u, upgrade.Report{ID: "u", Status: state.UpgradeNodeFailed, Digest: digest})
+		if got.Nodes[0].Status != want || (got.Reason == "") != (want == state.UpgradeNodeDone) {
+			t.Errorf("with the %s binary, got %+v, want a node that is %s", digest, got, want)
+		}
+	}
+}
