@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/drover-io/drover/consensus"
@@ -40,7 +41,9 @@ func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool)
 
 // heldLevel limits a level to the one that the agents from before an upgrade support. u may be nil.
 func heldLevel(u *state.Upgrade, level int) int {
-	if u == nil || u.Ended() {
+	// A server that returns after the finalization restores its previous binary if the new agent fails.
+	mayRevert := func(n state.UpgradeNode) bool { return n.Server && n.Status == state.UpgradeNodeRestarting }
+	if u == nil || u.Ended() && !slices.ContainsFunc(u.Nodes, mayRevert) {
 		return level
 	}
 	return min(level, u.Level)

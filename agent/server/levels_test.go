@@ -18,6 +18,9 @@ func TestAnUpgradeHoldsTheLevel(t *testing.T) {
 		{&state.Upgrade{Level: 5, Status: state.UpgradeRunning, Rollback: true}, 5},
 		{&state.Upgrade{Level: 5, Status: state.UpgradeComplete, Rollback: true}, 6},
 		{&state.Upgrade{Level: 5, Status: state.UpgradeFinalized}, 6},
+		{&state.Upgrade{Level: 5, Status: state.UpgradeFinalized, Nodes: []state.UpgradeNode{
+			{Server: true, Status: state.UpgradeNodeRestarting},
+		}}, 5},
 	} {
 		if got := heldLevel(c.upgrade, 6); got != c.want {
 			t.Errorf("%+v: got level %d, want %d", c.upgrade, got, c.want)
