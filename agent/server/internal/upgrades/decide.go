@@ -142,6 +142,9 @@ func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
 	}
 	if current && !d.Rollback && n.Server {
 		d.Version = cmp.Or(d.Version, fmt.Sprintf("%.100s", r.NewVersion))
+		if r.Runs(d.Files) {
+			d.Version = n.Version
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ func withWorker(status state.UpgradeStatus, worker state.UpgradeNodeStatus) *sta
 func afterReport(u state.Upgrade, r upgrade.Report) state.Upgrade {
 	for range 2 {
 		update, _ := decide(&u, 0, map[string]*Machine{"w": {ID: "w"}}, map[string]observation{"w": {report: &r}}, 1)
-		u.Status, u.Reason = update.Status, update.Reason
+		u.Status, u.Reason, u.Version = update.Status, update.Reason, update.Version
 		if len(update.Nodes) > 0 {
 			u.Nodes = update.Nodes
 		}
@@ -57,5 +57,15 @@ func TestAFailureAfterFinalizationEndsWithAManualUpgrade(t *testing.T) {
 		if got.Nodes[0].Status != want || (got.Reason == "") != (want == state.UpgradeNodeDone) {
 			t.Errorf("with the %s binary, got %+v, want a node that is %s", digest, got, want)
 		}
+	}
+}
+
+func TestARepeatedUpgradeHasTheVersionOfItsServers(t *testing.T) {
+	u := withWorker(state.UpgradePreparing, state.UpgradeNodePending)
+	u.Nodes[0].Server = true
+
+	report := upgrade.Report{ID: "u", Status: state.UpgradeNodeDone, Digest: "new", Version: "0.5.1"}
+	if got := afterReport(*u, report).Version; got != report.Version {
+		t.Errorf("got the version %q, want %q", got, report.Version)
 	}
 }
