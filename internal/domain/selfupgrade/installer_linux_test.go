@@ -214,6 +214,29 @@ func TestRejectedConfigurationRestartsNothing(t *testing.T) {
 	m.wantFailure("unknown key")
 }
 
+func TestOnlyAServerThatChangesSavesASnapshot(t *testing.T) {
+	files := upgrade.FilesOf(t.TempDir())
+	target, _ := upgrade.DigestOf(os.DevNull)
+	if err := files.Put(target, strings.NewReader("")); err != nil {
+		t.Fatal(err)
+	}
+	order := upgrade.Order{Files: []state.UpgradeFile{{Digest: target}}}
+
+	for running, want := range map[string]bool{"old": true, target: false} {
+		saved := false
+		in := &runner{Installer: &Installer{files: files}}
+		in.agent = upgrade.Agent{Server: true, SaveSnapshot: func() error {
+			saved = true
+			return nil
+		}}
+
+		err := in.fetch(t.Context(), order, &upgrade.Report{Digest: running}, &record{})
+		if err != nil || saved != want {
+			t.Errorf("a server that runs %s: saved %v, %v; want %v", running, saved, err, want)
+		}
+	}
+}
+
 func TestCrashRestoresThePreviousBinary(t *testing.T) {
 	m := newMachine(t)
 	m.upgradeTo(panics, time.Minute)

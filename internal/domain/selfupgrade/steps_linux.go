@@ -165,7 +165,7 @@ func (in *runner) verify(ctx context.Context, order upgrade.Order, old record) e
 }
 
 // fetch downloads the files of an upgrade and sets the record's target. A server gets all files, so that the upgrade
-// does not depend on one machine, and saves a snapshot.
+// does not depend on one machine, and saves a snapshot unless it already runs the target.
 func (in *runner) fetch(ctx context.Context, order upgrade.Order, self *upgrade.Report, r *record) error {
 	files, err := self.Needs(order.Files)
 	switch {
@@ -194,7 +194,8 @@ func (in *runner) fetch(ctx context.Context, order upgrade.Order, self *upgrade.
 		}
 	}
 
-	if !in.agent.Server {
+	// A repeated upgrade must keep the snapshot that the previous version can read.
+	if !in.agent.Server || self.Runs(order.Files) {
 		return nil
 	}
 	if err := retry(ctx, in.agent.SaveSnapshot); err != nil {
