@@ -294,6 +294,27 @@ func TestAnExtendedLeaseDelaysFencing(t *testing.T) {
 	})
 }
 
+func TestRestoreWaitsForAnExtendedLease(t *testing.T) {
+	tier.Slow(t, "runs a cluster for several minutes of virtual time")
+	withUpgrades(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *upgradeCluster) {
+		server, worker, holders := c.Nodes[0], c.Nodes[1], watchHolders(t, c.Cluster)
+		runOn := func(n *Node) {
+			job := singletonJob(1, "1")
+			job.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "=", RTarget: n.Name}}
+			c.submit(server, job)
+		}
+		backup := c.backup(server)
+		runOn(worker)
+		holders.await(c.Cluster, 1, time.Minute)
+
+		c.start()
+		c.runUntil(func(*state.Upgrade) bool { return slices.Contains(c.restarts, worker) })
+		c.restore(server, backup)
+		runOn(server)
+		holders.await(c.Cluster, 2, 10*time.Minute) // the test fails if the two runs overlap
+	})
+}
+
 func TestUpgradeSurvivesTheLeaderAndIncludesAWorkerThatReturns(t *testing.T) {
 	tier.Slow(t, "runs a cluster for several minutes of virtual time")
 	withUpgrades(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *upgradeCluster) {

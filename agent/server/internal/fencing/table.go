@@ -1,6 +1,7 @@
 package fencing
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -24,7 +25,8 @@ type Table struct {
 	expired map[string]bool      // allocations that are being fenced
 
 	generation uint64    // the newest restore generation seen
-	restored   time.Time // when it was first seen; zero for generation 0
+	restored   time.Time // when it was first seen, or extended was last not empty; zero for generation 0
+	extended   []string  // nodes whose leases an upgrade has kept extended since that generation was first seen
 }
 
 // NewTable returns the table for a term that starts now.
@@ -33,11 +35,29 @@ func NewTable(now time.Time) *Table {
 }
 
 // observe records the restore generation of a snapshot. A new leader cannot tell how recent a restore is, so it counts
-// from now too.
+// from now too. Extended leases count from the end of their extension.
 func (t *Table) observe(snap *state.Snapshot, now time.Time) {
 	if snap.Generation() > t.generation {
-		t.generation, t.restored = snap.Generation(), now
+		t.generation, t.restored, t.extended = snap.Generation(), now, extendedNodes(snap.Upgrade())
 	}
+
+	t.extended = slices.DeleteFunc(t.extended, func(id string) bool { return snap.UpgradeNode(id).LeasesUntil == 0 })
+	if len(t.extended) > 0 && now.After(t.restored) {
+		t.restored = now
+	}
+}
+
+// extendedNodes returns the IDs of the nodes that may hold extended leases. u may be nil.
+func extendedNodes(u *state.Upgrade) (ids []string) {
+	if u == nil {
+		return nil
+	}
+	for _, n := range u.Nodes {
+		if n.LeasesUntil != 0 {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }
 
 // Renew renews the leases that a node requests, and returns the allocations whose lease it renewed. A quorum must have
