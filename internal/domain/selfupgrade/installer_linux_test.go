@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
@@ -246,8 +247,12 @@ func TestCrashRestoresThePreviousBinary(t *testing.T) {
 func TestAgentThatIsNotReadyIsReplaced(t *testing.T) {
 	tier.Slow(t, "waits for the timeout")
 	m := newMachine(t)
-	m.upgradeTo(neverReady, 5*time.Second)
-	m.wantFailure("not ready within 5s")
+	m.awaitStatus(state.UpgradeNodeRestarting, m.upgradeTo(neverReady, 8*time.Second))
+
+	for _, watchdog := range proctree.Children(m.pid) { // the agent must start another
+		_ = syscall.Kill(watchdog, syscall.SIGKILL)
+	}
+	m.wantFailure("not ready within 8s")
 }
 
 func TestUpgradeAndRollbackKeepTheProcess(t *testing.T) {

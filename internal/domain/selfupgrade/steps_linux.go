@@ -350,7 +350,11 @@ func (in *runner) awaitReady(r record) error {
 		case problem != nil:
 			r.NotReady = problem.Error()
 		}
-		return nil
+
+		if !r.Watched {
+			return nil
+		}
+		return in.dir.startWatchdog(in.cfg.Args) // in case it was killed
 	})
 }
 
