@@ -213,7 +213,7 @@ func TestDocsFiles(t *testing.T) {
 				}
 				continue
 			case slices.Contains([]string{"server", "client", "ui", "drivers", "ingress", "telemetry"}, first),
-				first == "consul_catalog",
+				first == "consul_catalog", first == "remote_upgrade",
 				first == "network" && strings.Contains(block, "\n  range "): // an agent's network block
 				file := filepath.Join(t.TempDir(), "agent.hcl")
 				if err := os.WriteFile(file, []byte(block), 0o600); err != nil {

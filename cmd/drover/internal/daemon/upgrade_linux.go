@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -84,7 +85,7 @@ func (r validationRequest) validateWith(ctx context.Context, binary string) (ver
 		return "", 0, fmt.Errorf("the binary cannot run on this machine: %w", err)
 	case err != nil:
 		return "", 0, fmt.Errorf("the binary failed to validate the node's configuration (%w): %s", err,
-			strings.Join(strings.Fields(string(out.Stderr)), " "))
+			cmp.Or(strings.Join(strings.Fields(string(out.Stderr)), " "), "it printed no error"))
 	case json.Unmarshal(out.Stdout, &result) != nil || result.Version == "":
 		return "", 0, fmt.Errorf("the binary is not Drover 0.5.0 or newer: it printed %.100q", out.Stdout)
 	}
