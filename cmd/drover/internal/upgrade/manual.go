@@ -50,7 +50,7 @@ func explainTooOld(err error, resp *api.MembersResponse) error {
 	case len(servers) > 0:
 		return fmt.Errorf("these servers are too old for `drover upgrade`:%s\n"+
 			"  Upgrade them by hand, one at a time and the leader last.\n  %s\n"+
-			"  Before the next one, wait until `drover server members` shows the new build.",
+			"  Before the next one, wait until `drover server members` shows the new build",
 			bullets(servers), manualSteps)
 	case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
 		return fmt.Errorf("the agent %s is too old for `drover upgrade`\n"+
