@@ -190,6 +190,11 @@ func (s *Server) Keys() *api.KeysView {
 // NewKeys generates the first keyring of an open cluster. All servers must be reachable and all agents recent enough,
 // because a node that gets no keys is locked out.
 func (s *Server) NewKeys() (*state.Keyring, error) {
+	// A new cluster raises its level just after its first election.
+	ctx, cancel := context.WithTimeout(context.Background(), api.LeaderWait/2)
+	defer cancel()
+	s.awaitLevel(ctx, feature.Trust)
+
 	snap := s.store.Snapshot()
 	if snap.Level() < feature.Trust {
 		return nil, api.NewError(api.CodeConflict, "upgrade all servers first",
