@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/internal/truncation"
 )
 
 // readLines reads the log of task a to its end.
@@ -270,6 +271,43 @@ func TestTouchingAnAppendedLogIsNoOverwrite(t *testing.T) {
 
 		if b := h.readLines(cursor, 1<<20); len(b.Lines) != 0 || b.Next != cursor {
 			t.Errorf("got %d lines again, and skipped %v", len(b.Lines), b.Skipped)
+		}
+	})
+}
+
+func TestTruncationOfUnseenOutputLeavesAGap(t *testing.T) {
+	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer probe.Close()
+	if truncation.Set(probe) == 0 {
+		t.Skip("the file system does not report extents")
+	}
+
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
+
+		var cursor tasklog.Offsets
+		for i, agentDown := range []bool{false, false, true} {
+			if agentDown {
+				h.kill()
+			}
+			h.write("a", runtime.Stdout, "lost\n")
+			if err := os.WriteFile(path, []byte(strings.Repeat("kept\n", i+1)), 0); err != nil {
+				t.Fatal(err)
+			}
+			if agentDown {
+				h.open()
+			}
+			h.sleep(2 * time.Second)
+
+			b := h.readLines(cursor, 1<<20)
+			if len(b.Lines) != i+1 || b.Skipped[tasklog.Stdout] != 1 {
+				t.Errorf("write %d: got %d lines and the gaps %v, want %d and 1", i, len(b.Lines), b.Skipped, i+1)
+			}
+			cursor = b.Next
 		}
 	})
 }

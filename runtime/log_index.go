@@ -63,6 +63,10 @@ func (a *alloc) taskLog(task string) *taskLog {
 	if err := errors.Join(statErr, err); err != nil {
 		a.log.Warn("cannot read a log index; earlier output gets approximate times", "task", task, "error", err)
 	}
+	if a.rebooted {
+		index.SetSentinel(tasklog.Stdout, 0)
+		index.SetSentinel(tasklog.Stderr, 0)
+	}
 	l.index = index
 	l.sampleLocked()
 
@@ -216,6 +220,8 @@ func (t *task) markRunStart() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sampleLocked()
+	l.setSentinel(tasklog.Stdout)
+	l.setSentinel(tasklog.Stderr)
 	l.index.StartRun(logindex.Run{Number: run, Start: l.index.Sizes()})
 	l.activeAt = time.Now()
 	l.saveErr = l.index.Save()

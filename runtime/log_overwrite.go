@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime/internal/logindex"
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/internal/truncation"
 )
 
 const (
@@ -42,14 +43,32 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	// The new checksums come first, so that a concurrent rewrite contradicts either them or the old ones.
 	head, tail := log.checksums(oldHead.Offset)
 	overwritten := l.index.Growth(s, file) < 0 || log.contradicts(oldHead) || log.contradicts(oldTail)
-	repeated := onlyTimeChanged && !touched && l.writtenAtOnce(s) && log.wasRepeated()
-	if overwritten || repeated {
+	truncated, known := l.index.Sentinel(s).Check(f)
+	if !known {
+		truncated = onlyTimeChanged && !touched && l.writtenAtOnce(s) && log.wasRepeated()
+	}
+
+	if overwritten || truncated {
 		l.index.Truncate(s)
+		if known {
+			l.setSentinel(s)
+		}
 		log.base = l.index.Base()[s]
 		head, tail = log.checksums(log.base)
 	}
 
 	l.index.SetChecksums(s, head, tail)
+}
+
+// setSentinel makes the next truncation of a file detectable. If that fails, detectOverwrite compares only the file's
+// times and content.
+func (l *taskLog) setSentinel(s tasklog.Stream) {
+	var sentinel truncation.Sentinel
+	if f, err := safefs.Open(l.dir, l.rel[s], unix.O_WRONLY, 0); err == nil {
+		defer f.Close()
+		sentinel = truncation.Set(f)
+	}
+	l.index.SetSentinel(s, sentinel)
 }
 
 // writtenAtOnce reports whether a file's output took so little time that a task could repeat it between two samples.

@@ -120,6 +120,7 @@ func (l *taskLog) trim(s tasklog.Stream, limit logLimit, punch func(*os.File, in
 		_, trimErr := trimFile(l.dir, l.rel[s], limit, punch)
 		if rewritten := (rewrittenError{}); errors.As(trimErr, &rewritten) {
 			l.index.Shift(s, rewritten.cut)
+			l.setSentinel(s)
 			l.saveLocked()
 		}
 		err = errors.Join(err, trimErr, l.trimIndex(s))

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/runtime/internal/truncation"
 )
 
 const (
@@ -48,6 +49,7 @@ type layout struct {
 
 	Heads, Tails [2]Checksum
 	Truncated    tasklog.Offsets // see Index.Truncated
+	Sentinels    [2]truncation.Sentinel
 }
 
 // Index holds the times of one task's output.

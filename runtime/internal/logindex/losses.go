@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/runtime/internal/truncation"
 )
 
 // maxCrashes is the number of crashes whose lost output can still be restored.
@@ -108,3 +109,13 @@ func (x *Index) Truncate(s tasklog.Stream) {
 
 // Truncated returns the offsets at which the streams continued after their last truncation, or 0.
 func (x *Index) Truncated() tasklog.Offsets { return x.layout.Truncated }
+
+// Sentinel returns the value that SetSentinel has recorded for a file.
+func (x *Index) Sentinel(s tasklog.Stream) truncation.Sentinel { return x.layout.Sentinels[s] }
+
+// SetSentinel records that a file has a sentinel block, or with 0 that it may lack one.
+func (x *Index) SetSentinel(s tasklog.Stream, sentinel truncation.Sentinel) {
+	if x.layout.Sentinels[s] != sentinel {
+		x.layout.Sentinels[s], x.layoutChanged = sentinel, true
+	}
+}
