@@ -138,6 +138,9 @@ func (s *Snapshot) Recovered(epoch string, generation uint64) *Snapshot {
 	return c
 }
 
+// RestoredAt returns the cluster time of the latest restore or recovery, or 0.
+func (s *Snapshot) RestoredAt() int64 { return s.meta.RestoredAt }
+
 // markRestored records the time of a restore, if servers at the given level support the field.
 func (s *Snapshot) markRestored(level int) {
 	if level >= 3 {

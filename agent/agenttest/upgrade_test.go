@@ -108,19 +108,28 @@ type upgradeCluster struct {
 	resumeAt   map[*Node]time.Time
 }
 
+// addInstallers gives each agent an installer from its next start on.
+func addInstallers(cluster *Cluster) *upgradeCluster {
+	c := &upgradeCluster{Cluster: cluster}
+	c.installers, c.resumeAt = map[*Node]*simulatedInstaller{}, map[*Node]time.Time{}
+
+	old := binaryFile("old").Digest
+	for _, n := range c.Nodes {
+		report := upgrade.Report{Digest: old, Arch: "amd64", DataFree: 1 << 30, InstallFree: 1 << 30}
+		c.installers[n] = &simulatedInstaller{report: report, previous: old}
+		n.installer = c.installers[n]
+	}
+	return c
+}
+
 func withUpgrades(t *testing.T, o Options, test func(t *testing.T, c *upgradeCluster)) {
 	dir := t.TempDir()
 	simtime.Test(t, func(t *testing.T) {
 		o.Idle = true
-		c := &upgradeCluster{Cluster: New(t, dir, o)}
-		c.installers, c.resumeAt = map[*Node]*simulatedInstaller{}, map[*Node]time.Time{}
+		c := addInstallers(New(t, dir, o))
 		defer c.Close()
 
-		old := binaryFile("old").Digest
 		for _, n := range c.Nodes {
-			report := upgrade.Report{Digest: old, Arch: "amd64", DataFree: 1 << 30, InstallFree: 1 << 30}
-			c.installers[n] = &simulatedInstaller{report: report, previous: old}
-			n.installer = c.installers[n]
 			n.Start()
 		}
 		c.WaitReady(30 * time.Second)
@@ -131,7 +140,7 @@ func withUpgrades(t *testing.T, o Options, test func(t *testing.T, c *upgradeClu
 
 func (c *upgradeCluster) start() {
 	c.t.Helper()
-	via, file := c.Leader().API, binaryFile("new")
+	via, file := c.Leader().Root(), binaryFile("new")
 	if err := via.UploadUpgradeFile(c.t.Context(), file, strings.NewReader("new")); err != nil {
 		c.t.Fatal(err)
 	}
@@ -298,19 +307,14 @@ func TestRestoreWaitsForAnExtendedLease(t *testing.T) {
 	tier.Slow(t, "runs a cluster for several minutes of virtual time")
 	withUpgrades(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *upgradeCluster) {
 		server, worker, holders := c.Nodes[0], c.Nodes[1], watchHolders(t, c.Cluster)
-		runOn := func(n *Node) {
-			job := singletonJob(1, "1")
-			job.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "=", RTarget: n.Name}}
-			c.submit(server, job)
-		}
 		backup := c.backup(server)
-		runOn(worker)
+		c.submit(server, singletonOn(worker))
 		holders.await(c.Cluster, 1, time.Minute)
 
 		c.start()
 		c.runUntil(func(*state.Upgrade) bool { return slices.Contains(c.restarts, worker) })
 		c.restore(server, backup)
-		runOn(server)
+		c.submit(server, singletonOn(server))
 		holders.await(c.Cluster, 2, 10*time.Minute) // the test fails if the two runs overlap
 	})
 }

@@ -144,6 +144,7 @@ func (s *Server) overview(
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)
 	if t := s.term.Load(); t != nil {
 		out.Warnings = append(out.Warnings, t.pools.LossWarnings(snap, visible)...)
+		out.Warnings = append(out.Warnings, t.upgrades.RestoreWarnings(snap)...)
 	}
 	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible)...)
 	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)

@@ -32,7 +32,7 @@ func (s *Server) RenewSingletons(ctx context.Context, req *api.SingletonRequest)
 	snap := s.store.Snapshot()
 	granted, extendOnly := t.fencing.Renew(snap, req.NodeID, req.AllocIDs, time.Now())
 	return &api.SingletonResponse{
-		Granted: granted, Generation: snap.Generation(), ExtendOnly: extendOnly,
+		Granted: granted, Generation: snap.Generation(), ExtendOnly: extendOnly || t.upgrades.DelaysSingletons(snap),
 		Extension: fencing.Extension(snap, req.NodeID, t.clock.Now()),
 	}, nil
 }

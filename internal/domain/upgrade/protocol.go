@@ -22,6 +22,8 @@ const (
 	MinReadyTime = 10 * time.Second
 	// InstallTimeout limits the work of a package manager, including the wait for its lock.
 	InstallTimeout = time.Minute
+	// MaxLeaseExtension limits how much one renewal extends a singleton's lease. A restored cluster may wait that long.
+	MaxLeaseExtension = 4 * time.Minute
 )
 
 // Order is the state that the leader wants an agent to have. Without an ID, it only requests a Report.

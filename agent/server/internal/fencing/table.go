@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,7 +90,7 @@ func Extension(snap *state.Snapshot, nodeID string, now int64) time.Duration {
 	if !n.ExtendLeases {
 		return 0
 	}
-	return time.Duration(max(n.LeasesUntil-now, 0)) * 4 / 5
+	return min(time.Duration(max(n.LeasesUntil-now, 0))*4/5, upgrade.MaxLeaseExtension)
 }
 
 // Expire returns the allocations to fence, whose leases are never renewed again, and how long to wait until the next

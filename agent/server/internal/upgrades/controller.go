@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -49,6 +50,7 @@ type Config struct {
 type Controller struct {
 	cfg      Config
 	contacts map[string]contact // by node ID
+	survey   atomic.Pointer[leaseSurvey]
 }
 
 // contact is the latest exchange with an agent.
@@ -63,6 +65,8 @@ func New(cfg Config) *Controller { return &Controller{cfg: cfg, contacts: map[st
 
 // Pass advances the upgrade by one step.
 func (c *Controller) Pass(ctx context.Context) error {
+	c.surveyLeases(ctx, c.cfg.Snapshot())
+
 	snap := c.cfg.Snapshot()
 	u := snap.Upgrade()
 	unsettled := func(n state.UpgradeNode) bool { return !settled(u, n) }

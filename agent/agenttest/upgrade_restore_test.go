@@ -1,0 +1,88 @@
+package agenttest
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/state"
+)
+
+// All servers are lost, and the cluster is restored on a new one from a snapshot that precedes any upgrade. The
+// singleton's node does not return. watchHolders fails the test if the singleton runs twice.
+func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
+	tier.Slow(t, "runs clusters for several minutes of virtual time")
+	for name, tc := range map[string]struct {
+		upgrading, survivor, declareLost bool
+		within                           time.Duration
+	}{
+		"upgrade":                      {upgrading: true, within: 6 * time.Minute},
+		"upgrade, and a node survives": {upgrading: true, survivor: true, within: 6 * time.Minute},
+		"a node survives":              {survivor: true, within: time.Minute},
+		"the nodes are declared lost":  {declareLost: true, within: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSecureBubble(t, func(t *testing.T, secure *secureCluster) {
+				secure.Add(false)
+				secure.Nodes[0].Stop()
+				c := addInstallers(secure.Cluster)
+				c.Nodes[0].Start()
+				secure.joinAll()
+				worker, other, fresh := c.Nodes[3], c.Nodes[4], c.Add(false)
+				holders := watchHolders(t, c.Cluster)
+				c.submit(worker, singletonOn(worker))
+				holders.await(c.Cluster, 1, time.Minute)
+				restore := c.saveForRestore()
+				var oldIDs []string
+				for _, n := range c.Nodes[:5] {
+					oldIDs = append(oldIDs, n.ID())
+				}
+
+				if tc.upgrading {
+					c.start()
+					c.runUntil(func(*state.Upgrade) bool { return slices.Contains(c.restarts, worker) })
+				} else {
+					worker.Die()
+				}
+				for _, n := range c.Nodes[:3] {
+					n.Die()
+				}
+				if !tc.survivor {
+					other.Die()
+				}
+
+				secure.nextMembership = restore
+				fresh.Start()
+				c.Eventually(time.Minute, func() error { return c.Run(fresh, singletonOn(fresh)) })
+				if tc.declareLost {
+					for _, id := range oldIDs {
+						c.succeed(fresh.API.DeclareNodeLost(t.Context(), id, api.WriteOptions{}))
+					}
+				}
+				holders.await(c.Cluster, 2, tc.within)
+			})
+		})
+	}
+}
+
+func singletonOn(n *Node) *state.Job {
+	job := singletonJob(1, "1")
+	job.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "=", RTarget: n.Name}}
+	return job
+}
+
+// saveForRestore saves a snapshot, and returns the membership with which a new server restores it.
+func (c *Cluster) saveForRestore() *agent.Membership {
+	file := filepath.Join(c.t.TempDir(), "backup.snap")
+	code, _, err := c.Nodes[0].Root().RecoveryCode(c.t.Context(), api.QueryOptions{})
+	if err := errors.Join(err, os.WriteFile(file, c.backup(c.Nodes[0]), 0o600)); err != nil {
+		c.t.Fatal(err)
+	}
+	return &agent.Membership{Restore: file, RecoveryCode: code.Code}
+}

@@ -1,0 +1,149 @@
+package upgrades
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// A restored state may be older than an upgrade that has extended leases. No singleton starts until those leases must
+// have expired, unless the agents from before the restore rule them out.
+
+const (
+	// restoreWait is how long a lease from before a restore may remain extended, on a node with a slow clock.
+	restoreWait = upgrade.MaxLeaseExtension*5/4 + state.LeaseFenceAfter
+	// maxNamedNodes limits the nodes in a message.
+	maxNamedNodes = 5
+)
+
+// leaseSurvey is the result of querying the agents after a restore.
+type leaseSurvey struct {
+	generation uint64
+	suspects   []*Machine // they may hold an extended lease
+	// unknownUpgrade means that the state lacks an upgrade, and so may also lack a node that took part in it.
+	unknownUpgrade bool
+	// extendedAt is when an agent last reported an extended lease, whose task may still be stopping.
+	extendedAt time.Time
+}
+
+func (s *leaseSurvey) clear() bool {
+	return len(s.suspects) == 0 && !s.unknownUpgrade && time.Since(s.extendedAt) > state.LeaseFenceAfter
+}
+
+// DelaysSingletons reports whether a lease from before a restore may still be extended. It is safe for concurrent use.
+func (c *Controller) DelaysSingletons(snap *state.Snapshot) bool {
+	if snap.RestoredAt() == 0 || snap.Level() < feature.Upgrades || c.restoreWaitLeft(snap) <= 0 {
+		return false
+	}
+	s := c.survey.Load()
+	return s == nil || s.generation != snap.Generation() || !s.clear()
+}
+
+func (c *Controller) restoreWaitLeft(snap *state.Snapshot) time.Duration {
+	return restoreWait - time.Duration(c.cfg.Now()-snap.RestoredAt())
+}
+
+// surveyLeases queries the agents for as long as singletons are delayed.
+func (c *Controller) surveyLeases(ctx context.Context, snap *state.Snapshot) {
+	if !c.DelaysSingletons(snap) {
+		return
+	}
+
+	machines := inOrder(machinesOf(snap, c.cfg.Servers()), false)
+	queries := map[*Machine]upgrade.Order{}
+	for _, m := range machines {
+		queries[m] = upgrade.Order{}
+	}
+	seen := c.send(ctx, queries, requestTimeout)
+
+	last := leaseSurvey{generation: snap.Generation()}
+	if s := c.survey.Load(); s != nil && s.generation == last.generation {
+		last = *s
+	}
+	c.survey.Store(last.updated(snap, machines, seen, time.Now()))
+}
+
+// updated returns the survey after a round of queries. Every reachable agent records an upgrade before the first one
+// restarts, so one agent without a record also rules out extensions on those that do not respond.
+func (s leaseSurvey) updated(
+	snap *state.Snapshot, machines []*Machine, seen map[string]observation, now time.Time,
+) *leaseSurvey {
+	u := snap.Upgrade()
+	s.suspects = nil
+	var unreachable []*Machine
+	ruledOut := false
+
+	for _, m := range machines {
+		report := seen[m.ID].report
+		switch {
+		case seen[m.ID].tooOld || !predatesRestore(snap, m.ID):
+		case report == nil:
+			if n := snap.Node(m.ID); n != nil && n.StatusCause != cause.DeclaredLost {
+				unreachable = append(unreachable, m)
+			}
+		default:
+			if report.LeasesExtended {
+				s.suspects, s.extendedAt = append(s.suspects, m), now
+			}
+			known := report.ID == "" || u != nil && report.ID == u.ID
+			s.unknownUpgrade = s.unknownUpgrade || !known
+			ruledOut = ruledOut || m.Server || report.Refusal == "" // an upgrade skips the workers that refuse it
+		}
+	}
+
+	if upgrading := u != nil && !u.Ended(); upgrading || !ruledOut {
+		s.suspects = append(s.suspects, unreachable...)
+	}
+	return &s
+}
+
+// predatesRestore reports whether an agent was in the cluster before the restore. It may have joined again since.
+func predatesRestore(snap *state.Snapshot, id string) bool {
+	member, node := snap.TrustedNode(id), snap.Node(id)
+	if member == nil || member.Time < snap.RestoredAt() {
+		return true
+	}
+	return node != nil && node.CreateIndex <= member.CreateIndex
+}
+
+// RestoreWarnings explains why singletons are delayed, if they are. It is safe for concurrent use.
+func (c *Controller) RestoreWarnings(snap *state.Snapshot) []state.Problem {
+	s := c.survey.Load()
+	if s == nil || !c.DelaysSingletons(snap) || !hasSingletons(snap) {
+		return nil
+	}
+
+	p := state.Problem{
+		Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "cluster", Name: "Singletons"},
+		What: fmt.Sprintf("cannot start for up to %s", c.restoreWaitLeft(snap).Round(time.Second)),
+		Why:  "An upgrade before the restore may have extended the leases of singletons that are still running.",
+	}
+	if s.unknownUpgrade || len(s.suspects) == 0 {
+		return []state.Problem{p}
+	}
+
+	var names []string
+	for _, m := range s.suspects[:min(len(s.suspects), maxNamedNodes)] {
+		names = append(names, m.Name)
+		p.Suggestions = append(p.Suggestions, state.Suggested{
+			Text:    "If " + m.Name + " is powered off, declare it lost",
+			Command: suggest.Command("node lost", "", m.ID),
+		})
+	}
+	p.Why += " The nodes that may have such a lease include " + strings.Join(names, ", ") + "."
+	return []state.Problem{p}
+}
+
+func hasSingletons(snap *state.Snapshot) bool {
+	for range snap.LeasedAllocs() {
+		return true
+	}
+	return false
+}
