@@ -99,12 +99,14 @@ func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
 		return
 	}
 
+	var plainHTTP sync.Map // ports that were requested without TLS; a host name has several spellings
 	check := func(addr string, to netip.AddrPort) error {
 		switch {
 		case except.trusts(addr):
 			return nil
 		case g == nil:
-			return except.checkUnconfined(addr, to)
+			_, plain := plainHTTP.Load(portOf(addr))
+			return except.checkUnconfined(addr, to, plain)
 		}
 		return g.check(to, except.allowsNodes(addr, to.Addr()))
 	}
@@ -112,15 +114,26 @@ func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
 	var proxies sync.Map // addresses
 	proxyFor := t.Proxy
 	t.Proxy = func(req *http.Request) (*url.URL, error) {
+		if req.URL.Scheme != "https" {
+			plainHTTP.Store(portOf(addrOf(req.URL)), true)
+		}
+
 		proxy, err := proxyFor(req)
 		if proxy == nil || err != nil {
 			return nil, err
 		}
 		proxies.Store(addrOf(proxy), true)
-		if g == nil && net.ParseIP(req.URL.Hostname()) == nil {
-			return proxy, nil // the node may have no resolver for names that are meant for the proxy
+
+		ctx := req.Context()
+		if _, err := netip.ParseAddr(req.URL.Hostname()); g == nil && err != nil {
+			if !isLoopbackHost(proxy.Host) {
+				return proxy, nil // the node may have no resolver for names that are meant for the proxy
+			}
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, proxiedLookupTimeout)
+			defer cancel()
 		}
-		return proxy, checkName(req.Context(), addrOf(req.URL), check)
+		return proxy, checkName(ctx, addrOf(req.URL), check)
 	}
 
 	t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -134,6 +147,8 @@ func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
 		return checked.DialContext(ctx, network, addr)
 	}
 }
+
+func portOf(addr string) string { return (&url.URL{Host: addr}).Port() }
 
 func addrOf(u *url.URL) string {
 	if u.Port() != "" {

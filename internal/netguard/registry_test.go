@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"net/url"
 	"testing"
 )
 
@@ -18,12 +19,14 @@ func TestUnconfinedRegistryAddresses(t *testing.T) {
 		{"registry.test", "10.0.0.5:9000", "10.0.0.5:9000", nil},
 		{"registry.test:5000", "registry.test:5000", "127.0.0.1:5000", nil},
 		{"localhost:5000", "127.0.0.1:9000", "127.0.0.1:9000", nil},
-		{"registry.test", "registry.test:8200", "127.0.0.1:8200", ErrNodeLocal},
+		{"registry.test", "registry.test:8200", "127.0.0.1:8200", nil},
+		{"registry.test", "other.test:8200", "127.0.0.1:8200", ErrNodeLocal},
+		{"registry.test", "[::%lo]:8200", "[::%lo]:8200", ErrNodeLocal},
 		{"registry.test", "0.0.0.0:8200", "0.0.0.0:8200", ErrNodeLocal},
 		{"registry.test", "registry.test:80", "169.254.0.7:80", ErrNodeLocal},
 		{"localhost:5000", "other.test:80", "[::ffff:169.254.0.7]:80", ErrNodeLocal},
 	} {
-		got := Exceptions{OnNodes: c.registry}.checkUnconfined(c.addr, netip.MustParseAddrPort(c.resolved))
+		got := Exceptions{OnNodes: c.registry}.checkUnconfined(c.addr, netip.MustParseAddrPort(c.resolved), false)
 		if !errors.Is(got, c.want) {
 			t.Errorf("%s directs to %s at %s: got %v, want %v", c.registry, c.addr, c.resolved, got, c.want)
 		}
@@ -49,5 +52,24 @@ func TestUnconfinedPullReachesLoopbackOnlyIfTrusted(t *testing.T) {
 	}
 	if err := get(Exceptions{OnNodes: "registry.test", Trusted: []string{local.Listener.Addr().String()}}); err != nil {
 		t.Errorf("a host in the registry settings: %v", err)
+	}
+}
+
+func TestRegistryNameOnLoopbackRequiresTLS(t *testing.T) {
+	const host = "registry.test:8200"
+	err := Exceptions{OnNodes: host}.checkUnconfined(host, netip.MustParseAddrPort("127.0.0.1:8200"), true)
+	if !errors.Is(err, ErrNodeLocal) {
+		t.Errorf("got %v, want %v", err, ErrNodeLocal)
+	}
+}
+
+func TestUnconfinedPullThroughLocalProxy(t *testing.T) {
+	transport := &http.Transport{Proxy: http.ProxyURL(&url.URL{Scheme: "http", Host: "127.0.0.1:3128"})}
+	(*Guard)(nil).Restrict(transport, net.Dialer{}, Exceptions{OnNodes: "registry.test"})
+
+	for _, target := range []string{"http://LOCALHOST:8200", "http://[::%25lo]:8200"} {
+		if _, err := transport.Proxy(httptest.NewRequest(http.MethodGet, target, nil)); !errors.Is(err, ErrNodeLocal) {
+			t.Errorf("%s: got %v, want %v", target, err, ErrNodeLocal)
+		}
 	}
 }
