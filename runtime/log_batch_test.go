@@ -311,3 +311,25 @@ func TestTruncationOfUnseenOutputLeavesAGap(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedWriteIsNoTruncation(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		for range 3 {
+			h.write("a", runtime.Stdout, strings.Repeat("x", 2999)+"\n")
+			h.sleep(time.Second)
+		}
+		cursor := h.readLines(tasklog.Offsets{}, 1<<20).Next
+
+		// After a failed write, ext4 truncates the file to its size.
+		if err := os.Truncate(filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout"), 9000); err != nil {
+			t.Fatal(err)
+		}
+		h.write("a", runtime.Stdout, "next\n")
+		h.sleep(time.Second)
+
+		if b := h.readLines(cursor, 1<<20); len(b.Lines) != 1 || b.Skipped[tasklog.Stdout] != 0 {
+			t.Errorf("got %d lines and the gaps %v, want 1 line and no gap", len(b.Lines), b.Skipped)
+		}
+	})
+}

@@ -44,15 +44,16 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	head, tail := log.checksums(oldHead.Offset)
 	overwritten := l.index.Growth(s, file) < 0 || log.contradicts(oldHead) || log.contradicts(oldTail)
 	truncated, known := l.index.Sentinel(s).Check(f)
-	if !known {
+	needsSentinel := truncated || !known && l.index.Growth(s, file) > 0
+	if !known || truncated && l.writeMayHaveFailed(s, log) {
 		truncated = onlyTimeChanged && !touched && l.writtenAtOnce(s) && log.wasRepeated()
 	}
 
+	if needsSentinel {
+		l.setSentinel(s)
+	}
 	if overwritten || truncated {
 		l.index.Truncate(s)
-		if known {
-			l.setSentinel(s)
-		}
 		log.base = l.index.Base()[s]
 		head, tail = log.checksums(log.base)
 	}
@@ -69,6 +70,14 @@ func (l *taskLog) setSentinel(s tasklog.Stream) {
 		sentinel = truncation.Set(f)
 	}
 	l.index.SetSentinel(s, sentinel)
+}
+
+// writeMayHaveFailed reports whether a missing sentinel proves nothing, because ext4 also frees it when a write finds
+// no space. The disk may have space again, so the checksums decide for a long log that took time to write.
+func (l *taskLog) writeMayHaveFailed(s tasklog.Stream, log logFile) bool {
+	head, _ := l.index.Checksums(s)
+	hardToRepeat := head.Size == logChecksumSize && !l.writtenAtOnce(s)
+	return hardToRepeat || log.diskIsFull()
 }
 
 // writtenAtOnce reports whether a file's output took so little time that a task could repeat it between two samples.
@@ -149,12 +158,19 @@ func (f logFile) wasRepeated() bool {
 	}
 
 	var st unix.Stat_t
-	var disk unix.Statfs_t
-	if unix.Fstat(int(f.Fd()), &st) != nil || unix.Fstatfs(int(f.Fd()), &disk) != nil {
+	if unix.Fstat(int(f.Fd()), &st) != nil {
 		return false
 	}
 
 	appended := st.Size != f.size
-	writeFailed := disk.Blocks > 0 && disk.Bavail*uint64(disk.Bsize) < minLogSpace
-	return !appended && !writeFailed
+	return !appended && !f.diskIsFull()
+}
+
+// diskIsFull reports whether writes to the file may be failing.
+func (f logFile) diskIsFull() bool {
+	var disk unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &disk) != nil {
+		return true
+	}
+	return disk.Blocks > 0 && disk.Bavail*uint64(disk.Bsize) < minLogSpace
 }
