@@ -44,7 +44,8 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	head, tail := log.checksums(oldHead.Offset)
 	overwritten := l.index.Growth(s, file) < 0 || log.contradicts(oldHead) || log.contradicts(oldTail)
 	truncated, known := l.index.Sentinel(s).Check(f)
-	needsSentinel := truncated || !known && l.index.Growth(s, file) > 0
+	lacksSentinel := !known && l.index.Growth(s, file) > 0
+	needsSentinel := truncated || overwritten || lacksSentinel // a truncation frees it after changing the size
 	if !known || truncated && l.writeMayHaveFailed(s, log) {
 		truncated = onlyTimeChanged && !touched && l.writtenAtOnce(s) && log.wasRepeated()
 	}
