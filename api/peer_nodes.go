@@ -70,6 +70,7 @@ type PollRequest struct {
 	Held              []HeldAlloc   `json:",omitempty"` // with Since 0, every allocation found on the node
 
 	Closing <-chan struct{} `json:"-"` // set by the server: closed when it stops
+	Decoder *PollDecoder    `json:"-"` // decodes the response; may be nil
 }
 
 // MaxPollWait is the maximum value of PollRequest.Wait.

@@ -3,12 +3,16 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,7 +23,7 @@ import (
 )
 
 // A poll response is newline-delimited JSON: a PollResponse, the allocation rows of its orders, and then the jobs that
-// the rows refer to.
+// the rows refer to, with only the groups of those rows.
 
 // Encode returns the wire form of the response. It sets Lines.
 func (resp *PollResponse) Encode() ([]byte, error) { return new(PollEncoder).Encode(resp) }
@@ -31,8 +35,29 @@ const maxCachedJobBytes = 8 << 20
 // runs it. The jobs must not be modified. The zero value is ready to use, and it is safe for concurrent use.
 type PollEncoder struct {
 	mu    sync.Mutex
-	jobs  map[*state.Job][]byte
+	jobs  map[jobPart][]byte
 	bytes int
+}
+
+// jobPart is a job with only some of its groups.
+type jobPart struct {
+	job    *state.Job
+	groups string // their names, separated by NUL bytes; "" for all
+}
+
+// groupsOf returns the sorted names of the groups that the orders refer to, or nil if a job is needed in full.
+func (resp *PollResponse) groupsOf(j *state.Job) (names []string) {
+	if len(j.TaskGroups) < 2 {
+		return nil
+	}
+
+	for _, o := range resp.Run {
+		if a := o.Alloc; a.JobID == j.ID && a.JobVersion == j.Version && a.Namespace == j.Namespace {
+			names = append(names, a.TaskGroup)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Encode returns the wire form of a response. It sets resp.Lines.
@@ -49,7 +74,7 @@ func (e *PollEncoder) Encode(resp *PollResponse) ([]byte, error) {
 		}
 	}
 	for _, j := range resp.Jobs {
-		line, err := e.jobLine(j)
+		line, err := e.jobLine(j, resp.groupsOf(j))
 		if err != nil {
 			return nil, err
 		}
@@ -58,21 +83,28 @@ func (e *PollEncoder) Encode(resp *PollResponse) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-func (e *PollEncoder) jobLine(j *state.Job) ([]byte, error) {
+func (e *PollEncoder) jobLine(j *state.Job, groups []string) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if line, ok := e.jobs[j]; ok {
+	key := jobPart{j, strings.Join(groups, "\x00")}
+	if line, ok := e.jobs[key]; ok {
 		return line, nil
 	}
-	line, err := sparse.Marshal(j) // decoding jobs is most of a node's work, and most fields are unset
+
+	part := *j
+	if groups != nil {
+		unused := func(g state.TaskGroup) bool { return !slices.Contains(groups, g.Name) }
+		part.TaskGroups = slices.DeleteFunc(slices.Clone(j.TaskGroups), unused)
+	}
+	line, err := sparse.Marshal(&part) // decoding jobs is most of a node's work, and most fields are unset
 	if err != nil {
 		return nil, err
 	}
 	line = append(line, '\n')
 	if e.jobs == nil || e.bytes+len(line) > maxCachedJobBytes {
-		e.jobs, e.bytes = map[*state.Job][]byte{}, 0
+		e.jobs, e.bytes = map[jobPart][]byte{}, 0
 	}
-	e.jobs[j] = line
+	e.jobs[key] = line
 	e.bytes += len(line)
 	return line, nil
 }
@@ -95,8 +127,41 @@ func sentRow(a *state.Alloc) *state.Alloc {
 	return &row
 }
 
-// decodePoll decodes the response to a node's poll.
-func decodePoll(body io.Reader, nodeID string) (*PollResponse, error) {
+// maxDecodedJobBytes limits the encoded size of the jobs that a PollDecoder retains.
+const maxDecodedJobBytes = 1 << 20
+
+// PollDecoder retains the jobs of a node's recent poll responses, because a job is sent again with each of its new
+// allocations. The jobs must not be modified. The zero value is ready to use. It is not safe for concurrent use.
+type PollDecoder struct {
+	jobs  map[[sha256.Size]byte]*state.Job
+	bytes int
+}
+
+func (d *PollDecoder) readJob(in *bufio.Reader) (*state.Job, error) {
+	line, err := nextLine(in)
+	if err != nil {
+		return nil, err
+	}
+	key := sha256.Sum256(line)
+	if job := d.jobs[key]; job != nil {
+		return job, nil
+	}
+
+	job := new(state.Job)
+	if err := json.Unmarshal(line, job); err != nil {
+		return nil, err
+	}
+
+	if d.jobs == nil || d.bytes+len(line) > maxDecodedJobBytes {
+		d.jobs, d.bytes = map[[sha256.Size]byte]*state.Job{}, 0
+	}
+	d.jobs[key] = job
+	d.bytes += len(line)
+	return job, nil
+}
+
+// decode decodes the response to a node's poll.
+func (d *PollDecoder) decode(body io.Reader, nodeID string) (*PollResponse, error) {
 	in, resp := bufio.NewReader(body), new(PollResponse)
 	if err := readLine(in, resp); err != nil {
 		return nil, err
@@ -112,8 +177,8 @@ func decodePoll(body io.Reader, nodeID string) (*PollResponse, error) {
 			err = readLine(in, row)
 			row.AllocNode, resp.Run[i].Alloc = node, row
 		} else {
-			job := new(state.Job)
-			err = readLine(in, job)
+			var job *state.Job
+			job, err = d.readJob(in)
 			resp.Jobs = append(resp.Jobs, job)
 		}
 		if err != nil {
@@ -128,12 +193,18 @@ func decodePoll(body io.Reader, nodeID string) (*PollResponse, error) {
 	return resp, nil
 }
 
-// readLine decodes the next line. A truncated line is an error.
-func readLine(in *bufio.Reader, out any) error {
+// nextLine returns the next line. A truncated line is an error.
+func nextLine(in *bufio.Reader) ([]byte, error) {
 	line, err := in.ReadBytes('\n')
 	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
+		return nil, io.ErrUnexpectedEOF
 	}
+	return line, err
+}
+
+// readLine decodes the next line.
+func readLine(in *bufio.Reader, out any) error {
+	line, err := nextLine(in)
 	if err != nil {
 		return err
 	}
@@ -152,7 +223,7 @@ func (c *Client) NodePoll(ctx context.Context, req *PollRequest, stale bool) (*P
 		return nil, err
 	}
 	defer func() { _ = res.Body.Close() }() // the body has been read
-	resp, err := decodePoll(res.Body, req.NodeID)
+	resp, err := cmp.Or(req.Decoder, new(PollDecoder)).decode(res.Body, req.NodeID)
 	if err != nil {
 		return nil, fmt.Errorf("read the response from %s: %w", c.cfg.Addr, err)
 	}

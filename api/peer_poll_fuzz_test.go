@@ -11,7 +11,7 @@ func FuzzDecodePoll(f *testing.F) {
 	f.Add([]byte("{\"Lines\":2,\"Run\":[{}]}\n{}\n{\"ID\":\"web\"}\n"))
 	f.Add([]byte("{\"Lines\":1,\"Run\":[null]}\nnull\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		resp, err := decodePoll(bytes.NewReader(data), "n1")
+		resp, err := new(PollDecoder).decode(bytes.NewReader(data), "n1")
 		if err != nil {
 			return
 		}
@@ -20,7 +20,7 @@ func FuzzDecodePoll(f *testing.F) {
 				t.Fatalf("order %+v", o)
 			}
 		}
-		if _, err := decodePoll(bytes.NewReader(data[:len(data)-1]), "n1"); err == nil {
+		if _, err := new(PollDecoder).decode(bytes.NewReader(data[:len(data)-1]), "n1"); err == nil {
 			t.Fatal("a truncated response is accepted")
 		}
 	})

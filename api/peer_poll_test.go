@@ -47,7 +47,7 @@ func TestPollResponseRoundTrip(t *testing.T) {
 	group := &state.AllocGroup{Namespace: "default", JobID: "web", TaskGroup: "g", Priority: 50}
 	job := &state.Job{Namespace: "default", ID: "web", Name: "two\nlines"}
 	for _, node := range []string{"n1", "n2", "n1"} {
-		got, err := decodePoll(bytes.NewReader(encoded(t, samplePollResponse(group, job, node))), node)
+		got, err := new(PollDecoder).decode(bytes.NewReader(encoded(t, samplePollResponse(group, job, node))), node)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -81,7 +81,7 @@ func asJSON(t *testing.T, resp *PollResponse) string {
 func TestMalformedPollResponse(t *testing.T) {
 	data := encoded(t, samplePollResponse(&state.AllocGroup{JobID: "web"}, &state.Job{ID: "web"}, "n1"))
 	decode := func(data []byte) error {
-		_, err := decodePoll(bytes.NewReader(data), "n1")
+		_, err := new(PollDecoder).decode(bytes.NewReader(data), "n1")
 		return err
 	}
 	for n := range len(data) {
@@ -164,13 +164,41 @@ func TestPollEncoderCache(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := decodePoll(bytes.NewReader(data), node)
+			got, err := new(PollDecoder).decode(bytes.NewReader(data), node)
 			if err != nil || !reflect.DeepEqual(got.Jobs, resp.Jobs) {
 				t.Fatalf("version %d for %s: the job differs, or error %v", i, node, err)
 			}
 		}
-		if e.bytes > maxCachedJobBytes || e.jobs[job] == nil {
-			t.Fatalf("version %d: the cache holds %d bytes, and the job: %t", i, e.bytes, e.jobs[job] != nil)
+		if e.bytes > maxCachedJobBytes || e.jobs[jobPart{job: job}] == nil {
+			t.Fatalf("version %d: the cache holds %d bytes, and the job: %t", i, e.bytes, e.jobs[jobPart{job: job}] != nil)
 		}
+	}
+}
+
+func TestNodesDecodeTheirPartOfAJobOnce(t *testing.T) {
+	job := &state.Job{Namespace: "default", ID: "web", TaskGroups: []state.TaskGroup{{Name: "a"}, {Name: "b"}}}
+	var encoder PollEncoder
+	var decoder PollDecoder
+	receive := func(name string) *state.Job {
+		group := &state.AllocGroup{Namespace: "default", JobID: "web", TaskGroup: name}
+		data, err := encoder.Encode(samplePollResponse(group, job, "n1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := decoder.decode(bytes.NewReader(data), "n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if got := resp.Jobs[0].TaskGroups; len(got) != 1 || got[0].Name != name {
+			t.Errorf("got the groups %+v, want only %s", got, name)
+		}
+		return resp.Jobs[0]
+	}
+
+	first := receive("b")
+	receive("a")
+	if receive("b") != first {
+		t.Error("the job was decoded again")
 	}
 }

@@ -83,6 +83,8 @@ type LinkConfig struct {
 // Link implements the node's side of the protocol with the servers. It registers the node, polls for allocations, which
 // also renews the node's lease, and reports their status.
 type Link struct {
+	decoder api.PollDecoder // used only by the poll loop
+
 	registering chan struct{} // semaphore that serializes registrations
 
 	cfg    LinkConfig

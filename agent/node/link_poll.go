@@ -46,7 +46,7 @@ func (l *Link) pollRequest() (req *api.PollRequest, limit time.Duration, first b
 	req = &api.PollRequest{
 		NodeID: l.cfg.NodeID, ClusterID: l.agent.ClusterID(), Boot: l.agent.Boot(), Generation: l.session.generation,
 		Index: l.session.index, RestoreGeneration: l.session.restore, Epoch: l.session.epoch,
-		Wait: api.RenewIn(l.cfg.NodeID, l.session.period, time.Now()),
+		Wait: api.RenewIn(l.cfg.NodeID, l.session.period, time.Now()), Decoder: &l.decoder,
 	}
 	if l.session.first {
 		req.Wait = 0
