@@ -18,7 +18,7 @@ import (
 )
 
 // maxRunningRatio is the target for the time until all allocations are running, relative to the last release.
-const maxRunningRatio = 0.5
+const maxRunningRatio = 0.6
 
 // c1mBench measures the placement of a large number of allocations.
 type c1mBench struct {
@@ -37,8 +37,8 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.IntVar(&m.count, "count", 1000, "number of allocations per job")
 	f.StringVar(&m.shape, "shape", "constraint", "placement rule of the jobs: "+strings.Join(fleet.Shapes(), ", "))
 	f.BoolVar(&m.killLeader, "kill-leader", false, "kill the leader halfway through and restart it")
-	compare := addBaselineFlag(f, released.Level3)
-	secure := f.Bool("secure", false, "use a secure cluster, with mutual TLS between nodes and servers")
+	compare := addBaselineFlag(f, released.Level4)
+	secure := f.Bool("secure", true, "use a secure cluster, with mutual TLS between nodes and servers")
 	return func(ctx context.Context) error {
 		if min(m.nodes, m.jobs, m.count) < 1 {
 			return errors.New("--nodes, --jobs and --count must be at least 1")
@@ -55,15 +55,15 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil || !*compare || m.killLeader {
 			return err
 		}
-		binary, err := b.releasedBinary(ctx, released.Level3)
+		binary, err := b.releasedBinary(ctx, released.Level4)
 		if err != nil {
 			return err
 		}
 		return b.withClusterOf(ctx, fleet.Options{Drover: binary, Open: !*secure}, plan, func(c *cluster) error {
 			m.cluster = c
-			baseline := b.newResult("running-"+released.Level3, "s")
+			baseline := b.newResult("running-"+released.Level4, "s")
 			if err := m.place(ctx, baseline); err != nil {
-				return fmt.Errorf("release %s: %w", released.Level3, err)
+				return fmt.Errorf("release %s: %w", released.Level4, err)
 			}
 			b.newRatio("running-ratio", running, baseline, atMost, maxRunningRatio)
 			return nil

@@ -30,9 +30,9 @@ type cluster struct {
 	agents  *fleet.Agents // nil without nodes
 }
 
-// withCluster starts an open cluster of the measured binary, calls do and stops the cluster.
+// withCluster starts a secure cluster of the measured binary, calls do and stops the cluster.
 func (b *bench) withCluster(ctx context.Context, plan fleet.Plan, do func(*cluster) error) error {
-	return b.withClusterOf(ctx, fleet.Options{Drover: b.drover, Open: true}, plan, do)
+	return b.withClusterOf(ctx, fleet.Options{Drover: b.drover}, plan, do)
 }
 
 // withClusterOf is like withCluster for the binary and the kind of cluster in o. On failure it prints the tails of the

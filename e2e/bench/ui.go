@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/fleet"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -71,7 +72,7 @@ func (t *uiBench) measure(ctx context.Context, b *bench) error {
 		}
 		for range queryRepeats {
 			begin := time.Now()
-			n, err := fetch(ctx, leader.API.Addr()+q.path)
+			n, err := fetch(ctx, leader.API, q.path)
 			if err != nil {
 				return err
 			}
@@ -107,7 +108,7 @@ func (t *uiBench) watch(ctx context.Context, agent *fleet.Server, n int) (percen
 	defer closeAll()
 	var g errgroup.Group
 	for i := range n {
-		g.Go(func() error { return tab(open, agent.API.Addr(), time.Duration(i)*time.Second/time.Duration(n)) })
+		g.Go(func() error { return tab(open, agent.API, time.Duration(i)*time.Second/time.Duration(n)) })
 	}
 	for open.Err() == nil {
 		if _, err := t.agents.Fail(t.changes); err != nil {
@@ -123,15 +124,15 @@ func (t *uiBench) watch(ctx context.Context, agent *fleet.Server, n int) (percen
 }
 
 // tab simulates a browser tab: it streams events and reloads the overview at most once per second.
-func tab(ctx context.Context, addr string, after time.Duration) error {
+func tab(ctx context.Context, c *api.Client, after time.Duration) error {
 	var g errgroup.Group
 	g.Go(func() error {
-		_, err := fetch(ctx, addr+"/v1/event/stream?namespace=*&payload=none&every=1s")
+		_, err := fetch(ctx, c, "/v1/event/stream?namespace=*&payload=none&every=1s")
 		return err
 	})
 	g.Go(func() error {
 		for err := pause.For(ctx, after); err == nil; err = pause.For(ctx, time.Second) {
-			if _, err := fetch(ctx, addr+"/v1/overview?stale"); err != nil {
+			if _, err := fetch(ctx, c, "/v1/overview?stale"); err != nil {
 				return err
 			}
 		}
@@ -140,18 +141,18 @@ func tab(ctx context.Context, addr string, after time.Duration) error {
 	return g.Wait()
 }
 
-// fetch reads a response and returns its size. It returns no error if ctx is done first.
-func fetch(ctx context.Context, url string) (size int64, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+// fetch reads a response and returns its compressed size. It returns no error if ctx is done first.
+func fetch(ctx context.Context, c *api.Client, path string) (size int64, err error) {
+	req, err := c.RawRequest(ctx, http.MethodGet, path, http.Header{"Accept-Encoding": {"gzip"}}, nil)
 	if err != nil {
 		return 0, err
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := c.RawDo(req)
 	if err == nil {
 		size, err = io.Copy(io.Discard, res.Body)
 		err = errors.Join(err, res.Body.Close())
 		if err == nil && res.StatusCode != http.StatusOK {
-			err = fmt.Errorf("GET %s: %s", url, res.Status)
+			err = fmt.Errorf("GET %s: %s", path, res.Status)
 		}
 	}
 	if ctx.Err() != nil {
