@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/multiplex"
 )
 
 // Network abstracts how an agent listens and dials. Tests use an in-memory implementation.
@@ -49,7 +52,18 @@ func (hostNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	// Keep-alives detect an unreachable peer within about 15 seconds.
 	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 5 * time.Second,
 		Count: 2}}
+	if multiplex.Requested(ctx) {
+		d.Timeout, d.Control = multiplex.UserTimeout, setUserTimeout
+	}
 	return d.DialContext(ctx, "tcp", addr)
+}
+
+func setUserTimeout(_, _ string, c syscall.RawConn) (err error) {
+	timeout := int(multiplex.UserTimeout.Milliseconds())
+	controlErr := c.Control(func(fd uintptr) {
+		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, timeout)
+	})
+	return errors.Join(controlErr, err)
 }
 
 func (hostNetwork) GossipTransport(string) (memberlist.Transport, error) { return nil, nil }

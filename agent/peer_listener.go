@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
@@ -48,6 +49,8 @@ type peerListener struct {
 	wg       sync.WaitGroup
 	cancel   context.CancelFunc // aborts queued connections
 
+	handshakes *prometheus.CounterVec
+
 	accepted limit.Counter[string] // connections not yet dispatched, by client; "" counts all
 	slots    limit.Queue[string]   // slots for identification, with the same keys
 
@@ -63,7 +66,8 @@ func openPeerListener(ctx context.Context, a *Agent, addr string, log hclog.Logg
 	p := &peerListener{
 		listener: l, a: a, log: log,
 		raft: make(chan net.Conn), http: make(chan net.Conn), done: make(chan struct{}),
-		reading: map[net.Conn]struct{}{},
+		handshakes: a.metrics.Counter("drover_peer_handshakes_total", "ok", "failed"),
+		reading:    map[net.Conn]struct{}{},
 	}
 	ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	p.wg.Go(func() { p.accept(ctx) })
@@ -201,11 +205,14 @@ func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error
 		return err
 	})
 	if err != nil {
+		p.handshakes.WithLabelValues("failed").Inc()
 		// No condition: anyone can fail a handshake. A member that does is reported, because it
 		// cannot replicate or register.
 		p.log.Debug("rejected a peer connection", "from", raw.RemoteAddr(), "error", err)
 		return nil, 0, err
 	}
+	p.handshakes.WithLabelValues("ok").Inc()
+
 	first, err = p.firstByte(conn, conn.r)
 	if err == nil {
 		err = p.checkPeer(conn, first)

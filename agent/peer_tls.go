@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -206,7 +207,11 @@ func (p *peerTLS) dial(ctx context.Context, network Network, addr string, server
 }
 
 func connect(ctx context.Context, m *trust.Member, raw net.Conn, server bool) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, firstByteTimeout)
+	timeout := firstByteTimeout
+	if multiplex.Requested(ctx) {
+		timeout = multiplex.HandshakeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := m.Connect(ctx, raw)
 	if err == nil && server && !c.Peer.Server {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -121,7 +122,7 @@ func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
 			ambiguousErr = err
 		}
 		if attempt >= c.cfg.Retries || x.stream != nil || !mayRetry(rt, x, err) ||
-			pause.For(ctx, time.Duration(attempt+1)*100*time.Millisecond) != nil {
+			pause.For(ctx, retryDelay(attempt, err)) != nil {
 			cancel()
 			if ambiguousErr != nil && notAttempted(err) {
 				err = ambiguousErr
@@ -129,6 +130,17 @@ func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
 			return nil, withRequestID(err, x.requestID)
 		}
 	}
+}
+
+// maxRetryAfter limits the delay that a response can request.
+const maxRetryAfter = time.Minute
+
+// retryDelay returns the delay after a failed attempt. Clients that were rejected together return at different times.
+func retryDelay(attempt int, err error) time.Duration {
+	if e, ok := errors.AsType[*Error](err); ok && e.RetryAfter > 0 {
+		return e.RetryAfter + rand.N(e.RetryAfter/2)
+	}
+	return time.Duration(attempt+1) * 100 * time.Millisecond
 }
 
 // notAttempted reports whether a request did not reach the leader. Such an error does not reveal the outcome of earlier
@@ -328,6 +340,8 @@ func errorOf(addr string, res *http.Response) error {
 	data, err := io.ReadAll(io.LimitReader(res.Body, 64<<10))
 	e := &Error{}
 	if err == nil && json.Unmarshal(data, e) == nil && e.Code != "" {
+		seconds, _ := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 16) // 0 if the header is absent
+		e.RetryAfter = min(time.Duration(seconds)*time.Second, maxRetryAfter)
 		return e
 	}
 	text := strings.TrimSpace(string(data))

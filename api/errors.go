@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/drover-io/drover/internal/cause"
 )
@@ -60,6 +61,9 @@ type Error struct {
 
 	Cause         cause.Code `json:",omitempty"` // distinguishes errors that have the same Code
 	RequiredLevel int        `json:",omitempty"` // the feature level that the request needs, if the cluster is below it
+
+	// RetryAfter is the delay from the response's Retry-After header, or 0. The client sets it.
+	RetryAfter time.Duration `json:"-"`
 }
 
 // NewError returns an error with a code, a suggested next step (which may be empty) and a formatted message.

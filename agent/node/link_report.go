@@ -34,7 +34,9 @@ func (l *Link) reportLoop(ctx context.Context) error {
 			}
 			wait := backoff.Next()
 			wait = wait/2 + rand.N(wait)
-			if !errors.Is(err, api.ErrBusy) { // a busy leader has responded, so the connection is still open
+			if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeBusy {
+				wait += e.RetryAfter // a busy leader has responded, so the connection is still open
+			} else {
 				wait += l.retrySpread()
 			}
 			l.log.Debug("status report failed", "error", err, "retry_in", wait)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -22,7 +23,8 @@ const (
 // Peers provides clients for other agents' peer listeners.
 type Peers struct {
 	base       *api.Client
-	serverBase *api.Client // verifies that the peer is a server
+	serverBase *api.Client     // verifies that the peer is a server
+	transport  serverTransport // of serverBase
 	// servers returns the servers' peer addresses in order of preference.
 	servers func() []string
 
@@ -36,24 +38,27 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 // New returns the Peers of the agent with the given node ID. dialServer must fail unless the peer is a server. servers
 // returns the servers' peer addresses in order of preference.
 func New(dialAny, dialServer Dial, nodeID string, servers func() []string) (*Peers, error) {
-	client := func(dial Dial) (*api.Client, error) {
-		return api.New(api.Config{
-			Addr: "http://peer.invalid", NodeID: nodeID, Retries: -1,
-			Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
-		})
+	cfg := api.Config{
+		Addr: "http://peer.invalid", NodeID: nodeID, Retries: -1,
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return dialAny(ctx, addr) },
 	}
-	base, err := client(dialAny)
-	serverBase, serverErr := client(dialServer)
+	base, err := api.New(cfg)
+
+	transport := newServerTransport(dialServer)
+	cfg.HTTPClient = &http.Client{Transport: transport}
+	serverBase, serverErr := api.New(cfg)
 	if err := errors.Join(err, serverErr); err != nil {
 		return nil, fmt.Errorf("create peer client: %w", err)
 	}
-	return &Peers{base: base, serverBase: serverBase, servers: servers, failed: map[string]time.Time{}}, nil
+	return &Peers{
+		base: base, serverBase: serverBase, transport: transport, servers: servers, failed: map[string]time.Time{},
+	}, nil
 }
 
-// Close closes idle connections.
+// Close closes idle connections, and the connections that requests to a server share.
 func (p *Peers) Close() {
 	p.base.Close()
-	p.serverBase.Close()
+	p.transport.close()
 }
 
 // To returns a client for the agent at a peer address.

@@ -17,8 +17,16 @@ type watchFor struct {
 	changed func(snap *state.Snapshot, since uint64) bool
 }
 
-// snapshot returns the state from which to serve a read. A blocking query waits here.
+// snapshot returns the state from which to serve a read. Blocking queries and lists wait here.
 func (c *call) snapshot(watch func(c *call) watchFor) (*state.Snapshot, error) {
+	snap, err := c.awaitChange(watch)
+	if err != nil || c.rt.Stream {
+		return snap, err
+	}
+	return snap, c.awaitTurn()
+}
+
+func (c *call) awaitChange(watch func(c *call) watchFor) (*state.Snapshot, error) {
 	if c.opts.consistent {
 		if err := c.s.b.Cluster.VerifyLeader(c.ctx); err != nil {
 			return nil, err

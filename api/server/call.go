@@ -39,6 +39,7 @@ type call struct {
 	slot, nodeSlot limit.Claim
 	memory         *body.Reservation // nil if the request needs none, or a middleware layer holds it
 
+	leaveGate     func()                  // releases the slot taken by awaitTurn; nil if none is held
 	releaseUpload func()                  // releases the slot taken by awaitUpload; nil if none is held
 	revoke        context.CancelCauseFunc // cancels the request
 	early         *earlySocket            // nil unless the token arrives as the first WebSocket message

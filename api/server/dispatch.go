@@ -47,6 +47,9 @@ func (s *Server) dispatch(c *call) error {
 	if err := c.receive(t); err != nil { // only after the caller is authorized
 		return err
 	}
+	if err := c.awaitDispatch(t); err != nil {
+		return err
+	}
 
 	if c.commits() {
 		ctx, cancel := context.WithTimeout(c.ctx, s.b.Limits.LeaderWait)

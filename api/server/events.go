@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/fields"
+	"github.com/drover-io/drover/api/server/internal/overload"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -151,12 +153,37 @@ func (s *eventStream) send() (sent bool, err error) {
 		}
 	}
 	s.cursor, s.started = next, true
-	snap := s.state.Snapshot()
 	sent = len(batches) > 0
 	if s.every > 0 {
 		batches = s.merge(batches)
 	}
-	for _, b := range batches {
+
+	for len(batches) > 0 {
+		var lines bytes.Buffer
+		if batches, err = s.encode(&lines, batches); err == nil && lines.Len() > 0 {
+			err = s.write(lines.Bytes())
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return sent, nil
+}
+
+// eventBytesPerTurn is how much a stream encodes before it lets lists and other streams run.
+const eventBytesPerTurn = 64 << 10
+
+// encode waits for the stream's turn, encodes some batches, and returns the others.
+func (s *eventStream) encode(lines *bytes.Buffer, batches []state.EventBatch) ([]state.EventBatch, error) {
+	leave, err := s.c.s.gate.Enter(s.c.ctx, overload.Lists, s.c.queueKey(), streamStallTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+
+	snap, enc := s.state.Snapshot(), json.NewEncoder(lines)
+	for ; len(batches) > 0 && lines.Len() < eventBytesPerTurn; batches = batches[1:] {
+		b := batches[0]
 		events := s.filter.apply(b.Events)
 		if len(events) == 0 {
 			continue
@@ -172,11 +199,11 @@ func (s *eventStream) send() (sent bool, err error) {
 				events[i].Payload.Node = s.filter.grant.visibleNode(snap, n)
 			}
 		}
-		if err := s.line(api.EventLine{Index: b.Index, Time: snap.Date(b.Time), Events: events}); err != nil {
-			return false, err
+		if err := enc.Encode(api.EventLine{Index: b.Index, Time: snap.Date(b.Time), Events: events}); err != nil {
+			return nil, err
 		}
 	}
-	return sent, nil
+	return batches, nil
 }
 
 // merge combines batches into one that has the last event of each row. If too many rows changed, the batch instead has

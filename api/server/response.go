@@ -24,6 +24,7 @@ type responseWriter struct {
 	rc      *http.ResponseController
 	timeout time.Duration
 	code    string // the HTTP status; "" until it is sent
+	call    *call
 }
 
 // WriteHeader sends the status.
@@ -31,6 +32,11 @@ func (w *responseWriter) WriteHeader(status int) {
 	if w.code == "" {
 		w.code = strconv.Itoa(status)
 	}
+	w.call.endTurn()
+	if w.call.r.ProtoMajor > 1 && !w.call.caller.Stranger {
+		w.Header().Del("Connection") // a failed request must not close the connection of the others
+	}
+
 	_ = w.rc.SetWriteDeadline(time.Now().Add(w.timeout)) // the next write reports a closed connection
 	w.ResponseWriter.WriteHeader(status)
 }
@@ -94,7 +100,7 @@ func writeError(w http.ResponseWriter, e *api.Error) {
 	h := w.Header()
 	h.Set("Content-Type", "application/json")
 	h.Set(api.HeaderError, e.Code)
-	if e.Code == api.CodeBusy {
+	if e.Code == api.CodeBusy || e.Status() == http.StatusServiceUnavailable {
 		h.Set("Retry-After", "1")
 	}
 	if e.Code == api.CodeTooLarge || e.Code == api.CodeTimeout {

@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
+	"github.com/drover-io/drover/api/server/internal/overload"
 	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/keylock"
@@ -42,6 +43,7 @@ type Server struct {
 	local                http.Handler
 	watchers             *limit.Pool
 	commands, nodeLogs   limit.Pool
+	gate                 *overload.Gate
 	bodies               *body.Budget
 	jobMemory            sync.Map // *jobMemory by namespace
 	userConns, peerConns gate
@@ -87,6 +89,7 @@ func New(b Backend) (*Server, error) {
 	}
 	s := &Server{b: b, log: b.Logger.Named("api"), cache: newResponseCache(), codec: newCodecLimiter()}
 	s.shutdownCtx, s.shutdown = context.WithCancel(context.Background())
+	s.gate = newOverloadGate()
 	s.firstSigningKey = make(chan struct{}, 1)
 	s.watchers, s.bodies = newSlots(b.Limits.MaxWatchers), body.NewBudget()
 	s.commands.Size, s.nodeLogs.Size = b.Limits.MaxCommands, maxNodeLogs
@@ -178,6 +181,10 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 		MaxHeaderBytes:    api.MaxHeaderBytes - 4096, // net/http adds 4 KiB of slack
 		ErrorLog:          s.b.Panics.ServerLog(panics.API, debugLog),
 	}
+	if conns == &s.peerConns {
+		enableHTTP2(hs)
+	}
+
 	var wg sync.WaitGroup
 	done := make(chan struct{})
 	wg.Go(func() {
@@ -319,6 +326,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, slots
 		rw.timeout = max(rw.timeout, streamStallTimeout)
 	}
 	c := &call{s: s, rt: rt, r: r, w: rw, caller: caller, start: start, slots: slots}
+	rw.call = c
 	defer func() {
 		if p := recover(); p != nil {
 			if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it the same way
@@ -354,7 +362,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, slots
 
 // admit performs the checks that need no body: capability and parameters.
 func (s *Server) admit(c *call) error {
-	if c.caller.Stranger && !c.caller.Can(c.rt.Capability) {
+	multiplexed := c.r.ProtoMajor > 1 // a non-member could exceed the limits of its connections
+	if c.caller.Stranger && (multiplexed || !c.caller.Can(c.rt.Capability)) {
 		// Membership is checked once per connection, possibly against stale state. Close the connection, so that the
 		// next request is checked again.
 		c.w.Header().Set("Connection", "close")
@@ -382,6 +391,7 @@ func (s *Server) admit(c *call) error {
 // release frees everything that the request holds.
 func (c *call) release() {
 	c.s.revocable.remove(c)
+	c.endTurn()
 	c.endUpload()
 	if c.early != nil {
 		c.early.close()

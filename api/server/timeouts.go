@@ -12,6 +12,11 @@ import (
 // rejected, and responses to requests that match no route. A route sets its own deadlines as it reads and writes.
 func (s *Server) withDeadlines(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor > 1 { // HTTP/2 discards no body, and its write deadline would also end a long poll
+			next.ServeHTTP(w, r)
+			return
+		}
+
 		// If the connection is closed, the next read or write reports it.
 		rc := http.NewResponseController(w)
 		if r.ContentLength != 0 {

@@ -132,7 +132,7 @@ func TestAuthenticatedCallers(t *testing.T) {
 func TestNonMemberConnectionIsClosed(t *testing.T) {
 	w := httptest.NewRecorder()
 	c := &call{caller: Caller{Stranger: true}, rt: &route{Route: api.Route{Capability: api.CapNode}},
-		w: &responseWriter{ResponseWriter: w}}
+		w: &responseWriter{ResponseWriter: w}, r: httptest.NewRequest("GET", "/", nil)}
 	wantCode(t, new(Server).admit(c), api.CodeForbidden)
 	if got := w.Header().Get("Connection"); got != "close" {
 		t.Errorf("Connection: %q, want close", got)

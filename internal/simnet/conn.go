@@ -40,6 +40,9 @@ type endpoint struct {
 	lastArrival   time.Time // arrival time of the newest segment, to preserve ordering
 	readDeadline  time.Time // zero means no deadline
 	writeDeadline time.Time
+
+	userTimeout time.Duration // as TCP_USER_TIMEOUT; 0 means none
+	unackedAt   time.Time     // of the first write since the path has failed
 }
 
 // segment is a chunk of data with its arrival time.
@@ -151,7 +154,12 @@ func (e *endpoint) read(b []byte) (n int, until time.Time, err error) {
 		return 0, until, net.ErrClosed
 	case expired(e.readDeadline, now):
 		return 0, until, os.ErrDeadlineExceeded
-	case !e.pair.canDeliver(e.peer):
+	}
+
+	if until = e.ackDeadline(); expired(until, now) {
+		return 0, until, os.NewSyscallError("read", syscall.ETIMEDOUT)
+	}
+	if !e.pair.canDeliver(e.peer) {
 		return 0, until, nil
 	}
 	for len(e.inbox) > 0 && n < len(b) {
@@ -177,6 +185,23 @@ func (e *endpoint) read(b []byte) (n int, until time.Time, err error) {
 		err = io.EOF
 	}
 	return n, until, err
+}
+
+// ackDeadline returns when the user timeout expires, or zero. Callers hold pair.mu.
+func (e *endpoint) ackDeadline() time.Time {
+	if e.unackedAt.IsZero() || e.pair.acknowledges() {
+		e.unackedAt = time.Time{}
+		return time.Time{}
+	}
+	return e.unackedAt.Add(e.userTimeout)
+}
+
+// acknowledges reports whether the two kernels reach each other, as they do on a frozen host. Callers hold p.mu.
+func (p *pair) acknowledges() bool {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	a, b := p.ends[0].host, p.ends[1].host
+	return !p.lost && !p.net.blocked[p.path] && p.net.reachable(a, b, p.proto) && p.net.reachable(b, a, p.proto)
 }
 
 // Write implements net.Conn. It blocks while the peer's window is full.
@@ -214,6 +239,9 @@ func (e *endpoint) write(b []byte) (int, error) {
 		return 0, os.NewSyscallError("write", syscall.EPIPE)
 	case (e.rst || to.closed) && e.pair.canDeliver(to):
 		return 0, os.NewSyscallError("write", syscall.ECONNRESET)
+	}
+	if e.userTimeout > 0 && e.unackedAt.IsZero() && !e.pair.acknowledges() {
+		e.unackedAt = now
 	}
 	n := min(len(b), window-to.size)
 	if n <= 0 {

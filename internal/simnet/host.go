@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/drover-io/drover/internal/multiplex"
 )
 
 const (
@@ -99,10 +101,20 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
+
+	var userTimeout time.Duration
+	if multiplex.Requested(ctx) {
+		userTimeout = multiplex.UserTimeout
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, userTimeout)
+		defer cancel()
+	}
+
 	c, err := h.dial(ctx, ap, TCP)
 	if err != nil {
 		return nil, opError("dial", nil, tcpAddr(ap), err)
 	}
+	c.local.userTimeout = userTimeout
 	return c, nil
 }
 

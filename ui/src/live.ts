@@ -66,6 +66,7 @@ class Poller {
       // Drop the data of a deleted object. Other errors may be temporary, so keep the last data.
       this.result.value = error.code === "not_found" ? { error } : { ...this.result.value, error };
       wait = error.code === "not_found" ? this.notFoundDelay : retryDelay;
+      if (error.code === "busy") this.dirty = false; // changes must not hasten the retry on an overloaded server
       this.notFoundDelay = Math.max(retryDelay, Math.min(2 * wait, this.interval));
     }
     this.fetching = false;

@@ -1,0 +1,6 @@
+// Package overload limits how much work of each priority a server does at a time.
+//
+// The Go scheduler has no priorities, so Raft and leases stay fast only if few other goroutines are runnable. They
+// never pass through the Gate. Other requests wait there for a slot of their class, and their senders take turns. While
+// a class has a queue, the classes below it run at a quarter of their rate, so that none starves.
+package overload

@@ -1,0 +1,168 @@
+package overload
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// Class is the priority of a request.
+type Class int
+
+// Classes, from the highest priority to the lowest.
+const (
+	Reports Class = iota
+	Writes
+	Lists
+	classes
+)
+
+const (
+	// A sender may queue more than maxQueued requests only during the first burstPeriod of its queue.
+	maxQueued   = 128
+	burstPeriod = time.Second
+
+	// While a higher class has a queue, a slot stays unused for yieldFactor times as long as it was held.
+	yieldFactor = 3
+	maxYield    = 500 * time.Millisecond
+)
+
+// ErrTimeout means that no slot became free in time.
+var ErrTimeout = errors.New("no slot became free in time")
+
+// Gate holds the slots and queues of all classes. It is safe for concurrent use.
+type Gate struct {
+	mu      sync.Mutex
+	classes [classes]class
+}
+
+type class struct {
+	free   int
+	queues map[string]*queue // by sender; none is empty
+	turns  list.List         // of *queue, the next one first
+}
+
+type queue struct {
+	sender  string
+	since   time.Time
+	waiters list.List // of chan struct{}, which is closed to pass a slot
+	turn    *list.Element
+}
+
+// NewGate returns a gate with the given number of slots for each class.
+func NewGate(reports, writes, lists int) *Gate {
+	g := &Gate{}
+	for c, slots := range [classes]int{Reports: reports, Writes: writes, Lists: lists} {
+		g.classes[c].free, g.classes[c].queues = slots, map[string]*queue{}
+	}
+	return g
+}
+
+// Full reports whether further requests of a sender should be rejected.
+func (g *Gate) Full(c Class, sender string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	q := g.classes[c].queues[sender]
+	return q != nil && q.waiters.Len() >= maxQueued && time.Since(q.since) > burstPeriod
+}
+
+// Enter waits for a slot. The caller must call leave exactly once.
+func (g *Gate) Enter(ctx context.Context, c Class, sender string, wait time.Duration) (leave func(), err error) {
+	if q, waiter := g.takeOrQueue(c, sender); waiter != nil {
+		timer := time.NewTimer(wait)
+		defer timer.Stop()
+		select {
+		case <-waiter.Value.(chan struct{}):
+		case <-timer.C:
+			err = ErrTimeout
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+
+		if err != nil {
+			g.abandon(c, q, waiter)
+			return nil, err
+		}
+	}
+
+	entered := time.Now()
+	return func() { g.leave(c, time.Since(entered)) }, nil
+}
+
+// takeOrQueue returns nil if it has taken a free slot.
+func (g *Gate) takeOrQueue(c Class, sender string) (*queue, *list.Element) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	cl := &g.classes[c]
+	if cl.free > 0 {
+		cl.free--
+		return nil, nil
+	}
+
+	q := cl.queues[sender]
+	if q == nil {
+		q = &queue{sender: sender, since: time.Now()}
+		cl.queues[sender], q.turn = q, cl.turns.PushBack(q)
+	}
+	return q, q.waiters.PushBack(make(chan struct{}))
+}
+
+func (g *Gate) abandon(c Class, q *queue, waiter *list.Element) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	select {
+	case <-waiter.Value.(chan struct{}): // it has just received a slot
+		g.classes[c].passSlot()
+	default:
+		g.classes[c].dequeue(q, waiter)
+	}
+}
+
+func (g *Gate) leave(c Class, held time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.queuedAbove(c) {
+		g.classes[c].passSlot()
+		return
+	}
+
+	time.AfterFunc(min(yieldFactor*held, maxYield), func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.classes[c].passSlot()
+	})
+}
+
+func (g *Gate) queuedAbove(c Class) bool {
+	for higher := range c {
+		if len(g.classes[higher].queues) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// passSlot gives a slot to the oldest request of the next sender, or frees it.
+func (cl *class) passSlot() {
+	next := cl.turns.Front()
+	if next == nil {
+		cl.free++
+		return
+	}
+	cl.turns.MoveToBack(next)
+
+	q := next.Value.(*queue)
+	waiter := q.waiters.Front()
+	cl.dequeue(q, waiter)
+	close(waiter.Value.(chan struct{}))
+}
+
+func (cl *class) dequeue(q *queue, waiter *list.Element) {
+	q.waiters.Remove(waiter)
+	if q.waiters.Len() == 0 {
+		cl.turns.Remove(q.turn)
+		delete(cl.queues, q.sender)
+	}
+}

@@ -1,0 +1,114 @@
+package overload
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drover-io/drover/internal/testing/simtime"
+)
+
+func enter(t *testing.T, g *Gate, c Class, sender string) (leave func()) {
+	leave, err := g.Enter(t.Context(), c, sender, time.Hour)
+	if err != nil {
+		t.Error(err)
+		return func() {}
+	}
+	return leave
+}
+
+func TestSendersTakeTurns(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		g := NewGate(1, 1, 1)
+		leave := enter(t, g, Writes, "a")
+
+		var order string
+		var wg sync.WaitGroup
+		for sender := range strings.SplitSeq("aaaabbc", "") {
+			wg.Go(func() {
+				defer enter(t, g, Writes, sender)()
+				order += sender
+			})
+			synctest.Wait()
+		}
+		leave()
+		wg.Wait()
+
+		if want := "abcabaa"; order != want {
+			t.Errorf("got %s, want %s", order, want)
+		}
+	})
+}
+
+func TestOnlyALastingQueueIsFull(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		g := NewGate(1, 1, 1)
+		leave := enter(t, g, Lists, "a")
+		var wg sync.WaitGroup
+		for range maxQueued {
+			wg.Go(func() {
+				if _, err := g.Enter(t.Context(), Lists, "a", 3*burstPeriod); !errors.Is(err, ErrTimeout) {
+					t.Errorf("got %v, want %v", err, ErrTimeout)
+				}
+			})
+		}
+
+		synctest.Wait()
+		if g.Full(Lists, "a") {
+			t.Error("a burst is rejected")
+		}
+		time.Sleep(2 * burstPeriod)
+		if !g.Full(Lists, "a") || g.Full(Lists, "b") || g.Full(Writes, "a") {
+			t.Error("exactly the lists of a must be rejected")
+		}
+
+		wg.Wait()
+		if g.Full(Lists, "a") {
+			t.Error("abandoned requests remain in the queue")
+		}
+		leave()
+		enter(t, g, Lists, "a")()
+	})
+}
+
+func TestLowerClassesYield(t *testing.T) {
+	for _, c := range []struct{ clients, want [classes]int }{
+		{clients: [classes]int{1, 1, 3}, want: [classes]int{100, 100, 100}},
+		{clients: [classes]int{1, 3, 3}, want: [classes]int{100, 100, 25}},
+		{clients: [classes]int{3, 1, 1}, want: [classes]int{100, 25, 25}},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			g := NewGate(1, 1, 1)
+			ctx, cancel := context.WithTimeout(t.Context(), 995*time.Millisecond)
+			defer cancel()
+
+			var served [classes]atomic.Int64
+			var wg sync.WaitGroup
+			for class := range classes {
+				for range c.clients[class] {
+					wg.Go(func() {
+						for ctx.Err() == nil {
+							if leave, err := g.Enter(ctx, class, "a", time.Hour); err == nil {
+								served[class].Add(1)
+								time.Sleep(10 * time.Millisecond)
+								leave()
+							}
+						}
+					})
+				}
+			}
+			wg.Wait()
+
+			for class, want := range c.want {
+				if got := served[class].Load(); int(got) != want {
+					t.Errorf("clients %v: served %d requests of class %d, want %d", c.clients, got, class, want)
+				}
+			}
+		})
+	}
+}

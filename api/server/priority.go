@@ -1,0 +1,104 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/overload"
+	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/state"
+)
+
+// These many requests are enough to share each fsync.
+const maxRunningReports, maxRunningWrites = 512, 64
+
+// newOverloadGate returns a gate on which lists, which never wait for I/O, leave a quarter of the cores to other work.
+func newOverloadGate() *overload.Gate {
+	return overload.NewGate(maxRunningReports, maxRunningWrites, max(1, runtime.GOMAXPROCS(0)*3/4))
+}
+
+// priority returns the class of the request. limited is false for requests that never wait: leases and other traffic
+// between agents, reads of one object, and what an operator needs to end an overload.
+func (c *call) priority() (class overload.Class, limited bool) {
+	family, _, _ := strings.Cut(c.rt.Name, ".")
+	renewsLock := family == "variable" && c.query.Has("lock-renew")
+
+	switch {
+	case c.s.b.State == nil:
+		return 0, false
+	case c.rt.Name == "node-protocol.report":
+		return overload.Reports, true
+	case c.rt.Capability.OfAgents(), family == "operator", renewsLock:
+		return 0, false
+	case c.commits():
+		return overload.Writes, true
+	}
+	return overload.Lists, c.rt.List || family == "search" || c.streamsState()
+}
+
+func (c *call) streamsState() bool { return c.rt.Name == "event.stream" || c.rt.Name == "job.logs" }
+
+// queueKey identifies the queue of the request. A team has only one, so that more tokens do not get it more turns.
+func (c *call) queueKey() string {
+	if c.sender.team != "" {
+		return c.sender.team
+	}
+	return c.sender.client + " " + c.rt.Name
+}
+
+// shed rejects a request whose queue is full. It precedes all expensive work, including reading the body.
+func (c *call) shed() error {
+	if class, limited := c.priority(); limited && c.s.gate.Full(class, c.queueKey()) {
+		return c.overloaded(class)
+	}
+	return nil
+}
+
+// awaitDispatch waits until a request other than a list may start. Followers limit the writes that they forward, so
+// that the leader need not reject them.
+func (c *call) awaitDispatch(t target) error {
+	forwardsRead := !c.rt.Write && !t.local
+	if c.rt.List || forwardsRead { // a list waits in snapshot
+		return nil
+	}
+
+	if c.streamsState() {
+		defer c.endTurn() // an event stream takes further turns to encode
+	}
+	return c.awaitTurn()
+}
+
+// awaitTurn waits for a slot of the request's class, unless it needs none or has one.
+func (c *call) awaitTurn() (err error) {
+	class, limited := c.priority()
+	if !limited || c.leaveGate != nil {
+		return nil
+	}
+
+	wait := c.s.b.Limits.LeaderWait
+	if c.rt.Write {
+		wait /= 3 // see queueTimeout
+	}
+	if c.leaveGate, err = c.s.gate.Enter(c.ctx, class, c.queueKey(), wait); errors.Is(err, overload.ErrTimeout) {
+		return c.overloaded(class)
+	}
+	return err
+}
+
+// endTurn releases the slot that awaitTurn took. It precedes the response, which a client may read slowly.
+func (c *call) endTurn() {
+	if c.leaveGate != nil {
+		c.leaveGate()
+		c.leaveGate = nil
+	}
+}
+
+func (c *call) overloaded(class overload.Class) error {
+	what := [...]string{overload.Reports: "reports", overload.Writes: "writes", overload.Lists: "lists"}[class]
+	err := fmt.Errorf("the server is overloaded and rejects some %s of %s", what, c.sender)
+	condition.Observe(c.r.Context(), state.ConditionRequestsLimited, c.sender.team, err)
+	return api.NewError(api.CodeBusy, "send fewer requests, and try again", "%s", err)
+}
