@@ -38,6 +38,9 @@ type drill struct {
 	finish  func(context.Context, *rig) error                       // called once, after the last run
 }
 
+// exclusiveLane runs after the other lanes, because its drills use up the machine's CPU.
+const exclusiveLane = -1
+
 // Counters that apply to some drills only.
 const (
 	countMoved    = "moved"          // allocations that were rescheduled unnecessarily
@@ -50,7 +53,7 @@ const (
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
-		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills())
+		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills())
 }
 
 // runs returns how many times the fault is injected.

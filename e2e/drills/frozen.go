@@ -16,6 +16,8 @@ import (
 // freezeDuration is how long an agent is frozen: long enough to be detected, but far below lost_after.
 const freezeDuration = 20 * time.Second
 
+const handshakesMetric = "drover_peer_handshakes_total"
+
 func frozenDrills() []drill {
 	return []drill{{
 		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 27 * time.Second,
@@ -29,7 +31,8 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 	victim := r.bed.Nodes[run%len(r.bed.Nodes)]
 	observer := r.bed.Nodes[(run+1)%len(r.bed.Nodes)]
 	before, err := r.takeSnapshot(ctx, observer)
-	if err != nil {
+	handshakes, metricErr := metricSum(ctx, victim, handshakesMetric)
+	if err := errors.Join(err, metricErr); err != nil {
 		return 0, err
 	}
 	if err := victim.SignalAgent(syscall.SIGSTOP); err != nil {
@@ -62,5 +65,8 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 	}
 	took = time.Since(start)
 	_ = pause.For(ctx, observationPeriod)
-	return took, r.checkTasks(ctx, before)
+
+	total, err := metricSum(ctx, victim, handshakesMetric)
+	r.progress("%s performed %.0f handshakes", victim.Name, total-handshakes)
+	return took, errors.Join(err, r.checkTasks(ctx, before))
 }

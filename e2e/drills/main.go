@@ -4,10 +4,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -100,11 +102,24 @@ func runLanes(o options, chosen []drill) error {
 	}
 	fmt.Fprintf(os.Stderr, "%d drills, %d runs each, in %d lanes: about %.0f minutes\n", len(chosen), o.runs,
 		len(lanes), longest.Minutes())
+
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM) // the lanes get the terminal's signals too, and clean up
+	defer signal.Stop(interrupts)
+
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var failed []error
 	start := time.Now()
-	for lane, names := range lanes {
+	for _, lane := range slices.Backward(slices.Sorted(maps.Keys(lanes))) {
+		if lane == exclusiveLane {
+			wg.Wait()
+		}
+		if len(interrupts) > 0 {
+			break
+		}
+
+		names := lanes[lane]
 		wg.Go(func() {
 			runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 			defer runtime.UnlockOSThread()
@@ -122,9 +137,6 @@ func runLanes(o options, chosen []drill) error {
 			}
 		})
 	}
-	interrupts := make(chan os.Signal, 1)
-	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM) // the lanes get the terminal's signals too, and clean up
-	defer signal.Stop(interrupts)
 	wg.Wait()
 	fmt.Fprintf(os.Stderr, "all drills took %.1f minutes\n", time.Since(start).Minutes())
 	return errors.Join(failed...)

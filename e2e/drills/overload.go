@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	overloadFactor = 3
+	// minThroughput is the part of the peak throughput that must remain.
+	minThroughput = 0.8
+	// normalLatency is the longest time for a write and a list after an overload.
+	normalLatency = 250 * time.Millisecond
+	// overloadStreams is the number of event streams that accompany the last case.
+	overloadStreams = 60
+)
+
+func overloadDrills() []drill {
+	return []drill{{
+		name: "overload", driver: testbed.DriverExec, servers: 3, clients: 1, lane: exclusiveLane,
+		runTime: 40 * time.Second, cases: 3, limit: 10 * time.Second, counts: []string{countMoved, countDoubled},
+		run: overload,
+		prepare: func(ctx context.Context, r *rig) error {
+			return r.start(ctx, testbed.Job{Count: len(r.bed.Nodes), Group: "singleton = true"})
+		},
+	}}
+}
+
+// overload sends three times the sustainable rate of writes, of lists, or of writes beside event streams. Another
+// client's failed writes count as lost. It returns the time until requests are fast again.
+func overload(ctx context.Context, r *rig, run int) (time.Duration, error) {
+	l, err := newAPILoad(r.bed.Nodes[:r.drill.servers])
+	if err != nil {
+		return 0, err
+	}
+	defer l.client.CloseIdleConnections()
+
+	tasks, tasksErr := r.takeSnapshot(ctx, r.bed.Nodes...)
+	before, err := r.stability(ctx)
+	if err := errors.Join(tasksErr, err); err != nil {
+		return 0, err
+	}
+
+	switch run {
+	case 0:
+		err = r.checkThroughput(ctx, "writes", l, l.write, 0)
+	case 1:
+		err = r.checkThroughput(ctx, "lists", l, l.list, 0)
+	default:
+		err = r.checkThroughput(ctx, "writes beside streams", l, l.write, overloadStreams)
+	}
+
+	_, recoveryErr := waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, normalLatency)
+		defer cancel()
+		return errors.Join(l.write(ctx), l.list(ctx))
+	})
+	took := time.Since(l.lastSent)
+
+	after, afterErr := r.stability(ctx)
+	if afterErr == nil && after != before {
+		afterErr = fmt.Errorf("there was an election or a lost lease: %s, and before: %s", after, before)
+	}
+	return took, errors.Join(err, recoveryErr, afterErr, r.checkTasks(ctx, tasks))
+}
+
+func (r *rig) checkThroughput(ctx context.Context, name string, l *apiLoad, send request, streams int) error {
+	stop, err := r.keepWriting(ctx, *l.raw)
+	if err != nil {
+		return err
+	}
+	defer stop()
+
+	var streaming sync.WaitGroup
+	defer streaming.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for range streams {
+		streaming.Go(func() {
+			for pause.For(ctx, time.Second) == nil {
+				_ = l.stream(ctx) // a server ends a stream that falls behind
+			}
+		})
+	}
+
+	if _, err := peakRate(ctx, send); err != nil { // until the state and the heaps have their final size
+		return err
+	}
+	peak, err := peakRate(ctx, send)
+	if err != nil {
+		return err
+	}
+
+	served, rejected, err := l.offer(ctx, send, overloadFactor*peak)
+	r.progress("%s: peak %.0f/s; at %d times that, %.0f/s served (%.0f %%) and %.0f/s rejected", name, peak,
+		overloadFactor, served, 100*served/peak, rejected)
+	if served < minThroughput*peak {
+		err = errors.Join(err, fmt.Errorf("served %.0f %s per second, want %.0f", served, name, minThroughput*peak))
+	}
+	return err
+}
+
+// stability returns a description that changes with an election or a change of a node's status.
+func (r *rig) stability(ctx context.Context) (string, error) {
+	via := r.bed.Nodes[0]
+	term, termErr := metricSum(ctx, via, "drover_raft_term")
+	nodes, _, err := via.API.Nodes(ctx, api.QueryOptions{})
+	if err := errors.Join(termErr, err); err != nil {
+		return "", err
+	}
+
+	text := fmt.Sprint("term ", term)
+	for _, item := range nodes {
+		n, _, err := via.API.Node(ctx, item.ID, api.QueryOptions{})
+		if err != nil {
+			return "", err
+		}
+		if n.Status != state.NodeStatusReady {
+			return "", fmt.Errorf("node %s is %s", n.Name, n.Status)
+		}
+		text += fmt.Sprintf(", %s ready since %d", n.Name, n.StatusUpdatedAt)
+	}
+	return text, nil
+}
+
+// metricSum returns the sum of all series of an agent's gauge or counter.
+func metricSum(ctx context.Context, n *testbed.Node, name string) (sum float64, err error) {
+	view, err := n.API.Metrics(ctx)
+	if err != nil {
+		return 0, err
+	}
+
+	err = fmt.Errorf("%s has no metric %s", n.Name, name)
+	for _, v := range append(view.Gauges, view.Counters...) {
+		if v.Name == name {
+			sum, err = sum+v.Value, nil
+		}
+	}
+	return sum, err
+}
