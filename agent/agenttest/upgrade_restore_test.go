@@ -20,11 +20,15 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 	tier.Slow(t, "runs clusters for several minutes of virtual time")
 	for name, tc := range map[string]struct {
 		upgrading, survivor, declareLost bool
+		missesUpgrade                    bool // the survivor is down until the restore
+		workerLost, restoreAgain         bool
 		within                           time.Duration
 	}{
 		"upgrade":                      {upgrading: true, within: 6 * time.Minute},
 		"upgrade, and a node survives": {upgrading: true, survivor: true, within: 6 * time.Minute},
-		"a node survives":              {survivor: true, within: time.Minute},
+		"upgrade that a node missed":   {upgrading: true, survivor: true, missesUpgrade: true, within: 6 * time.Minute},
+		"upgrade, and two restores":    {upgrading: true, restoreAgain: true, within: 6 * time.Minute},
+		"the other workers survive":    {survivor: true, workerLost: true, within: time.Minute},
 		"the nodes are declared lost":  {declareLost: true, within: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,6 +48,9 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 					oldIDs = append(oldIDs, n.ID())
 				}
 
+				if tc.missesUpgrade {
+					other.Stop()
+				}
 				if tc.upgrading {
 					c.start()
 					c.runUntil(func(*state.Upgrade) bool { return slices.Contains(c.restarts, worker) })
@@ -56,10 +63,19 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 				if !tc.survivor {
 					other.Die()
 				}
+				if tc.missesUpgrade {
+					other.Start()
+				}
 
 				secure.nextMembership = restore
 				fresh.Start()
 				c.Eventually(time.Minute, func() error { return c.Run(fresh, singletonOn(fresh)) })
+				if tc.restoreAgain {
+					c.restore(fresh, c.backup(fresh))
+				}
+				if tc.workerLost {
+					c.succeed(fresh.API.DeclareNodeLost(t.Context(), oldIDs[3], api.WriteOptions{}))
+				}
 				if tc.declareLost {
 					for _, id := range oldIDs {
 						c.succeed(fresh.API.DeclareNodeLost(t.Context(), id, api.WriteOptions{}))

@@ -70,44 +70,99 @@ func (c *Controller) surveyLeases(ctx context.Context, snap *state.Snapshot) {
 	c.survey.Store(last.updated(snap, machines, seen, time.Now()))
 }
 
-// updated returns the survey after a round of queries. Every reachable agent records an upgrade before the first one
-// restarts, so one agent without a record also rules out extensions on those that do not respond.
+// updated returns the survey after a round of queries.
+//
+// Every reachable agent records an upgrade before the first one restarts, so agents without a record can rule out
+// extensions on those that do not respond. A worker may have been down during the upgrade, so it counts only for the
+// servers that the restore has replaced.
 func (s leaseSurvey) updated(
 	snap *state.Snapshot, machines []*Machine, seen map[string]observation, now time.Time,
 ) *leaseSurvey {
-	u := snap.Upgrade()
+	u, restoredAt := snap.Upgrade(), firstRestore(snap)
 	s.suspects = nil
 	var unreachable []*Machine
-	ruledOut := false
+	var servers, workers int // from before the restore, that have responded
 
 	for _, m := range machines {
 		report := seen[m.ID].report
+		if report != nil { // an agent that seems new may have joined after the snapshot was saved
+			s.record(u, m, report, now)
+		}
+
 		switch {
-		case seen[m.ID].tooOld || !predatesRestore(snap, m.ID):
+		case seen[m.ID].tooOld || !joinedBefore(snap, m.ID, restoredAt):
 		case report == nil:
 			if n := snap.Node(m.ID); n != nil && n.StatusCause != cause.DeclaredLost {
 				unreachable = append(unreachable, m)
 			}
-		default:
-			if report.LeasesExtended {
-				s.suspects, s.extendedAt = append(s.suspects, m), now
-			}
-			known := report.ID == "" || u != nil && report.ID == u.ID
-			s.unknownUpgrade = s.unknownUpgrade || !known
-			ruledOut = ruledOut || m.Server || report.Refusal == "" // an upgrade skips the workers that refuse it
+		case m.Server:
+			servers++
+		case report.Refusal == "": // an upgrade skips the workers that refuse it
+			workers++
 		}
 	}
 
-	if upgrading := u != nil && !u.Ended(); upgrading || !ruledOut {
-		s.suspects = append(s.suspects, unreachable...)
+	allRuledOut := servers >= serversNeeded(snap, restoredAt)
+	for _, m := range unreachable {
+		member := snap.TrustedNode(m.ID)
+		serverRuledOut := member != nil && member.Server && servers+workers > 0
+		if ruledOut := allRuledOut || serverRuledOut; !ruledOut || mayBeUpgrading(snap, m.ID) {
+			s.suspects = append(s.suspects, m)
+		}
 	}
 	return &s
 }
 
-// predatesRestore reports whether an agent was in the cluster before the restore. It may have joined again since.
-func predatesRestore(snap *state.Snapshot, id string) bool {
+// record notes the signs of an extension in an agent's report. u may be nil.
+func (s *leaseSurvey) record(u *state.Upgrade, m *Machine, report *upgrade.Report, now time.Time) {
+	if report.LeasesExtended {
+		s.suspects, s.extendedAt = append(s.suspects, m), now
+	}
+	known := report.ID == "" || u != nil && report.ID == u.ID
+	s.unknownUpgrade = s.unknownUpgrade || !known
+}
+
+// mayBeUpgrading reports whether the state's upgrade may have restarted a node since the state was saved. A node that
+// was down is upgraded when it returns, even if the upgrade has ended.
+func mayBeUpgrading(snap *state.Snapshot, id string) bool {
+	u, status := snap.Upgrade(), snap.UpgradeNode(id).Status
+	late := status == state.UpgradeNodePending || status == state.UpgradeNodeVerified
+	return u != nil && (!u.Ended() || late)
+}
+
+// serversNeeded returns how many of the earlier servers cannot all have missed an upgrade, which needs a quorum besides
+// the server that restarts.
+func serversNeeded(snap *state.Snapshot, restoredAt int64) int {
+	servers := 0
+	for member := range snap.TrustedNodes() {
+		if member.Server && joinedBefore(snap, member.NodeID, restoredAt) {
+			servers++
+		}
+	}
+	return max(servers/2, 1)
+}
+
+// firstRestore returns the time of the latest restore, or of an `up --restore` shortly before it, whose server still
+// knows nothing of earlier leases. Such a server has no invitation, although other members are older.
+func firstRestore(snap *state.Snapshot) int64 {
+	first, oldest := snap.RestoredAt(), snap.RestoredAt()
+	for member := range snap.TrustedNodes() {
+		oldest = min(oldest, member.Time)
+	}
+
+	since := max(oldest, snap.RestoredAt()-int64(restoreWait))
+	for member := range snap.TrustedNodes() {
+		if member.Server && member.Invitation == "" && member.Time > since {
+			first = min(first, member.Time)
+		}
+	}
+	return first
+}
+
+// joinedBefore reports whether an agent was in the cluster before a restore. It may have joined again since.
+func joinedBefore(snap *state.Snapshot, id string, restoredAt int64) bool {
 	member, node := snap.TrustedNode(id), snap.Node(id)
-	if member == nil || member.Time < snap.RestoredAt() {
+	if member == nil || member.Time < restoredAt {
 		return true
 	}
 	return node != nil && node.CreateIndex <= member.CreateIndex
