@@ -307,7 +307,7 @@ func TestRestoreWaitsForAnExtendedLease(t *testing.T) {
 	tier.Slow(t, "runs a cluster for several minutes of virtual time")
 	withUpgrades(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *upgradeCluster) {
 		server, worker, holders := c.Nodes[0], c.Nodes[1], watchHolders(t, c.Cluster)
-		backup := c.backup(server)
+		backup, workerID := c.backup(server), worker.ID()
 		c.submit(server, singletonOn(worker))
 		holders.await(c.Cluster, 1, time.Minute)
 
@@ -315,6 +315,15 @@ func TestRestoreWaitsForAnExtendedLease(t *testing.T) {
 		c.runUntil(func(*state.Upgrade) bool { return slices.Contains(c.restarts, worker) })
 		c.restore(server, backup)
 		c.submit(server, singletonOn(server))
+
+		c.succeed(server.API.DeclareNodeLost(t.Context(), workerID, api.WriteOptions{}))
+		time.Sleep(time.Minute)
+		overview, err := server.API.Overview(t.Context())
+		explains := func(p state.Problem) bool { return p.Subject.Name == "Singletons" && len(p.Suggestions) == 0 }
+		if err != nil || !slices.ContainsFunc(overview.Warnings, explains) {
+			t.Errorf("got %+v and the error %v, want a warning without suggestions", overview, err)
+		}
+
 		holders.await(c.Cluster, 2, 10*time.Minute) // the test fails if the two runs overlap
 	})
 }

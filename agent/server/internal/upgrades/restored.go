@@ -170,17 +170,21 @@ func joinedBefore(snap *state.Snapshot, id string, restoredAt int64) bool {
 
 // RestoreWarnings explains why singletons are delayed, if they are. It is safe for concurrent use.
 func (c *Controller) RestoreWarnings(snap *state.Snapshot) []state.Problem {
-	s := c.survey.Load()
-	if s == nil || !c.DelaysSingletons(snap) || !hasSingletons(snap) {
+	s, recorded := c.survey.Load(), c.recordedWaitLeft(snap)
+	left := recorded
+	if s != nil && c.DelaysSingletons(snap) {
+		left = max(left, c.restoreWaitLeft(snap))
+	}
+	if left <= 0 || !hasSingletons(snap) {
 		return nil
 	}
 
 	p := state.Problem{
 		Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "cluster", Name: "Singletons"},
-		What: fmt.Sprintf("cannot start for up to %s", c.restoreWaitLeft(snap).Round(time.Second)),
+		What: fmt.Sprintf("cannot start for up to %s", left.Round(time.Second)),
 		Why:  "An upgrade before the restore may have extended the leases of singletons that are still running.",
 	}
-	if s.unknownUpgrade || len(s.suspects) == 0 {
+	if recorded > 0 || s.unknownUpgrade || len(s.suspects) == 0 {
 		return []state.Problem{p}
 	}
 
@@ -192,8 +196,25 @@ func (c *Controller) RestoreWarnings(snap *state.Snapshot) []state.Problem {
 			Command: suggest.Command("node lost", "", m.ID),
 		})
 	}
-	p.Why += " The nodes that may have such a lease include " + strings.Join(names, ", ") + "."
+	p.Why += " The nodes that may have such a lease include " + strings.Join(names, ", ") +
+		", and any that the restored state lacks. If an upgrade was in progress, power those off too."
 	return []state.Problem{p}
+}
+
+// recordedWaitLeft returns how long package fencing waits for the extensions from before the restore that the state
+// has. Declaring a node lost does not shorten that.
+func (c *Controller) recordedWaitLeft(snap *state.Snapshot) (left time.Duration) {
+	u := snap.Upgrade()
+	if u == nil {
+		return 0
+	}
+
+	for _, n := range u.Nodes {
+		if began := n.LeasesUntil - int64(restartWindow(u)); n.LeasesUntil != 0 && began <= snap.RestoredAt() {
+			left = max(left, time.Duration(n.LeasesUntil-c.cfg.Now())+state.LeaseFenceAfter)
+		}
+	}
+	return left
 }
 
 func hasSingletons(snap *state.Snapshot) bool {
