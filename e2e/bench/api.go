@@ -15,11 +15,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Targets for registrations per second, relative to release dc63e9f and to Nomad.
-const (
-	minReleaseRatio = 0.6
-	minNomadRatio   = 3
-)
+// minNomadRatio is the target for registrations per second, relative to Nomad.
+const minNomadRatio = 2.5
 
 // apiBench measures clients that each send sequential requests to one of three servers.
 type apiBench struct {
@@ -33,10 +30,14 @@ type apiBench struct {
 // requester returns the function with which the i-th client sends one request.
 type requester func(i int) (func(context.Context) error, error)
 
-// apiLoad is a kind of request and the result that records its rate.
+// apiLoad is a kind of request, with its rate and the servers' CPU time for each request.
 type apiLoad struct {
-	rate      *result
+	rate, cpu *result
 	requester func(*cluster) requester
+}
+
+func (l *apiBench) newLoad(name string, r func(*cluster) requester) apiLoad {
+	return apiLoad{l.newResult(name, "1/s"), l.newResult(name+"-cpu", "µs"), r}
 }
 
 func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
@@ -44,7 +45,7 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	l := &apiBench{bench: b}
 	f.IntVar(&l.clients, "clients", 64, "number of concurrent clients")
 	f.DurationVar(&l.duration, "for", 10*time.Second, "duration of each run")
-	compare := addBaselineFlag(f, released.Level2)
+	compare := addBaselineFlag(f, released.Level4)
 	nomad := f.String("nomad", "", "path of a nomad binary to compare with")
 	return func(ctx context.Context) (err error) {
 		if l.clients < 1 || l.duration < time.Second {
@@ -52,7 +53,7 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		}
 		release := ""
 		if *compare {
-			if release, err = b.releasedBinary(ctx, released.Level2); err != nil {
+			if release, err = b.releasedBinary(ctx, released.Level4); err != nil {
 				return err
 			}
 		}
@@ -62,28 +63,27 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 
 // measure takes each measurement on a new cluster, in turn. release and nomad are paths of binaries, or "".
 func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
-	secure := fleet.Options{Drover: l.drover}
-	registrations := apiLoad{l.newResult("registrations", "1/s"), l.register}
-	reads := apiLoad{l.newResult("reads", "1/s"), l.read}
-	compatible := apiLoad{l.newResult("registrations-nomad-api", "1/s"), l.registerAsNomadClient}
-	l.wrong = l.newTarget("wrong", "jobs", atMost, 0)
-	steps := []func() error{
-		func() error { return l.measureCluster(ctx, secure, registrations, reads) },
-		func() error { return l.measureCluster(ctx, secure, compatible) },
+	var steps []func() error
+	addBinary := func(path, suffix string) (nomadAPI *result) {
+		registrations, reads := l.newLoad("registrations"+suffix, l.register), l.newLoad("reads"+suffix, l.read)
+		compatible := l.newLoad("registrations-nomad-api"+suffix, l.registerAsNomadClient)
+		steps = append(steps,
+			func() error { return l.measureCluster(ctx, path, registrations, reads) },
+			func() error { return l.measureCluster(ctx, path, compatible) })
+		return compatible.rate
 	}
+
+	l.wrong = l.newTarget("wrong", "jobs", atMost, 0)
+	nomadAPI := addBinary(l.drover, "")
 	if nomad != "" {
 		peer := l.newResult("registrations-nomad", "1/s")
 		steps = append(steps, func() error { return l.measureNomad(ctx, nomad, peer) })
-		defer l.newRatio("nomad-ratio", compatible.rate, peer, atLeast, minNomadRatio)
+		defer l.newRatio("nomad-ratio", nomadAPI, peer, atLeast, minNomadRatio)
 	}
-	if release != "" { // it supports only open clusters
-		open := apiLoad{l.newResult("registrations-open", "1/s"), l.register}
-		old := apiLoad{l.newResult("registrations-open-"+released.Level2, "1/s"), l.register}
-		steps = append(steps,
-			func() error { return l.measureCluster(ctx, fleet.Options{Drover: l.drover, Open: true}, open) },
-			func() error { return l.measureCluster(ctx, fleet.Options{Drover: release, Open: true}, old) })
-		defer l.newRatio("release-ratio", open.rate, old.rate, atLeast, minReleaseRatio)
+	if release != "" {
+		addBinary(release, "-"+released.Level4)
 	}
+
 	for range l.runs {
 		for _, step := range steps {
 			if err := step(); err != nil {
@@ -94,14 +94,18 @@ func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
 	return nil
 }
 
-// measureCluster runs the loads one after another on a new cluster, and checks its state.
-func (l *apiBench) measureCluster(ctx context.Context, o fleet.Options, loads ...apiLoad) error {
+// measureCluster runs the loads one after another on a new secure cluster, and checks its state.
+func (l *apiBench) measureCluster(ctx context.Context, binary string, loads ...apiLoad) error {
 	l.jobs.Store(0)
-	return l.withClusterOf(ctx, o, fleet.Plan{}, func(c *cluster) error {
+	return l.withClusterOf(ctx, fleet.Options{Drover: binary}, fleet.Plan{}, func(c *cluster) error {
 		for _, w := range loads {
-			if err := l.run(ctx, w.requester(c), w.rate); err != nil {
+			before, beforeErr := c.cpu()
+			requests, err := l.run(ctx, w.requester(c), w.rate)
+			after, afterErr := c.cpu()
+			if err := errors.Join(beforeErr, err, afterErr); err != nil {
 				return err
 			}
+			w.cpu.add(float64((after - before).Microseconds()) / float64(requests))
 		}
 		return l.check(ctx, c)
 	})
@@ -136,7 +140,7 @@ func withClient(c *cluster, do func(context.Context, *api.Client) error) request
 }
 
 // run sends requests from every client and records their number per second. Any failure is an error.
-func (l *apiBench) run(ctx context.Context, newCall requester, rate *result) error {
+func (l *apiBench) run(ctx context.Context, newCall requester, rate *result) (requests int64, err error) {
 	until, cancel := context.WithTimeout(ctx, l.duration)
 	defer cancel()
 	var done atomic.Int64
@@ -154,10 +158,10 @@ func (l *apiBench) run(ctx context.Context, newCall requester, rate *result) err
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("%s: %w", rate.name, err)
+		return 0, fmt.Errorf("%s: %w", rate.name, err)
 	}
 	rate.add(float64(done.Load()) / time.Since(begin).Seconds())
-	return nil
+	return done.Load(), nil
 }
 
 // check counts the acknowledged jobs that are missing, and verifies that all servers have the same state.

@@ -47,6 +47,9 @@ consul {
   server_auto_join = false
   client_auto_join = false
 }
+client {
+  options = { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault" }
+}
 server {
   enabled          = true
   bootstrap_expect = 3
@@ -131,7 +134,8 @@ func (l *apiBench) measureNomad(ctx context.Context, binary string, rate *result
 			return fmt.Errorf("wait for Nomad: %w", err)
 		}
 	}
-	return l.run(ctx, l.postJobs(servers), rate)
+	_, err = l.run(ctx, l.postJobs(servers), rate)
+	return err
 }
 
 // startNomadServer starts a server in a new directory and returns a function that kills it.

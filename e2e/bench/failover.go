@@ -18,9 +18,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxFailover is the target, in seconds, from a node's loss of power until its work runs on another node.
-const maxFailover = 4
-
 // onWorkers restricts a job to two nodes.
 const onWorkers = `constraint {
   attribute = "${node.unique.name}"
@@ -28,7 +25,8 @@ const onWorkers = `constraint {
   value     = "%s,%s"
 }`
 
-// failoverBench measures the replacement of an allocation whose worker loses power.
+// failoverBench measures the replacement of an allocation whose worker loses power. It has no target, because
+// nearly all of that time is failure detection, and a shorter one would evict paused machines.
 type failoverBench struct {
 	*bench
 	rand *rand.Rand
@@ -42,7 +40,7 @@ func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.IntVar(&b.runs, "runs", 5, "number of runs; the median is reported")
 	compare := addBaselineFlag(f, released.Level3)
 	return func(ctx context.Context) error {
-		current := failoverResults{b.newResult("marked-down", "s"), b.newTarget("running", "s", atMost, maxFailover)}
+		current := failoverResults{b.newResult("marked-down", "s"), b.newResult("running", "s")}
 		if err := m.measure(ctx, testbed.Options{Drover: b.drover}, current); err != nil || !*compare {
 			return err
 		}

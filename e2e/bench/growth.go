@@ -19,6 +19,8 @@ import (
 const (
 	// growthFactor is the ratio of the sizes that are compared, and the target for the ratios of their costs.
 	growthFactor = 10
+	// maxFillRatio is the target for creating all objects. That has no fixed part, and takes n·log n in a tree.
+	maxFillRatio = 12
 	// growthTimeout limits each wait for a cluster. It allows for a busy host.
 	growthTimeout = 10 * time.Minute
 	// growthSettle is the time for the work that follows a change, such as reports and the service table.
@@ -83,6 +85,7 @@ func growthFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 // addPair creates and fills the clusters of a subject.
 func (g *growthBench) addPair(ctx context.Context, s growthSubject) error {
 	p := growthPair{growthSubject: s}
+	var seconds [2]float64
 	for i, size := range []int{s.usual, growthFactor * s.usual} {
 		c, err := g.addCluster(ctx, size)
 		if err != nil {
@@ -100,10 +103,13 @@ func (g *growthBench) addPair(ctx context.Context, s growthSubject) error {
 		if err != nil {
 			return err
 		}
-		logf("created %d %s in %.1f s with %.1f s of CPU time", size, s.name, time.Since(begin).Seconds(),
-			(after - before).Seconds())
-		p.clusters[i] = c
+		logf("created %d %s in %.1f s", size, s.name, time.Since(begin).Seconds())
+		p.clusters[i], seconds[i] = c, (after - before).Seconds()
 	}
+
+	fill := g.compare(p, "fill", "s", atMost)
+	fill.ratio.target = maxFillRatio
+	fill.add(seconds)
 	g.pairs = append(g.pairs, p)
 	return nil
 }
