@@ -11,7 +11,6 @@ func (s *Snapshot) TryRegistrations(jobs []*Job, stopped bool, now int64) []erro
 
 	out := make([]error, len(jobs))
 	routes, acyclic := map[string]int{}, map[groupRef]bool{}
-	var numbers *serviceNumberSet
 	for i, j := range jobs {
 		if _, known := routes[j.Namespace]; !known {
 			routes[j.Namespace] = next.RouteCount(j.Namespace)
@@ -27,12 +26,11 @@ func (s *Snapshot) TryRegistrations(jobs []*Job, stopped bool, now int64) []erro
 			clear(acyclic)
 		}
 		next.index++
-		t := &tx{next: next, index: next.index, term: s.LeadTerm(), routes: counted, acyclic: acyclic,
-			takenNumbers: numbers}
+		t := &tx{next: next, index: next.index, term: s.LeadTerm(), routes: counted, acyclic: acyclic}
 		if _, out[i] = t.run(RegisterJob{Job: j, Stopped: stopped, Time: now}); out[i] != nil {
 			clear(acyclic)
 		}
-		numbers, routes[j.Namespace] = t.takenNumbers, others+next.Job(j.Namespace, j.ID).routeCount()
+		routes[j.Namespace] = others + next.Job(j.Namespace, j.ID).routeCount()
 	}
 	return out
 }

@@ -199,21 +199,3 @@ func TestServiceKeepsItsNumber(t *testing.T) {
 		t.Error("a number is still taken after two hours without a job")
 	}
 }
-
-// TestServiceNumbersAreUnique checks that hash collisions yield distinct numbers.
-func TestServiceNumbersAreUnique(t *testing.T) {
-	taken := new(serviceNumberSet)
-	for i := range MaxServices {
-		n := freeNumber(taken, fmt.Sprint(i%100))
-		if n < 1 || n > MaxServices || taken[n] {
-			t.Fatalf("service %d has the number %d", i, n)
-		}
-		taken[n] = true
-		if i == 2000 { // enough to cover collisions
-			break
-		}
-	}
-	if a, b := freeNumber(new(serviceNumberSet), "x"), freeNumber(new(serviceNumberSet), "x"); a != b {
-		t.Errorf("the same name got the numbers %d and %d", a, b)
-	}
-}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 // ServiceName is the stored registration of a service name. Its number, which determines its virtual IP address, is
@@ -32,10 +30,10 @@ const (
 func serviceTable() tableSpec[ServiceName] {
 	return tableSpec[ServiceName]{
 		name: "services", key: func(s *ServiceName) string { return rowKey(s.Namespace, s.Name) },
-		labels:  func(s *ServiceName) []string { return s.Jobs },
-		backup:  backupPlain,
-		indexes: func(s *ServiceName) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
-		times:   func(s *ServiceName) []int64 { return []int64{s.UnusedSince} },
+		newIndex: newServiceIndex,
+		backup:   backupPlain,
+		indexes:  func(s *ServiceName) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
+		times:    func(s *ServiceName) []int64 { return []int64{s.UnusedSince} },
 	}
 }
 
@@ -109,9 +107,8 @@ func (t *tx) registerNames(j *Job, names []string) {
 		if old := table.get(rowKey(j.Namespace, name)); old != nil {
 			row = *old
 		} else {
-			taken := t.serviceNumbers()
-			row.Number = freeNumber(taken, rowKey(j.Namespace, name))
-			taken[row.Number] = true
+			t.removeExpiredServices()
+			row.Number = t.next.serviceIndex().freeNumber(rowKey(j.Namespace, name))
 		}
 		if at, known := slices.BinarySearch(row.Jobs, j.ID); !known {
 			row.Jobs = slices.Insert(slices.Clone(row.Jobs), at, j.ID)
@@ -119,45 +116,6 @@ func (t *tx) registerNames(j *Job, names []string) {
 			table.put(t, &row)
 		}
 	}
-}
-
-// serviceNumberSet is indexed by the number of a service. Filling a map would take most of a registration's time.
-type serviceNumberSet [MaxServices + 1]bool
-
-// serviceNumbers deletes expired services and returns the numbers that remain in use. Nothing expires during an
-// entry, so it reads the table once, and callers add the numbers that they assign.
-func (t *tx) serviceNumbers() *serviceNumberSet {
-	if t.takenNumbers != nil {
-		return t.takenNumbers
-	}
-
-	table := tableOf[ServiceName](t.next)
-	taken := new(serviceNumberSet)
-	var expired []string
-	for row := range table.all() {
-		if t.expired(row) {
-			expired = append(expired, table.key(row))
-		} else if row.Number >= 0 && row.Number <= MaxServices { // a restored snapshot may hold any number
-			taken[row.Number] = true
-		}
-	}
-	for _, key := range expired {
-		table.remove(t, key)
-	}
-	t.takenNumbers = taken
-	return taken
-}
-
-// freeNumber returns the first free number at or after the hash of key, or 0. A service that is recreated after its
-// number expired therefore usually gets the same one.
-func freeNumber(taken *serviceNumberSet, key string) int {
-	first := int(xxhash.Sum64String(key) % MaxServices)
-	for i := range MaxServices {
-		if n := 1 + (first+i)%MaxServices; !taken[n] {
-			return n
-		}
-	}
-	return 0
 }
 
 // deregisterServices is called with the pruned versions of a job. It removes the job from the services that none of its
@@ -182,18 +140,14 @@ func (t *tx) releaseNames(namespace, id string, keep []string) {
 		}
 	}
 	table := tableOf[ServiceName](t.next)
-	var updated []ServiceName
-	for row := range table.candidates(id) {
-		if at, known := slices.BinarySearch(row.Jobs, id); known && row.Namespace == namespace && !offered[row.Name] {
+	for _, row := range t.next.servicesOfJob(namespace, id) {
+		if at, known := slices.BinarySearch(row.Jobs, id); known && !offered[row.Name] {
 			c := *row
 			if c.Jobs = slices.Delete(slices.Clone(row.Jobs), at, at+1); len(c.Jobs) == 0 {
 				c.Jobs, c.UnusedSince = nil, t.now
 			}
-			updated = append(updated, c)
+			table.put(t, &c)
 		}
-	}
-	for i := range updated {
-		table.put(t, &updated[i])
 	}
 }
 

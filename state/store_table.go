@@ -15,11 +15,19 @@ type tableSpec[R any] struct {
 	hash     func(*R) uint64                      // optional; defaults to hashing the row's JSON
 	times    func(*R) []int64                     // optional; the cluster times in the row
 	labels   func(*R) []string                    // optional; see table.candidates
+	newIndex func() rowIndex[R]                   // optional
 
 	topic      string                        // optional event topic, such as "NodePool"
 	payload    func(*R) EventPayload         // the event payload; required with a topic
 	eventType  func(before, after *R) string // optional; defaults to topic + "Upserted" or "Deleted"
 	filterKeys func(*R) []string             // optional; see Event.FilterKeys
+}
+
+// rowIndex is a copy-on-write index of a table. It is derived from the rows, and neither hashed nor saved.
+type rowIndex[R any] interface {
+	clone() rowIndex[R]
+	// update records the change of a row. before is nil for a new row, and after for a deleted one.
+	update(key string, before, after *R)
 }
 
 // backupMode is how operators' backups store a table. It has no default, so that no secret is exposed by omission.
@@ -61,6 +69,7 @@ type table[R any] struct {
 	hashes      uint64      // sum of the row hashes
 	modifyIndex uint64      // Raft index at which a row last changed
 	byLabel     *labelIndex // unused without tableSpec.labels
+	index       rowIndex[R] // nil without tableSpec.newIndex
 }
 
 type entry[R any] struct {
@@ -69,7 +78,11 @@ type entry[R any] struct {
 }
 
 func newTable[R any](k tableSpec[R]) *table[R] {
-	return &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry[R]](), byLabel: new(labelIndex)}
+	t := &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry[R]](), byLabel: new(labelIndex)}
+	if k.newIndex != nil {
+		t.index = k.newIndex()
+	}
+	return t
 }
 
 // tableOf returns the table with rows of type R.
@@ -94,6 +107,9 @@ func (t *table[R]) clone() anyTable {
 	c.rows = t.rows.Copy()
 	if t.labels != nil {
 		c.byLabel = new(labelIndex)
+	}
+	if t.index != nil {
+		c.index = t.index.clone()
 	}
 	return &c
 }
@@ -133,6 +149,9 @@ func upsert[R any](x *tx, given *R) (any, error) {
 func (t *table[R]) remove(x *tx, key string) {
 	old, _ := t.rows.Delete(key)
 	t.hashes -= old.hash
+	if t.index != nil {
+		t.index.update(key, old.row, nil)
+	}
 	t.changed(x, key)
 }
 
@@ -154,10 +173,14 @@ func (t *table[R]) putFrom(x *tx, from *table[R], row *R) {
 }
 
 func (t *table[R]) insertHashed(row *R, hash uint64) {
-	old, _ := t.rows.Set(t.key(row), entry[R]{row: row, hash: hash})
+	key := t.key(row)
+	old, _ := t.rows.Set(key, entry[R]{row: row, hash: hash})
 	t.hashes += hash - old.hash
+	if t.index != nil {
+		t.index.update(key, old.row, row)
+	}
 	if t.byLabel.built() {
-		t.byLabel.add(t.key(row), t.labels(row))
+		t.byLabel.add(key, t.labels(row))
 	}
 }
 

@@ -21,9 +21,8 @@ type tx struct {
 	scaleMessage string // see RegisterJob
 
 	// Results that all jobs of an entry share, so that its cost is linear in their number.
-	acyclic      map[groupRef]bool // see dependencyCycle; may be nil
-	routes       map[string]int    // see checkRouteShare; may be nil
-	takenNumbers *serviceNumberSet // see serviceNumbers
+	acyclic map[groupRef]bool // see dependencyCycle; may be nil
+	routes  map[string]int    // see checkRouteShare; may be nil
 }
 
 // maxTime, in the year 2116, prevents a faulty clock from permanently corrupting cluster time.
