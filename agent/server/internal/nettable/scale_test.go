@@ -85,3 +85,33 @@ func TestEndpointChangeAllocatesNothingPerRoute(t *testing.T) {
 		t.Errorf("a change takes %v allocations with 10 routes, and %v with 100", few, many)
 	}
 }
+
+// TestProvidersFollowJobs compares the updated index with a new one while jobs share and leave services.
+func TestProvidersFollowJobs(t *testing.T) {
+	r := newRoutingFixture(t)
+	for _, name := range []string{"b", "a", "d", "c"} {
+		r.run("default", name)
+	}
+	sharer := *r.store.Snapshot().Job("default", "b")
+	sharer.ID = "sharer"
+	r.apply(state.RegisterJob{Job: &sharer})
+
+	var p providerIndex
+	p.update(r.store.Snapshot())
+	for _, job := range []string{"b", "d", "a", "sharer", "c"} {
+		want := fmt.Sprint(p.byJob[state.JobKey{Namespace: "default", ID: job}])
+		r.apply(state.StopJob{Namespace: "default", JobID: job, Purge: true})
+		if got := fmt.Sprint(p.update(r.store.Snapshot())); got != want {
+			t.Errorf("purging %s changed %s, want %s", job, got, want)
+		}
+
+		var fresh providerIndex
+		fresh.update(r.store.Snapshot())
+		if got := r.server.providers.byJob; !reflect.DeepEqual(got, fresh.byJob) {
+			t.Errorf("after purging %s, the providers are %v, want %v", job, got, fresh.byJob)
+		}
+	}
+	if len(r.node.Services) > 0 {
+		t.Errorf("a node still has the services %v", r.node.Services)
+	}
+}

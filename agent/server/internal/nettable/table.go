@@ -37,8 +37,8 @@ type Table struct {
 	size          int                         // number of nodes in the cluster
 	services      map[state.ServiceKey]uint64 // index of each service's last possible change or deletion
 	nodes         map[int]uint64
-	jobs          map[state.JobKey][]state.ServiceKey // services by the job that provides them
-	numbers       map[string]int                      // node numbers by node ID
+	providers     providerIndex
+	numbers       map[string]int // node numbers by node ID
 	callers       callerIndex
 	middlewares   sharedMiddlewares
 	routers       *routerIndex
@@ -64,7 +64,7 @@ func (t *Table) reset(index, generation uint64) {
 	t.restartDigest, t.routers = t.table.RestartDigest(), newRouterIndex()
 	t.services = map[state.ServiceKey]uint64{}
 	t.nodes = map[int]uint64{}
-	t.jobs = nil
+	t.providers = providerIndex{}
 	t.numbers = map[string]int{}
 	t.callers = newCallerIndex()
 	t.responses = map[uint64]func() ([]byte, error){}
@@ -200,21 +200,9 @@ func (t *Table) updateImpaired(snap *state.Snapshot, u *state.NetUpdate) {
 // dirtyServices returns the services that may have changed since the last update.
 func (t *Table) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool {
 	dirty := map[state.ServiceKey]bool{}
-	if t.jobs == nil || snap.ServiceNamesIndex() > t.table.Index {
-		previous := t.jobs
-		t.jobs = map[state.JobKey][]state.ServiceKey{}
-		for row := range snap.ServiceNames("*", "") {
-			for _, id := range row.Jobs {
-				k := state.JobKey{Namespace: row.Namespace, ID: id}
-				t.jobs[k] = append(t.jobs[k], state.ServiceKey{Namespace: row.Namespace, Name: row.Name})
-			}
-		}
-		for job, services := range previous {
-			for _, k := range services {
-				if !slices.Contains(t.jobs[job], k) {
-					dirty[k] = true
-				}
-			}
+	if t.providers.byJob == nil || snap.ServiceNamesIndex() > t.table.Index {
+		for _, k := range t.providers.update(snap) {
+			dirty[k] = true
 		}
 	}
 	for job := range snap.JobsDirtySince(t.table.Index) {
@@ -223,7 +211,7 @@ func (t *Table) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool {
 		for _, k := range t.callers.update(snap, job) {
 			dirty[k] = true
 		}
-		for _, k := range t.jobs[job] {
+		for _, k := range t.providers.byJob[job] {
 			dirty[k] = true
 		}
 	}
