@@ -20,8 +20,8 @@ func newServiceIndex() rowIndex[ServiceName] {
 
 func (s *Snapshot) serviceIndex() *serviceIndex { return tableOf[ServiceName](s).index.(*serviceIndex) }
 
-func (x *serviceIndex) clone() rowIndex[ServiceName] {
-	return &serviceIndex{x.numbers.Copy(), x.unused.Copy(), x.byJob.Copy()}
+func (x *serviceIndex) fork() rowIndex[ServiceName] {
+	return &serviceIndex{x.numbers.Fork(), x.unused.Fork(), x.byJob.Fork()}
 }
 
 func (x *serviceIndex) update(key string, before, after *ServiceName) {

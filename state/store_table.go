@@ -25,7 +25,7 @@ type tableSpec[R any] struct {
 
 // rowIndex is a copy-on-write index of a table. It is derived from the rows, and neither hashed nor saved.
 type rowIndex[R any] interface {
-	clone() rowIndex[R]
+	fork() rowIndex[R] // see orderedMap.Fork
 	// update records the change of a row. before is nil for a new row, and after for a deleted one.
 	update(key string, before, after *R)
 }
@@ -70,6 +70,7 @@ type table[R any] struct {
 	modifyIndex uint64      // Raft index at which a row last changed
 	byLabel     *labelIndex // unused without tableSpec.labels
 	index       rowIndex[R] // nil without tableSpec.newIndex
+	shared      bool        // another table may have the same rows and index
 }
 
 type entry[R any] struct {
@@ -102,16 +103,25 @@ func (t *table[R]) info() tableInfo { return tableInfo{t.name, t.topic, t.comman
 func (t *table[R]) count() int      { return t.rows.Len() }
 func (t *table[R]) sum() uint64     { return t.hashes }
 
+// clone leaves the copying of the trees to the first write, because an entry changes few of the tables.
 func (t *table[R]) clone() anyTable {
+	t.shared = true
 	c := *t
-	c.rows = t.rows.Copy()
 	if t.labels != nil {
 		c.byLabel = new(labelIndex)
 	}
-	if t.index != nil {
-		c.index = t.index.clone()
-	}
 	return &c
+}
+
+// unshare must precede every write to rows and index.
+func (t *table[R]) unshare() {
+	if !t.shared {
+		return
+	}
+	t.rows, t.shared = t.rows.Fork(), false
+	if t.index != nil {
+		t.index = t.index.fork()
+	}
 }
 
 func (t *table[R]) get(key string) *R {
@@ -147,6 +157,7 @@ func upsert[R any](x *tx, given *R) (any, error) {
 }
 
 func (t *table[R]) remove(x *tx, key string) {
+	t.unshare()
 	old, _ := t.rows.Delete(key)
 	t.hashes -= old.hash
 	if t.index != nil {
@@ -165,7 +176,7 @@ func (t *table[R]) changed(x *tx, key string) {
 // insert stores a row without setting its indexes or recording a change.
 func (t *table[R]) insert(row *R) { t.insertHashed(row, t.hashOf(row)) }
 
-// putFrom is like put for a row that was just put into a table with the same hash function.
+// putFrom is like put for a row that equals one that was just put into a table with the same hash function.
 func (t *table[R]) putFrom(x *tx, from *table[R], row *R) {
 	stored, _ := from.rows.Get(from.key(row))
 	t.insertHashed(row, stored.hash)
@@ -173,6 +184,7 @@ func (t *table[R]) putFrom(x *tx, from *table[R], row *R) {
 }
 
 func (t *table[R]) insertHashed(row *R, hash uint64) {
+	t.unshare()
 	key := t.key(row)
 	old, _ := t.rows.Set(key, entry[R]{row: row, hash: hash})
 	t.hashes += hash - old.hash

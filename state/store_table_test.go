@@ -44,3 +44,22 @@ func TestEveryTableDeclaresItsBackupMode(t *testing.T) {
 		}
 	}
 }
+
+// TestClonesAreIndependent writes to an original and to two of its clones.
+func TestClonesAreIndependent(t *testing.T) {
+	original := newSnapshot()
+	put := func(s *Snapshot, name string) {
+		tableOf[ServiceName](s).insert(&ServiceName{Name: name, Jobs: []string{"job"}})
+	}
+	put(original, "a")
+	emptied, unchanged := original.clone(), original.clone()
+	put(original, "b")
+	tableOf[ServiceName](emptied).remove(&tx{next: emptied}, rowKey("", "a"))
+
+	for want, s := range []*Snapshot{emptied, unchanged, original} {
+		rows := slices.Collect(s.ServiceNames("*", ""))
+		if indexed := s.servicesOfJob("", "job"); len(rows) != want || !slices.Equal(indexed, rows) {
+			t.Errorf("the table has %v and its index %v, want %d rows", rows, indexed, want)
+		}
+	}
+}

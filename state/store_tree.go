@@ -13,9 +13,11 @@ import (
 // changes.
 const treeDegree = 16
 
-// orderedMap is a copy-on-write map. Its methods are those of btree.Map.
+// orderedMap is a copy-on-write map. Except for Fork, its methods are those of btree.Map.
 type orderedMap[K, V any] interface {
 	Copy() orderedMap[K, V]
+	// Fork is like Copy for a map that is never written again. It is safe for concurrent use.
+	Fork() orderedMap[K, V]
 	Len() int
 	Get(key K) (V, bool)
 	Max() (K, V, bool)
@@ -35,6 +37,11 @@ func newOrderedMap[K cmp.Ordered, V any]() orderedMap[K, V] {
 }
 
 func (m treeMap[K, V]) Copy() orderedMap[K, V] { return treeMap[K, V]{m.Map.Copy()} }
+
+func (m treeMap[K, V]) Fork() orderedMap[K, V] {
+	header := *m.Map // Copy writes to its receiver
+	return treeMap[K, V]{header.Copy()}
+}
 
 // orderedSet is a copy-on-write set. Its methods are those of btree.BTreeG.
 type orderedSet[T any] interface {

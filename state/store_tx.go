@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 )
 
@@ -80,9 +81,24 @@ func (t *tx) admit(info *commandInfo) error {
 }
 
 func (t *tx) putJob(j *Job) {
-	t.next.jobs.put(t, j)
+	j.ModifyIndex = t.index
+	if t.equalsSavedVersion(j) {
+		t.next.jobs.putFrom(t, t.next.versions, j)
+	} else {
+		t.next.jobs.put(t, j)
+	}
 	t.updateJobClaim(j)
 	t.markJob(rowKey(j.Namespace, j.ID))
+}
+
+// equalsSavedVersion reports whether saveRollout has just stored and hashed an equal row. The comparison is fast,
+// because the rows share their specification.
+func (t *tx) equalsSavedVersion(j *Job) bool {
+	if j.Rollout == nil || !j.Rollout.Ended() {
+		return false
+	}
+	v := t.next.JobVersion(j.Namespace, j.ID, j.Version)
+	return v != nil && v != j && v.ModifyIndex == t.index && reflect.DeepEqual(v, j)
 }
 
 func (t *tx) removeJob(j *Job) {
