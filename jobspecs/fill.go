@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -89,6 +90,14 @@ func setField(dst reflect.Value, name string, value any) error {
 	if err != nil || setSimple(field, value) {
 		return err
 	}
+	if config, ok := field.Addr().Interface().(*map[string]any); ok && *config == nil {
+		copied, exact := copyAsDecoded(value)
+		if m, isMap := copied.(map[string]any); exact && isMap {
+			*config = m
+			return nil
+		}
+	}
+
 	text, err := json.Marshal(value)
 	if err == nil {
 		dec := json.NewDecoder(bytes.NewReader(text))
@@ -131,6 +140,35 @@ func setSimple(field reflect.Value, value any) bool {
 		}
 	}
 	return false
+}
+
+// copyAsDecoded returns what encoding v as JSON and decoding it would. It handles only the usual values.
+func copyAsDecoded(v any) (copied any, ok bool) {
+	switch value := v.(type) {
+	case nil, bool:
+		return v, true
+	case string:
+		return v, utf8.ValidString(value)
+	case float64:
+		return v, !math.IsInf(value, 0) && !math.IsNaN(value)
+	case []any:
+		list := make([]any, len(value))
+		for i := range value {
+			if list[i], ok = copyAsDecoded(value[i]); !ok {
+				return nil, false
+			}
+		}
+		return list, value != nil
+	case map[string]any:
+		m := make(map[string]any, len(value))
+		for key := range value {
+			if m[key], ok = copyAsDecoded(value[key]); !ok || invalidUTF8(key) {
+				return nil, false
+			}
+		}
+		return m, value != nil
+	}
+	return nil, false
 }
 
 func validUTF8Map(m map[string]string) bool {

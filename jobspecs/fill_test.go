@@ -84,3 +84,25 @@ func TestJSONSyntaxErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigIsStoredAsIfDecoded(t *testing.T) {
+	for _, value := range []any{
+		"a<b", "\xff", true, nil, int64(1<<62 + 1), 0.1, json.Number("7"), []any{}, []any(nil), map[string]any(nil),
+		map[string]any{}, map[string]any{"\xff": true}, []any{"a", map[string]any{"b": 1.0}}, []any{"\xff"},
+	} {
+		config := map[string]any{"key": value}
+		text, _ := json.Marshal(config)
+		var got, want state.Task
+		if err := json.Unmarshal(text, &want.Config); err != nil {
+			t.Fatal(err)
+		}
+
+		err := setField(reflect.ValueOf(&got).Elem(), "Config", config)
+		if list, ok := value.([]any); ok {
+			clear(list) // the task must have a copy
+		}
+		if diff := cmp.Diff(want.Config, got.Config); err != nil || diff != "" {
+			t.Errorf("%s: error %v, difference (-want +got):\n%s", text, err, diff)
+		}
+	}
+}

@@ -82,7 +82,7 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 			r.blocks(n, entry.block, m, path+m.name)
 		default:
 			if !unsetAmount(entry.attr, m, v) {
-				r.attribute(n, entry.attr, m, path+m.name)
+				r.attribute(n, entry.attr, m, path)
 			}
 		}
 	}
@@ -119,12 +119,13 @@ func (r *jsonReader) ignored(f *Field, m member, isNoOp func() bool) bool {
 	return f.Status != Works && (isNoOp() || r.unsupported(f, m.nameAt))
 }
 
-// attribute reads a member of an object.
+// attribute reads a member of the object at path.
 func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
 	if r.ignored(f, m, func() bool { return isNoOpValue(f, m.value) }) {
 		return
 	}
-	if f.Words != nil && m.value.plain == "" || f.meansUnset(m.value.value()) {
+	value := m.value.value()
+	if f.Words != nil && m.value.plain == "" || f.meansUnset(value) {
 		return // programs write these values for unset
 	}
 	if f.JSONOnly() && f.Type == TypeFree {
@@ -132,13 +133,12 @@ func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
 			at: m.value.at}
 		return
 	}
-	value := m.value.value()
 	if n, ok := value.(*big.Float); ok && f.Type == TypeDuration {
-		value = r.nanoseconds(n, m.value.at, path)
+		value = r.nanoseconds(n, m.value.at, path+m.name)
 	}
 	got, err := f.convert(r.clamped(f, value, m.value.at))
 	if err != nil {
-		r.errorf(m.value.at, "%s %v", path, err)
+		r.errorf(m.value.at, "%s%s %v", path, m.name, err)
 	}
 	n.attrs[f.Name()] = attr{value: got, at: m.value.at, invalid: err != nil}
 }
