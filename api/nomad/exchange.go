@@ -33,7 +33,7 @@ type exchange struct {
 
 // id returns the {id} of the request's path.
 func (x *exchange) id() string {
-	id, _ := x.route.escapedID(x.r)
+	id, _ := x.route.escapedID(x.r.URL.EscapedPath())
 	id, _ = url.PathUnescape(id) // a part of a valid path
 	return id
 }
@@ -135,11 +135,11 @@ func (x *exchange) send(name, id string, query url.Values, body any) (*recorder,
 	}
 	setBody(r, nil)
 	if body != nil {
-		data, err := json.Marshal(body)
+		data, err := encodeRequest(body, rt.Request)
 		if err != nil {
 			return nil, fmt.Errorf("encode the request for %s: %w", name, err)
 		}
-		setBody(r, dropUnset(data, rt.Request))
+		setBody(r, data)
 	}
 	next, res := x.next, newRecorder()
 	if rt.List && !query.Has("per_page") {

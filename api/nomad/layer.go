@@ -70,8 +70,9 @@ func (l *layer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // match returns the route of a request, or nil.
 func (l *layer) match(r *http.Request) *route {
+	path := r.URL.EscapedPath()
 	for i := range l.routes {
-		if l.routes[i].matches(r) {
+		if l.routes[i].matches(r.Method, path) {
 			return &l.routes[i]
 		}
 	}
@@ -91,18 +92,18 @@ func sortedRoutes() []route {
 	return out
 }
 
-// matches reports whether r is a request for this route. IDs may contain escaped slashes, and job IDs and variable
-// paths may also contain unescaped ones.
-func (rt *route) matches(r *http.Request) bool {
-	id, ok := rt.escapedID(r)
-	return ok && slices.Contains(rt.Methods(), r.Method) && strings.Contains(rt.Path, "{id}") == (id != "") &&
+// matches reports whether an escaped path belongs to this route. IDs may contain escaped slashes, and job IDs and
+// variable paths may also contain unescaped ones.
+func (rt *route) matches(method, path string) bool {
+	id, ok := rt.escapedID(path)
+	return ok && slices.Contains(rt.Methods(), method) && strings.Contains(rt.Path, "{id}") == (id != "") &&
 		(!strings.Contains(id, "/") || strings.HasPrefix(rt.Path, "/v1/job/") || strings.HasPrefix(rt.Path, "/v1/var"))
 }
 
-// escapedID returns the part of the request's path that stands for {id}, and whether the rest of the path matches.
-func (rt *route) escapedID(r *http.Request) (id string, ok bool) {
+// escapedID returns the part of an escaped path that stands for {id}, and whether the rest of the path matches.
+func (rt *route) escapedID(path string) (id string, ok bool) {
 	before, after, _ := strings.Cut(rt.Path, "{id}")
-	id, hasPrefix := strings.CutPrefix(r.URL.EscapedPath(), before)
+	id, hasPrefix := strings.CutPrefix(path, before)
 	id, hasSuffix := strings.CutSuffix(id, after)
 	return id, hasPrefix && hasSuffix
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -27,7 +28,7 @@ func TestRouteMatching(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
 		got := ""
 		for i := range all {
-			if all[i].matches(r) {
+			if all[i].matches(r.Method, r.URL.EscapedPath()) {
 				got = all[i].Name
 				break
 			}
@@ -213,5 +214,20 @@ func TestListsAreComplete(t *testing.T) {
 		if got := strings.TrimSpace(w.Body.String()) + " " + w.Header().Get(api.HeaderNextToken); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
+	}
+}
+
+func TestEncodeRequest(t *testing.T) {
+	const text = `{"job": {"ID": "<a>", "New": 0}, "Unset": "", "Set": 1, "Submission": {"Source": "s", "New": null}}`
+	const want = `{"Set":1,"Submission":{"Source":"s"},"job":{"ID":"\u003ca\u003e","New":0}}`
+	fields := objectOf([]byte(text))
+	for _, body := range []any{fields, json.RawMessage(text)} {
+		got, err := encodeRequest(body, reflect.TypeFor[api.JobRegisterRequest]())
+		if err != nil || string(got) != want {
+			t.Errorf("%T: got %s, %v; want %s", body, got, err, want)
+		}
+	}
+	if fields["Unset"] == nil {
+		t.Error("the caller's object was modified")
 	}
 }

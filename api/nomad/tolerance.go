@@ -46,14 +46,7 @@ func dropUnset(data []byte, t reflect.Type) []byte {
 		if json.Unmarshal(data, &fields) != nil || len(fields) == 0 {
 			return data
 		}
-		known := reflect.VisibleFields(t)
-		for name, value := range fields {
-			if field := fieldType(known, name); field != nil {
-				fields[name] = dropUnset(value, field)
-			} else if isUnset(value) {
-				delete(fields, name)
-			}
-		}
+		dropUnsetFields(fields, t)
 		cleaned = fields
 	default:
 		return data
@@ -65,6 +58,31 @@ func dropUnset(data []byte, t reflect.Type) []byte {
 		return data
 	}
 	return bytes.TrimSpace(out.Bytes())
+}
+
+// dropUnsetFields is like dropUnset for a decoded object and a struct type.
+func dropUnsetFields(fields object, t reflect.Type) {
+	known := reflect.VisibleFields(t)
+	for name, value := range fields {
+		if field := fieldType(known, name); field != nil {
+			fields[name] = dropUnset(value, field)
+		} else if isUnset(value) {
+			delete(fields, name)
+		}
+	}
+}
+
+// encodeRequest encodes the body of a route that accepts type t. An object, which may hold a large job, is encoded only
+// once.
+func encodeRequest(body any, t reflect.Type) ([]byte, error) {
+	if fields, ok := body.(object); ok && t.Kind() == reflect.Struct {
+		fields = maps.Clone(fields)
+		dropUnsetFields(fields, t)
+		return json.Marshal(fields)
+	}
+
+	data, err := json.Marshal(body)
+	return dropUnset(data, t), err
 }
 
 // fieldType returns the type of the field that encoding/json decodes name into, or nil.
