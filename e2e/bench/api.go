@@ -66,10 +66,11 @@ func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
 	var steps []func() error
 	addBinary := func(path, suffix string) (nomadAPI *result) {
 		registrations, reads := l.newLoad("registrations"+suffix, l.register), l.newLoad("reads"+suffix, l.read)
-		compatible := l.newLoad("registrations-nomad-api"+suffix, l.registerAsNomadClient)
+		compatible := l.newLoad("registrations-nomad-api"+suffix, l.registerAsNomadClient(false))
+		translated := l.newLoad("registrations-translated"+suffix, l.registerAsNomadClient(true))
 		steps = append(steps,
 			func() error { return l.measureCluster(ctx, path, registrations, reads) },
-			func() error { return l.measureCluster(ctx, path, compatible) })
+			func() error { return l.measureCluster(ctx, path, compatible, translated) })
 		return compatible.rate
 	}
 

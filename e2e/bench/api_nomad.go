@@ -60,17 +60,20 @@ server {
 }
 `
 
-// registerAsNomadClient registers new jobs through Drover's implementation of Nomad's API.
-func (l *apiBench) registerAsNomadClient(c *cluster) requester {
-	var servers []api.Config
-	for _, s := range c.servers {
-		servers = append(servers, s.Client)
+// registerAsNomadClient registers new jobs as a client of Nomad's API. Only requests with the headers of Nomad's Go
+// client pass through the translation layer.
+func (l *apiBench) registerAsNomadClient(goClient bool) func(*cluster) requester {
+	return func(c *cluster) requester {
+		var servers []api.Config
+		for _, s := range c.servers {
+			servers = append(servers, s.Client)
+		}
+		return l.postJobs(servers, goClient)
 	}
-	return l.postJobs(servers)
 }
 
 // postJobs registers new jobs with plain HTTP requests, which Nomad and Drover both accept.
-func (l *apiBench) postJobs(servers []api.Config) requester {
+func (l *apiBench) postJobs(servers []api.Config, goClient bool) requester {
 	return func(i int) (func(context.Context) error, error) {
 		server := servers[i%len(servers)]
 		roots := x509.NewCertPool()
@@ -80,17 +83,20 @@ func (l *apiBench) postJobs(servers []api.Config) requester {
 		client := &http.Client{Transport: &http.Transport{DisableCompression: true,
 			TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}}}
 		return func(ctx context.Context) error {
-			return postJob(ctx, client, server, fmt.Sprintf(nomadJob, l.jobs.Add(1)))
+			return postJob(ctx, client, server, goClient, fmt.Sprintf(nomadJob, l.jobs.Add(1)))
 		}, nil
 	}
 }
 
-func postJob(ctx context.Context, client *http.Client, server api.Config, body string) error {
+func postJob(ctx context.Context, client *http.Client, server api.Config, goClient bool, body string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, server.Addr+"/v1/jobs", strings.NewReader(body))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("X-Nomad-Token", server.Token)
+	if goClient {
+		req.Header.Set("Accept-Encoding", "gzip")
+	}
 	res, err := client.Do(req)
 	if err != nil {
 		return err
@@ -99,6 +105,9 @@ func postJob(ctx context.Context, client *http.Client, server api.Config, body s
 	text, err := io.ReadAll(res.Body)
 	if err == nil && res.StatusCode != http.StatusOK {
 		err = fmt.Errorf("register a job: %s: %s", res.Status, text)
+	}
+	if err == nil && goClient && !strings.Contains(string(text), `"EvalID"`) {
+		err = fmt.Errorf("register a job: the response was not translated: %s", text)
 	}
 	return err
 }
@@ -129,12 +138,12 @@ func (l *apiBench) measureNomad(ctx context.Context, binary string, rate *result
 	}
 	for _, s := range servers {
 		if _, err := waitfor.Poll(ctx, time.Minute, 200*time.Millisecond, func(ctx context.Context) error {
-			return postJob(ctx, http.DefaultClient, s, fmt.Sprintf(nomadJob, l.jobs.Add(1)))
+			return postJob(ctx, http.DefaultClient, s, false, fmt.Sprintf(nomadJob, l.jobs.Add(1)))
 		}); err != nil {
 			return fmt.Errorf("wait for Nomad: %w", err)
 		}
 	}
-	_, err = l.run(ctx, l.postJobs(servers), rate)
+	_, err = l.run(ctx, l.postJobs(servers, false), rate)
 	return err
 }
 
