@@ -51,6 +51,7 @@ func (h *harness) open() {
 	cfg.Boot = h.bootCount
 	cfg.BootID = h.boot
 	cfg.NoSync = true
+	cfg.WatchLogs = true
 	cfg.Node = func() *state.Node {
 		return &state.Node{ID: "node-1", Name: "n1", Datacenter: "dc1", Region: "north", Attributes: map[string]string{
 			"kernel.name": "linux", "cpu.totalcompute": "8000", "cpu.numcores": "4"},

@@ -333,3 +333,50 @@ func TestFailedWriteIsNoTruncation(t *testing.T) {
 		}
 	})
 }
+
+// The first line after a silence is noticed without a reader and gets an exact time, whether or not logs are watched.
+func TestLinesAfterSilence(t *testing.T) {
+	for _, watch := range []bool{true, false} {
+		withHarness(t, func(t *testing.T, h *harness) {
+			h.configure = func(c *runtime.Config) { c.WatchLogs = watch }
+			h.reopen()
+			h.run(service(task("a", nil)))
+			h.sleep(time.Second)
+
+			silences := []time.Duration{0, 0, 4600, 5010, 7030, 33333, 64900, 200000}
+			for i, ms := range silences {
+				h.sleep(ms * time.Millisecond)
+				h.writeStamp([]runtime.LogKind{runtime.Stdout, runtime.Stderr}[i%2])
+				h.sleep(401 * time.Millisecond)
+				if got := h.runner.TaskLogs()[0].Sizes; got[0]+got[1] != int64(i+1)*stampSize {
+					t.Fatalf("watch=%t: the sizes after line %d are %v", watch, i, got)
+				}
+			}
+
+			wantStamps(t, h.readLines(tasklog.Offsets{}, 1<<20).Lines, len(silences))
+		})
+	}
+}
+
+// Replacing the directory causes no event for the watched files.
+func TestUnreportedOutputIsFoundLater(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		h.sleep(time.Second)
+		h.write("a", runtime.Stdout, "")
+		h.write("a", runtime.Stderr, "")
+		h.sleep(10 * time.Second)
+
+		dir := filepath.Join(h.dir, "allocs", allocID, "alloc", "logs")
+		if err := errors.Join(os.Rename(dir, dir+".old"), os.CopyFS(dir, os.DirFS(dir+".old"))); err != nil {
+			t.Fatal(err)
+		}
+		h.writeStamp(runtime.Stdout)
+		for _, want := range []int64{0, stampSize} {
+			h.sleep(40 * time.Second)
+			if got := h.runner.TaskLogs()[0].Sizes[tasklog.Stdout]; got != want {
+				t.Errorf("size = %d, want %d", got, want)
+			}
+		}
+	})
+}

@@ -13,13 +13,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/runtime/internal/filewatch"
 	"github.com/drover-io/drover/runtime/internal/logindex"
 )
 
 const (
-	// quietSampleInterval is how often all logs are sampled. It is the largest error of a line's time.
+	// quietSampleInterval is how often all logs are checked. It is the largest error of a line's time.
 	quietSampleInterval = 400 * time.Millisecond
+	// maxWatchAge is how often a log is sampled although its watch reports no change.
+	maxWatchAge = time.Minute
 	// activePeriod is how long a log is sampled more often after its task has started or written.
 	activePeriod = 5 * time.Second
 	// activeSamples is the number of samples per quietSampleInterval that the active logs share. Each gets between
@@ -46,6 +50,9 @@ type taskLog struct {
 
 	verified   [2]logindex.File // the last samples that detectOverwrite has checked
 	verifiedAt [2]time.Time
+
+	watch     *filewatch.Watch // replaces the samples while the log is not active
+	watchedAt time.Time
 }
 
 // taskLog returns the log of a task. The first call loads the index and adds the output that it lacks.
@@ -99,6 +106,8 @@ func (r *Runner) eachLog(visit func(rec *record, task string, l *taskLog)) {
 // sampleLogsLoop records when the logs grow, until ctx is canceled.
 func (r *Runner) sampleLogsLoop(ctx context.Context) {
 	defer r.eachLog(func(_ *record, _ string, l *taskLog) { l.flush() })
+	watcher := r.openLogWatcher()
+	defer watcher.Close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	sleep := func(d time.Duration) (undisturbed bool) {
@@ -114,15 +123,29 @@ func (r *Runner) sampleLogsLoop(ctx context.Context) {
 
 	for ctx.Err() == nil {
 		var active []*taskLog
-		interval := r.cfg.TrimEvery
+		interval, allWatched := r.cfg.TrimEvery, true
+		watcher.Poll()
 		r.eachLog(func(rec *record, _ string, l *taskLog) {
 			if !rec.Ended {
 				interval = quietSampleInterval
 			}
+			if !rec.Ended && l.watched(watcher) {
+				return
+			}
+			allWatched = allWatched && rec.Ended
 			if l.poll(rec.Ended) {
 				active = append(active, l)
 			}
 		})
+
+		if allWatched && interval < r.cfg.TrimEvery {
+			for start := time.Now(); sleep(pause.Align(interval)) && !watcher.Poll(); {
+				if time.Since(start) >= r.cfg.TrimEvery {
+					break
+				}
+			}
+			continue
+		}
 
 		samples := 1
 		if len(active) > 0 {
@@ -134,6 +157,44 @@ func (r *Runner) sampleLogsLoop(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// openLogWatcher returns nil if the logs cannot be watched, in which case all of them are sampled.
+func (r *Runner) openLogWatcher() *filewatch.Watcher {
+	if !r.cfg.WatchLogs {
+		return nil
+	}
+	w, err := filewatch.Open()
+	if err != nil {
+		r.log.Info("polling task logs, which uses more CPU; check fs.inotify.max_user_instances", "reason", err)
+	}
+	return w
+}
+
+// watched reports whether the log needs no poll, because its files have not changed since the last one. It starts to
+// watch a log that is no longer active.
+func (l *taskLog) watched(w *filewatch.Watcher) bool {
+	if w == nil || !l.mu.TryLock() {
+		return false
+	}
+	defer l.mu.Unlock()
+
+	if time.Since(l.activeAt) < activePeriod || l.index.Unsaved() || l.statErr != nil {
+		return false
+	}
+	until, watching := l.watch.Quiet()
+	if watching && time.Since(l.watchedAt) < maxWatchAge {
+		return true
+	}
+
+	l.index.Unchanged(until)
+	l.watch.Stop()
+	watch := w.Add(l.paths[:]...)
+	if watch != nil {
+		l.sampleLocked() // covers what was written before the watch
+	}
+	l.watch, l.watchedAt = watch, time.Now()
+	return false
 }
 
 // poll samples the log unless its allocation has ended, saves the index when that is due, and reports whether the log
@@ -178,6 +239,9 @@ func (l *taskLog) sampleFiles(maxAge time.Duration) {
 	if l.statErr != nil {
 		return
 	}
+
+	until, _ := l.watch.Quiet()
+	l.index.Unchanged(until)
 
 	now := time.Now()
 	for s, file := range files {

@@ -109,6 +109,7 @@ type Config struct {
 	ListEvery      time.Duration     // interval for listing the drivers' tasks
 	TrimEvery      time.Duration     // longest interval between log trims
 	TidyEvery      time.Duration     // interval for the drivers' garbage collection; 0 disables it
+	WatchLogs      bool              // watch quiet logs with inotify instead of polling each file
 	NoSync         bool              // do not sync records to disk; for simulations
 	Logger         hclog.Logger
 

@@ -50,6 +50,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
 		cfg.Download, cfg.LocalFiles = artifacts.NewBudget().Get, c.localFiles()
 		cfg.TaskAPI = true
+		cfg.WatchLogs = true
 	}
 	if os.Geteuid() == 0 {
 		cfg.Cgroup = "/drover/" + c.cfg.NodeID

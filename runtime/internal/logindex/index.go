@@ -173,6 +173,13 @@ func (x *Index) Sample(now time.Time, files [2]File) (grown bool) {
 	return grown
 }
 
+// Unchanged records that the files did not change between the last sample and a time.
+func (x *Index) Unchanged(until time.Time) {
+	if until.After(x.sampledAt) {
+		x.sampledAt = until
+	}
+}
+
 // add appends a mark if it covers new output, and reports whether it does.
 func (x *Index) add(s int, m Mark) bool {
 	if m.End <= x.Sizes()[s] {
