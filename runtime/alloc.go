@@ -53,7 +53,9 @@ type alloc struct {
 	changeSeq     uint64    // outbox sequence number of the latest change
 	changedAt     time.Time // time of the latest change
 
-	disk          atomic.Pointer[DiskUsage] // latest measurement
+	disk atomic.Pointer[DiskUsage] // latest measurement
+	// diskRequested is set by a stats request, and cleared by the next scan.
+	diskRequested atomic.Bool
 	secrets       secretValues
 	recordChanged broadcast   // notified when the record changes
 	volumeLocks   keylock.Set // serializes the tasks' mounts, by volume key

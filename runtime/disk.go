@@ -21,6 +21,8 @@ const (
 	// diskPauseFactor is the minimum ratio of the pause between scans to the duration of a scan. It limits the cost on
 	// nodes with many files.
 	diskPauseFactor = 20
+	// idleDiskInterval is the time between scans of an allocation that has no limit and gets no stats requests.
+	idleDiskInterval = 10 * time.Minute
 	// A stats request repeats a measurement that is older than diskMaxAge, if that takes less than diskRefreshTimeout.
 	diskMaxAge         = 5 * time.Second
 	diskRefreshTimeout = 500 * time.Millisecond
@@ -43,6 +45,7 @@ func (r *Runner) DiskUsage(ctx context.Context, allocID string) (u DiskUsage, ok
 	if err != nil || len(a.runningTasks()) == 0 {
 		return u, false
 	}
+	a.diskRequested.Store(true)
 	last := a.disk.Load()
 	if last != nil {
 		if time.Since(last.at) < diskMaxAge {
@@ -67,14 +70,31 @@ func (r *Runner) enforceDiskLimits(ctx context.Context) {
 	}
 }
 
-// measureDisks measures the disk usage of each running allocation once.
+// measureDisks measures the disk usage of each running allocation that is due.
 func (r *Runner) measureDisks(ctx context.Context) {
 	for _, a := range r.nonStoppingAllocs() {
+		if !a.diskScanDue() {
+			continue
+		}
 		if err := a.measureDisk(ctx); err != nil && ctx.Err() == nil {
 			// No condition: a task can cause this with its own files, and a disk that fills up is reported.
 			a.log.Warn("cannot measure the allocation's disk usage", "error", err)
 		}
 	}
+}
+
+// diskScanDue reports whether the current scan includes the allocation.
+func (a *alloc) diskScanDue() bool {
+	requested, last := a.diskRequested.Swap(false), a.disk.Load()
+	return requested || diskLimit(a.record().group()) > 0 || last == nil || time.Since(last.at) >= idleDiskInterval
+}
+
+// diskLimit returns the enforced limit of a group in bytes, or 0 if there is none.
+func diskLimit(g *state.TaskGroup) int64 {
+	if size := int64(g.EphemeralDisk.SizeMB); size != state.DefaultDiskMB {
+		return size << 20
+	}
+	return 0
 }
 
 // nonStoppingAllocs returns the allocations that are neither finished nor stopping.
@@ -115,9 +135,7 @@ func (u DiskUsage) exceededMessage(group string) string {
 // readDisk measures the directory and the writable layers. With an error it returns what it could measure.
 func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 	g := a.record().group()
-	if size := int64(g.EphemeralDisk.SizeMB); size != state.DefaultDiskMB {
-		u.Limit = size << 20
-	}
+	u.Limit = diskLimit(g)
 	u.Directory, err = diskUsage(ctx, a.dir)
 	ctx, cancel := context.WithTimeout(ctx, layerTimeout)
 	defer cancel()

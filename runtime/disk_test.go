@@ -1,9 +1,11 @@
 package runtime_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,5 +51,35 @@ func TestDiskLimitExceeded(t *testing.T) {
 			t.Errorf("no task has an event with the reason:\n%s", describe(a))
 		}
 		h.wantRunning(0)
+	})
+}
+
+// layerCounter counts the measurements of writable layers.
+type layerCounter struct {
+	runtime.Driver
+	calls *atomic.Int32
+}
+
+func (d layerCounter) LayerBytes(context.Context, runtime.TaskID) (int64, error) {
+	d.calls.Add(1)
+	return 0, nil
+}
+
+func TestDiskWithoutLimitIsRarelyScanned(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		var calls atomic.Int32
+		h.configure = func(c *runtime.Config) { c.Drivers["fake"] = layerCounter{h.driver, &calls} }
+		h.reopen()
+		h.run(service(task("main", nil)))
+		h.sleep(11 * time.Minute)
+		if got := calls.Swap(0); got != 2 {
+			t.Errorf("got %d measurements in 11 minutes, want 2", got)
+		}
+
+		h.runner.DiskUsage(t.Context(), allocID)
+		h.sleep(2 * time.Minute)
+		if got := calls.Load(); got != 2 {
+			t.Errorf("got %d measurements, want one for the request and one in the next scan", got)
+		}
 	})
 }

@@ -111,6 +111,7 @@ type Client struct {
 
 	shares *shares.Backend
 
+	diskCache      runtime.DiskCache
 	missingVolumes string // host volumes that the last fingerprint did not find
 
 	mu   sync.Mutex

@@ -27,7 +27,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()
 	cfg := runtime.DefaultHostConfig()
-	cfg.DataDir = c.cfg.DataDir
+	cfg.DataDir, cfg.DiskCache = c.cfg.DataDir, &c.diskCache
 	cfg.Version = c.cfg.Version
 	cfg.HostIP = c.cfg.HostIP
 	clientCfg := c.cfg.Client

@@ -31,6 +31,7 @@ type Config struct {
 	NomadVersion string
 	HostIP       string
 	Hostname     string
+	DiskCache    *DiskCache
 }
 
 // Info holds the attributes and the capacity of a host.
@@ -202,7 +203,7 @@ func (f *fingerprinter) disk() (int64, error) {
 	f.set("unique.storage.volume", f.cfg.DataDir)
 	f.set("unique.storage.bytestotal", strconv.FormatInt(int64(st.Blocks)*st.Bsize, 10))
 	f.set("unique.storage.bytesfree", strconv.FormatInt(free, 10))
-	return free + occupiedBytes(filepath.Join(f.cfg.DataDir, "client", "allocs")), nil
+	return free + f.cfg.DiskCache.occupied(filepath.Join(f.cfg.DataDir, "client", "allocs"), free), nil
 }
 
 // occupiedBytes returns the bytes on disk below dir. The result is incomplete if the walk takes too long.
