@@ -89,24 +89,69 @@ func listenState(protocol string) (number byte, state int) {
 	return unix.IPPROTO_TCP, tcpListen
 }
 
-func diagListeners(protocol string) (all []netip.AddrPort, err error) {
+// diagListeners lists the listening sockets with sock_diag(7). It runs several times a second, so it avoids the netlink
+// library, which costs more than the kernel's search.
+func diagListeners(protocol string) ([]netip.AddrPort, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_INET_DIAG)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = unix.Close(fd) }()
+
 	number, state := listenState(protocol)
-	for family, size := range map[byte]int{unix.AF_INET: 4, unix.AF_INET6: 16} {
-		body := make([]byte, 56) // inet_diag_req_v2
-		body[0], body[1] = family, number
-		binary.NativeEndian.PutUint32(body[4:], 1<<state)
-		req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
-		req.AddRawData(body)
-		found, err := req.Execute(unix.NETLINK_INET_DIAG, 0)
+	if number == unix.IPPROTO_TCP {
+		const getSock = 18       // TCPDIAG_GETSOCK, which covers both address families in one search
+		body := make([]byte, 60) // inet_diag_req
+		binary.NativeEndian.PutUint32(body[52:], 1<<state)
+		return dumpSockets(fd, getSock, body)
+	}
+
+	body := make([]byte, 56) // inet_diag_req_v2
+	body[0], body[1] = unix.AF_INET, number
+	binary.NativeEndian.PutUint32(body[4:], 1<<state)
+	v4, err := dumpSockets(fd, nl.SOCK_DIAG_BY_FAMILY, body)
+	if err != nil {
+		return nil, err
+	}
+	body[0] = unix.AF_INET6
+	v6, err := dumpSockets(fd, nl.SOCK_DIAG_BY_FAMILY, body)
+	return append(v4, v6...), err
+}
+
+// dumpSockets sends a sock_diag request, and returns the local addresses in the response.
+func dumpSockets(fd, kind int, body []byte) (all []netip.AddrPort, err error) {
+	req := nl.NewNetlinkRequest(kind, unix.NLM_F_DUMP)
+	req.AddRawData(body)
+	if _, err := unix.Write(fd, req.Serialize()); err != nil {
+		return nil, err
+	}
+
+	var buf [8 << 10]byte // the kernel sends more at once only to a reader that has offered more
+	for {
+		n, err := unix.Read(fd, buf[:])
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range found { // inet_diag_msg
-			ip, _ := netip.AddrFromSlice(s[8 : 8+size])
-			all = append(all, netip.AddrPortFrom(ip, binary.BigEndian.Uint16(s[4:])))
+		for b := buf[:n]; len(b) > 0; {
+			size := int(uint32Of(b)+3) &^ 3
+			if size < unix.SizeofNlMsghdr || size > len(b) {
+				return nil, unix.EBADMSG
+			}
+			m := b[unix.SizeofNlMsghdr:size]
+			if t := binary.NativeEndian.Uint16(b[4:]); t == unix.NLMSG_DONE || t == unix.NLMSG_ERROR {
+				if code := int32(uint32Of(m)); code < 0 {
+					return nil, unix.Errno(-code)
+				}
+				return all, nil
+			}
+
+			ip := addrOf(m[8:24]) // inet_diag_msg
+			if m[0] == unix.AF_INET {
+				ip = addrOf(m[8:12])
+			}
+			all, b = append(all, netip.AddrPortFrom(ip, binary.BigEndian.Uint16(m[4:]))), b[size:]
 		}
 	}
-	return all, nil
 }
 
 func procListeners(protocol string) (all []netip.AddrPort, err error) {

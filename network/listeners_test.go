@@ -2,7 +2,9 @@ package network
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -105,4 +107,33 @@ func TestHostListenersAreNotRedirected(t *testing.T) {
 	if err != nil || !slices.Contains(all, netip.MustParseAddrPort("127.0.0.1:5432")) {
 		t.Errorf("/proc lists %v: %v", all, err)
 	}
+}
+
+func TestDiagListenersMatchProc(t *testing.T) {
+	lan(t, 1500)[0].in(t, func() error {
+		for i := range 300 { // a response of several parts
+			addr := []string{"127.0.0.1:0", ":0"}[i%2]
+			hostProcess(t, addr)
+			c, err := net.ListenPacket("udp", addr)
+			if err != nil {
+				return err
+			}
+			t.Cleanup(func() { _ = c.Close() })
+		}
+
+		for _, protocol := range []string{"tcp", "udp"} {
+			got, diagErr := diagListeners(protocol)
+			if errors.Is(diagErr, fs.ErrNotExist) {
+				t.Logf("the kernel lacks %s_diag", protocol)
+				continue
+			}
+			want, err := procListeners(protocol)
+			slices.SortFunc(got, netip.AddrPort.Compare)
+			slices.SortFunc(want, netip.AddrPort.Compare)
+			if err := errors.Join(diagErr, err); err != nil || len(got) < 300 || !slices.Equal(got, want) {
+				t.Errorf("%s: got %v, %v, want %v", protocol, got, err, want)
+			}
+		}
+		return nil
+	})
 }
