@@ -7,6 +7,6 @@
 // namespace.
 //
 // The desired kernel state is a function of the node's Config, the NetTable that the servers send, and the allocations
-// passed to AddPod. Nothing else is stored. The kernel's state is read and reconciled at startup and every second,
-// without disrupting established connections.
+// passed to AddPod. Nothing else is stored. The kernel's state is reconciled at startup and every second, without
+// disrupting established connections. It is read again after a netlink notification, and at least every 30 seconds.
 package network

@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -63,6 +64,7 @@ type Network struct {
 	cfg         Config
 	host        *netlink.Handle // for the node's network namespace
 	ruleset     *ruleset
+	observer    *observer // guarded by mu
 	machineLock io.Closer // see lockMachine
 
 	mu         sync.Mutex               // serializes changes to the kernel
@@ -107,6 +109,9 @@ func (n *Network) open() (err error) {
 	if n.host, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 		return fmt.Errorf("open a netlink connection: %w", err)
 	}
+	if n.observer, err = openObserver(); err != nil {
+		return fmt.Errorf("subscribe to changes of the machine's links and routes: %w", err)
+	}
 	if err := n.removeStaleTransport(); err != nil {
 		return fmt.Errorf("clean up the node's previous transport: %w", err)
 	}
@@ -140,6 +145,10 @@ func (n *Network) Close() error {
 		n.host.Close()
 	}
 	var errs []error
+	if n.observer != nil {
+		errs = append(errs, n.observer.close())
+		n.observer = nil
+	}
 	if n.ruleset != nil {
 		errs = append(errs, n.ruleset.conn.Close())
 	}
@@ -165,7 +174,7 @@ func (n *Network) Run(ctx context.Context) {
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	probing.Go(func() { n.probePaths(ctx) })
-	poll := time.NewTicker(listenerPollInterval)
+	poll := time.NewTimer(listenerPollInterval)
 	defer poll.Stop()
 	inspect := time.NewTimer(0)
 	defer inspect.Stop()
@@ -175,9 +184,10 @@ func (n *Network) Run(ctx context.Context) {
 			return
 		case <-n.changed:
 		case <-inspect.C:
-			inspect.Reset(n.inspect(ctx))
+			inspect.Reset(pause.Align(n.inspect(ctx)))
 			continue
 		case <-poll.C:
+			poll.Reset(pause.Align(listenerPollInterval))
 			if n.syncFailed() || !n.listenersChanged() {
 				continue
 			}

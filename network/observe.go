@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// observed is the part of the kernel's state that the pod network depends on. It is read every second and may include
+// observed is the part of the kernel's state that the pod network depends on. It is read often and may include
 // thousands of routes, so it is parsed by hand: the netlink library allocates several kilobytes for each link and
 // route.
 type observed struct {

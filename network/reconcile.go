@@ -38,7 +38,7 @@ type reconciler struct {
 }
 
 // inspect compares the kernel's state with the desired state, repairs the differences and reports those that remain. It
-// does not rely on notifications. It returns the delay until the next inspection.
+// returns the delay until the next inspection.
 func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -48,7 +48,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	var found []drift
 	var err error
 	cost := cpuTime(func() {
-		if o, err = observe(n.cfg, len(n.peerRoutes)); err == nil {
+		if o, err = n.observer.observe(n.cfg, len(n.peerRoutes)); err == nil {
 			found = n.drifts(o)
 		}
 	})

@@ -81,7 +81,7 @@ func expectTraffic(t *testing.T, when string, first, second *machine) {
 	}
 }
 
-// A single inspection restores everything, without any notification.
+// A single inspection restores everything.
 func TestInspectionRepairsForeignChanges(t *testing.T) {
 	for _, routed := range []bool{false, true} {
 		t.Run(fmt.Sprint("routed=", routed), func(t *testing.T) {
@@ -112,6 +112,7 @@ func TestInspectionRepairsForeignChanges(t *testing.T) {
 				if routed && strings.Contains(script, overlayLink) {
 					continue
 				}
+				first.inspections(t, 1) // consumes the notifications of the last repair
 				first.shell(t, script)
 				if !strings.HasPrefix(script, "nft") && len(first.inspections(t, 0)) == 0 {
 					t.Errorf("%s is not detected", script)
@@ -241,7 +242,11 @@ func TestIdleInspectionIsCheapAndChangesNothing(t *testing.T) {
 	rules := m.ruleset.current
 	m.in(t, func() error {
 		t.Logf("an inspection of %d routes takes %s of CPU time", nodes, cpuTime(func() { m.inspect(t.Context()) }))
-		if allocs := testing.AllocsPerRun(3, func() { m.inspect(t.Context()) }); allocs > nodes/2 {
+		readAll := func() {
+			m.observer.last = nil
+			m.inspect(t.Context())
+		}
+		if allocs := testing.AllocsPerRun(3, readAll); allocs > nodes/2 {
 			t.Errorf("an inspection allocates %.0f times, which grows with the routes", allocs)
 		}
 		return nil
