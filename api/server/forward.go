@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
 )
 
 const (
@@ -93,9 +94,19 @@ func (h *hops) cancelStale(id, addr string) {
 	}
 }
 
+// checkInterval returns the time until watchLeader's next check, which is urgent only while a hop is waiting.
+func (h *hops) checkInterval() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.waiting) == 0 {
+		return pause.Align(pause.Resolution)
+	}
+	return leaderCheckInterval
+}
+
 // watchLeader cancels requests to former leaders and requests with revoked permissions until done is closed.
 func (s *Server) watchLeader(done <-chan struct{}) {
-	tick := time.NewTicker(leaderCheckInterval)
+	tick := time.NewTimer(leaderCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -110,6 +121,7 @@ func (s *Server) watchLeader(done <-chan struct{}) {
 			s.toServers.CloseIdleConnections() // a request on one of them would wait for its whole timeout
 		}
 		s.cancelRevoked()
+		tick.Reset(s.hops.checkInterval())
 	}
 }
 
