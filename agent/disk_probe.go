@@ -23,7 +23,7 @@ func (a *Agent) watchDisk(ctx context.Context) error {
 		probe = func() error { return datadir.Probe(a.cfg.DataDir) }
 	}
 
-	for pause.For(ctx, diskProbeInterval) == nil {
+	for pause.Aligned(ctx, diskProbeInterval) == nil {
 		result := make(chan error, 1)
 		go func() { result <- probe() }() // ends when the disk responds; a hanging disk must not block shutdown
 		a.awaitDiskProbe(ctx, result)

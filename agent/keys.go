@@ -56,7 +56,7 @@ func (a *Agent) watchKeys(ctx context.Context) error {
 			a.peerTLS.closeRemoved()
 			lastIndex = index
 		}
-		if err := pause.For(ctx, keyCheckInterval); err != nil {
+		if err := pause.Aligned(ctx, keyCheckInterval); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -103,7 +104,7 @@ func splitAddr(addr string) (string, int) {
 
 // run joins the cluster and notifies the leader's failure detector of gossip changes, until ctx is canceled.
 func (m *members) run(ctx context.Context) error {
-	retry, diskCheck := time.NewTimer(0), time.NewTicker(diskCheckInterval)
+	retry, diskCheck := time.NewTimer(0), time.NewTimer(diskCheckInterval)
 	defer retry.Stop()
 	defer diskCheck.Stop()
 	for tries := 1; ; {
@@ -113,6 +114,7 @@ func (m *members) run(ctx context.Context) error {
 		case <-m.gossip.Changed():
 			m.handleChange()
 		case <-diskCheck.C:
+			diskCheck.Reset(pause.Align(diskCheckInterval))
 			m.advertiseDiskFull()
 			m.advertiseACME()
 			m.advertiseLeadership()
@@ -129,7 +131,7 @@ func (m *members) run(ctx context.Context) error {
 			wait := fastRetryInterval
 			tries++
 			if joined {
-				tries = 1
+				tries, wait = 1, pause.Align(wait)
 			} else if tries > fastRetries {
 				wait = max(wait, m.a.Config().Server.RetryInterval)
 			}

@@ -56,7 +56,7 @@ func (m *members) rejoin(ctx context.Context) error {
 	}
 
 	for {
-		if err := pause.For(ctx, rejoinInterval); err != nil {
+		if err := pause.Aligned(ctx, rejoinInterval); err != nil {
 			return err
 		}
 		alive := m.aliveAddrs()

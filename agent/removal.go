@@ -113,7 +113,7 @@ func (a *Agent) checkRemoved(ctx context.Context) (bool, error) {
 // checks while it has no leader.
 func (a *Agent) watchRemoval(ctx context.Context) error {
 	for !a.Removed() || !a.leaving.TryLock() {
-		if err := pause.For(ctx, removalCheckInterval); err != nil {
+		if err := pause.Aligned(ctx, removalCheckInterval); err != nil {
 			return err
 		}
 		if a.server == nil || !a.server.MayBeRemoved() {
@@ -156,7 +156,7 @@ func (a *Agent) retire(ctx context.Context) {
 func (a *Agent) forgetRemoved(ctx context.Context) error {
 	var checked []string
 	var checkedIndex uint64
-	for pause.For(ctx, removalCheckInterval) == nil {
+	for pause.Aligned(ctx, removalCheckInterval) == nil {
 		index := a.removalsIndex()
 		if index == 0 {
 			continue

@@ -61,7 +61,7 @@ func (n *Notifier) AgentWebhook() api.AgentWebhook {
 // that stops responding, so that this failure can be reported too.
 func (n *Notifier) pollWebhooks(ctx context.Context) {
 	var known map[string]*api.AgentWebhook
-	for pause.For(ctx, checkInterval) == nil {
+	for pause.Aligned(ctx, checkInterval) == nil {
 		var current map[string]*api.AgentWebhook
 		if n.cfg.URL() == "" {
 			current = n.cfg.Cluster.Webhooks(ctx)
@@ -149,7 +149,7 @@ func (n *Notifier) sendHeartbeats(ctx context.Context) {
 	var lastURL string
 	var due time.Time
 	backoff := pause.Backoff{Initial: checkInterval, Max: heartbeatInterval}
-	for pause.For(ctx, checkInterval) == nil {
+	for pause.Aligned(ctx, checkInterval) == nil {
 		heartbeat, err := n.receiver(state.AlertHeartbeat)
 		if heartbeat.url == "" || !n.cfg.Leads() {
 			n.cfg.Cluster.Observe(state.ConditionHeartbeatFailing, err)

@@ -88,7 +88,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 		wg.Go(func() { n.pollWebhooks(ctx) })
 	}
 
-	for pause.For(ctx, checkInterval) == nil {
+	for pause.Aligned(ctx, checkInterval) == nil {
 		n.check(ctx)
 	}
 	return ctx.Err()

@@ -20,7 +20,7 @@ func (c *Client) withConditions() *state.Node {
 // reportConditions registers the node again when its conditions have changed or a registration has failed, until ctx is
 // canceled. It does not wait for a new fingerprint, which a hanging disk can block.
 func (c *Client) reportConditions(ctx context.Context) error {
-	for pause.For(ctx, c.Period()) == nil {
+	for pause.Aligned(ctx, c.Period()) == nil {
 		c.Link.mu.Lock()
 		registered, uncertain := c.registered, c.uncertain
 		c.Link.mu.Unlock()

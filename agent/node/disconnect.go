@@ -47,7 +47,7 @@ func (c *Client) disconnectLoop(ctx context.Context) error {
 		last.Uptime = min(s.Uptime, started)
 	}
 	var seen time.Time
-	for failed := false; pause.For(ctx, disconnectCheckInterval) == nil; {
+	for failed := false; pause.Aligned(ctx, disconnectCheckInterval) == nil; {
 		if polled := c.lastPollTime(); !polled.Equal(seen) {
 			seen, last.Uptime = polled, uptime()-time.Since(polled)
 		}

@@ -331,7 +331,7 @@ func (t *Table) saveLoop(ctx context.Context) {
 	}
 	var last *state.NetTable
 	for wait := saveInterval; ; {
-		done := pause.For(ctx, wait) != nil
+		done := pause.Aligned(ctx, wait) != nil
 		t.mu.Lock()
 		cached := tableFile{t.generation, t.received, state.MaxLevel}
 		t.mu.Unlock()

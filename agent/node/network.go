@@ -56,7 +56,7 @@ func (c *Client) openEdge() *netsync.Edge {
 // watchEdge maintains the conditions AccessLogFailing and TrafficLimited until ctx is canceled.
 func (c *Client) watchEdge(ctx context.Context) error {
 	const interval = 5 * time.Second
-	for pause.For(ctx, interval) == nil {
+	for pause.Aligned(ctx, interval) == nil {
 		err := condition.Failure(c.edge.AccessLogProblem())
 		condition.Observe(ctx, state.ConditionAccessLogFailing, netsync.AccessLog, err)
 		c.observeAll(ctx, state.ConditionTrafficLimited, c.edge.LimitsReached())

@@ -34,7 +34,7 @@ func (t *term) scaleVertically(ctx context.Context) error {
 			checked, err = time.Now(), v.shrink(ctx)
 		}
 		if err == nil {
-			err = pause.For(ctx, load.Interval(t.s.store.Snapshot().NodeCount()))
+			err = pause.Aligned(ctx, load.Interval(t.s.store.Snapshot().NodeCount()))
 		}
 		if err != nil {
 			return err

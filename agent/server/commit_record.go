@@ -39,7 +39,7 @@ func (s *Server) recordCommits(ctx context.Context) error {
 				s.log.Debug("cannot save the commit index", "error", err)
 			}
 		}
-		if err := pause.For(ctx, commitRecordInterval); err != nil {
+		if err := pause.Aligned(ctx, commitRecordInterval); err != nil {
 			return err
 		}
 	}

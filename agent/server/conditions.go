@@ -17,7 +17,7 @@ const raftCheckInterval = time.Second
 
 // watchRaft maintains the conditions RaftLogFailing and NotReplicating until ctx is canceled.
 func (s *Server) watchRaft(ctx context.Context) error {
-	for pause.For(ctx, raftCheckInterval) == nil {
+	for pause.Aligned(ctx, raftCheckInterval) == nil {
 		s.conditions.Observe(state.ConditionRaftLogFailing, s.path("raft"), s.raft.StoreError())
 		if s.checkLog() != nil {
 			s.net.Wake() // nodes that wait for a new table must turn to another server

@@ -13,7 +13,7 @@ const fileCheckInterval = 5 * time.Second
 
 // watchFiles maintains the conditions of the audit log and of Raft's snapshots until ctx is canceled.
 func (s *Server) watchFiles(ctx context.Context) error {
-	for pause.For(ctx, fileCheckInterval) == nil {
+	for pause.Aligned(ctx, fileCheckInterval) == nil {
 		condition.Observe(ctx, state.ConditionAuditLogFailing, s.path("audit"), s.auditLog.Check())
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "compact the Raft log", s.raft.SnapshotError())
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,14 +29,16 @@ const (
 // while, and one failed probe suffices.
 func (t *term) watchFloatingIPs(ctx context.Context, previousLeader string) error {
 	unreachable := map[string]int{previousLeader: holderFailureThreshold - 1} // consecutive failed probes by node ID
-	ticker := time.NewTicker(holderProbeInterval)
-	defer ticker.Stop()
 	for {
+		start := time.Now()
 		unreachable = t.probeHolders(ctx, unreachable)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
+
+		wait := holderProbeInterval - time.Since(start)
+		if len(unreachable) == 0 { // a holder that has failed a probe gets the whole interval to recover
+			wait = pause.Align(holderProbeInterval)
+		}
+		if err := pause.For(ctx, wait); err != nil {
+			return err
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (s *Server) LogCopies(ctx context.Context, req *api.LogCopiesRequest) (*api
 
 // collectLogs deletes the copies that are no longer needed, until ctx is canceled.
 func (s *Server) collectLogs(ctx context.Context) error {
-	for pause.For(ctx, fileCheckInterval) == nil {
+	for pause.Aligned(ctx, fileCheckInterval) == nil {
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "delete copies of task logs", s.logs.Collect(ctx))
 	}
 	return ctx.Err()

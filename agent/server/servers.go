@@ -50,7 +50,7 @@ func (t *term) manageServers(ctx context.Context) error {
 		if err := t.initSchedulerConfig(ctx); err != nil {
 			return err
 		}
-		if err := pause.For(ctx, manageInterval); err != nil {
+		if err := pause.Aligned(ctx, manageInterval); err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ func (s *Server) RenewSingletons(ctx context.Context, req *api.SingletonRequest)
 
 // fenceSingletons fences the allocations whose leases have expired, until ctx is canceled.
 func (t *term) fenceSingletons(ctx context.Context) error {
-	for wait := fencing.CheckInterval; pause.For(ctx, wait) == nil; {
+	for wait := fencing.CheckInterval; pause.Aligned(ctx, wait) == nil; {
 		var expired []string
 		if expired, wait = t.fencing.Expire(t.s.store.Snapshot(), time.Now()); len(expired) == 0 {
 			continue

@@ -33,7 +33,7 @@ func (t *term) newUpgrades() *upgrades.Controller {
 
 // manageUpgrades carries out the cluster's upgrade until ctx is canceled.
 func (t *term) manageUpgrades(ctx context.Context) error {
-	for pause.For(ctx, upgrades.Interval) == nil {
+	for pause.Aligned(ctx, upgrades.Interval) == nil {
 		t.observe(ctx, "continue the upgrade", t.upgrades.Pass(ctx))
 	}
 	return ctx.Err()

@@ -34,9 +34,9 @@ type voterPoll struct {
 
 // pollVoters polls the other live voters until ctx is canceled.
 func (s *Server) pollVoters(ctx context.Context) error {
-	for polled := time.Now(); pause.For(ctx, voterPollInterval/4) == nil; {
+	for polled := time.Now(); pause.Aligned(ctx, voterPollInterval/4) == nil; {
 		last, outdated := s.voterPoll.Load(), s.Outdated() != nil
-		if !outdated && time.Since(polled) < voterPollInterval {
+		if !outdated && time.Since(polled) <= voterPollInterval-pause.Resolution {
 			continue
 		}
 

@@ -70,11 +70,9 @@ func addLoopbackAddr(addr netip.Addr) error {
 	if addr.IsLoopback() {
 		return nil
 	}
-	lo, err := netlink.LinkByName("lo")
-	if err == nil {
-		err = netlink.AddrAdd(lo, &netlink.Addr{Scope: unix.RT_SCOPE_HOST,
-			IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}})
-	}
+	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: 1}} // in every network namespace
+	err := netlink.AddrAdd(lo, &netlink.Addr{Scope: unix.RT_SCOPE_HOST,
+		IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}})
 	if err != nil && !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("add the address %s to the loopback link: %w", addr, err)
 	}

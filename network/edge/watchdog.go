@@ -55,7 +55,7 @@ func (s *stall) hung() bool {
 func (p *Process) runWatchdog(ctx context.Context, ctl *controlConn) {
 	defer func() { _ = ctl.conn.Close() }()
 	var s stall
-	for seen := 0; pause.For(ctx, watchdogTick) == nil; {
+	for seen := 0; pause.Aligned(ctx, watchdogTick) == nil; {
 		waiting, responses := ctl.pending()
 		if !waiting || responses != seen {
 			p.reportSlow(&s, ctl, false)

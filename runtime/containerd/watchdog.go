@@ -61,7 +61,7 @@ func (d *Driver) watchdog(tick time.Duration) *watchdog {
 }
 
 func (w *watchdog) run(ctx context.Context) {
-	for pause.For(ctx, probeTicks*w.tick) == nil {
+	for pause.Aligned(ctx, probeTicks*w.tick) == nil {
 		p, ok := w.find()
 		if !ok {
 			continue // the next request starts it

@@ -90,7 +90,7 @@ func New(cfg Config) *Ports {
 
 // Run retries closed ports until ctx is done, and then closes all ports.
 func (p *Ports) Run(ctx context.Context) error {
-	for pause.For(ctx, retryInterval) == nil {
+	for pause.Aligned(ctx, retryInterval) == nil {
 		p.Reconcile(ctx)
 	}
 	p.mu.Lock()

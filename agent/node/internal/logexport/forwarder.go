@@ -96,7 +96,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 		f.cfg.Logger.Warn("cannot read the log cursors; forwarding all logs again", "error", err)
 	}
 
-	for wait := pollInterval; pause.For(ctx, wait) == nil; {
+	for wait := pollInterval; pause.Aligned(ctx, wait) == nil; {
 		wait = pollInterval
 		if f.step(ctx) {
 			wait = backlogInterval

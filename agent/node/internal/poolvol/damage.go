@@ -37,7 +37,7 @@ func (m *Manager) diskLoop(ctx context.Context) {
 		timeout.Stop()
 		m.setDiskError(err)
 
-		if pause.For(ctx, diskInterval) != nil {
+		if pause.Aligned(ctx, diskInterval) != nil {
 			return
 		}
 	}

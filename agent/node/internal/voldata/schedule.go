@@ -127,7 +127,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			}
 		}
 		states = current
-		if err := pause.For(ctx, scheduleInterval); err != nil {
+		if err := pause.Aligned(ctx, scheduleInterval); err != nil {
 			return err
 		}
 	}

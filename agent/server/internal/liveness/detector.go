@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -119,20 +120,24 @@ func (d *FailureDetector) Run(ctx context.Context) error {
 		case <-next.C:
 		case <-d.trigger:
 		}
-		d.round(ctx)
-		next.Reset(max(minCheckInterval, LeasePeriod(d.cfg.Snapshot().NodeCount())/checksPerPeriod))
+		probed := d.round(ctx)
+		wait := max(minCheckInterval, LeasePeriod(d.cfg.Snapshot().NodeCount())/checksPerPeriod)
+		if !probed { // the rounds that confirm a failure stay a whole interval apart
+			wait = pause.Align(wait)
+		}
+		next.Reset(wait)
 	}
 }
 
 // round classifies the nodes by lease and probes the overdue ones. It records all results together, because a scheduler
 // that saw one of many unreachable nodes before the others would mistake a partition for a single failure.
-func (d *FailureDetector) round(ctx context.Context) {
+func (d *FailureDetector) round(ctx context.Context) (probed bool) {
 	snap := d.cfg.Snapshot()
 	now := time.Now()
 	period := LeasePeriod(snap.NodeCount())
 	overdue := OverduePeriods * period
 	if now.Sub(d.cfg.Leases.start) < overdue {
-		return
+		return false
 	}
 	if d.cfg.Leases.Len() > snap.NodeCount() {
 		d.cfg.Leases.Forget(func(id string) bool { return snap.Node(id) != nil })
@@ -165,6 +170,7 @@ func (d *FailureDetector) round(ctx context.Context) {
 		findings = append(findings, finding{snap.Node(t.NodeID), sched.EvidenceFresh, requiredRounds})
 	}
 	d.record(findings...)
+	return len(suspects) > 0
 }
 
 // classify returns findings for the nodes that need no probe, the nodes that must be probed, and those that missed a

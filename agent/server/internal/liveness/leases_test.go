@@ -81,3 +81,21 @@ func TestRelay(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleRelayForwardsAtOnce(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		r, ages := NewRelay(), make(chan time.Duration, 2)
+		go r.Run(t.Context(), func(_ context.Context, batch []api.LeaseRenewal) error {
+			ages <- batch[0].Age
+			return nil
+		})
+
+		time.Sleep(1234 * time.Millisecond)
+		for _, want := range []time.Duration{0, relayInterval} {
+			r.Add("a", 1, time.Now())
+			if got := <-ages; got != want {
+				t.Errorf("a renewal waited for %s, want %s", got, want)
+			}
+		}
+	})
+}

@@ -38,7 +38,7 @@ func (s *Service) RestoreImages(ctx context.Context) error {
 	defer s.cfg.Conditions.Retain(code)
 
 	attempts := map[string]imageAttempts{}
-	for pause.For(ctx, checkInterval) == nil {
+	for pause.Aligned(ctx, checkInterval) == nil {
 		snap := s.cfg.Store.Snapshot()
 		maps.DeleteFunc(attempts, func(digest string, _ imageAttempts) bool { return !imageLost(snap, digest) })
 		s.cfg.Conditions.Retain(code, slices.Collect(maps.Keys(attempts))...)

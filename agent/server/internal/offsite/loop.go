@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,13 +48,14 @@ type failure struct {
 func (s *Service) Run(ctx context.Context) error {
 	defer close(s.stopped)
 	defer s.forgetFailures()
-	tick := time.NewTicker(checkInterval)
+	tick := time.NewTimer(checkInterval)
 	defer tick.Stop()
 
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
+			tick.Reset(pause.Align(checkInterval))
 			s.step(ctx)
 		case reply := <-s.creates:
 			b, err := s.backUp(ctx, true)
