@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/gauge"
+	"github.com/drover-io/drover/e2e/released"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -23,13 +24,22 @@ const warmUp = 20 * time.Second
 func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
 	idle := f.Duration("idle", 30*time.Second, "how long to observe the idle agents")
-	only := f.String("only", "", "run only this part: start or memory")
+	only := f.String("only", "", "run only this part: start, idle or memory")
 	tasks := f.Int("tasks", 50, "number of raw_exec tasks whose memory is measured")
 	containers := f.Int("containers", 20, "number of containers whose memory is measured")
+	idleContainers := f.Int("idle-containers", 100, "number of containers with which the idle CPU usage is measured")
+	compare := addBaselineFlag(f, released.Level4)
 	nomad := f.String("nomad", "", "path of a nomad binary whose memory to measure as well")
 	return func(ctx context.Context) error {
-		if !slices.Contains([]string{"", "start", "memory"}, *only) || *tasks < 1 || *containers < 1 {
-			return errors.New("--only must be start or memory, and --tasks and --containers at least 1")
+		known := slices.Contains([]string{"", "start", "idle", "memory"}, *only)
+		if !known || min(*tasks, *containers, *idleContainers) < 1 {
+			return errors.New("--only must be start, idle or memory, and the numbers of tasks and containers positive")
+		}
+		if *only == "" || *only == "idle" {
+			m := &idleBench{bench: b, window: *idle, containers: *idleContainers}
+			if err := m.run(ctx, *compare); err != nil || *only == "idle" {
+				return err
+			}
 		}
 		if *only != "memory" {
 			w, err := testbed.NewBridge()
