@@ -14,7 +14,8 @@ func TestObserverReadsOnlyAfterChanges(t *testing.T) {
 	expectIgnored := func(script string) {
 		t.Helper()
 		for range 10 {
-			if m.shell(t, script); !reads() {
+			m.shell(t, script)
+			if !reads() {
 				return
 			}
 		}
@@ -29,7 +30,8 @@ func TestObserverReadsOnlyAfterChanges(t *testing.T) {
 		"seq 2000 | sed 's|.*|route add 192.0.2.0/24 dev eth0 metric &|' | ip -batch -", // overflows the socket
 		"ip link del dr1-5",
 	} {
-		if m.shell(t, script); !reads() {
+		m.shell(t, script)
+		if !reads() {
 			t.Errorf("the state is not read after %q", script)
 		}
 		expectIgnored("true")

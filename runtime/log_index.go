@@ -122,22 +122,7 @@ func (r *Runner) sampleLogsLoop(ctx context.Context) {
 	}
 
 	for ctx.Err() == nil {
-		var active []*taskLog
-		interval, allWatched := r.cfg.TrimEvery, true
-		watcher.Poll()
-		r.eachLog(func(rec *record, _ string, l *taskLog) {
-			if !rec.Ended {
-				interval = quietSampleInterval
-			}
-			if !rec.Ended && l.watched(watcher) {
-				return
-			}
-			allWatched = allWatched && rec.Ended
-			if l.poll(rec.Ended) {
-				active = append(active, l)
-			}
-		})
-
+		active, interval, allWatched := r.pollLogs(watcher)
 		if allWatched && interval < r.cfg.TrimEvery {
 			for start := time.Now(); sleep(pause.Align(interval)) && !watcher.Poll(); {
 				if time.Since(start) >= r.cfg.TrimEvery {
@@ -157,6 +142,26 @@ func (r *Runner) sampleLogsLoop(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// pollLogs polls the logs that may have changed. It returns the active ones, the time until the next call, and whether
+// the watcher covers all logs that can still grow.
+func (r *Runner) pollLogs(watcher *filewatch.Watcher) (active []*taskLog, interval time.Duration, allWatched bool) {
+	interval, allWatched = r.cfg.TrimEvery, true
+	watcher.Poll()
+	r.eachLog(func(rec *record, _ string, l *taskLog) {
+		if !rec.Ended {
+			interval = quietSampleInterval
+			if l.watched(watcher) {
+				return
+			}
+			allWatched = false
+		}
+		if l.poll(rec.Ended) {
+			active = append(active, l)
+		}
+	})
+	return active, interval, allWatched
 }
 
 // openLogWatcher returns nil if the logs cannot be watched, in which case all of them are sampled.

@@ -21,7 +21,8 @@ func TestAligned(t *testing.T) {
 			midnight := time.Now()
 			time.Sleep(c.start)
 			if err := Aligned(t.Context(), c.pause); err != nil || time.Since(midnight) != c.end {
-				t.Errorf("a pause of %s from %s ends at %s, %v, want %s", c.pause, c.start, time.Since(midnight), err, c.end)
+				t.Errorf("a pause of %s from %s ends at %s, %v, want %s",
+					c.pause, c.start, time.Since(midnight), err, c.end)
 			}
 		})
 	}
