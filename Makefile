@@ -12,7 +12,7 @@ export CGO_ENABLED := 0
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-mistakes bench-logs bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-deploy bench-scaling bench-storage bench-failover bench-mistakes bench-logs bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -162,8 +162,9 @@ soak-jobs: deps build ## run generated jobs and edits on one and three real node
 	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
 	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --jobs $(or $(JOBS),200) --scenario '$(SCENARIO)'
 
-# Benchmarks also measure Nomad if `make peers` has installed it.
+# Benchmarks also measure Nomad and Traefik if `make peers` has installed them.
 NOMAD_FLAG = $(addprefix --nomad ,$(wildcard $(abspath $(PEERS))/bin/nomad))
+TRAEFIK_FLAG = $(addprefix --traefik ,$(wildcard $(abspath $(PEERS))/bin/traefik))
 
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench
@@ -171,7 +172,7 @@ bench-binary: build
 bench: deps-postgres bench-binary $(BIN)/hello ## benchmark one agent, the pod network, ingress, autoscaling and storage (BENCH="--runs 1"; bin/bench --help)
 	@WITH_NGINX=1 bash dist/deps.sh
 	@missed=0; $(BIN)/bench agent $(NOMAD_FLAG) $(BENCH) || missed=1; $(BIN)/bench network $(NETWORK) || missed=1; \
-	  $(BIN)/bench ingress $(INGRESS) || missed=1; $(BIN)/bench scaling $(SCALING) || missed=1; \
+	  $(BIN)/bench ingress $(TRAEFIK_FLAG) $(INGRESS) || missed=1; $(BIN)/bench scaling $(SCALING) || missed=1; \
 	  $(BIN)/bench storage $(STORAGE) || missed=1; exit $$missed
 
 bench-storage: deps-postgres bench-binary ## measure pool volumes: PostgreSQL, a move, a failover, and a backup beside plain restic (STORAGE="--only backup --runs 1")
@@ -192,9 +193,12 @@ bench-logs: deps bench-binary ## measure the CPU time of the logs of 100 tasks, 
 bench-growth: deps bench-binary ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
 	@$(BIN)/bench growth $(GROWTH)
 
-bench-ingress: bench-binary ## compare ingress with nginx (INGRESS="--runs 1")
+bench-ingress: bench-binary ## compare ingress with nginx and Traefik (INGRESS="--runs 1")
 	@WITH_NGINX=1 bash dist/deps.sh
-	@$(BIN)/bench ingress $(INGRESS)
+	@$(BIN)/bench ingress $(TRAEFIK_FLAG) $(INGRESS)
+
+bench-deploy: deps-test bench-binary $(BIN)/hello ## measure a new job's first response and a rolling update, beside plain containerd (DEPLOY="--runs 1")
+	@$(BIN)/bench deploy $(DEPLOY)
 
 bench-network: deps bench-binary $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
 	@$(BIN)/bench network $(NETWORK)

@@ -2,7 +2,8 @@
 //
 //	agent     startup time and idle resource usage of a single node, and its memory per task
 //	network   the pod network, compared with direct connections
-//	ingress   the reverse proxy, compared with nginx
+//	ingress   the reverse proxy, compared with nginx and Traefik
+//	deploy    the first response of a new job and a rolling update, compared with plain containerd
 //	scaling   the response to a load step, waking from zero, and the cost of collecting usage
 //	storage   PostgreSQL on pool volumes: throughput, a move and a failover; backups, compared with plain restic
 //	services  the cost of simulated nodes that watch the services

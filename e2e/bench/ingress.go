@@ -7,48 +7,48 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/e2e/gauge"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/state"
 )
 
 const (
-	backendAddr = "127.0.0.1:8080" // an nginx that is the backend of both proxies
-	nginxAddr   = "127.0.0.1:8081"
-	edgeAddr    = "127.0.0.1:80"
+	backendAddr           = "127.0.0.1:8080" // an nginx that is the backend of all proxies
+	edgeAddr, edgeTLSAddr = "127.0.0.1:80", "127.0.0.1:443"
 
 	edgeAccessLog = "edge.access.log"
 )
 
-// nginxProxy makes nginx send the same headers as the ingress, and keep its connections to the backend open.
-const nginxProxy = `proxy_pass http://page; proxy_http_version 1.1; proxy_set_header Connection "";
-  proxy_set_header Host $http_host; proxy_set_header X-Forwarded-Host $http_host;
-  proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header X-Real-Ip $remote_addr;
-  proxy_set_header X-Forwarded-Proto $scheme; proxy_set_header X-Forwarded-Port $server_port;`
-
 func ingressFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
-	clients := f.Int("clients", 32, "number of concurrent connections")
-	duration := f.Duration("for", 5*time.Second, "duration of the load on each proxy in a run")
-	return func(ctx context.Context) (err error) {
+	i := &ingressBench{bench: b}
+	f.IntVar(&i.clients, "clients", 32, "number of concurrent connections")
+	f.DurationVar(&i.duration, "for", 2*time.Second, "duration of the load on each proxy in a run")
+	f.StringVar(&i.traefik, "traefik", "", "path of a traefik binary to measure as well")
+	only := f.String("only", "", "comma-separated parts to run: http1, http1-100kb, http2, http2-100kb or routes")
+
+	return func(ctx context.Context) error {
+		parts, err := testbed.SelectByName("part", i.parts(), func(p ingressPart) string { return p.name },
+			strings.FieldsFunc(*only, func(r rune) bool { return r == ',' }))
+		if err != nil {
+			return err
+		}
+
 		lo, err := netlink.LinkByName("lo")
 		if err == nil {
 			err = netlink.LinkSetUp(lo)
@@ -56,97 +56,97 @@ func ingressFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil {
 			return fmt.Errorf("set up loopback: %w", err)
 		}
-		return (&ingressBench{bench: b, clients: *clients, duration: *duration}).measure(ctx)
+		return i.measure(ctx, parts)
 	}
 }
 
-// ingressBench compares `drover edge` with Debian's nginx. Both forward the same requests to the same backend and write
-// an access log.
+// ingressBench compares `drover edge` with Debian's nginx and with Traefik. All forward the same requests to the same
+// backend and write an access log.
 type ingressBench struct {
 	*bench
 	clients  int
 	duration time.Duration
+	traefik  string // path of the binary; "" leaves it out
+
+	peers   []reverseProxy
+	running sync.WaitGroup // the processes of the backend and the peers
 }
 
-func (i *ingressBench) measure(ctx context.Context) error {
+// reverseProxy is a running proxy.
+type reverseProxy struct {
+	name          string
+	addr, tlsAddr string
+	pid           int
+}
+
+// ingressPart is one measurement of the ingress benchmark.
+type ingressPart struct {
+	name    string
+	measure func(context.Context) error
+}
+
+func (i *ingressBench) parts() (parts []ingressPart) {
+	for _, s := range ingressScenarios() {
+		parts = append(parts, ingressPart{s.name, func(ctx context.Context) error {
+			return i.withEdge(ctx, routeTable(1), func(_ *edge.Process, pid int) error {
+				return i.compare(ctx, s, reverseProxy{"ingress", edgeAddr, edgeTLSAddr, pid})
+			})
+		}})
+	}
+	return append(parts, ingressPart{"routes", i.measureRoutes})
+}
+
+func (i *ingressBench) measure(ctx context.Context, parts []ingressPart) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	defer running.Wait()
+	defer i.running.Wait()
 	defer cancel()
-	page, err := i.startNginx(ctx, &running, "page", backendAddr, `return 200 "a page of some bytes\n";`)
-	if err != nil {
+	if err := i.startPeers(ctx); err != nil {
 		return err
 	}
-	nginxPID, err := i.startNginx(ctx, &running, "proxy", nginxAddr, nginxProxy)
-	if err != nil {
-		return err
-	}
-	err = i.withEdge(ctx, routeTable(1), func(_ *edge.Process, pid int) error { return i.compare(ctx, nginxPID, pid) })
-	if err == nil {
-		err = i.measureRoutes(ctx)
-	}
-	if err == nil {
-		_, err = gauge.ReadUsage(page) // fails if the backend has exited
-	}
-	return err
-}
 
-// compare measures the cost of a request in both proxies.
-func (i *ingressBench) compare(ctx context.Context, nginxPID, edgePID int) error {
-	cost := map[int]*result{nginxPID: i.newResult("nginx, CPU time per request", "µs"),
-		edgePID: i.newResult("ingress, CPU time per request", "µs")}
-	rate := map[int]*result{nginxPID: i.newResult("nginx, requests", "/s"), edgePID: i.newResult("ingress, requests",
-		"/s")}
-	ratio := i.newTarget("ingress ÷ nginx, CPU time per request", "×", atMost, 2)
-	for run := range i.runs {
-		logf("run %d of %d", run+1, i.runs)
-		for _, at := range []struct {
-			pid  int
-			addr string
-		}{{nginxPID, nginxAddr}, {edgePID, edgeAddr}} {
-			n, used, err := i.load(ctx, at.pid, at.addr)
-			if err != nil {
-				return fmt.Errorf("send requests to %s: %w", at.addr, err)
-			}
-			cost[at.pid].add(float64(used.Microseconds()) / float64(n))
-			rate[at.pid].add(float64(n) / i.duration.Seconds())
+	for _, p := range parts {
+		if err := p.measure(ctx); err != nil {
+			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		ratio.add(cost[edgePID].values[run] / cost[nginxPID].values[run])
 	}
-	log, err := os.ReadFile(filepath.Join(i.dir, edgeAccessLog))
-	if bytes.Contains(log, []byte(`"lost":`)) {
-		ratio.failure = "the ingress dropped lines of its access log"
-	}
-	return err
+	return nil
 }
 
-// startNginx starts an nginx with one server block. It is killed when ctx is done.
-func (i *ingressBench) startNginx(ctx context.Context, running *sync.WaitGroup,
-	name, addr, directives string) (pid int, err error) {
-	dir := filepath.Join(i.dir, name)
-	conf := fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; error_log error.log;
-events { worker_connections 4096; }
-http {
-  access_log access.log;
-  client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi;
-  scgi_temp_path scgi; keepalive_requests 1000000000;
-  upstream page { server %s; keepalive 64; keepalive_requests 1000000000; }
-  server { listen %s; location / { %s } }
-}
-`, backendAddr, addr, directives)
-	path := filepath.Join(dir, "nginx.conf")
-	if err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(path, []byte(conf), 0o644)); err != nil {
-		return 0, err
+// compare measures the cost of a request in the ingress and in its peers, which take turns.
+func (i *ingressBench) compare(ctx context.Context, s ingressScenario, ingress reverseProxy) error {
+	proxies := append([]reverseProxy{ingress}, i.peers...)
+	cost, rate := map[reverseProxy]*result{}, map[reverseProxy]*result{}
+	for _, p := range proxies {
+		cost[p] = i.newResult(s.figure(p.name+", CPU time per request"), "µs")
+		rate[p] = i.newResult(s.figure(p.name+", requests"), "/s")
 	}
-	cmd := exec.CommandContext(ctx, "nginx", "-p", dir, "-e", "error.log", "-c", path)
-	cmd.Stderr = os.Stderr
-	// like the edge, because the kernel shares CPU time between sessions
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("start nginx, which `dist/deps.sh` installs: %w", err)
+
+	for run := range i.runs {
+		logf("%s: run %d of %d", s.name, run+1, i.runs)
+		for _, p := range proxies {
+			n, used, err := i.load(ctx, s, p)
+			if err != nil {
+				return fmt.Errorf("send requests to %s: %w", p.name, err)
+			}
+			cost[p].add(float64(used.Microseconds()) / float64(n))
+			rate[p].add(float64(n) / i.duration.Seconds())
+		}
 	}
-	running.Go(func() { _ = cmd.Wait() })
-	return cmd.Process.Pid, waitResponding(ctx, addr)
+
+	for _, p := range i.peers {
+		direction, target := "", s.maxCost[p.name]
+		if target > 0 {
+			direction = atMost
+		}
+		i.newRatio(s.figure("ingress ÷ "+p.name+", CPU time per request"), cost[ingress], cost[p], direction, target)
+	}
+
+	path := filepath.Join(i.dir, edgeAccessLog)
+	log, err := os.ReadFile(path)
+	if bytes.Contains(log, []byte(`"lost":`)) {
+		cost[ingress].failure = "the ingress dropped lines of its access log"
+	}
+	return errors.Join(err, os.Remove(path))
 }
 
 // withEdge calls f while an edge process of the binary under test serves a table.
@@ -207,51 +207,5 @@ func getOnce(addr string) error {
 		return err
 	}
 	defer c.Close()
-	return get(c, bufio.NewReader(c), http.StatusOK)
-}
-
-// get requests the page over a keep-alive connection.
-func get(c net.Conn, in *bufio.Reader, wantStatus int) error {
-	if _, err := io.WriteString(c, "GET /index.html HTTP/1.1\r\nHost: web.example.com\r\nUser-Agent: bench\r\n"+
-		"Accept: */*\r\n\r\n"); err != nil {
-		return err
-	}
-	r, err := http.ReadResponse(in, nil)
-	if err != nil {
-		return err
-	}
-	defer r.Body.Close()
-	if _, err = io.Copy(io.Discard, r.Body); err == nil && r.StatusCode != wantStatus {
-		err = fmt.Errorf("unexpected status %s", r.Status)
-	}
-	return err
-}
-
-// load sends requests to a proxy over many concurrent connections. It returns their number and the proxy's CPU time.
-func (i *ingressBench) load(ctx context.Context, pid int, addr string) (n int64, used time.Duration, err error) {
-	before, err := gauge.CPUTime(pid)
-	if err != nil {
-		return 0, 0, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, i.duration)
-	defer cancel()
-	var done atomic.Int64
-	errs := make([]error, i.clients)
-	var all sync.WaitGroup
-	for client := range i.clients {
-		all.Go(func() {
-			c, err := net.Dial("tcp", addr)
-			if err != nil {
-				errs[client] = err
-				return
-			}
-			defer c.Close()
-			for in := bufio.NewReader(c); ctx.Err() == nil && errs[client] == nil; done.Add(1) {
-				errs[client] = get(c, in, http.StatusOK)
-			}
-		})
-	}
-	all.Wait()
-	after, err := gauge.CPUTime(pid)
-	return done.Load(), after - before, errors.Join(append(errs, err)...)
+	return smallPage().get(c, bufio.NewReader(c), http.StatusOK)
 }

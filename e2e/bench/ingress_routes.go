@@ -96,7 +96,7 @@ func changeEndpoints(ctx context.Context, p *edge.Process, pid int, t *state.Net
 		p.Tell(edge.View{Table: t})
 		if err = pause.For(ctx, changePollInterval); err == nil {
 			_, err = waitfor.Poll(ctx, 20*time.Second, changePollInterval, func(context.Context) error {
-				return get(c, in, status)
+				return smallPage().get(c, in, status)
 			})
 		}
 	}

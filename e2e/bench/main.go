@@ -38,8 +38,11 @@ func subcommands() []subcommand {
 			"c1m", "the time to run a million allocations on simulated nodes, and the correctness of the result",
 			"--nodes 500 --jobs 100 --count 200", false, c1mFlags,
 		}, {
-			"ingress", "the cost of requests through `drover edge`, compared with nginx, and that of many routes",
-			"--runs 1 --for 2s", true, ingressFlags,
+			"ingress", "the cost of requests through `drover edge`, beside nginx and Traefik, and that of many routes",
+			"--runs 1 --only http1,http2", true, ingressFlags,
+		}, {
+			"deploy", "the time from `job run` to the first response, and of a rolling update, beside plain containerd",
+			"--runs 1 --count 4", true, deployFlags,
 		}, {
 			"scaling", "the autoscaler's response to a load step, waking from zero, and the cost of collecting usage",
 			"--only wake --runs 1", true, scalingFlags,
