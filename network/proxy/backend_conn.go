@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -36,6 +37,11 @@ type backendConn struct {
 	wrote      bool      // a part of the current request has been written
 	readLimit  int64     // how many more bytes may be read
 	beforeRead func()    // if not nil, called once before the next read, which may block
+
+	// The state of send, which a closure would allocate for each request.
+	onReadable func(fd uintptr) bool // sendIfIdle
+	unsent     *http.Request
+	sendErr    error
 }
 
 // Read implements io.Reader.
@@ -70,24 +76,23 @@ func (c *backendConn) send(req *http.Request) error {
 	}
 	// Writing from within the read lets the check replace the first attempt to read the response, which would find
 	// nothing yet.
-	var result struct {
-		checked bool
-		err     error
+	c.unsent, c.sendErr = req, nil
+	err := c.socket.Read(c.onReadable)
+	return cmp.Or(c.sendErr, err)
+}
+
+// sendIfIdle is called once to write the request, and again when the response has arrived.
+func (c *backendConn) sendIfIdle(fd uintptr) (done bool) {
+	req := c.unsent
+	if req == nil {
+		return true
 	}
-	err := c.socket.Read(func(fd uintptr) (done bool) {
-		if result.checked {
-			return true
-		}
-		result.checked, result.err = true, errNotIdle
-		if isIdle(fd) {
-			result.err = c.write(req)
-		}
-		return result.err != nil
-	})
-	if result.err != nil {
-		return result.err
+
+	c.unsent, c.sendErr = nil, errNotIdle
+	if isIdle(fd) {
+		c.sendErr = c.write(req)
 	}
-	return err
+	return c.sendErr != nil
 }
 
 func (c *backendConn) write(req *http.Request) error {
@@ -122,6 +127,7 @@ func (p *connPool) dial(ctx context.Context, addr string) (*backendConn, error) 
 	}
 	c := &backendConn{addr: addr, conn: conn, close: func() { _ = conn.Close() }}
 	c.in, c.out = bufio.NewReader(c), bufio.NewWriter(c)
+	c.onReadable = c.sendIfIdle
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		c.socket, _ = tcp.SyscallConn() // fails only for a nil connection
 	}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -245,8 +246,14 @@ func (r *route) cookieName() string {
 
 // clientIP returns the client's address without the port.
 func clientIP(req *http.Request) string {
-	if at, err := netip.ParseAddrPort(req.RemoteAddr); err == nil {
+	at, err := netip.ParseAddrPort(req.RemoteAddr)
+	if err != nil {
+		return req.RemoteAddr
+	}
+	if !at.Addr().Is4() {
 		return at.Addr().Unmap().String()
 	}
-	return req.RemoteAddr
+
+	ip, _, _ := strings.Cut(req.RemoteAddr, ":") // already canonical
+	return ip
 }

@@ -14,6 +14,7 @@ import (
 func BenchmarkRequest(b *testing.B) {
 	s := newSite(b, state.Route{})
 	s.setEndpoints(s.endpoint("a", respondWith("a page of some bytes\n")))
+	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		c, err := net.Dial("tcp", s.http)
 		if err != nil {

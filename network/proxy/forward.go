@@ -34,7 +34,7 @@ const (
 	// request does not race with that.
 	backendIdleTimeout = 4 * time.Second
 	maxIdlePerBackend  = 1024
-	copyBufferSize     = 32 << 10
+	copyBufferSize     = 2 * maxFrameData
 )
 
 var (
@@ -150,8 +150,10 @@ func (r *request) rewrite(p *httputil.ProxyRequest) {
 		proto, port = "https", "443"
 	}
 	host := cmp.Or(r.clientHost, p.In.Host)
-	if _, value, err := net.SplitHostPort(host); err == nil {
-		port = value
+	if strings.Contains(host, ":") { // otherwise SplitHostPort allocates an error
+		if _, value, err := net.SplitHostPort(host); err == nil {
+			port = value
+		}
 	}
 	client, _, err := net.SplitHostPort(p.In.RemoteAddr)
 	h, values := p.Out.Header, []string{host, proto, port, client}

@@ -15,6 +15,9 @@ const (
 	stallTimeout = time.Minute
 	// timePerByte is the waiting time that each byte of a request body earns: a body must average 100 bytes a second.
 	timePerByte = 10 * time.Millisecond
+	// maxFrameData is the most data with which an HTTP/2 frame fits into one TLS record. The server's own frames are
+	// larger by their header, and so each takes a second record and a second system call.
+	maxFrameData = 16<<10 - 9
 )
 
 // pacedWriter aborts a request whose client stalls. Only the time spent waiting for the client counts, so a transfer
@@ -75,7 +78,18 @@ func (p *pacedWriter) startTimer() *time.Timer {
 func (p *pacedWriter) Write(b []byte) (int, error) {
 	defer p.startTimer().Stop()
 	p.written = true
-	return p.ResponseWriter.Write(b)
+
+	sent := 0
+	for p.http2 && len(b)-sent > maxFrameData {
+		n, err := p.ResponseWriter.Write(b[sent : sent+maxFrameData])
+		sent += n
+		if err != nil {
+			return sent, err
+		}
+	}
+
+	n, err := p.ResponseWriter.Write(b[sent:])
+	return sent + n, err
 }
 
 // FlushError sends what is buffered.
