@@ -12,10 +12,10 @@ import (
 
 func TestPendingCheckReportsItsFailureOnce(t *testing.T) {
 	withHarness(t, func(t *testing.T, h *harness) {
-		probes := 0
+		probes, start := 0, time.Now()
 		probe := func(context.Context) (string, string) {
 			probes++
-			if probes > 20 {
+			if time.Since(start) > 20*time.Second {
 				return state.CheckPassing, "ok"
 			}
 			return state.CheckCritical, fmt.Sprint("probe ", probes)
@@ -30,8 +30,8 @@ func TestPendingCheckReportsItsFailureOnce(t *testing.T) {
 			seconds        time.Duration
 			status, output string
 		}{
-			{1, state.CheckPending, ""}, {3, state.CheckPending, "probe 4"},
-			{10, state.CheckPending, "probe 4"}, {10, state.CheckPassing, ""},
+			{1, state.CheckPending, ""}, {3, state.CheckPending, "probe 17"},
+			{10, state.CheckPending, "probe 17"}, {10, state.CheckPassing, ""},
 		} {
 			h.sleep(step.seconds * time.Second)
 			if got := h.view(allocID).Tasks["a"].Checks[0]; got.Status != step.status || got.Output != step.output {

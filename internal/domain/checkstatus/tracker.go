@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// startupInterval is the time between probes until a check passes for the first time.
+// startupInterval is the longest time between probes until a check passes for the first time.
 const startupInterval = time.Second
 
 // minEagerInterval is the shortest time between the probes of an eager Tracker.
@@ -135,13 +135,16 @@ func (t *Tracker) needsRestart(age time.Duration) bool {
 	return true
 }
 
-// SetGroup makes the first probes more frequent if no other allocation of the group serves while the task starts.
-func (t *Tracker) SetGroup(g *state.TaskGroup) { t.eager = g.Singleton || g.Scaling.ScalesToZero() }
+// SetGroup makes the first probes more frequent, because deployments wait for them. A script check, which starts a
+// process each time, is included only if no other allocation of the group serves while the task starts.
+func (t *Tracker) SetGroup(g *state.TaskGroup) {
+	t.eager = t.check.Type != state.CheckScript || g.Singleton || g.Scaling.ScalesToZero()
+}
 
 // Next returns the time until the next probe.
 func (t *Tracker) Next() time.Duration {
 	if t.eager && !t.responded {
-		return min(startupInterval, max(minEagerInterval, t.age/4))
+		return min(startupInterval, t.check.Interval, max(minEagerInterval, t.age/4))
 	}
 	if !t.passed {
 		return min(startupInterval, t.check.Interval)

@@ -147,10 +147,24 @@ func TestAcceptable(t *testing.T) {
 	}
 }
 
+// TestFirstProbesBackOff checks that a task that starts quickly does not wait a second for its next probe.
+func TestFirstProbesBackOff(t *testing.T) {
+	for age, want := range map[time.Duration]time.Duration{
+		0: 50 * time.Millisecond, time.Second: 250 * time.Millisecond, time.Minute: time.Second,
+	} {
+		tr := New(&state.ServiceCheck{Type: state.CheckHTTP, Interval: 10 * time.Second})
+		tr.SetGroup(&state.TaskGroup{})
+		tr.Observe(state.CheckCritical, "", age)
+		if got := tr.Next(); got != want {
+			t.Errorf("at %s: next probe in %s, want %s", age, got, want)
+		}
+	}
+}
+
 // TestSingletonIsProbedEagerly checks that the probes of a starting singleton add little to its downtime.
 func TestSingletonIsProbedEagerly(t *testing.T) {
 	for singleton, want := range map[bool]time.Duration{false: time.Second, true: 100 * time.Millisecond} {
-		tr := New(&state.ServiceCheck{Interval: 10 * time.Second})
+		tr := New(&state.ServiceCheck{Type: state.CheckScript, Interval: 10 * time.Second})
 		tr.SetGroup(&state.TaskGroup{Singleton: singleton})
 		tr.Observe(state.CheckCritical, "", 400*time.Millisecond)
 		if got := tr.Next(); got != want {
