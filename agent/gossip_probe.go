@@ -105,7 +105,11 @@ func (a *Agent) probeGossip(ctx context.Context, m gossip.Member) error {
 
 	ctx, cancel := context.WithTimeout(ctx, gossipProbeTimeout)
 	defer cancel()
-	if pong, err := a.peers.To(m.PeerAddr).Ping(ctx); err != nil || pong.NodeID != m.ID {
+	client := a.peers.To
+	if m.Server {
+		client = a.peers.Server // needs no handshake with a server that may be overloaded
+	}
+	if pong, err := client(m.PeerAddr).Ping(ctx); err != nil || pong.NodeID != m.ID {
 		return nil // an agent that is stopped or unreachable is reported as such
 	}
 

@@ -41,12 +41,18 @@ func (c *call) priority() (class overload.Class, limited bool) {
 
 func (c *call) streamsState() bool { return c.rt.Name == "event.stream" || c.rt.Name == "job.logs" }
 
-// queueKey identifies the queue of the request. A team has only one, so that more tokens do not get it more turns.
+// queueKey identifies the queue of the request. A team gets no more turns by using more tokens.
 func (c *call) queueKey() string {
-	if c.sender.team != "" {
-		return c.sender.team
+	key := c.sender.team
+	if key == "" {
+		key = c.sender.client + " " + c.rt.Name
 	}
-	return c.sender.client + " " + c.rt.Name
+
+	// A follower forwards too few writes to fill a queue, so the excess is rejected there, at half the cost.
+	if c.commits() && c.caller.Can(api.CapServer) {
+		key += " " + c.caller.Via
+	}
+	return key
 }
 
 // shed rejects a request whose queue is full. It precedes all expensive work, including reading the body.
