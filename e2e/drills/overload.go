@@ -42,7 +42,7 @@ func overload(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer l.client.CloseIdleConnections()
+	defer l.close()
 
 	tasks, tasksErr := r.takeSnapshot(ctx, r.bed.Nodes...)
 	before, err := r.stability(ctx)

@@ -1,12 +1,14 @@
 package main
 
 import (
-	"bytes"
+	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -23,8 +25,8 @@ const (
 	loadJobs                       = 500 // writes update these many jobs, so that the state stops growing
 	peakClients                    = 64
 	peakDuration, overloadDuration = 5 * time.Second, 20 * time.Second
-	// maxLoadConns is below a server's limit for one address.
-	maxLoadConns = 1000
+	// loadConns is more than the requests that three servers run and queue for one client.
+	loadConns = 900
 )
 
 var errRejected = errors.New("the request was rejected with Retry-After")
@@ -34,11 +36,9 @@ type request func(context.Context) error
 
 // apiLoad sends requests to the servers in turn. It ignores Retry-After, as the worst client would.
 type apiLoad struct {
-	servers  []*testbed.Node
 	raw      *rawClient
-	client   *http.Client
+	idle     chan *loadConn
 	job      []byte // a registration, with placeholders
-	sent     atomic.Int64
 	writes   atomic.Int64
 	lastSent time.Time // by offer
 }
@@ -50,12 +50,17 @@ func newAPILoad(servers []*testbed.Node) (*apiLoad, error) {
 	body, bodyErr := json.Marshal(api.JobRegisterRequest{Job: job})
 
 	raw, err := newRawClient(servers[0])
-	transport := &http.Transport{
-		TLSClientConfig: raw.tls, DisableCompression: true,
-		MaxConnsPerHost: maxLoadConns, MaxIdleConnsPerHost: maxLoadConns,
+	l := &apiLoad{raw: raw, job: body, idle: make(chan *loadConn, loadConns)}
+	for i := range loadConns {
+		l.idle <- &loadConn{addr: servers[i%len(servers)].HostPort()}
 	}
-	l := &apiLoad{servers: servers, raw: raw, client: &http.Client{Transport: transport}, job: body}
 	return l, errors.Join(bodyErr, err)
+}
+
+func (l *apiLoad) close() {
+	for range loadConns {
+		(<-l.idle).close()
+	}
 }
 
 func (l *apiLoad) write(ctx context.Context) error {
@@ -71,20 +76,16 @@ func (l *apiLoad) stream(ctx context.Context) error {
 	return l.send(ctx, http.MethodGet, "/v1/event/stream", nil)
 }
 
+// send uses the connection that has been idle for the longest time.
 func (l *apiLoad) send(ctx context.Context, method, path string, body []byte) error {
-	server := l.servers[int(l.sent.Add(1))%len(l.servers)]
-	req, err := http.NewRequestWithContext(ctx, method, server.Addr()+path, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set(api.TokenHeader, l.raw.token)
+	c := <-l.idle
+	defer func() { l.idle <- c }()
 
-	res, err := l.client.Do(req)
-	if err != nil {
-		return err
+	res, err := c.roundTrip(ctx, l.raw, method+" "+path, body)
+	if err != nil || res.Close {
+		c.close()
 	}
-	defer res.Body.Close()
-	if _, err := io.Copy(io.Discard, res.Body); err != nil || res.StatusCode == http.StatusOK {
+	if err != nil || res.StatusCode == http.StatusOK {
 		return err
 	}
 
@@ -142,4 +143,42 @@ func (l *apiLoad) offer(ctx context.Context, send request, rate float64) (served
 	err = requests.Wait()
 	seconds := time.Since(start).Seconds()
 	return float64(successes.Load()) / seconds, float64(rejections.Load()) / seconds, err
+}
+
+// loadConn is a persistent connection. An http.Transport would take a third of the CPU time from the servers.
+type loadConn struct {
+	addr string
+	conn net.Conn // nil until the first request
+	in   *bufio.Reader
+}
+
+// roundTrip sends a request, and discards the body of the response.
+func (c *loadConn) roundTrip(ctx context.Context, as *rawClient, line string, body []byte) (*http.Response, error) {
+	if c.conn == nil {
+		conn, err := (&tls.Dialer{Config: as.tls}).DialContext(ctx, "tcp", c.addr)
+		if err != nil {
+			return nil, err
+		}
+		c.conn, c.in = conn, bufio.NewReader(conn)
+	}
+	conn := c.conn
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+
+	const format = "%s HTTP/1.1\r\nHost: %s\r\n%s: %s\r\nContent-Length: %d\r\n\r\n%s"
+	if _, err := fmt.Fprintf(conn, format, line, c.addr, api.TokenHeader, as.token, len(body), body); err != nil {
+		return nil, err
+	}
+	res, err := http.ReadResponse(c.in, nil)
+	if err != nil {
+		return nil, err
+	}
+	_, err = io.Copy(io.Discard, res.Body)
+	return res, err
+}
+
+func (c *loadConn) close() {
+	if c.conn != nil {
+		_ = c.conn.Close() // no request is in progress
+		c.conn = nil
+	}
 }
