@@ -222,7 +222,7 @@ bench-blocked: bench-binary ## measure how 10,000 unplaceable jobs slow down sch
 bench-ui: bench-binary ## measure the load that the web UI puts on a large cluster (TABS="--nodes 100 --jobs 10")
 	@$(BIN)/bench ui $(TABS)
 
-bench-api: bench-binary ## measure registrations and reads per second, with three servers, beside the first release and Nomad (API="--clients 8 --runs 1")
+bench-api: bench-binary ## measure registrations and reads per second, with three servers, beside the last release and Nomad (API="--clients 8 --runs 1")
 	@$(BIN)/bench api $(NOMAD_FLAG) $(API)
 
 fmt: ## format the Go code
