@@ -170,7 +170,8 @@ func TestPollEncoderCache(t *testing.T) {
 			}
 		}
 		if e.bytes > maxCachedJobBytes || e.jobs[jobPart{job: job}] == nil {
-			t.Fatalf("version %d: the cache holds %d bytes, and the job: %t", i, e.bytes, e.jobs[jobPart{job: job}] != nil)
+			t.Fatalf("version %d: the cache holds %d bytes, and the job: %t",
+				i, e.bytes, e.jobs[jobPart{job: job}] != nil)
 		}
 	}
 }

@@ -36,8 +36,7 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	oldHead, oldTail := l.index.Checksums(s)
 	log := logFile{File: f, base: l.index.Base()[s], size: file.Size, buf: make([]byte, logChecksumSize)}
 
-	sameSize := file.Size == l.sampled[s].Size && l.index.Growth(s, file) == 0
-	onlyTimeChanged := sameSize && file != l.sampled[s]
+	onlyTimeChanged := l.onlyTimeChanged(s, file)
 	touched := onlyTimeChanged && log.wasTouched()
 
 	// The new checksums come first, so that a concurrent rewrite contradicts either them or the old ones.
@@ -60,6 +59,12 @@ func (l *taskLog) detectOverwrite(s tasklog.Stream, file logindex.File) {
 	}
 
 	l.index.SetChecksums(s, head, tail)
+}
+
+// onlyTimeChanged reports whether a file has its last size and a new modification time.
+func (l *taskLog) onlyTimeChanged(s tasklog.Stream, file logindex.File) bool {
+	sameSize := file.Size == l.sampled[s].Size && l.index.Growth(s, file) == 0
+	return sameSize && file != l.sampled[s]
 }
 
 // setSentinel makes the next truncation of a file detectable. If that fails, detectOverwrite compares only the file's

@@ -119,7 +119,8 @@ func (t *Transport) dialHTTP1(ctx context.Context, _, addr string) (net.Conn, er
 		if other == nil {
 			break
 		}
-		if <-other.done; other.err != nil {
+		<-other.done
+		if other.err != nil {
 			return nil, other.err
 		}
 	}
