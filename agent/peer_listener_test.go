@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/trust"
@@ -20,7 +21,7 @@ func withPeerListener(t *testing.T, f func(t *testing.T, p *peerListener, dial f
 	simtime.Test(t, func(t *testing.T) {
 		n := simnet.New(simnet.Options{})
 		defer n.Close()
-		a := &Agent{network: n.Host("10.0.0.1"), peerTLS: newPeerTLS(nil)}
+		a := &Agent{network: n.Host("10.0.0.1"), peerTLS: newPeerTLS(nil), metrics: metrics.New("test")}
 		p, err := openPeerListener(t.Context(), a, "10.0.0.1:4647", hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
