@@ -87,7 +87,7 @@ func (p *peerTLS) accept(ctx context.Context, raw net.Conn) (identifiedConn, err
 	if m == nil {
 		return identifiedConn{}, errors.New("this agent has no keys yet")
 	}
-	tlsConn, err := m.Accept(ctx, raw)
+	tlsConn, err := m.Accept(multiplex.Request(ctx), raw)
 	if err != nil {
 		return identifiedConn{}, err
 	}

@@ -33,7 +33,7 @@ func (m *Member) Accept(ctx context.Context, raw net.Conn) (*Conn, error) {
 	out := &Conn{}
 	out.Conn = tls.Server(raw, &tls.Config{
 		Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert,
-		NextProtos:             multiplex.Protocols(),
+		NextProtos:             multiplex.Protocols(ctx),
 		SessionTicketsDisabled: true, // a removed node must not be able to resume a session
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if peer, err := identify(s.PeerCertificates, m.Authorities); err == nil {
@@ -78,14 +78,9 @@ func (i Invitation) Connect(ctx context.Context, raw net.Conn) (*Conn, error) {
 func connect(
 	ctx context.Context, raw net.Conn, own []tls.Certificate, verify func([]*x509.Certificate) (Identity, error),
 ) (*Conn, error) {
-	var protocols []string
-	if multiplex.Requested(ctx) {
-		protocols = multiplex.Protocols()
-	}
-
 	out := &Conn{}
 	out.Conn = tls.Client(raw, &tls.Config{
-		Certificates: own, MinVersion: tls.VersionTLS13, NextProtos: protocols,
+		Certificates: own, MinVersion: tls.VersionTLS13, NextProtos: multiplex.Protocols(ctx),
 		InsecureSkipVerify: true, // VerifyConnection checks membership, regardless of address and dates
 		VerifyConnection: func(s tls.ConnectionState) (err error) {
 			out.Peer, err = verify(s.PeerCertificates)

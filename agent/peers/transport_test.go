@@ -2,8 +2,6 @@ package peers
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/trust"
@@ -81,17 +80,15 @@ func (l *link) dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // serve starts the server. A released one does not negotiate a protocol.
 func (l *link) serve(released bool) {
-	key, keyErr := x509.ParsePKCS8PrivateKey(l.keys.Key)
 	listener, err := l.server.Listen(l.t.Context(), serverAddr)
-	if err := errors.Join(keyErr, err); err != nil {
+	if err != nil {
 		l.t.Fatal(err)
 	}
 	handshake := func(raw net.Conn) (net.Conn, error) {
 		if released {
-			own := tls.Certificate{Certificate: [][]byte{l.keys.Certificate}, PrivateKey: key}
-			return tls.Server(raw, &tls.Config{Certificates: []tls.Certificate{own}}), nil
+			return l.keys.Accept(l.t.Context(), raw)
 		}
-		return l.keys.Accept(l.t.Context(), raw)
+		return l.keys.Accept(multiplex.Request(l.t.Context()), raw)
 	}
 
 	l.http = &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(l.respond)}

@@ -22,12 +22,21 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 type requestedKey struct{}
 
-// Requested reports whether ctx belongs to the dial of a shared connection. Such a dial offers Protocols, and applies
-// UserTimeout and HandshakeTimeout.
+// Request returns a context in which a dial or a handshake negotiates HTTP/2.
+func Request(ctx context.Context) context.Context {
+	return context.WithValue(ctx, requestedKey{}, true)
+}
+
+// Requested reports whether ctx derives from Request. A dial then applies UserTimeout and HandshakeTimeout.
 func Requested(ctx context.Context) bool { return ctx.Value(requestedKey{}) != nil }
 
-// Protocols returns the ALPN protocol IDs in order of preference.
-func Protocols() []string { return []string{"h2", "http/1.1"} }
+// Protocols returns the ALPN protocol IDs for a handshake, in order of preference.
+func Protocols(ctx context.Context) []string {
+	if !Requested(ctx) {
+		return nil
+	}
+	return []string{"h2", "http/1.1"}
+}
 
 func negotiatedHTTP2(c net.Conn) bool {
 	encrypted, ok := c.(interface{ ConnectionState() tls.ConnectionState })

@@ -106,7 +106,7 @@ func (t *Transport) reserve(addr string) *http.ClientConn {
 // dialHTTP1 returns an HTTP/1.1 connection or errUseHTTP2. Unless the server is known to need a connection for each
 // request, it dials once at a time. net/http does not cancel ctx when the request times out.
 func (t *Transport) dialHTTP1(ctx context.Context, _, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, requestedKey{}, true), HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(Request(ctx), HandshakeTimeout)
 	defer cancel()
 	own := &pendingDial{cancel: cancel, done: make(chan struct{})}
 	defer close(own.done)
