@@ -26,7 +26,7 @@ func operations() []operation {
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		moveLedger, moveLedger,
 		breakNamespaceRules, resizeJob, rebalance,
-		useLogin,
+		useLogin, sendBurst,
 		changeJournal, changeJournal,
 		setNetworkDefault, setPodNetwork,
 		stealHost, toggleSameNameVolume, reserveAPIHost, changeEntryPoint, changeMiddlewares,
