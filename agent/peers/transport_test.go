@@ -184,6 +184,22 @@ func TestLongPollsCannotUseUpTheStreams(t *testing.T) {
 	})
 }
 
+func TestBurstsReuseTheConnectionsThatWereFull(t *testing.T) {
+	withLink(t, false, func(t *testing.T, l *link) {
+		l.wantPing(2, 1)
+		for range 3 {
+			var wg sync.WaitGroup
+			for range 300 {
+				wg.Go(func() { l.abandonPolls(1) })
+				synctest.Wait()
+			}
+			wg.Wait()
+			time.Sleep(time.Second)
+		}
+		l.wantPing(2, 2)
+	})
+}
+
 func TestDownloadsUseSeparateConnections(t *testing.T) {
 	withLink(t, false, func(t *testing.T, l *link) {
 		l.wantPing(2, 1)

@@ -119,6 +119,7 @@ func (s *Server) watchLeader(done <-chan struct{}) {
 		}
 		if s.isolation() != nil {
 			s.toServers.CloseIdleConnections() // a request on one of them would wait for its whole timeout
+			s.agentsToServers.CloseIdleConnections()
 		}
 		s.cancelRevoked()
 		tick.Reset(s.hops.checkInterval())
@@ -143,10 +144,7 @@ func (s *Server) hop(c *call, t target) attempt {
 	if err != nil {
 		return attempt{err: err, addr: t.addr}
 	}
-	via := s.toServers // the request carries the caller's token, and gossip does not authenticate servers
-	if t.final {
-		via = s.forward
-	}
+	via := s.transportFor(c, t)
 	if t.final && c.rt.Name == "image.import" {
 		defer s.imports.begin(t.id)()
 	}
@@ -158,6 +156,18 @@ func (s *Server) hop(c *call, t target) attempt {
 		return c.failedHop(ctx, t, sent.Load(), err)
 	}
 	return c.passResponse(res, t)
+}
+
+// transportFor returns the transport of a hop. Unless the target is final, it must prove that it is a server, because
+// the request carries the caller's token and gossip does not authenticate servers.
+func (s *Server) transportFor(c *call, t target) http.RoundTripper {
+	switch {
+	case t.final:
+		return s.forward
+	case c.rt.Capability.OfAgents() && !c.rt.Stream: // nodes turn to the followers when the leader is slow
+		return s.agentsToServers
+	}
+	return s.toServers
 }
 
 // passResponse copies another agent's response to the client, unless the response asks for a retry.

@@ -2,9 +2,20 @@ package server
 
 import (
 	"net"
+	"runtime"
 	"sync"
+	"time"
 
 	"github.com/drover-io/drover/internal/limit"
+)
+
+const (
+	// connInterval is the time between new connections on each core of an overloaded server. A TLS handshake takes
+	// about a twentieth of that.
+	connInterval = 10 * time.Millisecond
+	// maxConnDelay is shorter than the usual timeouts of clients.
+	maxConnDelay      = 3 * time.Second
+	readHeaderTimeout = 5 * time.Second
 )
 
 // limitUsers limits the connections of each client address.
@@ -13,6 +24,13 @@ func (s *Server) limitUsers(l net.Listener) net.Listener {
 		Limit: func(c net.Conn) (string, int) {
 			return limit.Client(c.RemoteAddr().String()), s.b.Limits.MaxConnsPerClient
 		}}
+}
+
+// admitUser waits for the turn of a user's new connection.
+func (s *Server) admitUser(c net.Conn) {
+	interval := connInterval / time.Duration(runtime.GOMAXPROCS(0))
+	s.gate.AdmitConnection(s.shutdownCtx, limit.Client(c.RemoteAddr().String()), interval, maxConnDelay)
+	_ = c.SetReadDeadline(time.Now().Add(readHeaderTimeout)) // the read reports a closed connection
 }
 
 // limitLocal limits the total connections of non-root users, so that root can always connect.
@@ -50,6 +68,7 @@ type boundedListener struct {
 	net.Listener
 	gate  *gate
 	limit int
+	admit func(net.Conn) // if not nil, precedes the first read of each connection
 }
 
 // Accept returns the next connection within the limit.
@@ -60,7 +79,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if l.gate.enter(l.limit) {
-			return &boundedConn{Conn: c, leave: sync.OnceFunc(l.gate.leave)}, nil
+			return &boundedConn{Conn: c, admit: l.admit, leave: sync.OnceFunc(l.gate.leave)}, nil
 		}
 		_ = c.Close() // over the limit
 	}
@@ -68,7 +87,17 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 
 type boundedConn struct {
 	net.Conn
-	leave func()
+	admit    func(net.Conn)
+	admitted sync.Once
+	leave    func()
+}
+
+// Read implements net.Conn.
+func (c *boundedConn) Read(p []byte) (int, error) {
+	if c.admit != nil {
+		c.admitted.Do(func() { c.admit(c) })
+	}
+	return c.Conn.Read(p)
 }
 
 // Close closes the connection and releases its slot.

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/internal/panics"
 )
 
@@ -33,8 +34,9 @@ type Server struct {
 	metrics              *metrics
 	forward              *http.Transport // for the final target of a request
 	toServers            *http.Transport
-	nodes                *api.Client // for any agent's peer listener; select the agent with At
-	servers              *api.Client // like nodes, but for servers only
+	agentsToServers      *multiplex.Transport // for the short requests of agents
+	nodes                *api.Client          // for any agent's peer listener; select the agent with At
+	servers              *api.Client          // like nodes, but for servers only
 	imports              imports
 	csiUsages            csiapi.Usages
 	user                 http.Handler
@@ -104,6 +106,7 @@ func New(b Backend) (*Server, error) {
 	}
 	s.forward = newForwardTransport(b.Dial)
 	s.toServers = newForwardTransport(b.DialServer)
+	s.agentsToServers = multiplex.New(b.DialServer, s.toServers)
 	if s.nodes, err = newPeerClient(b.Dial); err != nil {
 		return nil, err
 	}
@@ -140,6 +143,7 @@ func (s *Server) Close() {
 	s.shutdown()
 	s.forward.CloseIdleConnections()
 	s.toServers.CloseIdleConnections()
+	s.agentsToServers.Close()
 	s.nodes.Close()
 	s.servers.Close()
 }
@@ -174,15 +178,19 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 	debugLog := s.log.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})
 	hs := &http.Server{
 		Handler:           s.b.Panics.Handler(panics.API, s.withDeadlines(h)),
-		ReadHeaderTimeout: 5 * time.Second,
+		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       60 * time.Second,
 		BaseContext:       func(net.Listener) context.Context { return base },
 		ConnContext:       withPeerIdentity,
 		MaxHeaderBytes:    api.MaxHeaderBytes - 4096, // net/http adds 4 KiB of slack
 		ErrorLog:          s.b.Panics.ServerLog(panics.API, debugLog),
 	}
-	if conns == &s.peerConns {
+	bounded := &boundedListener{Listener: l, gate: conns, limit: s.b.Limits.MaxConns}
+	switch conns {
+	case &s.peerConns:
 		enableHTTP2(hs)
+	case &s.userConns:
+		bounded.admit = s.admitUser
 	}
 
 	var wg sync.WaitGroup
@@ -208,9 +216,10 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 		}
 		drained <- err
 	})
-	err := hs.Serve(&boundedListener{Listener: l, gate: conns, limit: s.b.Limits.MaxConns})
+	err := hs.Serve(bounded)
 	close(done)
 	wg.Wait()
+	s.agentsToServers.Close() // the last requests may have opened another connection
 	if !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve HTTP on %s: %w", l.Addr(), err)
 	}

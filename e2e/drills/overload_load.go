@@ -25,8 +25,8 @@ const (
 	loadJobs                       = 500 // writes update these many jobs, so that the state stops growing
 	peakClients                    = 64
 	peakDuration, overloadDuration = 5 * time.Second, 20 * time.Second
-	// loadConns is more than the requests that three servers run and queue for one client.
-	loadConns = 900
+	// loadConns is about as many connections as three servers accept from one address.
+	loadConns = 3000
 )
 
 var errRejected = errors.New("the request was rejected with Retry-After")
@@ -34,10 +34,12 @@ var errRejected = errors.New("the request was rejected with Retry-After")
 // request sends one request.
 type request func(context.Context) error
 
-// apiLoad sends requests to the servers in turn. It ignores Retry-After, as the worst client would.
+// apiLoad sends requests to the servers in turn. It ignores Retry-After and dials whenever no connection is idle, as
+// the worst client would.
 type apiLoad struct {
 	raw      *rawClient
 	idle     chan *loadConn
+	unused   chan *loadConn
 	job      []byte // a registration, with placeholders
 	writes   atomic.Int64
 	lastSent time.Time // by offer
@@ -51,14 +53,15 @@ func newAPILoad(servers []*testbed.Node) (*apiLoad, error) {
 
 	raw, err := newRawClient(servers[0])
 	l := &apiLoad{raw: raw, job: body, idle: make(chan *loadConn, loadConns)}
+	l.unused = make(chan *loadConn, loadConns)
 	for i := range loadConns {
-		l.idle <- &loadConn{addr: servers[i%len(servers)].HostPort()}
+		l.unused <- &loadConn{addr: servers[i%len(servers)].HostPort()}
 	}
 	return l, errors.Join(bodyErr, err)
 }
 
 func (l *apiLoad) close() {
-	for range loadConns {
+	for range len(l.idle) {
 		(<-l.idle).close()
 	}
 }
@@ -76,9 +79,23 @@ func (l *apiLoad) stream(ctx context.Context) error {
 	return l.send(ctx, http.MethodGet, "/v1/event/stream", nil)
 }
 
-// send uses the connection that has been idle for the longest time.
+// conn returns the connection that has been idle for the longest time, or else a new one.
+func (l *apiLoad) conn() (c *loadConn) {
+	select {
+	case c = <-l.idle:
+		return c
+	default:
+	}
+
+	select {
+	case c = <-l.idle:
+	case c = <-l.unused:
+	}
+	return c
+}
+
 func (l *apiLoad) send(ctx context.Context, method, path string, body []byte) error {
-	c := <-l.idle
+	c := l.conn()
 	defer func() { l.idle <- c }()
 
 	res, err := c.roundTrip(ctx, l.raw, method+" "+path, body)

@@ -36,8 +36,9 @@ type Transport struct {
 // server is the state of one address.
 type server struct {
 	conn      *http.ClientConn
-	http1Only bool         // as of the last dial
-	dialing   *pendingDial // nil if none is in progress
+	full      []*http.ClientConn // replaced because they had no stream left
+	http1Only bool               // as of the last dial
+	dialing   *pendingDial       // nil if none is in progress
 
 	backoff pause.Backoff
 	retryAt time.Time
@@ -87,8 +88,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// reserve returns an HTTP/2 connection with a reserved stream, or nil. It replaces a connection that has no stream
-// left, so that long polls cannot delay a lease.
+// reserve returns an HTTP/2 connection with a reserved stream, or nil. If no connection has a stream left, the request
+// opens another, so that long polls cannot delay a lease.
 func (t *Transport) reserve(addr string) *http.ClientConn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,10 +98,20 @@ func (t *Transport) reserve(addr string) *http.ClientConn {
 		return nil
 	}
 
-	if s.conn != nil && s.conn.Reserve() != nil {
-		s.conn = nil
+	if s.conn != nil {
+		if s.conn.Reserve() == nil {
+			return s.conn
+		}
+		s.conn, s.full = nil, append(s.full, s.conn)
 	}
-	return s.conn
+
+	s.full = slices.DeleteFunc(s.full, func(c *http.ClientConn) bool { return c.Err() != nil })
+	for _, c := range s.full {
+		if c.Reserve() == nil {
+			return c
+		}
+	}
+	return nil
 }
 
 // dialHTTP1 returns an HTTP/1.1 connection or errUseHTTP2. Unless the server is known to need a connection for each
@@ -199,6 +210,9 @@ func (t *Transport) endDial(ctx context.Context, addr string, own *pendingDial, 
 	s.backoff.Reset()
 	return nil
 }
+
+// CloseIdleConnections closes the idle HTTP/1.1 connections.
+func (t *Transport) CloseIdleConnections() { t.http1.CloseIdleConnections() }
 
 // Close closes the HTTP/2 connections and the idle HTTP/1.1 connections. Later requests open new ones.
 func (t *Transport) Close() {

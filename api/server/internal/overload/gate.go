@@ -16,6 +16,7 @@ const (
 	Reports Class = iota
 	Writes
 	Lists
+	connections
 	classes
 )
 
@@ -54,7 +55,7 @@ type queue struct {
 // NewGate returns a gate with the given number of slots for each class.
 func NewGate(reports, writes, lists int) *Gate {
 	g := &Gate{}
-	for c, slots := range [classes]int{Reports: reports, Writes: writes, Lists: lists} {
+	for c, slots := range [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1} {
 		g.classes[c].free, g.classes[c].queues = slots, map[string]*queue{}
 	}
 	return g
@@ -89,6 +90,14 @@ func (g *Gate) Enter(ctx context.Context, c Class, sender string, wait time.Dura
 
 	entered := time.Now()
 	return func() { g.leave(c, time.Since(entered)) }, nil
+}
+
+// AdmitConnection delays a new connection by at most wait, so that only one starts in each interval while requests are
+// queued. Otherwise clients that dial whenever a response is late would keep the server busy with TLS handshakes.
+func (g *Gate) AdmitConnection(ctx context.Context, sender string, interval, wait time.Duration) {
+	if _, err := g.Enter(ctx, connections, sender, wait); err == nil {
+		g.leave(connections, interval/yieldFactor)
+	}
 }
 
 // takeOrQueue returns nil if it has taken a free slot.

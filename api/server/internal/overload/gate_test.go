@@ -112,3 +112,29 @@ func TestLowerClassesYield(t *testing.T) {
 		})
 	}
 }
+
+func TestConnectionsWaitOnlyWhileRequestsAreQueued(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const interval, wait = 30 * time.Millisecond, time.Second
+		g := NewGate(1, 1, 1)
+		connect := func(n int, want time.Duration) {
+			start := time.Now()
+			var wg sync.WaitGroup
+			for range n {
+				wg.Go(func() { g.AdmitConnection(t.Context(), "a", interval, wait) })
+			}
+			wg.Wait()
+			if got := time.Since(start); got != want {
+				t.Errorf("%d connections took %s, want %s", n, got, want)
+			}
+		}
+
+		defer enter(t, g, Lists, "a")()
+		connect(100, 0)
+
+		go func() { enter(t, g, Lists, "a")() }()
+		synctest.Wait()
+		connect(11, 10*interval)
+		connect(100, wait)
+	})
+}

@@ -1,0 +1,35 @@
+package agenttest
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+)
+
+func TestRequestsOfNodesAreForwardedOverOneConnection(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		handshakes := func() float64 { return c.metric(c.leader, "drover_peer_handshakes_total", "result", "ok") }
+		time.Sleep(10 * time.Second)
+		before := handshakes()
+
+		c.Net.Freeze(c.leader.Host)
+		follower, req := c.peer(c.victim, c.follower), &api.SingletonRequest{NodeID: c.victim.ID()}
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				if _, err := follower.NodeRenewSingletons(t.Context(), req); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(50 * time.Millisecond)
+		c.Net.Thaw(c.leader.Host)
+		wg.Wait()
+
+		if got := handshakes() - before; got > 2 {
+			t.Errorf("the leader performed %v handshakes, want at most one for the requests and one for Raft", got)
+		}
+	})
+}
