@@ -50,7 +50,7 @@ func (a *Agent) syncUpgrade(ctx context.Context, order upgrade.Order) (*upgrade.
 		}
 	}
 
-	report.Version = a.opts.Version
+	report.Version, report.HasFiles = a.opts.Version, !upgrade.FilesOf(a.cfg.DataDir).Empty()
 	if refusal != "" {
 		report.Refusal = refusal
 	}

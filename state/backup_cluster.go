@@ -142,7 +142,11 @@ func (c NoteNodeReturn) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// RemoveLostNodes applies RemoveNode to every AwaitedNode.
+// LostNodesDeclared reports whether RemoveLostNodes was applied since the latest restore or recovery.
+func (s *Snapshot) LostNodesDeclared() bool { return s.meta.LostNodesDeclared }
+
+// RemoveLostNodes declares that the machines that have not returned after a restore are powered off, including those
+// that the state lacks. It applies RemoveNode to every AwaitedNode.
 type RemoveLostNodes struct {
 	RequestID string
 	Except    []string `json:",omitempty"` // IDs of servers that have just returned
@@ -155,6 +159,8 @@ func (c RemoveLostNodes) info() commandInfo {
 }
 
 func (c RemoveLostNodes) apply(t *tx) (any, error) {
+	t.next.meta.LostNodesDeclared = true
+
 	for _, n := range t.next.AwaitedNodes() {
 		if slices.Contains(c.Except, n.NodeID) {
 			continue

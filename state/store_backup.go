@@ -22,7 +22,7 @@ func (s *Snapshot) Backup(w io.Writer) error {
 	c.meta.Generation, c.meta.Epoch = 0, ""
 	c.index, c.meta.LatestTime = s.newest()
 	c.meta.Dates = c.meta.Dates.until(c.meta.LatestTime)
-	c.meta.RestoredAt = 0
+	c.meta.RestoredAt, c.meta.LostNodesDeclared = 0, false
 	return c.Save(w)
 }
 
@@ -143,6 +143,7 @@ func (s *Snapshot) RestoredAt() int64 { return s.meta.RestoredAt }
 
 // markRestored records the time of a restore, if servers at the given level support the field.
 func (s *Snapshot) markRestored(level int) {
+	s.meta.LostNodesDeclared = false
 	if level >= 3 {
 		s.meta.RestoredAt = s.meta.LatestTime
 	}

@@ -24,6 +24,7 @@ type metaRow struct {
 	WantedServers      int              `json:",omitempty"` // 0 is DefaultWantedServers; from level 4 on
 	Network            NetworkSettings  `json:",omitzero"`  // from level 4 on
 	Ingress            *IngressConfig   `json:",omitempty"` // from level 4 on
+	LostNodesDeclared  bool             `json:",omitempty"` // from level 5 on
 }
 
 func (m *metaRow) info() tableInfo {

@@ -240,5 +240,8 @@ func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64
 	server.ModifyIndex = c.index
 	tableOf[TrustedNode](c).insert(&server)
 	c.pauseBackups()
-	return c.Recovered(epoch, generation)
+
+	c = c.Recovered(epoch, generation)
+	c.meta.LostNodesDeclared = s.meta.LostNodesDeclared // by WithRestores
+	return c
 }

@@ -21,14 +21,14 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 	for name, tc := range map[string]struct {
 		upgrading, survivor, declareLost bool
 		missesUpgrade                    bool // the survivor is down until the restore
-		workerLost, restoreAgain         bool
+		joinsLate, restoreAgain          bool
 		within                           time.Duration
 	}{
 		"upgrade":                      {upgrading: true, within: 6 * time.Minute},
 		"upgrade, and a node survives": {upgrading: true, survivor: true, within: 6 * time.Minute},
 		"upgrade that a node missed":   {upgrading: true, survivor: true, missesUpgrade: true, within: 6 * time.Minute},
 		"upgrade, and two restores":    {upgrading: true, restoreAgain: true, within: 6 * time.Minute},
-		"the other workers survive":    {survivor: true, workerLost: true, within: time.Minute},
+		"upgrade of an unlisted node":  {upgrading: true, joinsLate: true, within: 6 * time.Minute},
 		"the nodes are declared lost":  {declareLost: true, within: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -37,16 +37,20 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 				secure.Nodes[0].Stop()
 				c := addInstallers(secure.Cluster)
 				c.Nodes[0].Start()
+				var restore *agent.Membership
+				if tc.joinsLate {
+					time.Sleep(10 * time.Second)
+					restore = c.saveForRestore()
+				}
 				secure.joinAll()
 				worker, other, fresh := c.Nodes[3], c.Nodes[4], c.Add(false)
 				holders := watchHolders(t, c.Cluster)
 				c.submit(worker, singletonOn(worker))
 				holders.await(c.Cluster, 1, time.Minute)
-				restore := c.saveForRestore()
-				var oldIDs []string
-				for _, n := range c.Nodes[:5] {
-					oldIDs = append(oldIDs, n.ID())
+				if !tc.joinsLate {
+					restore = c.saveForRestore()
 				}
+				founderID := c.Nodes[0].ID()
 
 				if tc.missesUpgrade {
 					other.Stop()
@@ -73,13 +77,11 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 				if tc.restoreAgain {
 					c.restore(fresh, c.backup(fresh))
 				}
-				if tc.workerLost {
-					c.succeed(fresh.API.DeclareNodeLost(t.Context(), oldIDs[3], api.WriteOptions{}))
+				if tc.joinsLate {
+					c.succeed(fresh.API.DeclareNodeLost(t.Context(), founderID, api.WriteOptions{}))
 				}
 				if tc.declareLost {
-					for _, id := range oldIDs {
-						c.succeed(fresh.API.DeclareNodeLost(t.Context(), id, api.WriteOptions{}))
-					}
+					c.succeed(fresh.API.RemoveLostNodes(t.Context(), api.WriteOptions{}))
 				}
 				holders.await(c.Cluster, 2, tc.within)
 			})

@@ -54,6 +54,12 @@ func (d Files) Has(digest string) bool {
 	return err == nil && stored == digest
 }
 
+// Empty reports whether the directory is known to have no files.
+func (d Files) Empty() bool {
+	entries, err := os.ReadDir(string(d))
+	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0
+}
+
 // Prune deletes the files that were written before a time, except those to keep.
 func (d Files) Prune(before time.Time, keep []state.UpgradeFile) error {
 	entries, err := os.ReadDir(string(d))

@@ -75,6 +75,8 @@ type Report struct {
 
 	// LeasesExtended means that the node holds an extended lease of a singleton.
 	LeasesExtended bool `json:",omitempty"`
+	// HasFiles means that the agent stores a binary or a package. A server may do so without an ID.
+	HasFiles bool `json:",omitempty"`
 }
 
 // Runs reports whether the agent runs one of the files.

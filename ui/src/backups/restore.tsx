@@ -124,7 +124,8 @@ export function RestoresPanel({ restores }: { restores: BackupRestore[] }) {
             command="drover backup restore --lost-nodes"
             run={() => write("v1/backups/lost-nodes")}
           >
-            The machines that have not returned can never rejoin, and their volumes are restored from the backup.
+            The machines that have not returned can never rejoin, and their volumes are restored from the backup. Power
+            them off first, including any that joined after the backup.
           </Action>
         </div>
       )}

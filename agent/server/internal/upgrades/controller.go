@@ -164,10 +164,13 @@ func laterStep(u *state.Upgrade, n state.UpgradeNode, leasesReady bool) upgrade.
 	return ""
 }
 
-// filesNeeded reports whether a node has yet to download its files from the servers.
+// filesNeeded reports whether the servers must keep the files. Nodes download them, and after a restore they show that
+// a lease may be extended.
 func filesNeeded(u *state.Upgrade) bool {
-	isPending := func(n state.UpgradeNode) bool { return n.Status == state.UpgradeNodePending }
-	return !u.Rollback && slices.ContainsFunc(u.Nodes, isPending)
+	return slices.ContainsFunc(u.Nodes, func(n state.UpgradeNode) bool {
+		awaitsRestart := n.Status == state.UpgradeNodePending || n.Status == state.UpgradeNodeVerified
+		return awaitsRestart || n.LeasesUntil != 0
+	})
 }
 
 // isDue reports whether an order gives a node work, or the node should be polled.

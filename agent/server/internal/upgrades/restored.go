@@ -3,38 +3,33 @@ package upgrades
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
-// A restored state may be older than an upgrade that has extended leases. No singleton starts until those leases must
-// have expired, unless the agents from before the restore rule them out.
+// A restored state may be older than an upgrade that has extended leases, and may lack the nodes that hold them. No
+// singleton starts until those leases must have expired, unless the earlier servers or an operator rule them out.
 
-const (
-	// restoreWait is how long a lease from before a restore may remain extended, on a node with a slow clock.
-	restoreWait = upgrade.MaxLeaseExtension*5/4 + state.LeaseFenceAfter
-	// maxNamedNodes limits the nodes in a message.
-	maxNamedNodes = 5
-)
+// restoreWait is how long a lease from before a restore may remain extended, on a node with a slow clock.
+const restoreWait = upgrade.MaxLeaseExtension*5/4 + state.LeaseFenceAfter
 
 // leaseSurvey is the result of querying the agents after a restore.
 type leaseSurvey struct {
-	generation uint64
-	suspects   []*Machine // they may hold an extended lease
-	// unknownUpgrade means that the state lacks an upgrade, and so may also lack a node that took part in it.
-	unknownUpgrade bool
+	generation    uint64
+	enoughServers bool // have responded that one of them would know of an upgrade
+	upgrading     bool // an upgrade was unfinished
 	// extendedAt is when an agent last reported an extended lease, whose task may still be stopping.
 	extendedAt time.Time
+	extended   bool // in the latest round
 }
 
-func (s *leaseSurvey) clear() bool {
-	return len(s.suspects) == 0 && !s.unknownUpgrade && time.Since(s.extendedAt) > state.LeaseFenceAfter
+func (s *leaseSurvey) clear(snap *state.Snapshot) bool {
+	ruledOut := snap.LostNodesDeclared() || s.enoughServers && !s.upgrading
+	return ruledOut && !s.extended && time.Since(s.extendedAt) > state.LeaseFenceAfter
 }
 
 // DelaysSingletons reports whether a lease from before a restore may still be extended. It is safe for concurrent use.
@@ -43,7 +38,7 @@ func (c *Controller) DelaysSingletons(snap *state.Snapshot) bool {
 		return false
 	}
 	s := c.survey.Load()
-	return s == nil || s.generation != snap.Generation() || !s.clear()
+	return s == nil || s.generation != snap.Generation() || !s.clear(snap)
 }
 
 func (c *Controller) restoreWaitLeft(snap *state.Snapshot) time.Duration {
@@ -70,64 +65,34 @@ func (c *Controller) surveyLeases(ctx context.Context, snap *state.Snapshot) {
 	c.survey.Store(last.updated(snap, machines, seen, time.Now()))
 }
 
-// updated returns the survey after a round of queries.
-//
-// Every reachable agent records an upgrade before the first one restarts, so agents without a record can rule out
-// extensions on those that do not respond. A worker may have been down during the upgrade, so it counts only for the
-// servers that the restore has replaced.
+// updated returns the survey after a round of queries. A server has the files of an upgrade from before the first
+// restart until the last extension has ended. Workers rule out nothing, because an upgrade does not wait for them.
 func (s leaseSurvey) updated(
 	snap *state.Snapshot, machines []*Machine, seen map[string]observation, now time.Time,
 ) *leaseSurvey {
-	u, restoredAt := snap.Upgrade(), firstRestore(snap)
-	s.suspects = nil
-	var unreachable []*Machine
-	var servers, workers int // from before the restore, that have responded
+	restoredAt, servers := firstRestore(snap), 0
+	s.extended = false
+	if u := snap.Upgrade(); u != nil && !u.Ended() {
+		s.upgrading = true
+	}
 
 	for _, m := range machines {
 		report := seen[m.ID].report
-		if report != nil { // an agent that seems new may have joined after the snapshot was saved
-			s.record(u, m, report, now)
+		if report == nil {
+			continue
 		}
 
-		switch {
-		case seen[m.ID].tooOld || !joinedBefore(snap, m.ID, restoredAt):
-		case report == nil:
-			if n := snap.Node(m.ID); n != nil && n.StatusCause != cause.DeclaredLost {
-				unreachable = append(unreachable, m)
-			}
-		case m.Server:
+		s.upgrading = s.upgrading || report.ID != "" || m.Server && report.HasFiles
+		if report.LeasesExtended {
+			s.extended, s.extendedAt = true, now
+		}
+		if member := snap.TrustedNode(m.ID); m.Server && (member == nil || member.Time < restoredAt) {
 			servers++
-		case report.Refusal == "": // an upgrade skips the workers that refuse it
-			workers++
 		}
 	}
 
-	allRuledOut := servers >= serversNeeded(snap, restoredAt)
-	for _, m := range unreachable {
-		member := snap.TrustedNode(m.ID)
-		serverRuledOut := member != nil && member.Server && servers+workers > 0
-		if ruledOut := allRuledOut || serverRuledOut; !ruledOut || mayBeUpgrading(snap, m.ID) {
-			s.suspects = append(s.suspects, m)
-		}
-	}
+	s.enoughServers = servers >= serversNeeded(snap, restoredAt)
 	return &s
-}
-
-// record notes the signs of an extension in an agent's report. u may be nil.
-func (s *leaseSurvey) record(u *state.Upgrade, m *Machine, report *upgrade.Report, now time.Time) {
-	if report.LeasesExtended {
-		s.suspects, s.extendedAt = append(s.suspects, m), now
-	}
-	known := report.ID == "" || u != nil && report.ID == u.ID
-	s.unknownUpgrade = s.unknownUpgrade || !known
-}
-
-// mayBeUpgrading reports whether the state's upgrade may have restarted a node since the state was saved. A node that
-// was down is upgraded when it returns, even if the upgrade has ended.
-func mayBeUpgrading(snap *state.Snapshot, id string) bool {
-	u, status := snap.Upgrade(), snap.UpgradeNode(id).Status
-	late := status == state.UpgradeNodePending || status == state.UpgradeNodeVerified
-	return u != nil && (!u.Ended() || late)
 }
 
 // serversNeeded returns how many of the earlier servers cannot all have missed an upgrade, which needs a quorum besides
@@ -184,20 +149,13 @@ func (c *Controller) RestoreWarnings(snap *state.Snapshot) []state.Problem {
 		What: fmt.Sprintf("cannot start for up to %s", left.Round(time.Second)),
 		Why:  "An upgrade before the restore may have extended the leases of singletons that are still running.",
 	}
-	if recorded > 0 || s.unknownUpgrade || len(s.suspects) == 0 {
-		return []state.Problem{p}
+	if recorded <= 0 && !snap.LostNodesDeclared() {
+		text := "If every machine that has not returned is powered off, also one that joined after the backup"
+		if len(snap.AwaitedNodes()) > 0 {
+			text += ", remove them permanently"
+		}
+		p.Suggestions = []state.Suggested{{Text: text, Command: suggest.Command("backup restore --lost-nodes", "")}}
 	}
-
-	var names []string
-	for _, m := range s.suspects[:min(len(s.suspects), maxNamedNodes)] {
-		names = append(names, m.Name)
-		p.Suggestions = append(p.Suggestions, state.Suggested{
-			Text:    "If " + m.Name + " is powered off, declare it lost",
-			Command: suggest.Command("node lost", "", m.ID),
-		})
-	}
-	p.Why += " The nodes that may have such a lease include " + strings.Join(names, ", ") +
-		", and any that the restored state lacks. If an upgrade was in progress, power those off too."
 	return []state.Problem{p}
 }
 

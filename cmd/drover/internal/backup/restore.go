@@ -46,7 +46,8 @@ goes into a new volume. Otherwise the volume must be unused or deleted, and its 
 contents are kept. The restore continues if you interrupt the command.
 
 To restore a whole cluster, use ` + "`drover up --restore`" + `. That cluster waits for its old
-machines until --lost-nodes declares that they will not return.`,
+machines until --lost-nodes declares that they are powered off and will not return. After
+any restore or recovery of the cluster, that also ends the delay of singletons.`,
 		Example: "  drover backup restore --volume ledger --as ledger-copy\n" +
 			"  drover backup restore --volume ledger --at 2h\n" +
 			"  drover backup restore --lost-nodes",

@@ -23,7 +23,7 @@ func (f *restoreFlags) add(a *cli.App, cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.from, "restore", "", "restore a lost cluster from this backup location or snapshot `file`")
 	fs.Var(&f.at, "at", "restore the newest backup up to this time, age or backup ID")
-	fs.BoolVar(&f.lostNodes, "lost-nodes", false, "declare that none of the backup's machines will return")
+	fs.BoolVar(&f.lostNodes, "lost-nodes", false, "declare that all earlier machines are permanently powered off")
 	f.code = AddRecoveryCodeFlag(a, cmd)
 }
 
