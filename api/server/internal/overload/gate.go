@@ -28,6 +28,9 @@ const (
 	// While a higher class has a queue, a slot stays unused for yieldFactor times as long as it was held.
 	yieldFactor = 3
 	maxYield    = 500 * time.Millisecond
+
+	// A request that holds its slot for slowAfter adds a slot for other senders, up to twice the size of the class.
+	slowAfter = 250 * time.Millisecond
 )
 
 // ErrTimeout means that no slot became free in time.
@@ -40,7 +43,9 @@ type Gate struct {
 }
 
 type class struct {
-	free   int
+	size, used, slow int // numbers of slots
+	slowBySender     map[string]int
+
 	queues map[string]*queue // by sender; none is empty
 	turns  list.List         // of *queue, the next one first
 }
@@ -56,7 +61,7 @@ type queue struct {
 func NewGate(reports, writes, lists int) *Gate {
 	g := &Gate{}
 	for c, slots := range [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1} {
-		g.classes[c].free, g.classes[c].queues = slots, map[string]*queue{}
+		g.classes[c] = class{size: slots, slowBySender: map[string]int{}, queues: map[string]*queue{}}
 	}
 	return g
 }
@@ -71,33 +76,60 @@ func (g *Gate) Full(c Class, sender string) bool {
 
 // Enter waits for a slot. The caller must call leave exactly once.
 func (g *Gate) Enter(ctx context.Context, c Class, sender string, wait time.Duration) (leave func(), err error) {
-	if q, waiter := g.takeOrQueue(c, sender); waiter != nil {
-		timer := time.NewTimer(wait)
-		defer timer.Stop()
-		select {
-		case <-waiter.Value.(chan struct{}):
-		case <-timer.C:
-			err = ErrTimeout
-		case <-ctx.Done():
-			err = context.Cause(ctx)
-		}
-
-		if err != nil {
-			g.abandon(c, q, waiter)
-			return nil, err
-		}
+	if err := g.await(ctx, c, sender, wait); err != nil {
+		return nil, err
 	}
 
 	entered := time.Now()
-	return func() { g.leave(c, time.Since(entered)) }, nil
+	slow := time.AfterFunc(slowAfter, func() { g.countSlow(c, sender, 1) })
+	return func() {
+		if !slow.Stop() {
+			g.countSlow(c, sender, -1)
+		}
+		g.leave(c, time.Since(entered))
+	}, nil
+}
+
+// countSlow changes the number of a sender's slow requests. A decrement may arrive just before its increment.
+func (g *Gate) countSlow(c Class, sender string, delta int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	cl := &g.classes[c]
+	cl.slow += delta
+	if cl.slowBySender[sender] += delta; cl.slowBySender[sender] == 0 {
+		delete(cl.slowBySender, sender)
+	}
+	cl.fillSlots()
 }
 
 // AdmitConnection delays a new connection by at most wait, so that only one starts in each interval while requests are
 // queued. Otherwise clients that dial whenever a response is late would keep the server busy with TLS handshakes.
 func (g *Gate) AdmitConnection(ctx context.Context, sender string, interval, wait time.Duration) {
-	if _, err := g.Enter(ctx, connections, sender, wait); err == nil {
+	if g.await(ctx, connections, sender, wait) == nil {
 		g.leave(connections, interval/yieldFactor)
 	}
+}
+
+// await takes a slot.
+func (g *Gate) await(ctx context.Context, c Class, sender string, wait time.Duration) (err error) {
+	q, waiter := g.takeOrQueue(c, sender)
+	if waiter == nil {
+		return nil
+	}
+
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-waiter.Value.(chan struct{}):
+		return nil
+	case <-timer.C:
+		err = ErrTimeout
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+
+	g.abandon(c, q, waiter)
+	return err
 }
 
 // takeOrQueue returns nil if it has taken a free slot.
@@ -105,8 +137,8 @@ func (g *Gate) takeOrQueue(c Class, sender string) (*queue, *list.Element) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	cl := &g.classes[c]
-	if cl.free > 0 {
-		cl.free--
+	if cl.admits(sender) {
+		cl.used++
 		return nil, nil
 	}
 
@@ -153,19 +185,38 @@ func (g *Gate) queuedAbove(c Class) bool {
 	return false
 }
 
-// passSlot gives a slot to the oldest request of the next sender, or frees it.
-func (cl *class) passSlot() {
-	next := cl.turns.Front()
-	if next == nil {
-		cl.free++
-		return
-	}
-	cl.turns.MoveToBack(next)
+// limit returns the number of slots, including those that slow requests add.
+func (cl *class) limit() int { return cl.size + min(cl.slow, cl.size) }
 
-	q := next.Value.(*queue)
-	waiter := q.waiters.Front()
-	cl.dequeue(q, waiter)
-	close(waiter.Value.(chan struct{}))
+func (cl *class) admits(sender string) bool {
+	if cl.slowBySender[sender] > 0 {
+		return cl.used < cl.size
+	}
+	return cl.used < cl.limit()
+}
+
+// passSlot gives a slot to a waiting request, or frees it.
+func (cl *class) passSlot() {
+	cl.used--
+	cl.fillSlots()
+}
+
+// fillSlots gives each free slot to the oldest request of the next sender that may use it.
+func (cl *class) fillSlots() {
+	for next := cl.turns.Front(); next != nil && cl.used < cl.limit(); {
+		q := next.Value.(*queue)
+		if !cl.admits(q.sender) {
+			next = next.Next()
+			continue
+		}
+
+		cl.used++
+		cl.turns.MoveToBack(next)
+		waiter := q.waiters.Front()
+		cl.dequeue(q, waiter)
+		close(waiter.Value.(chan struct{}))
+		next = cl.turns.Front()
+	}
 }
 
 func (cl *class) dequeue(q *queue, waiter *list.Element) {

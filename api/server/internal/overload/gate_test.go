@@ -45,6 +45,37 @@ func TestSendersTakeTurns(t *testing.T) {
 	})
 }
 
+func TestSlowRequestsDelayOnlyTheirSender(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		g := NewGate(1, 1, 1)
+		wantTimeout := func(sender string, wait time.Duration) {
+			if _, err := g.Enter(t.Context(), Lists, sender, wait); !errors.Is(err, ErrTimeout) {
+				t.Errorf("%s: got %v, want %v", sender, err, ErrTimeout)
+			}
+		}
+
+		var wg sync.WaitGroup
+		start, leaveA := time.Now(), enter(t, g, Lists, "a")
+		wg.Go(func() { wantTimeout("a", time.Minute) })
+		synctest.Wait()
+		for range 3 {
+			enter(t, g, Lists, "b")()
+		}
+		if got := time.Since(start); got != slowAfter {
+			t.Errorf("b waited for %s, want %s", got, slowAfter)
+		}
+		wg.Wait()
+
+		leaveB := enter(t, g, Lists, "b")
+		wantTimeout("c", time.Minute) // the class has doubled
+		leaveA()
+		leaveB()
+
+		defer enter(t, g, Lists, "a")()
+		wantTimeout("b", slowAfter/2) // the added slot is gone
+	})
+}
+
 func TestOnlyALastingQueueIsFull(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		g := NewGate(1, 1, 1)
