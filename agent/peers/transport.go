@@ -21,10 +21,14 @@ var sharedPaths = sync.OnceValue(func() map[string]bool {
 	return paths
 })
 
+// singletonsPath renews the leases of singletons. It has its own connection, because on a slow link its response would
+// wait behind a large job or service table until the lease lapses.
+const singletonsPath = "/v1/node-protocol/singletons"
+
 // serverTransport chooses the connection for a request to a server.
 type serverTransport struct {
-	shared    *multiplex.Transport
-	dedicated *http.Transport
+	shared, singletons *multiplex.Transport
+	dedicated          *http.Transport
 }
 
 func newServerTransport(dial Dial) serverTransport {
@@ -37,12 +41,19 @@ func newServerTransport(dial Dial) serverTransport {
 		MaxIdleConnsPerHost: 16, IdleConnTimeout: 50 * time.Second, // released servers wait for 60 s
 		DisableCompression: true, MaxResponseHeaderBytes: api.MaxHeaderBytes,
 	}
-	return serverTransport{shared: multiplex.New(multiplex.Dial(dial), dedicated), dedicated: dedicated}
+	return serverTransport{
+		shared:     multiplex.New(multiplex.Dial(dial), dedicated),
+		singletons: multiplex.New(multiplex.Dial(dial), dedicated),
+		dedicated:  dedicated,
+	}
 }
 
 // RoundTrip implements http.RoundTripper.
 func (t serverTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if sharedPaths()[req.URL.Path] {
+	switch {
+	case req.URL.Path == singletonsPath:
+		return t.singletons.RoundTrip(req)
+	case sharedPaths()[req.URL.Path]:
 		return t.shared.RoundTrip(req)
 	}
 	return t.dedicated.RoundTrip(req)
@@ -50,5 +61,6 @@ func (t serverTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func (t serverTransport) close() {
 	t.shared.Close()
+	t.singletons.Close()
 	t.dedicated.CloseIdleConnections()
 }

@@ -211,3 +211,18 @@ func TestDownloadsUseSeparateConnections(t *testing.T) {
 		l.wantPing(2, 2)
 	})
 }
+
+func TestSingletonLeasesKeepASeparateConnection(t *testing.T) {
+	withLink(t, false, func(t *testing.T, l *link) {
+		l.wantPing(2, 1)
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := l.client.NodeRenewSingletons(ctx, &api.SingletonRequest{})
+			cancel()
+			if err == nil {
+				t.Error("the renewal did not time out")
+			}
+		}
+		l.wantPing(2, 2)
+	})
+}
