@@ -66,4 +66,23 @@ func setUserTimeout(_, _ string, c syscall.RawConn) (err error) {
 	return errors.Join(controlErr, err)
 }
 
+// maxUnsentBytes is how much the kernel queues on a shared connection in addition to the data in flight.
+const maxUnsentBytes = 16 << 10
+
+// limitUnsent keeps responses in the HTTP/2 server, which interleaves them and drops the canceled ones. The kernel
+// would queue megabytes, and send them all before the next response.
+func limitUnsent(c net.Conn) {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return
+	}
+
+	// The connection also works without the limit.
+	if socket, err := tcp.SyscallConn(); err == nil {
+		_ = socket.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
+		})
+	}
+}
+
 func (hostNetwork) GossipTransport(string) (memberlist.Transport, error) { return nil, nil }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -212,6 +213,9 @@ func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error
 		return nil, 0, err
 	}
 	p.handshakes.WithLabelValues("ok").Inc()
+	if multiplex.Negotiated(conn.Conn) {
+		limitUnsent(raw)
+	}
 
 	first, err = p.firstByte(conn, conn.r)
 	if err == nil {

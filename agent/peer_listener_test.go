@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/agent/metrics"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/trust"
@@ -169,3 +171,35 @@ type address string
 
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
+
+func TestSharedConnectionsLimitUnsentData(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	keys, err := trust.Founder("n")
+	check(err)
+	a := &Agent{network: hostNetwork{}, peerTLS: newPeerTLS(keys), metrics: metrics.New("test")}
+	p, err := openPeerListener(t.Context(), a, "127.0.0.1:0", hclog.NewNullLogger())
+	check(err)
+	defer p.Close()
+
+	client, err := a.dialPeer(multiplex.Request(t.Context()), p.listener.Addr().String())
+	check(err)
+	defer client.Close()
+	write(t, client, "PRI")
+	accepted, err := p.httpListener().Accept()
+	check(err)
+	defer accepted.Close()
+
+	encrypted := accepted.(identifiedConn).Conn.(*trust.Conn)
+	socket, err := encrypted.NetConn().(*peekedConn).Conn.(*net.TCPConn).SyscallConn()
+	check(err)
+	check(socket.Control(func(fd uintptr) {
+		if got, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT); got != maxUnsentBytes {
+			t.Errorf("got a limit of %d bytes, want %d: %v", got, maxUnsentBytes, err)
+		}
+	}))
+}

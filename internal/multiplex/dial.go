@@ -38,7 +38,8 @@ func Protocols(ctx context.Context) []string {
 	return []string{"h2", "http/1.1"}
 }
 
-func negotiatedHTTP2(c net.Conn) bool {
+// Negotiated reports whether the TLS handshake of c has selected HTTP/2.
+func Negotiated(c net.Conn) bool {
 	encrypted, ok := c.(interface{ ConnectionState() tls.ConnectionState })
 	return ok && encrypted.ConnectionState().NegotiatedProtocol == "h2"
 }

@@ -143,7 +143,7 @@ func (t *Transport) dialHTTP1(ctx context.Context, _, addr string) (net.Conn, er
 	}
 
 	var shared *http.ClientConn
-	if negotiatedHTTP2(conn) {
+	if Negotiated(conn) {
 		shared, err = t.http2.NewClientConn(context.WithValue(ctx, connKey{}, conn), "http", addr)
 	}
 
