@@ -60,6 +60,9 @@ func (c catalogClient) get(path string) catalogResponse {
 	}
 	defer res.Body.Close()
 	body, _ := io.ReadAll(res.Body) // a truncated body fails the comparison
+	if res.StatusCode == http.StatusServiceUnavailable && res.Header.Get("Retry-After") == "" {
+		return catalogResponse{body: "status 503 without Retry-After"}
+	}
 	return catalogResponse{res.StatusCode, res.Header.Get("X-Consul-Index"), string(body), time.Since(start)}
 }
 

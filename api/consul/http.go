@@ -53,6 +53,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if failure.status == http.StatusForbidden {
 			h.Set("Connection", "close") // a client without access must not hold a connection
 		}
+		if failure.status == http.StatusTooManyRequests || failure.status == http.StatusServiceUnavailable {
+			h.Set("Retry-After", "1")
+		}
 		http.Error(w, failure.text, failure.status)
 	case body == nil:
 		w.WriteHeader(http.StatusNotFound)
