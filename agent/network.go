@@ -72,16 +72,29 @@ const maxUnsentBytes = 16 << 10
 // limitUnsent keeps responses in the HTTP/2 server, which interleaves them and drops the canceled ones. The kernel
 // would queue megabytes, and send them all before the next response.
 func limitUnsent(c net.Conn) {
+	controlSocket(c, func(fd uintptr) {
+		// The connection also works without the limit.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
+	})
+}
+
+// closedByPeer reports whether the other end has closed a connection, even if its data is still unread.
+func closedByPeer(c net.Conn) (closed bool) {
+	controlSocket(c, func(fd uintptr) {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		closed = err == nil && n > 0
+	})
+	return closed
+}
+
+// controlSocket calls f if c is an open TCP socket.
+func controlSocket(c net.Conn, f func(fd uintptr)) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
-
-	// The connection also works without the limit.
 	if socket, err := tcp.SyscallConn(); err == nil {
-		_ = socket.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
-		})
+		_ = socket.Control(f) // fails only if the socket is closed
 	}
 }
 

@@ -198,6 +198,10 @@ func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error
 		}
 		return c, first, err
 	}
+	if closedByPeer(raw) { // it timed out while this agent was slow or frozen, so skip the handshake
+		return nil, 0, net.ErrClosed
+	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), firstByteTimeout)
 	defer cancel()
 	var conn identifiedConn

@@ -203,3 +203,39 @@ func TestSharedConnectionsLimitUnsentData(t *testing.T) {
 		}
 	}))
 }
+
+func TestAbandonedConnectionGetsNoHandshake(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+
+	write(t, client, string([]byte{trust.FirstByte}))
+	if closedByPeer(server) {
+		t.Fatal("an open connection counts as closed")
+	}
+	client.Close()
+	for start := time.Now(); !closedByPeer(server) && time.Since(start) < 5*time.Second; {
+		time.Sleep(time.Millisecond)
+	}
+
+	a := &Agent{network: hostNetwork{}, peerTLS: newPeerTLS(nil), metrics: metrics.New("test")}
+	p, err := openPeerListener(t.Context(), a, "127.0.0.1:0", hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if _, _, err := p.identify(server); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("got %v, want %v", err, net.ErrClosed)
+	}
+}

@@ -18,6 +18,9 @@ const freezeDuration = 20 * time.Second
 
 const handshakesMetric = "drover_peer_handshakes_total"
 
+// maxHandshakes lets the two other servers replace each of their connections to a frozen one.
+const maxHandshakes = 30
+
 func frozenDrills() []drill {
 	return []drill{{
 		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 27 * time.Second,
@@ -68,5 +71,8 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 
 	total, err := metricSum(ctx, victim, handshakesMetric)
 	r.progress("%s performed %.0f handshakes", victim.Name, total-handshakes)
+	if total-handshakes > maxHandshakes {
+		err = fmt.Errorf("%s performed %.0f handshakes, want at most %d", victim.Name, total-handshakes, maxHandshakes)
+	}
 	return took, errors.Join(err, r.checkTasks(ctx, before))
 }
