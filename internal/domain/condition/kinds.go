@@ -2,6 +2,7 @@ package condition
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -131,12 +132,15 @@ func machineKinds() []Kind {
 	}
 }
 
+// cachedKinds makes KindOf cheap, which an overloaded server calls for each rejected request.
+var cachedKinds = sync.OnceValue(Kinds)
+
 // KindOf returns the kind of a code. An agent of a later version may report a code that this one does not know.
 func KindOf(code state.ConditionCode) Kind {
 	if code == "" {
 		return Kind{}
 	}
-	for _, k := range Kinds() {
+	for _, k := range cachedKinds() {
 		if k.Code == code {
 			return k
 		}
