@@ -16,6 +16,7 @@ import (
 
 const (
 	overloadFactor = 3
+	overloadRounds = 4
 	// minThroughput is the part of the peak throughput that must remain.
 	minThroughput = 0.8
 	// normalLatency is the longest time for a write and a list after an overload.
@@ -27,9 +28,14 @@ const (
 func overloadDrills() []drill {
 	return []drill{{
 		name: "overload", driver: testbed.DriverExec, servers: 3, clients: 1, lane: exclusiveLane,
-		runTime: 40 * time.Second, cases: 3, limit: 10 * time.Second, counts: []string{countMoved, countDoubled},
+		runTime: 90 * time.Second, cases: 3, limit: 10 * time.Second, counts: []string{countMoved, countDoubled},
 		run: overload,
 		prepare: func(ctx context.Context, r *rig) error {
+			for _, n := range r.bed.Nodes {
+				if err := n.ReserveCore(ctx); err != nil {
+					return err
+				}
+			}
 			return r.start(ctx, testbed.Job{Count: len(r.bed.Nodes), Group: "singleton = true"})
 		},
 	}}
@@ -95,18 +101,45 @@ func (r *rig) checkThroughput(ctx context.Context, name string, l *apiLoad, send
 	if _, err := peakRate(ctx, send); err != nil { // until the state and the heaps have their final size
 		return err
 	}
-	peak, err := peakRate(ctx, send)
+	first, err := measureOverload(ctx, l, send, 1)
+	r.progress("%s, while the clients connect: %s", name, first)
 	if err != nil {
 		return err
 	}
 
-	served, rejected, err := l.offer(ctx, send, overloadFactor*peak)
-	r.progress("%s: peak %.0f/s; at %d times that, %.0f/s served (%.0f %%) and %.0f/s rejected", name, peak,
-		overloadFactor, served, 100*served/peak, rejected)
-	if served < minThroughput*peak {
-		err = errors.Join(err, fmt.Errorf("served %.0f %s per second, want %.0f", served, name, minThroughput*peak))
+	got, err := measureOverload(ctx, l, send, overloadRounds)
+	r.progress("%s: %s", name, got)
+	if want := minThroughput * got.peak; got.served < want {
+		err = errors.Join(err, fmt.Errorf("served %.0f %s per second, want %.0f", got.served, name, want))
 	}
 	return err
+}
+
+// throughput holds requests per second.
+type throughput struct{ peak, served, rejected float64 }
+
+func (t throughput) String() string {
+	return fmt.Sprintf("peak %.0f/s; at %d times that, %.0f/s served (%.0f %%) and %.0f/s rejected", t.peak,
+		overloadFactor, t.served, 100*t.served/t.peak, t.rejected)
+}
+
+// measureOverload alternates between the peak rate and an overload, because the speed of a machine varies.
+func measureOverload(ctx context.Context, l *apiLoad, send request, rounds int) (mean throughput, err error) {
+	for range rounds {
+		peak, err := peakRate(ctx, send)
+		if err != nil {
+			return mean, err
+		}
+
+		served, rejected, err := l.offer(ctx, send, overloadFactor*peak)
+		mean.peak += peak / float64(rounds)
+		mean.served += served / float64(rounds)
+		mean.rejected += rejected / float64(rounds)
+		if err != nil {
+			return mean, err
+		}
+	}
+	return mean, nil
 }
 
 // stability returns a description that changes with an election or a change of a node's status.

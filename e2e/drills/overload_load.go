@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,9 +25,11 @@ import (
 const (
 	loadJobs                       = 500 // writes update these many jobs, so that the state stops growing
 	peakClients                    = 64
-	peakDuration, overloadDuration = 5 * time.Second, 20 * time.Second
-	// loadConns is about as many connections as three servers accept from one address.
-	loadConns = 3000
+	peakDuration, overloadDuration = 5 * time.Second, 10 * time.Second
+	// loadConns is about as many connections as a server accepts from one address.
+	loadConns = 1000
+	// maxIdleTime is below the server's timeout.
+	maxIdleTime = 45 * time.Second
 )
 
 var errRejected = errors.New("the request was rejected with Retry-After")
@@ -38,8 +41,8 @@ type request func(context.Context) error
 // the worst client would.
 type apiLoad struct {
 	raw      *rawClient
-	idle     chan *loadConn
-	unused   chan *loadConn
+	servers  []*connPool
+	sent     atomic.Int64
 	job      []byte // a registration, with placeholders
 	writes   atomic.Int64
 	lastSent time.Time // by offer
@@ -52,17 +55,18 @@ func newAPILoad(servers []*testbed.Node) (*apiLoad, error) {
 	body, bodyErr := json.Marshal(api.JobRegisterRequest{Job: job})
 
 	raw, err := newRawClient(servers[0])
-	l := &apiLoad{raw: raw, job: body, idle: make(chan *loadConn, loadConns)}
-	l.unused = make(chan *loadConn, loadConns)
-	for i := range loadConns {
-		l.unused <- &loadConn{addr: servers[i%len(servers)].HostPort()}
+	l := &apiLoad{raw: raw, job: body}
+	for _, s := range servers {
+		l.servers = append(l.servers, &connPool{addr: s.HostPort(), inUse: make(chan struct{}, loadConns)})
 	}
 	return l, errors.Join(bodyErr, err)
 }
 
 func (l *apiLoad) close() {
-	for range len(l.idle) {
-		(<-l.idle).close()
+	for _, pool := range l.servers {
+		for _, c := range pool.idle {
+			c.close()
+		}
 	}
 }
 
@@ -79,24 +83,10 @@ func (l *apiLoad) stream(ctx context.Context) error {
 	return l.send(ctx, http.MethodGet, "/v1/event/stream", nil)
 }
 
-// conn returns the connection that has been idle for the longest time, or else a new one.
-func (l *apiLoad) conn() (c *loadConn) {
-	select {
-	case c = <-l.idle:
-		return c
-	default:
-	}
-
-	select {
-	case c = <-l.idle:
-	case c = <-l.unused:
-	}
-	return c
-}
-
 func (l *apiLoad) send(ctx context.Context, method, path string, body []byte) error {
-	c := l.conn()
-	defer func() { l.idle <- c }()
+	pool := l.servers[int(l.sent.Add(1))%len(l.servers)]
+	c := pool.get()
+	defer pool.put(c)
 
 	res, err := c.roundTrip(ctx, l.raw, method+" "+path, body)
 	if err != nil || res.Close {
@@ -162,11 +152,44 @@ func (l *apiLoad) offer(ctx context.Context, send request, rate float64) (served
 	return float64(successes.Load()) / seconds, float64(rejections.Load()) / seconds, err
 }
 
+// connPool holds the connections to one server. Like an http.Transport, it reuses the most recent one.
+type connPool struct {
+	addr  string
+	inUse chan struct{}
+
+	mu   sync.Mutex
+	idle []*loadConn
+}
+
+func (p *connPool) get() *loadConn {
+	p.inUse <- struct{}{}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == 0 {
+		return &loadConn{addr: p.addr}
+	}
+
+	c := p.idle[len(p.idle)-1]
+	p.idle = p.idle[:len(p.idle)-1]
+	if time.Since(c.idleSince) > maxIdleTime {
+		c.close()
+	}
+	return c
+}
+
+func (p *connPool) put(c *loadConn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.idleSince, p.idle = time.Now(), append(p.idle, c)
+	<-p.inUse
+}
+
 // loadConn is a persistent connection. An http.Transport would take a third of the CPU time from the servers.
 type loadConn struct {
-	addr string
-	conn net.Conn // nil until the first request
-	in   *bufio.Reader
+	addr      string
+	conn      net.Conn // nil until the first request
+	in        *bufio.Reader
+	idleSince time.Time
 }
 
 // roundTrip sends a request, and discards the body of the response.

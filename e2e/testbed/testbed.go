@@ -10,10 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -266,6 +269,23 @@ func (n *Node) KillContainerd(ctx context.Context) error {
 
 // SignalAgent sends a signal to the agent. Use StartAgent to restart an agent that has exited.
 func (n *Node) SignalAgent(sig syscall.Signal) error { return n.Signal(n.agentPID, sig) }
+
+// ReserveCore keeps the agent off one core, so that a load generator does not take its CPU time.
+func (n *Node) ReserveCore(ctx context.Context) error {
+	var allowed unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil || allowed.Count() < 2 {
+		return err
+	}
+
+	var cores []string
+	for core := 0; len(cores) < allowed.Count()-1; core++ {
+		if allowed.IsSet(core) {
+			cores = append(cores, strconv.Itoa(core))
+		}
+	}
+	_, err := n.Run(ctx, "taskset", "-a", "-c", "-p", strings.Join(cores, ","), strconv.Itoa(n.agentPID))
+	return err
+}
 
 // AgentAlive reports whether the agent's process is running.
 func (n *Node) AgentAlive() bool {
