@@ -54,10 +54,11 @@ func (d Files) Has(digest string) bool {
 	return err == nil && stored == digest
 }
 
-// Empty reports whether the directory is known to have no files.
+// Empty reports whether the directory is known to have no complete file.
 func (d Files) Empty() bool {
 	entries, err := os.ReadDir(string(d))
-	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0
+	complete := func(e fs.DirEntry) bool { return state.ValidDigest("sha256:" + e.Name()) }
+	return errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(entries, complete)
 }
 
 // Prune deletes the files that were written before a time, except those to keep.

@@ -146,7 +146,7 @@ func (c *Controller) RestoreWarnings(snap *state.Snapshot) []state.Problem {
 
 	p := state.Problem{
 		Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "cluster", Name: "Singletons"},
-		What: fmt.Sprintf("cannot start for up to %s", left.Round(time.Second)),
+		What: fmt.Sprintf("cannot start for about %s", left.Round(time.Second)),
 		Why:  "An upgrade before the restore may have extended the leases of singletons that are still running.",
 	}
 	if recorded <= 0 && !snap.LostNodesDeclared() {

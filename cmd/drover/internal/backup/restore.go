@@ -129,7 +129,7 @@ func (r *restore) removeLostNodes(ctx context.Context, c *api.Client) error {
 	}
 
 	if len(lost.Names) == 0 {
-		return r.print(lost, "The cluster is not waiting for any machine.")
+		return r.print(lost, "No machine had to be removed. `drover health` shows whether singletons still wait.")
 	}
 	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.")
 }
