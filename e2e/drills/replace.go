@@ -87,7 +87,8 @@ func nextSuggestion(ctx context.Context, via *testbed.Node) (command string, err
 		for _, block := range strings.Split(out, "\n\n") {
 			found := suggestion.FindStringSubmatch(block)
 			servers := strings.HasPrefix(block, "Server ") || strings.HasPrefix(block, "Warning: Servers")
-			if found != nil && servers {
+			nodeOfServer := strings.HasPrefix(block, "Node ") && strings.Contains(block, "- Server ")
+			if found != nil && (servers || nodeOfServer) {
 				command = found[1]
 				return nil
 			}
