@@ -7,7 +7,10 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
+
+	"github.com/drover-io/drover/state"
 )
 
 // Webhook receives a cluster's alerts. Its zero value is ready for use.
@@ -77,12 +80,17 @@ func (m *model) withoutAlerts(ctx context.Context, round func() error) error {
 	}
 
 	before, _ := m.Webhook.alerts()
+	m.sentBurst = false
 	if err := round(); err != nil || m.breaksJob {
 		return err
 	}
 
-	if after, _ := m.Webhook.alerts(); len(after) > len(before) {
-		return fmt.Errorf("I36: a round without faults or broken jobs has raised alerts: %q", after[len(before):])
+	after, _ := m.Webhook.alerts()
+	raised := slices.DeleteFunc(after[len(before):], func(text string) bool {
+		return m.sentBurst && strings.Contains(text, string(state.ConditionRequestsLimited))
+	})
+	if len(raised) > 0 {
+		return fmt.Errorf("I36: a round without faults or broken jobs has raised alerts: %q", raised)
 	}
 	m.counts.quietRounds++
 	return nil

@@ -21,6 +21,8 @@ const (
 // client must find its own write in a list.
 func sendBurst(ctx context.Context, m *model, _ *rand.Rand) error {
 	m.log("var put, list and purge by %d clients at once", burstSize)
+	m.sentBurst = true
+
 	var clients errgroup.Group
 	for i := range burstSize {
 		clients.Go(func() error { return m.putListAndPurge(ctx, fmt.Sprintf("%s%03d", burstPrefix, i)) })

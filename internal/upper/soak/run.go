@@ -63,6 +63,7 @@ type model struct {
 	roundStart time.Time
 	faulty     bool            // the round has faults
 	breaksJob  bool            // an operation of the round keeps a job from working
+	sentBurst  bool            // the servers may report that they have rejected requests
 	roundCtx   context.Context // context for background commands; canceled when the round ends
 	background sync.WaitGroup  // see command
 	commands   atomic.Int32    // number of running background commands
