@@ -137,6 +137,11 @@ func TestJobConditionOfGroupsAndSystemJobs(t *testing.T) {
 	w.node("n2")
 	w.converge()
 	w.is("starting info: serving v0 (1 of 2 ready)")
+
+	w.allHealthy()
+	w.must(state.RemoveNode{NodeID: "n2", Name: "n2", Time: w.now})
+	w.converge()
+	w.is("serving ok: serving v0")
 }
 
 func TestJobConditionOfBatchJobs(t *testing.T) {

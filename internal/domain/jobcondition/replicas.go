@@ -156,9 +156,18 @@ func (s *survey) wantedIn(g *state.TaskGroup) []replica {
 	}
 
 	all = slices.DeleteFunc(all, func(r replica) bool {
-		return r.newest == nil || r.newest.TerminalDesired() || !retained && !s.snap.WantsSlot(s.job, r.newest)
+		if r.newest == nil || r.newest.TerminalDesired() || s.removedWithNode(r.newest) {
+			return true
+		}
+		return !retained && !s.snap.WantsSlot(s.job, r.newest)
 	})
 	return append(all, make([]replica, s.unplacedIn(g.Name))...)
+}
+
+// removedWithNode reports whether an allocation belongs to a system job, which needs none on a removed node.
+func (s *survey) removedWithNode(a *state.Alloc) bool {
+	n := s.snap.Node(a.NodeID)
+	return s.job.Type == state.JobTypeSystem && n != nil && n.Removed()
 }
 
 // countGroup counts the replicas of a group of a service or system job.
