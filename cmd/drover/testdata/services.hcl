@@ -20,10 +20,10 @@ job "shop" {
       check {
         name           = "up"
         type           = "script"
-        command        = "exit"
-        args           = ["2"]
+        command        = "sleep" # the check keeps its initial status
+        args           = ["10m"]
         interval       = "1h"
-        timeout        = "5s"
+        timeout        = "10m"
         initial_status = "critical"
         on_update      = "ignore"
       }
