@@ -62,6 +62,9 @@ type AgentSelf struct {
 	DataDir    string
 	Boot       uint64
 	Stats      map[string]map[string]string `json:",omitempty"` // human-readable statistics by component
+
+	Site          string `json:",omitempty"` // empty for the default site
+	PublicAddress string `json:",omitempty"`
 }
 
 // AgentHealth is the health that an agent reports for each of its roles.
@@ -102,6 +105,10 @@ type Member struct {
 	Level      int
 	Full       string `json:",omitempty"` // the agent's data directory, set while its disk is nearly full
 	ACME       string `json:",omitempty"` // digest of a server's ACME settings; empty if it has none
+
+	Site          string        `json:",omitempty"` // empty for the default site
+	PublicAddress string        `json:",omitempty"`
+	RoundTrip     time.Duration `json:",omitempty"` // to the responding server, if the cluster uses sites
 }
 
 // MembersResponse lists the agents known through gossip.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/site"
 )
 
 // Node statuses. Only the leader sets them.
@@ -80,6 +81,15 @@ type Node struct {
 	Conditions []Condition `json:",omitempty"`
 	// StatusCause is the code for the StatusDescription of a node that is down. From level 5 on.
 	StatusCause cause.Code `json:",omitempty"`
+	// Site names the nodes that reach this one at HostIP. It is "" for the default site. From level 5 on.
+	Site string `json:",omitempty"`
+	// PublicAddress is the IPv4 address at which other sites reach the node, if they can. From level 5 on.
+	PublicAddress string `json:",omitempty"`
+}
+
+// Location returns the node's site and public address.
+func (n *Node) Location() site.Location {
+	return site.Location{Site: n.Site, PublicAddress: n.PublicAddress}
 }
 
 // Drain configures a node drain. Allocations migrate according to their group's MigrateStrategy.
@@ -183,6 +193,7 @@ func (n *Node) Validate() error {
 	if n.NodePool == NodePoolAll {
 		v.errorf("node_pool", "%q is reserved for the pool of all nodes; choose another name", NodePoolAll)
 	}
+	v.nodeLocation(n)
 	v.nodeCores(&r)
 	v.nodeDevices(r.Devices)
 	v.hostVolumes(n.HostVolumes)
@@ -190,4 +201,13 @@ func (n *Node) Validate() error {
 	v.atMost("named volume", len(n.NamedVolumes), MaxNamedVolumes)
 	sortErrors(errs)
 	return errors.Join(errs...)
+}
+
+func (v validation) nodeLocation(n *Node) {
+	if err := site.CheckName(n.Site); err != nil {
+		v.errorf("site", "%v", err)
+	}
+	if err := site.CheckPublicAddress(n.PublicAddress); err != nil {
+		v.errorf("public address", "%v", err)
+	}
 }

@@ -19,7 +19,7 @@ func (c RegisterNode) info() commandInfo {
 	level := levelIf(c.Moved || c.Node != nil && c.Node.Resources.needsLevel2(),
 		c.Node != nil && c.Node.needsLevel3(),
 		c.Node != nil && (len(c.Node.NamedVolumes)+len(c.Node.CSIPlugins) > 0 || c.Node.Resources.PoolMB != 0),
-		c.Node != nil && len(c.Node.Conditions) > 0)
+		c.Node != nil && (len(c.Node.Conditions) > 0 || !c.Node.Location().IsZero()))
 	return commandInfo{kind: "RegisterNode", level: level, at: c.Time}
 }
 

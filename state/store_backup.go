@@ -98,7 +98,7 @@ func (s *Snapshot) adoptNodes(from *Snapshot, owner string) {
 		f := *n
 		f.PeerAddr = ""
 		f.HTTPAddr = ""
-		f.HostIP = ""
+		f.HostIP, f.PublicAddress = "", ""
 		f.Eligibility = NodeIneligible
 		if f.Status != NodeStatusDown {
 			f.Status, f.StatusUpdatedAt = NodeStatusDown, at

@@ -66,6 +66,7 @@ const (
 	PoolDamage       = 5 // reports of damage and of units are stored
 	PoolInstant      = 5 // agents snapshot and replicate the volumes of an allocation at one instant
 	SeparateBackends = 5 // agents correct shared IP addresses and send a route only to the block that declares it
+	Sites            = 5 // nodes have a site and a public address
 	Upgrades         = 5 // the cluster upgrades its agents
 	VariableGrants   = 5 // a node's templates can read other namespaces
 	VolumeDirChecks  = 5 // the leader has nodes check the directories of volumes
