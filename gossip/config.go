@@ -39,6 +39,8 @@ type Config struct {
 	RememberDead   time.Duration // how long Members lists members that are dead or have left
 	Logger         hclog.Logger
 	Panics         *panics.Recorder // records panics in message handlers; if nil, they are only logged
+
+	sharesPort, public bool // see OpenPublic
 }
 
 // DefaultConfig returns settings for a local network, with which a failed member is detected within about 10 s.

@@ -97,6 +97,7 @@ func Open(cfg Config) (*Gossip, error) {
 
 func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	mc := memberlist.DefaultLANConfig()
+	g.cfg.configurePool(mc)
 	mc.Name = g.cfg.Name
 	mc.BindAddr, mc.BindPort = g.cfg.BindAddr, g.cfg.BindPort
 	mc.AdvertiseAddr = g.cfg.AdvertiseAddr

@@ -35,6 +35,10 @@ type Tags struct {
 	Full         string `json:"f,omitempty"` // path of the data directory while its disk is nearly full
 	Leads        bool   `json:"k,omitempty"` // is the Raft leader
 	ACME         string `json:"a,omitempty"` // digest of a server's ACME settings
+
+	Site          string `json:"t,omitempty"` // only members of one site form a pool; "" for the default site
+	PublicAddress string `json:"y,omitempty"` // IP address for other sites; see OpenPublic
+	LocalAddr     string `json:"o,omitempty"` // replaces PeerAddr within the site, if they differ
 }
 
 // encode returns the tags as JSON. If they are too long, the error names the longest field.
