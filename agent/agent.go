@@ -100,6 +100,8 @@ type Agent struct {
 	local   net.Listener // nil if the socket could not be opened
 	nomad   net.Listener // nil unless the Nomad listener is configured
 	members *members
+	sites   sites
+	opened  atomic.Bool // set once server and client no longer change
 	peers   *peers.Peers
 	api     *apiserver.Server
 	server  *server.Server // nil without the server role
@@ -120,6 +122,7 @@ type Agent struct {
 // addrs holds the addresses that this agent advertises.
 type addrs struct {
 	peer, http, gossip string
+	local              string // the peer address within the site
 	hostIP             string // address on which task ports are published
 }
 
@@ -178,7 +181,7 @@ func (a *Agent) open(ctx context.Context) error {
 	if err := a.openIdentity(ctx); err != nil {
 		return err
 	}
-	if err := a.openTrust(ctx); err != nil {
+	if err := a.openMembership(ctx); err != nil {
 		return err
 	}
 	if err := a.listen(ctx); err != nil {
@@ -217,6 +220,7 @@ func (a *Agent) open(ctx context.Context) error {
 			a.peerTLS.setMemberCheck(a.isMember)
 		}
 	}
+	a.opened.Store(true)
 	if a.api, err = apiserver.New(a.backend()); err != nil {
 		return err
 	}
@@ -235,9 +239,10 @@ func (a *Agent) serverConfig() server.Config {
 	return server.Config{
 		Trust:  a.peerTLS.keys(),
 		Config: cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
-		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
+		Transport: a.peer.raftLayer, Dial: a.dialUnverified, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
 		Identify: a.identifyPeer, Conditions: &a.conditions, OptionalSpace: datadir.OptionalSpace,
+		SiteMembers: &a.sites.registry,
 	}
 }
 
@@ -246,7 +251,7 @@ func (a *Agent) nodeConfig() node.Config {
 	return node.Config{
 		Config: a.cfg, NodeID: id.NodeID, BootID: id.BootID, Version: a.opts.Version,
 		PeerAddr: a.addrs.peer, HTTPAddr: a.addrs.http, HostIP: a.addrs.hostIP,
-		DialServer: a.dialServer, Dial: a.network.Dial, Secured: a.Secured,
+		DialServer: a.dialServer, Dial: a.dialFromNode, Secured: a.Secured,
 		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers, Proxy: a.opts.Proxy,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,
@@ -314,8 +319,9 @@ func (a *Agent) listen(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("advertise address %q: %w", adv.RPC, err)
 	}
-	a.addrs = addrs{peer: adv.RPC, http: adv.HTTP, gossip: adv.Serf, hostIP: host}
-	return nil
+	a.addrs = addrs{local: adv.RPC, http: adv.HTTP, gossip: adv.Serf, hostIP: host}
+	a.addrs.peer, err = a.peerAddr(adv.RPC)
+	return err
 }
 
 // withPort returns addr with port 0 replaced by the port that the listener was assigned.
@@ -352,6 +358,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return a.members.run(ctx) })
 	g.Go(func() error { return a.members.rejoin(ctx) })
+	g.Go(func() error { return a.runSites(ctx) })
 	g.Go(func() error { return a.watchGossip(ctx) })
 	g.Go(func() error { return a.awaitLeaving(ctx) })
 	g.Go(func() error { return a.notifyReady(ctx) })
@@ -449,6 +456,11 @@ func (a *Agent) serverAddrs() []string {
 	for _, addr := range a.cfg.Client.Servers {
 		if full, err := config.JoinAddr(addr, a.cfg.Ports.RPC); err == nil { // checked by Validate
 			add(full)
+		}
+	}
+	if known := a.sites.known.Load(); known != nil {
+		for _, addr := range known.Servers {
+			add(addr)
 		}
 	}
 	if m := a.peerTLS.keys(); m != nil {

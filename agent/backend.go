@@ -38,7 +38,7 @@ func (a *Agent) backend() apiserver.Backend {
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer, CheckPurged: a.checkPurged,
 		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
-		SyncUpgrade:       a.syncUpgrade,
+		SyncUpgrade: a.syncUpgrade, SiteProbe: a.siteProbe,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
@@ -70,6 +70,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.SyncPool = s.SyncPool
 		b.Backups, b.BackupGateway = s.Backups(), s.BackupGateway
 		b.StoreLogs, b.LogCopies = s.StoreLogs, s.LogCopies
+		b.Calls = a.serveCalls
 		b.Advice = s.Advice
 		b.Upgrades = s.Upgrades()
 		b.ExplainName = explainName
@@ -158,8 +159,12 @@ func parsePolicy(rules string) (*state.ACLPolicy, error) {
 }
 
 func (a *Agent) ping() api.PingResponse {
-	return api.PingResponse{NodeID: a.self.id.NodeID, ClusterID: a.self.ClusterID(), Boot: a.self.Boot(),
+	pong := api.PingResponse{NodeID: a.self.id.NodeID, ClusterID: a.self.ClusterID(), Boot: a.self.Boot(),
 		Server: a.server != nil, Date: a.opts.Clock().UnixNano()}
+	if a.sites.known.Load() != nil {
+		pong.PeerAddr = a.addrs.peer
+	}
+	return pong
 }
 
 // clusterNow returns the cluster time. On a follower this is the newest timestamp in the state.
@@ -178,7 +183,7 @@ func (a *Agent) Self() api.AgentSelf {
 		ClusterID: a.self.ClusterID(), Version: a.opts.Version, Server: a.server != nil, Client: a.client != nil,
 		Leader:   a.IsLeader(),
 		HTTPAddr: a.addrs.http, PeerAddr: a.addrs.peer, GossipAddr: a.addrs.gossip, DataDir: a.cfg.DataDir,
-		Boot:  a.self.Boot(),
+		Boot: a.self.Boot(), Site: a.cfg.Site, PublicAddress: a.cfg.PublicAddress,
 		Stats: map[string]map[string]string{},
 	}
 	if a.server != nil {
@@ -260,7 +265,10 @@ func (a *Agent) Members() []api.Member {
 	var out []api.Member
 	for _, m := range a.members.all() {
 		if !a.hasTombstone(m.ID) {
-			out = append(out, memberView(m, leader))
+			view := memberView(m, leader)
+			polling, _ := a.sites.registry.Member(m.ID)
+			view.RoundTrip = polling.RoundTrip
+			out = append(out, view)
 		}
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Name < out[j].Name })
@@ -277,7 +285,7 @@ func memberView(m gossip.Member, leader string) api.Member {
 		ID: m.Tags.ID, Name: m.Tags.Name, Addr: host, Port: port, Status: status, Server: m.Tags.Server,
 		Leader: m.Tags.ID == leader, Datacenter: m.Tags.Datacenter, Region: m.Tags.Region, ClusterID: m.Tags.ClusterID,
 		Version: m.Tags.Version, PeerAddr: m.Tags.PeerAddr, HTTPAddr: m.Tags.HTTPAddr, Level: m.Tags.Level,
-		Full: m.Tags.Full, ACME: m.Tags.ACME,
+		Full: m.Tags.Full, ACME: m.Tags.ACME, Site: m.Site, PublicAddress: m.PublicAddress,
 	}
 }
 

@@ -46,11 +46,11 @@ func (a *Agent) checkMachine(ctx context.Context) error {
 func (a *Agent) machine() *machineid.Machine {
 	switch {
 	case a.opts.MachineID != "":
-		return &machineid.Machine{ID: a.opts.MachineID, Hostname: a.cfg.Name, PeerAddr: a.addrs.peer}
+		return &machineid.Machine{ID: a.opts.MachineID, Hostname: a.cfg.Name, PeerAddr: a.addrs.local}
 	case a.opts.Drivers != nil:
 		return nil
 	}
-	return new(machineid.Read(a.addrs.peer, a.self.id.BootID))
+	return new(machineid.Read(a.addrs.local, a.self.id.BootID))
 }
 
 func (a *Agent) saveMachine(r machineid.Record) {

@@ -15,7 +15,7 @@ func Enrol(ctx context.Context, cfg config.Config, opts Options) error {
 		return err
 	}
 	if err = a.openIdentity(ctx); err == nil {
-		err = a.openTrust(ctx)
+		err = a.openMembership(ctx)
 	}
 	return errors.Join(err, a.Close())
 }

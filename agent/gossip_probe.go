@@ -36,7 +36,7 @@ func (a *Agent) watchGossip(ctx context.Context) error {
 		var probes sync.WaitGroup
 		failures := map[string]error{}
 		targets := a.gossipTargets()
-		if len(targets) == 0 && a.expectsMembers() {
+		if a.missesPool(targets) {
 			_, port := splitAddr(a.addrs.gossip)
 			failures[""] = fmt.Errorf("no member can be joined on TCP port %d", port)
 		}
@@ -57,6 +57,18 @@ func (a *Agent) watchGossip(ctx context.Context) error {
 	}
 }
 
+// missesPool reports whether this agent is alone in a pool that should have other members.
+func (a *Agent) missesPool(targets []gossip.Member) bool {
+	public := a.members.public
+	if public == nil {
+		return len(targets) == 0 && a.expectsMembers()
+	}
+
+	missesSite := len(a.members.gossip.Members()) == 1 && a.expectsMembers()
+	missesPublic := len(public.Members()) == 1 && len(a.publicSeeds()) > 0
+	return missesSite || missesPublic
+}
+
 // expectsMembers reports whether this agent tries to join gossip, and reaches a leader on another machine.
 func (a *Agent) expectsMembers() bool {
 	if a.client == nil || a.client.Health() != nil || len(a.retryJoin()) == 0 {
@@ -68,7 +80,7 @@ func (a *Agent) expectsMembers() bool {
 
 // gossipTargets returns the members to probe. They include dead ones, because a blocked member appears dead.
 func (a *Agent) gossipTargets() (targets []gossip.Member) {
-	all := a.members.all()
+	all := slices.DeleteFunc(a.members.all(), func(m gossip.Member) bool { return !a.members.sharesPool(m) })
 	self := slices.IndexFunc(all, func(m gossip.Member) bool { return m.ID == a.NodeID() })
 
 	live := 0
@@ -88,7 +100,7 @@ func (a *Agent) gossipTargets() (targets []gossip.Member) {
 // probeGossip returns an error if a member's gossip port is unreachable although its agent responds on the RPC port.
 func (a *Agent) probeGossip(ctx context.Context, m gossip.Member) error {
 	var blocked []string
-	if !a.members.gossip.Connects(m.ID, gossipProbeTimeout) {
+	if !a.members.poolOf(m.ID).Connects(m.ID, gossipProbeTimeout) {
 		blocked = append(blocked, "TCP")
 	}
 

@@ -178,7 +178,7 @@ func (j *joiner) enroll(ctx context.Context, addr string) error {
 		j.clockKnown = true
 		j.membership.ClockOffset(addr, offset)
 	}
-	got, err := c.Enrol(ctx, &api.EnrolRequest{
+	got, err := j.enrollInSite(ctx, c, &api.EnrolRequest{
 		Invitation: j.invitation.ID, Secret: j.invitation.Secret, NodeID: j.m.NodeID, Name: j.a.cfg.Name,
 		PublicKey: public, Role: j.membership.role(), ClusterID: j.a.self.ClusterID(), Pool: j.a.requestedPool(),
 	})

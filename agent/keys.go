@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -68,7 +69,16 @@ func (a *Agent) webCertDue(m *trust.Member) bool {
 	if err != nil || m == nil {
 		return false
 	}
+
+	// A leader cannot verify a worker's private address in another site.
 	now := a.opts.Clock()
+	leaderID, _, _ := a.Leader()
+	if leader, _ := a.members.member(leaderID); !m.Server && leader.Site != a.cfg.Site {
+		host = cmp.Or(a.cfg.PublicAddress, "localhost")
+	}
+	if m.Server && a.cfg.PublicAddress != "" && m.WebDue(a.cfg.PublicAddress, now) {
+		return true
+	}
 	return m.WebDue(host, now) || m.Server && m.WebDue(trust.ServerName, now) || a.certificateProblem() != ""
 }
 
@@ -180,7 +190,7 @@ func (a *Agent) installKeys(ctx context.Context, old *trust.Member) (*trust.Memb
 	if wasOpen && a.Secured() && a.client != nil {
 		a.client.Encrypt()
 	}
-	if err := a.members.gossip.SetKeys(a.gossipKeys(&m)); err != nil {
+	if err := a.members.eachPool(func(g *gossip.Gossip) error { return g.SetKeys(a.gossipKeys(&m)) }); err != nil {
 		return nil, fmt.Errorf("update gossip keys: %w", err)
 	}
 	if m.Keys != old.Keys {

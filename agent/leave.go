@@ -55,7 +55,7 @@ func (a *Agent) leave(ctx context.Context, force bool) (*api.LeaveResponse, erro
 		a.client.StopPolling()
 		resp.Down = resp.Allocations == 0 && a.markDown(ctx)
 	}
-	if err := a.members.gossip.Leave(gossipLeaveTimeout); err != nil {
+	if err := a.members.leave(); err != nil {
 		a.log.Warn("left the cluster, but could not notify every agent", "error", err)
 	}
 	a.log.Info("left the cluster", "allocations_running_on", resp.Allocations)

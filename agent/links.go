@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -45,7 +46,7 @@ func (l links) watch(ctx context.Context) error {
 			continue
 		}
 
-		l.conditions.Observe(state.ConditionPeerPortBlocked, l.addrs.peer, inbound)
+		l.conditions.Observe(state.ConditionPeerPortBlocked, l.addrs.local, inbound)
 		l.conditions.Observe(state.ConditionServersUnreachable, "", outbound)
 	}
 	return ctx.Err()
@@ -107,7 +108,7 @@ func (l links) test(ctx context.Context, testers []gossip.Member) (inbound, outb
 	}
 
 	if len(blocked) > 0 {
-		inbound = fmt.Errorf("%s cannot connect to %s", strings.Join(blocked, ", "), l.addrs.peer)
+		inbound = fmt.Errorf("%s cannot connect to %s", strings.Join(blocked, ", "), site.Describe(l.addrs.peer))
 	}
 
 	// Gossip lists a server as alive for some seconds after it has died.
@@ -132,7 +133,7 @@ func (l links) DialBack(ctx context.Context, nodeID, addr string) (*api.Diagnosi
 	ctx, cancel := context.WithTimeout(ctx, dialBackTimeout)
 	defer cancel()
 	probe := api.PortProbe{Addr: addr, Protocol: "tcp", Purpose: api.PurposeRPC, Status: api.FindingFailed}
-	if conn, err := l.network.Dial(ctx, addr); err == nil {
+	if conn, err := l.dialUnverified(ctx, addr); err == nil {
 		closeQuietly(conn)
 		probe.Status = api.FindingOK
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,7 +35,9 @@ const (
 type members struct {
 	a      *Agent
 	log    hclog.Logger
-	gossip *gossip.Gossip
+	gossip *gossip.Gossip // the pool of the site
+	public *gossip.Gossip // the pool of the public nodes; nil unless this is one
+	view   atomic.Pointer[siteView]
 
 	changingTags chan struct{} // semaphore held by changeTags
 
@@ -68,13 +71,23 @@ func (a *Agent) openGossip() error {
 	if a.cfg.Server.Enabled {
 		cfg.Tags.ACME = a.cfg.ACMEDigest()
 	}
-	g, err := gossip.Open(cfg)
+	cfg.Tags.Site, cfg.Tags.PublicAddress = a.cfg.Site, a.cfg.PublicAddress
+	if a.addrs.local != a.addrs.peer {
+		cfg.Tags.LocalAddr = a.addrs.local
+	}
+
+	var g, public *gossip.Gossip
+	if a.cfg.Location().Public() {
+		g, public, err = gossip.OpenPublic(cfg)
+	} else {
+		g, err = gossip.Open(cfg)
+	}
 	if err != nil {
 		return a.cfg.ExplainBind("serf", fmt.Errorf("open gossip: %w", err))
 	}
-	a.members = &members{a: a, log: a.log.Named("members"), gossip: g, logged: map[string]time.Time{}}
+	a.members = &members{a: a, log: a.log.Named("members"), gossip: g, public: public, logged: map[string]time.Time{}}
 	a.members.changingTags = make(chan struct{}, 1)
-	a.closers = append(a.closers, g.Close)
+	a.closers = append(a.closers, func() error { return a.members.eachPool((*gossip.Gossip).Close) })
 	a.addrs.gossip = g.Addr() // the configured port may have been 0
 	a.self.advertiseCluster = a.members.setCluster
 	a.metrics.Counts("drover_members", a.members.count)
@@ -142,6 +155,7 @@ func (m *members) run(ctx context.Context) error {
 
 // handleChange logs node ID conflicts and triggers the failure detector, because a node may have died.
 func (m *members) handleChange() {
+	m.updateSiteView()
 	for _, c := range m.gossip.Conflicts() {
 		if time.Since(m.logged[c.Name]) < logRepeatInterval {
 			continue
@@ -220,12 +234,10 @@ func (a *Agent) withGossipPort(addrs []string) ([]string, error) {
 	return result, errors.Join(errs...)
 }
 
-func (m *members) all() []gossip.Member { return m.gossip.Members() }
-
 // AliveServers returns the live servers, including this agent if it is one.
 func (m *members) AliveServers() []gossip.Member {
 	var out []gossip.Member
-	for _, x := range m.gossip.Members() {
+	for _, x := range m.all() {
 		if x.Status == gossip.Alive && x.Tags.Server {
 			out = append(out, x)
 		}
@@ -234,31 +246,37 @@ func (m *members) AliveServers() []gossip.Member {
 }
 
 func (m *members) Alive(id string) bool {
-	x, ok := m.gossip.Member(id)
+	x, ok := m.member(id)
 	return ok && x.Status == gossip.Alive
 }
 
 // Dead returns the IDs of the nodes that gossip considers dead.
 func (m *members) Dead() map[string]bool {
 	out := map[string]bool{}
-	for _, x := range m.gossip.Members() {
-		if x.Status == gossip.Dead {
+	for _, x := range m.all() {
+		if x.Status == gossip.Dead && m.sharesPool(x) {
 			out[x.Tags.ID] = true
 		}
+	}
+	for _, id := range m.a.sites.registry.Suspects() {
+		out[id] = true
 	}
 	return out
 }
 
 // PeerAddr returns a member's current peer address.
-func (m *members) PeerAddr(id string) (addr string, known bool) { return m.gossip.PeerAddr(id) }
+func (m *members) PeerAddr(id string) (addr string, known bool) {
+	x, _ := m.member(id)
+	return x.PeerAddr, x.PeerAddr != ""
+}
 
 func (m *members) NameOf(id string) string {
-	x, _ := m.gossip.Member(id)
+	x, _ := m.member(id)
 	return x.Tags.Name
 }
 
 // Ping reports whether a node responds to a gossip ping.
-func (m *members) Ping(id string) bool { return m.gossip.Ping(id) }
+func (m *members) Ping(id string) bool { return m.poolOf(id).Ping(id) }
 
 // changeTags advertises a change of this agent's tags, without undoing a concurrent one.
 func (m *members) changeTags(change func(*gossip.Tags)) error {
@@ -271,7 +289,7 @@ func (m *members) changeTags(change func(*gossip.Tags)) error {
 	if next == old {
 		return nil
 	}
-	return m.gossip.UpdateTags(next)
+	return m.eachPool(func(g *gossip.Gossip) error { return g.UpdateTags(next) })
 }
 
 // SetBootstrapped advertises whether this server has a Raft log.
@@ -331,7 +349,7 @@ func (m *members) setCluster(id string) error {
 // count returns the number of members by status.
 func (m *members) count() map[string]int {
 	counts := map[string]int{string(gossip.Alive): 0, string(gossip.Dead): 0, string(gossip.Left): 0}
-	for _, x := range m.gossip.Members() {
+	for _, x := range m.all() {
 		counts[string(x.Status)]++
 	}
 	return counts

@@ -89,8 +89,8 @@ func closedByPeer(c net.Conn) (closed bool) {
 
 // controlSocket calls f if c is an open TCP socket.
 func controlSocket(c net.Conn, f func(fd uintptr)) {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
+	tcp := tcpConn(c)
+	if tcp == nil {
 		return
 	}
 	if socket, err := tcp.SyscallConn(); err == nil {

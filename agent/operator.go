@@ -33,7 +33,7 @@ const forceLeaveTimeout = 2 * time.Second
 // server.
 func (a *Agent) ForceLeave(ctx context.Context, id string, local bool) error {
 	name := a.members.NameOf(id)
-	if !a.members.gossip.Forget(id) {
+	if !a.members.forget(id) {
 		return api.NewError(api.CodeConflict, "stop the agent first, or wait until gossip marks it as failed",
 			"agent %s (%s) is alive", name, id)
 	}

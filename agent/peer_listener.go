@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/drover-io/drover/agent/internal/callback"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/multiplex"
@@ -55,6 +56,8 @@ type peerListener struct {
 	accepted limit.Counter[string] // connections not yet dispatched, by client; "" counts all
 	slots    limit.Queue[string]   // slots for identification, with the same keys
 
+	unverified *limit.Unverified // nil unless the node is public
+
 	mu      sync.Mutex
 	reading map[net.Conn]struct{} // connections blocked in a read during identification
 }
@@ -69,6 +72,11 @@ func openPeerListener(ctx context.Context, a *Agent, addr string, log hclog.Logg
 		raft: make(chan net.Conn), http: make(chan net.Conn), done: make(chan struct{}),
 		handshakes: a.metrics.Counter("drover_peer_handshakes_total", "ok", "failed"),
 		reading:    map[net.Conn]struct{}{},
+	}
+	if a.cfg.Location().Public() {
+		p.unverified = &limit.Unverified{
+			MaxConns: maxUnverifiedConns, MaxBytes: maxUnverifiedBytes, MaxAge: maxUnverifiedAge,
+		}
 	}
 	ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	p.wg.Go(func() { p.accept(ctx) })
@@ -129,6 +137,9 @@ func (p *peerListener) enqueue(ctx context.Context, c net.Conn) {
 		closeQuietly(c)
 		return
 	}
+	if p.unverified != nil {
+		c = p.unverified.Add(c)
+	}
 	p.wg.Go(func() {
 		defer p.accepted.Release(client)
 		defer p.accepted.Release("")
@@ -144,37 +155,52 @@ func (p *peerListener) dispatchQueued(ctx context.Context, c net.Conn, client st
 	if p.a.peerTLS.keys() != nil {
 		timeout = secureQueueTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	queued, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	releaseClient, err := p.slots.Acquire(ctx, client, maxPendingPerClient)
+	releaseClient, err := p.slots.Acquire(queued, client, maxPendingPerClient)
 	if err != nil {
 		return err
 	}
 	defer releaseClient()
-	release, err := p.slots.Acquire(ctx, "", maxPendingPeers)
+	release, err := p.slots.Acquire(queued, "", maxPendingPeers)
 	if err != nil {
 		return err
 	}
+	if p.unverified != nil {
+		release = sync.OnceFunc(release)
+		defer time.AfterFunc(publicSlotTime, release).Stop()
+	}
 	defer release()
-	p.dispatch(c)
+	p.dispatch(ctx, c)
 	return nil
 }
 
 // dispatch identifies a connection's protocol and hands the connection to that protocol's listener.
-func (p *peerListener) dispatch(raw net.Conn) {
+func (p *peerListener) dispatch(ctx context.Context, raw net.Conn) {
 	c, first, err := p.identify(raw)
 	if err != nil {
 		closeQuietly(raw)
 		return
 	}
-	to := p.http
-	if first == raftByte {
-		to = p.raft
-		if _, err := c.Read(make([]byte, 1)); err != nil {
-			closeQuietly(c)
-			return
+
+	switch first {
+	case callback.Byte:
+		err = p.acceptCallback(raw, c)
+	case callback.SpliceByte:
+		err = p.acceptSplice(ctx, raw, c)
+	case raftByte:
+		if _, err = c.Read(make([]byte, 1)); err == nil {
+			p.deliver(c, p.raft)
 		}
+	default:
+		p.deliver(c, p.http)
 	}
+	if err != nil {
+		closeQuietly(c)
+	}
+}
+
+func (p *peerListener) deliver(c net.Conn, to chan<- net.Conn) {
 	select {
 	case to <- c:
 	case <-p.done:
@@ -217,6 +243,9 @@ func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error
 		return nil, 0, err
 	}
 	p.handshakes.WithLabelValues("ok").Inc()
+	if conn.verified.Member() || conn.claimed.Server {
+		markVerified(raw)
+	}
 	if multiplex.Negotiated(conn.Conn) {
 		limitUnsent(raw)
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/multiplex"
@@ -144,12 +145,12 @@ func (p *peerTLS) closeRemoved() {
 
 // dialPeer connects to another agent.
 func (a *Agent) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
-	return a.peerTLS.dial(ctx, a.network, addr, false)
+	return a.dialVerified(ctx, a.routeTo(addr), false)
 }
 
 // dialServer connects to another agent and verifies that it is a server, because its responses are trusted.
 func (a *Agent) dialServer(ctx context.Context, addr string) (net.Conn, error) {
-	return a.peerTLS.dial(ctx, a.network, addr, true)
+	return a.dialVerified(ctx, a.directRoute(addr), true)
 }
 
 // identifyPeer returns the ID of the member that listens at a peer address.
@@ -189,8 +190,8 @@ func (a *Agent) checkPurged(ctx context.Context, req *api.PurgedRequest) (purged
 	return purged, err
 }
 
-func (p *peerTLS) dial(ctx context.Context, network Network, addr string, server bool) (net.Conn, error) {
-	raw, err := network.Dial(ctx, addr)
+func (p *peerTLS) dial(ctx context.Context, dial peers.Dial, addr string, server bool) (net.Conn, error) {
+	raw, err := dial(ctx, addr)
 	m := p.keys()
 	if err != nil || m == nil {
 		return raw, err
@@ -201,7 +202,7 @@ func (p *peerTLS) dial(ctx context.Context, network Network, addr string, server
 	}
 	closeQuietly(raw)
 	if m.Clear == trust.ClearSpoken { // the other end may not have its keys yet
-		return network.Dial(ctx, addr)
+		return dial(ctx, addr)
 	}
 	return nil, err
 }

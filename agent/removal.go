@@ -140,7 +140,7 @@ func (a *Agent) retire(ctx context.Context) {
 		a.client.StopPolling()
 		a.client.StopAll()
 	}
-	if err := a.members.gossip.Leave(gossipLeaveTimeout); err != nil {
+	if err := a.members.leave(); err != nil {
 		a.log.Debug("could not notify every agent that this agent is leaving", "error", err)
 	}
 	for done := false; !done && ctx.Err() == nil; {
@@ -162,7 +162,7 @@ func (a *Agent) forgetRemoved(ctx context.Context) error {
 			continue
 		}
 		var failed []string
-		for _, m := range a.members.gossip.Members() {
+		for _, m := range a.members.all() {
 			if m.Status != gossip.Alive {
 				failed = append(failed, m.ID)
 			}
@@ -176,7 +176,7 @@ func (a *Agent) forgetRemoved(ctx context.Context) error {
 			continue
 		}
 		checked = slices.DeleteFunc(failed, func(id string) bool {
-			return removed(id) && a.members.gossip.Forget(id)
+			return removed(id) && a.members.forget(id)
 		})
 		checkedIndex = index
 	}

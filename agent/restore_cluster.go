@@ -175,7 +175,7 @@ func (a *Agent) checkNoServerRunning(ctx context.Context, m *trust.Member, backu
 			continue
 		}
 		all.Go(func() error {
-			c, err := newPeerTLS(m).dial(ctx, a.network, addr, true)
+			c, err := newPeerTLS(m).dial(ctx, a.network.Dial, addr, true)
 			if err != nil {
 				return nil
 			}

@@ -135,6 +135,9 @@ func (a *Agent) ensureMember(ctx context.Context, m *trust.Member, membership *M
 // neverHadPeers reports whether this agent has never seen another member. Only then may it bootstrap a cluster
 // automatically.
 func (a *Agent) neverHadPeers() bool {
+	if a.sites.written.HadPeers {
+		return false
+	}
 	saved, err := readMembers(a.self.dir.Path(membersFile))
 	return err == nil && len(saved.Members) == 0
 }
@@ -164,11 +167,14 @@ func (a *Agent) Secured() bool {
 	return m != nil && m.Clear == trust.ClearRefused
 }
 
-// retryJoin returns the configured retry_join addresses, or else the servers stored with the node's keys.
+// retryJoin returns the configured retry_join addresses, or else those that the servers have listed.
 func (a *Agent) retryJoin() []string {
 	m := a.peerTLS.keys()
 	if configured := a.Config().Server.RetryJoin; len(configured) > 0 || m == nil {
 		return configured
+	}
+	if known := a.sites.known.Load(); known != nil {
+		return known.Seeds
 	}
 	return m.Servers
 }

@@ -18,6 +18,7 @@ type ImageHolder struct {
 	Name     string
 	PeerAddr string
 	Status   string // a state.NodeStatus constant; empty if the node no longer exists
+	Site     string `json:",omitempty"` // empty for the default site
 }
 
 // ImageListItem is an entry in a list of imported images.
@@ -215,7 +216,7 @@ func ImageHoldersOf(snap *state.Snapshot, img *state.Image) []ImageHolder {
 		if n := snap.Node(id); n != nil {
 			holder.Name = n.Name
 			holder.PeerAddr = n.PeerAddr
-			holder.Status = n.Status
+			holder.Status, holder.Site = n.Status, n.Site
 		}
 		holders = append(holders, holder)
 	}

@@ -206,6 +206,7 @@ func Routes() []Route {
 		uiRoutes(),
 		agentRoutes(),
 		doctorRoutes(),
+		peerSiteRoutes(),
 		metricsRoutes(),
 		operatorRoutes(),
 		networkRoutes(),

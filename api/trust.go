@@ -4,6 +4,8 @@ import (
 	"context"
 	"reflect"
 	"time"
+
+	"github.com/drover-io/drover/internal/site"
 )
 
 // EnrolRequest enrolls an invited node as a member of the cluster.
@@ -16,6 +18,8 @@ type EnrolRequest struct {
 	Role       string // requested role: state.RoleAny, RoleServer or RoleWorker
 	ClusterID  string // the node's previous cluster, if any
 	Pool       string `json:",omitempty"` // requested node pool; empty for the invitation's
+
+	Site *site.Claim `json:",omitempty"` // required if the node or the cluster uses sites
 }
 
 // KeysRequest requests a member's current credentials.
@@ -45,6 +49,7 @@ type MemberKeys struct {
 	Pool           string `json:",omitempty"` // the node pool that it has joined
 	Date           int64  // the leader's wall clock, in nanoseconds since the Unix epoch
 	RecoveryCode   string `json:",omitempty"` // sent to servers, which store it in case they lose their log
+	Sites          bool   `json:",omitempty"` // EnrolRequest.Site was accepted, and Servers lists only that site
 }
 
 // BelongsRequest asks whether a node is still a member.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -124,7 +125,7 @@ func (f *ImageFetch) init() {
 func (f *ImageFetch) rankHolders(digest string) []ImageHolder {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var ranks [3][]ImageHolder
+	var ranks [4][]ImageHolder
 	for _, i := range rand.Perm(len(f.holders)) {
 		h := f.holders[i]
 		rank := 0
@@ -132,16 +133,18 @@ func (f *ImageFetch) rankHolders(digest string) []ImageHolder {
 		case f.corrupt[h.NodeID+digest]:
 			continue
 		case !h.Up:
-			rank = 2
+			rank = 3
 		case !f.failed[h.NodeID].IsZero():
+			rank = 2
+		case h.Remote:
 			rank = 1
 		}
 		ranks[rank] = append(ranks[rank], h)
 	}
 	if f.restoring { // each node that is down can delay the next look at the holders by blobIdleTimeout
-		ranks[2] = ranks[2][:min(len(ranks[2]), 1)]
+		ranks[3] = ranks[3][:min(len(ranks[3]), 1)]
 	}
-	return append(append(ranks[0], ranks[1]...), ranks[2]...)
+	return slices.Concat(ranks[:]...)
 }
 
 // awaitRestore reports whether the image is being restored from a backup. That time does not count as a stall.

@@ -70,6 +70,7 @@ type ImageHolder struct {
 	Name   string
 	Addr   string // address of the agent's peer listener
 	Up     bool   // according to the cluster state
+	Remote bool   // in another site
 }
 
 // ImageSource gives a driver access to the images in the cluster. The agent implements it.

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/upper/csiplugin"
 	"github.com/drover-io/drover/runtime"
@@ -92,6 +93,7 @@ type Node struct {
 	wg      sync.WaitGroup
 
 	installer upgrade.Installer // nil refuses upgrades
+	location  site.Location     // as configured
 }
 
 // New creates a cluster and starts its agents, unless o.Idle is set. It must be called inside a synctest bubble.
@@ -195,6 +197,7 @@ func (n *Node) config() config.Config {
 	cfg.DataDir = n.Dir
 	cfg.BindAddr = n.Host.IP()
 	cfg.Insecure = true
+	cfg.Site, cfg.PublicAddress = n.location.Site, n.location.PublicAddress
 	cfg.Client.Enabled = true
 	cfg.Client.NodePool = cmp.Or(n.Pool, cfg.Client.NodePool)
 	if n.c.opts.Alerts {

@@ -184,6 +184,9 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.catalog":       refused(api.CatalogRequest{NodeID: victim}),
 		"node-protocol.catalog.token": refused(api.CatalogTokenRequest{NodeID: victim}),
 
+		"node-protocol.calls":      refused(api.CallsRequest{Member: api.Member{ID: victim}}),
+		"node-protocol.site-probe": refused(nil),
+
 		"node-protocol.singletons": refused(api.SingletonRequest{NodeID: victim}),
 		"node-protocol.wake":       refused(api.WakeRequest{NodeID: victim}),
 

@@ -32,6 +32,8 @@ type Config struct {
 	LeaveOnInterrupt bool // leave the cluster on SIGINT instead of only exiting
 	LeaveOnTerminate bool // leave the cluster on SIGTERM instead of only exiting
 
+	Site, PublicAddress string // "" keeps the value of the previous start; see Location
+
 	RemoteUpgrade string // "allow", "refuse" or ""; see RefusesUpgrades
 
 	Addresses Addrs // IP addresses to listen on; "" means BindAddr

@@ -32,8 +32,8 @@ func (k Key) name() string { return k.Path[strings.LastIndexByte(k.Path, '.')+1:
 // Keys returns all configuration settings, with their names in files, in the environment and as flags.
 func Keys() []Key {
 	var keys []Key
-	for _, part := range [][]Key{agentKeys(), networkKeys(), consulCatalogKeys(), acmeKeys(), limitKeys(), serverKeys(),
-		clientKeys(), driverKeys(), containerKeys()} {
+	for _, part := range [][]Key{agentKeys(), networkKeys(), siteKeys(), consulCatalogKeys(), acmeKeys(), limitKeys(),
+		serverKeys(), clientKeys(), driverKeys(), containerKeys()} {
 		keys = append(keys, part...)
 	}
 	return keys

@@ -82,6 +82,7 @@ func (c Config) validate(local bool) error {
 		v.exposure()
 	}
 	v.network()
+	v.location()
 	v.ingress()
 	v.consulCatalog()
 	v.limits()

@@ -59,6 +59,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		NodePool:  clientCfg.NodePool,
 		NodeClass: clientCfg.NodeClass,
 		PeerAddr:  c.cfg.PeerAddr, HTTPAddr: c.cfg.HTTPAddr, HostIP: c.cfg.HostIP,
+		Site: c.cfg.Site, PublicAddress: c.cfg.PublicAddress,
 		Attributes: attrs, Meta: c.Metadata().Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
 		HostVolumes: state.HostVolumesByKey(volumes), HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),

@@ -15,6 +15,7 @@ func (c *Client) openImages() *images.Manager {
 		return images.New(store, images.Config{
 			NodeID:    c.cfg.NodeID,
 			NodeName:  c.cfg.Name,
+			Site:      c.cfg.Site,
 			ClusterID: c.agent.ClusterID,
 			Boot:      c.agent.Boot,
 			Level:     func() int { return c.clusterLevel() }, // c.Link is not set yet

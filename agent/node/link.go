@@ -106,6 +106,7 @@ type Link struct {
 	leader      leaderHint
 	level       int             // the cluster's feature level, from the last poll
 	keyring     uint64          // newest keyring version that a server has reported
+	sites       bool            // see api.PollResponse
 	removals    uint64          // see api.PollResponse
 	logs        logSettings     // zero until the first poll
 	lastPoll    time.Time       // time of the last successful poll
@@ -309,6 +310,13 @@ func (l *Link) Keyring() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.keyring
+}
+
+// UsesSites reports whether a server has a site or a public address.
+func (l *Link) UsesSites() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sites
 }
 
 // Removals returns a value that changes whenever a node is removed from the cluster. It is 0 until the first removal.

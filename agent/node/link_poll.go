@@ -87,7 +87,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	l.leader = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}
 	l.setLevel(resp.Level)
 	l.keyring = max(l.keyring, resp.Keyring)
-	l.removals = resp.Removals
+	l.removals, l.sites = resp.Removals, resp.Sites
 	l.logs = logSettings{retain: !resp.LogRetentionOff, destination: resp.LogDestination}
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)

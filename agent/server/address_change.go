@@ -21,15 +21,19 @@ func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) boo
 	if old == nil || old.Status == state.NodeStatusDown || old.PeerAddr == n.PeerAddr || snap.Level() < 2 {
 		return false
 	}
-	pingCtx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
+	target := []api.ProbeTarget{{NodeID: n.ID, PeerAddr: old.PeerAddr}}
+	pingCtx, cancel := context.WithTimeout(ctx, peerQueryTimeout+s.probeAllowance(target))
 	pong, err := s.peers.To(old.PeerAddr).Ping(pingCtx)
 	cancel()
+	if err == nil && pong.NodeID == n.ID && pong.PeerAddr == n.PeerAddr {
+		return true // the same agent, with another site or public address
+	}
 	if err == nil && pong.NodeID == n.ID && old.BootID != n.BootID {
 		s.recordDuplicate(n, "")
 	}
 	evidence := sched.EvidenceNone
 	if err != nil {
-		evidence = t.s.probeNodes(ctx, []api.ProbeTarget{{NodeID: n.ID, PeerAddr: old.PeerAddr}})[n.ID]
+		evidence = t.s.probeNodes(ctx, target)[n.ID]
 	}
 	if !hasMoved(old, n, pong, evidence) {
 		return false

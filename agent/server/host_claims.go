@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -104,7 +105,7 @@ func (s *Server) verifiedHosts(
 		id, err := s.cfg.Identify(ctx, net.JoinHostPort(host, port))
 		return err == nil && id == n.ID || host == hostOf(n.HTTPAddr) && s.servesWebKey(ctx, n.HTTPAddr, webKey)
 	}
-	claimed := []string{member.Name, hostOf(n.HTTPAddr), hostOf(n.PeerAddr)}
+	claimed := s.verifiableHosts(member, n)
 	slices.Sort(claimed)
 	claimed = slices.Compact(claimed)
 	var wg sync.WaitGroup
@@ -121,6 +122,17 @@ func (s *Server) verifiedHosts(
 	}
 	wg.Wait()
 	return slices.DeleteFunc(claimed, func(host string) bool { return host == "" })
+}
+
+// verifiableHosts returns a worker's name, and those of its addresses that are valid in this server's site.
+func (s *Server) verifiableHosts(member *state.TrustedNode, n *state.Node) []string {
+	hosts := []string{member.Name}
+	if n.Site == s.cfg.Site {
+		hosts = append(hosts, hostOf(n.HTTPAddr), hostOf(n.PeerAddr))
+	} else if n.PublicAddress != "" {
+		hosts = append(hosts, n.PublicAddress)
+	}
+	return hosts
 }
 
 // namedBefore reports whether a host is the name of a server, or of a member that joined earlier.
@@ -172,6 +184,9 @@ func (s *Server) servesWebKey(ctx context.Context, addr string, key []byte) bool
 
 // hostOf returns the host part of an address, or "" if it is malformed.
 func hostOf(addr string) string {
+	if a, ok := site.ParseAddress(addr); ok {
+		return a.Local.Addr().String()
+	}
 	host, _, _ := net.SplitHostPort(addr)
 	return host
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/sched"
 )
 
@@ -17,6 +18,13 @@ import (
 func (s *Server) probeFromVoters(
 	ctx context.Context, targets []api.ProbeTarget, timeout time.Duration,
 ) map[string]sched.Evidence {
+	allowance := s.probeAllowance(targets)
+	timeout += allowance
+	limit := liveness.MaxProbeDuration(len(targets)) + liveness.ProbeTimeout + allowance
+	if s.usesSites() {
+		limit += site.PingTimeout / 2 // pings between sites wait longer
+	}
+
 	out := make(map[string]sched.Evidence, len(targets))
 	votes := map[string]int{} // by node ID, the number of voters that cannot reach it
 	voters := s.voters()
@@ -47,7 +55,7 @@ func (s *Server) probeFromVoters(
 			continue
 		}
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, liveness.MaxProbeDuration(len(targets))+liveness.ProbeTimeout)
+			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
 			resp, err := s.peers.Server(addr).Probe(ctx, &api.ProbeRequest{Targets: targets, Timeout: timeout})
 			if err == nil {
@@ -105,7 +113,15 @@ func (s *Server) peerAddr(id, fallback string) string {
 // gossipPing reports whether a target's host responds to a gossip ping. Gossip finds a node by its ID, so the response
 // of a node that has moved says nothing about the host at the target's address.
 func (s *Server) gossipPing(t api.ProbeTarget) bool {
-	return s.peerAddr(t.NodeID, t.PeerAddr) == t.PeerAddr && s.members.Ping(t.NodeID)
+	if s.peerAddr(t.NodeID, t.PeerAddr) != t.PeerAddr {
+		return false
+	}
+
+	snap := s.store.Snapshot()
+	if n := snap.Node(t.NodeID); n != nil && s.cfg.Location().PathTo(n.Location()) == site.Callback {
+		return s.podPing(snap, n.ID)
+	}
+	return s.members.Ping(t.NodeID)
 }
 
 // probeNodes calls probeFromVoters with the default timeout.

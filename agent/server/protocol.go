@@ -60,6 +60,9 @@ func (s *Server) Register(
 	if err := errors.Join(s.checkHistory(req.History, name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
 		return nil, err
 	}
+	if err := s.checkLocation(ctx, req.Node); err != nil {
+		return nil, err
+	}
 	if err := s.checkClaims(ctx, req.Node); err != nil {
 		return nil, err
 	}
@@ -172,6 +175,7 @@ func (s *Server) pollResponse(snap *state.Snapshot, req *api.PollRequest) (*api.
 // withClusterInfo adds the cluster-wide fields to a poll response.
 func (s *Server) withClusterInfo(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
+	resp.Sites = s.usesSites()
 	resp.Level, resp.LeasePeriod = snap.Level(), liveness.LeasePeriod(snap.NodeCount())
 	resp.Certificates, resp.Removals = snap.CertificatesIndex(), snap.RemovalsIndex()
 	if ring := snap.Keyring(); ring != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-io/drover/agent/audit"
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/agent/server/internal/backup"
@@ -85,6 +86,8 @@ type Config struct {
 	Conditions *condition.Set
 	// OptionalSpace returns how much of a disk the copies of task logs may use, or why it is too full. It may be nil.
 	OptionalSpace func(dir string) (int64, error)
+	// SiteMembers holds the agents that poll this server for calls. It may be nil.
+	SiteMembers *sitemembers.Registry
 }
 
 // Server implements the server role of an agent.

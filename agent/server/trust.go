@@ -162,9 +162,13 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	if err := s.checkEnrollment(ctx, req); err != nil {
 		return nil, err
 	}
+	role, err := s.enrollInSite(ctx, req)
+	if err != nil {
+		return nil, err
+	}
 	value, _, err := s.Propose(ctx, state.Enrol{
 		Invitation: req.Invitation, SecretHash: trust.SecretHash(req.Secret), NodeID: req.NodeID, Name: req.Name,
-		Key: trust.Fingerprint(req.PublicKey), Role: req.Role, Pool: req.Pool, Time: s.Now(),
+		Key: trust.Fingerprint(req.PublicKey), Role: role, Pool: req.Pool, Time: s.Now(),
 		Failed: strings.Join(s.failedServers(ctx), " "),
 	})
 	if err != nil {
@@ -182,6 +186,9 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	// Anyone with an invitation can submit a server's public key, so a server only receives the recovery code with its
 	// next keys.
 	keys.RecoveryCode = ""
+	if req.Site != nil && s.cfg.SiteMembers != nil {
+		keys.Sites, keys.Servers = true, s.cfg.SiteMembers.Seeds()[req.Site.Site]
+	}
 	return keys, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/domain/deploy"
 	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -151,6 +152,11 @@ type Backend struct {
 	SyncUpgrade func(ctx context.Context, order upgrade.Order) (*upgrade.Report, error)
 	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
+
+	// Calls waits until this server needs a connection from an agent. Servers only, optional.
+	Calls func(context.Context, *api.CallsRequest) (*api.CallsResponse, error)
+	// SiteProbe tests a path from this agent. Optional.
+	SiteProbe func(context.Context, site.Probe) (reached bool, err error)
 }
 
 // validate returns an error if the backend lacks a component that its role requires.

@@ -121,6 +121,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.VolumeBackups, b.BackupGateway = volumeDataFake{}, echoGateway
 	b.SyncUpgrade = syncUpgradeFake
 	b.Doctor = doctorFake{}
+	fakeSites(&b)
 	b.Wake = func(context.Context, *api.WakeRequest) (*api.WakeResponse, error) { return &api.WakeResponse{}, nil }
 	b.Catalog = func(context.Context, *api.CatalogRequest) (*api.CatalogUpdate, error) {
 		return &api.CatalogUpdate{}, nil

@@ -62,6 +62,7 @@ func routes() ([]route, error) {
 		uiHandlers(),
 		agentHandlers(),
 		doctorHandlers(),
+		peerSiteHandlers(),
 		metricsHandlers(),
 		operatorHandlers(),
 		networkHandlers(),

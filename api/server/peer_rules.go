@@ -56,6 +56,8 @@ func senderOf(body any) string {
 		return req.NodeID
 	case *api.ProbeMeRequest:
 		return req.NodeID
+	case *api.CallsRequest:
+		return req.Member.ID
 	case *api.DatagramRequest:
 		return req.NodeID
 	}

@@ -116,7 +116,7 @@ func (n *Net) deliver(from *Host, addr netip.AddrPort, p *memberlist.Packet) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.packets, p)
-	to := n.hosts[addr.Addr()]
+	to := n.destination(from, addr)
 	if to == nil || to.state != up || !n.reachable(from, to, GossipPackets) {
 		return
 	}

@@ -42,6 +42,9 @@ type Host struct {
 	listeners map[uint16]*listener
 	gossip    map[uint16]*transport
 	nextPort  uint16 // next ephemeral port
+
+	site   string // see Place
+	public netip.Addr
 }
 
 // IP returns the host's address.
@@ -165,7 +168,7 @@ func (h *Host) tryConnect(ap netip.AddrPort, p Proto) (*conn, error) {
 	if n.closed || h.state != up {
 		return nil, errHostDown
 	}
-	to := n.hosts[ap.Addr()]
+	to := n.destination(h, ap)
 	if to == nil || to.state == unreachable || h.frozen || !n.reachable(h, to, p) || !n.reachable(to, h, p) {
 		return nil, nil // an unassigned address behaves like a dead host
 	}

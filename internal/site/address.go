@@ -7,7 +7,7 @@ import (
 )
 
 // The peer address of a node is unique in its cluster, because connections are pooled by it. A public node advertises
-// its public address. Private addresses repeat between sites, so the other workers of a named site advertise an Address.
+// its public address. Private addresses repeat between sites, so other workers of a named site advertise an Address.
 
 // suffix is reserved by RFC 6761, so no resolver returns an address for such a name.
 const suffix = ".invalid"

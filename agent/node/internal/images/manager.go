@@ -44,6 +44,7 @@ var (
 // Config configures a Manager.
 type Config struct {
 	NodeID, NodeName string
+	Site             string
 	ClusterID        func() string      // returns "" until the node has joined a cluster
 	Boot             func() uint64      // returns the agent's boot counter
 	Level            func() int         // returns the cluster's feature level
@@ -227,7 +228,7 @@ func (m *Manager) wake() {
 // fetch fetches an under-replicated image.
 func (m *Manager) fetch(ctx context.Context, order api.ImageOrder) {
 	m.log.Debug("fetching under-replicated image", "digest", order.Image.Digest)
-	err := m.store.FetchImage(ctx, clusterImage(order.Image, order.Holders))
+	err := m.store.FetchImage(ctx, m.clusterImage(order.Image, order.Holders))
 	if err != nil && m.has(ctx, order.Image.Digest) { // an image for another platform is stored despite the error
 		err = nil
 	}
@@ -340,17 +341,17 @@ func (m *Manager) FindImage(ctx context.Context, ref string) (*runtime.ClusterIm
 	case err != nil:
 		return nil, err
 	}
-	img := clusterImage(view.Image, view.HolderNodes)
+	img := m.clusterImage(view.Image, view.HolderNodes)
 	img.Restoring = view.Restoring
 	return img, nil
 }
 
-func clusterImage(img *state.Image, holders []api.ImageHolder) *runtime.ClusterImage {
+func (m *Manager) clusterImage(img *state.Image, holders []api.ImageHolder) *runtime.ClusterImage {
 	out := &runtime.ClusterImage{Image: *img}
 	for _, h := range holders {
 		if h.PeerAddr != "" {
 			out.From = append(out.From, runtime.ImageHolder{NodeID: h.NodeID, Name: h.Name, Addr: h.PeerAddr,
-				Up: h.Status == state.NodeStatusReady})
+				Up: h.Status == state.NodeStatusReady, Remote: h.Site != m.cfg.Site})
 		}
 	}
 	return out

@@ -92,6 +92,9 @@ The machine becomes a server if the cluster has fewer reachable servers than des
 (3 by default, see "drover server wanted"). Otherwise, or if its configuration has
 server { enabled = false }, it becomes a worker.
 
+If the machine is in another network than the servers, name that network with --site.
+It then needs no inbound port, and becomes a worker unless it has a --public-address.
+
 The machine is checked first, as by "drover up", and its clock is compared with
 the server's.
 

@@ -106,6 +106,10 @@ func printInvitation(ctx context.Context, a *cli.App, url string) error {
 		if err == nil {
 			fmt.Fprintf(a.Out, "To add other machines, run this on them within 24 hours:\n  %s\n\n",
 				access.JoinCommandLine(i))
+			if self, err := c.AgentSelf(ctx); err == nil && self.Site != "" {
+				fmt.Fprintf(a.Out, "Add --site %s on machines in this network, and another name for each other "+
+					"network.\n\n", self.Site)
+			}
 			fmt.Fprint(a.Out, "Restoring a backup requires the recovery code. Print it and store it elsewhere:\n  "+
 				"drover operator recovery-code\n\n")
 			return nil

@@ -1,0 +1,245 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+const (
+	// maxSiteProbers is how many agents test a path that this server may not have.
+	maxSiteProbers = 2
+	// maxRoundTrip limits how much a distant node can lengthen a round of probes.
+	maxRoundTrip = 400 * time.Millisecond
+)
+
+// usesSites reports whether this server has a location. If it has none, the cluster has only the default site.
+func (s *Server) usesSites() bool { return !s.cfg.Location().IsZero() }
+
+// otherAgents returns the live servers and all nodes, except one.
+func (s *Server) otherAgents(snap *state.Snapshot, except string) (agents []site.Agent) {
+	listed := map[string]bool{except: true}
+	for _, m := range s.members.AliveServers() {
+		if m.ID != except && snap.MayServe(m.ID) {
+			listed[m.ID] = true
+			agents = append(agents, site.Agent{
+				Location: site.Location{Site: m.Site, PublicAddress: m.PublicAddress},
+				Name:     m.Name, PeerAddr: m.PeerAddr, Level: m.Level, Server: true, Alive: true,
+			})
+		}
+	}
+
+	for n := range snap.Nodes() {
+		if !listed[n.ID] && snap.TrustedNode(n.ID) != nil {
+			agents = append(agents, agentOf(snap, n))
+		}
+	}
+	return agents
+}
+
+func agentOf(snap *state.Snapshot, n *state.Node) site.Agent {
+	return site.Agent{
+		Location: n.Location(), Name: n.Name, PeerAddr: n.PeerAddr, Level: n.Level, Server: snap.MayServe(n.ID),
+		Alive: n.Status == state.NodeStatusReady,
+	}
+}
+
+// admitLocation returns an error if the cluster cannot have an agent at its location.
+func (s *Server) admitLocation(ctx context.Context, candidate site.Agent, others []site.Agent, next string) error {
+	if err := site.Admit(candidate, others); err != nil {
+		return api.NewError(api.CodeForbidden, next, "%s", err)
+	}
+	if candidate.IsZero() {
+		return nil
+	}
+	if s.cfg.Network.Transport == config.TransportRouted {
+		return api.NewError(api.CodeForbidden, next, `sites cannot be used with network.transport = "routed"`)
+	}
+
+	// A new cluster raises its level just after its first election.
+	ctx, cancel := context.WithTimeout(ctx, api.LeaderWait/2)
+	defer cancel()
+	s.awaitLevel(ctx, feature.Sites)
+	if level := s.store.Snapshot().Level(); level < feature.Sites {
+		return api.NewError(api.CodeUnavailable, next, "sites need feature level %d, but the cluster is at %d: "+
+			"upgrade all servers, and run `drover upgrade finalize`", feature.Sites, level)
+	}
+	return nil
+}
+
+// checkLocation checks the site and the public address with which a node registers.
+func (s *Server) checkLocation(ctx context.Context, n *state.Node) error {
+	if addr, ok := site.ParseAddress(n.PeerAddr); ok && (addr.NodeID != n.ID || addr.Site != n.Site) {
+		return api.NewError(api.CodeForbidden, "", "node %s cannot use the address of another node or site", n.ID)
+	}
+
+	snap := s.store.Snapshot()
+	old := snap.Node(n.ID)
+	unchanged := old != nil && old.Location() == n.Location() && old.Level <= n.Level
+	withoutSites := old == nil && n.Location().IsZero() && !s.usesSites()
+	if unchanged || withoutSites {
+		return nil
+	}
+
+	next := ""
+	if old != nil {
+		next = "to undo the change, restart the agent with " + old.Location().Flags()
+	}
+	return s.admitLocation(ctx, agentOf(snap, n), s.otherAgents(snap, n.ID), next)
+}
+
+// enrollInSite checks the location of a machine with a valid invitation, and returns the role that it may have.
+func (s *Server) enrollInSite(ctx context.Context, req *api.EnrolRequest) (role string, err error) {
+	snap := s.store.Snapshot()
+	member := snap.TrustedNode(req.NodeID)
+	registered := member != nil && member.Key == trust.Fingerprint(req.PublicKey) && snap.Node(req.NodeID) != nil
+
+	switch {
+	case registered && (member.Server || req.Role != state.RoleServer): // checkLocation checks a change
+		return req.Role, nil
+	case req.Site != nil:
+		return s.admitClaim(ctx, snap, req)
+	case s.usesSites(): // a current agent then sends its location
+		return "", api.NewError(api.CodeConflict, "upgrade this machine's agent", "the cluster uses sites")
+	}
+	return req.Role, nil
+}
+
+func (s *Server) admitClaim(ctx context.Context, snap *state.Snapshot, req *api.EnrolRequest) (string, error) {
+	if err := req.Site.Validate(); err != nil {
+		return "", api.NewError(api.CodeInvalid, "", "%s", err)
+	}
+	invitation, err := snap.Invited(req.Invitation, trust.SecretHash(req.Secret))
+	if err != nil {
+		return "", err
+	}
+
+	others := s.otherAgents(snap, req.NodeID)
+	role := cmp.Or(req.Role, invitation.Role)
+	staysServer := role == state.RoleAny && snap.MayServe(req.NodeID)
+	candidate := site.Agent{
+		Location: req.Site.Location, Name: req.Name, Level: feature.Sites,
+		Server: role == state.RoleServer || staysServer,
+	}
+	if err := s.admitLocation(ctx, candidate, others, ""); err != nil {
+		return "", err
+	}
+	if err := s.verifyClaim(ctx, req.Site, others); err != nil {
+		return "", err
+	}
+
+	// Otherwise a second machine in the cloud would become a server that keeps other sites from joining.
+	needsPublicAddress := s.cfg.Location().Public() && !candidate.Public()
+	if role == state.RoleAny && !staysServer && needsPublicAddress {
+		return state.RoleWorker, nil
+	}
+	return req.Role, nil
+}
+
+// verifyClaim has members of the claimed site connect to a joining machine's own address, and members of other sites
+// to its public address.
+func (s *Server) verifyClaim(ctx context.Context, c *site.Claim, others []site.Agent) error {
+	var inside, outside []site.Agent
+	for _, a := range others {
+		switch {
+		case !a.Alive:
+		case a.Site == c.Site:
+			inside = append(inside, a)
+		case c.Public():
+			outside = append(outside, a)
+		}
+	}
+
+	errs := make([]error, 4)
+	var probes sync.WaitGroup
+	verify := func(i int, from []site.Agent, addr netip.AddrPort, next string) {
+		probes.Go(func() {
+			probe := site.Probe{Addr: addr.String(), Challenge: c.Challenge}
+			if reached, tried := s.probeFrom(ctx, from, probe, 2*site.ChallengeTimeout); tried && !reached {
+				errs[i] = api.NewError(api.CodeForbidden, next,
+					"node %s in site %s cannot connect to this machine at %s", from[0].Name, site.Name(from[0].Site), addr)
+			}
+		})
+	}
+
+	public, _ := netip.ParseAddr(c.PublicAddress) // unused without one
+	for i, port := range []uint16{c.RPCPort, c.GossipPort} {
+		verify(i, inside, netip.AddrPortFrom(c.LocalIP, port), fmt.Sprintf("if this machine is in another network, "+
+			"name that with --site NAME, and add --public-address IP if it has one; otherwise open port %d", port))
+		verify(i+2, outside, netip.AddrPortFrom(public, port), fmt.Sprintf("open or forward %d/tcp, %d/tcp+udp and "+
+			"%d/udp, or omit --public-address", c.RPCPort, c.GossipPort, state.EncryptedOverlayPort))
+	}
+	probes.Wait()
+	return cmp.Or(errs...)
+}
+
+// probeFrom has the first few agents send a probe. tried is false if none could.
+func (s *Server) probeFrom(
+	ctx context.Context, from []site.Agent, p site.Probe, timeout time.Duration,
+) (reached, tried bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	var anyReached, anyTried atomic.Bool
+	var requests sync.WaitGroup
+	for _, a := range from[:min(len(from), maxSiteProbers)] {
+		client := s.peers.To
+		if a.Server {
+			client = s.peers.Server // needs no handshake
+		}
+		requests.Go(func() {
+			result, err := client(a.PeerAddr).SiteProbe(ctx, &p)
+			if err != nil {
+				return
+			}
+			anyTried.Store(true)
+			if result.Reached {
+				anyReached.Store(true)
+				cancel()
+			}
+		})
+	}
+	requests.Wait()
+	return anyReached.Load(), anyTried.Load()
+}
+
+// podPing reports whether the kernel of an outbound-only node responds in the pod network. This server sends the ping
+// if it can, and otherwise public nodes do.
+func (s *Server) podPing(snap *state.Snapshot, nodeID string) bool {
+	var from []site.Agent
+	if self := snap.Node(s.cfg.NodeID); self != nil && self.PodsWork() && s.cfg.Client.Enabled {
+		from = append(from, agentOf(snap, self))
+	} else {
+		for n := range snap.Nodes() {
+			if n.Location().Public() && n.PodsWork() && n.Status == state.NodeStatusReady {
+				from = append(from, agentOf(snap, n))
+			}
+		}
+	}
+
+	reached, _ := s.probeFrom(context.Background(), from, site.Probe{NodeID: nodeID}, site.PingTimeout)
+	return reached
+}
+
+// probeAllowance returns how much longer than on a LAN a probe of the targets may take.
+func (s *Server) probeAllowance(targets []api.ProbeTarget) time.Duration {
+	var longest time.Duration
+	for _, t := range targets {
+		if s.cfg.SiteMembers != nil {
+			m, _ := s.cfg.SiteMembers.Member(t.NodeID)
+			longest = max(longest, m.RoundTrip)
+		}
+	}
+	return 4 * min(longest, maxRoundTrip)
+}
