@@ -85,6 +85,8 @@ type Node struct {
 	Site string `json:",omitempty"`
 	// PublicAddress is the IPv4 address at which other sites reach the node, if they can. From level 5 on.
 	PublicAddress string `json:",omitempty"`
+	// Relay is set if an operator has approved the node as a relay between sites, see ApproveRelay. From level 5 on.
+	Relay bool `json:",omitempty"`
 }
 
 // Location returns the node's site and public address.

@@ -19,7 +19,7 @@ func (c RegisterNode) info() commandInfo {
 	level := levelIf(c.Moved || c.Node != nil && c.Node.Resources.needsLevel2(),
 		c.Node != nil && c.Node.needsLevel3(),
 		c.Node != nil && (len(c.Node.NamedVolumes)+len(c.Node.CSIPlugins) > 0 || c.Node.Resources.PoolMB != 0),
-		c.Node != nil && (len(c.Node.Conditions) > 0 || !c.Node.Location().IsZero()))
+		c.Node != nil && (len(c.Node.Conditions) > 0 || !c.Node.Location().IsZero() || c.Node.Relay))
 	return commandInfo{kind: "RegisterNode", level: level, at: c.Time}
 }
 
@@ -119,7 +119,7 @@ func nodeTable() tableSpec[Node] {
 		},
 		commands: []commandKind{
 			command[RegisterNode](), command[SetNodeStatus](), command[DeclareNodeLost](), command[SetEligibility](),
-			command[SetDrain](), command[EndDrains](), command[YieldAddress](),
+			command[SetDrain](), command[EndDrains](), command[YieldAddress](), command[ApproveRelay](),
 		},
 		topic: TopicNode, payload: func(n *Node) EventPayload { return EventPayload{Node: n} },
 		filterKeys: func(n *Node) []string { return []string{n.Name} },
@@ -200,7 +200,7 @@ func (t *tx) admitNode(n *Node) {
 	n.StatusDescription, n.StatusCause = "", ""
 	n.StatusUpdatedAt = t.now
 	n.Eligibility = NodeEligible
-	n.Returns, n.Drain = nil, nil
+	n.Returns, n.Drain, n.Relay = nil, nil, false
 	t.requeueForFloatingIP(n)
 	t.numberNode(n)
 	n.CreateIndex, n.ModifyIndex = t.index, t.index
@@ -220,7 +220,7 @@ func (t *tx) mergeRegistration(old, n *Node) {
 	n.Eligibility = old.Eligibility
 	n.Returns = old.Returns
 	n.Generation = old.Generation
-	n.Drain = old.Drain
+	n.Drain, n.Relay = old.Drain, old.Relay
 	n.Number = old.Number
 	n.SharedIndex = old.SharedIndex
 	if n.Attributes[AttrShared] != old.Attributes[AttrShared] {

@@ -25,13 +25,14 @@ type metaRow struct {
 	Network            NetworkSettings  `json:",omitzero"`  // from level 4 on
 	Ingress            *IngressConfig   `json:",omitempty"` // from level 4 on
 	LostNodesDeclared  bool             `json:",omitempty"` // from level 5 on
+	Relays             *[]Relay         `json:",omitempty"` // a pointer keeps the row comparable; from level 5 on
 }
 
 func (m *metaRow) info() tableInfo {
 	return tableInfo{name: "meta", topic: TopicCluster, backup: backupPlain, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
 		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
-		command[SetWantedServers](), command[ConfigureIngress](),
+		command[SetWantedServers](), command[ConfigureIngress](), command[SetRelays](),
 	}}
 }
 
