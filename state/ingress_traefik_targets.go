@@ -87,7 +87,7 @@ func (s *Snapshot) isInternalHost(host string) bool {
 		return true
 	}
 	for n := range s.Nodes() {
-		if n.HostIP == ip.String() {
+		if n.HostIP == ip.String() || n.PublicAddress == ip.String() {
 			return true
 		}
 	}

@@ -51,6 +51,8 @@ type catalogBuilder struct {
 	checks  map[*TaskGroup][]GroupCheck
 	known   map[uint64]int // index into catalog.Details by hash
 	sum     *hasher
+
+	noLocality bool
 }
 
 // add adds an instance, and sets the fields of its endpoint that belong to the catalog.
@@ -71,6 +73,10 @@ func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
 	}
 	if e.NoUpstreams {
 		b.sum.texts("no upstreams")
+	}
+	if o.Service.Locality == localityNone {
+		b.noLocality = true
+		b.sum.texts("no locality")
 	}
 	if o.Why != "" {
 		b.catalog.Unready = append(b.catalog.Unready, *e)

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Nodes can share a floating IP, which one of them holds at a time.
+// The nodes of a site can share a floating IP, which one of them holds at a time.
 
 // AttrShared is the node attribute with the floating IP that the node may hold, from ingress.address in its
 // configuration.
@@ -51,20 +51,26 @@ func (t *tx) requeueForFloatingIP(n *Node) {
 // Holders maps the IDs of the nodes that hold floating IPs to their addresses. The holder is the first live node in the
 // queue. If an agent crashes, the address remains configured on its host, which keeps serving it.
 func (s *Snapshot) Holders() map[string]netip.Addr {
-	first := map[netip.Addr]*Node{}
+	type siteAddr struct {
+		site string
+		netip.Addr
+	}
+
+	first := map[siteAddr]*Node{}
 	for n := range s.Nodes() {
-		if a := n.floatingIP(); a.IsValid() && (first[a] == nil || n.compareFailoverOrder(first[a]) < 0) {
+		a := siteAddr{n.Site, n.floatingIP()}
+		if a.IsValid() && (first[a] == nil || n.compareFailoverOrder(first[a]) < 0) {
 			first[a] = n
 		}
 	}
 	out := make(map[string]netip.Addr, len(first))
 	for a, n := range first {
-		out[n.ID] = a
+		out[n.ID] = a.Addr
 	}
 	return out
 }
 
-// Heirs returns the live nodes that share a floating IP in failover order, starting with the holder.
+// Heirs returns the live nodes that share a floating IP in failover order. The first of each site is its holder.
 func (s *Snapshot) Heirs(a netip.Addr) (all []*Node) {
 	for n := range s.Nodes() {
 		if n.floatingIP() == a {

@@ -26,7 +26,8 @@ func (n *Node) Impairment() Impairment {
 	return ""
 }
 
-// ImpairedDigest returns a hash of Impaired and Isolation. The other digests omit them, because level 4 agents do.
+// ImpairedDigest returns a hash of Impaired, Isolation, Relays and the nodes' locations. The other digests omit them,
+// because level 4 agents do.
 func (t *NetTable) ImpairedDigest() (sum uint64) {
 	if t.Isolation != nil {
 		sum = t.Isolation.Digest
@@ -37,13 +38,13 @@ func (t *NetTable) ImpairedDigest() (sum uint64) {
 		s.texts(string(impairment))
 		sum += s.Sum64()
 	}
-	return sum
+	return sum + t.sitesDigest()
 }
 
-// Avoids reports whether an endpoint is behind a dead path. Endpoints in the host network never are.
+// Avoids reports whether an endpoint is behind a dead path. Endpoints in the host network of this site never are.
 func (t *NetTable) Avoids(e Endpoint) bool {
 	_, dead := slices.BinarySearch(t.DeadPaths, e.Node)
-	return dead && e.Slot > 0
+	return dead && (e.Slot > 0 || t.Remote(e.Node))
 }
 
 // Reachable omits the endpoints that are behind dead paths, unless that leaves none that the caller selects. A nil

@@ -83,6 +83,10 @@ func (c ApproveRelay) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("approve node %s as a relay: other sites cannot reach it; restart its agent with "+
 			"--public-address: %w", old.Name, ErrConflict)
 	}
+	if m := t.next.TrustedNode(old.ID); !c.Approved && m != nil && m.Server && old.Location().Public() {
+		return nil, fmt.Errorf("stop node %s from relaying: it is a public server, which needs no approval: %w",
+			old.Name, ErrConflict)
+	}
 
 	if old.Relay != c.Approved {
 		n := *old

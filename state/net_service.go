@@ -29,6 +29,8 @@ type Service struct {
 	Ingress     *Ingress          `json:",omitempty"` // if nil, only Traefik tags can define routes
 	// Aliases resolve to the addresses of the service's allocations, for tasks of the same job. From level 4 on.
 	Aliases []string `json:",omitempty"`
+	// Locality is "none" if clients do not prefer the allocations in their site. "" means "site". From level 5 on.
+	Locality string `json:",omitempty"`
 }
 
 // ServiceWeights sets the relative share of connections that an allocation receives.

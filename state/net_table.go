@@ -48,6 +48,10 @@ type NetTable struct {
 	DeadPaths []int `json:",omitempty"`
 	// Isolation may be nil. Level 4 agents ignore it.
 	Isolation *NetIsolation `json:",omitempty"`
+	// Relays holds node numbers by pair of sites, such as "house/office". It is replaced, never modified.
+	Relays map[string]int `json:",omitempty"`
+	// Self is the number of the node that uses this copy, or 0 in a cluster without sites. See SeenFrom.
+	Self int `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.
@@ -61,6 +65,9 @@ type NetNode struct {
 	Key    string     `json:",omitempty"` // WireGuard public key; "" if traffic to the node is not encrypted
 	// Datacenter is for templates. Level 3 agents ignore it, so it is not part of Digest.
 	Datacenter string `json:",omitempty"`
+	// Level 4 agents ignore the location, so it is part of ImpairedDigest.
+	Site   string     `json:",omitempty"` // HostIP and Holds are valid only there
+	Public netip.Addr `json:",omitzero"`  // Node.PublicAddress
 }
 
 // NetService is a service with its current endpoints and routes.
@@ -86,6 +93,8 @@ type NetService struct {
 	// OnDemand is set if a group that scales to zero provides the service, whether or not it is sleeping. The ingress
 	// then holds the requests that no endpoint accepts. It is not part of Digest.
 	OnDemand bool `json:",omitempty"`
+	// NoLocality is set if clients do not prefer the endpoints in their site. It is part of NetCatalog.Digest.
+	NoLocality bool `json:",omitempty"`
 }
 
 // Endpoint is a ready allocation: it is running, its checks pass, and it is not about to stop.
@@ -164,6 +173,9 @@ type NetUpdate struct {
 
 	Impaired  map[int]Impairment `json:",omitempty"` // set in every update
 	Isolation *NetIsolation      `json:",omitempty"` // nil means unchanged
+	Relays    map[string]int     `json:",omitempty"` // set in every update
+
+	ImpairedDigest uint64 `json:",omitempty"` // NetTable.ImpairedDigest after the update
 }
 
 // ServiceKey identifies a service.
@@ -185,7 +197,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Settings, next.Ingress, next.Impaired = u.Settings, u.Ingress, u.Impaired
-	next.Isolation = cmp.Or(u.Isolation, t.Isolation)
+	next.Isolation, next.Relays = cmp.Or(u.Isolation, t.Isolation), u.Relays
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,
@@ -398,7 +410,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 			v.WithRestarting = append(v.WithRestarting, e)
 		}
 	}
-	v.Catalog = catalog.finish(v.Key())
+	v.Catalog, v.NoLocality = catalog.finish(v.Key()), catalog.noLocality
 	v.Aliases = s.netAliases(row, offers)
 	v.TCP = r.effectivePorts(row, offers)
 	v.OnDemand = len(s.OnDemandGroups(v.Key())) > 0
@@ -412,6 +424,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 func (n *Node) NetNode() (v NetNode, ok bool) {
 	ip, err := netip.ParseAddr(n.HostIP)
 	v = NetNode{Number: n.Number, Name: n.Name, HostIP: ip, MTU: n.MTU, ID: n.ID, Key: n.NetKey}
-	v.Datacenter = n.Datacenter
+	v.Datacenter, v.Site = n.Datacenter, n.Site
+	v.Public, _ = netip.ParseAddr(n.PublicAddress) // the zero value for an outbound-only node
 	return v, n.Number > 0 && err == nil && !n.Removed()
 }

@@ -64,7 +64,7 @@ func groupNeedsLevel5(g TaskGroup) bool {
 			return true
 		}
 	}
-	return false
+	return g.setsLocality()
 }
 
 func groupNeedsLevel4(g TaskGroup) bool {

@@ -44,7 +44,7 @@ func identical(a, b *state.NetService) bool {
 	return a.Number == b.Number && a.Sticky == b.Sticky && a.OnDemand == b.OnDemand && a.Catalog == b.Catalog &&
 		SameSlice(a.Endpoints, b.Endpoints) && SameSlice(a.Routes, b.Routes) && SameSlice(a.TCP, b.TCP) &&
 		SameSlice(a.Others, b.Others) && SameSlice(a.WithRestarting, b.WithRestarting) &&
-		SameSlice(a.Aliases, b.Aliases)
+		SameSlice(a.Aliases, b.Aliases) && a.NoLocality == b.NoLocality
 }
 
 // SameSlice reports whether two slices are empty or have the same elements in memory.

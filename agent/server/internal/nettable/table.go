@@ -88,7 +88,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 	}
 	u := &state.NetUpdate{Index: snap.Index(), Range: snap.PodRange()}
 	previous := t.table
-	u.Settings, u.Ingress = snap.NetworkSettings(), snap.IngressConfig()
+	u.Settings, u.Ingress, u.Relays = snap.NetworkSettings(), snap.IngressConfig(), snap.NetRelays()
 	if u.Range.IsValid() {
 		t.updateNodes(snap, u)
 		t.updateImpaired(snap, u)
@@ -256,7 +256,7 @@ func (t *Table) pruneTombstones() {
 func (t *Table) since(index, generation uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
 	u.RestartDigest, u.Settings, u.Ingress = t.restartDigest, t.table.Settings, t.table.Ingress
-	u.Impaired = t.table.Impaired
+	u.Impaired, u.Relays, u.ImpairedDigest = t.table.Impaired, t.table.Relays, t.impairedDigest
 	if t.isolationAt > index {
 		u.Isolation = t.table.Isolation
 	}
