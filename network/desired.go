@@ -12,7 +12,7 @@ import (
 type desiredState struct {
 	services    map[hostPort]backends // by the address that clients connect to
 	sets        map[string][]setKey
-	floatingIPs []netip.Addr            // the floating IPs of the cluster
+	floatingIPs []netip.Addr            // the floating IPs of the site
 	redirected  map[uint16][]netip.Addr // the node's addresses, by the port that is redirected on them
 }
 
@@ -39,8 +39,8 @@ func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState 
 		redirected: map[uint16][]netip.Addr{}}
 	hosts := make(map[int]netip.Addr, len(table.Nodes))
 	for _, n := range table.Nodes {
-		hosts[n.Number] = n.HostIP
-		if n.Holds.IsValid() {
+		hosts[n.Number] = table.Addr(n.Number, 0)
+		if n.Holds.IsValid() && !table.Remote(n.Number) {
 			d.floatingIPs = append(d.floatingIPs, n.Holds)
 		}
 		if n.Number != cfg.Number && cfg.plaintextWith(table, &n) {
@@ -93,7 +93,7 @@ func serviceBackends(
 	endpoints := make([]hostPort, 0, len(s.Endpoints))
 	weights := make([]int, 0, len(s.Endpoints))
 	weighted := false
-	reachable := t.Reachable(s.Endpoints, selects)
+	reachable := t.Nearest(s, selects)
 	for i := range reachable {
 		e := &reachable[i]
 		ip := hosts[e.Node]
@@ -116,14 +116,20 @@ func serviceBackends(
 }
 
 // publish forwards a pod's published ports to the pod, overriding any other use of them. Ports on the node's address
-// are also published on its loopback, where users tend to test them.
+// are also published on its loopback, where users tend to test them, and for other sites on its address in the pod
+// network.
 func (d *desiredState) publish(cfg Config, p Pod) {
 	for _, port := range p.Ports {
 		ip, err := netip.ParseAddr(port.HostIP)
 		if err != nil || !ip.Unmap().Is4() {
 			ip = cfg.HostIP
 		}
-		d.redirect(cfg, ip, port.HostPort, backends{slots: []hostPort{newHostPort(cfg.podAddr(p.Slot), port.To)}})
+
+		to := backends{slots: []hostPort{newHostPort(cfg.podAddr(p.Slot), port.To)}}
+		d.redirect(cfg, ip, port.HostPort, to)
+		if cfg.policy.sites && ip == cfg.HostIP {
+			d.services[newHostPort(cfg.podAddr(0), port.HostPort)] = to
+		}
 	}
 }
 

@@ -83,13 +83,14 @@ func (wg *wireguard) configured() bool {
 	if err != nil || d.PublicKey != wg.key || d.ListenPort != wireguardPort {
 		return false
 	}
-	found := 0
-	for _, p := range d.Peers {
-		if len(p.AllowedIPs) == 1 && wg.peers[addrOf(p.AllowedIPs[0].IP.To4())].key == p.PublicKey.String() {
-			found++
+
+	found := peersOf(d)
+	for key, p := range wg.peers {
+		if !p.sameSettings(found[key]) {
+			return false
 		}
 	}
-	return found == len(wg.peers)
+	return true
 }
 
 // routesIntact reports whether the reject routes and the routes to other nodes are unchanged.

@@ -13,14 +13,14 @@ import (
 
 // isolate makes the pods of isolated namespaces that have no network policy accept only their own namespace, the nodes
 // and external traffic. own holds the node's addresses.
-func (d *desiredState) isolate(cfg Config, isolation *state.NetIsolation, pods []Pod, own []netip.Addr) {
-	members := map[string][]netip.Addr{}
+func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []Pod, own []netip.Addr) {
+	isolation, members := table.Isolation, map[string][]netip.Addr{}
 	for namespace, all := range isolation.Pods {
 		for _, p := range all {
 			if p.Node != cfg.Number { // the node knows its own pods sooner than the table does
 				members[namespace] = append(members[namespace], state.PodAddr(cfg.Range, p.Node, p.Slot))
-				d.divert(cfg, p, own)
 			}
+			d.divert(cfg, table, p, own)
 		}
 	}
 	for _, p := range pods {
@@ -42,14 +42,23 @@ func (d *desiredState) isolate(cfg Config, isolation *state.NetIsolation, pods [
 
 // divert sends the connections of local pods to a remote pod's published ports through the pod network. They would
 // otherwise be masqueraded, and pass as external traffic.
-func (d *desiredState) divert(cfg Config, p state.IsolatedPod, own []netip.Addr) {
-	for published, port := range p.Ports {
-		if slices.Contains(own, published.Addr()) {
-			continue // a host network that has the same address on every node
+func (d *desiredState) divert(cfg Config, table *state.NetTable, p state.IsolatedPod, own []netip.Addr) {
+	add := func(ip netip.Addr, published uint16, port int) {
+		if !ip.IsValid() || slices.Contains(own, ip) {
+			return // a host network may have the same address on every node
 		}
-		from := newHostPort(published.Addr(), int(published.Port()))
+		from := newHostPort(ip, int(published))
 		d.services[from] = backends{slots: []hostPort{newHostPort(state.PodAddr(cfg.Range, p.Node, p.Slot), port)}}
 		d.sets[setDiverted] = append(d.sets[setDiverted], setKey(from.bytes()))
+	}
+
+	for published, port := range p.Ports {
+		if p.Node != cfg.Number && !table.Remote(p.Node) { // here, another site's address belongs to another machine
+			add(published.Addr(), published.Port(), port)
+		}
+		if n := table.Node(p.Node); n != nil && (published.Addr() == n.HostIP || published.Addr() == n.Public) {
+			add(n.Public, published.Port(), port)
+		}
 	}
 }
 
@@ -68,6 +77,6 @@ func (n *Network) addIsolation(d *desiredState) error {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		own = append(own, ip.Unmap())
 	}
-	d.isolate(n.cfg, n.table.Isolation, n.localPods(), own)
+	d.isolate(n.cfg, n.table, n.localPods(), own)
 	return nil
 }

@@ -79,6 +79,7 @@ type Network struct {
 	redirected map[uint16][]netip.Addr // as of the last sync; replaced, never modified
 	listeners  []listener              // the host processes on those ports
 	busy       []string
+	hostPorts  hostPorts
 
 	encryption
 	transport atomic.Pointer[Transport]
@@ -91,7 +92,8 @@ type Network struct {
 // interrupted. It returns an error if the machine cannot run the network.
 func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, table: cmp.Or(cfg.Table, &state.NetTable{Range: cfg.Range}), pods: map[string]Pod{},
-		loopbacks: map[string]loopbackAttempt{}, changed: make(chan struct{}, 1)}
+		loopbacks: map[string]loopbackAttempt{}, changed: make(chan struct{}, 1), hostPorts: hostPorts{}}
+	n.table = n.table.SeenFrom(cfg.Number)
 	n.cfg.policy = policyOf(n.table, cfg.Number)
 	for _, p := range cfg.Pods {
 		n.pods[p.AllocID] = p
@@ -204,7 +206,7 @@ func (n *Network) Run(ctx context.Context) {
 // SetTable replaces the table. Run applies it to the kernel asynchronously.
 func (n *Network) SetTable(t *state.NetTable) {
 	n.mu.Lock()
-	n.table = t
+	n.table = t.SeenFrom(n.cfg.Number)
 	n.mu.Unlock()
 	select {
 	case n.changed <- struct{}{}:
@@ -267,6 +269,8 @@ func (n *Network) sync() (err error) {
 		return err
 	}
 	desired := computeDesired(n.cfg, n.table, n.localPods())
+	n.hostPorts.update(n.table, time.Now())
+	desired.addHostPorts(n.cfg, n.hostPorts)
 	if err := n.addIsolation(&desired); err != nil {
 		return err
 	}

@@ -41,9 +41,13 @@ func desiredPeerRoutes(cfg Config, table *state.NetTable, canEncrypt bool) map[n
 		switch pods := state.PodAddr(cfg.Range, n.Number, 0); {
 		case cfg.plaintextWith(table, &n):
 			routes[pods] = peerRoute{host: n.HostIP, mtu: cfg.mtuTo(&n, state.OverlayOverhead)}
-		case canEncrypt && n.Key != "":
-			// WireGuard knows the host
-			routes[pods] = peerRoute{mtu: cfg.mtuTo(&n, state.EncryptionOverhead), encrypted: true}
+		case canEncrypt && encryptedHop(table, &n) != nil:
+			const overhead = state.EncryptionOverhead
+			mtu := cfg.mtuTo(&n, overhead)
+			if table.Remote(n.Number) {
+				mtu = min(mtu, cfg.mtuTo(table.NextHop(n.Number), overhead), internetMTU-overhead)
+			}
+			routes[pods] = peerRoute{mtu: mtu, encrypted: true} // WireGuard knows the host
 		}
 	}
 	return routes

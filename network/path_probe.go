@@ -40,6 +40,10 @@ func (n *Network) Probe(ctx context.Context, counts map[int]int) (replies map[in
 
 	sockets := map[int][]int{}
 	for node, count := range counts {
+		if lacks, remote := n.lacksRoute(node); lacks && remote {
+			continue // this node's own reset would count as a reply
+		}
+
 		self := &unix.SockaddrInet4{Addr: state.PodAddr(n.cfg.Range, node, 0).As4()}
 		unused := &unix.SockaddrInet4{Addr: state.PodAddr(n.cfg.Range, node, externalSlot).As4(), Port: pathProbePort}
 		for range count {

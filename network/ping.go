@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -13,6 +14,8 @@ import (
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -21,7 +24,36 @@ const (
 	echoTimeout = 2 * time.Second
 	// A large reply may arrive after the small one by up to minReorder plus the round-trip time.
 	minReorder = 50 * time.Millisecond
+	// pingInterval is the time between the requests of Ping.
+	pingInterval = 250 * time.Millisecond
 )
+
+// Ping sends echo requests to a node's address in the pod network until one gets a reply or ctx is done. It returns an
+// error if this node has no route there.
+func (n *Network) Ping(ctx context.Context, node int) (replied bool, err error) {
+	addr := state.PodAddr(n.cfg.Range, node, 0)
+	if lacks, _ := n.lacksRoute(node); lacks {
+		return false, fmt.Errorf("ping %s: %w", addr, unix.EHOSTUNREACH)
+	}
+
+	p, err := openPinger(ctx, addr)
+	if err != nil {
+		return false, fmt.Errorf("ping %s: %w", addr, err)
+	}
+	defer p.close()
+
+	p.buf = make([]byte, echoHeaders)
+	for next := time.Now(); ctx.Err() == nil; {
+		if !time.Now().Before(next) {
+			next = time.Now().Add(pingInterval)
+			_, _ = p.send(echoHeaders), p.conn.SetReadDeadline(next) // a packet that is not sent is lost
+		}
+		if reply, _ := p.receive(); reply != nil {
+			return true, nil
+		}
+	}
+	return false, nil
+}
 
 // pinger sends ICMP echo requests with the don't-fragment bit to one address.
 type pinger struct {

@@ -116,8 +116,8 @@ func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition)
 	return c
 }
 
-// reconcileRules rewrites the rules if there was an nftables transaction that watchRules has not handled, or if the
-// last attempt to write them failed.
+// reconcileRules rewrites the rules if there was an nftables transaction that watchRules has not handled, if the
+// last attempt to write them failed, or if a host port has expired.
 func (n *Network) reconcileRules() error {
 	foreign, err := n.ruleset.conn.ForeignCommits()
 	if err != nil {
@@ -129,7 +129,7 @@ func (n *Network) reconcileRules() error {
 		}
 		n.foreignCommits = foreign
 	}
-	if n.syncErr != nil {
+	if n.syncErr != nil || n.hostPorts.hasExpired(time.Now()) {
 		return n.sync()
 	}
 	return nil

@@ -2,6 +2,7 @@ package network
 
 import (
 	"net/netip"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -72,6 +73,8 @@ func (c Config) chains() []chainSpec {
 		nft.Join(nft.In(nft.Source, c.Range), tcp, nft.Invalid, nft.Drop),
 		nft.Join(nft.In(nft.Destination, c.Range), tcp, nft.Invalid, nft.Drop),
 	}
+	// A relay may see only a part of a connection, whose later segments conntrack would consider invalid.
+	transit := c.transitRules(nft.NoTrack)
 	dnat := c.dnatRules()
 	return []chainSpec{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{
@@ -81,7 +84,7 @@ func (c Config) chains() []chainSpec {
 			nft.Join(encrypted, nft.NoTrack),
 			nft.Join(dnsQuery, nft.NoTrack),
 			nft.Join(dnsResponse, nft.NoTrack),
-		}, append(c.privateRangeRules(), c.confineIncoming()...)...)},
+		}, slices.Concat(c.privateRangeRules(), c.confineIncoming(), transit)...)},
 		{nft.Chain{Name: "depart", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -300}, []nft.Rule{
 			nft.Join(overlay, nft.NoTrack),
 			nft.Join(encrypted, nft.NoTrack),
@@ -167,6 +170,7 @@ func (c Config) confineOutgoing() []nft.Rule {
 	if !c.confined() {
 		return rules
 	}
+	rules = append(rules, c.transitRules(nft.NotOutBy("lo"), nft.NotOutBy(c.wireguardName()), nft.Drop)...)
 	toRemotePods := nft.Join(nft.In(nft.Source, subnet), nft.In(nft.Destination, c.Range), nft.NotIn(nft.Destination,
 		subnet))
 	return append(rules, nft.Join(toRemotePods,

@@ -11,23 +11,31 @@ import (
 type policy struct {
 	state.NetworkSettings
 	keyed bool // the cluster has a key for this node, so the node has encrypted before
+	sites bool // the cluster has sites, between which traffic is always encrypted
 }
 
 func policyOf(table *state.NetTable, number int) policy {
 	self := table.Node(number)
-	return policy{table.Settings, self != nil && self.Key != "" && table.Settings.Encryption != state.EncryptionOff}
+	keyed := self != nil && self.Key != "" && table.Settings.Encryption != state.EncryptionOff
+	return policy{table.Settings, keyed, table.Self != 0}
 }
 
 // Outdated reports whether the network must be reopened to apply a table. Until then, it sends no forbidden plaintext
 // to other nodes through the overlay.
 func (n *Network) Outdated(table *state.NetTable) bool {
-	latest := policyOf(table, n.cfg.Number)
-	return latest.NetworkSettings != n.cfg.policy.NetworkSettings || !n.capable && latest.keyed != n.cfg.policy.keyed
+	latest := policyOf(table.SeenFrom(n.cfg.Number), n.cfg.Number)
+	return latest.NetworkSettings != n.cfg.policy.NetworkSettings || latest.sites != n.cfg.policy.sites ||
+		!n.capable && latest.keyed != n.cfg.policy.keyed
 }
 
 // plaintextWith reports whether unencrypted packets may be sent to a peer and accepted from it. That never depends on
 // whether this node's WireGuard link works.
 func (c Config) plaintextWith(table *state.NetTable, peer *state.NetNode) bool {
+	return !c.mayCrossSites(table, peer) && c.allowsPlaintext(table, peer)
+}
+
+// allowsPlaintext applies the encryption setting, regardless of sites.
+func (c Config) allowsPlaintext(table *state.NetTable, peer *state.NetNode) bool {
 	switch p := policyOf(table, c.Number); {
 	case p.Encryption == state.EncryptionOff:
 		return true
@@ -84,7 +92,7 @@ func (n *Network) Transport() Transport {
 func (n *Network) publishTransport() {
 	t := Transport{Key: n.publicKey, Unencrypted: n.unencrypted, PathMTU: n.narrow.mtu, PathPeer: n.narrow.peer.Name}
 	t.Isolated = n.wg == nil && slices.ContainsFunc(n.table.Nodes, func(peer state.NetNode) bool {
-		return peer.Number != n.cfg.Number && peer.Key != "" && !n.cfg.plaintextWith(n.table, &peer)
+		return peer.Number != n.cfg.Number && peer.Key != "" && !n.cfg.allowsPlaintext(n.table, &peer)
 	})
 	if t == n.Transport() {
 		return

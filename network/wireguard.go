@@ -21,7 +21,7 @@ import (
 )
 
 // Between two nodes that both have a key, pod traffic goes through a WireGuard link. A node accepts from each peer only
-// packets with a source address in that peer's subnet.
+// packets with a source address in that peer's subnet, or in a subnet for which the peer is the relay.
 
 const (
 	wireguardLink = "drover1"
@@ -47,13 +47,7 @@ type wireguard struct {
 	name   string // the link's name
 	link   int
 	key    wgtypes.Key // the public key
-	peers  map[netip.Addr]peer
-}
-
-// peer is a WireGuard peer. Peers are keyed by the first address of their subnet.
-type peer struct {
-	key  string
-	host netip.Addr
+	peers  map[string]peer
 }
 
 // PublicKey returns the node's WireGuard public key, or "" if the node has never encrypted.
@@ -65,7 +59,7 @@ func (c Config) wireguardName() string { return cmp.Or(c.testWireguardLink, wire
 // before keeps its key even without a link, and so neither sends nor accepts plaintext in its place.
 func (n *Network) startEncryption() error {
 	switch {
-	case n.cfg.policy.Encryption == state.EncryptionOff:
+	case n.cfg.policy.Encryption == state.EncryptionOff && !n.cfg.policy.sites:
 		n.unencrypted = "encryption is turned off"
 	case n.cfg.Routed:
 		n.unencrypted = `the transport is "routed", which is never encrypted`
@@ -202,81 +196,6 @@ func (n *Network) privateKey() (wgtypes.Key, error) {
 		err = errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(key.String()), 0o600))
 	}
 	return key, err
-}
-
-func (wg *wireguard) readPeers() (map[netip.Addr]peer, error) {
-	d, err := wg.client.Device(wg.name)
-	if err != nil {
-		return nil, err
-	}
-	peers := make(map[netip.Addr]peer, len(d.Peers))
-	for _, p := range d.Peers {
-		if len(p.AllowedIPs) != 1 || p.Endpoint == nil {
-			continue
-		}
-		pods, _ := netip.AddrFromSlice(p.AllowedIPs[0].IP.To4())
-		host, _ := netip.AddrFromSlice(p.Endpoint.IP.To4())
-		peers[pods] = peer{p.PublicKey.String(), host}
-	}
-	return peers, nil
-}
-
-// syncPeers updates the link's peers to match the table.
-func (wg *wireguard) syncPeers(cfg Config, table *state.NetTable) error {
-	want := map[netip.Addr]peer{}
-	for _, n := range table.Nodes {
-		if n.Number != cfg.Number && n.Key != "" {
-			want[state.PodAddr(cfg.Range, n.Number, 0)] = peer{n.Key, n.HostIP}
-		}
-	}
-	var changed []wgtypes.PeerConfig
-	for pods, p := range wg.peers {
-		if desired := want[pods]; desired.key != p.key {
-			key, err := wgtypes.ParseKey(p.key)
-			if err != nil {
-				return err
-			}
-			changed = append(changed, wgtypes.PeerConfig{PublicKey: key, Remove: true})
-		}
-	}
-	for pods, p := range want {
-		if wg.peers[pods] == p {
-			continue
-		}
-		key, err := wgtypes.ParseKey(p.key)
-		if err != nil {
-			return fmt.Errorf("parse the WireGuard key of node %s: %w", p.host, err)
-		}
-		changed = append(changed, wgtypes.PeerConfig{PublicKey: key, ReplaceAllowedIPs: true,
-			Endpoint:   &net.UDPAddr{IP: p.host.AsSlice(), Port: wireguardPort},
-			AllowedIPs: []net.IPNet{*cfg.subnetAt(pods)}})
-	}
-	if len(changed) == 0 {
-		return nil
-	}
-	if err := wg.client.ConfigureDevice(wg.name, wgtypes.Config{Peers: changed}); err != nil {
-		return fmt.Errorf("configure the WireGuard peers: %w", err)
-	}
-	fresh := len(wg.peers) == 0
-	wg.peers = want
-	if fresh && policyOf(table, cfg.Number).keyed {
-		return wg.handshake(changed)
-	}
-	return nil
-}
-
-// handshake starts new sessions with peers. After this node reboots, the peers still have the old sessions and would
-// use them for 15 seconds. Turning keepalives on sends one immediately, which triggers the handshake.
-func (wg *wireguard) handshake(peers []wgtypes.PeerConfig) error {
-	for _, interval := range []time.Duration{time.Minute, 0} {
-		for i, p := range peers {
-			peers[i] = wgtypes.PeerConfig{PublicKey: p.PublicKey, PersistentKeepaliveInterval: &interval}
-		}
-		if err := wg.client.ConfigureDevice(wg.name, wgtypes.Config{Peers: peers}); err != nil {
-			return fmt.Errorf("start WireGuard handshakes: %w", err)
-		}
-	}
-	return nil
 }
 
 // subnetAt returns the node subnet that starts at the given address.

@@ -29,7 +29,7 @@ func (t *task) confineDownloads(ctx context.Context) (context.Context, error) {
 	}
 	guard := &netguard.Guard{Pods: table.Range}
 	for _, n := range table.Nodes {
-		guard.Nodes = append(guard.Nodes, n.HostIP, n.Holds)
+		guard.Nodes = append(guard.Nodes, n.HostIP, n.Holds, n.Public)
 	}
 
 	// The whole specification is not known yet, because templates may be among the artifacts.

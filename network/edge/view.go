@@ -84,7 +84,7 @@ func diff(prev, next View) update {
 		return u
 	}
 	rest := netdiff.WithoutServices(next.Table)
-	rest.Isolation = nil // the edge does not use it
+	rest.Isolation, rest.Relays = nil, nil // the edge does not use them
 	u.Rest = rest
 	var old []state.NetService
 	if prev.Table != nil {

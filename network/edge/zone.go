@@ -136,7 +136,8 @@ func (z *Zone) nodeLookup(q dns.Question, node string) Answer {
 	case q.Qtype != dns.TypeA && q.Qtype != dns.TypeAAAA && q.Qtype != dns.TypeANY:
 		return Answer{}
 	}
-	return Answer{Records: addressRecord(q.Name, q.Qtype, z.table.Nodes[i].HostIP, serviceTTL)}
+	addr := z.addr(state.Endpoint{Node: z.table.Nodes[i].Number})
+	return Answer{Records: addressRecord(q.Name, q.Qtype, addr, serviceTTL)}
 }
 
 // cutDomain removes the cluster's domain from a name, and reports whether the name was in that domain.
@@ -343,19 +344,10 @@ func (z *Zone) serviceAddr(s *state.NetService) netip.Addr {
 
 // addr returns the address at which this node reaches an endpoint, or the zero Addr if it cannot.
 func (z *Zone) addr(e state.Endpoint) netip.Addr {
-	if e.Slot > 0 {
-		if z.direct {
-			return netip.Addr{}
-		}
-		return state.PodAddr(z.table.Range, e.Node, e.Slot)
-	}
-	i, found := slices.BinarySearchFunc(z.table.Nodes, e.Node, func(n state.NetNode, number int) int {
-		return n.Number - number
-	})
-	if !found {
+	if z.direct && (e.Slot > 0 || z.table.Remote(e.Node)) {
 		return netip.Addr{}
 	}
-	return z.table.Nodes[i].HostIP
+	return z.table.Addr(e.Node, e.Slot)
 }
 
 // reverseLookup answers a PTR query for an address in the range. Programs that log or check their clients' names would

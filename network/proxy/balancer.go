@@ -39,8 +39,9 @@ type backends struct {
 
 // pool is a group of backends that share requests by weight.
 type pool struct {
-	all []backend
-	sum []int // the cumulative weights
+	all  []backend
+	sum  []int // the cumulative weights
+	near *pool // those in this site, which are tried first; nil if none is preferred
 }
 
 // newBackends returns the backends of a route. Cooldowns and open requests carry over from previous, which may be nil.
@@ -65,10 +66,15 @@ func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previou
 		if old, found := existing[b.host]; found {
 			b.cooldownUntil, b.open = old.cooldownUntil, old.open
 		}
+
+		p := &out.stable
 		if e.Canary && r.Canary > 0 {
-			out.canaries.add(b)
-		} else {
-			out.stable.add(b)
+			p = &out.canaries
+		}
+		p.add(b)
+		if r.Sticky == "" && t.Prefers(s, e) {
+			p.near = cmp.Or(p.near, &pool{})
+			p.near.add(b)
 		}
 	}
 	switch {
@@ -96,7 +102,8 @@ type candidates struct {
 }
 
 func (c candidates) allows(b *backend) bool {
-	return b.cooldownUntil.Load() <= c.now && !slices.Contains(c.tried, b)
+	same := func(o *backend) bool { return o.alloc == b.alloc && o.host == b.host } // pool.near has copies
+	return b.cooldownUntil.Load() <= c.now && !slices.ContainsFunc(c.tried, same)
 }
 
 // pick chooses the backend for a request, other than those in tried. It returns nil if none is left.
@@ -143,6 +150,12 @@ const maxCompared = 64
 // leastOpen chooses the backend with the fewest open requests for its weight, so that a new backend takes load at once
 // and a slow one gets less. Among equals, it chooses at random by weight.
 func (p *pool) leastOpen(c candidates) *backend {
+	if p.near != nil {
+		if b := p.near.leastOpen(c); b != nil {
+			return b
+		}
+	}
+
 	first := p.random(c)
 	if first == nil || first.open.Load() == 0 {
 		return first

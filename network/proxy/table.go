@@ -83,7 +83,7 @@ func (p *Proxy) Set(t *state.NetTable) error {
 // sameNodes reports whether endpoints have the same addresses and paths in two tables. prev may be nil.
 func sameNodes(prev, next *state.NetTable) bool {
 	return prev != nil && prev.Range == next.Range && netdiff.SameSlice(prev.Nodes, next.Nodes) &&
-		slices.Equal(prev.DeadPaths, next.DeadPaths)
+		slices.Equal(prev.DeadPaths, next.DeadPaths) && prev.Self == next.Self
 }
 
 // buildService builds the routes of a service.
@@ -145,15 +145,6 @@ func backendAddr(t *state.NetTable, e *state.Endpoint, r *state.Route) (netip.Ad
 	if r.Port != 0 {
 		port = r.Port
 	}
-	if e.Slot > 0 {
-		if !t.Range.Addr().Is4() {
-			return netip.AddrPort{}, false
-		}
-		return netip.AddrPortFrom(state.PodAddr(t.Range, e.Node, e.Slot), uint16(port)), true
-	}
-	n := t.Node(e.Node)
-	if n == nil {
-		return netip.AddrPort{}, false
-	}
-	return netip.AddrPortFrom(n.HostIP, uint16(port)), true
+	ip := t.Addr(e.Node, e.Slot)
+	return netip.AddrPortFrom(ip, uint16(port)), ip.IsValid()
 }

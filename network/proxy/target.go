@@ -99,8 +99,9 @@ func (t *target) checkConfined(_, address string, _ syscall.RawConn) error {
 // internalAddr reports whether ip is a loopback or link-local address, belongs to a node or the pod network, or is an
 // IPv6 address, to which the pod network has no route.
 func internalAddr(ip netip.Addr, table *state.NetTable, local []net.Addr) bool {
+	hasIP := func(n state.NetNode) bool { return n.HostIP == ip || n.Holds == ip || n.Public == ip }
 	return !ip.Is4() || !ip.IsGlobalUnicast() || table.Range.Contains(ip) ||
-		slices.ContainsFunc(table.Nodes, func(n state.NetNode) bool { return n.HostIP == ip || n.Holds == ip }) ||
+		slices.ContainsFunc(table.Nodes, hasIP) ||
 		slices.ContainsFunc(local, func(a net.Addr) bool {
 			own, ok := a.(*net.IPNet)
 			return ok && own.IP.Equal(ip.AsSlice())
@@ -167,7 +168,7 @@ func (t *target) follow(table *state.NetTable) {
 		return
 	}
 	t.endpoints.backends.Store(newBackends(table, s, &t.endpoints.Route, t.endpoints.backends.Load()))
-	t.table.Store(&state.NetTable{Range: table.Range, Nodes: table.Nodes, DeadPaths: table.DeadPaths,
+	t.table.Store(&state.NetTable{Range: table.Range, Nodes: table.Nodes, DeadPaths: table.DeadPaths, Self: table.Self,
 		Services: []state.NetService{*s}})
 }
 

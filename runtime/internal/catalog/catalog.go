@@ -103,14 +103,17 @@ func (c Catalog) instance(name string, m member, n *state.NetNode) templates.Ins
 	i := templates.Instance{
 		ID: fmt.Sprintf("_nomad-task-%s-group-%s-%s-%s", m.AllocID, cmp.Or(d.Task, d.Group), name,
 			cmp.Or(d.PortLabel, fmt.Sprint(m.Port))),
-		Name: name, Namespace: c.Namespace, JobID: d.JobID, AllocID: m.AllocID, Node: nodeOf(n),
-		Address: n.HostIP.String(), Port: m.Port, Tags: tagsOf(m.Endpoint), Meta: d.Meta, Status: templates.Passing,
+		Name: name, Namespace: c.Namespace, JobID: d.JobID, AllocID: m.AllocID, Node: c.nodeOf(n),
+		Port: m.Port, Tags: tagsOf(m.Endpoint), Meta: d.Meta, Status: templates.Passing,
 		Weights: templates.Weights{Passing: max(1, d.Weight), Warning: max(1, d.Warned)},
 	}
+	i.Address = i.Node.Address
 	if i.Meta == nil {
 		i.Meta = map[string]string{}
 	}
 	switch {
+	case d.Address == n.HostIP.String():
+		i.Port = m.HostPort
 	case d.Address != "":
 		i.Address, i.Port = d.Address, m.HostPort
 	case m.Slot > 0:
@@ -138,8 +141,8 @@ func tagsOf(e state.Endpoint) []string {
 	return slices.Sorted(strings.SplitSeq(e.Tags, "\n"))
 }
 
-func nodeOf(n *state.NetNode) templates.Node {
-	ip := n.HostIP.String()
+func (c Catalog) nodeOf(n *state.NetNode) templates.Node {
+	ip := c.Table.Addr(n.Number, 0).String()
 	return templates.Node{
 		ID: n.ID, Node: n.Name, Address: ip, Datacenter: n.Datacenter, Meta: map[string]string{},
 		TaggedAddresses: map[string]string{"lan": ip, "lan_ipv4": ip, "wan": ip, "wan_ipv4": ip},
@@ -177,7 +180,7 @@ func (c Catalog) Nodes(query string) []templates.Node {
 	all := []templates.Node{}
 	for i := range c.Table.Nodes {
 		if n := &c.Table.Nodes[i]; datacenter == "" || n.Datacenter == datacenter {
-			all = append(all, nodeOf(n))
+			all = append(all, c.nodeOf(n))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b templates.Node) int { return templates.CompareNodes(a, b, near) })
@@ -194,7 +197,7 @@ func (c Catalog) Node(query string) (found templates.NodeServices, ok bool) {
 		return found, false
 	}
 	n := &c.Table.Nodes[i]
-	found.Node = nodeOf(n)
+	found.Node = c.nodeOf(n)
 	for k := range c.Table.Services {
 		if v := &c.Table.Services[k]; v.Namespace == c.Namespace {
 			for _, m := range c.members(v) {
