@@ -127,32 +127,28 @@ func (h *floatingIPHolder) maintain() error {
 
 // isHolder reports whether the current table assigns addr to this node.
 func (c *Client) isHolder(addr netip.Addr) bool {
-	t := c.NetTable()
-	if t == nil {
-		return false
-	}
-	for i := range t.Nodes {
-		if t.Nodes[i].Holds == addr {
-			return t.Nodes[i].ID == c.cfg.NodeID
-		}
-	}
-	return false
+	self := netNode(c.NetTable(), c.cfg.NodeID)
+	return self != nil && self.Holds == addr
 }
 
-// isIsolated reports whether no other server, and at most half of the workers, can be reached. If only the servers are
-// down, or there is no other server, the address cannot be reassigned and the node is not isolated.
+// isIsolated reports whether no other server, and at most half of the site's workers, can be reached. If only the
+// servers are down, or there is no other server or no other member in the site, the address cannot be reassigned and
+// the node is not isolated.
 func (c *Client) isIsolated(ctx context.Context) bool {
 	var servers, workers []string
+	site, alone := c.current().Site, true
 	for _, m := range c.members() {
 		switch {
 		case m.ID == c.cfg.NodeID:
+			continue
 		case m.Server:
 			servers = append(servers, m.PeerAddr)
-		case len(workers) < maxProbedWorkers:
+		case m.Site == site && len(workers) < maxProbedWorkers:
 			workers = append(workers, m.PeerAddr)
 		}
+		alone = alone && m.Site != site
 	}
-	if len(servers) == 0 {
+	if len(servers) == 0 || alone {
 		return false
 	}
 	var reachableWorkers int

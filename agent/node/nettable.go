@@ -185,6 +185,7 @@ func (t *Table) applyUpdate(u *state.NetUpdate) {
 		next, same := t.received.With(u)
 		t.restartDigest = netdiff.RestartDigest(t.received, t.restartDigest, next)
 		same = same && t.restartDigest == u.RestartDigest
+		same = same && (u.ImpairedDigest == 0 || u.ImpairedDigest == next.ImpairedDigest())
 		t.received = next
 		t.generation = u.Generation
 		changed = true
@@ -200,8 +201,7 @@ func (t *Table) applyUpdate(u *state.NetUpdate) {
 }
 
 // dropDeadNodes removes the endpoints of nodes that gossip reports as failed and that are unreachable. It is used while
-// no server is reachable. If more than a third of the workers appear dead, this node is probably the one that is
-// partitioned, and the table is left unchanged.
+// no server is reachable.
 func (t *Table) dropDeadNodes(ctx context.Context) {
 	if t.cfg.Members == nil {
 		return
@@ -226,24 +226,7 @@ func (t *Table) dropDeadNodes(ctx context.Context) {
 	}
 	probes.Wait()
 	t.mu.Lock()
-	var dead []int
-	if t.received != nil {
-		workers, deadWorkers := 0, 0 // servers are not counted, since all of them are unreachable
-		for _, n := range t.received.Nodes {
-			if !isServer[n.ID] {
-				workers++
-			}
-			if unreachable[n.ID] {
-				dead = append(dead, n.Number)
-				if !isServer[n.ID] {
-					deadWorkers++
-				}
-			}
-		}
-		if 3*deadWorkers > workers {
-			dead = t.dead
-		}
-	}
+	dead := deadNodes(t.current, unreachable, isServer, t.dead)
 	changed := !slices.Equal(dead, t.dead)
 	t.dead = dead
 	t.mu.Unlock()
@@ -251,6 +234,37 @@ func (t *Table) dropDeadNodes(ctx context.Context) {
 		t.cfg.Logger.Warn("no server is reachable; removing dead nodes from services", "nodes", len(dead))
 		t.publish()
 	}
+}
+
+// deadNodes returns the numbers of the nodes to drop. If more than a third of a site's workers appear dead, this node
+// is probably the one that is partitioned, and the previous result stands for that site. Sites are often small, so in a
+// cluster with sites that takes more than one worker.
+func deadNodes(t *state.NetTable, unreachable, isServer map[string]bool, previous []int) (dead []int) {
+	if t == nil {
+		return nil
+	}
+
+	workers, deadWorkers := map[string]int{}, map[string]int{}
+	for _, n := range t.Nodes {
+		if !isServer[n.ID] { // all servers are unreachable
+			workers[n.Site]++
+			if unreachable[n.ID] {
+				deadWorkers[n.Site]++
+			}
+		}
+	}
+
+	for _, n := range t.Nodes {
+		needsServer := t.Remote(n.Number) && !n.Public.IsValid() // to be dialed
+		isDead := unreachable[n.ID] && !needsServer
+		if count := deadWorkers[n.Site]; 3*count > workers[n.Site] && (t.Self == 0 || count > 1) {
+			isDead = slices.Contains(previous, n.Number)
+		}
+		if isDead {
+			dead = append(dead, n.Number)
+		}
+	}
+	return dead
 }
 
 // unreachable reports whether a connection attempt to addr gets no response. A node that refuses the connection is
@@ -268,7 +282,11 @@ func (t *Table) unreachable(ctx context.Context, addr string) bool {
 // publish recomputes the current table and passes it to cfg.Set.
 func (t *Table) publish() {
 	t.mu.Lock()
-	t.current = t.received.Without(t.dead)
+	self := -1 // until the table lists this node
+	if n := netNode(t.received, t.cfg.NodeID); n != nil {
+		self = n.Number
+	}
+	t.current = t.received.Without(t.dead).SeenFrom(self)
 	current := t.current
 	t.mu.Unlock()
 	t.cfg.Set(current)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 	"syscall"
 	"time"
 
@@ -57,17 +58,37 @@ func (c *Client) completeSimulatedPod(in runtime.StepInput, spec *runtime.TaskSp
 	}
 }
 
-// probeSimulatedPaths is like network.Network.Probe. A path works if the peer's host refuses a connection to the
-// overlay's port.
+// probeSimulatedPaths is like network.Network.Probe.
 func (c *Client) probeSimulatedPaths(ctx context.Context, t *state.NetTable, counts map[int]int) map[int]int {
+	var mu sync.Mutex
 	replies := map[int]int{}
-	for peer, count := range counts {
-		dialCtx, cancel := context.WithTimeout(ctx, pathInterval/time.Duration(len(counts)))
-		_, err := c.cfg.Dial(dialCtx, netip.AddrPortFrom(t.Node(peer).HostIP, state.OverlayPort).String())
-		cancel()
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			replies[peer] = count
+	probe := func(peer int, timeout time.Duration) {
+		hop := t.NextHop(peer)
+		if hop != nil && c.pingSimulated(ctx, hop, timeout) &&
+			(hop.Number == peer || c.pingSimulated(ctx, t.Node(peer), timeout)) {
+			mu.Lock()
+			defer mu.Unlock()
+			replies[peer] = counts[peer]
 		}
 	}
+
+	var remote sync.WaitGroup
+	for peer := range counts {
+		if t.Remote(peer) {
+			remote.Go(func() { probe(peer, pathInterval/2) })
+		} else {
+			probe(peer, pathInterval/time.Duration(len(counts)))
+		}
+	}
+	remote.Wait()
 	return replies
+}
+
+// pingSimulated reports whether a peer's host refuses a connection to the overlay's port.
+func (c *Client) pingSimulated(ctx context.Context, peer *state.NetNode, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	_, err := c.cfg.Dial(ctx, netip.AddrPortFrom(peer.HostIP, state.OverlayPort).String())
+	return errors.Is(err, syscall.ECONNREFUSED)
 }

@@ -93,18 +93,14 @@ func resolve(table *state.NetTable, addr string) (string, error) {
 		return addr, err
 	}
 
+	listens := func(e *state.Endpoint) bool { return table.Node(e.Node) != nil && strconv.Itoa(e.Listen) == port }
 	var endpoints []state.Endpoint
 	if table != nil && table.Service(key) != nil {
-		endpoints = table.Service(key).Endpoints
+		endpoints = table.Nearest(table.Service(key), listens)
 	}
 	for _, i := range rand.Perm(len(endpoints)) {
-		e := endpoints[i]
-		if node := table.Node(e.Node); node != nil && strconv.Itoa(e.Listen) == port {
-			ip := node.HostIP
-			if e.Slot > 0 {
-				ip = state.PodAddr(table.Range, e.Node, e.Slot)
-			}
-			return net.JoinHostPort(ip.String(), strconv.Itoa(e.Port)), nil
+		if e := &endpoints[i]; listens(e) {
+			return net.JoinHostPort(table.Addr(e.Node, e.Slot).String(), strconv.Itoa(e.Port)), nil
 		}
 	}
 	return "", fmt.Errorf("service %q in namespace %q has no ready allocation for port %s",

@@ -2,6 +2,7 @@ package reach
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -39,6 +40,7 @@ type Paths struct {
 	self      state.NetNode
 	peers     []int // by number, like the following fields
 	neighbors []int
+	relays    []int
 	suspects  map[int]*path // the paths with a score above 0
 	next      int           // position of the sweep in peers
 	isolated  int           // rounds for which the paths to all neighbors have been dead
@@ -95,8 +97,9 @@ func (p *Paths) follow(t *state.NetTable) {
 		rank[peer] = xxhash.Sum64String(p.NodeID + t.Node(peer).ID)
 	}
 	slices.SortFunc(p.peers, func(a, b int) int { return cmp.Compare(rank[a], rank[b]) })
+	p.followSites()
 	for _, peer := range p.peers {
-		if len(p.neighbors) < maxNeighbors && t.Impaired[peer] != state.ImpairedDisconnected {
+		if len(p.neighbors) < maxNeighbors && t.Impaired[peer] != state.ImpairedDisconnected && !p.isNeighbor(peer) {
 			p.neighbors = append(p.neighbors, peer)
 		}
 	}
@@ -111,7 +114,8 @@ func (p *Paths) follow(t *state.NetTable) {
 }
 
 func sameNodes(previous, t *state.NetTable) bool {
-	return previous != nil && netdiff.SameSlice(previous.Nodes, t.Nodes) && maps.Equal(previous.Impaired, t.Impaired)
+	return previous != nil && netdiff.SameSlice(previous.Nodes, t.Nodes) &&
+		maps.Equal(previous.Impaired, t.Impaired) && maps.Equal(previous.Relays, t.Relays)
 }
 
 // urgentSuspects returns the suspects to probe besides the neighbors: one at random, and those that are closest to
@@ -187,7 +191,7 @@ func (p *Paths) Dead() (dead []int) {
 		s := p.suspects[peer]
 		replies := s == nil && p.isNeighbor(peer) // the table may be out of date
 		isolated := p.table.Impaired[peer] == state.ImpairedIsolated && !replies
-		if none || isolated || s != nil && s.dead {
+		if none || isolated || s != nil && s.dead || p.table.NextHop(peer) == nil {
 			dead = append(dead, peer)
 		}
 	}
@@ -204,7 +208,7 @@ func (p *Paths) Confirm(leaseRounds int) {
 
 	reported := 0
 	for peer, s := range p.suspects {
-		causeIsKnown := p.isolated >= isolatedRounds || p.table.Impaired[peer] != ""
+		causeIsKnown := p.isolated >= isolatedRounds || p.table.Impaired[peer] != "" && !slices.Contains(p.relays, peer)
 		switch {
 		case causeIsKnown:
 			s.rounds, s.reported = 0, false
@@ -215,9 +219,8 @@ func (p *Paths) Confirm(leaseRounds int) {
 		}
 	}
 
-	for _, s := range p.suspects {
-		due := s.score == deadScore && s.rounds >= isolatedRounds+leasesToReport*leaseRounds
-		if due && !s.reported && reported < maxReported {
+	for peer, s := range p.suspects {
+		if s.score == deadScore && !s.reported && p.mayReport(peer, s.rounds, leaseRounds, reported) {
 			s.reported = true
 			reported++
 		}
@@ -243,7 +246,10 @@ func (p *Paths) Failures() (isolated, paths map[string]error) {
 func (p *Paths) lossTo(peers ...int) error {
 	encrypted := 0
 	for _, peer := range peers {
-		if p.self.Key != "" && p.table.Node(peer).Key != "" && p.table.Settings.Encryption != state.EncryptionOff {
+		other := p.table.Node(peer)
+		wanted := p.table.Settings.Encryption != state.EncryptionOff ||
+			p.self.Public.IsValid() != other.Public.IsValid()
+		if p.table.Remote(peer) || wanted && p.self.Key != "" && other.Key != "" {
 			encrypted++
 		}
 	}
@@ -251,6 +257,8 @@ func (p *Paths) lossTo(peers ...int) error {
 	switch {
 	case p.Routed:
 		return fmt.Errorf("packets that are routed to %s are lost", p.table.Range)
+	case len(peers) == 1 && p.table.NextHop(peers[0]) == nil:
+		return errors.New("their sites have no relay")
 	case encrypted == 0:
 		return fmt.Errorf("packets on UDP port %d are lost", state.OverlayPort)
 	case encrypted == len(peers):

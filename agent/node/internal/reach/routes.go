@@ -153,11 +153,7 @@ func (o route) addrs(t *state.NetTable) (addrs []netip.AddrPort) {
 			continue
 		}
 
-		ip := node.HostIP
-		if e.Slot > 0 {
-			ip = state.PodAddr(t.Range, e.Node, e.Slot)
-		}
-		addrs = append(addrs, netip.AddrPortFrom(ip, uint16(port)))
+		addrs = append(addrs, netip.AddrPortFrom(t.Addr(e.Node, e.Slot), uint16(port)))
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 	return addrs
