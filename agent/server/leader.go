@@ -98,6 +98,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.detector.Run(ctx) })
 	g.Go(func() error { return t.fenceSingletons(ctx) })
 	g.Go(func() error { return t.watchFloatingIPs(ctx, snap.LeadNode()) })
+	g.Go(func() error { return t.manageRelays(ctx) })
 	g.Go(func() error { return t.batchReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })
 	g.Go(func() error { return t.manageVolumes(ctx) })
