@@ -17,6 +17,11 @@ type EligibilityRequest struct {
 	Eligibility string // state.NodeEligible or state.NodeIneligible
 }
 
+// RelayRequest approves a node as a relay between sites, or withdraws the approval.
+type RelayRequest struct {
+	Approved bool
+}
+
 // DrainRequest starts or cancels the drain of a node.
 type DrainRequest struct {
 	NodeID       string            `json:",omitempty"` // if set, must match the path
@@ -127,6 +132,12 @@ func nodeRoutes() []Route {
 			Doc: "enable or disable scheduling on a node",
 		},
 		{
+			Name: "node.relay", Method: put, Path: "/v1/node/{id}/relay",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[RelayRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "approve a public worker as a relay between sites, or withdraw the approval",
+		},
+		{
 			Name: "node.drain", Method: put, Path: "/v1/node/{id}/drain",
 			Capability: CapNodeWrite, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[DrainRequest](), Response: reflect.TypeFor[DrainResponse](),
@@ -167,6 +178,11 @@ func (c *Client) NodeAllocations(ctx context.Context, id string, q QueryOptions)
 func (c *Client) SetEligibility(ctx context.Context, id, eligibility string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "node.eligibility", id, w, nil,
 		EligibilityRequest{NodeID: id, Eligibility: eligibility})
+}
+
+// ApproveRelay sets whether a public worker may relay pod traffic between sites, which lets it read that traffic.
+func (c *Client) ApproveRelay(ctx context.Context, id string, approved bool, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "node.relay", id, w, nil, RelayRequest{Approved: approved})
 }
 
 // DrainNode migrates all allocations off a node. NodeView.Drain is true until they have stopped. A request without a

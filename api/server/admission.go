@@ -55,7 +55,7 @@ func admissions() map[admission]string {
 			ingress.config.put ingress.config.delete ingress.entrypoint.set ingress.entrypoint.delete
 			ingress.prefix.set ingress.prefix.delete namespace.put namespace.delete quota.put quota.delete
 			node-pool.put node-pool.delete client.metadata.apply node.eligibility node.drain node.lost node.remove
-			operator.certificate.add operator.certificate.remove operator.network.set operator.scheduler.set
+			node.relay operator.certificate.add operator.certificate.remove operator.network.set operator.scheduler.set
 			operator.raft.remove-peer operator.raft.transfer-leadership operator.raft.wanted-servers
 			operator.evictions.allow operator.recover operator.snapshot.restore operator.recovery-code.rotate
 			operator.secure operator.keys.rotate operator.keyring.rotate operator.logs.set system.gc

@@ -75,6 +75,7 @@ func commonFixtures() map[string]fixture {
 		"node.allocations": {id: nodeID, unknown: api.CodeNotFound},
 		"node.eligibility": {id: nodeID, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.EligibilityRequest{Eligibility: "ineligible"} }},
+		"node.relay": {id: nodeID, unknown: api.CodeNotFound, body: func(*matrix) any { return api.RelayRequest{} }},
 		"node.drain": {id: nodeID, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Hour}} }},
 		"client.metadata.apply": {

@@ -16,6 +16,7 @@ func nodeHandlers() handlers {
 		"node.read":        read(readNode, watchNode),
 		"node.allocations": read(listNodeAllocs, watchNode),
 		"node.eligibility": withBody(setEligibility),
+		"node.relay":       withBody(approveRelay),
 		"node.drain":       withBody(drainNode),
 		"node.lost":        respond(declareLost),
 		"node.why":         read(explainNode, nil),
@@ -62,6 +63,12 @@ func setEligibility(c *call, req *api.EligibilityRequest) (*api.WriteResponse, e
 	}
 	return c.commit(state.SetEligibility{
 		RequestID: c.requestID, NodeID: c.id(), Eligibility: req.Eligibility, Time: c.s.b.Now(),
+	})
+}
+
+func approveRelay(c *call, req *api.RelayRequest) (*api.WriteResponse, error) {
+	return c.commit(state.ApproveRelay{
+		RequestID: c.requestID, NodeID: c.id(), Approved: req.Approved, Time: c.s.b.Now(),
 	})
 }
 

@@ -22,6 +22,7 @@ const irregular: Record<string, string> = {
   "backup.resume": "Resume backups",
   "backup.verify": "Verify backups",
   "node.eligibility": "Set node eligibility",
+  "node.relay": "Set relay approval",
   "node.lost": "Declare node lost",
   "operator.recover": "Recover cluster",
   "operator.recovery-code": "Read recovery code",

@@ -13,6 +13,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newNodeStatus(a),
 		newNodeEligibility(a),
 		newNodeDrain(a),
+		newNodeRelay(a),
 		newNodeLost(a),
 		newNodeRemove(a),
 		newNodeAdopt(a),
