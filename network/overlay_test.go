@@ -29,20 +29,20 @@ type machine struct {
 }
 
 // in runs fn in the machine's namespace, as all calls to its Network must be.
-func (m *machine) in(t *testing.T, fn func() error) {
+func (m *machine) in(t testing.TB, fn func() error) {
 	t.Helper()
 	inNetns(t, m.ns, fn)
 }
 
 // lan creates machines with the given MTUs on one switch. Their addresses start at 172.31.0.1, and the test's is
 // 172.31.0.100.
-func lan(t *testing.T, mtus ...int) []*machine {
+func lan(t testing.TB, mtus ...int) []*machine {
 	t.Helper()
 	return lanWithTransport(t, false, mtus...)
 }
 
 // lanWithTransport is like lan. If routed is set, the test acts as a router that has routes to each machine's pods.
-func lanWithTransport(t *testing.T, routed bool, mtus ...int) []*machine {
+func lanWithTransport(t testing.TB, routed bool, mtus ...int) []*machine {
 	t.Helper()
 	sw := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan"}}
 	if err := netlink.LinkAdd(sw); err != nil {
@@ -102,7 +102,7 @@ func lanWithTransport(t *testing.T, routed bool, mtus ...int) []*machine {
 	return all
 }
 
-func setTableOnAll(t *testing.T, all []*machine, table *state.NetTable) {
+func setTableOnAll(t testing.TB, all []*machine, table *state.NetTable) {
 	t.Helper()
 	for _, m := range all {
 		m.SetTable(table)

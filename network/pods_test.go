@@ -59,7 +59,7 @@ func open(t *testing.T, cfg Config) *Network {
 }
 
 // inNetns runs fn in the network namespace at path.
-func inNetns(t *testing.T, path string, fn func() error) {
+func inNetns(t testing.TB, path string, fn func() error) {
 	t.Helper()
 	var err error
 	thread.RunLocked(func() {

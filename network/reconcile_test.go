@@ -21,7 +21,7 @@ import (
 )
 
 // shell runs a script in the machine's network namespace.
-func (m *machine) shell(t *testing.T, script string) {
+func (m *machine) shell(t testing.TB, script string) {
 	t.Helper()
 	for _, program := range []string{"ip", "nft"} {
 		need.Program(t, program)

@@ -47,7 +47,7 @@ func TestPlaintextPolicy(t *testing.T) {
 }
 
 // reopen simulates an agent restart.
-func (m *machine) reopen(t *testing.T, table *state.NetTable, change func(*Config)) {
+func (m *machine) reopen(t testing.TB, table *state.NetTable, change func(*Config)) {
 	t.Helper()
 	m.in(t, func() (err error) {
 		cfg := m.cfg
@@ -64,7 +64,7 @@ func (m *machine) reopen(t *testing.T, table *state.NetTable, change func(*Confi
 }
 
 // encrypt enables WireGuard on the machines, and returns the table with their keys.
-func encrypt(t *testing.T, all []*machine) *state.NetTable {
+func encrypt(t testing.TB, all []*machine) *state.NetTable {
 	t.Helper()
 	if unix.Access("/dev/net/tun", unix.W_OK) != nil || unix.Access("/var/run", unix.W_OK) != nil {
 		need.Missing(t, "root and /dev/net/tun for WireGuard's link and control socket")
@@ -110,7 +110,7 @@ func delivered(t *testing.T, all []*machine, from, to int) (arrived, readable bo
 	return err == nil, seen()
 }
 
-func addPods(t *testing.T, all []*machine) {
+func addPods(t testing.TB, all []*machine) {
 	t.Helper()
 	for i, m := range all {
 		m.in(t, func() error { return m.AddPod(t.Context(), Pod{AllocID: podOf(i), Slot: 1}) })

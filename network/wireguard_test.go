@@ -20,7 +20,7 @@ import (
 )
 
 // startUserspaceWireguard creates a WireGuard link in this process, because not every test machine has kernel support.
-func startUserspaceWireguard(t *testing.T, ns, name string) error {
+func startUserspaceWireguard(t testing.TB, ns, name string) error {
 	link, err := tun.CreateTUN(name, device.DefaultMTU)
 	if err != nil {
 		return err

@@ -201,13 +201,23 @@ func (d *serviceDigests) of(t *state.NetTable, k state.ServiceKey) uint64 {
 	return digest
 }
 
+// remoteDigest changes when the endpoints of a service get other addresses because a node has changed its site.
+func remoteDigest(t *state.NetTable, v *state.NetService) (sum uint64) {
+	for i := range v.Endpoints {
+		if node := v.Endpoints[i].Node; t.Remote(node) {
+			sum = 31*sum + uint64(node)
+		}
+	}
+	return sum
+}
+
 // serviceDigest returns the digest of a service, or 0 if it does not exist.
 func serviceDigest(t *state.NetTable, k state.ServiceKey) uint64 {
 	if k == (state.ServiceKey{}) {
-		return t.Digest + t.RestartDigest()
+		return t.Digest + t.RestartDigest() + uint64(t.Self)
 	}
 	if v := t.Service(k); v != nil {
-		return v.Digest() + v.RestartDigest()
+		return v.Digest() + v.RestartDigest() + remoteDigest(t, v)
 	}
 	return 0
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net"
+"slices"
+"strings"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -97,4 +99,28 @@ func TestTableRetryDelays(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDeadNodesAreCountedPerSite(t *testing.T) {
+	for _, c := range []struct {
+		sites, unreachable string // the nodes are a, b, c and so on, and a decides
+		previous, want     []int
+	}{
+		{",", "b", nil, nil},
+		{",,", "b", nil, []int{2}},
+		{"home,home", "b", nil, []int{2}},
+		{"home,home,office", "bc", nil, []int{2}},
+		{"home,home,home,,,,,,", "bc", []int{3}, []int{3}},
+	} {
+		table, unreachable := &state.NetTable{}, map[string]bool{}
+		for i, site := range strings.Split(c.sites, ",") {
+			id := string(rune('a' + i))
+			table.Nodes = append(table.Nodes, state.NetNode{Number: i + 1, ID: id, Site: site})
+			unreachable[id] = strings.Contains(c.unreachable, id)
+		}
+
+		if got := deadNodes(table.SeenFrom(1), unreachable, nil, c.previous); !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
 }

@@ -2,6 +2,8 @@ package proxy
 
 import (
 	"fmt"
+"maps"
+"slices"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -128,5 +130,35 @@ func TestUnreachableBackendCoolsDown(t *testing.T) {
 	}
 	if got := r.pick(requestFrom(1), []*backend{&r.backends.Load().stable.all[0]}); got != nil {
 		t.Errorf("%v was picked twice", got)
+	}
+}
+
+func TestLocality(t *testing.T) {
+	t.Parallel()
+	table := &state.NetTable{Range: netip.MustParsePrefix(state.DefaultPodRange), Self: 1,
+		Nodes: []state.NetNode{{Number: 1}, {Number: 2, Site: "house"}}}
+	s := &state.NetService{Endpoints: []state.Endpoint{
+		pod("near", 1, 0, false), {AllocID: "far", Node: 2, Port: 80}, {AllocID: "new", Node: 2, Slot: 1, Canary: true},
+	}}
+	build := func(from state.Route) *route {
+		r := &route{Route: from}
+		r.backends.Store(newBackends(table, s, &from, nil))
+		return r
+	}
+
+	for want, r := range map[string]state.Route{
+		"[near]": {}, "[near new]": {Canary: 20}, "[far near new]": {Sticky: state.StickyCookie},
+	} {
+		if got := countPicks(build(r), 1000, requestFrom); fmt.Sprint(slices.Sorted(maps.Keys(got))) != want {
+			t.Errorf("requests went to %v, want %s", got, want)
+		}
+	}
+
+	s.Endpoints = s.Endpoints[:2]
+	r, req := build(state.Route{}), requestFrom(1)
+	for range 20 {
+		if got := r.pick(req, []*backend{r.pick(req, nil)}); got.host != "10.64.4.0:80" {
+			t.Fatalf("a retry went to %s", got.host)
+		}
 	}
 }
