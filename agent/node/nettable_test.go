@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"net"
-"slices"
-"strings"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 

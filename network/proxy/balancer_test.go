@@ -2,10 +2,10 @@ package proxy
 
 import (
 	"fmt"
-"maps"
-"slices"
+	"maps"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"

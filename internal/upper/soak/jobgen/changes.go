@@ -47,6 +47,7 @@ func changes() []change {
 		{"remove-service", 0, 2, func(e *editor) { remove(e, &e.group.Services) }},
 		{"rename-service", 0, 2, func(e *editor) { e.service().Name = e.job.newName("s") }},
 		{"service-port", 0, 2, func(e *editor) { e.service().Port = e.port().Label }},
+		{"locality", 1, 1, func(e *editor) { e.service().Locality = oneOf(e, "none", "site") }},
 		{"add-check", 6, 2, addCheck},
 		{"remove-check", 0, 3, func(e *editor) { remove(e, &some(e, e.group.Services).Checks) }},
 		{"add-route", 8, 2, addRoute},

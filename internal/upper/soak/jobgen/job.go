@@ -122,6 +122,7 @@ type Service struct {
 	Routes    []*Route
 	Connect   bool
 	Upstreams []*Upstream
+	Locality  string
 }
 
 // Route is an ingress route.

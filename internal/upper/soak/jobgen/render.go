@@ -142,6 +142,7 @@ func (f *file) service(g *Group, s *Service) {
 		f.lineIf(p.Published, "port = %q", p.Label)
 		f.lineIf(!p.Published, `port = "%d"`, p.Number)
 	}
+	f.lineIf(s.Locality != "", "locality = %q", s.Locality)
 	f.routes(s)
 
 	for _, kind := range s.Checks {
