@@ -47,6 +47,9 @@ type ServerHealth struct {
 	GossipAddr string `json:",omitempty"`
 	// ACME is a digest of the server's ACME settings. It is empty if there are none.
 	ACME string `json:",omitempty"`
+
+	Site          string `json:",omitempty"` // empty for the default site
+	PublicAddress string `json:",omitempty"`
 }
 
 // NodeCounts counts nodes.
@@ -115,6 +118,7 @@ const (
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
 	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets
 	ProblemNetwork     = "network"     // a node's pod network has failed, entirely or in part
+	ProblemSite        = "site"        // a site is unreachable, or other sites cannot reach its pods or a server
 	// a volume is unavailable, full or short of replicas, or its storage has failed
 	ProblemVolume = "volume"
 	ProblemDNS    = "dns" // a node's DNS server does not resolve service names
@@ -146,7 +150,7 @@ type Problem struct {
 
 // Subject identifies the object that has a problem.
 type Subject struct {
-	Type      string // "job", "service", "node", "server", "certificate", "volume" or "cluster"
+	Type      string // "job", "service", "node", "server", "certificate", "volume", "site" or "cluster"
 	ID        string
 	Name      string
 	Namespace string `json:",omitempty"`

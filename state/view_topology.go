@@ -22,6 +22,8 @@ type TopologyNodes struct {
 	MemoryMB   []int // available to jobs
 	FreeMB     []int
 	Allocs     []int // number of entries in TopologyAllocs that belong to the node
+
+	Site []int `json:",omitempty"` // index into Words; absent if all nodes are in the default site
 }
 
 // TopologyAllocs holds the allocation columns of a Topology.

@@ -207,6 +207,12 @@ func (o *overview) hadServers() bool {
 
 // suggestAddServer returns instructions for adding a server.
 func (o *overview) suggestAddServer() state.Suggested {
+	if o.severalSites() {
+		return state.Suggested{
+			Text:    "Add a server: on a new machine, add --site and --public-address to the join command printed by",
+			Command: "drover invite",
+		}
+	}
 	if o.snap.Secured() {
 		return state.Suggested{
 			Text: "Add a server: on a new machine, run the join command printed by", Command: "drover invite"}
@@ -231,16 +237,21 @@ func (o *overview) leaderHost() string {
 // plainName matches the names that need no quotes in a shell, and no escaping in a URL's path.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// suggestRemoval suggests removing a node: by name, or by ID if the name is ambiguous or needs quoting.
-func (o *overview) suggestRemoval(id, name string) state.Suggested {
+// nodeArgument returns a node's name for use in a command, or its ID if the name is ambiguous or needs quoting.
+func (o *overview) nodeArgument(id, name string) string {
 	if o.idsByName == nil {
 		o.idsByName = o.nodeIDsByName()
 	}
 	if len(o.idsByName[name]) > 1 || !plainName.MatchString(name) {
-		name = id
+		return id
 	}
+	return name
+}
+
+func (o *overview) suggestRemoval(id, name string) state.Suggested {
 	return state.Suggested{
-		Text: "If the node has failed permanently, remove it", Command: suggest.Command("node remove", "", name),
+		Text:    "If the node has failed permanently, remove it",
+		Command: suggest.Command("node remove", "", o.nodeArgument(id, name)),
 	}
 }
 

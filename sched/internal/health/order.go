@@ -10,7 +10,7 @@ import (
 // sortBySeverity sorts problems by kind, and the newest first within a kind.
 func sortBySeverity(problems []state.Problem) {
 	order := []string{
-		state.ProblemNoLeader, state.ProblemHeld, state.ProblemNode, state.ProblemServer,
+		state.ProblemNoLeader, state.ProblemSite, state.ProblemHeld, state.ProblemNode, state.ProblemServer,
 		state.ProblemVolume, state.ProblemPlugin, state.ProblemUnplaced, state.ProblemFailing, state.ProblemService,
 		state.ProblemRollout, state.ProblemResize, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
 		state.ProblemScaling, state.ProblemCertificate, state.ProblemBackup,

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/domain/sitestatus"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/sched/csivolumes"
@@ -40,6 +41,9 @@ type overview struct {
 
 	affected map[state.Subject][]*state.Alloc // the allocations behind each job's problem of kind "failing"
 	sleeping map[int]string                   // the group that cannot wake, by the index of its problem
+
+	sites          *sitestatus.Status
+	sitePathCauses map[[2]string]string // the ID of the problem of each faulty path, by the names of its sites
 
 	slowUpdates, rollbacks int // number of warnings
 
@@ -75,9 +79,12 @@ func (in Input) Overview(
 		Problems: []state.Problem{}, Rollouts: []state.JobRef{}, Namespaces: []string{},
 	}
 	o.out.Cluster.MayFail = FailureTolerance(&cluster)
+	o.sites, o.sitePathCauses = sitestatus.Of(snap, &cluster, nil), map[[2]string]string{}
+
 	o.checkServers()
 	o.checkVoters()
 	o.checkNodes()
+	o.checkSites()
 	o.checkTransport()
 	o.checkJobs()
 	o.checkQuotas()

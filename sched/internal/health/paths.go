@@ -30,7 +30,8 @@ func (o *overview) checkPaths() {
 			withPods[n.ID] = nodeSubject(n)
 		}
 		if len(n.Conditions) > 0 {
-			reports[n.ID] = n.Conditions
+			betweenSites := func(c state.Condition) bool { return o.sites.Covers(n, c) }
+			reports[n.ID] = slices.DeleteFunc(slices.Clone(n.Conditions), betweenSites)
 		}
 	}
 	for _, s := range o.out.Cluster.Servers {
@@ -238,6 +239,7 @@ func (o *overview) routeProblem(r *state.IngressRoute, f pathFault, paths []stat
 	if inPodNetwork {
 		p.Cause = pathCause(f.machines, nodeIDs, paths)
 	}
+	p.Cause = cmp.Or(p.Cause, o.sitePathCause(f.machines, nodeIDs))
 	return p
 }
 

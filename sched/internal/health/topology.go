@@ -1,6 +1,7 @@
 package health
 
 import (
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,8 +20,16 @@ func Topology(snap *state.Snapshot, now int64) *state.Topology {
 		interned: map[string]int{}, jobs: map[state.JobKey]int{},
 	}
 	t.reserve(snap.NodeCount(), snap.AllocCount())
+	usesSites := false
 	for n := range snap.PresentNodes() {
 		t.addNode(n, snap.HeldOn(n.ID), t.addAllocs(n))
+		usesSites = usesSites || n.Site != ""
+	}
+
+	if usesSites {
+		for n := range snap.PresentNodes() {
+			t.Nodes.Site = append(t.Nodes.Site, t.intern(site.Name(n.Site)))
+		}
 	}
 	return t.Topology
 }

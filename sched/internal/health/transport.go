@@ -22,7 +22,11 @@ func (o *overview) checkTransport() {
 		}
 	}
 	slices.SortFunc(nodes, func(a, b *state.Node) int { return strings.Compare(a.Name, b.Name) })
-	o.checkEncryption(nodes)
+
+	blocked := func([]state.SitePath) state.Problem { return o.noWireGuardProblem(nodes) }
+	if !o.reportPaths(state.SitePathNoWireGuard, blocked) { // allowing plaintext would not help between sites
+		o.checkEncryption(nodes)
+	}
 	o.checkPathMTU(nodes)
 }
 
