@@ -63,6 +63,9 @@ type NodeListItem struct {
 	FreeMB                int                  // unreserved memory in MiB
 	CreateIndex           uint64
 	ModifyIndex           uint64
+
+	Site          string `json:",omitempty"` // empty for the default site
+	PublicAddress string `json:",omitempty"`
 }
 
 // NodeView is a node with its allocated resources.

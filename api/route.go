@@ -203,6 +203,7 @@ func Routes() []Route {
 		upgradeRoutes(),
 		roomRoutes(),
 		topologyRoutes(),
+		siteRoutes(),
 		uiRoutes(),
 		agentRoutes(),
 		doctorRoutes(),

@@ -59,6 +59,7 @@ func routes() ([]route, error) {
 		overviewHandlers(),
 		capacityHandlers(),
 		topologyHandlers(),
+		siteHandlers(),
 		uiHandlers(),
 		agentHandlers(),
 		doctorHandlers(),

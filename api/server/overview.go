@@ -102,7 +102,7 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 		}
 		server := state.ServerHealth{ID: m.ID, Name: m.Name, Alive: m.Status == api.MemberAlive, Voter: voters[m.ID],
 			Leader: m.Leader, HTTPAddr: m.HTTPAddr, Full: m.Full, ACME: m.ACME,
-			GossipAddr: net.JoinHostPort(m.Addr, strconv.Itoa(m.Port))}
+			GossipAddr: net.JoinHostPort(m.Addr, strconv.Itoa(m.Port)), Site: m.Site, PublicAddress: m.PublicAddress}
 		if server.Alive && server.Voter {
 			alive++
 		}

@@ -216,7 +216,7 @@ func nodeListItem(snap *state.Snapshot, n *state.Node) api.NodeListItem {
 	sum, count := allocatedOn(snap, n)
 	return api.NodeListItem{
 		ID: n.ID, Name: n.Name, Datacenter: n.Datacenter, NodePool: n.NodePool, NodeClass: n.NodeClass,
-		Region:  n.Region,
+		Region: n.Region, Site: n.Site, PublicAddress: n.PublicAddress,
 		Address: n.HostIP, HTTPAddr: n.HTTPAddr, Version: n.Attributes["drover.version"],
 		OS:     strings.TrimSpace(n.Attributes["os.name"] + " " + n.Attributes["os.version"]),
 		Status: n.Status, StatusDescription: n.StatusDescription, StatusUpdatedAt: snap.Date(n.StatusUpdatedAt),

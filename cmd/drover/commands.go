@@ -37,6 +37,7 @@ func commands(a *cli.App) []*cobra.Command {
 		alloc.NewCommand(a),
 		node.NewCommand(a),
 		daemon.NewServerCommand(a),
+		node.NewSiteCommand(a),
 		resource.NewServiceCommand(a),
 		resource.NewIngressCommand(a),
 		volume.NewCommand(a),

@@ -11,7 +11,7 @@
 //   - access: acl, audit, context, invite, login, ui
 //   - alloc: alloc
 //   - job: job, deploy, deployment, ps
-//   - node: node
+//   - node: node, site
 //   - resource: image, ingress, namespace, quota, service, var
 //   - volume: plugin, volume
 //   - backup: backup

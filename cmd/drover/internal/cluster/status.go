@@ -57,9 +57,7 @@ func showAny(ctx context.Context, r *cli.Query, c *api.Client, ref string, s cli
 	}
 
 	if agents := findAgents(ctx, c, ref); len(agents) == 1 {
-		l := daemon.MemberList(false)
-		l.Items = agents
-		return cli.PrintList(r.App.Out, s, l)
+		return cli.PrintList(r.App.Out, s, daemon.MemberList(agents, false))
 	} else if len(agents) > 1 {
 		return api.NewError(api.CodeConflict, "use an ID from `drover server members --all`",
 			"%d agents are named %q", len(agents), ref)

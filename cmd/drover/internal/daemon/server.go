@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
+	"github.com/drover-io/drover/internal/site"
 )
 
 func newServerMembers(a *cli.App) *cobra.Command {
@@ -35,8 +36,8 @@ func newServerMembers(a *cli.App) *cobra.Command {
 				}
 			}
 			resp.Members = shown
-			list := MemberList(verbose)
-			list.Items, list.Response = shown, resp
+			list := MemberList(shown, verbose)
+			list.Response = resp
 			list.Footer = func(w io.Writer) error { return node.WriteFullDisks(w, shown) }
 			return cli.PrintList(a.Out, s, list)
 		}),
@@ -48,8 +49,9 @@ func newServerMembers(a *cli.App) *cobra.Command {
 }
 
 // MemberList returns a printable list of agents.
-func MemberList(verbose bool) cli.List[api.Member] {
-	return cli.List[api.Member]{
+func MemberList(members []api.Member, verbose bool) cli.List[api.Member] {
+	list := cli.List[api.Member]{
+		Items: members,
 		Empty: "This agent has not discovered any servers yet.",
 		Name:  func(m api.Member) string { return m.Name },
 		Columns: []cli.Column[api.Member]{
@@ -68,6 +70,10 @@ func MemberList(verbose bool) cli.List[api.Member] {
 			{Header: "Level", Wide: true, Cell: func(m api.Member) string { return strconv.Itoa(m.Level) }},
 		},
 	}
+
+	location := func(m api.Member) site.Location { return site.Location{Site: m.Site, PublicAddress: m.PublicAddress} }
+	list.Columns = append(list.Columns, node.SiteColumns(members, location)...)
+	return list
 }
 
 func newServerJoin(a *cli.App) *cobra.Command {

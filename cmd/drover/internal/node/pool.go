@@ -110,7 +110,7 @@ func newPoolNodes(a *cli.App) *cobra.Command {
 				return err
 			}
 			l := nodeList(o)
-			l.Items = nodes
+			l.Items, l.Columns = nodes, append(l.Columns, SiteColumns(nodes, nodeLocation)...)
 			l.Empty = "Node pool " + args[0] + " has no nodes."
 			return cli.PrintList(a.Out, s, l)
 		}),

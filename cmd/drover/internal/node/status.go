@@ -122,7 +122,7 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 		return err
 	}
 	withAddress := !o.verbose && s.IsDefault() // the longer tables have it in the middle
-	l.Columns = append(l.Columns, roleColumns(roles, withAddress)...)
+	l.Columns = slices.Concat(l.Columns, roleColumns(roles, withAddress), SiteColumns(nodes, nodeLocation))
 
 	l.Footer = func(w io.Writer) error {
 		if !r.Stale { // only the leader runs the eviction guard
@@ -248,12 +248,13 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 	if n.StatusDescription != "" {
 		status += " (" + n.StatusDescription + ")"
 	}
-	if err := cli.WriteKeyValues(w,
+	fields := []string{
 		"ID", humanize.ShortID(n.ID, o.verbose), "Name", n.Name, "Node Pool", n.NodePool, "Class",
 		humanize.OrDash(n.NodeClass),
 		"DC", n.Datacenter, "Drain", formatDrain(n.Node.Drain), "Eligibility", n.Eligibility, "Status", status,
 		"Address", n.HostIP, "API", n.HTTPAddr,
-	); err != nil || o.short {
+	}
+	if err := cli.WriteKeyValues(w, append(fields, siteFields(n.Node)...)...); err != nil || o.short {
 		return err
 	}
 	if reason := n.Attributes[state.AttrNoPods]; reason != "" {
