@@ -29,6 +29,7 @@ const rootTypes = [
   "DeploymentView",
   "DispatchAnswer",
   "Topology",
+  "SiteMap",
   "Room",
   "DrainAnswer",
   "AgentSelf",

@@ -17,6 +17,7 @@ import "./logs.mjs";
 import "./alloc.mjs";
 import "./terminal.mjs";
 import "./nodes.mjs";
+import "./sites.mjs";
 import "./large.mjs";
 import "./jobs.mjs";
 import "./scaling.mjs";

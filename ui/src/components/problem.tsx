@@ -23,6 +23,7 @@ export const problemKey = (p: Problem) => p.ID ?? [p.Kind, p.Subject.Namespace, 
 function subjectURL(s: Problem["Subject"]): string | undefined {
   if (s.Type === "job") return jobURL(s.ID, s.Namespace ?? "");
   if (s.Type === "service") return serviceURL(s.ID, s.Namespace ?? "");
+  if (s.Type === "site") return "clients";
   return s.Type === "node" ? nodeURL(s.ID) : undefined;
 }
 

@@ -1,7 +1,7 @@
 // Converts the API's column-oriented topology into one record per node.
 import type { Topology } from "../types";
 
-/** Removes null and undefined from all fields: the agent always sends every column. */
+/** Removes null and undefined from all fields: the agent sends every column but Site. */
 type DeepNonNullable<T> = T extends object ? { [K in keyof T]: DeepNonNullable<NonNullable<T[K]>> } : T;
 export type ClusterTopology = DeepNonNullable<Topology>;
 
@@ -25,8 +25,11 @@ export interface NodeGroup {
   nodes: MapNode[];
 }
 
-export const groupings = ["datacenter", "pool", "class"] as const;
+const groupings = ["site", "datacenter", "pool", "class"] as const;
 export type Grouping = (typeof groupings)[number];
+
+/** Returns the ways to group a cluster's nodes. The first is the default. */
+export const groupingsOf = (topology: ClusterTopology) => groupings.filter((g) => g !== "site" || topology.Nodes.Site);
 
 const byName = new Intl.Collator("en", { numeric: true });
 
@@ -34,7 +37,7 @@ const byName = new Intl.Collator("en", { numeric: true });
 export function groupNodes(topology: ClusterTopology, by: Grouping): NodeGroup[] {
   const n = topology.Nodes;
   const failing = topology.Words.indexOf("failing");
-  const column = { datacenter: n.Datacenter, pool: n.Pool, class: n.Class }[by];
+  const column = { site: n.Site ?? [], datacenter: n.Datacenter, pool: n.Pool, class: n.Class }[by];
   const groups = new Map<number, MapNode[]>();
   let from = 0;
   n.ID.forEach((id, index) => {

@@ -1,16 +1,18 @@
 import "../nodes/nodes.css";
 import { useQuery } from "../live";
-import { type Grouping, groupings, type ClusterTopology, findJobIndex } from "../nodes/topology";
+import { type Grouping, groupingsOf, type ClusterTopology, findJobIndex } from "../nodes/topology";
 import { type CapacityRequest, requestFromURL, capacityCommand, capacitySummary, useCapacity } from "../nodes/capacity";
 import { NodeTable } from "../nodes/table";
 import { ErrorPanel } from "../components/common";
 import { lazy } from "../components/lazy";
 import { AddNode } from "../manage/addnode";
+import { useOverview } from "../overview";
 import { getParam, setParam } from "../router";
 import type { Room } from "../types";
 import { formatCount, pluralize, formatMiB } from "../format";
 
 const NodeMap = lazy(async () => (await import("../nodes/map")).NodeMap);
+const Sites = lazy(async () => (await import("../nodes/sites")).Sites);
 const Rebalance = lazy(async () => (await import("../nodes/rebalance")).Rebalance);
 const RebalanceProgress = lazy(async () => (await import("../nodes/rebalance")).RebalanceProgress);
 
@@ -18,8 +20,11 @@ export function NodesPage() {
   const { data: topology, error } = useQuery<ClusterTopology>("v1/topology?stale");
   const request = requestFromURL();
   const search = useCapacity(request, topology?.Index ?? 0);
+  const servers = useOverview().data?.Cluster.Servers;
   if (!topology) return error ? <ErrorPanel error={error} /> : null;
-  const grouping = groupings.find((g) => g === getParam("by")) ?? "datacenter";
+  const usesSites = topology.Nodes.Site || servers?.some((s) => s.Site);
+  const groupings = groupingsOf(topology);
+  const grouping = groupings.find((g) => g === getParam("by")) ?? groupings[0]!;
   const job = findJobIndex(topology, getParam("job"));
   const table = getParam("view") === "table";
   return (
@@ -43,6 +48,7 @@ export function NodesPage() {
       <RebalanceProgress />
       <Toolbar topology={topology} grouping={grouping} table={table} />
       {request && search.capacity && <Suggestions request={request} capacity={search.capacity} />}
+      {usesSites && !table && <Sites />}
       {topology.Nodes.ID.length === 0 ? (
         <div class="panel empty">
           <b>No nodes yet</b>Run <code class="mono">drover invite</code> on a server to get the command that joins a
@@ -144,7 +150,7 @@ function Toolbar({ topology, grouping, table }: { topology: ClusterTopology; gro
         <label class="control">
           Group by
           <select class="field" value={grouping} onChange={(e) => setParam("by", e.currentTarget.value)}>
-            {groupings.map((g) => (
+            {groupingsOf(topology).map((g) => (
               <option key={g}>{g}</option>
             ))}
           </select>
