@@ -82,7 +82,7 @@ func (d doctor) inspect(ctx context.Context, targets []probeTarget) []api.Findin
 	spec := preflight.SpecOf(d.cfg)
 	spec.Agent = preflight.AgentServing
 	for _, t := range targets {
-		if addr, err := netip.ParseAddrPort(t.rpc); err == nil {
+		if addr, err := netip.ParseAddrPort(t.localRPC()); err == nil && t.at.Site == d.cfg.Site {
 			spec.Peers = append(spec.Peers, addr.Addr())
 		}
 	}

@@ -6,10 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -18,6 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/upper/preflight"
 	"github.com/drover-io/drover/state"
 )
@@ -37,20 +35,15 @@ var (
 
 // probe tests each of a member's ports and compares its clock with the local one.
 func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProbe, clock api.Finding) {
-	port := func(addr, protocol, purpose string) api.PortProbe {
-		return api.PortProbe{From: d.cfg.Name, FromID: d.NodeID(), To: t.name, ToID: t.id, Addr: addr,
-			Protocol: protocol, Purpose: purpose, Status: api.FindingSkipped}
+	probes = d.self().portsOf(t, d.podPort(d.NodeID(), t.id))
+	if probes == nil {
+		return d.probeCallback(ctx, t)
 	}
-	probes = []api.PortProbe{
-		port(t.rpc, "tcp", api.PurposeRPC), port(t.gossip, "tcp", api.PurposeGossip),
-		port(t.api, "tcp", api.PurposeAPI), port(t.gossip, "udp", api.PurposeGossip),
-	}
-	if purpose, addr, ok := d.podPort(t.id); ok {
-		probes = append(probes, port(addr.String(), "udp", purpose))
-	}
+
 	d.probeEach(probes, "tcp", func(p api.PortProbe) api.PortProbe {
 		// A member controls its advertised addresses and must not be able to direct probes at a third host.
-		if p.Purpose == api.PurposeAPI && hostOf(p.Addr) != hostOf(t.rpc) && hostOf(p.Addr) != hostOf(t.gossip) {
+		ownHost := hostOf(p.Addr) == hostOf(t.localRPC()) || hostOf(p.Addr) == hostOf(t.gossip)
+		if p.Purpose == api.PurposeAPI && !ownHost {
 			return p.With(api.FindingSkipped, "the node advertises its API on a different host address")
 		}
 		return preflight.ProbeTCP(ctx, d.network.Dial, p)
@@ -102,7 +95,7 @@ func (d doctor) compareClock(ctx context.Context, t probeTarget) (f api.Finding,
 		case err != nil:
 			return f, err
 		case t.id != "" && pong.NodeID != t.id:
-			return f, fmt.Errorf("another node responds at %s", t.rpc)
+			return f, fmt.Errorf("another node responds at %s", site.Describe(t.rpc))
 		case pong.Date == 0:
 			return api.Finding{Check: preflight.NameSkew, Status: api.FindingSkipped, Message: olderAgent}, nil
 		}
@@ -126,7 +119,8 @@ func skipReason(err error) string {
 
 // probeUDP tests a UDP port. rpcErr is non-nil if the member's agent cannot be reached by RPC.
 func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rpcErr error) api.PortProbe {
-	pinged := p.Purpose == api.PurposeGossip && t.inGossip && !errors.Is(rpcErr, errUnresponsive)
+	sharesPool := t.inGossip && t.at.PathTo(d.self().at) != site.Callback
+	pinged := p.Purpose == api.PurposeGossip && sharesPool && !errors.Is(rpcErr, errUnresponsive)
 	for i := 0; pinged && i < gossipPings && ctx.Err() == nil; i++ {
 		if d.members.Ping(t.id) {
 			return p.With(api.FindingOK, "")
@@ -188,23 +182,18 @@ func (d doctor) AwaitDatagram(req *api.DatagramRequest) (*api.DatagramResponse, 
 
 // probeBack asks a member to probe this node. outbound holds the probes from this node to the member.
 func (d doctor) probeBack(ctx context.Context, t probeTarget, outbound []api.PortProbe) []api.PortProbe {
+	inbound := t.portsOf(d.self(), d.podPort(t.id, d.NodeID()))
+	if inbound == nil {
+		return nil
+	}
+
 	var got *api.Diagnosis
 	err := errNoRPC
 	if outbound[0].Status == api.FindingOK {
 		got, err = d.peers.To(t.rpc).ProbeMe(ctx, &api.ProbeMeRequest{NodeID: d.NodeID()})
 	}
-	inbound := slices.Clone(outbound)
-	localAddrs := map[string]string{
-		api.PurposeRPC: d.addrs.peer, api.PurposeGossip: d.addrs.gossip, api.PurposeAPI: d.addrs.http,
-	}
+
 	for i, p := range inbound {
-		p.From, p.To = p.To, p.From
-		p.FromID, p.ToID = p.ToID, p.FromID
-		if pods, parseErr := netip.ParseAddrPort(p.Addr); localAddrs[p.Purpose] == "" && parseErr == nil {
-			p.Addr = net.JoinHostPort(d.addrs.hostIP, strconv.Itoa(int(pods.Port())))
-		} else {
-			p.Addr = localAddrs[p.Purpose]
-		}
 		inbound[i] = p.With(api.FindingSkipped, "the node did not probe this port")
 		if err != nil {
 			inbound[i].Detail = skipReason(err)

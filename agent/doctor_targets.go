@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,6 +18,9 @@ type probeTarget struct {
 	id, name         string
 	rpc, gossip, api string
 	inGossip         bool // the member is known to gossip
+
+	at    site.Location
+	local string // the RPC address of a public member within its site
 }
 
 // probeTargets lists the other members. It does not rely on gossip alone, which misses nodes whose gossip port is
@@ -26,7 +31,8 @@ func (d doctor) probeTargets() []probeTarget {
 	for _, m := range d.members.all() {
 		if !seen[m.Tags.ID] && m.Status != gossip.Left && !d.wasRemoved(m.Tags.ID) {
 			out = append(out, probeTarget{id: m.Tags.ID, name: m.Tags.Name, rpc: m.Tags.PeerAddr, gossip: m.Addr,
-				api: m.Tags.HTTPAddr, inGossip: true})
+				api: m.Tags.HTTPAddr, inGossip: true, local: m.Tags.LocalAddr,
+				at: site.Location{Site: m.Tags.Site, PublicAddress: m.Tags.PublicAddress}})
 		}
 		seen[m.Tags.ID] = true
 	}
@@ -38,11 +44,15 @@ func (d doctor) probeTargets() []probeTarget {
 	if d.server != nil {
 		for n := range d.server.Store().Snapshot().Nodes() {
 			if !seen[n.ID] && n.Status != state.NodeStatusDown {
-				out = append(out, probeTarget{id: n.ID, name: n.Name, rpc: n.PeerAddr, api: n.HTTPAddr})
+				out = append(out, probeTarget{id: n.ID, name: n.Name, rpc: n.PeerAddr, api: n.HTTPAddr,
+					local: withHost(n.PeerAddr, n.HostIP), at: n.Location()})
 			}
 		}
+		return out
 	}
-	return out
+
+	// Only servers test callbacks.
+	return slices.DeleteFunc(out, func(t probeTarget) bool { return d.self().at.PathTo(t.at) == site.Callback })
 }
 
 // wasRemoved reports whether this server knows that a node was removed. Gossip lists a removed node until it is
@@ -60,12 +70,19 @@ func (d doctor) rememberedServers() (out []probeTarget) {
 	}
 	for i, rpc := range m.Peers {
 		t := probeTarget{name: hostOf(rpc), rpc: rpc, gossip: m.Servers[i]}
+		if !d.self().at.IsZero() {
+			t.at.PublicAddress = hostOf(rpc) // without a table, its site is unknown
+		}
 		if table != nil {
-			at := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.HostIP.String() == hostOf(rpc) })
+			at := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool {
+				return cmp.Or(n.Location().PublicAddress, n.HostIP.String()) == hostOf(rpc)
+			})
 			if at < 0 {
 				continue
 			}
-			t.id, t.name = table.Nodes[at].ID, table.Nodes[at].Name
+			n := table.Nodes[at]
+			t.id, t.name = n.ID, n.Name
+			t.at, t.local = n.Location(), withHost(rpc, n.HostIP.String())
 		}
 		if rpc != d.addrs.peer && t.id != d.NodeID() {
 			out = append(out, t)
@@ -79,20 +96,25 @@ func hostOf(addr string) string {
 	return host
 }
 
-// podPort returns the UDP port to which this node sends packets for a member's allocations, if it sends any.
-func (d doctor) podPort(id string) (purpose string, addr netip.AddrPort, ok bool) {
+// podPort is a UDP port that receives packets for a member's allocations. The zero value means that there is none.
+type podPort struct{ purpose, addr string }
+
+// podPort returns the port to which one member sends packets for another's allocations, at its address within its site.
+func (d doctor) podPort(fromID, toID string) podPort {
 	table := d.NetTable()
 	if table == nil || d.cfg.Network.Transport == config.TransportRouted || d.opts.Drivers != nil {
-		return "", addr, false
+		return podPort{}
 	}
-	self := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.ID == d.NodeID() })
-	other := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.ID == id })
-	if self < 0 || other < 0 {
-		return "", addr, false
+
+	from := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.ID == fromID })
+	to := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.ID == toID })
+	if from < 0 || to < 0 {
+		return podPort{}
 	}
-	host := table.Nodes[other].HostIP
-	if table.Nodes[self].Key != "" && table.Nodes[other].Key != "" {
-		return api.PurposeWireGuard, netip.AddrPortFrom(host, state.EncryptedOverlayPort), true
+
+	host := table.Nodes[to].HostIP
+	if table.Nodes[from].Key != "" && table.Nodes[to].Key != "" {
+		return podPort{api.PurposeWireGuard, netip.AddrPortFrom(host, state.EncryptedOverlayPort).String()}
 	}
-	return api.PurposeOverlay, netip.AddrPortFrom(host, state.OverlayPort), true
+	return podPort{api.PurposeOverlay, netip.AddrPortFrom(host, state.OverlayPort).String()}
 }

@@ -78,6 +78,7 @@ const (
 const (
 	NoResponse        Code = "no_response"
 	AgentUnresponsive Code = "agent_unresponsive" // but the port accepts connections
+	NoCallback        Code = "no_callback"        // an outbound-only node does not connect on request
 )
 
 // Why a request or a job file was rejected.

@@ -29,10 +29,20 @@ type chainResult struct {
 	uncertain []Port
 }
 
-func checkFirewall(s Spec, f Firewall) []api.Finding {
-	ports := slices.DeleteFunc(slices.Concat(s.Listeners, s.PodPorts), func(p Port) bool {
-		return p.Addr.Addr().IsLoopback() || s.Addr.IsLoopback()
+// aloneInSite reports whether the node uses sites, and knows of no other node in its own.
+func (s Spec) aloneInSite() bool { return !s.location.IsZero() && len(s.Peers) == 0 }
+
+// inboundPorts returns the ports to which other machines connect.
+func (s Spec) inboundPorts() []Port {
+	return slices.DeleteFunc(slices.Concat(s.Listeners, s.PodPorts), func(p Port) bool {
+		onlyWithinSite := !s.location.Public() || p.Purpose == api.PurposeOverlay
+		unused := onlyWithinSite && s.aloneInSite()
+		return unused || p.Addr.Addr().IsLoopback() || s.Addr.IsLoopback()
 	})
+}
+
+func checkFirewall(s Spec, f Firewall) []api.Finding {
+	ports := s.inboundPorts()
 	var out []api.Finding
 	var uncertain []Port
 	for _, r := range f.rulesets {
@@ -51,6 +61,9 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	}
 	switch {
 	case len(out) > 0:
+	case len(ports) == 0 && s.aloneInSite():
+		out = append(out, finding(NameFirewall, api.FindingSkipped, "only nodes of the same site connect to this "+
+			"machine, and none is known"))
 	case len(ports) == 0:
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "the agent listens on loopback only"))
 	case f.err != nil:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/testing/need"
 )
 
@@ -161,5 +162,20 @@ func TestUnreadableRulesAreNotOK(t *testing.T) {
 	found := checkFirewall(nodeSpec(), Firewall{err: os.ErrPermission})
 	if len(found) != 1 || found[0].Status != api.FindingSkipped {
 		t.Error(render(found...))
+	}
+}
+
+func TestSiteNeedsFewerOpenPorts(t *testing.T) {
+	home, cloud := site.Location{Site: "home"}, site.Location{Site: "aws", PublicAddress: "203.0.113.7"}
+	for _, tt := range []struct {
+		at    site.Location
+		peers []string
+		want  int
+	}{{home, nil, 0}, {home, []string{"10.0.0.2"}, 6}, {cloud, nil, 5}, {site.Location{}, nil, 6}} {
+		s := nodeSpec(tt.peers...)
+		s.location = tt.at
+		if got := s.inboundPorts(); len(got) != tt.want {
+			t.Errorf("%+v: got %v", tt, got)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/volumes/pool"
 )
@@ -34,13 +35,16 @@ type Spec struct {
 	PoolRequired bool         // the configuration mentions the pool
 	PoolPath     bool         // it names the pool's directory, which must then exist
 	Addr         netip.Addr   // advertised address; invalid if unknown
-	Peers        []netip.Addr // known addresses of other nodes
+	Peers        []netip.Addr // known addresses of other nodes in its site
 	Agent        AgentState
+
+	location site.Location
 }
 
 // SpecOf derives a Spec from an agent's configuration.
 func SpecOf(cfg config.Config) Spec {
 	s := Spec{Listeners: listeners(cfg), Tasks: cfg.Client.Enabled, RuncPath: cfg.Drivers.RuncPath}
+	s.location = site.Location{Site: cfg.Site, PublicAddress: cfg.PublicAddress}
 	s.Containers = s.Tasks && (len(cfg.Drivers.Enabled) == 0 || slices.ContainsFunc(cfg.Drivers.Enabled,
 		func(name string) bool { return runtime.CanonicalDriver(name) == "containerd" }))
 	if s.Tasks && cfg.Network.Transport != config.TransportRouted {

@@ -154,6 +154,11 @@ func (g *probeGroup) failure(responds bool) api.Finding {
 	f := finding(NameReachability, api.FindingFailed, "%s cannot reach %s at %s: %s", List(g.from), List(g.ports), host,
 		g.Detail)
 	f.Node = g.To
+	if g.Cause == cause.NoCallback {
+		f.Message = g.Detail + " to " + List(g.from)
+		return withFix(f, fmt.Sprintf("Check that %s and its agent are running, and that its site allows outgoing "+
+			"connections to %s.", g.To, List(g.allow)))
+	}
 	if cause.OfProbe(g.Cause, g.Detail) == cause.AgentUnresponsive {
 		return withFix(f, "Check the load on "+g.To+" and the log of its agent:", "journalctl -u drover")
 	}
