@@ -39,7 +39,7 @@ func (n *Node) command() []string {
 	args := []string{"join", "--" + n.role(), "--token", n.cluster.invitations[n.role()]}
 	for _, s := range n.cluster.servers() {
 		if s != n {
-			args = append(args, fmt.Sprintf("%s:%d", s.IP, s.basePort+1))
+			args = append(args, fmt.Sprintf("%s:%d", s.ExternalIP(), s.basePort+1))
 		}
 	}
 	return args
@@ -52,12 +52,18 @@ func (n *Node) config() string {
 	if n.bed.Open || n.bed.AllowAnonymous {
 		b.WriteString("insecure = true # the bridge is private to this host\n")
 	}
+	if n.Site != nil {
+		fmt.Fprintf(&b, "site = %q\n", n.Site.Name)
+	}
+	if n.PublicIP != nil {
+		fmt.Fprintf(&b, "public_address = %q\n", n.PublicIP)
+	}
 	client := ""
 	if n.roleInConfig() {
 		b.WriteString(n.roleConfig())
 		var join []string
 		for _, s := range n.cluster.servers() {
-			join = append(join, fmt.Sprintf("\"%s:%d\"", s.IP, s.basePort+2))
+			join = append(join, fmt.Sprintf("\"%s:%d\"", s.ExternalIP(), s.basePort+2))
 		}
 		client = fmt.Sprintf("  enabled = %v\n  server_join {\n    retry_join = [%s]\n  }\n", n.runsAllocs(),
 			strings.Join(join, ", "))

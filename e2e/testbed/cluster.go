@@ -98,7 +98,12 @@ func (n *Node) connect() (err error) {
 	if n.API != nil {
 		n.API.Close()
 	}
-	n.API, err = api.New(api.Config{Addr: n.Addr(), Token: n.cluster.token, Authority: n.cluster.ca})
+
+	cfg := api.Config{Addr: n.Addr(), Token: n.cluster.token, Authority: n.cluster.ca}
+	if n.Site != nil {
+		cfg.Dial = n.Dial
+	}
+	n.API, err = api.New(cfg)
 	return err
 }
 

@@ -2,7 +2,7 @@
 // machine is a small init process in separate network, mount and PID namespaces (and a user namespace when not run as
 // root), attached to a shared bridge, with its own /proc, /run, kernel boot ID and disk directory. Killing the init
 // process kills everything on the machine immediately, like a power failure. Starting it again on the same directory is
-// a reboot.
+// a reboot. A Site puts machines behind a NAT router.
 //
 // The cluster is secure unless Options.Open is set. Node.API, Node.Drover and Node.Env carry its CA certificate and a
 // management token.

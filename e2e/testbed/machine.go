@@ -28,6 +28,9 @@ type Machine struct {
 	IP   net.IP
 	Dir  string // the machine's disk, which survives a crash and a reboot
 
+	Site     *Site  // nil if the machine is attached to the bridge itself
+	PublicIP net.IP // set in a Cloud site
+
 	number byte // number of its link, and last byte of its first address
 	wire   *Bridge
 	shared bool          // shares the host's mounts and processes, so that it can use the host's containerd
@@ -209,6 +212,9 @@ func (m *Machine) Readdress() error {
 	pid := m.InitPID()
 	if m.local != nil {
 		return fmt.Errorf("machine %s has no network namespace", m.Name)
+	}
+	if m.Site != nil {
+		return fmt.Errorf("machine %s is in a site, where its address is fixed", m.Name)
 	}
 	ip := m.wire.nextIP()
 	if pid == 0 {

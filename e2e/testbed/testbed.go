@@ -65,6 +65,8 @@ type Options struct {
 	// ConfigFor, if set, is used instead of Config. It is passed this program's address on the bridge, so that agents
 	// can be pointed at servers that the program runs.
 	ConfigFor func(host net.IP) string
+	// Sites puts machines behind routers. Node.API and Node.Drover still reach them, even while their site is cut off.
+	Sites []SiteOptions
 	// Prepare, when set, is called for each machine after its first boot and before its agent is started.
 	Prepare func(*Node) error
 }
@@ -167,7 +169,7 @@ func (tb *Testbed) addNode(c *cluster, server bool) error {
 		m.IP, m.local = net.IPv4(127, 0, 0, 1), newLocalMachine()
 		tb.Wire.machines = append(tb.Wire.machines, m)
 	}
-	if err := errors.Join(n.connect(), n.installBinary()); err != nil {
+	if err := errors.Join(tb.place(m), n.connect(), n.installBinary()); err != nil {
 		return err
 	}
 	tb.Nodes, c.nodes = append(tb.Nodes, n), append(c.nodes, n)
@@ -321,6 +323,9 @@ func (n *Node) Reboot() error { return errors.Join(n.PowerOff(), n.PowerOn()) }
 // Drover runs the CLI on the host against this node's agent and returns its combined output.
 func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, n.bed.Drover, args...)
+	if n.Site != nil {
+		cmd = exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + n.NetNS()}, cmd.Args...)...)
+	}
 	cmd.Env = append(os.Environ(), n.Env()...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -417,7 +422,7 @@ func (tb *Testbed) Leader(ctx context.Context) (*Node, error) {
 			continue
 		}
 		for _, l := range tb.Nodes {
-			if addr == fmt.Sprintf("%s:%d", l.IP, l.basePort+1) && l.AgentAlive() {
+			if addr == fmt.Sprintf("%s:%d", l.ExternalIP(), l.basePort+1) && l.AgentAlive() {
 				return l, nil
 			}
 		}

@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,6 +23,7 @@ type Bridge struct {
 	number   byte
 	bridge   netlink.Link
 	machines []*Machine
+	sites    []*Site
 	last     byte
 }
 
@@ -77,6 +79,10 @@ func (w *Bridge) Close() error {
 			first = err
 		}
 	}
+	for _, s := range w.sites {
+		first = cmp.Or(first, netlink.LinkDel(s.lan))
+	}
+	w.sites = nil
 	if w.bridge == nil {
 		return first
 	}
@@ -106,21 +112,35 @@ func linkName(m *Machine) string { return fmt.Sprintf("w%dm%d", m.wire.number, m
 
 // attach creates a machine's veth pair, with one end on the bridge and the other as eth0 inside the machine.
 func (w *Bridge) attach(m *Machine, pid int) error {
+	bridge, gateway := w.bridge, w.HostIP()
+	if m.Site != nil {
+		bridge, gateway = m.Site.lan, m.Site.address(1)
+	}
+	if err := plug(linkName(m), bridge, "eth0", pid); err != nil {
+		return err
+	}
+
+	if !slices.Contains(w.machines, m) {
+		w.machines = append(w.machines, m)
+	}
+	return configure(pid, m.IP, gateway)
+}
+
+// plug creates a veth pair between a bridge and the network namespace of a process.
+func plug(name string, bridge netlink.Link, peerName string, pid int) error {
 	// the kernel is still removing the previous boot's link
-	if old, err := netlink.LinkByName(linkName(m)); err == nil {
+	if old, err := netlink.LinkByName(name); err == nil {
 		_ = netlink.LinkDel(old) // if the link remains, LinkAdd reports it
 	}
+
 	veth := &netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: linkName(m), MasterIndex: w.bridge.Attrs().Index, Flags: net.FlagUp},
-		PeerName:  "eth0", PeerNamespace: netlink.NsPid(pid),
+		LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: bridge.Attrs().Index, Flags: net.FlagUp},
+		PeerName:  peerName, PeerNamespace: netlink.NsPid(pid),
 	}
 	if err := netlink.LinkAdd(veth); err != nil {
 		return fmt.Errorf("create link: %w", err)
 	}
-	if !slices.Contains(w.machines, m) {
-		w.machines = append(w.machines, m)
-	}
-	return configure(pid, m.IP, w.HostIP())
+	return nil
 }
 
 func (w *Bridge) setLink(m *Machine, up bool) error {
