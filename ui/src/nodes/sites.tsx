@@ -7,6 +7,7 @@ import { useQuery } from "../live";
 import { nodeURL } from "../router";
 import type { Site, SiteMap, SitePath } from "../types";
 
+const pollInterval = 5_000; // round trips change without an event
 const maxDrawnSites = 6;
 const maxListedPaths = 10;
 
@@ -20,7 +21,7 @@ const faults: Record<string, string> = {
 };
 
 export function Sites() {
-  const { data, error } = useQuery<SiteMap>("v1/sites?stale");
+  const { data, error } = useQuery<SiteMap>("v1/sites?stale", pollInterval);
   if (!data) return error ? <ErrorPanel error={error} /> : null;
   const sites = data.Sites ?? [];
   if (sites.length < 2) return null;

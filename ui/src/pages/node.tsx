@@ -136,6 +136,14 @@ function ClientNode({ id }: { id: string }) {
               <dd class="mono">{shortID(n.ID)}</dd>
               <dt>Address</dt>
               <dd class="mono">{n.HostIP}</dd>
+              {(n.Site || n.PublicAddress) && (
+                <>
+                  <dt>Site</dt>
+                  <dd>
+                    {n.Site || "default"}, {n.PublicAddress ? `public at ${n.PublicAddress}` : "outbound-only"}
+                  </dd>
+                </>
+              )}
               <dt>Node pool</dt>
               <dd>{n.NodePool}</dd>
               {n.NodeClass && (
