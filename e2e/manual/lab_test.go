@@ -93,11 +93,14 @@ func (l *lab) boot() *machine {
 }
 
 // bootAs starts a new machine with the given host name, which may be that of an earlier machine.
-func (l *lab) bootAs(name string) *machine {
+func (l *lab) bootAs(name string, prepare ...func(*testbed.Machine) error) *machine {
 	l.t.Helper()
 	number := len(l.machines) + 1
 	m, err := l.wire.NewMachine(name, filepath.Join(l.dir, fmt.Sprint(number)), false)
 	l.check(err)
+	for _, change := range prepare {
+		l.check(change(m))
+	}
 	l.values[fmt.Sprintf("10.0.0.%d", number)] = m.IP.String()
 	l.machines = append(l.machines, &machine{Machine: m, lab: l})
 	l.machines[number-1].powerOn()

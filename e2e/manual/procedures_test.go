@@ -47,6 +47,7 @@ func procedures() []procedure {
 		}},
 		{"stateful", stateful, statefulSections},
 		{"tutorial", tutorial, tutorialSections},
+		{"sites", sites, []string{sitesCreate, sitesJob, sitesMore, sitesCheck}},
 		{"examples", examples, nil},
 		{"encryption", encryption, []string{transportSection, plaintextSection}},
 		{"images", importImages, []string{"images.md: Images without a registry"}},

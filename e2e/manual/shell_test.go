@@ -15,7 +15,7 @@ import (
 
 var (
 	// placeholder matches what the reader of a page replaces: an address, an ID, a <name> or an abbreviated secret.
-	placeholder = regexp.MustCompile(`\b10\.0\.0\.\d+\b|\b8f3c\b|<[a-z][a-z -]*>|[\w-]*…`)
+	placeholder = regexp.MustCompile(`\b10\.0\.0\.\d+\b|\b203\.0\.113\.7\b|\b8f3c\b|<[a-z][a-z -]*>|[\w-]*…`)
 	// secret matches an invitation or a recovery code. The last one printed replaces its abbreviation, such as dj1-….
 	secret = regexp.MustCompile(`\b(d[a-z]1-)[\w-]{16,}`)
 
