@@ -81,3 +81,38 @@ func TestDoctor(t *testing.T) {
 	sh("nft flush chain ip host early\n" + strings.Join(fix, "\n"))
 	expect("the printed commands open them")
 }
+
+// TestDoctorAcrossSites checks that a healthy cluster in two clouds and a home has no failed probe and no problem.
+func TestDoctorAcrossSites(t *testing.T) {
+	t.Parallel()
+	need.Program(t, "nft")
+	bed := newCluster(t, testbed.Options{
+		Servers: 1, Clients: 4, Driver: testbed.DriverExec,
+		Sites: []testbed.SiteOptions{
+			{Name: "aws", Kind: testbed.Cloud, Machines: []string{"m1", "m2"}},
+			{Name: "gcp", Kind: testbed.Cloud, Machines: []string{"m3"}},
+			{Name: "home", Kind: testbed.Home, Machines: []string{"m4", "m5"}},
+		},
+	})
+	if err := bed.CheckEncryption(); err != nil {
+		t.Skip(err)
+	}
+
+	for _, via := range []string{"m1", "m3", "m4"} {
+		eventually(t, time.Minute, "all probes succeed through "+via, func(ctx context.Context) error {
+			if out, err := bed.Node(via).Drover(ctx, "doctor"); !strings.Contains(out, "probes succeeded") {
+				return errors.Join(err, errors.New(out))
+			}
+			return bed.Node(via).Do(ctx, "health")
+		})
+	}
+
+	must(t, bed.Site("home").Cut())
+	eventually(t, time.Minute, "the home is one problem", func(ctx context.Context) error {
+		out, _ := bed.Nodes[0].Drover(ctx, "health")
+		if !strings.HasPrefix(out, "1 problem") || !strings.Contains(out, "Site home is unreachable") {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
