@@ -75,14 +75,17 @@ func (d doctor) rememberedServers() (out []probeTarget) {
 		}
 		if table != nil {
 			at := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool {
-				return cmp.Or(n.Location().PublicAddress, n.HostIP.String()) == hostOf(rpc)
+				return cmp.Or(n.Public, n.HostIP).String() == hostOf(rpc)
 			})
 			if at < 0 {
 				continue
 			}
 			n := table.Nodes[at]
 			t.id, t.name = n.ID, n.Name
-			t.at, t.local = n.Location(), withHost(rpc, n.HostIP.String())
+			t.at, t.local = site.Location{Site: n.Site}, withHost(rpc, n.HostIP.String())
+			if n.Public.IsValid() {
+				t.at.PublicAddress = n.Public.String()
+			}
 		}
 		if rpc != d.addrs.peer && t.id != d.NodeID() {
 			out = append(out, t)

@@ -83,7 +83,7 @@ func TestFaultBetweenSitesIsOneProblem(t *testing.T) {
 		"no WireGuard": {func(w *threeSites) { w.join("o3", func(n *state.Node) { n.NetKey = "" }) },
 			"direct failing failing", []string{"blocked between sites aws and office", "On o3", "modprobe"}},
 		"encryption off": {func(w *threeSites) { w.must(state.SetNetworkDefault{Encryption: "off"}) },
-			"none none none", []string{"set-config --encryption preferred"}},
+			working, nil},
 		"private server": {func(w *threeSites) { w.cluster.Servers[0].PublicAddress = "" }, working,
 			[]string{"a1 server has no public address", "--public-address"}},
 	} {
@@ -101,7 +101,7 @@ func TestFaultBetweenSitesIsOneProblem(t *testing.T) {
 
 			o := w.overview()
 			causes := slices.DeleteFunc(o.Problems, func(p state.Problem) bool { return p.Cause != "" })
-			if len(causes) != min(1, len(tt.want)) || len(o.Warnings) > 0 {
+			if len(causes) != min(1, len(tt.want)) || (len(o.Warnings) > 0) != (name == "encryption off") {
 				t.Fatalf("got the causes %+v and the warnings %+v", causes, o.Warnings)
 			}
 			for _, want := range tt.want {

@@ -86,7 +86,7 @@ func (s *Status) pathBetween(a, b *members) state.SitePath {
 	}
 
 	switch {
-	case s.snap.NetworkSettings().EncryptionMode() == state.EncryptionOff, a.encrypting == 0, b.encrypting == 0:
+	case a.encrypting == 0, b.encrypting == 0:
 		p.Status, p.Fault = state.SitePathNone, state.SitePathNoWireGuard
 	case a.encrypting < a.pods, b.encrypting < b.pods:
 		p.Status, p.Fault = state.SitePathFailing, state.SitePathNoWireGuard

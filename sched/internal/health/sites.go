@@ -138,21 +138,13 @@ func (o *overview) sitePathCause(sources, targets []string) (cause string) {
 }
 
 // noWireGuardProblem describes why some of the nodes exchange no traffic with other sites.
-func (o *overview) noWireGuardProblem(nodes []*state.Node) state.Problem {
-	p := state.Problem{What: "traffic is blocked", Why: "Traffic between sites requires WireGuard. "}
-	if o.snap.NetworkSettings().EncryptionMode() == state.EncryptionOff {
-		p.Why += "Encryption is disabled."
-		p.Suggestions = []state.Suggested{
-			{Text: "Enable encryption", Command: setNetworkCommand + " --encryption preferred"},
-		}
-		return p
+func noWireGuardProblem(nodes []*state.Node) state.Problem {
+	plain := slices.DeleteFunc(slices.Clone(nodes), (*state.Node).Encrypts)
+	return state.Problem{
+		What: "traffic is blocked", Suggestions: []state.Suggested{suggestSiteList()},
+		Why: "Traffic between sites requires WireGuard. " + describeUnencrypted(plain) + " Run `modprobe wireguard` " +
+			"there, or `wireguard-go drover1` if the kernel lacks the module, and restart the agent.",
 	}
-
-	p.Why += describeUnencrypted(slices.DeleteFunc(slices.Clone(nodes), (*state.Node).Encrypts)) +
-		" Run `modprobe wireguard` there, or `wireguard-go drover1` if the kernel lacks the module, and restart " +
-		"the agent."
-	p.Suggestions = []state.Suggested{suggestSiteList()}
-	return p
 }
 
 func (o *overview) noRelayProblem([]state.SitePath) state.Problem {

@@ -23,7 +23,7 @@ func (o *overview) checkTransport() {
 	}
 	slices.SortFunc(nodes, func(a, b *state.Node) int { return strings.Compare(a.Name, b.Name) })
 
-	blocked := func([]state.SitePath) state.Problem { return o.noWireGuardProblem(nodes) }
+	blocked := func([]state.SitePath) state.Problem { return noWireGuardProblem(nodes) }
 	if !o.reportPaths(state.SitePathNoWireGuard, blocked) { // allowing plaintext would not help between sites
 		o.checkEncryption(nodes)
 	}
@@ -57,6 +57,9 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 	switch mode {
 	case state.EncryptionOff:
 		p.Why = "Encryption is disabled."
+		if o.severalSites() {
+			p.What = "traffic is encrypted only between sites"
+		}
 		p.Suggestions = []state.Suggested{{Text: "Enable encryption", Command: setNetworkCommand +
 			" --encryption preferred"}}
 		o.warn(p)
