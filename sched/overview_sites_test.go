@@ -121,10 +121,15 @@ func TestUnreachableSiteExplainsItsNodesAndJobs(t *testing.T) {
 	w.status("o1", state.NodeStatusDisconnected)
 	w.status("o2", state.NodeStatusDisconnected)
 	w.cluster.Held = []string{"2 of 4 nodes are unreachable"}
-	w.now += int64(time.Minute)
+	wantCauses(t, w.overview(), "site office", "  held Cluster", "  node o1", "  node o2")
 
+	w.status("o1", state.NodeStatusDown)
+	w.status("o2", state.NodeStatusDown)
+	w.cluster.Held = nil
+	w.converge()
+	w.now += int64(time.Minute)
 	wantCauses(t, w.overview(),
-		"site office", "  held Cluster", "  node o1", "  node o2", "  failing web", "  service web")
+		"site office", "  node o1", "  node o2", "  unplaced web", "  failing web", "  service web")
 }
 
 func TestSitesCountDedicatedServers(t *testing.T) {
