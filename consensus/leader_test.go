@@ -118,8 +118,11 @@ func (w *termRecorder) run(t *testing.T, s *server, stopDelay time.Duration) {
 				t.Error("the work of two terms overlaps")
 			}
 			w.mu.Unlock()
-			if _, err := s.Propose(ctx, []byte(fmt.Sprintf("lead %d", term))); err != nil &&
-				!errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome) {
+
+			// When servers are closed in turn, one may have just been elected.
+			_, err := s.Propose(ctx, []byte(fmt.Sprintf("lead %d", term)))
+			termEnded := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrClosed) || errors.Is(err, context.Cause(ctx))
+			if err != nil && !termEnded && !errors.Is(err, ErrUnknownOutcome) {
 				t.Errorf("propose in term %d: %v", term, err)
 			}
 			<-ctx.Done()
