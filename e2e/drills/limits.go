@@ -242,7 +242,7 @@ func (c *rawClient) send(ctx context.Context, rt *api.Route, in input, body []by
 
 	transport := &http.Transport{TLSClientConfig: c.tls, ExpectContinueTimeout: time.Minute}
 	defer transport.CloseIdleConnections()
-	res, err := (&http.Client{Transport: transport, Timeout: 5 * time.Minute}).Do(req)
+	res, err := (&http.Client{Transport: transport, Timeout: 15 * time.Minute}).Do(req)
 	if err != nil {
 		return 0, err
 	}
