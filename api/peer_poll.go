@@ -223,7 +223,11 @@ func (c *Client) NodePoll(ctx context.Context, req *PollRequest, stale bool) (*P
 		return nil, err
 	}
 	defer func() { _ = res.Body.Close() }() // the body has been read
-	resp, err := cmp.Or(req.Decoder, new(PollDecoder)).decode(res.Body, req.NodeID)
+
+	// Over HTTP/2, each read of 4 KB or more sends a window update, so read in as few calls as possible.
+	const maxRead = 256 << 10
+	body := bufio.NewReaderSize(res.Body, int(min(res.ContentLength, maxRead)))
+	resp, err := cmp.Or(req.Decoder, new(PollDecoder)).decode(body, req.NodeID)
 	if err != nil {
 		return nil, fmt.Errorf("read the response from %s: %w", c.cfg.Addr, err)
 	}
