@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,6 +19,8 @@ const (
 	// long they have to respond.
 	holderProbeInterval = 500 * time.Millisecond
 	holderProbeTimeout  = 400 * time.Millisecond
+	// remoteProbeTimeout replaces holderProbeTimeout for nodes in other sites.
+	remoteProbeTimeout = time.Second
 	// holderFailureThreshold is the number of consecutive failed probes after which a floating IP moves. A partitioned
 	// holder releases the address sooner than that; see agent/node.
 	holderFailureThreshold = 4
@@ -52,12 +56,15 @@ func (t *term) probeHolders(ctx context.Context, previous map[string]int) map[st
 	var holders []*state.Node
 	addrs := snap.Holders()
 	for id := range addrs {
-		holders = append(holders, snap.Node(id))
+		// A callback also fails if only the agent is down, and its host would then keep the address.
+		if n := snap.Node(id); t.s.cfg.Location().PathTo(n.Location()) != site.Callback {
+			holders = append(holders, n)
+		}
 	}
 	failures := map[string]int{}
 	for _, n := range t.s.unreachableNodes(ctx, holders) {
 		if failures[n.ID] = previous[n.ID] + 1; failures[n.ID] >= holderFailureThreshold {
-			t.failOver(ctx, snap, addrs[n.ID])
+			t.failOver(ctx, snap, n, addrs[n.ID])
 		}
 	}
 	return failures
@@ -65,9 +72,8 @@ func (t *term) probeHolders(ctx context.Context, previous map[string]int) map[st
 
 // failOver makes an unreachable holder, and any unreachable successors, yield a floating IP. It does nothing if all
 // successors are unreachable.
-func (t *term) failOver(ctx context.Context, snap *state.Snapshot, a netip.Addr) {
-	candidates := snap.Heirs(a)
-	holder := candidates[0]
+func (t *term) failOver(ctx context.Context, snap *state.Snapshot, holder *state.Node, a netip.Addr) {
+	candidates := slices.DeleteFunc(snap.Heirs(a), func(n *state.Node) bool { return n.Site != holder.Site })
 	candidates = candidates[1:min(len(candidates), maxCandidates)]
 	unreachable := t.s.unreachableNodes(ctx, candidates)
 	if len(unreachable) == len(candidates) || ctx.Err() != nil {
@@ -87,12 +93,17 @@ func (t *term) failOver(ctx context.Context, snap *state.Snapshot, a netip.Addr)
 
 // unreachableNodes returns the nodes whose hosts neither accept nor refuse a connection.
 func (s *Server) unreachableNodes(ctx context.Context, nodes []*state.Node) (out []*state.Node) {
-	ctx, cancel := context.WithTimeout(ctx, holderProbeTimeout)
-	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range nodes {
 		wg.Go(func() {
+			timeout := holderProbeTimeout
+			if n.Site != s.cfg.Location().Site {
+				timeout = remoteProbeTimeout
+			}
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+
 			c, err := s.prober.Dial(ctx, n.PeerAddr)
 			if err == nil {
 				_ = c.Close() // only testing reachability
