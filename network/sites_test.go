@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -203,6 +204,7 @@ func TestTrafficBetweenSites(t *testing.T) {
 }
 
 func TestConnectionSurvivesRelayChangesAndRestarts(t *testing.T) {
+	tier.Slow(t, "it sends 48 MiB through WireGuard in userspace")
 	all, table := fourSites(t)
 	l, err := listenIn(all[3].Netns(podOf(3)), ":7000")
 	if err != nil {

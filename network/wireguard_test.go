@@ -69,6 +69,16 @@ func (b netnsBind) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err er
 	return read, at, err
 }
 
+// Send implements conn.Bind. It avoids UDP segmentation offload, with which only the first packet of a batch arrives.
+func (b netnsBind) Send(packets [][]byte, to conn.Endpoint) error {
+	for i := range packets {
+		if err := b.Bind.Send(packets[i:i+1], to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Traffic between pods cannot be read on the wire, and a node that does not encrypt is still reachable.
 func TestWireGuardEncryptsPodTraffic(t *testing.T) {
 	all := lan(t, 1500, 1500, 1500)
