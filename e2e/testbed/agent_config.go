@@ -48,12 +48,14 @@ func (n *Node) command() []string {
 // config returns the contents of the agent's configuration file.
 func (n *Node) config() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "name = %q\ndata_dir = %q\nbind_addr = %q\nlog_level = \"debug\"\n", n.Name, n.dataDir(), n.IP)
+	fmt.Fprintf(&b, "name = %q\ndata_dir = %q\nlog_level = \"debug\"\n", n.Name, n.dataDir())
 	if n.bed.Open || n.bed.AllowAnonymous {
 		b.WriteString("insecure = true # the bridge is private to this host\n")
 	}
 	if n.Site != nil {
 		fmt.Fprintf(&b, "site = %q\n", n.Site.Name)
+	} else {
+		fmt.Fprintf(&b, "bind_addr = %q\n", n.IP)
 	}
 	if n.PublicIP != nil {
 		fmt.Fprintf(&b, "public_address = %q\n", n.PublicIP)

@@ -198,8 +198,13 @@ func (n *Node) Addr() string {
 	return "https://" + n.HostPort()
 }
 
-// HostPort returns the host and port of the agent's API.
-func (n *Node) HostPort() string { return fmt.Sprintf("%s:%d", n.IP, n.basePort) }
+// HostPort returns the host and port of the agent's API. In a site, they are valid only on the machine.
+func (n *Node) HostPort() string {
+	if n.Site != nil {
+		return fmt.Sprintf("127.0.0.1:%d", n.basePort)
+	}
+	return fmt.Sprintf("%s:%d", n.IP, n.basePort)
+}
 
 // runsAllocs reports whether the node runs allocations.
 func (n *Node) runsAllocs() bool { return !n.Server || !n.bed.ServersOnly }
