@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/upper/preflight"
+	"github.com/drover-io/drover/state"
 )
 
 // self describes this agent as the other members see it.
@@ -16,6 +17,28 @@ func (d doctor) self() probeTarget {
 		id: d.NodeID(), name: d.cfg.Name, rpc: d.addrs.peer, local: d.addrs.local, gossip: d.addrs.gossip,
 		api: d.addrs.http, at: site.Location{Site: d.cfg.Site, PublicAddress: d.cfg.PublicAddress},
 	}
+}
+
+// unlistedPublicNodes returns the public workers of other sites, which an outbound-only node knows only from its
+// network table. The table has no ports, so this assumes the node's own.
+func (d doctor) unlistedPublicNodes(listed map[string]bool) (out []probeTarget) {
+	table := d.NetTable()
+	if table == nil {
+		return nil
+	}
+
+	for _, n := range table.Nodes {
+		remote := n.Public.IsValid() && n.Site != d.cfg.Site
+		if listed[n.ID] || !remote || table.Impaired[n.Number] == state.ImpairedDown {
+			continue
+		}
+		host := n.Public.String()
+		out = append(out, probeTarget{
+			id: n.ID, name: n.Name, rpc: withHost(d.addrs.peer, host), gossip: withHost(d.addrs.gossip, host),
+			at: site.Location{Site: n.Site, PublicAddress: host},
+		})
+	}
+	return out
 }
 
 // withHost replaces the host of an address. An unknown address stays unknown.
@@ -57,7 +80,9 @@ func (t probeTarget) portsOf(to probeTarget, pods podPort) []api.PortProbe {
 		gossip = withHost(gossip, hostOf(rpc))
 	}
 
-	probes := []api.PortProbe{t.probeOf(to, rpc, "tcp", api.PurposeRPC), t.probeOf(to, gossip, "tcp", api.PurposeGossip)}
+	probes := []api.PortProbe{
+		t.probeOf(to, rpc, "tcp", api.PurposeRPC), t.probeOf(to, gossip, "tcp", api.PurposeGossip),
+	}
 	if path == site.Local {
 		probes = append(probes, t.probeOf(to, to.api, "tcp", api.PurposeAPI))
 	}

@@ -51,6 +51,8 @@ func (d doctor) probeTargets() []probeTarget {
 		return out
 	}
 
+	out = append(out, d.unlistedPublicNodes(seen)...)
+
 	// Only servers test callbacks.
 	return slices.DeleteFunc(out, func(t probeTarget) bool { return d.self().at.PathTo(t.at) == site.Callback })
 }

@@ -82,7 +82,8 @@ func TestDoctor(t *testing.T) {
 	expect("the printed commands open them")
 }
 
-// TestDoctorAcrossSites checks that a healthy cluster in two clouds and a home has no failed probe and no problem.
+// TestDoctorAcrossSites checks that a healthy cluster in two clouds and a home has no failed probe and no problem,
+// and then blocks a port and cuts off the home.
 func TestDoctorAcrossSites(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "nft")
@@ -106,6 +107,13 @@ func TestDoctorAcrossSites(t *testing.T) {
 			return bed.Node(via).Do(ctx, "health")
 		})
 	}
+
+	restore, err := bed.Site("home").Router.DropPackets("", "udp dport 4791 ip daddr "+bed.Nodes[2].PublicIP.String())
+	must(t, err)
+	if out, _ := bed.Nodes[0].Drover(t.Context(), "doctor"); !strings.Contains(out, "m3: m4 and m5 cannot reach 4791") {
+		t.Errorf("the blocked port of a public worker is not reported:\n%s", out)
+	}
+	must(t, restore())
 
 	must(t, bed.Site("home").Cut())
 	eventually(t, time.Minute, "the home is one problem", func(ctx context.Context) error {
