@@ -247,7 +247,7 @@ func TestEveryCommandIsCovered(t *testing.T) {
 // of a list in the response.
 func TestTemplatesInHelp(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
-	nestedList := regexp.MustCompile(`\b(Members|Servers|Pools|Files|Counters)\b`) // lists that are nested in a response
+	nestedList := regexp.MustCompile(`\b(Members|Servers|Pools|Files|Counters|Sites)\b`) // lists within a response
 	for _, path := range storyFiles(t) {
 		text, err := os.ReadFile(path)
 		if err != nil {
