@@ -13,7 +13,7 @@ import (
 // TestReadyAfterReboot checks that an allocation whose first probe after a reboot passes becomes an endpoint again. An
 // allocation that starts slowly is not an endpoint until its health check passes in the new run.
 func TestReadyAfterReboot(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		slow := siteJob("slow", 1, "/")
 		slow.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "20s"
 		s.deploy(slow)
@@ -34,7 +34,7 @@ func TestReadyAfterReboot(t *testing.T) {
 // TestUnchangedChecksKeepTheirStatus checks that a health check keeps passing when a tag is added, its interval
 // changes, and a preceding check is removed.
 func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := siteJob("web", 3, "/")
 		service := &j.TaskGroups[0].Services[0]
 		service.Checks[0].SuccessBeforePassing = 3
@@ -57,7 +57,7 @@ func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
 // TestChangedCheckRollsOut checks that a changed health check is applied to one allocation at a time, that a failing
 // check is reverted, and that no task restarts.
 func TestChangedCheckRollsOut(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		version := func(path string) *state.Job {
 			j := siteJob("web", 3, path)
 			u := &j.TaskGroups[0].Update
@@ -91,7 +91,7 @@ func TestChangedCheckRollsOut(t *testing.T) {
 // TestRestartsShareTheBudget checks that concurrent queued restarts, a variable change and allocation stops never take
 // down more than max_parallel allocations of a slowly starting service.
 func TestRestartsShareTheBudget(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := withConfig(siteJob("web", 3, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "6s"
 		j.TaskGroups[0].Update.MaxSurge = new(0)
@@ -128,7 +128,7 @@ func TestRestartsShareTheBudget(t *testing.T) {
 // TestRestartDeregistersFirst checks that a task without a health check is removed from its service for shutdown_delay
 // before it is stopped.
 func TestRestartDeregistersFirst(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := withConfig(siteJob("web", 1, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		j.TaskGroups[0].Services[0].Checks = nil
 		j.TaskGroups[0].Tasks[0].ShutdownDelay = 10 * time.Second
@@ -147,7 +147,7 @@ func TestRestartDeregistersFirst(t *testing.T) {
 func TestBadVariableReachesOneAllocation(t *testing.T) {
 	for _, mode := range []string{state.ChangeRestart, state.ChangeSignal} {
 		t.Run(mode, func(t *testing.T) {
-			withSite(t, func(t *testing.T, s *site, via *Node) {
+			withSite(t, func(t *testing.T, s *website, via *Node) {
 				s.putVariable("app/web", "one")
 				s.deploy(withConfig(siteJob("web", 3, "/"), mode, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`))
 				s.putVariable("app/web", "bad")
@@ -164,7 +164,7 @@ func TestBadVariableReachesOneAllocation(t *testing.T) {
 // TestVariablesDuringDeployment checks that a changed variable reaches both the old version and a canary that is
 // waiting for promotion.
 func TestVariablesDuringDeployment(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := withConfig(siteJob("web", 2, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		j.TaskGroups[0].Update.Canary = 1
 		s.putVariable("app/web", "one")
@@ -181,7 +181,7 @@ func TestVariablesDuringDeployment(t *testing.T) {
 // listing reflects created and purged variables, and that a task that is waiting for a variable starts within a second
 // of its creation.
 func TestTemplatesTrackDependencies(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		s.putVariable("users/a", "")
 		s.deploy(withConfig(siteJob("list", 1, "/"), state.ChangeRestart,
 			`{{ range nomadVarList "users" }}{{ .Path }};{{ end }}`))
@@ -211,7 +211,7 @@ func TestTemplatesTrackDependencies(t *testing.T) {
 // TestServiceChangesReachEveryReader checks that the templates of two jobs on the same nodes both track a service, and
 // ignore a brief failure of its health check.
 func TestServiceChangesReachEveryReader(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		db := siteJob("db", 1, "/")
 		db.TaskGroups[0].Services[0].Checks[0].Interval = time.Second
 		s.deploy(db)
@@ -245,7 +245,7 @@ func TestServiceChangesReachEveryReader(t *testing.T) {
 // TestTemplateListsOwnService checks that slowly starting peers that list each other stop restarting once all are
 // listed.
 func TestTemplateListsOwnService(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := withConfig(siteJob("peer", 3, "/"), state.ChangeRestart,
 			`{{ range service "peer" }}{{ .Port }} {{ end }}`)
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "15s"
@@ -265,7 +265,7 @@ func TestTemplateListsOwnService(t *testing.T) {
 // TestOneShotTasksDoNotAffectChecks checks that a failing poststart task that is first in its group does not affect the
 // group's health check, and that a poststop task whose variable is missing is skipped.
 func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := siteJob("web", 1, "/")
 		g := &j.TaskGroups[0]
 		announce := g.Tasks[0]
@@ -302,7 +302,7 @@ func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
 // TestJobsThatListEachOther checks that, of two jobs whose templates list each other, a voluntary restart of one does
 // not trigger a restart loop.
 func TestJobsThatListEachOther(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		for id, other := range map[string]string{"a": "b", "b": "a"} {
 			j := withConfig(siteJob(id, 1, "/"), state.ChangeRestart, `{{ len (service "`+other+`") }}`)
 			j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "10s"
@@ -319,7 +319,7 @@ func TestJobsThatListEachOther(t *testing.T) {
 
 // TestInitialStatusAppliesToFirstRun checks that initial_status does not make a restarted allocation ready.
 func TestInitialStatusAppliesToFirstRun(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := siteJob("web", 3, "/")
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "8s"
 		j.TaskGroups[0].Services[0].Checks[0].InitialStatus = state.CheckPassing
@@ -337,7 +337,7 @@ func TestInitialStatusAppliesToFirstRun(t *testing.T) {
 // TestStopDuringRestartUpdatesTemplates checks that templates stop listing an allocation that is stopped during a
 // restart, although the set of endpoints does not change.
 func TestStopDuringRestartUpdatesTemplates(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		db := siteJob("db", 2, "/")
 		db.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "20s"
 		s.deploy(db)
@@ -360,7 +360,7 @@ func TestStopDuringRestartUpdatesTemplates(t *testing.T) {
 // TestBudgetOfPartlyReadyAllocations checks that the disruption budget still protects a service when a second service
 // of the group fails in all allocations, both for a variable change and for a deployment.
 func TestBudgetOfPartlyReadyAllocations(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, via *Node) {
+	withSite(t, func(t *testing.T, s *website, via *Node) {
 		j := withConfig(siteJob("web", 3, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		g := &j.TaskGroups[0]
 		g.Tasks[0].Env["START_DELAY"] = "6s"

@@ -18,9 +18,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// site runs the tasks of a cluster as web servers and observes them. A server listens on the port "http" after
+// website runs the tasks of a cluster as web servers and observes them. A server listens on the port "http" after
 // START_DELAY. It serves "/" and "/other", unless its file local/config contained "bad" at its start or last signal.
-type site struct {
+type website struct {
 	*Cluster
 	servers sync.WaitGroup
 
@@ -31,7 +31,7 @@ type site struct {
 }
 
 type webServer struct {
-	site      *site
+	site      *website
 	spec      runtime.TaskSpec
 	job       string
 	config    string
@@ -41,9 +41,9 @@ type webServer struct {
 }
 
 // withSite runs a test on a cluster of three nodes whose tasks are web servers.
-func withSite(t *testing.T, test func(t *testing.T, s *site, via *Node)) {
+func withSite(t *testing.T, test func(t *testing.T, s *website, via *Node)) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
-		s := &site{Cluster: c, running: map[*webServer]bool{}, starts: map[string]int{}, minServing: map[string]int{}}
+		s := &website{Cluster: c, running: map[*webServer]bool{}, starts: map[string]int{}, minServing: map[string]int{}}
 		for _, n := range c.Nodes {
 			n.Machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) { return s.launch(n, spec), nil })
 		}
@@ -57,7 +57,7 @@ func withSite(t *testing.T, test func(t *testing.T, s *site, via *Node)) {
 	})
 }
 
-func (s *site) launch(n *Node, spec runtime.TaskSpec) *webServer {
+func (s *website) launch(n *Node, spec runtime.TaskSpec) *webServer {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &webServer{site: s, spec: spec, job: spec.Env["NOMAD_JOB_ID"], stop: stop}
 	w.Signal(syscall.SIGHUP)
@@ -86,7 +86,7 @@ func (s *site) launch(n *Node, spec runtime.TaskSpec) *webServer {
 }
 
 // locked calls change with s.mu held, and then updates s.minServing.
-func (s *site) locked(change func()) {
+func (s *website) locked(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
@@ -141,7 +141,7 @@ func withConfig(j *state.Job, mode, text string) *state.Job {
 }
 
 // register registers a job, and fails the test on error.
-func (s *site) register(j *state.Job) {
+func (s *website) register(j *state.Job) {
 	s.t.Helper()
 	if err := s.Run(s.Nodes[0], j); err != nil {
 		s.t.Fatal(err)
@@ -149,7 +149,7 @@ func (s *site) register(j *state.Job) {
 }
 
 // deploy registers a job, waits until its deployment has succeeded, and starts tracking its lowest number of servers.
-func (s *site) deploy(j *state.Job) {
+func (s *website) deploy(j *state.Job) {
 	s.t.Helper()
 	s.register(j)
 	if d := s.waitDeployment(s.Nodes[0], j.ID, 10*time.Minute); d.Status != state.RolloutSuccessful {
@@ -158,7 +158,7 @@ func (s *site) deploy(j *state.Job) {
 	s.locked(func() { s.minServing[j.ID] = j.TaskGroups[0].Count })
 }
 
-func (s *site) putVariable(path, value string) {
+func (s *website) putVariable(path, value string) {
 	s.t.Helper()
 	_, err := s.Nodes[0].API.PutVariable(s.t.Context(), path, map[string]string{"v": value}, nil, api.WriteOptions{})
 	if err != nil {
@@ -167,7 +167,7 @@ func (s *site) putVariable(path, value string) {
 }
 
 // live returns the allocations of a job whose desired status is run.
-func (s *site) live(job string) (out []api.AllocListItem) {
+func (s *website) live(job string) (out []api.AllocListItem) {
 	s.t.Helper()
 	all, err := s.Allocs(s.Nodes[0], job)
 	if err != nil {
@@ -182,7 +182,7 @@ func (s *site) live(job string) (out []api.AllocListItem) {
 }
 
 // endpoints returns a check of the number of endpoints that the first node has for a service.
-func (s *site) endpoints(service string, least, most int) func() error {
+func (s *website) endpoints(service string, least, most int) func() error {
 	return func() error {
 		if got := len(endpointNodes(s.Nodes[0], service)); got < least || got > most {
 			return fmt.Errorf("%s has %d endpoints, want %d to %d", service, got, least, most)
@@ -192,7 +192,7 @@ func (s *site) endpoints(service string, least, most int) func() error {
 }
 
 // configured returns a check of how many running servers of a job have a configuration.
-func (s *site) configured(job, config string, want int) func() error {
+func (s *website) configured(job, config string, want int) func() error {
 	return func() (err error) {
 		s.locked(func() {
 			var have []string
@@ -215,7 +215,7 @@ func (s *site) configured(job, config string, want int) func() error {
 }
 
 // wantCounts checks the lowest number of servers that a job has had, and how many it has started.
-func (s *site) wantCounts(job string, fewest, starts int) {
+func (s *website) wantCounts(job string, fewest, starts int) {
 	s.t.Helper()
 	var errs []error
 	s.locked(func() {

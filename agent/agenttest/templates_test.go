@@ -11,7 +11,7 @@ import (
 // TestPeersAreListedBeforeTheyAreReady checks that nomadService lists all allocations of a group at their first start,
 // so that none of them restarts when the others become ready.
 func TestPeersAreListedBeforeTheyAreReady(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, _ *Node) {
+	withSite(t, func(t *testing.T, s *website, _ *Node) {
 		j := withConfig(siteJob("peer", 3, "/"), state.ChangeRestart, `{{ len (nomadService "peer") }}`)
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "15s"
 		s.deploy(j)
@@ -23,7 +23,7 @@ func TestPeersAreListedBeforeTheyAreReady(t *testing.T) {
 
 // TestTemplatesTrackServiceDetails checks that changes which do not affect traffic reach templates.
 func TestTemplatesTrackServiceDetails(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, _ *Node) {
+	withSite(t, func(t *testing.T, s *website, _ *Node) {
 		db := siteJob("db", 1, "/")
 		service := &db.TaskGroups[0].Services[0]
 		service.Address, service.Meta = "203.0.113.9", map[string]string{"role": "primary"}
@@ -48,7 +48,7 @@ func TestTemplatesTrackServiceDetails(t *testing.T) {
 // TestTemplateReadsComputedPathAndVersion checks that the servers allow a path that starts with the job's name, and
 // that a pinned version stays while the latest one changes.
 func TestTemplateReadsComputedPathAndVersion(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site, _ *Node) {
+	withSite(t, func(t *testing.T, s *website, _ *Node) {
 		s.register(withConfig(siteJob("app", 1, "/"), state.ChangeRestart,
 			`{{ $p := printf "%s/data/db" (env "NOMAD_JOB_ID") }}{{ (secret (print $p "?version=1")).Data.data.v }} `+
 				`{{ with secret $p }}{{ .Data.data.v }} {{ .Data.metadata.version }}{{ end }}`))
