@@ -3,6 +3,8 @@ package gossip
 import (
 	"net"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // Ping sends a UDP probe to a member and reports whether it responded within half a second. It works even if TCP
@@ -32,7 +34,8 @@ func (g *Gossip) Connects(id string, timeout time.Duration) bool {
 
 	conn, err := (*g.transport.Load()).DialTimeout(m.Addr, timeout)
 	if err == nil {
-		_ = conn.Close() // nothing was written
+		_ = memberlist.AddLabelHeaderToStream(conn, g.cfg.Tags.Site) // otherwise a member of the site logs an error
+		_ = conn.Close()
 	}
 	return err == nil
 }

@@ -176,7 +176,7 @@ func TestSitesGossipWithoutSuspicion(t *testing.T) {
 		time.Sleep(time.Duration(tier.Repeats(10, 1)) * time.Minute)
 		for line := range strings.Lines(string(c.logs.Bytes()[start:])) {
 			if strings.Contains(line, "Suspect") || strings.Contains(line, "[ERROR]") {
-				t.Error(line)
+				t.Fatal(line)
 			}
 		}
 
