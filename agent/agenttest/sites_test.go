@@ -89,10 +89,16 @@ func (c *secureCluster) reaches(via, target *Node) error {
 
 func (c *secureCluster) checkNoProblems() error {
 	overview, err := c.Nodes[0].API.Overview(c.t.Context())
-	if err == nil && len(overview.Problems) > 0 {
-		return fmt.Errorf("problems: %+v", overview.Problems)
+	if err != nil {
+		return err
 	}
-	return err
+
+	for _, p := range overview.Problems {
+		if p.Subject.ID != "no_wireguard" { // simulated nodes have no key
+			return fmt.Errorf("problem: %+v", p)
+		}
+	}
+	return nil
 }
 
 // moveVolumeThrough creates a volume on the first node, and checks its data after moving it to each of the others.
