@@ -43,7 +43,9 @@ func (j *joiner) enrollInSite(ctx context.Context, c *api.Client, req *api.Enrol
 		return nil, api.NewError(api.CodeForbidden, "upgrade the cluster, or omit --site and --public-address",
 			"the servers do not support sites")
 	case got.Sites:
-		a.sites.known.Store(&savedSite{Location: claim.Location, Servers: got.Peers, Seeds: got.Servers, HadPeers: true})
+		a.sites.known.Store(&savedSite{
+			Location: claim.Location, Servers: got.Peers, Seeds: got.Servers, HadPeers: true,
+		})
 	}
 	return got, nil
 }

@@ -43,7 +43,9 @@ type webServer struct {
 // withSite runs a test on a cluster of three nodes whose tasks are web servers.
 func withSite(t *testing.T, test func(t *testing.T, s *website, via *Node)) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
-		s := &website{Cluster: c, running: map[*webServer]bool{}, starts: map[string]int{}, minServing: map[string]int{}}
+		s := &website{
+			Cluster: c, running: map[*webServer]bool{}, starts: map[string]int{}, minServing: map[string]int{},
+		}
 		for _, n := range c.Nodes {
 			n.Machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) { return s.launch(n, spec), nil })
 		}

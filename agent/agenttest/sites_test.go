@@ -282,7 +282,8 @@ func TestSitesServeMembersDuringAFlood(t *testing.T) {
 		}
 		time.Sleep(200 * time.Millisecond)
 
-		took, retries, err := c.joinAs(c.addInSite("house", ""), agent.Membership{Servers: []string{firstPublicAddress}})
+		home := c.addInSite("house", "")
+		took, retries, err := c.joinAs(home, agent.Membership{Servers: []string{firstPublicAddress}})
 		if err != nil || took > 2*time.Second {
 			t.Errorf("the join took %s: %v, %v", took, retries, err)
 		}

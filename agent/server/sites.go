@@ -168,7 +168,8 @@ func (s *Server) verifyClaim(ctx context.Context, c *site.Claim, others []site.A
 			probe := site.Probe{Addr: addr.String(), Challenge: c.Challenge}
 			if reached, tried := s.probeFrom(ctx, from, probe, 2*site.ChallengeTimeout); tried && !reached {
 				errs[i] = api.NewError(api.CodeForbidden, next,
-					"node %s in site %s cannot connect to this machine at %s", from[0].Name, site.Name(from[0].Site), addr)
+					"node %s in site %s cannot connect to this machine at %s",
+					from[0].Name, site.Name(from[0].Site), addr)
 			}
 		})
 	}

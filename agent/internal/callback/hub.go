@@ -63,7 +63,8 @@ func (h *Hub) acquire(t Target) (q *queue, release func()) {
 	return q, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if q.users--; q.users == 0 {
+		q.users--
+		if q.users == 0 {
 			delete(h.targets, t)
 		}
 	}
