@@ -89,10 +89,16 @@ func (c *secureCluster) reaches(via, target *Node) error {
 
 func (c *secureCluster) checkNoProblems() error {
 	overview, err := c.Nodes[0].API.Overview(c.t.Context())
-	if err == nil && len(overview.Problems) > 0 {
-		return fmt.Errorf("problems: %+v", overview.Problems)
+	if err != nil {
+		return err
 	}
-	return err
+
+	for _, p := range overview.Problems {
+		if p.Subject.ID != "no_wireguard" { // simulated nodes have no key
+			return fmt.Errorf("problem: %+v", p)
+		}
+	}
+	return nil
 }
 
 // moveVolumeThrough creates a volume on the first node, and checks its data after moving it to each of the others.
@@ -176,7 +182,7 @@ func TestSitesGossipWithoutSuspicion(t *testing.T) {
 		time.Sleep(time.Duration(tier.Repeats(10, 1)) * time.Minute)
 		for line := range strings.Lines(string(c.logs.Bytes()[start:])) {
 			if strings.Contains(line, "Suspect") || strings.Contains(line, "[ERROR]") {
-				t.Error(line)
+				t.Fatal(line)
 			}
 		}
 
@@ -276,7 +282,8 @@ func TestSitesServeMembersDuringAFlood(t *testing.T) {
 		}
 		time.Sleep(200 * time.Millisecond)
 
-		took, retries, err := c.joinAs(c.addInSite("house", ""), agent.Membership{Servers: []string{firstPublicAddress}})
+		home := c.addInSite("house", "")
+		took, retries, err := c.joinAs(home, agent.Membership{Servers: []string{firstPublicAddress}})
 		if err != nil || took > 2*time.Second {
 			t.Errorf("the join took %s: %v, %v", took, retries, err)
 		}
