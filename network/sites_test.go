@@ -278,7 +278,7 @@ func TestProbesFailWithoutARelay(t *testing.T) {
 // BenchmarkSites compares the throughput between pods in two sites with that between their nodes over the same
 // WireGuard links, without any nftables rules. It alternates between the two, so that other load affects both.
 func BenchmarkSites(b *testing.B) {
-	const size = 100 << 20
+	const size = 10 << 20
 	for _, path := range []struct {
 		name string
 		to   int

@@ -265,7 +265,7 @@ Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript 
 TemplateScript: Command Args Timeout FailOnError RunOnFirstRender
 TemplateQuiescence: Min Max
 VolumeMount: Volume Destination ReadOnly PropagationMode
-Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases
+Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality
 ServiceCheck: Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout InitialStatus OnUpdate Notes SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning CheckRestart
 CheckRestart: Limit Grace IgnoreWarnings
 ServiceWeights: Passing Warning

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// website returns a job with a service of the same name that has the given tags.
-func website(namespace, id string, tags ...string) *Job {
+// tagJob returns a job with a service of the same name that has the given tags.
+func tagJob(namespace, id string, tags ...string) *Job {
 	j := served(id, 2)
 	j.Namespace = namespace
 	j.TaskGroups[0].Services = []Service{{Name: id, Provider: "nomad", PortLabel: "da", Tags: tags}}
@@ -18,11 +18,11 @@ func website(namespace, id string, tags ...string) *Job {
 }
 
 func withRule(namespace, id, rule string, more ...string) *Job {
-	return website(namespace, id, append(more, "traefik.http.routers.r.rule="+rule)...)
+	return tagJob(namespace, id, append(more, "traefik.http.routers.r.rule="+rule)...)
 }
 
 func withIngress(namespace, id string, in Ingress) *Job {
-	j := website(namespace, id)
+	j := tagJob(namespace, id)
 	group(j).Services[0].Ingress = &in
 	return j
 }
@@ -65,7 +65,7 @@ func TestFirstClaimOwnsHost(t *testing.T) {
 	h.job(withIngress("bank", "site", Ingress{Hosts: []string{"bank.example.com", "*.vault.example.com"},
 		Path: "/app"}))
 	h.job(withRule("bank", "named", "Host(`${NOMAD_JOB_ID}.example.com`) || HostRegexp(`^.+\\.pay\\.example\\.com$`)"))
-	canary := website("shop", "other")
+	canary := tagJob("shop", "other")
 	group(canary).Services[0].CanaryTags = []string{"traefik.http.routers.r.rule=Host(`bank.example.com`)"}
 	for _, j := range []*Job{
 		withHosts("shop", "older", "bank.example.com"),
@@ -74,7 +74,7 @@ func TestFirstClaimOwnsHost(t *testing.T) {
 		withHosts("shop", "other", "named.example.com"),
 		withHosts("shop", "other", "a.b.pay.example.com"),
 		withRule("shop", "other", "Host(`shop.example.com`) || Host(`bank.example.com`)"),
-		website("shop", "other", "traefik.frontend.rule=Host:bank.example.com"),
+		tagJob("shop", "other", "traefik.frontend.rule=Host:bank.example.com"),
 		canary,
 	} {
 		h.wantDenied(j, "belongs to another namespace")
@@ -86,8 +86,8 @@ func TestFirstClaimOwnsHost(t *testing.T) {
 	h.wantOwners("example.com")
 
 	// A router's default host does not cause a rejection.
-	h.job(website("bank", "web", "traefik.enable=true"))
-	j := h.job(website("shop", "web", "traefik.enable=true"))
+	h.job(tagJob("bank", "web", "traefik.enable=true"))
+	j := h.job(tagJob("shop", "web", "traefik.enable=true"))
 	h.wantOwners("web", "bank")
 	const reason = "web belongs to another namespace"
 	if got := fmt.Sprint(h.snap().IngressWarnings(j)); !strings.Contains(got, reason) {
@@ -323,7 +323,7 @@ func TestServiceCannotExposeNodePorts(t *testing.T) {
 // is warned about middlewares there that reject requests.
 func TestBorrowedMiddlewares(t *testing.T) {
 	h := newTestStore(t).raise()
-	h.job(website("default", "tools", "traefik.http.middlewares.auth.basicauth.users=ann:secret",
+	h.job(tagJob("default", "tools", "traefik.http.middlewares.auth.basicauth.users=ann:secret",
 		"traefik.http.middlewares.sso.plugin.oidc.provider=http://sso"))
 	j := h.job(withRule("shop", "web", "Host(`a.example.com`)", "traefik.http.routers.r.middlewares=auth,sso"))
 	seen := h.snap().Routing(h.snap().Lent(), func(namespace string) bool { return namespace == "shop" }).List()

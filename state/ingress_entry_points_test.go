@@ -186,10 +186,10 @@ func TestTCPRoutersClaimHostsAndPorts(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.entryPoint(EntryPoint{Name: "db", Ports: []int{5432}})
 	const router = "traefik.tcp.routers.r."
-	h.job(website("bank", "tls", router+"rule=HostSNI(`bank.example.com`)", router+"tls.passthrough=true"))
+	h.job(tagJob("bank", "tls", router+"rule=HostSNI(`bank.example.com`)", router+"tls.passthrough=true"))
 	h.wantDenied(withHosts("shop", "x", "bank.example.com"), "belongs to another namespace")
 	for _, namespace := range []string{"bank", "shop"} {
-		h.job(website(namespace, "db", router+"rule=HostSNI(`*`)", router+"entrypoints=db"))
+		h.job(tagJob(namespace, "db", router+"rule=HostSNI(`*`)", router+"entrypoints=db"))
 	}
 	h.wantOwners("port 5432", "bank")
 	all := h.snap().IngressRoutes()
@@ -205,7 +205,7 @@ func TestTagPrefixes(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.entryPoint(EntryPoint{Name: "lan", Ports: []int{443}, Allow: []string{"private"}})
 	const tag = "Traefik.Int.http.routers.r.rule=Host(`in.example.com`)"
-	h.job(website("default", "my--shop", "traefik.enable=true", tag, "traefik.int.http.routers.r.entrypoints=websecure"))
+	h.job(tagJob("default", "my--shop", "traefik.enable=true", tag, "traefik.int.http.routers.r.entrypoints=websecure"))
 	h.must(ConfigureIngress{Prefix: &TagPrefix{Name: "traefik.int", EntryPoint: "lan"}})
 	h.must(ConfigureIngress{Prefix: &TagPrefix{Name: "traefik", DefaultRule: "Host(`{{ normalize .Name }}.example`)"}})
 	var got []string
@@ -222,7 +222,7 @@ func TestTagPrefixes(t *testing.T) {
 func TestUpgradeKeepsHostFromFabioTag(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: h.snap().LeadTerm(), Level: 3})
-	h.job(website("shop", "shop", "urlprefix-bank.example.com/", "urlprefix-shop.example.com/"))
+	h.job(tagJob("shop", "shop", "urlprefix-bank.example.com/", "urlprefix-shop.example.com/"))
 	h.job(withHosts("bank", "bank", "bank.example.com"))
 	if got := h.entries("shop", "shop"); got != "" {
 		t.Errorf("level 3 has routes on %s", got)
@@ -234,9 +234,9 @@ func TestUpgradeKeepsHostFromFabioTag(t *testing.T) {
 
 func TestEqualFabioRoutesDoNotShadowEachOther(t *testing.T) {
 	h := newTestStore(t).raise()
-	h.job(website("default", "blue", "urlprefix-/"))
-	h.job(website("default", "green", "urlprefix-/ strip=/v2"))
-	h.job(website("other", "red", "urlprefix-/"))
+	h.job(tagJob("default", "blue", "urlprefix-/"))
+	h.job(tagJob("default", "green", "urlprefix-/ strip=/v2"))
+	h.job(tagJob("other", "red", "urlprefix-/"))
 	shadowed := map[string]bool{}
 	for _, r := range h.snap().IngressRoutes() {
 		shadowed[r.ServiceName] = strings.Contains(r.Why, "has the same rule")

@@ -31,7 +31,7 @@ func TestTagsCostLinearMemory(t *testing.T) {
 		h := newTestStore(t).raise()
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		h.job(website("shop", "many", tags...))
+		h.job(tagJob("shop", "many", tags...))
 		runtime.ReadMemStats(&after)
 
 		if got := (after.TotalAlloc - before.TotalAlloc) / uint64(len(strings.Join(tags, ""))); got > 250 {
@@ -41,7 +41,7 @@ func TestTagsCostLinearMemory(t *testing.T) {
 }
 
 func TestCostlyServicesAreInvalid(t *testing.T) {
-	expanding := website("shop", "a", strings.Repeat("${NOMAD_META_a}", 10_000))
+	expanding := tagJob("shop", "a", strings.Repeat("${NOMAD_META_a}", 10_000))
 	expanding.Meta = map[string]string{"a": strings.Repeat("x", MaxServiceValueBytes)}
 	for want, j := range map[string]*Job{
 		"after interpolation": expanding,
@@ -56,7 +56,7 @@ func TestCostlyServicesAreInvalid(t *testing.T) {
 
 func TestDenyListFollowsOldestAgent(t *testing.T) {
 	h := newTestStore(t).raise()
-	h.job(website("shop", "web", "urlprefix-/ deny=ip:128.0.0.0/1"))
+	h.job(tagJob("shop", "web", "urlprefix-/ deny=ip:128.0.0.0/1"))
 
 	var cache RoutingCache
 	for i, level := range []int{5, 4, 5} {
@@ -76,7 +76,7 @@ func TestDenyListFollowsOldestAgent(t *testing.T) {
 
 func TestRouteShare(t *testing.T) {
 	wide := func(namespace string) *Job {
-		j := website(namespace, "wide")
+		j := tagJob(namespace, "wide")
 		for hosts := range slices.Chunk(numbered(RouteShare-100, "h%d."+namespace), maxHosts) {
 			group(j).Services = append(group(j).Services,
 				Service{Name: "wide", Provider: "nomad", PortLabel: "da", Ingress: &Ingress{Hosts: hosts}})
@@ -85,20 +85,20 @@ func TestRouteShare(t *testing.T) {
 	}
 	h := newTestStore(t).raise()
 	h.job(wide("shop"))
-	h.job(website("shop", "more", numbered(102, "urlprefix-/%d")...)) // the only namespace has no share
+	h.job(tagJob("shop", "more", numbered(102, "urlprefix-/%d")...)) // the only namespace has no share
 
 	h.job(withHosts("bank", "site", "bank.test"))
-	h.job(website("shop", "more", numbered(101, "urlprefix-/%d")...))
+	h.job(tagJob("shop", "more", numbered(101, "urlprefix-/%d")...))
 	h.wantDenied(withRule("shop", "last", "Host(`a.test`)"), "would have 5002 routes, and its share is 5000")
 }
 
 func TestIdleRunsAddNoRoutes(t *testing.T) {
 	h := newTestStore(t).raise()
-	j := website("shop", "report", "urlprefix-report.test/")
+	j := tagJob("shop", "report", "urlprefix-report.test/")
 	h.job(j)
 	want := len(h.snap().IngressRoutes())
 
-	run := website("shop", "report", "urlprefix-report.test/")
+	run := tagJob("shop", "report", "urlprefix-report.test/")
 	run.ID, run.ParentID = "report/dispatch-1", j.ID
 	h.job(run)
 	if got := len(h.snap().IngressRoutes()); got != want {

@@ -13,7 +13,7 @@ func tcpRouter(namespace, rule string, options ...string) *Job {
 	for _, option := range options {
 		tags = append(tags, "traefik.tcp.routers.r."+option)
 	}
-	return website(namespace, "tcp", tags...)
+	return tagJob(namespace, "tcp", tags...)
 }
 
 func TestCatchAllRouterNeedsItsPort(t *testing.T) {
@@ -99,7 +99,7 @@ func TestLaterRouteIsRefusedOnPortOfCatchAll(t *testing.T) {
 			stopped := tcpRouter("shop", anyConnection, option)
 			h.job(stopped)
 			h.must(StopJob{Namespace: "shop", JobID: "tcp"})
-			h.job(website("shop", "site"))
+			h.job(tagJob("shop", "site"))
 			h.job(tcpRouter(owner, anyConnection, option))
 
 			routed := withRule("shop", "site", "Host(`shop.test`)")
@@ -144,7 +144,7 @@ func TestLaterCatchAllOfDefaultNeedsAssignment(t *testing.T) {
 func TestCheckRoutersParsesOtherJobsOnce(t *testing.T) {
 	const routers = 400
 	h := newTestStore(t).raise()
-	h.job(website("shop", "many", numbered(routers, "urlprefix-/%d")...))
+	h.job(tagJob("shop", "many", numbered(routers, "urlprefix-/%d")...))
 
 	j := tcpRouter("bank", anyConnection, "entrypoints=web")
 	if got := testing.AllocsPerRun(3, func() { _ = h.snap().CheckRouters(j) }); got > 2*routers {

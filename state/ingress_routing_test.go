@@ -49,7 +49,7 @@ func TestRouterForWholeHostDoesNotBypassChecks(t *testing.T) {
 		{"internal", "public", "[public/any]+auth"},
 	} {
 		h := withEntryPoints(t)
-		h.job(website("default", "shop", routerTags("site.rule=Host(`a.example`)", "site.entrypoints="+c.site,
+		h.job(tagJob("default", "shop", routerTags("site.rule=Host(`a.example`)", "site.entrypoints="+c.site,
 			"admin.rule=Host(`a.example`) && PathPrefix(`/admin`)", "admin.entrypoints="+c.admin,
 			"admin.middlewares=auth")...))
 		v, _ := h.snap().NetService(h.snap().ServiceName("default", "shop"), nil)
@@ -83,7 +83,7 @@ func TestDeploymentKeepsAllocationsProtected(t *testing.T) {
 		{"r.entrypoints=web", "", false, "[] old new, [http] old new"},
 	} {
 		h := withEntryPoints(t)
-		j := h.job(website("default", "shop"))
+		j := h.job(tagJob("default", "shop"))
 		var offers []Offer
 		for version, option := range []string{c.old, c.next} {
 			tags := routerTags("r.rule=Host(`a.example`)", option)
@@ -127,7 +127,7 @@ func TestTLSOptionsOfTCPRouters(t *testing.T) {
 		tags = append(tags, fmt.Sprintf("traefik.tcp.routers.%s.rule=HostSNI(`%[1]s.example`)", name),
 			"traefik.tcp.routers."+name+"."+option)
 	}
-	j := h.job(website("default", "db", tags...))
+	j := h.job(tagJob("default", "db", tags...))
 	if missing := h.snap().MissingDefinitions([]*Job{j}); len(missing) != 1 ||
 		h.firstRoute("default", "db").Closed() == "" {
 		t.Errorf("without the options, the route must be closed and reported, got %v", missing)

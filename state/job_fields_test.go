@@ -110,6 +110,7 @@ var jobFields = []struct {
 	{"Service", 3, likeParent, "Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address"},
 	{"Service", 3, likeParent, "OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress"},
 	{"Service", 4, likeParent, "Aliases"},
+	{"Service", 5, likeParent, "Locality"},
 	{"ServiceCheck", 3, likeParent, "Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args"},
 	{"ServiceCheck", 3, likeParent, "TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout"},
 	{"ServiceCheck", 3, likeParent, "InitialStatus OnUpdate Notes CheckRestart"},

@@ -33,6 +33,7 @@ func (c *secureCluster) waitRelay(a, b *Node, former ...*Node) (relay *Node) {
 
 func TestSitesReplaceAFailingRelay(t *testing.T) {
 	inSites(t, func(t *testing.T, c *secureCluster) {
+		c.opts.Ingress = true // only then do simulated nodes probe their paths
 		c.joinServersInSites()
 		house, office := c.joinInSite("house", ""), c.joinInSite("office", "")
 		time.Sleep(5 * time.Second)
