@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -31,15 +32,27 @@ func (m *members) siteView() siteView {
 }
 
 func (m *members) updateSiteView() {
-	v := siteView{localAddrs: map[string]string{}}
+	if m.a.sites.known.Load() == nil && !m.a.cfg.Server.Enabled {
+		return
+	}
+
+	v, claims := siteView{localAddrs: map[string]string{}}, map[string]int{}
 	for _, x := range m.gossip.Members() {
 		if x.Status == gossip.Dead {
 			v.failed = append(v.failed, x)
 		}
-		if x.Status == gossip.Alive && x.PublicAddress != "" {
+		if x.Status != gossip.Alive {
+			continue
+		}
+
+		claims[x.PeerAddr]++
+		if x.PublicAddress != "" && x.LocalAddr != "" {
 			v.localAddrs[x.PeerAddr] = x.LocalAddr
 		}
 	}
+
+	// A member must not redirect the connections to another.
+	maps.DeleteFunc(v.localAddrs, func(peer, _ string) bool { return claims[peer] > 1 })
 	m.view.Store(&v)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -147,12 +148,13 @@ func (a *Agent) runSites(ctx context.Context) error {
 		}
 	}
 
+	a.members.updateSiteView()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.pollCalls(ctx) })
 	g.Go(func() error { return a.rememberSite(ctx) })
 	g.Go(func() error { return a.members.joinSeeds(ctx, a.members.gossip, a.siteSeeds) })
 	if a.members.public != nil {
-		g.Go(func() error { return a.members.joinSeeds(ctx, a.members.public, a.publicSeeds) })
+		g.Go(func() error { return a.members.joinSeeds(ctx, a.members.public, a.publicContacts) })
 	}
 	return g.Wait()
 }
@@ -190,4 +192,24 @@ func (a *Agent) publicSeeds() (seeds []string) {
 		}
 	}
 	return seeds
+}
+
+// publicContacts adds a public node that is not ready to publicSeeds. It may not know where the servers have moved.
+func (a *Agent) publicContacts() []string {
+	seeds := a.publicSeeds()
+	if a.server == nil || len(missingSeeds(a.members.public, seeds)) > 0 {
+		return seeds
+	}
+
+	var absent []string
+	_, port := splitAddr(a.addrs.gossip)
+	for n := range a.server.Store().Snapshot().Nodes() {
+		if n.PublicAddress != "" && n.Status != state.NodeStatusReady && !n.Removed() && a.members.NameOf(n.ID) == "" {
+			absent = append(absent, n.ID+"/"+net.JoinHostPort(n.PublicAddress, strconv.Itoa(port)))
+		}
+	}
+	if len(absent) == 0 {
+		return seeds
+	}
+	return append(seeds, absent[rand.IntN(len(absent))])
 }

@@ -74,7 +74,9 @@ func (c Config) chains() []chainSpec {
 		nft.Join(nft.In(nft.Destination, c.Range), tcp, nft.Invalid, nft.Drop),
 	}
 	// A relay may see only a part of a connection, whose later segments conntrack would consider invalid.
-	transit := c.transitRules(nft.NoTrack)
+	// Peers accept other nodes' addresses from it, so it must forward only what WireGuard has authenticated.
+	transit := slices.Concat(c.transitRules(nft.NotInBy("lo"), nft.NotInBy(c.wireguardName()), nft.Drop),
+		c.transitRules(nft.NoTrack))
 	dnat := c.dnatRules()
 	return []chainSpec{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{

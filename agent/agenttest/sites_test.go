@@ -289,3 +289,53 @@ func TestSitesServeMembersDuringAFlood(t *testing.T) {
 		}
 	})
 }
+
+func TestSitesWithoutNAT(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		first, second := c.joinInSite("vps", "10.0.0.2"), c.joinInSite("vps", "10.0.0.3")
+		time.Sleep(10 * time.Second)
+		if err := c.reaches(first, second); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestSitesKeepANodeThatCannotBePinged(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		server := c.Nodes[0]
+		home := c.joinInSite("house", "")
+		for range 4 { // so that the eviction guard does not apply
+			c.joinInSite("aws", "")
+		}
+		server.Stop()
+		c.nextMembership = &agent.Membership{ServerOnly: true}
+		server.Start()
+		time.Sleep(10 * time.Second)
+
+		home.Crash()
+		time.Sleep(20 * time.Second)
+		c.WaitStatus(server, state.NodeStatusDisconnected, 0, home)
+	})
+}
+
+func TestSitesFollowAServerToANewAddress(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		server, home, public := c.Nodes[0], c.joinInSite("house", ""), c.addInSite("gcp", "198.51.100.3")
+		if err := c.tryJoinInSite(public, state.RoleWorker); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+
+		server.Stop()
+		server.location.PublicAddress = "203.0.113.9"
+		c.Net.Place(server.Host, "aws", "203.0.113.9")
+		server.Start()
+		time.Sleep(30 * time.Second)
+
+		home.Stop()
+		if _, _, err := c.joinAs(home, agent.Membership{Servers: []string{"203.0.113.9"}}); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitReady(2 * time.Minute)
+	})
+}

@@ -22,7 +22,7 @@ func (s *Server) probeFromVoters(
 	timeout += allowance
 	limit := liveness.MaxProbeDuration(len(targets)) + liveness.ProbeTimeout + allowance
 	if s.usesSites() {
-		limit += site.PingTimeout / 2 // pings between sites wait longer
+		limit += site.PingRequestTimeout / 2 // pings between sites wait longer
 	}
 
 	out := make(map[string]sched.Evidence, len(targets))
@@ -119,7 +119,7 @@ func (s *Server) gossipPing(t api.ProbeTarget) bool {
 
 	snap := s.store.Snapshot()
 	if n := snap.Node(t.NodeID); n != nil && s.cfg.Location().PathTo(n.Location()) == site.Callback {
-		return s.podPing(snap, n.ID)
+		return s.mayBeRunning(snap, n)
 	}
 	return s.members.Ping(t.NodeID)
 }

@@ -23,7 +23,8 @@ func (t *term) manageRelays(ctx context.Context) error {
 	var verified uint64 // the index of a snapshot that needs no change
 	for pause.Aligned(ctx, relayInterval) == nil {
 		snap := t.s.store.Snapshot()
-		if snap.Level() < feature.Sites || snap.Index() == verified {
+		unused := !t.s.usesSites() && len(snap.Relays()) == 0
+		if unused || snap.Level() < feature.Sites || snap.Index() == verified {
 			continue
 		}
 

@@ -19,7 +19,6 @@ import (
 
 	"github.com/drover-io/drover/agent/audit"
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/agent/server/internal/backup"
@@ -87,7 +86,7 @@ type Config struct {
 	// OptionalSpace returns how much of a disk the copies of task logs may use, or why it is too full. It may be nil.
 	OptionalSpace func(dir string) (int64, error)
 	// SiteMembers holds the agents that poll this server for calls. It may be nil.
-	SiteMembers *sitemembers.Registry
+	SiteMembers siteMembers
 }
 
 // Server implements the server role of an agent.

@@ -24,6 +24,12 @@ const (
 	maxRoundTrip = 400 * time.Millisecond
 )
 
+// siteMembers holds the agents that poll this server for calls.
+type siteMembers interface {
+	Member(id string) (api.Member, bool)
+	Seeds() map[string][]string // gossip addresses by site
+}
+
 // usesSites reports whether this server has a location. If it has none, the cluster has only the default site.
 func (s *Server) usesSites() bool { return !s.cfg.Location().IsZero() }
 
@@ -62,6 +68,9 @@ func (s *Server) admitLocation(ctx context.Context, candidate site.Agent, others
 	}
 	if candidate.IsZero() {
 		return nil
+	}
+	if !candidate.Server && !s.usesSites() {
+		return api.NewError(api.CodeForbidden, next, "restart the servers with --public-address before any worker")
 	}
 	if s.cfg.Network.Transport == config.TransportRouted {
 		return api.NewError(api.CodeForbidden, next, `sites cannot be used with network.transport = "routed"`)
@@ -215,9 +224,13 @@ func (s *Server) probeFrom(
 	return anyReached.Load(), anyTried.Load()
 }
 
-// podPing reports whether the kernel of an outbound-only node responds in the pod network. This server sends the ping
-// if it can, and otherwise public nodes do.
-func (s *Server) podPing(snap *state.Snapshot, nodeID string) bool {
+// mayBeRunning reports whether the kernel of an outbound-only node responds in the pod network, or cannot be asked.
+// This server sends the ping if it can, and otherwise public nodes do.
+func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
+	if target.HasCondition(state.ConditionPodNetworkIsolated) {
+		return true
+	}
+
 	var from []site.Agent
 	if self := snap.Node(s.cfg.NodeID); self != nil && self.PodsWork() && s.cfg.Client.Enabled {
 		from = append(from, agentOf(snap, self))
@@ -229,8 +242,8 @@ func (s *Server) podPing(snap *state.Snapshot, nodeID string) bool {
 		}
 	}
 
-	reached, _ := s.probeFrom(context.Background(), from, site.Probe{NodeID: nodeID}, site.PingTimeout)
-	return reached
+	reached, tried := s.probeFrom(context.Background(), from, site.Probe{NodeID: target.ID}, site.PingRequestTimeout)
+	return reached || !tried
 }
 
 // probeAllowance returns how much longer than on a LAN a probe of the targets may take.

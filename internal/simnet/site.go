@@ -20,7 +20,7 @@ func (n *Net) Place(h *Host, site, public string) {
 func (n *Net) destination(from *Host, addr netip.AddrPort) *Host {
 	if to := n.hosts[addr.Addr()]; to != nil {
 		filtered := addr.Port() == ports.RPC || addr.Port() == ports.Serf
-		if filtered && to.site != from.site {
+		if filtered && to.site != from.site && to.public != to.ip {
 			return nil
 		}
 		return to

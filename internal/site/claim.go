@@ -9,8 +9,8 @@ import (
 const (
 	// ChallengeTimeout limits a Probe of a joining machine. It allows for one lost packet.
 	ChallengeTimeout = 2 * time.Second
-	// PingTimeout limits a Probe in the pod network.
-	PingTimeout = time.Second
+	// PingTimeout limits a Probe in the pod network, and PingRequestTimeout the request for it.
+	PingTimeout, PingRequestTimeout = 600 * time.Millisecond, time.Second
 
 	// A short challenge could be used to guess what another program sends.
 	minChallenge, maxChallenge = 26, 64
