@@ -152,8 +152,10 @@ func (c *call) downloadContext() context.Context {
 
 	guard := &netguard.Guard{Pods: snap.PodRange()}
 	for n := range snap.Nodes() {
-		if ip, err := netip.ParseAddr(n.HostIP); err == nil {
-			guard.Nodes = append(guard.Nodes, ip)
+		for _, addr := range []string{n.HostIP, n.PublicAddress} {
+			if ip, err := netip.ParseAddr(addr); err == nil {
+				guard.Nodes = append(guard.Nodes, ip)
+			}
 		}
 	}
 
