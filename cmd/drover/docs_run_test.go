@@ -22,6 +22,7 @@ var notRun = map[string]string{
 	"drover login":                "e2e/manual",
 	"drover node remove":          "e2e/manual",
 	"drover node lost":            "machines.txt",
+	"drover node relay":           "nodes.txt",
 	"drover operator raft remove": "agents.txt of make test-cli",
 	"drover operator raft trans":  "TestLeadershipMoves",
 	"drover server leave":         "machines.txt",
