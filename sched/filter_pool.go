@@ -213,6 +213,22 @@ func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why 
 	return asReason(cmp.Or(trouble, n.layout.placedWriterTrouble(spec, r, index))), true
 }
 
+// staysElsewhere reports whether all allocations request one pool volume, which works on another node and need not
+// leave it.
+func staysElsewhere(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) bool {
+	snap := spec.volumeSnap
+	if snap == nil || r.PerAlloc || r.At != "" {
+		return false
+	}
+
+	v := snap.Volume(volumeKey(spec, r, n))
+	if v == nil || v.Pool == nil || v.Deleted || v.NodeID == n.node.ID {
+		return false
+	}
+	primary := snap.Node(v.NodeID)
+	return primary != nil && primary.Drain == nil && snap.PrimaryFault(v) == ""
+}
+
 // mayBePooled reports whether a request is for a pool volume, or may create one. host is the node's volume of that
 // name.
 func mayBePooled(v *state.Volume, r *state.VolumeRequest, host state.HostVolume) bool {

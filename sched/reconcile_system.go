@@ -76,7 +76,7 @@ func (d *jobDiff) candidateAt(pos int) *candidateNode {
 // providedBy reports whether a node has the volumes, devices and unique attributes that the group requires.
 func (spec *groupSpec) providedBy(n *candidateNode) bool {
 	for i := range spec.volumes {
-		if volumeReason(spec, &spec.volumes[i], n) != nil {
+		if r := &spec.volumes[i]; volumeReason(spec, r, n) != nil || staysElsewhere(spec, r, n) {
 			return false
 		}
 	}

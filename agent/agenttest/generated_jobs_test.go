@@ -55,7 +55,8 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-template:002,run,rename-service", // a template kept its own allocation under the old name
 		"nodes:3,type,run,add-volume",                 // nodes without the volume kept the old version
 
-		"nodes:1,add-route,run,misbind", // health did not report a route whose connections all failed
+		"nodes:1,add-route,run,misbind",  // health did not report a route whose connections all failed
+		"nodes:3,type,volume-backup,run", // a system job waited for the nodes without its pool volume
 		"nodes:3,add-pool-volumes,run,max-loss,volume-backup",
 		"nodes:1,add-route,run,scale,deploy",
 	} {
