@@ -57,7 +57,8 @@ type TableConfig struct {
 // Table is the node's copy of the cluster's nodes and service endpoints. It is updated from the servers, and from
 // gossip while no server is reachable.
 type Table struct {
-	cfg TableConfig
+	cfg              TableConfig
+	cachedGeneration uint64 // restore generation of the table that OpenTable read
 
 	mu            sync.Mutex
 	received      *state.NetTable // from the servers; nil until the first update
@@ -83,6 +84,7 @@ func OpenTable(cfg TableConfig) *Table {
 		cfg.Logger.Warn("cannot read the cached service table; fetching it from the servers", "error", err)
 	}
 	if old.Table != nil {
+		t.cachedGeneration = old.Generation
 		if old.Level < state.MaxLevel { // the writer dropped the fields that it did not know
 			old.Generation = math.MaxUint64 // no server has this generation, so it sends a full table
 		}
@@ -160,6 +162,12 @@ func (t *Table) poll(ctx context.Context) error {
 	start := time.Now()
 	err := t.cfg.Peers.EachOf(ctx, t.cfg.Servers(), limit, func(ctx context.Context, peer *api.Client) (err error) {
 		u, err = peer.NodeNetwork(ctx, req)
+
+		// A server that has just started passes through old states, and cannot compare indexes without the generation.
+		replacesCache := u != nil && req.Generation == math.MaxUint64 && u.Generation == t.cachedGeneration
+		if replacesCache && u.Index < req.Since && u.Digest != req.Digest { // servers reuse unchanged responses
+			return errors.New("the server's service table is older than the cached one")
+		}
 		return err
 	})
 	if err != nil {

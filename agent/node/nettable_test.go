@@ -1,11 +1,13 @@
 package node
 
 import (
+	"compress/flate"
 	"context"
 	"encoding/json"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -122,5 +124,41 @@ func TestDeadNodesAreCountedPerSite(t *testing.T) {
 		if got := deadNodes(table.SeenFrom(1), unreachable, nil, c.previous); !slices.Equal(got, c.want) {
 			t.Errorf("%+v: got %v", c, got)
 		}
+	}
+}
+
+// After an upgrade, a node requests the whole table, possibly from a server that is still replaying its log.
+func TestUpgradedNodeRefusesAnOlderTable(t *testing.T) {
+	var servers []string
+	for _, index := range []uint64{5, 101} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", api.MediaDeflated)
+			deflated, _ := flate.NewWriter(w, flate.BestSpeed)
+			defer deflated.Close()
+			_ = json.NewEncoder(deflated).Encode(state.NetUpdate{Index: index, Generation: 1, Whole: true})
+		}))
+		defer server.Close()
+		servers = append(servers, server.Listener.Addr().String())
+	}
+
+	dial := func(_ context.Context, addr string) (net.Conn, error) { return net.Dial("tcp", addr) }
+	clients, err := peers.New(dial, dial, "n1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer clients.Close()
+
+	file := filepath.Join(t.TempDir(), "services")
+	if err := writeTable(file, tableFile{Generation: 1, Table: &state.NetTable{Index: 100, Digest: 7}}); err != nil {
+		t.Fatal(err)
+	}
+	table := OpenTable(TableConfig{
+		NodeID: "n1", File: file, Peers: clients, Logger: hclog.NewNullLogger(), Set: func(*state.NetTable) {},
+		ClusterID: func() string { return "" },
+		Period:    func() time.Duration { return time.Minute },
+		Servers:   func() []string { return servers },
+	})
+	if err := table.poll(t.Context()); err != nil || table.Now().Index != 101 {
+		t.Errorf("the table has index %d, want 101: %v", table.Now().Index, err)
 	}
 }
