@@ -131,6 +131,7 @@ func (m *members) run(ctx context.Context) error {
 			m.advertiseDiskFull()
 			m.advertiseACME()
 			m.advertiseLeadership()
+			m.updateSiteView()
 		case <-retry.C:
 			joined, err := m.join(ctx)
 			if err != nil {

@@ -148,7 +148,6 @@ func (a *Agent) runSites(ctx context.Context) error {
 		}
 	}
 
-	a.members.updateSiteView()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.pollCalls(ctx) })
 	g.Go(func() error { return a.rememberSite(ctx) })
