@@ -78,7 +78,7 @@ describe("a cluster that requires tokens", () => {
         urls.filter((url) => new URL(url).search.includes(once)),
         [],
       );
-      if (first) assert.ok(await page.getByRole("link", { name: "Run job" }).isVisible());
+      if (first) await page.getByRole("link", { name: "Run job" }).waitFor();
       await context.close();
     }
   });

@@ -44,7 +44,7 @@ test("short IDs work in URLs, and a lost allocation has no running task and one 
   await page.route(`**/v1/allocation/${a.ID}?*`, (route) => route.fulfill({ json }));
   await open(`allocations/${a.ID.slice(0, 8)}`);
   await expectText("unknown, last seen running");
-  assert.equal(await page.getByText(other.ID.slice(0, 8)).count(), 1);
+  await page.getByText(other.ID.slice(0, 8)).waitFor();
   assert.equal(await page.getByText(json.NextAllocation.slice(0, 8)).count(), 0);
   assert.ok(await page.getByRole("cell", { name: /^9\d min/ }).evaluate((td) => td.scrollWidth <= td.clientWidth));
   await page.unrouteAll();

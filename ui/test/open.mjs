@@ -26,7 +26,7 @@ describe("an open cluster", () => {
   test("pages need no login, and allow changes", async () => {
     await page.goto(`${cluster.url}/ui/jobs/search@default`);
     await page.getByRole("heading", { name: "search" }).waitFor();
-    assert.ok(await page.getByRole("button", { name: "Stop…", exact: true }).isEnabled());
+    await page.getByRole("button", { name: "Stop…", exact: true, disabled: false }).waitFor();
     assert.equal(await page.getByRole("button", { name: "Log out" }).count(), 0);
   });
 
