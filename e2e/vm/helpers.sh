@@ -32,6 +32,13 @@ nodes_ready() { [ "$(on m1 drover node status | grep -c ' ready')" = "$1" ]; }
 probe_pids() { on "$1" pgrep -x probe; }
 install_package() { on "$2" dpkg --install "$1"; }
 
+# request SERVICE PATH prints a command that sends a request from a node to the address of a service.
+request() { echo "curl -fsS -m 20 http://$(service_address "$1"):8080/$2"; }
+
+service_address() {
+  on m1 "drover service resolve $1" | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | head -n 1
+}
+
 # inventory lists what a program can leave on a machine.
 inventory() {
   on "$1" 'ip -o link | cut -d: -f2; ip -o -4 address | awk "{print \$2, \$4}"; ip route show table all | grep -v ::

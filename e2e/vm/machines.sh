@@ -6,7 +6,7 @@
 suite=${SUITE:-bookworm}
 packages="linux-image-cloud-amd64 systemd-sysv systemd-resolved udev dbus kmod procps apparmor iproute2 nftables ufw
   wireguard-tools tcpdump openssh-server ca-certificates curl jq runc containerd nfs-kernel-server samba xfsprogs
-  e2fsprogs"
+  e2fsprogs conntrack"
 base=$cache/$suite-$(sha256sum <<<"$packages" | cut -c-8) # another list of packages needs another image
 netns=drover-vm-$$
 
@@ -23,7 +23,7 @@ build_image() {
   unshare --mount mmdebstrap --quiet --variant=apt --dpkgopt=force-unsafe-io --include="$packages" "$suite" "$root"
   ssh-keygen -q -t ed25519 -N '' -C '' -f "$base/key"
   install -D -m 600 "$base/key.pub" "$root/root/.ssh/authorized_keys"
-  for name in m1 m2; do
+  for name in m1 m2 m3; do
     printf '[Match]\nHost=%s\nName=en*\n\n[Network]\nAddress=%s/24\nGateway=192.168.79.1\n' \
       $name "$(address $name)" >"$root/etc/systemd/network/$name.network"
   done

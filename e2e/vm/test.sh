@@ -23,7 +23,7 @@ finish() {
   if [ $status != 0 ]; then
     echo failed
     tail -n 25 "$work/steps.log" >&2 || :
-    for name in m1 m2; do
+    for name in m1 m2 m3; do
       [ ! -e "$work/$name.pid" ] || on $name journalctl --no-pager >"$work/$name.journal" 2>&1 || :
     done
     echo "FAIL; the commands' output, the consoles and the journals are in $work" >&2

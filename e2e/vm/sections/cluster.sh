@@ -19,13 +19,6 @@ section_cluster() {
   step "uninstall leaves nothing on m1" uninstall_server
 }
 
-# request SERVICE PATH prints a command that sends a request from a node to the address of a service.
-request() { echo "curl -fsS -m 20 http://$(service_address "$1"):8080/$2"; }
-
-service_address() {
-  on m1 "drover service resolve $1" | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | head -n 1
-}
-
 boot() {
   start_machines m1 m2
   both prepare
