@@ -19,6 +19,8 @@
 // time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. INPUTS
 // selects inputs with a regular expression.
 //
+// The "sites" drill has two clouds and two homes, and a different fault of the network or of a machine in each run.
+//
 // The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
 //
 // Drills run in several concurrent lanes, because most of their time is spent waiting for the cluster to detect a

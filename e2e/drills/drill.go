@@ -33,6 +33,8 @@ type drill struct {
 	ownBinaries      bool          // each machine has its own copy of the binary
 	cases            int           // the number of runs of a drill whose runs all differ
 
+	sites []testbed.SiteOptions
+
 	prepare func(context.Context, *rig) error                       // called once, after the cluster is ready
 	run     func(context.Context, *rig, int) (time.Duration, error) // injects the fault and returns the measured time
 	finish  func(context.Context, *rig) error                       // called once, after the last run
@@ -53,7 +55,7 @@ const (
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
-		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills())
+		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills(), siteDrills())
 }
 
 // runs returns how many times the fault is injected.
@@ -125,7 +127,7 @@ func (d drill) open(o options) (*rig, error) {
 	}
 	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}}}
 	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
-		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries}
+		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries, Sites: d.sites}
 	if d.released != "" {
 		opts.Prepare = func(n *testbed.Node) error {
 			n.Binary = o.released[d.released]

@@ -213,12 +213,15 @@ func (m *Machine) Readdress() error {
 	if m.local != nil {
 		return fmt.Errorf("machine %s has no network namespace", m.Name)
 	}
-	if m.Site != nil {
-		return fmt.Errorf("machine %s is in a site, where its address is fixed", m.Name)
+	if m.Site != nil && pid != 0 {
+		return fmt.Errorf("machine %s is in a site, where it must be off to change its address", m.Name)
 	}
 	ip := m.wire.nextIP()
 	if pid == 0 {
 		m.IP = ip
+		if m.Site != nil {
+			return m.Site.Add(m)
+		}
 		return nil
 	}
 	if err := readdress(pid, m.IP, ip, m.wire.HostIP()); err != nil {

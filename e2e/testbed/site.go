@@ -30,6 +30,7 @@ type Site struct {
 
 	lan          *netlink.Bridge
 	subnet, last byte
+	blocked      map[string]bool // the elements of the router's set
 }
 
 // Like the internet, the router silently drops packets to other private networks.
@@ -38,7 +39,10 @@ ip addr add %s/24 dev lan; ip link set lan up; ip route add blackhole 192.168.0.
 nft 'add table ip site
 add chain ip site inward { type nat hook prerouting priority dstnat; }
 add chain ip site outward { type nat hook postrouting priority srcnat; }
-add chain ip site guard { type filter hook prerouting priority 0; }'
+add chain ip site guard { type filter hook prerouting priority 0; }
+add set ip site blocked { type ipv4_addr . ipv4_addr; }
+add rule ip site guard ip saddr . ip daddr @blocked drop
+add rule ip site guard ip daddr . ip saddr @blocked drop'
 `
 
 const homeScript = `nft 'add rule ip site outward oifname eth0 masquerade fully-random
@@ -54,7 +58,7 @@ func (w *Bridge) NewSite(name, dir string, kind SiteKind) (*Site, error) {
 		return nil, err
 	}
 
-	s := &Site{Name: name, Kind: kind, Router: router, subnet: router.number, last: 10}
+	s := &Site{Name: name, Kind: kind, Router: router, subnet: router.number, last: 10, blocked: map[string]bool{}}
 	s.lan = &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: linkName(router) + "lan", Flags: net.FlagUp}}
 	if err := netlink.LinkAdd(s.lan); err != nil {
 		return nil, fmt.Errorf("create the bridge of site %s: %w", name, err)
@@ -79,7 +83,7 @@ func (s *Site) configure(script string, args ...any) error {
 	return err
 }
 
-// Add moves a machine that has not booted yet into the site. In a cloud, its former address becomes its PublicIP.
+// Add moves a machine that is off into the site. In a cloud, its former address becomes its PublicIP.
 func (s *Site) Add(m *Machine) error {
 	former := m.IP
 	s.last++
@@ -99,6 +103,20 @@ func (s *Site) Cut() error { return s.Router.CutLink() }
 
 // Heal reconnects the site's uplink.
 func (s *Site) Heal() error { return s.Router.HealLink() }
+
+// Block makes the router drop or pass the packets between one of its machines and an address, unless that is nil.
+func (s *Site) Block(m *Machine, remote net.IP, drop bool) error {
+	pair := fmt.Sprint(m.IP, " . ", remote)
+	if remote == nil || s.blocked[pair] == drop {
+		return nil
+	}
+
+	s.blocked[pair] = drop
+	if drop {
+		return s.configure("nft add element ip site blocked { %s }", pair)
+	}
+	return s.configure("nft delete element ip site blocked { %s }", pair)
+}
 
 // Renumber gives the router of a home a new public address, and makes it forget its connections.
 func (s *Site) Renumber() error {
@@ -131,6 +149,14 @@ type SiteOptions struct {
 	Name     string
 	Kind     SiteKind
 	Machines []string // such as "m1"
+}
+
+// CloudsAndHomes returns the sites for three servers in two clouds, and two workers in different homes.
+func CloudsAndHomes() []SiteOptions {
+	return []SiteOptions{
+		{"aws", Cloud, []string{"m1", "m2"}}, {"gcp", Cloud, []string{"m3"}},
+		{"house", Home, []string{"m4"}}, {"office", Home, []string{"m5"}},
+	}
 }
 
 // Site returns the site with a name, or nil.
