@@ -243,7 +243,7 @@ func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error
 		return nil, 0, err
 	}
 	p.handshakes.WithLabelValues("ok").Inc()
-	if conn.verified.Member() || conn.claimed.Server {
+	if conn.verified.Member() || p.mayReplicate(conn) {
 		markVerified(raw)
 	}
 	if multiplex.Negotiated(conn.Conn) {
