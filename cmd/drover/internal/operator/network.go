@@ -119,7 +119,7 @@ func writeNetworkChange(w io.Writer, cfg api.NetworkConfig) {
 	case state.EncryptionRequired:
 		fmt.Fprintln(w, "Encryption is required. `drover health` lists the nodes whose traffic is now blocked.")
 	case state.EncryptionOff:
-		fmt.Fprintln(w, "Encryption is off. Traffic between allocations crosses the network in plaintext.")
+		fmt.Fprintln(w, "Encryption is off. Traffic between allocations of one site crosses the network in plaintext.")
 	}
 	switch {
 	case cfg.MTU == nil:
