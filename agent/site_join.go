@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"syscall"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/site"
@@ -98,7 +99,7 @@ func (a *Agent) serveChallenge(ctx context.Context, challenge string) (stop func
 // siteProbe implements the route node-protocol.site-probe. An error means that the probe could not be sent.
 func (a *Agent) siteProbe(ctx context.Context, p site.Probe) (reached bool, err error) {
 	if p.NodeID == "" {
-		return a.receivesChallenge(ctx, p), nil
+		return a.probeAddr(ctx, p), nil
 	}
 	if a.client == nil {
 		return false, errors.New("this agent has no pod network")
@@ -109,14 +110,17 @@ func (a *Agent) siteProbe(ctx context.Context, p site.Probe) (reached bool, err 
 	return a.client.PingNode(ctx, p.NodeID)
 }
 
-func (a *Agent) receivesChallenge(ctx context.Context, p site.Probe) bool {
+func (a *Agent) probeAddr(ctx context.Context, p site.Probe) bool {
 	ctx, cancel := context.WithTimeout(ctx, site.ChallengeTimeout)
 	defer cancel()
 	c, err := a.network.Dial(ctx, p.Addr)
 	if err != nil {
-		return false
+		return p.Challenge == "" && errors.Is(err, syscall.ECONNREFUSED)
 	}
 	context.AfterFunc(ctx, func() { closeQuietly(c) })
+	if p.Challenge == "" {
+		return false
+	}
 
 	got, err := io.ReadAll(io.LimitReader(c, int64(len(p.Challenge))+1))
 	return err == nil && string(got) == p.Challenge

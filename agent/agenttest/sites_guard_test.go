@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/callback"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -120,5 +121,24 @@ func FuzzPublicPorts(f *testing.F) {
 			}
 			c.WaitReady(10 * time.Second)
 		})
+	})
+}
+
+func TestSitesRefuseACloneWhileTheOriginalHostIsUp(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		c.joinServersInSites()
+		via, original := c.Nodes[0], c.joinInSite("house", "")
+		time.Sleep(5 * time.Second)
+		original.Crash()
+
+		clone := c.clone(original, original.MachineID)
+		c.Net.Place(clone.Host, "house", "")
+		clone.Start()
+		time.Sleep(30 * time.Second)
+		c.WaitStatus(via, state.NodeStatusDisconnected, 0, original)
+
+		// It can no longer be told from a machine with a new address.
+		c.Net.Kill(original.Host, simnet.Silent)
+		c.WaitStatus(via, state.NodeStatusReady, 30*time.Second, clone)
 	})
 }

@@ -248,6 +248,12 @@ func TestSitesExtendAnExistingCluster(t *testing.T) {
 			t.Fatalf("join before the servers are public: %v", err)
 		}
 
+		worker := c.addInSite("", "203.0.113.50")
+		err := c.tryJoinInSite(worker, state.RoleWorker)
+		if err == nil || !strings.Contains(err.Error(), "before any") {
+			t.Fatalf("join of a public worker before the servers are public: %v", err)
+		}
+
 		for i, n := range c.Nodes[:3] {
 			n.location.PublicAddress = fmt.Sprintf("203.0.113.%d", i+1)
 			c.Net.Place(n.Host, "", n.location.PublicAddress)

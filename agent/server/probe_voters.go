@@ -113,15 +113,17 @@ func (s *Server) peerAddr(id, fallback string) string {
 // gossipPing reports whether a target's host responds to a gossip ping. Gossip finds a node by its ID, so the response
 // of a node that has moved says nothing about the host at the target's address.
 func (s *Server) gossipPing(t api.ProbeTarget) bool {
-	if s.peerAddr(t.NodeID, t.PeerAddr) != t.PeerAddr {
-		return false
-	}
-
 	snap := s.store.Snapshot()
-	if n := snap.Node(t.NodeID); n != nil && s.cfg.Location().PathTo(n.Location()) == site.Callback {
+	moved := s.peerAddr(t.NodeID, t.PeerAddr) != t.PeerAddr
+
+	switch n := snap.Node(t.NodeID); {
+	case n == nil || !s.needsCallback(n):
+		return !moved && s.members.Ping(t.NodeID)
+	case moved && s.members.Alive(t.NodeID):
+		return s.formerHostIsUp(snap, n)
+	default:
 		return s.mayBeRunning(snap, n)
 	}
-	return s.members.Ping(t.NodeID)
 }
 
 // probeNodes calls probeFromVoters with the default timeout.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -222,6 +223,28 @@ func (s *Server) probeFrom(
 	}
 	requests.Wait()
 	return anyReached.Load(), anyTried.Load()
+}
+
+func (s *Server) needsCallback(n *state.Node) bool {
+	return s.cfg.Location().PathTo(n.Location()) == site.Callback
+}
+
+// formerHostIsUp reports whether a machine without an agent has the recorded address of an outbound-only node, while an
+// agent with its ID connects from another address. That agent has the same WireGuard key, so a ping cannot tell.
+func (s *Server) formerHostIsUp(snap *state.Snapshot, old *state.Node) bool {
+	probe := site.Probe{Addr: old.PeerAddr}
+	if addr, ok := site.ParseAddress(old.PeerAddr); ok {
+		probe.Addr = addr.Local.String()
+	}
+
+	from := s.otherAgents(snap, old.ID)
+	if m, ok := s.cfg.SiteMembers.Member(old.ID); ok {
+		from = append(from, site.Agent{Location: site.Location{Site: m.Site}, PeerAddr: m.PeerAddr, Alive: true})
+	}
+	from = slices.DeleteFunc(from, func(a site.Agent) bool { return !a.Alive || a.Site != old.Site })
+
+	refused, _ := s.probeFrom(context.Background(), from, probe, site.PingRequestTimeout)
+	return refused
 }
 
 // mayBeRunning reports whether the kernel of an outbound-only node responds in the pod network, or cannot be asked.
