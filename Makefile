@@ -154,9 +154,9 @@ endif
 	$(if $(DRILL),,$(GO) test -count=1 -timeout 30m ./volumes/pool -run TestStalls -stalls)
 	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
 
-soak: deps-test build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15, or FAULTS=)
+soak: deps-test build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15 SITES=1, or FAULTS=)
 	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
-	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),15) --faults '$(FAULTS)'
+	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),15) --faults '$(FAULTS)' $(if $(SITES),--sites)
 
 soak-jobs: deps build ## run generated jobs and edits on one and three real nodes, and reduce failures (SEED=1 JOBS=200, or SCENARIO=)
 	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload

@@ -150,6 +150,9 @@ func (c *cluster) Restore(node int, backupID, recoveryCode string) error {
 
 func (c *cluster) Cut(a, b int, cut bool) error {
 	x, y := c.bed.Nodes[a], c.bed.Nodes[b]
+	if x.Site != y.Site {
+		return errors.Join(x.Site.Block(x.Machine, y.PublicIP, cut), y.Site.Block(y.Machine, x.PublicIP, cut))
+	}
 	return errors.Join(dropTo(x, y.IP, cut), dropTo(y, x.IP, cut))
 }
 

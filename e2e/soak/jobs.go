@@ -68,7 +68,11 @@ func (c *cluster) FromTask(p soak.Process, addr string) http.RoundTripper {
 }
 
 func (c *cluster) FromOutside(node, port int) http.RoundTripper {
-	return transportIn("/proc/self/ns/net", net.JoinHostPort(c.IP(node), strconv.Itoa(port)))
+	n, from := c.bed.Nodes[node], "/proc/self/ns/net"
+	if n.Site != nil && n.Site.Kind == testbed.Home {
+		from = n.Site.Router.NetNS()
+	}
+	return transportIn(from, net.JoinHostPort(n.ExternalIP().String(), strconv.Itoa(port)))
 }
 
 // ip returns the address of eth0 in the network namespace of a process, or "" if it has none or has exited.

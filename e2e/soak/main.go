@@ -20,6 +20,7 @@ type options struct {
 	soak.Options
 	drover, workload string
 	faults           string
+	sites            bool
 
 	jobs     uint64
 	scenario string
@@ -45,6 +46,7 @@ func start() error {
 	flag.IntVar(&o.Rounds, "rounds", 15, "number of rounds (ROUNDS)")
 	flag.StringVar(&o.faults, "faults", "",
 		"inject only these partial faults, such as disk-full:leader,rpc-in, and run no rounds (FAULTS)")
+	flag.BoolVar(&o.sites, "sites", false, "run the rounds in two clouds and two homes (SITES=1)")
 	flag.DurationVar(&o.ConvergeTimeout, "settle", 4*time.Minute,
 		"how long the cluster may take to converge after a round or an edit")
 	flag.Uint64Var(&o.jobs, "jobs", 0, "run this many generated jobs instead of rounds with faults (JOBS)")
@@ -102,7 +104,14 @@ func runRounds(ctx context.Context, dir string, o options) error {
 		o.Logs.URL = fmt.Sprintf("http://%s:%d", host, ln.Addr().(*net.TCPAddr).Port)
 		return testbed.CSIConfig + fmt.Sprintf(`server { webhook = %q }`, o.Logs.URL)
 	}}
+	if o.sites {
+		bed.Clients, bed.Sites = 2, testbed.CloudsAndHomes()
+	}
+
 	return withCluster(ctx, bed, o, func(c *cluster) (err error) {
+		if o.sites {
+			o.Sites = c
+		}
 		if err := c.bed.CheckEncryption(); err != nil {
 			return err
 		}
@@ -121,6 +130,9 @@ func runRounds(ctx context.Context, dir string, o options) error {
 			selection := fmt.Sprint("ROUNDS=", o.Rounds)
 			if o.faults != "" {
 				selection = "FAULTS=" + o.faults
+			}
+			if o.sites {
+				selection += " SITES=1"
 			}
 			return fmt.Errorf("%w\nTo repeat: make soak SEED=%d %s", err, o.Seed, selection)
 		}

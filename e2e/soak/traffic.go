@@ -56,7 +56,7 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 		return paths, nil
 	}
 	var err error
-	outside := transportIn("/proc/self/ns/net", net.JoinHostPort(n.IP.String(), "80"))
+	outside := c.Ingress(node)
 	if paths["ingress"], err = responders(ctx, outside, s.Host, expected); err != nil {
 		return nil, fmt.Errorf("ingress: %w", err)
 	}

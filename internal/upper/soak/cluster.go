@@ -142,6 +142,7 @@ type Process struct {
 	Path func(name string) string // translates an absolute path of the task to one of this program
 }
 
+func (p Process) node() int       { return p.Node }
 func (p Process) allocID() string { return p.Env["NOMAD_ALLOC_ID"] }
 func (p Process) task() string    { return p.Env["NOMAD_TASK_NAME"] }
 

@@ -28,6 +28,7 @@
 //	I21 the replicated volumes have their replica, are of one instant, and have lost only what failovers announced
 //	I34 the generated jobs, each of which is edited once in a round, satisfy the rules of the oracle
 //	I39 the OTLP receiver has the lines that running tasks printed before the faults, while it was down
+//	I42 with sites, there is a relay, and every agent reaches every other; I3, I31 and I32 then prefer the node's site
 //
 // At all times:
 //

@@ -34,7 +34,7 @@ func invariants() []invariant {
 		{"I30", catalogListsReady},
 		{"I31", tcpRouterReachesReady}, {"I32", fabioRouteIsShared}, {"I33", actionIsCurrent},
 		{"I25", identitiesFollowAllocations},
-		{"I34", generatedJobsWork}, {"I39", logsAreForwarded},
+		{"I34", generatedJobsWork}, {"I39", logsAreForwarded}, {"I42", sitesAreConnected},
 		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},
 	}
 }
@@ -146,16 +146,20 @@ func trafficReachesReady(ctx context.Context, m *model, v *view) error {
 		if !isService(j) {
 			continue
 		}
-		want := v.ready(j)
 		if err := m.checkRegistrations(ctx, j, v); err != nil {
 			return fmt.Errorf("service %s: %w", j.id, err)
 		}
 		for _, n := range m.nodes {
-			paths, err := m.cluster.Backends(ctx, n.index, j.service(), len(want))
+			near := m.readyNear(n, j, v)
+			paths, err := m.cluster.Backends(ctx, n.index, j.service(), len(near))
 			if err != nil {
 				return fmt.Errorf("service %s on %s: %w", j.id, n.name, err)
 			}
 			for path, got := range paths {
+				want := near
+				if path == "DNS" {
+					want = v.ready(j)
+				}
 				slices.Sort(got)
 				if !slices.Equal(got, want) {
 					return fmt.Errorf("service %s: the %s of %s uses %v, but %v are ready", j.id, path, n.name,

@@ -174,7 +174,12 @@ func addressesAreUnique(_ context.Context, o *outcome) error {
 // portsRespond checks that another node reaches each port at its task's address.
 func portsRespond(ctx context.Context, o *outcome) error {
 	for _, l := range slices.DeleteFunc(o.listeners(), listener.isPrivate) {
-		t := target{transport: o.cluster.FromNode((l.Node+1)%len(o.nodes), l.addr())}
+		from := (l.Node + 1) % len(o.nodes)
+		if !o.isAddressable(l, from) {
+			from = l.Node
+		}
+
+		t := target{transport: o.cluster.FromNode(from, l.addr())}
 		if err := o.reaches(ctx, t, l); err != nil {
 			return fmt.Errorf("%s at %s: %w", o.describe(l.Process), l.addr(), err)
 		}
@@ -235,7 +240,7 @@ func (o *outcome) checkService(ctx context.Context, node int, name string, ports
 			return o.servicePort(l.port) != port
 		})
 		t := target{transport: o.cluster.FromNode(node, hostPort(ip, port))}
-		if err := o.reaches(ctx, t, want...); err != nil {
+		if err := o.reaches(ctx, t, o.near(node, name, want)...); err != nil {
 			return fmt.Errorf("port %d: %w", port, err)
 		}
 	}
@@ -254,11 +259,16 @@ func routesReachTheirPorts(ctx context.Context, o *outcome) error {
 	}
 
 	for r := range routes {
+		var service string
 		want := o.backends(func(s *jobgen.Service) bool {
-			return slices.ContainsFunc(s.Routes, func(own *jobgen.Route) bool { return *own == r })
+			owns := slices.ContainsFunc(s.Routes, func(own *jobgen.Route) bool { return *own == r })
+			if owns {
+				service = s.Name
+			}
+			return owns
 		})
 		for _, n := range o.nodes {
-			if err := o.reaches(ctx, o.route(n.index, &r), want...); err != nil {
+			if err := o.reaches(ctx, o.route(n.index, &r), o.near(n.index, service, want)...); err != nil {
 				return fmt.Errorf("route r%d on %s: %w", r.ID, n.name, err)
 			}
 		}
@@ -365,7 +375,7 @@ func upstreamsReachTheirPorts(ctx context.Context, o *outcome) error {
 			}
 
 			local := target{transport: o.kernel.FromTask(t.Process, hostPort("127.0.0.1", u.Port))}
-			if err := o.reaches(ctx, local, want...); err != nil {
+			if err := o.reaches(ctx, local, o.near(t.Node, u.Service, want)...); err != nil {
 				return fmt.Errorf("upstream %s of %s: %w", u.Service, o.describe(t.Process), err)
 			}
 		}
@@ -416,7 +426,7 @@ func policyApplies(ctx context.Context, o *outcome) error {
 
 	for _, l := range slices.DeleteFunc(o.listeners(), listener.isPrivate) {
 		i := slices.IndexFunc(o.tasks, func(t runningTask) bool {
-			return t.allocID() != l.allocID() && t.group.Network(t.spec) == "bridge"
+			return t.allocID() != l.allocID() && t.group.Network(t.spec) == "bridge" && o.isAddressable(l, t.Node)
 		})
 		if i < 0 || l.group.AllowFrom == jobgen.AllowEmpty {
 			continue
@@ -452,11 +462,11 @@ func isolationApplies(ctx context.Context, o *outcome) error {
 
 	inOtherNetwork := func(l listener) bool { return l.group.Network(l.spec) != "bridge" }
 	for _, l := range slices.DeleteFunc(o.listeners(), inOtherNetwork) {
-		addrs := []string{l.addr()}
-		if l.port.Published {
-			addrs = append(addrs, hostPort(o.cluster.IP(l.Node), l.nodePort()))
-		}
 		for _, client := range outsiders {
+			addrs := []string{l.addr()}
+			if l.port.Published && o.sameSite(client.Node, l.Node) {
+				addrs = append(addrs, hostPort(o.cluster.IP(l.Node), l.nodePort()))
+			}
 			for _, addr := range addrs {
 				// Any error will do, because the client's own trial may stop it at any time.
 				s, _ := target{transport: o.kernel.FromTask(client, addr)}.get(ctx)

@@ -11,6 +11,7 @@ const (
 	operationGap       = 4 * time.Second  // maximum pause before an operation
 	faultWindow        = 10 * time.Second // period in which the faults of a round start
 	faultLength        = 12 * time.Second // maximum duration, unless Options.LongFaults is set
+	siteFaultLength    = 20 * time.Second // long enough for the cluster to react
 	longFaultLength    = 6 * time.Minute  // long enough for a disconnected node's allocations to be replaced
 )
 
@@ -42,19 +43,24 @@ type planner struct {
 	longFaults bool
 	operations deck[operation]
 	faults     deck[fault]
-	counts     deck[int] // faults per round; with none, the budget applies to all allocations
+	siteFaults deck[fault] // empty without sites
+	counts     deck[int]   // faults per round; with none, the budget applies to all allocations
 	outages    deck[bool]
 	replacing  *rand.Rand
 	replaces   deck[bool]
 }
 
 func newPlanner(o Options) *planner {
-	return &planner{rand: rand.New(rand.NewPCG(o.Seed, 0)), longFaults: o.LongFaults,
+	p := &planner{rand: rand.New(rand.NewPCG(o.Seed, 0)), longFaults: o.LongFaults,
 		operations: deck[operation]{all: operations()}, faults: deck[fault]{all: faults()},
 		counts:    deck[int]{all: []int{0, 1, 2, 3, 4}},
 		outages:   deck[bool]{all: []bool{true, false, false, false, false}},
 		replacing: rand.New(rand.NewPCG(o.Seed, 1)),
 		replaces:  deck[bool]{all: []bool{true, false, false, false, false}}}
+	if o.Sites != nil {
+		p.siteFaults.all = siteFaults()
+	}
+	return p
 }
 
 func (p *planner) next() plan {
@@ -72,6 +78,10 @@ func (p *planner) next() plan {
 			length = long
 		}
 		out.faults = append(out.faults, plannedFault{from, from + length, p.faults.draw(r), fork()})
+	}
+	if len(out.faults) > 0 && p.siteFaults.all != nil {
+		from := upTo(r, faultWindow)
+		out.faults = append(out.faults, plannedFault{from, from + siteFaultLength, p.siteFaults.draw(r), fork()})
 	}
 	out.load = fork()
 	if p.outages.draw(r) {

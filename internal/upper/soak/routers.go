@@ -38,14 +38,15 @@ func (m *model) checkRoute(ctx context.Context, v *view, tag string, port int, h
 	if m.kernel == nil {
 		return nil
 	}
-	var want []string
-	for _, j := range m.jobs {
-		if slices.Contains(j.tags, tag) {
-			want = append(want, v.ready(j)...)
-		}
-	}
-	slices.Sort(want)
 	for _, n := range m.nodes {
+		var want []string
+		for _, j := range m.jobs {
+			if slices.Contains(j.tags, tag) {
+				want = append(want, m.readyNear(n, j, v)...)
+			}
+		}
+		slices.Sort(want)
+
 		got, err := m.kernel.Responders(ctx, n.index, port, host, len(want))
 		if err != nil {
 			return fmt.Errorf("route %s on %s: %w", tag, n.name, err)

@@ -30,6 +30,7 @@ type Options struct {
 	PartialFaults   []PartialFault    // one follows each round, and the rest follow the last
 	Webhook         *Webhook          // receives the cluster's alerts; may be nil
 	Logs            *LogReceiver      // required by Run
+	Sites           Sites             // nil in a cluster without sites
 }
 
 // model is the state of a run. Operations own the expectations, and faults own the nodes.
@@ -43,6 +44,7 @@ type model struct {
 	variables   map[string]map[string]string // by namespace and path
 	volumeNodes []*node                      // the volume's node at the start of the round, and each destination since
 	draining    *node
+	relay       *node // see killRelay
 	logins      []*login
 	identities  map[string]string // tokens that have worked, by allocation ID
 	printed     map[string]string // see printDuringOutage; by process ID
