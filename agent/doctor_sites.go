@@ -19,23 +19,25 @@ func (d doctor) self() probeTarget {
 	}
 }
 
-// unlistedPublicNodes returns the public workers of other sites, which an outbound-only node knows only from its
-// network table. The table has no ports, so this assumes the node's own.
-func (d doctor) unlistedPublicNodes(listed map[string]bool) (out []probeTarget) {
+// unlistedNodes returns the nodes of a cluster with sites that a worker knows only from its network table. The table
+// has no ports, so this assumes the worker's own.
+func (d doctor) unlistedNodes(listed map[string]bool) (out []probeTarget) {
 	table := d.NetTable()
-	if table == nil {
+	if table == nil || table.Self == 0 {
 		return nil
 	}
 
 	for _, n := range table.Nodes {
-		remote := n.Public.IsValid() && n.Site != d.cfg.Site
-		if listed[n.ID] || !remote || table.Impaired[n.Number] == state.ImpairedDown {
+		if listed[n.ID] || table.Impaired[n.Number] == state.ImpairedDown {
 			continue
 		}
-		host := n.Public.String()
+
+		host, at := n.HostIP.String(), site.Location{Site: n.Site}
+		if n.Public.IsValid() && n.Site != d.cfg.Site {
+			host, at.PublicAddress = n.Public.String(), n.Public.String()
+		}
 		out = append(out, probeTarget{
-			id: n.ID, name: n.Name, rpc: withHost(d.addrs.peer, host), gossip: withHost(d.addrs.gossip, host),
-			at: site.Location{Site: n.Site, PublicAddress: host},
+			id: n.ID, name: n.Name, rpc: withHost(d.addrs.peer, host), gossip: withHost(d.addrs.gossip, host), at: at,
 		})
 	}
 	return out

@@ -51,7 +51,7 @@ func (d doctor) probeTargets() []probeTarget {
 		return out
 	}
 
-	out = append(out, d.unlistedPublicNodes(seen)...)
+	out = append(out, d.unlistedNodes(seen)...)
 
 	// Only servers test callbacks.
 	return slices.DeleteFunc(out, func(t probeTarget) bool { return d.self().at.PathTo(t.at) == site.Callback })

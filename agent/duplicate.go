@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
@@ -63,11 +65,14 @@ func (a *Agent) saveMachine(r machineid.Record) {
 func (a *Agent) checkOwner(ctx context.Context, record machineid.Record, here machineid.Machine) error {
 	owner := record.Owner
 	wasRefused := record.Refused != nil && here.Difference(*record.Refused) == ""
+	moved := owner.PeerAddr != here.PeerAddr
 
 	var reason string
 	switch difference := here.Difference(owner); {
-	case owner.PeerAddr != here.PeerAddr && a.runsAt(ctx, owner.PeerAddr):
+	case moved && a.runsAt(ctx, owner.PeerAddr):
 		reason = "the node was found running at " + owner.PeerAddr
+	case (moved || here.LacksCardOf(owner)) && a.runsInAnySite(ctx):
+		reason = "the node was found running in another network"
 	case wasRefused && record.Adopted:
 		return a.adopt(ctx)
 	case wasRefused:
@@ -91,6 +96,28 @@ func (a *Agent) runsAt(ctx context.Context, addr string) bool {
 	defer cancel()
 	pong, err := a.peers.To(addr).Ping(ctx)
 	return err == nil && pong.NodeID == a.NodeID()
+}
+
+// runsInAnySite reports whether an agent with this node's ID calls a server back. This agent does not do so yet. The
+// original may be behind another router, even at the same private address.
+func (a *Agent) runsInAnySite(ctx context.Context) bool {
+	known := a.sites.known.Load()
+	if known == nil {
+		return false
+	}
+
+	var found atomic.Bool
+	var attempts sync.WaitGroup
+	for _, server := range known.Servers {
+		attempts.Go(func() {
+			if c, err := a.spliceThrough(ctx, server, a.NodeID()); err == nil {
+				closeQuietly(c)
+				found.Store(true)
+			}
+		})
+	}
+	attempts.Wait()
+	return found.Load()
 }
 
 // refuseSuperseded records the leader's verdict that another machine has newer data of this node. Otherwise restarts

@@ -127,14 +127,7 @@ func (a *Agent) dialRoute(ctx context.Context, r route) (c net.Conn, err error) 
 func (a *Agent) dialSplice(ctx context.Context, nodeID string) (net.Conn, error) {
 	last := errors.New("no server is known")
 	for _, server := range a.pollAddrs() {
-		attempt, cancel := context.WithTimeout(ctx, spliceAttemptTimeout)
-		c, err := a.dialServer(attempt, server)
-		if err == nil {
-			if err = callback.Splice(attempt, c, nodeID); err != nil {
-				closeQuietly(c)
-			}
-		}
-		cancel()
+		c, err := a.spliceThrough(ctx, server, nodeID)
 		if err == nil {
 			return c, nil
 		}
@@ -146,4 +139,19 @@ func (a *Agent) dialSplice(ctx context.Context, nodeID string) (net.Conn, error)
 		}
 	}
 	return nil, last
+}
+
+func (a *Agent) spliceThrough(ctx context.Context, server, nodeID string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, spliceAttemptTimeout)
+	defer cancel()
+	c, err := a.dialServer(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := callback.Splice(ctx, c, nodeID); err != nil {
+		closeQuietly(c)
+		return nil, err
+	}
+	return c, nil
 }

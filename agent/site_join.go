@@ -98,7 +98,7 @@ func (a *Agent) serveChallenge(ctx context.Context, challenge string) (stop func
 
 // siteProbe implements the route node-protocol.site-probe. An error means that the probe could not be sent.
 func (a *Agent) siteProbe(ctx context.Context, p site.Probe) (reached bool, err error) {
-	if p.NodeID == "" {
+	if p.Addr != "" {
 		return a.probeAddr(ctx, p), nil
 	}
 	if a.client == nil {
@@ -113,6 +113,14 @@ func (a *Agent) siteProbe(ctx context.Context, p site.Probe) (reached bool, err 
 func (a *Agent) probeAddr(ctx context.Context, p site.Probe) bool {
 	ctx, cancel := context.WithTimeout(ctx, site.ChallengeTimeout)
 	defer cancel()
+	if p.NodeID != "" {
+		c, err := a.dialVerified(ctx, route{addr: p.Addr, nodeID: p.NodeID}, false)
+		if err == nil {
+			closeQuietly(c)
+		}
+		return err == nil
+	}
+
 	c, err := a.network.Dial(ctx, p.Addr)
 	if err != nil {
 		return p.Challenge == "" && errors.Is(err, syscall.ECONNREFUSED)

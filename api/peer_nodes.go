@@ -17,6 +17,8 @@ type RegisterRequest struct {
 	// Duplicate reports that the sender has only a copy of the node's data directory, at this path. Nothing is
 	// registered. Node then has no feature level, so that older servers reject the request.
 	Duplicate string `json:",omitempty"`
+	// Again is set if the same process has registered before.
+	Again bool `json:",omitempty"`
 }
 
 // History identifies the state that an agent last followed.

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/callback"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -140,5 +141,44 @@ func TestSitesRefuseACloneWhileTheOriginalHostIsUp(t *testing.T) {
 		// It can no longer be told from a machine with a new address.
 		c.Net.Kill(original.Host, simnet.Silent)
 		c.WaitStatus(via, state.NodeStatusReady, 30*time.Second, clone)
+	})
+}
+
+func TestSitesRefuseACloneInAnotherNetwork(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		original := c.joinInSite("house", "")
+		original.Stop()
+		original.MachineID = "image"
+		original.Start()
+		time.Sleep(5 * time.Second)
+
+		clone := c.clone(original, original.MachineID)
+		c.Net.Place(clone.Host, "cabin", "")
+		wantRefused(t, clone)
+		original.Stop()
+		wantRefused(t, clone)
+	})
+}
+
+func TestSitesVerifyAChangedLocation(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		c.joinInSite("house", "")
+		first, second := c.joinInSite("cabin", ""), c.joinInSite("cabin", "")
+		restart := func(n *Node, name, public string) {
+			n.Stop()
+			n.location = site.Location{Site: name, PublicAddress: public}
+			n.Start()
+		}
+		refused := func() error { return first.checkExitedWith("--site cabin --public-address none") }
+
+		restart(first, "house", "")
+		c.Eventually(20*time.Second, refused)
+		restart(first, "cabin", "192.0.2.9")
+		c.Eventually(20*time.Second, refused)
+
+		for _, n := range []*Node{first, second} {
+			restart(n, "renamed", "none")
+			c.Eventually(30*time.Second, func() error { return c.reaches(c.Nodes[0], n) })
+		}
 	})
 }

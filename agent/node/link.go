@@ -251,13 +251,14 @@ func (l *Link) register(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	seen := api.History{Epoch: l.session.epoch, Generation: l.session.restore}
+	again := l.registered != nil
 	l.mu.Unlock()
 	node := *l.cfg.Node()
 	node.Boot = l.agent.Boot()
 	var resp *api.RegisterResponse
 	err := l.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		var err error
-		req := &api.RegisterRequest{ClusterID: l.agent.ClusterID(), History: seen, Node: &node}
+		req := &api.RegisterRequest{ClusterID: l.agent.ClusterID(), History: seen, Node: &node, Again: again}
 		resp, err = peer.NodeRegister(ctx, req)
 		return err
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
@@ -11,11 +12,17 @@ import (
 // duplicateLifetime is how long a copy is reported after its last attempt to start.
 const duplicateLifetime = time.Minute
 
-// superseded reports whether n registers from another machine than old, with a data directory that has not seen old's
-// last start.
-func superseded(old, n *state.Node) bool {
-	return old != nil && n.Level >= feature.DuplicateNodes && n.PeerAddr != old.PeerAddr && n.BootID != old.BootID &&
-		n.Boot <= old.Boot
+// superseded reports whether a node registers from another machine than old, with a data directory that has not seen
+// old's last start.
+func superseded(old *state.Node, req *api.RegisterRequest) bool {
+	n := req.Node
+	if old == nil || n.Level < feature.DuplicateNodes || n.BootID == old.BootID {
+		return false
+	}
+
+	// Behind different routers, two machines can have the same address.
+	displaced := req.Again && n.Boot < old.Boot
+	return displaced || n.PeerAddr != old.PeerAddr && n.Boot <= old.Boot
 }
 
 // duplicate is a machine that was refused because it has a copy of a node's data directory.

@@ -53,7 +53,7 @@ func (s *Server) Register(
 	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, name)); err != nil {
 		return nil, err
 	}
-	if req.Duplicate != "" || superseded(s.store.Snapshot().Node(req.Node.ID), req.Node) {
+	if req.Duplicate != "" || superseded(s.store.Snapshot().Node(req.Node.ID), req) {
 		s.recordDuplicate(req.Node, req.Duplicate)
 		return &api.RegisterResponse{Duplicate: true}, nil
 	}

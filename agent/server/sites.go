@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -106,7 +107,32 @@ func (s *Server) checkLocation(ctx context.Context, n *state.Node) error {
 	if old != nil {
 		next = "to undo the change, restart the agent with " + old.Location().Flags()
 	}
-	return s.admitLocation(ctx, agentOf(snap, n), s.otherAgents(snap, n.ID), next)
+	candidate, others := agentOf(snap, n), s.otherAgents(snap, n.ID)
+	if err := s.admitLocation(ctx, candidate, others, next); err != nil {
+		return err
+	}
+
+	// A new node was verified when it joined. A server must start even if others cannot reach it yet.
+	if old == nil || old.Location() == n.Location() || candidate.Server {
+		return nil
+	}
+	return s.verifyChange(ctx, n, others, next)
+}
+
+// verifyChange is like verifyClaim for a worker that has restarted with another location.
+func (s *Server) verifyChange(ctx context.Context, n *state.Node, others []site.Agent, next string) error {
+	_, port, _ := net.SplitHostPort(n.PeerAddr) // without a port, the probes fail
+	at := func(host string) site.Probe { return site.Probe{NodeID: n.ID, Addr: net.JoinHostPort(host, port)} }
+	local := hostOf(n.PeerAddr)
+	if n.Location().Public() {
+		local = n.HostIP
+	}
+
+	inside, outside := probers(n.Location(), others)
+	if err := s.verifyFrom(ctx, inside, at(local), next); err != nil {
+		return err
+	}
+	return s.verifyFrom(ctx, outside, at(n.PublicAddress), next)
 }
 
 // enrollInSite checks the location of a machine with a valid invitation, and returns the role that it may have.
@@ -160,28 +186,12 @@ func (s *Server) admitClaim(ctx context.Context, snap *state.Snapshot, req *api.
 // verifyClaim has members of the claimed site connect to a joining machine's own address, and members of other sites
 // to its public address.
 func (s *Server) verifyClaim(ctx context.Context, c *site.Claim, others []site.Agent) error {
-	var inside, outside []site.Agent
-	for _, a := range others {
-		switch {
-		case !a.Alive:
-		case a.Site == c.Site:
-			inside = append(inside, a)
-		case c.Public():
-			outside = append(outside, a)
-		}
-	}
-
+	inside, outside := probers(c.Location, others)
 	errs := make([]error, 4)
 	var probes sync.WaitGroup
 	verify := func(i int, from []site.Agent, addr netip.AddrPort, next string) {
-		probes.Go(func() {
-			probe := site.Probe{Addr: addr.String(), Challenge: c.Challenge}
-			if reached, tried := s.probeFrom(ctx, from, probe, 2*site.ChallengeTimeout); tried && !reached {
-				errs[i] = api.NewError(api.CodeForbidden, next,
-					"node %s in site %s cannot connect to this machine at %s",
-					from[0].Name, site.Name(from[0].Site), addr)
-			}
-		})
+		probe := site.Probe{Addr: addr.String(), Challenge: c.Challenge}
+		probes.Go(func() { errs[i] = s.verifyFrom(ctx, from, probe, next) })
 	}
 
 	public, _ := netip.ParseAddr(c.PublicAddress) // unused without one
@@ -193,6 +203,29 @@ func (s *Server) verifyClaim(ctx context.Context, c *site.Claim, others []site.A
 	}
 	probes.Wait()
 	return cmp.Or(errs...)
+}
+
+// probers returns the live agents that must reach a machine at its own address, and at its public one.
+func probers(at site.Location, others []site.Agent) (inside, outside []site.Agent) {
+	for _, a := range others {
+		switch {
+		case !a.Alive:
+		case a.Site == at.Site:
+			inside = append(inside, a)
+		case at.Public():
+			outside = append(outside, a)
+		}
+	}
+	return inside, outside
+}
+
+// verifyFrom returns an error if agents have sent a probe, and none has reached the machine.
+func (s *Server) verifyFrom(ctx context.Context, from []site.Agent, p site.Probe, next string) error {
+	if reached, tried := s.probeFrom(ctx, from, p, 2*site.ChallengeTimeout); reached || !tried {
+		return nil
+	}
+	return api.NewError(api.CodeForbidden, next, "node %s in site %s cannot connect to this machine at %s",
+		from[0].Name, site.Name(from[0].Site), p.Addr)
 }
 
 // probeFrom has the first few agents send a probe. tried is false if none could.

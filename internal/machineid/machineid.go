@@ -60,7 +60,7 @@ func digest(path string) string {
 func (m Machine) Difference(old Machine) string {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	moved := m.PeerAddr != old.PeerAddr
-	otherCard := old.MAC != "" && !slices.Contains(m.MACs, old.MAC)
+	otherCard := m.LacksCardOf(old)
 
 	// A locally administered address may be random at each boot.
 	mac, err := net.ParseMAC(old.MAC)
@@ -76,6 +76,11 @@ func (m Machine) Difference(old Machine) string {
 		return "MAC address"
 	}
 	return ""
+}
+
+// LacksCardOf reports whether old had a MAC address that m does not have.
+func (m Machine) LacksCardOf(old Machine) bool {
+	return old.MAC != "" && !slices.Contains(m.MACs, old.MAC)
 }
 
 const recordFile = "machine.json"

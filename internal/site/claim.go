@@ -42,11 +42,11 @@ func (c *Claim) Validate() error {
 	return nil
 }
 
-// Probe tests a path from an agent. Either NodeID or Addr is set.
+// Probe tests a path from an agent.
 type Probe struct {
-	NodeID    string `json:",omitempty"` // ping this node's address in the pod network
+	NodeID    string `json:",omitempty"` // expect this node at Addr, or else ping it in the pod network
 	Addr      string `json:",omitempty"` // connect here
-	Challenge string `json:",omitempty"` // and expect this; without it, expect a refusal
+	Challenge string `json:",omitempty"` // and expect this; without it and NodeID, expect a refusal
 }
 
 // ProbeResult is the result of a Probe.
