@@ -53,8 +53,7 @@
 //	operations.go  an operation: it calls the API and updates the model's expectations
 //	faults.go      a fault: it breaks something and returns the function that heals it
 //	partial.go     a fault that leaves a machine running; probes.go has the requests and writes of I35
-//	invariants.go  an invariant of a converged cluster: it returns an error while it does not hold
-//	monitors.go    an invariant that holds at all times
+//	invariants.go  an invariant of a converged cluster; monitors.go has those that hold at all times
 //
 // [RunScenarios] runs many jobs of package jobgen with their edits, and without faults (`make soak-jobs`). Its oracle
 // derives what to expect from the generator's description of a job, never from the parsed or stored job. The rules

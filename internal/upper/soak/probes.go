@@ -199,7 +199,7 @@ func (m *model) healthNames(ctx context.Context, faulty *node) error {
 			case n == faulty && exitsWithOne:
 			case err != nil:
 				errs[i] = fmt.Errorf("health at %s fails at %s: %w", n.name, asked, err)
-			case !namesNode(problems, faulty.name) && !namesSite(problems, m.siteOf(faulty.index)):
+			case !namesNode(problems, faulty.name):
 				errs[i] = fmt.Errorf("health at %s does not name %s at %s: %q", n.name, faulty.name, asked,
 					describeProblems(problems...))
 			}
@@ -215,13 +215,6 @@ func namesNode(problems []state.Problem, name string) bool {
 	return slices.ContainsFunc(problems, func(p state.Problem) bool {
 		return slices.Contains([]string{"node", "server", "cluster"}, p.Subject.Type) &&
 			!concernsBackups(p) && word.MatchString(describeProblems(p))
-	})
-}
-
-// namesSite reports whether a problem concerns a site, or a path to it.
-func namesSite(problems []state.Problem, name string) bool {
-	return slices.ContainsFunc(problems, func(p state.Problem) bool {
-		return p.Kind == state.ProblemSite && strings.Contains(p.Subject.Name+" "+p.What, name)
 	})
 }
 
