@@ -163,6 +163,9 @@ func (a *Agent) ping() api.PingResponse {
 		Server: a.server != nil, Date: a.opts.Clock().UnixNano()}
 	if a.sites.known.Load() != nil {
 		pong.PeerAddr = a.addrs.peer
+		if a.client != nil {
+			pong.FloatingIP = a.client.HeldFloatingIP()
+		}
 	}
 	return pong
 }

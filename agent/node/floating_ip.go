@@ -36,6 +36,14 @@ func (c *Client) floatingIP() netip.Addr {
 	return a
 }
 
+// HeldFloatingIP returns the floating IP if this machine has it, and otherwise "".
+func (c *Client) HeldFloatingIP() string {
+	if addr := c.floatingIP(); addr.IsValid() && network.Holds(addr) {
+		return addr.String()
+	}
+	return ""
+}
+
 // floatingIPLoop holds the floating IP while it is assigned to this node, until ctx is canceled. The address stays
 // configured after that, because the node keeps serving ingress traffic without its agent.
 func (c *Client) floatingIPLoop(ctx context.Context) error {
@@ -156,7 +164,29 @@ func (c *Client) isIsolated(ctx context.Context) bool {
 	probes.Go(func() { reachableWorkers = c.countReachable(ctx, workers) })
 	reachableServers := c.countReachable(ctx, servers)
 	probes.Wait()
-	return reachableServers == 0 && 2*reachableWorkers <= len(workers)
+	return reachableServers == 0 && (2*reachableWorkers <= len(workers) || c.hasSuccessor(ctx, workers))
+}
+
+// hasSuccessor reports whether one of the workers holds the floating IP too. Only this node has then lost the site's
+// uplink.
+func (c *Client) hasSuccessor(ctx context.Context, workers []string) bool {
+	if c.NetTable().Self == 0 {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var found atomic.Bool
+	var pings sync.WaitGroup
+	for _, addr := range workers {
+		pings.Go(func() {
+			if pong, err := c.peers.To(addr).Ping(ctx); err == nil && pong.FloatingIP == c.floatingIP().String() {
+				found.Store(true)
+			}
+		})
+	}
+	pings.Wait()
+	return found.Load()
 }
 
 func (c *Client) members() []api.Member {
