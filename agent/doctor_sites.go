@@ -3,8 +3,11 @@ package agent
 import (
 	"context"
 	"net"
+	"net/netip"
+	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/upper/preflight"
@@ -41,6 +44,19 @@ func (d doctor) unlistedNodes(listed map[string]bool) (out []probeTarget) {
 		})
 	}
 	return out
+}
+
+// hasRelocated reports whether a member is the dead entry that a node has left in its former pool.
+func (d doctor) hasRelocated(m gossip.Member) bool {
+	table := d.NetTable()
+	if table == nil || m.Status == gossip.Alive {
+		return false
+	}
+
+	public, _ := netip.ParseAddr(m.PublicAddress) // the zero address if there is none
+	return slices.ContainsFunc(table.Nodes, func(n state.NetNode) bool {
+		return n.ID == m.ID && (n.Site != m.Site || n.Public != public)
+	})
 }
 
 // withHost replaces the host of an address. An unknown address stays unknown.

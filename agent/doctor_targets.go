@@ -28,7 +28,7 @@ type probeTarget struct {
 func (d doctor) probeTargets() []probeTarget {
 	var out []probeTarget
 	seen := map[string]bool{d.NodeID(): true}
-	for _, m := range d.members.all() {
+	for _, m := range slices.DeleteFunc(d.members.all(), d.hasRelocated) {
 		if !seen[m.Tags.ID] && m.Status != gossip.Left && !d.wasRemoved(m.Tags.ID) {
 			out = append(out, probeTarget{id: m.Tags.ID, name: m.Tags.Name, rpc: m.Tags.PeerAddr, gossip: m.Addr,
 				api: m.Tags.HTTPAddr, inGossip: true, local: m.Tags.LocalAddr,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,8 +37,11 @@ func (a *Agent) watchGossip(ctx context.Context) error {
 		var probes sync.WaitGroup
 		failures := map[string]error{}
 		targets := a.gossipTargets()
-		if a.missesPool(targets) {
-			_, port := splitAddr(a.addrs.gossip)
+		switch _, port := splitAddr(a.addrs.gossip); {
+		case a.missesSite():
+			failures[""] = fmt.Errorf("no other member of site %s can be joined on TCP port %d; a machine in another "+
+				"network needs another --site", site.Name(a.cfg.Site), port)
+		case a.missesPool(targets):
 			failures[""] = fmt.Errorf("no member can be joined on TCP port %d", port)
 		}
 		for _, m := range targets {
@@ -55,6 +59,12 @@ func (a *Agent) watchGossip(ctx context.Context) error {
 			a.client.LookAgain()
 		}
 	}
+}
+
+// missesSite reports whether this agent is alone in the pool of its site, although the servers list other members.
+// They may have the same private address.
+func (a *Agent) missesSite() bool {
+	return len(a.sites.poller.Seeds()) > 1 && len(a.members.gossip.Members()) == 1
 }
 
 // missesPool reports whether this agent is alone in a pool that should have other members.

@@ -109,6 +109,9 @@ func (l links) test(ctx context.Context, testers []gossip.Member) (inbound, outb
 
 	if len(blocked) > 0 {
 		inbound = fmt.Errorf("%s cannot connect to %s", strings.Join(blocked, ", "), site.Describe(l.addrs.peer))
+		if l.cfg.Location().Public() {
+			inbound = fmt.Errorf("%w, its --public-address", inbound)
+		}
 	}
 
 	// Gossip lists a server as alive for some seconds after it has died.

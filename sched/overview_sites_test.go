@@ -68,7 +68,7 @@ func TestFaultBetweenSitesIsOneProblem(t *testing.T) {
 		"blocked UDP at a single node": {func(w *threeSites) { w.loses("h1", "") }, "failing direct failing",
 			[]string{"lost between sites aws and home; home and office", "4791/udp to a1 at 203.0.113.1"}},
 		"blocked UDP at a site": {func(w *threeSites) { w.loses("o1", "a1"); w.loses("h1", "o2") },
-			"direct failing failing", []string{"lost between sites aws and office; home and office"}},
+			"direct failing failing", []string{"lost between sites aws and office; home and office", "o1 to a1"}},
 		"isolated within its site": {func(w *threeSites) { w.loses("o1", ""); w.loses("a1", "o1") }, working,
 			[]string{"o1 node is cut off from the pod network"}},
 		"path within a site": {func(w *threeSites) { w.loses("o1", "o2") }, working, []string{"path to o2"}},

@@ -2,6 +2,7 @@ package agenttest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -343,5 +344,63 @@ func TestSitesFollowAServerToANewAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitReady(2 * time.Minute)
+	})
+}
+
+// A dedicated server does not register, so nothing refuses its location.
+func TestSitesReportAServerInTheWrongSite(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		c.joinServersInSites()
+		c.joinInSite("house", "")
+
+		server := c.Nodes[2]
+		server.Stop()
+		server.location.Site = "house"
+		c.nextMembership = &agent.Membership{ServerOnly: true}
+		server.Start()
+
+		c.Eventually(30*time.Second, func() error {
+			o, err := c.Nodes[0].API.Overview(t.Context())
+			if err == nil && !strings.Contains(fmt.Sprint(o.Problems), "needs another --site") {
+				err = fmt.Errorf("problems: %+v", o.Problems)
+			}
+			return err
+		})
+	})
+}
+
+func TestSitesDoctorForgetsAFormerPublicAddress(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		observer, moved := c.addInSite("gcp", "198.51.100.2"), c.addInSite("cabin", "198.51.100.3")
+		if err := errors.Join(c.tryJoinInSite(observer, "worker"), c.tryJoinInSite(moved, "worker")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+
+		moved.Crash()
+		moved.location.PublicAddress = "none"
+		moved.Restart()
+		time.Sleep(time.Minute)
+
+		got, err := observer.API.Diagnose(t.Context(), api.AgentRef{}, true)
+		if err != nil || len(got.Probes) == 0 || strings.Contains(fmt.Sprint(got.Probes), "198.51.100.3") {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+}
+
+func TestSitesKeepANodeThatItsNeighborReaches(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		server, home := c.Nodes[0], c.joinInSite("house", "")
+		c.joinInSite("house", "")
+		time.Sleep(5 * time.Second)
+
+		home.Crash()
+		c.Net.BlockPort(server.Host, home.Host, state.OverlayPort)
+		time.Sleep(20 * time.Second)
+		c.WaitStatus(server, state.NodeStatusDisconnected, 0, home)
+
+		c.Net.Kill(home.Host, simnet.Silent)
+		c.WaitStatus(server, state.NodeStatusDown, 10*time.Second, home)
 	})
 }

@@ -35,7 +35,7 @@ func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) boo
 	if err != nil {
 		evidence = t.s.probeNodes(ctx, target)[n.ID]
 	}
-	if evidence == sched.EvidenceAccepts && s.needsCallback(old) { // see formerHostIsUp
+	if evidence == sched.EvidenceAccepts && s.needsCallback(old) { // see refusesInSite
 		evidence = sched.EvidenceRefused
 	}
 	if !hasMoved(old, n, pong, evidence) {

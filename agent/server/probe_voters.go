@@ -119,10 +119,13 @@ func (s *Server) gossipPing(t api.ProbeTarget) bool {
 	switch n := snap.Node(t.NodeID); {
 	case n == nil || !s.needsCallback(n):
 		return !moved && s.members.Ping(t.NodeID)
-	case moved && s.members.Alive(t.NodeID):
-		return s.formerHostIsUp(snap, n)
+	case moved && s.members.Alive(t.NodeID): // a clone would respond to pings, with the same WireGuard key
+		return s.refusesInSite(snap, n)
 	default:
-		return s.mayBeRunning(snap, n)
+		refuses := make(chan bool, 1) // also works if the pod network does not
+		go func() { refuses <- s.refusesInSite(snap, n) }() // ends before the return
+		replies := s.mayBeRunning(snap, n)
+		return <-refuses || replies
 	}
 }
 

@@ -104,7 +104,7 @@ func (s *Server) checkLocation(ctx context.Context, n *state.Node) error {
 	}
 
 	next := ""
-	if old != nil {
+	if old != nil && n.Level >= feature.Sites {
 		next = "to undo the change, restart the agent with " + old.Location().Flags()
 	}
 	candidate, others := agentOf(snap, n), s.otherAgents(snap, n.ID)
@@ -262,16 +262,15 @@ func (s *Server) needsCallback(n *state.Node) bool {
 	return s.cfg.Location().PathTo(n.Location()) == site.Callback
 }
 
-// formerHostIsUp reports whether a machine without an agent has the recorded address of an outbound-only node, while an
-// agent with its ID connects from another address. That agent has the same WireGuard key, so a ping cannot tell.
-func (s *Server) formerHostIsUp(snap *state.Snapshot, old *state.Node) bool {
+// refusesInSite reports whether the site of an outbound-only node finds a machine without an agent at its address.
+func (s *Server) refusesInSite(snap *state.Snapshot, old *state.Node) bool {
 	probe := site.Probe{Addr: old.PeerAddr}
 	if addr, ok := site.ParseAddress(old.PeerAddr); ok {
 		probe.Addr = addr.Local.String()
 	}
 
 	from := s.otherAgents(snap, old.ID)
-	if m, ok := s.cfg.SiteMembers.Member(old.ID); ok {
+	if m, ok := s.cfg.SiteMembers.Member(old.ID); ok && m.PeerAddr != old.PeerAddr {
 		from = append(from, site.Agent{Location: site.Location{Site: m.Site}, PeerAddr: m.PeerAddr, Alive: true})
 	}
 	from = slices.DeleteFunc(from, func(a site.Agent) bool { return !a.Alive || a.Site != old.Site })

@@ -195,7 +195,7 @@ func (o *overview) packetLossProblem(paths []state.SitePath) state.Problem {
 		sites[path.A], sites[path.B], relays[path.RelayID] = true, true, true
 	}
 
-	var public []string
+	var public, failing []string
 	for n := range o.snap.PresentNodes() {
 		if onPath := sites[site.Name(n.Site)] || relays[n.ID]; !onPath || o.lost[n.ID] {
 			continue
@@ -206,12 +206,19 @@ func (o *overview) packetLossProblem(paths []state.SitePath) state.Problem {
 		for _, c := range n.Conditions {
 			if o.sites.Covers(n, c) {
 				p.Since = min(cmp.Or(p.Since, c.Since), c.Since)
+				target := "all nodes"
+				if peer := o.snap.Node(c.Subject); peer != nil {
+					target = peer.Name
+				}
+				failing = append(failing, n.Name+" to "+target)
 			}
 		}
 	}
 	slices.Sort(public)
+	slices.Sort(failing)
 
-	p.Why = fmt.Sprintf("Services use other endpoints where possible. Allow %d/udp to %s in the firewalls of these "+
-		"sites, and check the links for packet loss.", state.EncryptedOverlayPort, joinNames(public))
+	p.Why = fmt.Sprintf("Probes fail from %s. Services use other endpoints where possible. Allow %d/udp to %s in the "+
+		"firewalls of these nodes and sites, and check the links for packet loss.",
+		joinNames(failing), state.EncryptedOverlayPort, joinNames(public))
 	return p
 }
