@@ -26,10 +26,10 @@ func denseNode(r *rig) *testbed.Node { return r.bed.Nodes[1] }
 
 func agentDrills() []drill {
 	return []drill{{
-		name: "agent-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 3 * time.Second,
+		name: "agent-kill", driver: testbed.DriverContainerd, servers: 3, lane: 4, runTime: 3 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: startDenseJob, run: killAgent,
 	}, {
-		name: "containerd-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 3 * time.Second,
+		name: "containerd-kill", driver: testbed.DriverContainerd, servers: 3, lane: 4, runTime: 3 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: startDenseJob,
 		run: killContainerd,
 	}}

@@ -23,7 +23,7 @@ const maxHandshakes = 30
 
 func frozenDrills() []drill {
 	return []drill{{
-		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 27 * time.Second,
+		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 4, runTime: 27 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans}, prepare: startSpreadJob, run: freeze,
 	}}
 }
