@@ -11,9 +11,9 @@ import (
 
 const (
 	// connInterval is the time between new connections on each core of an overloaded server. A TLS handshake takes
-	// about a twentieth of that.
+	// about a tenth of that.
 	connInterval = 10 * time.Millisecond
-	// maxConnDelay is shorter than the usual timeouts of clients.
+	// Twice maxConnDelay is shorter than the usual timeouts of clients.
 	maxConnDelay      = 3 * time.Second
 	readHeaderTimeout = 5 * time.Second
 )

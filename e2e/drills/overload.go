@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
@@ -28,7 +30,7 @@ const (
 func overloadDrills() []drill {
 	return []drill{{
 		name: "overload", driver: testbed.DriverExec, servers: 3, clients: 1, lane: exclusiveLane,
-		runTime: 90 * time.Second, cases: 3, limit: 10 * time.Second, counts: []string{countMoved, countDoubled},
+		runTime: 90 * time.Second, cases: 4, limit: 10 * time.Second, counts: []string{countMoved, countDoubled},
 		run: overload,
 		prepare: func(ctx context.Context, r *rig) error {
 			for _, n := range r.bed.Nodes {
@@ -41,8 +43,8 @@ func overloadDrills() []drill {
 	}}
 }
 
-// overload sends three times the sustainable rate of writes, of lists, or of writes beside event streams. Another
-// client's failed writes count as lost. It returns the time until requests are fast again.
+// overload opens all connections at once, or sends three times the sustainable rate of writes, of lists, or of writes
+// beside event streams. Another client's failed writes count as lost. It returns the time until requests are fast.
 func overload(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	l, err := newAPILoad(r.bed.Nodes[:r.drill.servers])
 	if err != nil {
@@ -58,8 +60,10 @@ func overload(ctx context.Context, r *rig, run int) (time.Duration, error) {
 
 	switch run {
 	case 0:
-		err = r.checkThroughput(ctx, "writes", l, l.write, 0)
+		err = r.connectAtOnce(ctx, l)
 	case 1:
+		err = r.checkThroughput(ctx, "writes", l, l.write, 0)
+	case 2:
 		err = r.checkThroughput(ctx, "lists", l, l.list, 0)
 	default:
 		err = r.checkThroughput(ctx, "writes beside streams", l, l.write, overloadStreams)
@@ -77,6 +81,31 @@ func overload(ctx context.Context, r *rig, run int) (time.Duration, error) {
 		afterErr = fmt.Errorf("there was an election or a lost lease: %s, and before: %s", after, before)
 	}
 	return took, errors.Join(err, recoveryErr, afterErr, r.checkTasks(ctx, tasks))
+}
+
+// connectAtOnce sends writes on as many new connections as the servers accept, as clients do after a brief outage.
+func (r *rig) connectAtOnce(ctx context.Context, l *apiLoad) error {
+	for range overloadRounds {
+		start := time.Now()
+		var clients errgroup.Group
+		for range loadConns * len(l.servers) {
+			clients.Go(func() error {
+				if err := l.write(ctx); !errors.Is(err, errRejected) {
+					return err
+				}
+				return nil
+			})
+		}
+		err := clients.Wait()
+		l.lastSent = time.Now()
+		r.progress("%d connections to each server took %.1f s", loadConns, time.Since(start).Seconds())
+
+		l.close()
+		if err := errors.Join(err, pause.For(ctx, time.Second)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *rig) checkThroughput(ctx context.Context, name string, l *apiLoad, send request, streams int) error {

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -17,6 +18,7 @@ const (
 	Writes
 	Lists
 	connections
+	lateConnections
 	classes
 )
 
@@ -31,6 +33,9 @@ const (
 
 	// A request that holds its slot for slowAfter adds a slot for other senders, up to twice the size of the class.
 	slowAfter = 250 * time.Millisecond
+
+	// handshakeTime is about the CPU time of a TLS handshake.
+	handshakeTime = time.Millisecond
 )
 
 // ErrTimeout means that no slot became free in time.
@@ -40,6 +45,8 @@ var ErrTimeout = errors.New("no slot became free in time")
 type Gate struct {
 	mu      sync.Mutex
 	classes [classes]class
+
+	handshakes chan struct{} // a semaphore with one slot for each core
 }
 
 type class struct {
@@ -59,8 +66,9 @@ type queue struct {
 
 // NewGate returns a gate with the given number of slots for each class.
 func NewGate(reports, writes, lists int) *Gate {
-	g := &Gate{}
-	for c, slots := range [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1} {
+	g := &Gate{handshakes: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	sizes := [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1, lateConnections: 2}
+	for c, slots := range sizes {
 		g.classes[c] = class{size: slots, slowBySender: map[string]int{}, queues: map[string]*queue{}}
 	}
 	return g
@@ -102,11 +110,23 @@ func (g *Gate) countSlow(c Class, sender string, delta int) {
 	cl.fillSlots()
 }
 
-// AdmitConnection delays a new connection by at most wait, so that only one starts in each interval while requests are
-// queued. Otherwise clients that dial whenever a response is late would keep the server busy with TLS handshakes.
+// AdmitConnection delays a new connection, so that only one starts in each interval while requests are queued.
+// Otherwise clients that dial whenever a response is late would keep the server busy with TLS handshakes. After wait, a
+// connection moves to a queue with twice the rate, where it waits for at most as long again.
 func (g *Gate) AdmitConnection(ctx context.Context, sender string, interval, wait time.Duration) {
-	if g.await(ctx, connections, sender, wait) == nil {
-		g.leave(connections, interval/yieldFactor)
+	for _, c := range []Class{connections, lateConnections} {
+		if g.await(ctx, c, sender, wait) == nil {
+			g.leave(c, interval/yieldFactor)
+			break
+		}
+	}
+
+	// Connections that arrive together also pass or time out together. Raft's heartbeats would then wait in the
+	// scheduler's run queue until all their handshakes are done.
+	select {
+	case g.handshakes <- struct{}{}:
+		time.AfterFunc(handshakeTime, func() { <-g.handshakes })
+	case <-ctx.Done():
 	}
 }
 

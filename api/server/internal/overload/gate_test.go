@@ -144,11 +144,14 @@ func TestLowerClassesYield(t *testing.T) {
 	}
 }
 
-func TestConnectionsWaitOnlyWhileRequestsAreQueued(t *testing.T) {
+func TestConnectionsWaitLongerWhileRequestsAreQueued(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const interval, wait = 30 * time.Millisecond, time.Second
 		g := NewGate(1, 1, 1)
+		g.handshakes = make(chan struct{}, 1)
 		connect := func(n int, want time.Duration) {
+			time.Sleep(interval)
+			synctest.Wait()
 			start := time.Now()
 			var wg sync.WaitGroup
 			for range n {
@@ -161,11 +164,12 @@ func TestConnectionsWaitOnlyWhileRequestsAreQueued(t *testing.T) {
 		}
 
 		defer enter(t, g, Lists, "a")()
-		connect(100, 0)
+		connect(100, 99*handshakeTime)
 
 		go func() { enter(t, g, Lists, "a")() }()
 		synctest.Wait()
 		connect(11, 10*interval)
-		connect(100, wait)
+		connect(34+21, wait+10*interval) // 34 have their turn within wait
+		connect(3*34+100, 2*wait+99*handshakeTime)
 	})
 }
