@@ -207,8 +207,9 @@ func (d *decision) with(statuses ...state.UpgradeNodeStatus) (machines []*Machin
 	return machines
 }
 
+// reachable omits the machines that the upgrade does not wait for. A server that takes part in Raft is only slow.
 func (d *decision) reachable(machines []*Machine) []*Machine {
-	return slices.DeleteFunc(machines, func(m *Machine) bool { return d.nodes[m.ID].Unreachable })
+	return slices.DeleteFunc(machines, func(m *Machine) bool { return d.nodes[m.ID].Unreachable && !m.CaughtUp })
 }
 
 // advance changes the status of the upgrade, and starts the next restarts.
@@ -226,6 +227,13 @@ func (d *decision) advance(generation uint64) {
 		return
 	}
 
+	remaining := d.reachable(d.with(state.UpgradeNodePending, state.UpgradeNodeVerified))
+	for _, m := range remaining {
+		if d.nodes[m.ID].Unreachable && d.Active() {
+			d.Reason = fmt.Sprintf("waiting for server %s: it is running, but does not respond in time", m.Name)
+		}
+	}
+
 	if d.Status == state.UpgradePreparing {
 		if len(d.reachable(d.with(state.UpgradeNodePending))) > 0 {
 			return
@@ -233,7 +241,6 @@ func (d *decision) advance(generation uint64) {
 		d.Status = state.UpgradeRunning
 	}
 
-	remaining := d.reachable(d.with(state.UpgradeNodePending, state.UpgradeNodeVerified))
 	if len(remaining) > 0 {
 		d.restartNext(remaining)
 	} else if d.Status == state.UpgradeRunning {

@@ -69,3 +69,15 @@ func TestARepeatedUpgradeHasTheVersionOfItsServers(t *testing.T) {
 		t.Errorf("got the version %q, want %q", got, report.Version)
 	}
 }
+
+func TestASlowLeaderIsNotSkipped(t *testing.T) {
+	machines := map[string]*Machine{"w": {ID: "w", Server: true, Voter: true, Leader: true, CaughtUp: true}}
+	for status, node := range map[state.UpgradeStatus]state.UpgradeNodeStatus{
+		state.UpgradePreparing: state.UpgradeNodePending, state.UpgradeRunning: state.UpgradeNodeVerified,
+	} {
+		got, _ := decide(withWorker(status, node), 0, machines, map[string]observation{"w": {unreachable: true}}, 1)
+		if got.Status != status || got.Reason == "" {
+			t.Errorf("got %+v, want an upgrade that is still %s, with a reason", got, status)
+		}
+	}
+}
