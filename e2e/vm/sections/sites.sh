@@ -21,7 +21,7 @@ boot_sites() {
   for name in m2 m3; do
     on $name "nft 'add table ip router
       add chain ip router outward { type nat hook postrouting priority 200; }
-      add rule ip router outward oifname \"en*\" masquerade fully-random
+      add rule ip router outward oifname \"en*\" ip daddr != 192.168.79.1 masquerade fully-random
       add chain ip router guard { type filter hook prerouting priority -150; }
       add rule ip router guard iifname \"en*\" ip saddr != 192.168.79.1 ct state != { established, related } drop'"
   done
