@@ -93,15 +93,15 @@ func (p *Planner) releases(v *state.Volume, m *state.PoolMember) bool {
 }
 
 // rankReplicas returns the replicas of a volume, most valuable first. A node that has to keep snapshots anyway is
-// preferred to one that could be emptied.
+// preferred to one that could be emptied, unless it has fewer of the unit's volumes.
 func (p *Planner) rankReplicas(u *unit, v *state.Volume) []*state.PoolMember {
 	replicas := v.Pool.Replicas()
 	slices.SortStableFunc(replicas, func(a, b *state.PoolMember) int {
 		return cmp.Or(
 			cmp.Compare(p.gradeReplica(u, v, a), p.gradeReplica(u, v, b)),
 			prefer(a.Status.Problem == "", b.Status.Problem == ""),
-			prefer(a.HasUniqueData(), b.HasUniqueData()),
 			cmp.Compare(companions(u, b.NodeID), companions(u, a.NodeID)),
+			prefer(a.HasUniqueData(), b.HasUniqueData()),
 			prefer(a.Verified(), b.Verified()),
 			cmp.Compare(p.overlap(v, a.NodeID), p.overlap(v, b.NodeID)),
 		)

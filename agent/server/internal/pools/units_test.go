@@ -100,3 +100,20 @@ func TestJobDoesNotStartAfterAPartialFailover(t *testing.T) {
 	w.wait(time.Minute)
 	w.contains(w.health(), "wal: volume cannot leave a draining node", "may be of a different time")
 }
+
+func TestSurplusReplicaIsReleasedAfterThatOfTheOtherVolume(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	w.run("db", twoVolumes)
+	w.kill("a")
+	w.wait(2 * time.Minute)
+	w.join("a")
+	w.must(state.SetEligibility{NodeID: "a", Eligibility: state.NodeIneligible, Time: w.now})
+	w.wait(time.Minute)
+	w.must(state.SetEligibility{NodeID: "a", Eligibility: state.NodeEligible, Time: w.now})
+
+	pg := w.snap().Volume("pg")
+	w.must(state.ChangePoolVolumes{Term: w.snap().LeadTerm(), Op: state.PoolAddReplica, NodeID: "a", Time: w.now,
+		Volumes: []state.VolumeRef{{Key: pg.Key(), ModifyIndex: pg.ModifyIndex}}})
+	w.wait(time.Minute)
+	w.want("pg:b+a(retained)+c wal:b+a(retained)+c db0@b")
+}
