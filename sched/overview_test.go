@@ -113,3 +113,21 @@ func BenchmarkOverview(b *testing.B) {
 		Overview(w.snap(), healthyServers(), allNamespaces, w.now)
 	}
 }
+
+func TestOverviewWantsNoAllocationOnARemovedNode(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("n1")
+	w.node("n2")
+	w.register(job("logs", func(j *state.Job) {
+		j.Type, j.TaskGroups[0].Count = state.JobTypeSystem, 1
+		j.TaskGroups[0].ReschedulePolicy = state.ReschedulePolicy{}
+	}))
+	w.converge()
+	w.syncNodes()
+
+	w.must(state.RemoveNode{NodeID: "n2", Name: "n2", Time: w.now})
+	w.converge()
+	if got := w.overview().Allocs; got != (state.AllocCounts{Wanted: 1, Running: 1}) {
+		t.Errorf("got %+v, want 1 of 1", got)
+	}
+}

@@ -188,7 +188,7 @@ func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 	if g := j.Group(a.TaskGroup); g != nil && !j.Stop && !state.OnEveryNode(j.Type) {
 		return a.Index < j.CountInForce(g)
 	}
-	return o.snap.WantsSlot(j, a)
+	return o.snap.WantsSlot(j, a) && !o.snap.WasRemoved(a.NodeID)
 }
 
 // countStopped records an allocation whose desired status is terminal.
