@@ -122,7 +122,7 @@ func (s *Server) gossipPing(t api.ProbeTarget) bool {
 	case moved && s.members.Alive(t.NodeID): // a clone would respond to pings, with the same WireGuard key
 		return s.refusesInSite(snap, n)
 	default:
-		refuses := make(chan bool, 1) // also works if the pod network does not
+		refuses := make(chan bool, 1)                       // also works if the pod network does not
 		go func() { refuses <- s.refusesInSite(snap, n) }() // ends before the return
 		replies := s.mayBeRunning(snap, n)
 		return <-refuses || replies
