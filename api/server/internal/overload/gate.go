@@ -34,8 +34,9 @@ const (
 	// A request that holds its slot for slowAfter adds a slot for other senders, up to twice the size of the class.
 	slowAfter = 250 * time.Millisecond
 
-	// handshakeTime is about the CPU time of a TLS handshake.
-	handshakeTime = time.Millisecond
+	// Each core starts at most handshakeBurst connections within handshakePeriod, which is about their CPU time.
+	handshakeBurst  = 32
+	handshakePeriod = handshakeBurst * time.Millisecond
 )
 
 // ErrTimeout means that no slot became free in time.
@@ -46,7 +47,7 @@ type Gate struct {
 	mu      sync.Mutex
 	classes [classes]class
 
-	handshakes chan struct{} // a semaphore with one slot for each core
+	handshakes chan struct{} // a semaphore with handshakeBurst slots for each core
 }
 
 type class struct {
@@ -66,7 +67,7 @@ type queue struct {
 
 // NewGate returns a gate with the given number of slots for each class.
 func NewGate(reports, writes, lists int) *Gate {
-	g := &Gate{handshakes: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	g := &Gate{handshakes: make(chan struct{}, handshakeBurst*runtime.GOMAXPROCS(0))}
 	sizes := [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1, lateConnections: 2}
 	for c, slots := range sizes {
 		g.classes[c] = class{size: slots, slowBySender: map[string]int{}, queues: map[string]*queue{}}
@@ -125,7 +126,7 @@ func (g *Gate) AdmitConnection(ctx context.Context, sender string, interval, wai
 	// scheduler's run queue until all their handshakes are done.
 	select {
 	case g.handshakes <- struct{}{}:
-		time.AfterFunc(handshakeTime, func() { <-g.handshakes })
+		time.AfterFunc(handshakePeriod, func() { <-g.handshakes })
 	case <-ctx.Done():
 	}
 }

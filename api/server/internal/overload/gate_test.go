@@ -148,9 +148,9 @@ func TestConnectionsWaitLongerWhileRequestsAreQueued(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const interval, wait = 30 * time.Millisecond, time.Second
 		g := NewGate(1, 1, 1)
-		g.handshakes = make(chan struct{}, 1)
+		g.handshakes = make(chan struct{}, handshakeBurst)
 		connect := func(n int, want time.Duration) {
-			time.Sleep(interval)
+			time.Sleep(wait)
 			synctest.Wait()
 			start := time.Now()
 			var wg sync.WaitGroup
@@ -164,12 +164,12 @@ func TestConnectionsWaitLongerWhileRequestsAreQueued(t *testing.T) {
 		}
 
 		defer enter(t, g, Lists, "a")()
-		connect(100, 99*handshakeTime)
+		connect(100, 3*handshakePeriod)
 
 		go func() { enter(t, g, Lists, "a")() }()
 		synctest.Wait()
 		connect(11, 10*interval)
 		connect(34+21, wait+10*interval) // 34 have their turn within wait
-		connect(3*34+100, 2*wait+99*handshakeTime)
+		connect(3*34+100, 2*wait+3*handshakePeriod)
 	})
 }
