@@ -48,7 +48,9 @@ func (a *Agent) checkMachine(ctx context.Context) error {
 func (a *Agent) machine() *machineid.Machine {
 	switch {
 	case a.opts.MachineID != "":
-		return &machineid.Machine{ID: a.opts.MachineID, Hostname: a.cfg.Name, PeerAddr: a.addrs.local}
+		return &machineid.Machine{
+			ID: a.opts.MachineID, Hostname: a.cfg.Name, PeerAddr: a.addrs.local, BootID: a.self.id.BootID,
+		}
 	case a.opts.Drivers != nil:
 		return nil
 	}
@@ -66,12 +68,13 @@ func (a *Agent) checkOwner(ctx context.Context, record machineid.Record, here ma
 	owner := record.Owner
 	wasRefused := record.Refused != nil && here.Difference(*record.Refused) == ""
 	moved := owner.PeerAddr != here.PeerAddr
+	changed := moved || here.LacksCardOf(owner)
 
 	var reason string
 	switch difference := here.Difference(owner); {
 	case moved && a.runsAt(ctx, owner.PeerAddr):
 		reason = "the node was found running at " + owner.PeerAddr
-	case (moved || here.LacksCardOf(owner)) && a.runsInAnySite(ctx):
+	case changed && a.runsInAnySite(ctx):
 		reason = "the node was found running in another network"
 	case wasRefused && record.Adopted:
 		return a.adopt(ctx)
@@ -80,6 +83,8 @@ func (a *Agent) checkOwner(ctx context.Context, record machineid.Record, here ma
 	case difference != "":
 		reason = fmt.Sprintf("it was last used by %s at %s, which has another %s", owner.Hostname, owner.PeerAddr,
 			difference)
+	case changed && here.BootID != owner.BootID && a.podAddressResponds(ctx):
+		reason = "another machine responds at the node's address in the pod network"
 	default:
 		return nil
 	}
@@ -118,6 +123,26 @@ func (a *Agent) runsInAnySite(ctx context.Context) bool {
 	}
 	attempts.Wait()
 	return found.Load()
+}
+
+// podAddressResponds reports whether the leader of a cluster with sites can ping this node in the pod network. The
+// original's kernel responds while its agent is stopped. A kernel on which the agent has not yet run does not.
+func (a *Agent) podAddressResponds(ctx context.Context) (responds bool) {
+	known := a.sites.known.Load()
+	if known == nil {
+		return false
+	}
+
+	req := &api.RegisterRequest{ClusterID: a.self.ClusterID(), CheckDuplicate: true, Node: &state.Node{ID: a.NodeID()}}
+	check := func(ctx context.Context, server *api.Client) error {
+		resp, err := server.NodeRegister(ctx, req)
+		responds = err == nil && resp.Duplicate
+		return err
+	}
+	if err := a.peers.EachOf(ctx, known.Servers, duplicateQueryTimeout, check); err != nil {
+		a.log.Warn("cannot check whether another machine runs this node's tasks", "error", err)
+	}
+	return responds
 }
 
 // refuseSuperseded records the leader's verdict that another machine has newer data of this node. Otherwise restarts

@@ -17,6 +17,9 @@ type RegisterRequest struct {
 	// Duplicate reports that the sender has only a copy of the node's data directory, at this path. Nothing is
 	// registered. Node then has no feature level, so that older servers reject the request.
 	Duplicate string `json:",omitempty"`
+	// CheckDuplicate asks whether a machine responds at the node's pod address before the sender has set that up. The
+	// response then has Duplicate set. Nothing is registered, and Node has no feature level here either.
+	CheckDuplicate bool `json:",omitempty"`
 	// Again is set if the same process has registered before.
 	Again bool `json:",omitempty"`
 }

@@ -160,6 +160,28 @@ func TestSitesRefuseACloneInAnotherNetwork(t *testing.T) {
 	})
 }
 
+func TestSitesRefuseADistantCloneOfAStoppedAgent(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		via, original := c.Nodes[0], c.joinInSite("house", "")
+		original.Stop()
+		original.MachineID = "image"
+		original.Start()
+		time.Sleep(5 * time.Second)
+		original.Crash()
+
+		clone, moved := c.clone(original, "image"), c.clone(original, "image")
+		c.Net.Place(clone.Host, "cabin", "")
+		wantRefused(t, clone)
+		c.WaitStatus(via, state.NodeStatusDisconnected, 30*time.Second, original)
+
+		// A machine that boots in another network needs no consent.
+		c.Net.Kill(original.Host, simnet.Silent)
+		c.Net.Place(moved.Host, "cabin", "")
+		moved.Start()
+		c.WaitStatus(via, state.NodeStatusReady, 30*time.Second, moved)
+	})
+}
+
 func TestSitesVerifyAChangedLocation(t *testing.T) {
 	inSites(t, func(t *testing.T, c *secureCluster) {
 		c.joinInSite("house", "")

@@ -29,12 +29,14 @@ func superseded(old *state.Node, req *api.RegisterRequest) bool {
 type duplicate struct {
 	state.Condition
 	addr string
+	boot uint64 // the node's boot counter at that time
 	seen time.Time
 }
 
 // recordDuplicate reports a machine that has a copy of a node's data directory. dir is "" if it is unknown.
 func (s *Server) recordDuplicate(n *state.Node, dir string) {
-	if s.store.Snapshot().Node(n.ID) == nil && s.voters()[n.ID] == "" {
+	original := s.store.Snapshot().Node(n.ID)
+	if original == nil && s.voters()[n.ID] == "" {
 		return
 	}
 
@@ -42,6 +44,9 @@ func (s *Server) recordDuplicate(n *state.Node, dir string) {
 		Code: state.ConditionDuplicateNode, Subject: fmt.Sprintf("%.1024s", dir), Since: s.cfg.Clock().UnixNano(),
 		Message: fmt.Sprintf("%.128s at %.128s has a copy of its data directory", n.Name, hostOf(n.PeerAddr)),
 	}}
+	if original != nil {
+		d.boot = original.Boot
+	}
 	if old, ok := s.duplicates.Load(n.ID); ok {
 		d.Since = old.(duplicate).Since
 	}
@@ -55,7 +60,7 @@ func (s *Server) currentDuplicates() map[string]state.Condition {
 	for key, value := range s.duplicates.Range {
 		id, d := key.(string), value.(duplicate)
 		n := snap.Node(id)
-		adopted := n != nil && n.Status == state.NodeStatusReady && n.PeerAddr == d.addr
+		adopted := n != nil && n.Status == state.NodeStatusReady && n.PeerAddr == d.addr && n.Boot > d.boot
 		if adopted || time.Since(d.seen) > duplicateLifetime {
 			s.duplicates.CompareAndDelete(key, value)
 			continue

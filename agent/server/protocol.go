@@ -53,6 +53,10 @@ func (s *Server) Register(
 	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, name)); err != nil {
 		return nil, err
 	}
+	if req.CheckDuplicate {
+		reached, _ := s.pingPodAddress(s.store.Snapshot(), req.Node.ID)
+		return &api.RegisterResponse{Duplicate: reached}, nil
+	}
 	if req.Duplicate != "" || superseded(s.store.Snapshot().Node(req.Node.ID), req) {
 		s.recordDuplicate(req.Node, req.Duplicate)
 		return &api.RegisterResponse{Duplicate: true}, nil

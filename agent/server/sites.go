@@ -280,12 +280,17 @@ func (s *Server) refusesInSite(snap *state.Snapshot, old *state.Node) bool {
 }
 
 // mayBeRunning reports whether the kernel of an outbound-only node responds in the pod network, or cannot be asked.
-// This server sends the ping if it can, and otherwise public nodes do.
 func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
 	if target.HasCondition(state.ConditionPodNetworkIsolated) {
 		return true
 	}
 
+	reached, tried := s.pingPodAddress(snap, target.ID)
+	return reached || !tried
+}
+
+// pingPodAddress pings a node in the pod network. This server sends the ping if it can, and otherwise public nodes do.
+func (s *Server) pingPodAddress(snap *state.Snapshot, nodeID string) (reached, tried bool) {
 	var from []site.Agent
 	if self := snap.Node(s.cfg.NodeID); self != nil && self.PodsWork() && s.cfg.Client.Enabled {
 		from = append(from, agentOf(snap, self))
@@ -297,8 +302,7 @@ func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
 		}
 	}
 
-	reached, tried := s.probeFrom(context.Background(), from, site.Probe{NodeID: target.ID}, site.PingRequestTimeout)
-	return reached || !tried
+	return s.probeFrom(context.Background(), from, site.Probe{NodeID: nodeID}, site.PingRequestTimeout)
 }
 
 // probeAllowance returns how much longer than on a LAN a probe of the targets may take.
