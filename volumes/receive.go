@@ -227,7 +227,12 @@ func (in *receiver) writeFile(h *tar.Header, r io.Reader) error {
 		in.copied += int64(n)
 		in.progress(in.copied, in.total)
 	}
-	return errors.Join(f.Truncate(h.Size), in.noteHoles(h, f), f.Close())
+
+	info, err := f.Stat()
+	if err == nil && info.Size() < h.Size { // it ends with a hole
+		err = f.Truncate(h.Size)
+	}
+	return errors.Join(err, in.noteHoles(h, f), f.Close())
 }
 
 // writeData writes the blocks of data that are not all zeros.
