@@ -203,6 +203,25 @@ func TestTrafficBetweenSites(t *testing.T) {
 	}
 }
 
+func TestRelayDropsPlaintextFromItsLAN(t *testing.T) {
+	all, _ := fourSites(t)
+	relay, house := all[0], all[2]
+	if !house.ping(t, 4, time.Minute) {
+		t.Fatal("the house does not reach the office")
+	}
+
+	relay.shell(t, "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done")
+	house.shell(t, "nft flush ruleset; ip route add 10.64.8.1 via "+relay.cfg.HostIP.String())
+	if arrived, sent := delivered(t, all, 2, 3); arrived || !sent {
+		t.Errorf("a plaintext packet was sent: %t, and arrived: %t", sent, arrived)
+	}
+
+	relay.shell(t, "nft flush ruleset")
+	if arrived, _ := delivered(t, all, 2, 3); !arrived {
+		t.Error("the packet does not arrive without the relay's rules either")
+	}
+}
+
 func TestConnectionSurvivesRelayChangesAndRestarts(t *testing.T) {
 	tier.Slow(t, "it sends 48 MiB through WireGuard in userspace")
 	all, table := fourSites(t)
