@@ -174,19 +174,11 @@ func (c *Client) hasSuccessor(ctx context.Context, workers []string) bool {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	var found atomic.Bool
-	var pings sync.WaitGroup
-	for _, addr := range workers {
-		pings.Go(func() {
-			if pong, err := c.peers.To(addr).Ping(ctx); err == nil && pong.FloatingIP == c.floatingIP().String() {
-				found.Store(true)
-			}
-		})
+	holds := func(ctx context.Context, addr string) bool {
+		pong, err := c.peers.To(addr).Ping(ctx)
+		return err == nil && pong.FloatingIP == c.floatingIP().String()
 	}
-	pings.Wait()
-	return found.Load()
+	return countProbes(ctx, workers, holds) > 0
 }
 
 func (c *Client) members() []api.Member {
@@ -198,13 +190,19 @@ func (c *Client) members() []api.Member {
 
 // countReachable returns how many of the addresses respond to a connection attempt.
 func (c *Client) countReachable(ctx context.Context, addrs []string) int {
+	reachable := func(ctx context.Context, addr string) bool { return !c.table.unreachable(ctx, addr) }
+	return countProbes(ctx, addrs, reachable)
+}
+
+// countProbes probes the addresses concurrently, and returns how many probes succeed.
+func countProbes(ctx context.Context, addrs []string, probe func(context.Context, string) bool) int {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var live atomic.Int32
 	var probes sync.WaitGroup
 	for _, addr := range addrs {
 		probes.Go(func() {
-			if !c.table.unreachable(ctx, addr) {
+			if probe(ctx, addr) {
 				live.Add(1)
 			}
 		})
