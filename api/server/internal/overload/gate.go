@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // Class is the priority of a request.
@@ -34,9 +36,9 @@ const (
 	// A request that holds its slot for slowAfter adds a slot for other senders, up to twice the size of the class.
 	slowAfter = 250 * time.Millisecond
 
-	// Each core starts at most handshakeBurst connections within handshakePeriod, which is about their CPU time.
-	handshakeBurst  = 32
-	handshakePeriod = handshakeBurst * time.Millisecond
+	// Beyond a burst and a rate per second, each core starts one connection per handshakeTime, about its CPU time.
+	unpacedBurst, unpacedRate = 48, 20
+	handshakeTime             = time.Millisecond
 )
 
 // ErrTimeout means that no slot became free in time.
@@ -47,7 +49,8 @@ type Gate struct {
 	mu      sync.Mutex
 	classes [classes]class
 
-	handshakes chan struct{} // a semaphore with handshakeBurst slots for each core
+	unpaced    *rate.Limiter
+	handshakes chan struct{} // a semaphore with one slot for each core
 }
 
 type class struct {
@@ -67,7 +70,10 @@ type queue struct {
 
 // NewGate returns a gate with the given number of slots for each class.
 func NewGate(reports, writes, lists int) *Gate {
-	g := &Gate{handshakes: make(chan struct{}, handshakeBurst*runtime.GOMAXPROCS(0))}
+	g := &Gate{
+		unpaced:    rate.NewLimiter(unpacedRate, unpacedBurst),
+		handshakes: make(chan struct{}, runtime.GOMAXPROCS(0)),
+	}
 	sizes := [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1, lateConnections: 2}
 	for c, slots := range sizes {
 		g.classes[c] = class{size: slots, slowBySender: map[string]int{}, queues: map[string]*queue{}}
@@ -122,13 +128,26 @@ func (g *Gate) AdmitConnection(ctx context.Context, sender string, interval, wai
 		}
 	}
 
-	// Connections that arrive together also pass or time out together. Raft's heartbeats would then wait in the
-	// scheduler's run queue until all their handshakes are done.
+	if !g.unpaced.Allow() {
+		g.paceHandshake(ctx, interval)
+	}
+}
+
+// paceHandshake spreads out connections that arrive, or time out, together. Raft's heartbeats would otherwise wait in
+// the scheduler's run queue until all their handshakes are done. A late timer shows that the CPU is busy, and delays
+// the next connection by up to maxPause.
+func (g *Gate) paceHandshake(ctx context.Context, maxPause time.Duration) {
 	select {
 	case g.handshakes <- struct{}{}:
-		time.AfterFunc(handshakePeriod, func() { <-g.handshakes })
 	case <-ctx.Done():
+		return
 	}
+
+	due := time.Now().Add(handshakeTime)
+	time.AfterFunc(handshakeTime, func() {
+		time.Sleep(min(yieldFactor*time.Since(due), maxPause))
+		<-g.handshakes
+	})
 }
 
 // await takes a slot.

@@ -148,7 +148,7 @@ func TestConnectionsWaitLongerWhileRequestsAreQueued(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const interval, wait = 30 * time.Millisecond, time.Second
 		g := NewGate(1, 1, 1)
-		g.handshakes = make(chan struct{}, handshakeBurst)
+		g.handshakes = make(chan struct{}, 1)
 		connect := func(n int, want time.Duration) {
 			time.Sleep(wait)
 			synctest.Wait()
@@ -164,12 +164,13 @@ func TestConnectionsWaitLongerWhileRequestsAreQueued(t *testing.T) {
 		}
 
 		defer enter(t, g, Lists, "a")()
-		connect(100, 3*handshakePeriod)
+		connect(unpacedBurst+100, 99*handshakeTime)
+		g.unpaced.SetBurst(0)
 
 		go func() { enter(t, g, Lists, "a")() }()
 		synctest.Wait()
 		connect(11, 10*interval)
 		connect(34+21, wait+10*interval) // 34 have their turn within wait
-		connect(3*34+100, 2*wait+3*handshakePeriod)
+		connect(3*34+100, 2*wait+99*handshakeTime)
 	})
 }
