@@ -22,7 +22,7 @@ func newOverloadGate() *overload.Gate {
 
 // priority returns the class of the request. limited is false for requests that never wait: leases and other traffic
 // between agents, reads of one object, and what an operator needs to end an overload.
-func (c *call) priority() (class overload.Class, limited bool) {
+func (c *call) priority(t target) (class overload.Class, limited bool) {
 	family, _, _ := strings.Cut(c.rt.Name, ".")
 	renewsLock := family == "variable" && c.query.Has("lock-renew")
 
@@ -35,8 +35,15 @@ func (c *call) priority() (class overload.Class, limited bool) {
 		return 0, false
 	case c.commits():
 		return overload.Writes, true
+	case c.forwardsList(t):
+		return overload.ForwardedLists, true
 	}
 	return overload.Lists, c.rt.List || family == "search" || c.streamsState()
+}
+
+// forwardsList reports whether the request is a list that the leader serves without waiting for a change.
+func (c *call) forwardsList(t target) bool {
+	return c.rt.List && c.rt.Where == api.AtLeader && !t.local && c.opts.index == 0
 }
 
 func (c *call) streamsState() bool { return c.rt.Name == "event.stream" || c.rt.Name == "job.logs" }
@@ -48,24 +55,28 @@ func (c *call) queueKey() string {
 		key = c.sender.client + " " + c.rt.Name
 	}
 
-	// A follower forwards too few writes to fill a queue, so the excess is rejected there, at half the cost.
-	if c.commits() && c.caller.Can(api.CapServer) {
+	// A follower forwards too few requests to fill a queue, so the excess is rejected there, at half the cost.
+	if (c.commits() || c.rt.List) && c.caller.Can(api.CapServer) {
 		key += " " + c.caller.Via
 	}
 	return key
 }
 
 // shed rejects a request whose queue is full. It precedes all expensive work, including reading the body.
-func (c *call) shed() error {
-	if class, limited := c.priority(); limited && c.s.gate.Full(class, c.queueKey()) {
+func (c *call) shed(t target) error {
+	if class, limited := c.priority(t); limited && c.s.gate.Full(class, c.queueKey()) {
 		return c.overloaded(class)
 	}
 	return nil
 }
 
-// awaitDispatch waits until a request other than a list may start. Followers limit the writes that they forward, so
-// that the leader need not reject them.
+// awaitDispatch waits until a request other than a local list may start. Followers limit the writes and lists that they
+// forward, so that the leader need not reject them.
 func (c *call) awaitDispatch(t target) error {
+	if c.forwardsList(t) {
+		return c.awaitSlot(t)
+	}
+
 	forwardsRead := !c.rt.Write && !t.local
 	if c.rt.List || forwardsRead { // a list waits in snapshot
 		return nil
@@ -77,9 +88,12 @@ func (c *call) awaitDispatch(t target) error {
 	return c.awaitTurn()
 }
 
-// awaitTurn waits for a slot of the request's class, unless it needs none or has one.
-func (c *call) awaitTurn() (err error) {
-	class, limited := c.priority()
+// awaitTurn waits for a slot for work on this server.
+func (c *call) awaitTurn() error { return c.awaitSlot(target{local: true}) }
+
+// awaitSlot waits for a slot of the request's class, unless it needs none or has one.
+func (c *call) awaitSlot(t target) (err error) {
+	class, limited := c.priority(t)
 	if !limited || c.leaveGate != nil {
 		return nil
 	}
@@ -103,7 +117,10 @@ func (c *call) endTurn() {
 }
 
 func (c *call) overloaded(class overload.Class) error {
-	what := [...]string{overload.Reports: "reports", overload.Writes: "writes", overload.Lists: "lists"}[class]
+	what := [...]string{
+		overload.Reports: "reports", overload.Writes: "writes",
+		overload.Lists: "lists", overload.ForwardedLists: "lists",
+	}[class]
 	err := fmt.Errorf("the server is overloaded and rejects some %s of %s", what, c.sender)
 	condition.Observe(c.r.Context(), state.ConditionRequestsLimited, c.sender.team, err)
 	return api.NewError(api.CodeBusy, "send fewer requests, and try again", "%s", err)

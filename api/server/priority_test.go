@@ -75,3 +75,37 @@ func TestBlockingQueriesWaitWithoutASlot(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+func TestFollowerRejectsExcessLists(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		leader := h.agents["s1"].server
+		leader.gate = overload.NewGate(1, 1, 1)
+		var leave [2]func() // a slow request adds a slot
+		for i, sender := range []string{"a", "b"} {
+			leave[i], _ = leader.gate.Enter(t.Context(), overload.Lists, sender, time.Second)
+		}
+
+		list := func(want int) {
+			if res, body := h.raw("s2:4646", "GET", "/v1/jobs", nil, nil); res.StatusCode != want {
+				t.Errorf("got %s, want %d: %s", res.Status, want, body)
+			}
+		}
+		var queued sync.WaitGroup
+		for range 200 {
+			queued.Go(func() { list(200) })
+		}
+		time.Sleep(2 * time.Second)
+
+		list(429)
+		hops := &h.agents["s2"].server.hops
+		hops.mu.Lock()
+		if got := len(hops.waiting); got != 32 {
+			t.Errorf("the follower has forwarded %d lists, want 32", got)
+		}
+		hops.mu.Unlock()
+
+		leave[0]()
+		leave[1]()
+		queued.Wait()
+	})
+}

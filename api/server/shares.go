@@ -128,7 +128,7 @@ func (c *call) queueTimeout() time.Duration {
 // receive takes the slots and the memory that a request for t needs, and reads its body.
 func (c *call) receive(t target) error {
 	c.sender = c.s.identify(c.r, c.caller)
-	if err := c.shed(); err != nil {
+	if err := c.shed(t); err != nil {
 		return err
 	}
 	if err := c.awaitUpload(); err != nil {

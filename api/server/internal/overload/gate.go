@@ -19,6 +19,7 @@ const (
 	Reports Class = iota
 	Writes
 	Lists
+	ForwardedLists
 	connections
 	lateConnections
 	classes
@@ -28,6 +29,9 @@ const (
 	// A sender may queue more than maxQueued requests only during the first burstPeriod of its queue.
 	maxQueued   = 128
 	burstPeriod = time.Second
+
+	// maxForwardedLists is too few to fill a queue of the leader, even when slow requests double it.
+	maxForwardedLists = maxQueued / 4
 
 	// While a higher class has a queue, a slot stays unused for yieldFactor times as long as it was held.
 	yieldFactor = 3
@@ -74,7 +78,10 @@ func NewGate(reports, writes, lists int) *Gate {
 		unpaced:    rate.NewLimiter(unpacedRate, unpacedBurst),
 		handshakes: make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}
-	sizes := [classes]int{Reports: reports, Writes: writes, Lists: lists, connections: 1, lateConnections: 2}
+	sizes := [classes]int{
+		Reports: reports, Writes: writes, Lists: lists, ForwardedLists: maxForwardedLists,
+		connections: 1, lateConnections: 2,
+	}
 	for c, slots := range sizes {
 		g.classes[c] = class{size: slots, slowBySender: map[string]int{}, queues: map[string]*queue{}}
 	}
