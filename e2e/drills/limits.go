@@ -29,6 +29,10 @@ const maxRequestCPU = 2 * time.Second
 // The additional CPU time for what an image import stores. containerd hashes, writes and commits each file.
 const cpuPerMegabyte, cpuPerFile = 15 * time.Millisecond, 20 * time.Millisecond
 
+// cpuPerVolumeFile is the additional CPU time for each file of a volume import, whose number only the volume's size
+// limits. A loop of open, write and close takes as long on ext4.
+const cpuPerVolumeFile = 60 * time.Microsecond
+
 // teamNamespace holds the stacks, so that they pass through the checks of a restricted namespace.
 const teamNamespace = "team"
 
@@ -57,14 +61,19 @@ type input struct {
 	copies int  // sent at the same time; 0 means 1
 	nomad  bool // sent as Nomad's client does
 
-	files, megabytes int // that an image import stores
+	files, megabytes int // that an import stores
 }
 
 // checkStoring prints the bound of an input that stores files, and returns an error if cpu exceeds it.
-func (r *rig) checkStoring(in input, cpu time.Duration) error {
-	bound := maxRequestCPU + time.Duration(in.megabytes)*cpuPerMegabyte + time.Duration(in.files)*cpuPerFile
+func (r *rig) checkStoring(route string, in input, cpu time.Duration) error {
+	perFile := cpuPerFile
+	if route == "volume.import" {
+		perFile = cpuPerVolumeFile
+	}
+
+	bound := maxRequestCPU + time.Duration(in.megabytes)*cpuPerMegabyte + time.Duration(in.files)*perFile
 	r.progress("         its bound is %s: %s + %d MB × %s + %d files × %s", bound, maxRequestCPU,
-		in.megabytes, cpuPerMegabyte, in.files, cpuPerFile)
+		in.megabytes, cpuPerMegabyte, in.files, perFile)
 	if cpu > bound {
 		return fmt.Errorf("took %s of CPU time, want ≤ %s", cpu, bound)
 	}
@@ -72,7 +81,7 @@ func (r *rig) checkStoring(in input, cpu time.Duration) error {
 }
 
 // sendInputs sends the inputs of every write route while another client writes. It returns the highest CPU time of
-// those that store no image files.
+// those that have no bound of their own.
 func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err error) {
 	only, err := regexp.Compile(os.Getenv("INPUTS"))
 	if err != nil {
@@ -110,7 +119,7 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 			status, cpu, err := c.measure(ctx, &rt, in)
 			r.progress("%5.2f s  %d  %s", cpu.Seconds(), status, name)
 			if in.files > 0 {
-				err = errors.Join(err, r.checkStoring(in, cpu))
+				err = errors.Join(err, r.checkStoring(rt.Name, in, cpu))
 			} else {
 				slowest = max(slowest, cpu)
 			}

@@ -68,7 +68,7 @@ func craftedInputs(route string) []input {
 	case "volume.import":
 		return archiveInputs(
 			input{name: "full window", status: http.StatusOK, body: archiveOf(4, large)},
-			input{name: "many files", status: http.StatusOK, body: archiveOf(maxEntries, small)},
+			input{name: "many files", status: http.StatusOK, body: archiveOf(maxEntries, small), files: maxEntries},
 			input{name: "deepest path", body: archiveOf(1, tar.Header{Name: strings.Repeat("d/", 2047)})},
 			input{name: "too deep a path", status: http.StatusBadRequest,
 				body: archiveOf(1, tar.Header{Name: strings.Repeat("d/", 2048)})},
