@@ -63,8 +63,15 @@ func surviveOutage(ctx context.Context, r *rig, victim *testbed.Node, fault outa
 	return took, r.checkTasks(ctx, before)
 }
 
+// cutBriefly keeps the link up. Losing the carrier flushes the ARP cache, which extends an outage by up to a second.
 func cutBriefly(ctx context.Context, n *testbed.Node) error {
-	return errors.Join(n.CutLink(), pause.For(ctx, briefOutage), n.HealLink())
+	const all = "ip version 4"
+	end := time.Now().Add(briefOutage)
+	restore, err := n.DropPackets(all, all)
+	if err != nil {
+		return err
+	}
+	return errors.Join(pause.For(ctx, time.Until(end)), restore())
 }
 
 // pauseMachine stops the agent and the machine's network together, as a hypervisor does during a migration.
