@@ -46,7 +46,8 @@ if [ "${WITH_WINE:-}" = 1 ]; then # for test-windows
 fi
 if [ "${WITH_VM:-}" = 1 ]; then
   for tool in mmdebstrap:mmdebstrap qemu-system-x86_64:qemu-system-x86 qemu-system-aarch64:qemu-system-arm \
-    qemu-img:qemu-utils mkfs.ext4:e2fsprogs ip:iproute2 ssh:openssh-client cpio:cpio depmod:kmod; do
+    qemu-img:qemu-utils mkfs.ext4:e2fsprogs ip:iproute2 ssh:openssh-client cpio:cpio depmod:kmod nft:nftables \
+    conntrack:conntrack; do
     command -v "${tool%:*}" >/dev/null || missing+=("${tool#*:}")
   done
 fi

@@ -16,6 +16,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
 
@@ -200,6 +201,19 @@ func TestTrafficBetweenSites(t *testing.T) {
 	office.shell(t, "ip link set eth0 down")
 	if all[0].ping(t, 4, 300*time.Millisecond) {
 		t.Error("a node that is unplugged replies")
+	}
+}
+
+func TestOutboundOnlyNodesNeedNoOpenPort(t *testing.T) {
+	all, _ := fourSites(t)
+	for _, m := range all[2:] {
+		m.shell(t, `nft 'add table ip host; add chain ip host input { type filter hook input priority 0; policy drop; };
+			add rule ip host input ct state { established, related } accept'`)
+		m.in(t, func() error { return m.handleForeignCommit(nft.Foreign{}) })
+	}
+
+	if !all[2].ping(t, 4, time.Minute) {
+		t.Error("the house does not reach the office")
 	}
 }
 

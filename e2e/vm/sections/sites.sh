@@ -18,13 +18,21 @@ boot_sites() {
     install_package current.deb $name
   done
 
-  for name in m2 m3; do
-    on $name "nft 'add table ip router
-      add chain ip router outward { type nat hook postrouting priority 200; }
-      add rule ip router outward oifname \"en*\" ip daddr != 192.168.79.1 masquerade fully-random
-      add chain ip router guard { type filter hook prerouting priority -150; }
-      add rule ip router guard iifname \"en*\" ip saddr != 192.168.79.1 ct state != { established, related } drop'"
-  done
+  router sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.{all,br0}.send_redirects=0
+  router nft 'add table ip router; add chain ip router outward { type nat hook postrouting priority 100; }'
+  for name in m1 m2 m3; do router bridge link set dev $name isolated on; done
+  put_behind_nat m2
+  put_behind_nat m3
+  if on m1 "timeout 5 bash -c '</dev/tcp/$(address m2)/22'"; then fail 'm2 accepts connections'; fi
+}
+
+router() { ip netns exec "$netns" "$@"; }
+public_address() { echo "192.168.79.$((100 + ${1#m}))"; }
+
+put_behind_nat() {
+  router ip address add "$(public_address "$1")/24" dev br0
+  router nft add rule ip router outward ip saddr "$(address "$1")" snat to "$(public_address "$1")" fully-random
+  on "$1" ip route add "$(address m1)" via 192.168.79.1
 }
 
 join_site() {
@@ -52,7 +60,7 @@ relayed() {
   for name in m1 m2 m3; do
     want "link type on $name" "$(on $name 'ip -d -j link show drover1 | jq -r ".[0].linkinfo.info_kind"')" wireguard
   done
-  want 'WireGuard endpoints of m3' "$(on m3 wg show drover1 endpoints | cut -f2)" "$(address m1):4791"
+  want 'WireGuard endpoints of m3' "$(on m3 wg show drover1 endpoints | cut -f2 | grep -v none)" "$(address m1):4791"
   eventually on m1 "drover site list | grep -E 'house, office +m1 +relayed'"
 
   on m1 'for link in drover1 $(ls /sys/class/net | grep ^en); do
@@ -87,13 +95,13 @@ still_relayed() {
   want 'PID of the container' "$(probe_pids m2)" "$web_pid"
 }
 
-endpoint_of_m2() { on m1 wg show drover1 endpoints | grep -o "$(address m2):.*"; }
+endpoint_of_m2() { on m1 wg show drover1 endpoints | grep -o "$(public_address m2):.*"; }
 endpoint_differs() { [ "$(endpoint_of_m2)" != "$1" ]; }
 
 change_nat_ports() {
   local before
   before=$(endpoint_of_m2)
-  on m2 conntrack --delete --dst "$(address m1)"
+  router conntrack --delete --src "$(address m2)" --dst "$(address m1)"
   eventually endpoint_differs "$before"
   still_relayed
 }
