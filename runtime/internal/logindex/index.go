@@ -251,11 +251,14 @@ func (x *Index) Unsaved() bool {
 
 // Save writes all changes. If it fails, they stay in memory for the next call.
 func (x *Index) Save() error {
-	err := x.write()
-	if errors.Is(err, fs.ErrNotExist) {
-		return errs.First(os.Mkdir(x.dir, 0o700), x.write())
+	if err := x.write(); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	return err
+
+	if err := os.Mkdir(x.dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // an allocation's tasks share it
+		return err
+	}
+	return x.write()
 }
 
 func (x *Index) write() error {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -204,4 +205,21 @@ func FuzzOpen(f *testing.F) {
 			t.Errorf("the bytes from %d to %d have the marks %v", from, to, got)
 		}
 	})
+}
+
+func TestTasksCreateTheirDirectoryConcurrently(t *testing.T) {
+	for range 100 {
+		dir := filepath.Join(t.TempDir(), "marks")
+		var tasks sync.WaitGroup
+		for _, task := range []string{"a", "b", "c", "d"} {
+			tasks.Go(func() {
+				x := &Index{dir: dir, task: task}
+				x.StartRun(Run{Number: 1})
+				if err := x.Save(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		tasks.Wait()
+	}
 }
