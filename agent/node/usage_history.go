@@ -36,16 +36,16 @@ func (c *Client) openHistory() (err error) {
 
 // historyLoop samples resource usage until ctx is canceled.
 func (c *Client) historyLoop(ctx context.Context) error {
-	for {
+	const reattachTime = 50 * time.Millisecond // a driver has no counters of a task before it has reattached
+
+	for wait := reattachTime; pause.For(ctx, wait) == nil; wait = usage.Every {
 		err := c.measure(ctx)
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "record resource usage", err)
 		if err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot record resource usage", "error", err)
 		}
-		if err := pause.For(ctx, usage.Every); err != nil {
-			return err
-		}
 	}
+	return ctx.Err()
 }
 
 func (c *Client) measure(ctx context.Context) error {
