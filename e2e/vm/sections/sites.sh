@@ -19,6 +19,7 @@ boot_sites() {
   done
 
   router sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.{all,br0}.send_redirects=0
+  router sysctl -qew net.bridge.bridge-nf-call-iptables=0 # translated replies must be routed, not bridged
   router nft 'add table ip router; add chain ip router outward { type nat hook postrouting priority 100; }'
   for name in m1 m2 m3; do router bridge link set dev $name isolated on; done
   put_behind_nat m2
