@@ -2,6 +2,7 @@ package server
 
 import (
 	"net"
+	"net/http"
 	"runtime"
 	"sync"
 	"time"
@@ -104,4 +105,27 @@ func (c *boundedConn) Read(p []byte) (int, error) {
 func (c *boundedConn) Close() error {
 	defer c.leave()
 	return c.Conn.Close()
+}
+
+// closeUnusedOnShutdown closes the connections that have not sent a request when hs shuts down. A client keeps such a
+// connection if another became idle while it dialed, and Shutdown would wait five seconds for it.
+func closeUnusedOnShutdown(hs *http.Server) {
+	var unused sync.Map // keyed by net.Conn
+	next := hs.ConnState
+	hs.ConnState = func(c net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			unused.Store(c, true)
+		} else {
+			unused.Delete(c)
+		}
+		if next != nil {
+			next(c, state)
+		}
+	}
+
+	hs.RegisterOnShutdown(func() {
+		for c := range unused.Range {
+			_ = c.(net.Conn).Close() // no response is in progress
+		}
+	})
 }

@@ -192,6 +192,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 	case &s.userConns:
 		bounded.admit = s.admitUser
 	}
+	closeUnusedOnShutdown(hs)
 
 	var wg sync.WaitGroup
 	done := make(chan struct{})

@@ -231,6 +231,23 @@ func TestServerStopsWithStreamsAndReadsOpen(t *testing.T) {
 	})
 }
 
+func TestServerStopsWithAnUnusedConnection(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		c, err := h.net.Dial(t.Context(), "s2:4646")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		synctest.Wait()
+
+		start := time.Now()
+		h.agents["s2"].stop()
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("stopping took %s", took)
+		}
+	})
+}
+
 func TestMetrics(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
