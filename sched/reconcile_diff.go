@@ -22,6 +22,7 @@ type jobDiff struct {
 	sameTasksCache  map[versionPair]bool  // cache: two versions have the same tasks
 	resizableCache  map[versionPair]bool  // cache: two versions differ only in what can be resized in place
 	unreachable     map[*state.Alloc]bool // allocations on unreachable nodes; they may be running
+	siteReturns     map[string]int64      // cache, see expectedUntil
 	rollout         *state.RolloutChange  // nil if the rollout is unchanged
 	deferred        bool                  // the rest is deferred until the rollout change is applied
 	awaitsVolumes   bool                  // allocations wait for their volumes to move

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
@@ -13,9 +14,12 @@ import (
 // stop_on_client_after.
 const cutOffGrace = 45 * time.Second
 
+// siteReturnGrace is how long after one node of a site has returned the others are expected to follow.
+const siteReturnGrace = 20 * time.Second
+
 // handleDisconnected applies the group's disconnect block to an allocation on an unreachable node, and reports whether
 // it did. Otherwise the default applies: the allocation is kept while the node is disconnected, and lost once the node
-// is down. Only an allocation that is autoscale.Stranded is stopped at once.
+// is down, unless its site is returning. Only an allocation that is autoscale.Stranded is stopped at once.
 func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool {
 	if autoscale.Stranded(d.snap, g.spec.group, a) {
 		d.stops = append(d.stops, stop{a, because("its node became unreachable before it started")})
@@ -23,7 +27,7 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 		return true
 	}
 	rule, n := g.spec.group.Disconnect, d.snap.Node(a.NodeID)
-	if rule == nil || n == nil || g.system != nil {
+	if n == nil || g.system != nil {
 		return false
 	}
 	unreachable := n.Status == state.NodeStatusDisconnected || n.Status == state.NodeStatusDown
@@ -34,8 +38,12 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 		s.disconnected = append(s.disconnected, a)
 		return true
 	}
-	keep := !rule.Replace && !a.Migrate
-	if rule.StopOnClientAfter > 0 {
+
+	keep := rule != nil && !rule.Replace && !a.Migrate
+	if until := d.expectedUntil(n); until > d.now && !a.Fenced && !a.Migrate {
+		keep, d.due = true, earlier(d.due, until)
+	}
+	if rule != nil && rule.StopOnClientAfter > 0 {
 		stoppedBy := n.StatusUpdatedAt + int64(rule.StopOnClientAfter+cutOffGrace)
 		if stoppedBy > d.now {
 			keep, d.due = true, earlier(d.due, stoppedBy) // it may still be running
@@ -46,6 +54,33 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 		s.live = append(s.live, a)
 	}
 	return keep
+}
+
+// expectedUntil returns until when a down node is expected to return with its site, or 0. Otherwise the first node to
+// return would replace the allocations that still run on the others.
+func (d *jobDiff) expectedUntil(n *state.Node) int64 {
+	if n.Site == "" || n.Status != state.NodeStatusDown || n.StatusCause != cause.Other {
+		return 0
+	}
+
+	if d.siteReturns == nil {
+		d.siteReturns = siteReturns(d.snap)
+	}
+	if returned := d.siteReturns[n.Site]; returned > n.StatusUpdatedAt {
+		return returned + int64(siteReturnGrace)
+	}
+	return 0
+}
+
+// siteReturns returns for each site the earliest time at which one of its ready nodes became ready.
+func siteReturns(snap *state.Snapshot) map[string]int64 {
+	bySite := map[string]int64{}
+	for n := range snap.Nodes() {
+		if n.Status == state.NodeStatusReady {
+			bySite[n.Site] = earlier(bySite[n.Site], n.StatusUpdatedAt)
+		}
+	}
+	return bySite
 }
 
 func (d *jobDiff) markUnreachable(a *state.Alloc) {

@@ -404,3 +404,39 @@ func TestSitesKeepANodeThatItsNeighborReaches(t *testing.T) {
 		c.WaitStatus(server, state.NodeStatusDown, 10*time.Second, home)
 	})
 }
+
+func TestSitesWaitForTheRestOfAReturningSite(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		server, holder := c.Nodes[0], c.joinInSite("office", "")
+		job := Job("till", 1)
+		job.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "!=", RTarget: server.Name}}
+		if err := c.Run(server, job); err != nil {
+			t.Fatal(err)
+		}
+		original := c.WaitRunning(server, "till", 1, time.Minute)[0]
+		neighbor := c.joinInSite("office", "")
+
+		returnNeighborFirst := func() {
+			for _, n := range []*Node{neighbor, holder} {
+				n.Crash()
+				c.Net.Kill(n.Host, simnet.Silent)
+				c.WaitStatus(server, state.NodeStatusDown, time.Minute, n)
+			}
+			neighbor.Restart()
+			c.WaitStatus(server, state.NodeStatusReady, time.Minute, neighbor)
+		}
+
+		returnNeighborFirst()
+		time.Sleep(10 * time.Second)
+		holder.Restart()
+		time.Sleep(time.Minute)
+		if got := c.WaitRunning(server, "till", 1, 0)[0]; got.ID != original.ID {
+			t.Fatal("the allocation was replaced although its node returned")
+		}
+
+		returnNeighborFirst()
+		if got := c.WaitRunning(server, "till", 1, 25*time.Second)[0]; got.NodeID != neighbor.ID() {
+			t.Error("the allocation of a dead node was not replaced")
+		}
+	})
+}
