@@ -39,6 +39,16 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 		return true
 	}
 
+	keep := d.keepsUnreachable(a, n, rule)
+	if keep {
+		d.markUnreachable(a)
+		s.live = append(s.live, a)
+	}
+	return keep
+}
+
+// keepsUnreachable reports whether an allocation on the unreachable node n must not be replaced yet. rule may be nil.
+func (d *jobDiff) keepsUnreachable(a *state.Alloc, n *state.Node, rule *state.Disconnect) bool {
 	keep := rule != nil && !rule.Replace && !a.Migrate
 	if until := d.expectedUntil(n); until > d.now && !a.Fenced && !a.Migrate {
 		keep, d.due = true, earlier(d.due, until)
@@ -48,10 +58,6 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 		if stoppedBy > d.now {
 			keep, d.due = true, earlier(d.due, stoppedBy) // it may still be running
 		}
-	}
-	if keep {
-		d.markUnreachable(a)
-		s.live = append(s.live, a)
 	}
 	return keep
 }
