@@ -201,8 +201,8 @@ bench-deploy: deps-test bench-binary $(BIN)/hello ## measure a new job's first r
 	@$(BIN)/bench deploy $(DEPLOY)
 
 bench-network: deps bench-binary $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
-	@$(BIN)/bench network $(NETWORK)
 	@$(GO) test ./network -run '^$$' -bench Sites -benchtime 10x >&2
+	@$(BIN)/bench network $(NETWORK)
 
 bench-services: bench-binary ## measure the server load of 5,000 simulated nodes and 10,000 services (SERVICES="--nodes 100 --services 200")
 	@$(BIN)/bench services $(SERVICES)
