@@ -127,9 +127,15 @@ func TestEndpointsReachEveryNode(t *testing.T) {
 		c.waitEndpoints("web", clients, 30*time.Second, c.Others(offline)...)
 		time.Sleep(30 * time.Second)
 		c.Net.Heal()
-		if took := c.waitEndpoints("web", clients, 10*time.Second, offline); took > 2*time.Second {
-			t.Errorf("a node that was partitioned caught up only after %s", took)
-		}
+		c.Eventually(2*time.Second, func() error {
+			if got := endpointNodes(offline, "web"); !slices.Contains(got, failing.Name) {
+				return fmt.Errorf("a node that was partitioned still sees the endpoints %v", got)
+			}
+			return nil
+		})
+
+		// Its own endpoint returns when it has registered again, which it retries every 3 s.
+		c.waitEndpoints("web", clients, 4*time.Second, offline)
 
 		for _, n := range servers {
 			n.Die()
