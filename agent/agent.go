@@ -31,6 +31,7 @@ import (
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/machineid"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"
@@ -89,6 +90,8 @@ type Agent struct {
 	addrs          addrs
 	peerTLS        *peerTLS
 	createdCluster bool // this start created the cluster
+
+	unchecked *machineid.Record // set if Open could not determine whether the data directory is a copy
 
 	newcomer    *trust.Member // key pair used to request the first certificate; owned by watchKeys
 	membership  membershipCache
@@ -256,6 +259,7 @@ func (a *Agent) nodeConfig() node.Config {
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,
 		CSIHost: a.opts.CSIHost, Catalog: a.catalogPorts, Conditions: a.conditions.OnNode,
+		DeferPodNetwork: a.unchecked != nil,
 	}
 }
 
@@ -358,7 +362,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return a.members.run(ctx) })
 	g.Go(func() error { return a.members.rejoin(ctx) })
-	g.Go(func() error { return a.runSites(ctx) })
+	g.Go(func() error { return a.startAsNode(ctx, g) })
 	g.Go(func() error { return a.watchGossip(ctx) })
 	g.Go(func() error { return a.awaitLeaving(ctx) })
 	g.Go(func() error { return a.notifyReady(ctx) })
@@ -376,7 +380,6 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.Go(func() error { return a.serveChallenges(ctx) })
 	}
 	if a.client != nil {
-		g.Go(func() error { return a.client.Run(ctx) })
 		if l := a.client.TaskListener(); l != nil {
 			g.Go(func() error { return a.api.ServeTasks(ctx, l, nomad.Layer) })
 		}
@@ -389,6 +392,19 @@ func (a *Agent) Run(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// startAsNode starts the parts of the agent with which a copy would displace the original node.
+func (a *Agent) startAsNode(ctx context.Context, g *errgroup.Group) error {
+	if err := a.awaitMachineCheck(ctx); err != nil {
+		return err
+	}
+
+	g.Go(func() error { return a.runSites(ctx) })
+	if a.client != nil {
+		g.Go(func() error { return a.client.Run(ctx) })
+	}
+	return nil
 }
 
 // Close releases all resources. Tasks keep running, and a leader transfers its leadership.

@@ -15,12 +15,16 @@ import (
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/machineid"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
 // duplicateQueryTimeout limits each request of an agent that may be a copy.
 const duplicateQueryTimeout = 3 * time.Second
+
+const podAddressInUse = "another machine responds at the node's address in the pod network"
 
 // checkMachine returns an error if the data directory is a copy that no operator has adopted. It runs before gossip,
 // Raft and the tasks start, so that a copy cannot displace the original, vote in its name or use its old volumes.
@@ -36,7 +40,7 @@ func (a *Agent) checkMachine(ctx context.Context) error {
 
 	restores := a.opts.Membership != nil && a.opts.Membership.Restore != ""
 	if record.NodeID == a.NodeID() && !restores {
-		if err := a.checkOwner(ctx, record, *here); err != nil {
+		if err := a.checkOwner(ctx, record, *here); err != nil || a.unchecked != nil {
 			return err
 		}
 	}
@@ -83,15 +87,21 @@ func (a *Agent) checkOwner(ctx context.Context, record machineid.Record, here ma
 	case difference != "":
 		reason = fmt.Sprintf("it was last used by %s at %s, which has another %s", owner.Hostname, owner.PeerAddr,
 			difference)
-	case changed && here.BootID != owner.BootID && a.podAddressResponds(ctx):
-		reason = "another machine responds at the node's address in the pod network"
+	case changed && here.BootID != owner.BootID:
+		return a.checkPodAddress(ctx, record, here)
 	default:
 		return nil
 	}
 
-	if !wasRefused || record.Adopted { // a needless write could undo a concurrent `drover node adopt`
-		a.saveMachine(machineid.Record{NodeID: record.NodeID, Owner: owner, Refused: &here, Reason: reason})
+	if wasRefused && !record.Adopted { // a needless write could undo a concurrent `drover node adopt`
+		return a.reportDuplicate(ctx, reason)
 	}
+	return a.refuse(ctx, record, here, reason)
+}
+
+// refuse stores that this machine has a copy, and returns the error with which the agent exits.
+func (a *Agent) refuse(ctx context.Context, record machineid.Record, here machineid.Machine, reason string) error {
+	a.saveMachine(machineid.Record{NodeID: record.NodeID, Owner: record.Owner, Refused: &here, Reason: reason})
 	return a.reportDuplicate(ctx, reason)
 }
 
@@ -125,24 +135,69 @@ func (a *Agent) runsInAnySite(ctx context.Context) bool {
 	return found.Load()
 }
 
-// podAddressResponds reports whether the leader of a cluster with sites can ping this node in the pod network. The
-// original's kernel responds while its agent is stopped. A kernel on which the agent has not yet run does not.
-func (a *Agent) podAddressResponds(ctx context.Context) (responds bool) {
+// checkPodAddress refuses the data directory if the leader of a cluster with sites can ping this node in the pod
+// network. The original's kernel responds while its agent is stopped. A kernel on which the agent has not yet run does
+// not. Without a result, a worker leaves the check to awaitMachineCheck. A server cannot wait, because the others may
+// need its vote.
+func (a *Agent) checkPodAddress(ctx context.Context, record machineid.Record, here machineid.Machine) error {
 	known := a.sites.known.Load()
 	if known == nil {
-		return false
+		return nil
 	}
 
+	responds, err := a.podAddressResponds(ctx, known.Servers)
+	switch {
+	case responds:
+		return a.refuse(ctx, record, here, podAddressInUse)
+	case err != nil && a.cfg.Server.Enabled:
+		a.log.Warn("cannot check whether another machine runs this node's tasks", "error", err)
+	case err != nil:
+		a.unchecked = &record
+	}
+	return nil
+}
+
+// awaitMachineCheck repeats a check that checkPodAddress could not complete. Meanwhile the agent serves its API and
+// renews its certificate. The wait delays no task, because after a reboot tasks need the servers anyway.
+func (a *Agent) awaitMachineCheck(ctx context.Context) error {
+	if a.unchecked == nil {
+		return nil
+	}
+
+	var warned time.Time
+	for {
+		responds, err := a.podAddressResponds(ctx, a.serverAddrs())
+		if responds {
+			return a.refuse(ctx, *a.unchecked, *a.machine(), podAddressInUse)
+		}
+		if err == nil {
+			a.saveMachine(machineid.Record{NodeID: a.NodeID(), Owner: *a.machine()})
+			return nil
+		}
+
+		if time.Since(warned) >= time.Minute {
+			warned = time.Now()
+			a.log.Warn("this machine's address has changed; waiting for the leader to check that no other machine "+
+				"runs this node's tasks", "error", err)
+		}
+		_, _ = a.checkRemoved(ctx) // watchRemoval acts on the result
+		if err := pause.For(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+// podAddressResponds has the leader ping this node in the pod network.
+func (a *Agent) podAddressResponds(ctx context.Context, servers []string) (responds bool, err error) {
 	req := &api.RegisterRequest{ClusterID: a.self.ClusterID(), CheckDuplicate: true, Node: &state.Node{ID: a.NodeID()}}
 	check := func(ctx context.Context, server *api.Client) error {
 		resp, err := server.NodeRegister(ctx, req)
 		responds = err == nil && resp.Duplicate
 		return err
 	}
-	if err := a.peers.EachOf(ctx, known.Servers, duplicateQueryTimeout, check); err != nil {
-		a.log.Warn("cannot check whether another machine runs this node's tasks", "error", err)
-	}
-	return responds
+
+	err = a.peers.EachOf(ctx, servers, site.PingRequestTimeout+duplicateQueryTimeout, check)
+	return responds, err
 }
 
 // refuseSuperseded records the leader's verdict that another machine has newer data of this node. Otherwise restarts

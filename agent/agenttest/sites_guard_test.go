@@ -182,6 +182,36 @@ func TestSitesRefuseADistantCloneOfAStoppedAgent(t *testing.T) {
 	})
 }
 
+func TestSitesCheckACloneThatStartsWithoutALeader(t *testing.T) {
+	inSites(t, func(t *testing.T, c *secureCluster) {
+		server, original := c.Nodes[0], c.joinInSite("house", "")
+		original.Stop()
+		original.MachineID = "image"
+		original.Start()
+		time.Sleep(5 * time.Second)
+		original.Crash()
+		clone, moved := c.clone(original, "image"), c.clone(original, "image")
+
+		startWithoutLeader := func(n *Node) {
+			server.Stop()
+			c.Net.Place(n.Host, "cabin", "")
+			n.Start()
+			n.Stop() // a restart does not skip the check
+			n.Start()
+			server.Start()
+		}
+
+		startWithoutLeader(clone)
+		c.Eventually(30*time.Second, func() error { return clone.checkExitedWith("drover node adopt") })
+		clone.Die()
+		c.WaitStatus(server, state.NodeStatusDisconnected, time.Minute, original)
+
+		c.Net.Kill(original.Host, simnet.Silent)
+		startWithoutLeader(moved)
+		c.WaitStatus(server, state.NodeStatusReady, 30*time.Second, moved)
+	})
+}
+
 func TestSitesVerifyAChangedLocation(t *testing.T) {
 	inSites(t, func(t *testing.T, c *secureCluster) {
 		c.joinInSite("house", "")

@@ -74,6 +74,9 @@ type Config struct {
 	ConfineTemplates   bool                                // see runtime.Config
 	Removed            func(context.Context) (bool, error) // see LinkConfig
 	Conditions         func() []state.Condition            // returns the conditions to register; may be nil
+
+	// DeferPodNetwork leaves the pod network unconfigured until Run is called.
+	DeferPodNetwork bool
 }
 
 // Client is the worker side of an agent. It runs the allocations that the servers assign to it through its Link.

@@ -29,6 +29,7 @@ func (c *Client) openPods() *netsync.Pods {
 		Secured:          c.cfg.Secured,
 		Changed:          c.LookAgain,
 		RecordForwarding: func() error { return recordForwardingOff(filepath.Join(c.cfg.DataDir, "client")) },
+		Deferred:         c.cfg.DeferPodNetwork,
 		Logger:           c.log.Named("network"),
 	})
 	c.closers = append(c.closers, pods.Close)

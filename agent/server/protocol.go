@@ -54,8 +54,7 @@ func (s *Server) Register(
 		return nil, err
 	}
 	if req.CheckDuplicate {
-		reached, _ := s.pingPodAddress(s.store.Snapshot(), req.Node.ID)
-		return &api.RegisterResponse{Duplicate: reached}, nil
+		return s.checkDuplicate(ctx, req.Node.ID)
 	}
 	if req.Duplicate != "" || superseded(s.store.Snapshot().Node(req.Node.ID), req) {
 		s.recordDuplicate(req.Node, req.Duplicate)

@@ -285,24 +285,44 @@ func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
 		return true
 	}
 
-	reached, tried := s.pingPodAddress(snap, target.ID)
+	reached, tried := s.pingPodAddress(context.Background(), s.podPingers(snap, target.ID), target.ID)
 	return reached || !tried
 }
 
-// pingPodAddress pings a node in the pod network. This server sends the ping if it can, and otherwise public nodes do.
-func (s *Server) pingPodAddress(snap *state.Snapshot, nodeID string) (reached, tried bool) {
-	var from []site.Agent
+// checkDuplicate reports whether a machine responds at a node's address in the pod network.
+func (s *Server) checkDuplicate(ctx context.Context, nodeID string) (*api.RegisterResponse, error) {
+	snap := s.store.Snapshot()
+	target, from := snap.Node(nodeID), s.podPingers(snap, nodeID)
+	if target == nil || !target.PodsWork() || len(from) == 0 {
+		s.log.Warn("the pod network does not reach a node whose address has changed; assuming that the machine has "+
+			"moved", "node_id", nodeID)
+		return &api.RegisterResponse{}, nil
+	}
+
+	reached, tried := s.pingPodAddress(ctx, from, nodeID)
+	if !tried {
+		return nil, api.NewError(api.CodeUnavailable, "run `drover health`",
+			"node %s cannot ping node %s in the pod network", from[0].Name, target.Name)
+	}
+	return &api.RegisterResponse{Duplicate: reached}, nil
+}
+
+// podPingers returns the agents that ping a node in the pod network: this server if it can, and otherwise public nodes.
+func (s *Server) podPingers(snap *state.Snapshot, nodeID string) (from []site.Agent) {
 	if self := snap.Node(s.cfg.NodeID); self != nil && self.PodsWork() && s.cfg.Client.Enabled {
 		from = append(from, agentOf(snap, self))
 	} else {
 		for n := range snap.Nodes() {
-			if n.Location().Public() && n.PodsWork() && n.Status == state.NodeStatusReady {
+			if n.ID != nodeID && n.Location().Public() && n.PodsWork() && n.Status == state.NodeStatusReady {
 				from = append(from, agentOf(snap, n))
 			}
 		}
 	}
+	return from
+}
 
-	return s.probeFrom(context.Background(), from, site.Probe{NodeID: nodeID}, site.PingRequestTimeout)
+func (s *Server) pingPodAddress(ctx context.Context, from []site.Agent, nodeID string) (reached, tried bool) {
+	return s.probeFrom(ctx, from, site.Probe{NodeID: nodeID}, site.PingRequestTimeout)
 }
 
 // probeAllowance returns how much longer than on a LAN a probe of the targets may take.

@@ -78,6 +78,8 @@ type PodsConfig struct {
 	// RecordForwarding is called before the network is opened, which enables IP forwarding.
 	RecordForwarding func() error
 	Logger           hclog.Logger
+
+	Deferred bool // Run opens the network instead of OpenPods; only for a machine without running pods
 }
 
 // OpenPods returns the node's pod network. If the node was assigned a subnet before, it reattaches to the existing
@@ -128,6 +130,9 @@ func OpenPods(cfg PodsConfig) *Pods {
 		err = json.Unmarshal(text, &subnet)
 	}
 	switch {
+	case err == nil && cfg.Deferred:
+		p.saved = subnet
+		p.SetSubnet(subnet)
 	case err == nil:
 		p.saved = subnet
 		p.open(subnet)
