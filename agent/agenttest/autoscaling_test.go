@@ -201,6 +201,7 @@ func TestAutoscalingAfterLeaderChange(t *testing.T) {
 
 // TestAutoscalingWithSilentNode checks that the other nodes' usage is summed, and that the silent node is named.
 func TestAutoscalingWithSilentNode(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		s := newScaledJob(t, c, 3)
 		s.job.TaskGroups[0].Constraints = []state.Constraint{{Operand: state.OperandDistinctHosts, RTarget: "true"}}
@@ -256,6 +257,7 @@ func TestAutoscalingCountsAllocsOnceReady(t *testing.T) {
 }
 
 func TestAutoscalingDuringBrokenDeployment(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		s := newScaledJob(t, c, 2)
 		s.rollOut()

@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/internal/nodeattr"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -223,6 +224,7 @@ func TestCatalogSurvivesOutages(t *testing.T) {
 }
 
 func TestCatalogAccess(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll() // anonymous users may do everything, which must not affect the catalog
 		ctx, root, w := t.Context(), c.Nodes[0].Root(), api.WriteOptions{}

@@ -175,6 +175,7 @@ func TestMassLossHoldExpires(t *testing.T) {
 // TestSmallLossIsNotHeld checks that losing two of ten nodes does not trigger the eviction guard. The first node is
 // marked down immediately and the second 10 s later.
 func TestSmallLossIsNotHeld(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	runPartitionCluster(t, 2, nil, func(t *testing.T, h partitionCluster) {
 		at := func(want int) func() error {
 			return func() error {

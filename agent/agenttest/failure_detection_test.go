@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -132,6 +133,7 @@ func TestUnreachableFromOneVoter(t *testing.T) {
 // TestDeclaredLost checks that declaring a node lost reschedules its allocations without waiting for the grace period,
 // and that the node can return.
 func TestDeclaredLost(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		victim, via := c.Nodes[4], c.Nodes[3]
 		if err := c.Run(via, Job("web", 10)); err != nil {
@@ -156,6 +158,7 @@ func TestDeclaredLost(t *testing.T) {
 // TestWorkersStayReadyWhenLeaderDies checks that nodes that were polling the failed leader switch to another server
 // before they are marked as disconnected.
 func TestWorkersStayReadyWhenLeaderDies(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 3, Clients: 6}, func(t *testing.T, c *Cluster) {
 		l := c.Leader()
 		via := c.Others(l)[0]

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 func TestRequestsOfNodesAreForwardedOverOneConnection(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		handshakes := func() float64 { return c.metric(c.leader, "drover_peer_handshakes_total", "result", "ok") }
 		time.Sleep(10 * time.Second)

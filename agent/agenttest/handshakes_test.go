@@ -9,10 +9,12 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/trust"
 )
 
 func TestFrozenServerGetsNoBurstOfHandshakes(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	const workers = 10
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.role = "worker"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -91,6 +92,7 @@ func checkedOrderedJob() *state.Job {
 }
 
 func TestUnhealthyIndexHoldsTheNext(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		l, via := watchHolders(t, c), c.Nodes[0]
 		job := checkedOrderedJob()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -321,6 +322,7 @@ func TestPoolVolumeNewerThanRestoredBackupIsAdopted(t *testing.T) {
 }
 
 func TestPoolVolumeMovedAfterRestoredBackupNamesItsLastPrimary(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	withJournal(t, 0, func(t *testing.T, j *journal, _, replica *Node) {
 		backup := j.c.backup(j.c.Nodes[0])
 		if _, err := j.c.Nodes[0].API.MoveVolume(t.Context(), "pg", replica.ID(), api.WriteOptions{}); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -57,6 +58,7 @@ func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
 // TestChangedCheckRollsOut checks that a changed health check is applied to one allocation at a time, that a failing
 // check is reverted, and that no task restarts.
 func TestChangedCheckRollsOut(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	withSite(t, func(t *testing.T, s *website, via *Node) {
 		version := func(path string) *state.Job {
 			j := siteJob("web", 3, path)

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -175,6 +176,7 @@ func TestRemoveDeadFirstServer(t *testing.T) {
 
 // TestRemoveKeepsQuorum checks that no healthy server can be removed while one of three is down.
 func TestRemoveKeepsQuorum(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		c.Nodes[2].Die()

@@ -124,6 +124,7 @@ func diffTables(t *testing.T, a, b []byte) []state.Table {
 // TestRestoreReplacesStoppedAllocations checks that service and batch allocations that were stopped after the snapshot
 // are placed again, exactly once and within seconds of the restore.
 func TestRestoreReplacesStoppedAllocations(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		via, batch := c.Nodes[0], Job("batch", 3)
 		batch.Type = state.JobTypeBatch

@@ -140,6 +140,7 @@ func (s *sleeper) healthy() error {
 }
 
 func TestSleepsWhenIdle(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	withSleeper(t, Options{Servers: 1, Clients: 1}, 15*time.Minute, func(t *testing.T, s *sleeper) {
 		conn, err := s.admin.Dial(t.Context(), net.JoinHostPort(s.Nodes[1].Host.IP(), "80"))
 		if err != nil {

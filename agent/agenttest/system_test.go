@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -13,6 +14,7 @@ import (
 // during an election runs it once there is a leader. A new version must reach all nodes, one at a time, although the
 // leader crashes.
 func TestSystemJobRunsOnEveryNode(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
 		agent := func(version string) *state.Job {

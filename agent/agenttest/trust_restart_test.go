@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // TestMembersNewerThanTheSnapshot checks that members that joined after the last Raft snapshot wait, instead of exiting
@@ -43,6 +44,7 @@ func TestMembersNewerThanTheSnapshot(t *testing.T) {
 // TestServerWithoutLogMissesNewKeys checks that a server that is outside the Raft configuration during a gossip key
 // rotation, because it has just joined or lost its log, fetches the new key and becomes a voter.
 func TestServerWithoutLogMissesNewKeys(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		via, late := c.Nodes[0], c.Nodes[2]
