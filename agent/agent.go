@@ -91,7 +91,8 @@ type Agent struct {
 	peerTLS        *peerTLS
 	createdCluster bool // this start created the cluster
 
-	unchecked *machineid.Record // set if Open could not determine whether the data directory is a copy
+	unchecked   *machineid.Record      // set if Open could not determine whether the data directory is a copy
+	machineWait atomic.Pointer[string] // why awaitMachineCheck is waiting
 
 	newcomer    *trust.Member // key pair used to request the first certificate; owned by watchKeys
 	membership  membershipCache

@@ -97,7 +97,9 @@ func (d doctor) checkLeader() api.Finding {
 	if d.server == nil && d.client != nil {
 		disconnected = d.client.Health()
 	}
-	switch {
+	switch wait := d.machineWait.Load(); {
+	case wait != nil:
+		f.Message, f.Fix = *wait, "If the cluster has a leader, wait. Otherwise, start the stopped servers."
 	case d.server != nil && !known:
 		f.Message = d.server.NoLeader()
 	case disconnected != nil:

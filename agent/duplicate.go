@@ -24,7 +24,11 @@ import (
 // duplicateQueryTimeout limits each request of an agent that may be a copy.
 const duplicateQueryTimeout = 3 * time.Second
 
-const podAddressInUse = "another machine responds at the node's address in the pod network"
+// Reasons for a refusal.
+const (
+	podAddressInUse  = "another machine responds at the node's address in the pod network"
+	runningElsewhere = "the node was found running in another network"
+)
 
 // checkMachine returns an error if the data directory is a copy that no operator has adopted. It runs before gossip,
 // Raft and the tasks start, so that a copy cannot displace the original, vote in its name or use its old volumes.
@@ -79,7 +83,7 @@ func (a *Agent) checkOwner(ctx context.Context, record machineid.Record, here ma
 	case moved && a.runsAt(ctx, owner.PeerAddr):
 		reason = "the node was found running at " + owner.PeerAddr
 	case changed && a.runsInAnySite(ctx):
-		reason = "the node was found running in another network"
+		reason = runningElsewhere
 	case wasRefused && record.Adopted:
 		return a.adopt(ctx)
 	case wasRefused:
@@ -164,22 +168,28 @@ func (a *Agent) awaitMachineCheck(ctx context.Context) error {
 		return nil
 	}
 
+	defer a.machineWait.Store(nil)
 	var warned time.Time
 	for {
 		responds, err := a.podAddressResponds(ctx, a.serverAddrs())
-		if responds {
+		switch {
+		case responds:
 			return a.refuse(ctx, *a.unchecked, *a.machine(), podAddressInUse)
-		}
-		if err == nil {
+		case a.runsInAnySite(ctx):
+			return a.refuse(ctx, *a.unchecked, *a.machine(), runningElsewhere)
+		case err == nil:
 			a.saveMachine(machineid.Record{NodeID: a.NodeID(), Owner: *a.machine()})
 			return nil
 		}
 
+		why := "this machine's address has changed; waiting for the leader to check that no other machine runs this " +
+			"node's tasks"
+		a.machineWait.Store(new(fmt.Sprintf("%s: %s", why, err)))
 		if time.Since(warned) >= time.Minute {
 			warned = time.Now()
-			a.log.Warn("this machine's address has changed; waiting for the leader to check that no other machine "+
-				"runs this node's tasks", "error", err)
+			a.log.Warn(why, "error", err)
 		}
+
 		_, _ = a.checkRemoved(ctx) // watchRemoval acts on the result
 		if err := pause.For(ctx, time.Second); err != nil {
 			return err

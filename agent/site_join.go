@@ -107,6 +107,9 @@ func (a *Agent) siteProbe(ctx context.Context, p site.Probe) (reached bool, err 
 
 	ctx, cancel := context.WithTimeout(ctx, site.PingTimeout)
 	defer cancel()
+	if p.Conclusive {
+		return a.client.FindNode(ctx, p.NodeID)
+	}
 	return a.client.PingNode(ctx, p.NodeID)
 }
 

@@ -84,6 +84,20 @@ func (wg *wireguard) readPeers() (map[string]peer, error) {
 	return peersOf(d), nil
 }
 
+// LacksEndpoint reports whether a node is a WireGuard peer that cannot be sent to until it has sent a packet itself.
+func (n *Network) LacksEndpoint(node int) (bool, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	target := n.table.Node(node)
+	if n.wg == nil || target == nil {
+		return false, nil
+	}
+
+	peers, err := n.wg.readPeers()
+	p, found := peers[target.Key]
+	return found && !p.host.IsValid(), err
+}
+
 // peerChanges returns the changes that turn one set of peers into another. They keep sessions and learned endpoints.
 func peerChanges(have, want map[string]peer) (changes []wgtypes.PeerConfig, err error) {
 	for text := range have {

@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
@@ -32,6 +34,45 @@ func (c *Client) PingNode(ctx context.Context, nodeID string) (replied bool, err
 		return false, err
 	}
 	return n.Ping(ctx, peer.Number)
+}
+
+// reconnectTime limits how long an idle WireGuard peer takes to contact a machine that has rebooted. Its session
+// expires after 180 s, and its next keepalive starts a handshake.
+const reconnectTime = 200 * time.Second
+
+// FindNode is like PingNode, but returns an error only while this node's own start may explain a missing reply.
+func (c *Client) FindNode(ctx context.Context, nodeID string) (replied bool, err error) {
+	endpointErr := c.checkEndpoint(nodeID)
+	if replied, err = c.PingNode(ctx, nodeID); replied {
+		return true, nil
+	}
+	return false, inconclusive(errors.Join(err, endpointErr), time.Since(c.opened))
+}
+
+// inconclusive returns err, which prevented a ping, unless waiting would not help.
+func inconclusive(err error, uptime time.Duration) error {
+	if noRoute := errors.Is(err, syscall.EHOSTUNREACH); noRoute || uptime >= reconnectTime {
+		return nil
+	}
+	return err
+}
+
+// checkEndpoint returns an error if WireGuard does not know where to send the packets for a node.
+func (c *Client) checkEndpoint(nodeID string) error {
+	peer := netNode(c.NetTable(), nodeID)
+	if c.pods == nil || peer == nil {
+		return nil
+	}
+	n, err := c.pods.Network()
+	if err != nil {
+		return err
+	}
+
+	lacks, err := n.LacksEndpoint(peer.Number)
+	if lacks {
+		return fmt.Errorf("node %s has not sent a WireGuard handshake yet", peer.Name)
+	}
+	return err
 }
 
 // netNode returns the node with an ID, or nil. t may be nil.

@@ -285,7 +285,8 @@ func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
 		return true
 	}
 
-	reached, tried := s.pingPodAddress(context.Background(), s.podPingers(snap, target.ID), target.ID)
+	from := s.podPingers(snap, target.ID)
+	reached, tried := s.probeFrom(context.Background(), from, site.Probe{NodeID: target.ID}, site.PingRequestTimeout)
 	return reached || !tried
 }
 
@@ -299,10 +300,10 @@ func (s *Server) checkDuplicate(ctx context.Context, nodeID string) (*api.Regist
 		return &api.RegisterResponse{}, nil
 	}
 
-	reached, tried := s.pingPodAddress(ctx, from, nodeID)
+	reached, tried := s.probeFrom(ctx, from, site.Probe{NodeID: nodeID, Conclusive: true}, site.PingRequestTimeout)
 	if !tried {
-		return nil, api.NewError(api.CodeUnavailable, "run `drover health`",
-			"node %s cannot ping node %s in the pod network", from[0].Name, target.Name)
+		return nil, api.NewError(api.CodeUnavailable, "wait, which can take 200 s after a reboot",
+			"node %s cannot yet ping node %s in the pod network", from[0].Name, target.Name)
 	}
 	return &api.RegisterResponse{Duplicate: reached}, nil
 }
@@ -319,10 +320,6 @@ func (s *Server) podPingers(snap *state.Snapshot, nodeID string) (from []site.Ag
 		}
 	}
 	return from
-}
-
-func (s *Server) pingPodAddress(ctx context.Context, from []site.Agent, nodeID string) (reached, tried bool) {
-	return s.probeFrom(ctx, from, site.Probe{NodeID: nodeID}, site.PingRequestTimeout)
 }
 
 // probeAllowance returns how much longer than on a LAN a probe of the targets may take.

@@ -47,6 +47,9 @@ type Probe struct {
 	NodeID    string `json:",omitempty"` // expect this node at Addr, or else ping it in the pod network
 	Addr      string `json:",omitempty"` // connect here
 	Challenge string `json:",omitempty"` // and expect this; without it and NodeID, expect a refusal
+
+	// Conclusive makes a ping fail only while the node may still be reconnecting to the agent.
+	Conclusive bool `json:",omitempty"`
 }
 
 // ProbeResult is the result of a Probe.

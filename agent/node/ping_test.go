@@ -1,0 +1,28 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestInconclusivePing(t *testing.T) {
+	noHandshake := errors.New("no handshake")
+	for _, c := range []struct {
+		name   string
+		err    error
+		uptime time.Duration
+		want   bool
+	}{
+		{"the ping was sent", nil, time.Second, false},
+		{"the peer may still use a session from before a reboot", noHandshake, 190 * time.Second, true},
+		{"the peer has had time to reconnect", noHandshake, 200 * time.Second, false},
+		{"the peer has no WireGuard", fmt.Errorf("ping: %w", syscall.EHOSTUNREACH), time.Second, false},
+	} {
+		if got := inconclusive(c.err, c.uptime); (got != nil) != c.want {
+			t.Errorf("%s: got %v", c.name, got)
+		}
+	}
+}
