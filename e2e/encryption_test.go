@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -39,7 +40,8 @@ func wantOnlyEncrypted(t *testing.T, tap *testbed.Tap) {
 		t.Skip("encryption needs the kernel's WireGuard, or wireguard-go and /dev/net/tun")
 	}
 	if encrypted, plaintext, err := tap.Packets(); err != nil || encrypted == 0 || plaintext > 0 {
-		t.Errorf("%d encrypted and %d unencrypted packets crossed the bridge, %v", encrypted, plaintext, err)
+		t.Errorf("%d encrypted and %d unencrypted packets crossed the bridge, %v: %q", encrypted, plaintext, err,
+			tap.Plaintext())
 	}
 }
 
@@ -181,4 +183,56 @@ func (s *encryptionScenario) turnedOff(t *testing.T) {
 	s.tap = tapEncrypted(t, s.bed)
 	eventually(t, 30*time.Second, "the allocations still reach each other", s.checkReachable)
 	s.connected(t)
+}
+
+// Without the pod network's routes, the ingress would send its requests into the network that overlaps the range.
+func TestIngressWithoutPodNetworkSendsNoPlaintext(t *testing.T) {
+	t.Parallel()
+	image := helloImage(t)
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd})
+	server, worker, tap := bed.Nodes[0], bed.Nodes[1], tapEncrypted(t, bed)
+	wantStatus := func(want int) {
+		t.Helper()
+		eventually(t, time.Minute, fmt.Sprint("the worker's ingress responds with ", want), ingressStatus(worker, want))
+	}
+	overlap := func(verb string) {
+		_, err := worker.Run(t.Context(), "ip", "route", verb, "10.0.0.0/8", "via", server.IP.String())
+		must(t, err)
+	}
+
+	command(t, server, 0, "job", "run", helloJob{
+		ID: "web", Count: 1, Image: image, Node: server.Name, Network: "mode = \"bridge\"\nport \"http\" { to = 80 }",
+		Group: "service {\nname = \"web\"\nport = \"http\"\ningress { hosts = [\"web.test\"] }\n}\n",
+	}.file(t))
+	wantStatus(http.StatusOK)
+
+	must(t, errors.Join(worker.PowerOff(), worker.Boot()))
+	overlap("add")
+	must(t, worker.StartAgent())
+	wantStatus(http.StatusServiceUnavailable)
+
+	overlap("delete")
+	wantStatus(http.StatusOK)
+	wantOnlyEncrypted(t, tap)
+}
+
+// ingressStatus returns a check of the status with which a node responds to a request for web.test.
+func ingressStatus(n *testbed.Node, want int) func(context.Context) error {
+	return func(ctx context.Context) error {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.IP.String(), nil)
+		if err != nil {
+			return err
+		}
+		req.Host = "web.test"
+
+		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != want {
+			return errors.New(resp.Status)
+		}
+		return nil
+	}
 }

@@ -205,6 +205,14 @@ func (c *Client) Close() error {
 
 // Run runs the client until ctx is canceled. Tasks keep running after it returns.
 func (c *Client) Run(ctx context.Context) error {
+	if c.pods != nil && c.cfg.DeferPodNetwork { // the other parts rely on its routes, and register its state
+		c.pods.OpenDeferred()
+		node := c.fingerprint(ctx)
+		c.mu.Lock()
+		c.node = node
+		c.mu.Unlock()
+	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.runner.Run(ctx) })
 	g.Go(func() error { return c.Link.Run(ctx) })

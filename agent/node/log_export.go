@@ -7,15 +7,17 @@ import (
 
 	"github.com/drover-io/drover/agent/node/internal/logexport"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 // newLogForwarder returns the forwarder of task logs, and registers its metrics.
 func (c *Client) newLogForwarder() *logexport.Forwarder {
 	lines := c.cfg.Metrics.Counter("drover_log_forward_lines_total")
+	services := func() *state.NetTable { return c.pods.Routable(c.NetTable()) }
 	cfg := logexport.Config{
 		NodeID: c.cfg.NodeID, NodeName: c.cfg.Name, Source: c.runner, Logger: c.log.Named("otlp"),
 		File:    filepath.Join(c.cfg.DataDir, "client", "log-cursors.json"),
-		Version: c.logDestinationVersion, Destination: c.logDestination, Services: c.NetTable, Dial: c.cfg.Dial,
+		Version: c.logDestinationVersion, Destination: c.logDestination, Services: services, Dial: c.cfg.Dial,
 		Accepted: lines.WithLabelValues("accepted"), Rejected: lines.WithLabelValues("rejected"),
 		LostBytes: c.cfg.Metrics.Counter("drover_log_forward_lost_bytes_total").WithLabelValues(),
 	}

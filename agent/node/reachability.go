@@ -116,7 +116,7 @@ func (c *Client) routeLoop(ctx context.Context) error {
 
 	return c.probeEvery(ctx, reach.RouteInterval, func(t *state.NetTable) {
 		if c.hasLeader() { // otherwise the endpoints may be out of date
-			c.observeAll(ctx, state.ConditionRouteFailing, routes.Probe(ctx, t))
+			c.observeAll(ctx, state.ConditionRouteFailing, routes.Probe(ctx, c.pods.Routable(t)))
 		}
 	})
 }

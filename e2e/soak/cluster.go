@@ -242,4 +242,10 @@ func (c *cluster) FlushFirewall(node int) error {
 	})
 }
 
-func (c *cluster) PodPackets() (encrypted, plaintext int, err error) { return c.tap.Packets() }
+func (c *cluster) PodPackets() (encrypted, plaintext int, err error) {
+	encrypted, plaintext, err = c.tap.Packets()
+	for _, packet := range c.tap.Plaintext() {
+		fmt.Println("unencrypted packet:", packet)
+	}
+	return encrypted, plaintext, err
+}

@@ -47,6 +47,23 @@ func (t *Tap) Packets() (encrypted, plaintext int, err error) {
 	return t.counts[0], t.counts[1], nil
 }
 
+// Plaintext describes a few of the unencrypted packets that it has not described before.
+func (t *Tap) Plaintext() (packets []string) {
+	for range 16 {
+		frame := make([]byte, atUDPData)
+		if _, _, err := unix.Recvfrom(t.sockets[1], frame, unix.MSG_DONTWAIT); err != nil {
+			break
+		}
+
+		end := func(addr, port int) netip.AddrPort {
+			return netip.AddrPortFrom(netip.AddrFrom4([4]byte(frame[addr:])), binary.BigEndian.Uint16(frame[port:]))
+		}
+		packets = append(packets, fmt.Sprintf("protocol %d from %s to %s", frame[atProtocol],
+			end(atSource, atUDPPort-2), end(atDestination, atUDPPort)))
+	}
+	return packets
+}
+
 // Close stops counting.
 func (t *Tap) Close() {
 	for _, fd := range t.sockets {
@@ -87,12 +104,13 @@ func encryptedFilter() []bpf.Instruction {
 // plaintextFilter returns a filter that accepts VXLAN packets and unencapsulated packets from or to the pod range.
 func plaintextFilter() []bpf.Instruction {
 	pods := netip.MustParsePrefix(state.DefaultPodRange)
+	keepHeaders := bpf.RetConstant{Val: atUDPData}
 	inPods := bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(pods.Addr().AsSlice()), SkipFalse: 1}
 	f := require(atEtherType, 2, 0xffff, unix.ETH_P_IP)
 	for _, offset := range []uint32{atSource, atDestination} {
-		f = append(append(f, compare(offset, 4, ^uint32(0)<<(32-pods.Bits()), inPods)...), bpf.RetConstant{Val: 1})
+		f = append(append(f, compare(offset, 4, ^uint32(0)<<(32-pods.Bits()), inPods)...), keepHeaders)
 	}
-	return append(append(f, requireUDP(state.OverlayPort)...), bpf.RetConstant{Val: 1})
+	return append(append(f, requireUDP(state.OverlayPort)...), keepHeaders)
 }
 
 // capture opens a socket that receives the frames that the bridge forwards and the filter accepts.

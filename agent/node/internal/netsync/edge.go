@@ -176,7 +176,9 @@ func (p *Pods) notifyView() {
 
 // view returns the service table and local allocations for the edge process. The caller must hold p.mu.
 func (p *Pods) view() edge.View {
-	v := edge.View{Table: p.table, Direct: p.net == nil, Pods: map[netip.Addr]string{}, Jobs: map[netip.Addr]string{}}
+	v := edge.View{
+		Table: p.routable(p.table), Direct: p.net == nil, Pods: map[netip.Addr]string{}, Jobs: map[netip.Addr]string{},
+	}
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 && p.subnet.Node > 0 {
 			addr := state.PodAddr(p.subnet.Range, p.subnet.Node, int(a.Slot))

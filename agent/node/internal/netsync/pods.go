@@ -79,7 +79,7 @@ type PodsConfig struct {
 	RecordForwarding func() error
 	Logger           hclog.Logger
 
-	Deferred bool // Run opens the network instead of OpenPods; only for a machine without running pods
+	Deferred bool // OpenDeferred opens the network instead of OpenPods; only for a machine without running pods
 }
 
 // OpenPods returns the node's pod network. If the node was assigned a subnet before, it reattaches to the existing
@@ -132,7 +132,6 @@ func OpenPods(cfg PodsConfig) *Pods {
 	switch {
 	case err == nil && cfg.Deferred:
 		p.saved = subnet
-		p.SetSubnet(subnet)
 	case err == nil:
 		p.saved = subnet
 		p.open(subnet)
@@ -141,6 +140,13 @@ func OpenPods(cfg PodsConfig) *Pods {
 		p.log.Warn("cannot read the cached pod subnet; waiting for the servers to send it", "error", err)
 	}
 	return p
+}
+
+// OpenDeferred opens the network if OpenPods would have done so without PodsConfig.Deferred. It must precede Run.
+func (p *Pods) OpenDeferred() {
+	if p.saved != p.subnet {
+		p.open(p.saved)
+	}
 }
 
 // findMisaddressed must be called before Run, whose repairs would hide that tasks were started with a wrong address.
