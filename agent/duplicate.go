@@ -162,7 +162,7 @@ func (a *Agent) checkPodAddress(ctx context.Context, record machineid.Record, he
 }
 
 // awaitMachineCheck repeats a check that checkPodAddress could not complete. Meanwhile the agent serves its API and
-// renews its certificate. The wait delays no task, because after a reboot tasks need the servers anyway.
+// renews its certificate, but starts no task.
 func (a *Agent) awaitMachineCheck(ctx context.Context) error {
 	if a.unchecked == nil {
 		return nil

@@ -291,6 +291,28 @@ func TestLearnedEndpointSurvivesRepairAndRestart(t *testing.T) {
 	}
 }
 
+func TestEndpointIsLackingUntilAHandshake(t *testing.T) {
+	all, table := fourSites(t)
+	cloud, house := all[0], all[2]
+	want := func(lacking bool) {
+		t.Helper()
+		if got, err := cloud.LacksEndpoint(3); got != lacking || err != nil {
+			t.Errorf("got %t, %v, want %t", got, err, lacking)
+		}
+	}
+
+	house.ping(t, 1, time.Minute)
+	want(false)
+
+	// As after a reboot.
+	house.shell(t, "ip link set eth0 down")
+	if err := cloud.wg.client.ConfigureDevice(cloud.wg.name, wgtypes.Config{ReplacePeers: true}); err != nil {
+		t.Fatal(err)
+	}
+	cloud.reopen(t, table, nil)
+	want(true)
+}
+
 func TestProbesFailWithoutARelay(t *testing.T) {
 	all, table := fourSites(t)
 	table.Relays = nil

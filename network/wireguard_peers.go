@@ -98,6 +98,13 @@ func (n *Network) LacksEndpoint(node int) (bool, error) {
 	return found && !p.host.IsValid(), err
 }
 
+// WireGuardUptime returns the time since the WireGuard link was last set up.
+func (n *Network) WireGuardUptime() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(n.lastAttempt)
+}
+
 // peerChanges returns the changes that turn one set of peers into another. They keep sessions and learned endpoints.
 func peerChanges(have, want map[string]peer) (changes []wgtypes.PeerConfig, err error) {
 	for text := range have {

@@ -55,6 +55,9 @@ const (
 	// ConditionDuplicateNode means that another machine has a copy of a node's data directory. The subject is the
 	// path of the copy, if it can be adopted.
 	ConditionDuplicateNode ConditionCode = "DuplicateNode"
+	// ConditionCloneCheckPending means that a worker with a new address waits, because the leader cannot yet tell
+	// whether it is a clone.
+	ConditionCloneCheckPending ConditionCode = "CloneCheckPending"
 	// ConditionRequestsLimited means that an agent refuses requests beyond a share. The subject is the client's
 	// namespace, if it has one.
 	ConditionRequestsLimited ConditionCode = "RequestsLimited"

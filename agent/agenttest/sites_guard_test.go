@@ -144,13 +144,19 @@ func TestSitesRefuseACloneWhileTheOriginalHostIsUp(t *testing.T) {
 	})
 }
 
+// joinFromImage adds an outbound-only worker with the machine ID "image".
+func (c *secureCluster) joinFromImage() *Node {
+	n := c.joinInSite("house", "")
+	n.Stop()
+	n.MachineID = "image"
+	n.Start()
+	time.Sleep(5 * time.Second)
+	return n
+}
+
 func TestSitesRefuseACloneInAnotherNetwork(t *testing.T) {
 	inSites(t, func(t *testing.T, c *secureCluster) {
-		original := c.joinInSite("house", "")
-		original.Stop()
-		original.MachineID = "image"
-		original.Start()
-		time.Sleep(5 * time.Second)
+		original := c.joinFromImage()
 
 		clone := c.clone(original, original.MachineID)
 		c.Net.Place(clone.Host, "cabin", "")
@@ -162,11 +168,7 @@ func TestSitesRefuseACloneInAnotherNetwork(t *testing.T) {
 
 func TestSitesRefuseADistantCloneOfAStoppedAgent(t *testing.T) {
 	inSites(t, func(t *testing.T, c *secureCluster) {
-		via, original := c.Nodes[0], c.joinInSite("house", "")
-		original.Stop()
-		original.MachineID = "image"
-		original.Start()
-		time.Sleep(5 * time.Second)
+		via, original := c.Nodes[0], c.joinFromImage()
 		original.Crash()
 
 		clone, moved := c.clone(original, "image"), c.clone(original, "image")
@@ -184,11 +186,7 @@ func TestSitesRefuseADistantCloneOfAStoppedAgent(t *testing.T) {
 
 func TestSitesCheckACloneThatStartsWithoutALeader(t *testing.T) {
 	inSites(t, func(t *testing.T, c *secureCluster) {
-		server, original := c.Nodes[0], c.joinInSite("house", "")
-		original.Stop()
-		original.MachineID = "image"
-		original.Start()
-		time.Sleep(5 * time.Second)
+		server, original := c.Nodes[0], c.joinFromImage()
 		original.Crash()
 		clone, moved := c.clone(original, "image"), c.clone(original, "image")
 

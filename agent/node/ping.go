@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,39 +41,45 @@ func (c *Client) PingNode(ctx context.Context, nodeID string) (replied bool, err
 // expires after 180 s, and its next keepalive starts a handshake.
 const reconnectTime = 200 * time.Second
 
-// FindNode is like PingNode, but returns an error only while this node's own start may explain a missing reply.
+var errNoHandshake = errors.New("it has not sent a WireGuard handshake yet")
+
+// FindNode is like PingNode, but returns an error whenever this node's own state may explain a missing reply.
 func (c *Client) FindNode(ctx context.Context, nodeID string) (replied bool, err error) {
-	endpointErr := c.checkEndpoint(nodeID)
+	uptime, endpointErr := c.checkEndpoint(nodeID)
 	if replied, err = c.PingNode(ctx, nodeID); replied {
 		return true, nil
 	}
-	return false, inconclusive(errors.Join(err, endpointErr), time.Since(c.opened))
+	return false, inconclusive(cmp.Or(err, endpointErr), uptime)
 }
 
-// inconclusive returns err, which prevented a ping, unless waiting would not help.
+// inconclusive returns err, which prevented a ping, unless the peer is the cause: it has no WireGuard, or has had time
+// to reconnect.
 func inconclusive(err error, uptime time.Duration) error {
-	if noRoute := errors.Is(err, syscall.EHOSTUNREACH); noRoute || uptime >= reconnectTime {
+	noRoute := errors.Is(err, syscall.EHOSTUNREACH)
+	silent := errors.Is(err, errNoHandshake) && uptime >= reconnectTime
+	if noRoute || silent {
 		return nil
 	}
 	return err
 }
 
-// checkEndpoint returns an error if WireGuard does not know where to send the packets for a node.
-func (c *Client) checkEndpoint(nodeID string) error {
+// checkEndpoint returns an error if WireGuard does not know where to send the packets for a node, and then also
+// how long the link has been up.
+func (c *Client) checkEndpoint(nodeID string) (uptime time.Duration, err error) {
 	peer := netNode(c.NetTable(), nodeID)
 	if c.pods == nil || peer == nil {
-		return nil
+		return 0, nil
 	}
 	n, err := c.pods.Network()
 	if err != nil {
-		return err
+		return 0, err
 	}
 
 	lacks, err := n.LacksEndpoint(peer.Number)
 	if lacks {
-		return fmt.Errorf("node %s has not sent a WireGuard handshake yet", peer.Name)
+		return n.WireGuardUptime(), fmt.Errorf("node %s: %w", peer.Name, errNoHandshake)
 	}
-	return err
+	return 0, err
 }
 
 // netNode returns the node with an ID, or nil. t may be nil.

@@ -9,7 +9,7 @@ import (
 )
 
 func TestInconclusivePing(t *testing.T) {
-	noHandshake := errors.New("no handshake")
+	noHandshake := fmt.Errorf("node m2: %w", errNoHandshake)
 	for _, c := range []struct {
 		name   string
 		err    error
@@ -19,6 +19,7 @@ func TestInconclusivePing(t *testing.T) {
 		{"the ping was sent", nil, time.Second, false},
 		{"the peer may still use a session from before a reboot", noHandshake, 190 * time.Second, true},
 		{"the peer has had time to reconnect", noHandshake, 200 * time.Second, false},
+		{"this node cannot send pings", errors.New("no pod network"), time.Hour, true},
 		{"the peer has no WireGuard", fmt.Errorf("ping: %w", syscall.EHOSTUNREACH), time.Second, false},
 	} {
 		if got := inconclusive(c.err, c.uptime); (got != nil) != c.want {

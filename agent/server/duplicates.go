@@ -1,11 +1,14 @@
 package server
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,7 +28,48 @@ func superseded(old *state.Node, req *api.RegisterRequest) bool {
 	return displaced || n.PeerAddr != old.PeerAddr && n.Boot <= old.Boot
 }
 
-// duplicate is a machine that was refused because it has a copy of a node's data directory.
+// checkDuplicate reports whether a machine responds at a node's address in the pod network.
+func (s *Server) checkDuplicate(ctx context.Context, nodeID string) (*api.RegisterResponse, error) {
+	snap := s.store.Snapshot()
+	target, from, broken := snap.Node(nodeID), s.podPingers(snap, nodeID), brokenPinger(snap.Nodes(), nodeID)
+	noPinger := len(from) == 0 && broken == nil
+	if target == nil || !target.PodsWork() || noPinger {
+		s.log.Warn("the pod network does not reach a node whose address has changed; assuming that the machine has "+
+			"moved", "node_id", nodeID)
+		return &api.RegisterResponse{}, nil
+	}
+	if len(from) == 0 {
+		return nil, s.postponeCheck(target, broken.Name)
+	}
+
+	reached, tried := s.probeFrom(ctx, from, site.Probe{NodeID: nodeID, Conclusive: true}, site.PingRequestTimeout)
+	if !tried {
+		return nil, s.postponeCheck(target, from[0].Name)
+	}
+	return &api.RegisterResponse{Duplicate: reached}, nil
+}
+
+// brokenPinger returns a node that could ping another if its pod network still worked, or nil.
+func brokenPinger(nodes iter.Seq[*state.Node], targetID string) *state.Node {
+	for n := range nodes {
+		eligible := n.ID != targetID && n.Location().Public() && n.Status == state.NodeStatusReady
+		if eligible && n.NetKey != "" && !canPing(n) {
+			return n
+		}
+	}
+	return nil
+}
+
+// postponeCheck records that a machine waits for checkDuplicate, and returns the error that makes it retry.
+func (s *Server) postponeCheck(target *state.Node, pinger string) error {
+	why := fmt.Sprintf("node %s cannot ping node %s in the pod network", pinger, target.Name)
+	s.storeDuplicate(target.ID, duplicate{
+		boot: target.Boot, Condition: state.Condition{Code: state.ConditionCloneCheckPending, Message: why},
+	})
+	return api.NewError(api.CodeUnavailable, "wait up to 200 s after a reboot, or repair the pod network", "%s", why)
+}
+
+// duplicate is a machine that has a copy of a node's data directory, or waits for checkDuplicate.
 type duplicate struct {
 	state.Condition
 	addr string
@@ -40,17 +84,22 @@ func (s *Server) recordDuplicate(n *state.Node, dir string) {
 		return
 	}
 
-	d := duplicate{addr: n.PeerAddr, seen: time.Now(), Condition: state.Condition{
-		Code: state.ConditionDuplicateNode, Subject: fmt.Sprintf("%.1024s", dir), Since: s.cfg.Clock().UnixNano(),
+	d := duplicate{addr: n.PeerAddr, Condition: state.Condition{
+		Code: state.ConditionDuplicateNode, Subject: fmt.Sprintf("%.1024s", dir),
 		Message: fmt.Sprintf("%.128s at %.128s has a copy of its data directory", n.Name, hostOf(n.PeerAddr)),
 	}}
 	if original != nil {
 		d.boot = original.Boot
 	}
-	if old, ok := s.duplicates.Load(n.ID); ok {
+	s.storeDuplicate(n.ID, d)
+}
+
+func (s *Server) storeDuplicate(nodeID string, d duplicate) {
+	d.seen, d.Since = time.Now(), s.cfg.Clock().UnixNano()
+	if old, ok := s.duplicates.Load(nodeID); ok && old.(duplicate).Code == d.Code {
 		d.Since = old.(duplicate).Since
 	}
-	s.duplicates.Store(n.ID, d)
+	s.duplicates.Store(nodeID, d)
 }
 
 // currentDuplicates returns the current duplicates by node ID, and forgets the others.
@@ -60,8 +109,9 @@ func (s *Server) currentDuplicates() map[string]state.Condition {
 	for key, value := range s.duplicates.Range {
 		id, d := key.(string), value.(duplicate)
 		n := snap.Node(id)
-		adopted := n != nil && n.Status == state.NodeStatusReady && n.PeerAddr == d.addr && n.Boot > d.boot
-		if adopted || time.Since(d.seen) > duplicateLifetime {
+		restarted := n != nil && n.Status == state.NodeStatusReady && n.Boot > d.boot
+		accepted := restarted && (n.PeerAddr == d.addr || d.Code == state.ConditionCloneCheckPending)
+		if accepted || time.Since(d.seen) > duplicateLifetime {
 			s.duplicates.CompareAndDelete(key, value)
 			continue
 		}

@@ -290,37 +290,22 @@ func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
 	return reached || !tried
 }
 
-// checkDuplicate reports whether a machine responds at a node's address in the pod network.
-func (s *Server) checkDuplicate(ctx context.Context, nodeID string) (*api.RegisterResponse, error) {
-	snap := s.store.Snapshot()
-	target, from := snap.Node(nodeID), s.podPingers(snap, nodeID)
-	if target == nil || !target.PodsWork() || len(from) == 0 {
-		s.log.Warn("the pod network does not reach a node whose address has changed; assuming that the machine has "+
-			"moved", "node_id", nodeID)
-		return &api.RegisterResponse{}, nil
-	}
-
-	reached, tried := s.probeFrom(ctx, from, site.Probe{NodeID: nodeID, Conclusive: true}, site.PingRequestTimeout)
-	if !tried {
-		return nil, api.NewError(api.CodeUnavailable, "wait, which can take 200 s after a reboot",
-			"node %s cannot yet ping node %s in the pod network", from[0].Name, target.Name)
-	}
-	return &api.RegisterResponse{Duplicate: reached}, nil
-}
-
 // podPingers returns the agents that ping a node in the pod network: this server if it can, and otherwise public nodes.
 func (s *Server) podPingers(snap *state.Snapshot, nodeID string) (from []site.Agent) {
-	if self := snap.Node(s.cfg.NodeID); self != nil && self.PodsWork() && s.cfg.Client.Enabled {
+	if self := snap.Node(s.cfg.NodeID); self != nil && canPing(self) && s.cfg.Client.Enabled {
 		from = append(from, agentOf(snap, self))
 	} else {
 		for n := range snap.Nodes() {
-			if n.ID != nodeID && n.Location().Public() && n.PodsWork() && n.Status == state.NodeStatusReady {
+			if n.ID != nodeID && n.Location().Public() && canPing(n) && n.Status == state.NodeStatusReady {
 				from = append(from, agentOf(snap, n))
 			}
 		}
 	}
 	return from
 }
+
+// canPing reports whether a node has a working pod network, and has not lost WireGuard.
+func canPing(n *state.Node) bool { return n.PodsWork() && (n.NetKey == "" || n.Encrypts()) }
 
 // probeAllowance returns how much longer than on a LAN a probe of the targets may take.
 func (s *Server) probeAllowance(targets []api.ProbeTarget) time.Duration {

@@ -125,6 +125,11 @@ func machineKinds() []Kind {
 			Advice:  "That machine is refused. To make it a new node, empty its data directory and join it again.",
 		},
 		{
+			Code: state.ConditionCloneCheckPending, Combined: true, Causes: []string{state.ProblemNode},
+			Summary: "has a new address and waits for the check that it is not a clone",
+			Advice:  "The check needs the sender's pod network, and takes up to 200 s after that has started.",
+		},
+		{
 			Code:    state.ConditionSnapshotsFailing,
 			Summary: "cannot save its scheduled snapshots",
 			Advice:  "It retries every minute. Free up space, or correct the directory in the snapshots block.",

@@ -8,12 +8,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkDuplicates reports the nodes whose data directory was copied to another machine, whatever their status.
+// checkDuplicates reports the nodes whose data directory was or may have been copied, whatever their status.
 func (o *overview) checkDuplicates() {
 	cluster := &o.out.Cluster
 	for _, id := range slices.Sorted(maps.Keys(cluster.Conditions)) {
 		for _, c := range cluster.Conditions[id] {
-			if c.Code != state.ConditionDuplicateNode {
+			if c.Code != state.ConditionDuplicateNode && !isPendingCheck(c) {
 				continue
 			}
 
@@ -27,6 +27,13 @@ func (o *overview) checkDuplicates() {
 			o.out.Problems = append(o.out.Problems, p)
 		}
 	}
+}
+
+func isPendingCheck(c state.Condition) bool { return c.Code == state.ConditionCloneCheckPending }
+
+// awaitsCloneCheck reports whether a machine reaches the leader, although its node may not be ready.
+func (o *overview) awaitsCloneCheck(id string) bool {
+	return slices.ContainsFunc(o.out.Cluster.Conditions[id], isPendingCheck)
 }
 
 // machineSubject returns the node with an ID, or else the server.

@@ -34,7 +34,7 @@ func (o *overview) checkSites() {
 func (o *overview) checkUnreachableSites() {
 	causes := map[string]string{} // by machine ID
 	for _, s := range o.sites.Sites {
-		if s.Status != state.SiteUnreachable {
+		if s.Status != state.SiteUnreachable || slices.ContainsFunc(o.sites.Machines(s.Name), o.awaitsCloneCheck) {
 			continue
 		}
 
