@@ -34,6 +34,9 @@ func FreeRange(routed bool) string {
 	return state.DefaultPodRange
 }
 
+// ErrOverlap is wrapped by the error of Open if the machine routes a part of the range elsewhere.
+var ErrOverlap = errors.New("overlaps another network")
+
 // checkRange returns an error if the machine already routes a part of the range elsewhere. With the routed transport
 // the machine may legitimately have routes to pods, so only the subnets of its own links count.
 func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
@@ -62,8 +65,8 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 			}
 			via = "link " + link.Attrs().Name
 		}
-		return fmt.Errorf("the pod network's range %s overlaps another network that this machine reaches: %s via %s; "+
-			"remove that route, or create the cluster with another range: network { range = … }", pods, dst, via)
+		return fmt.Errorf("the pod network's range %s %w that this machine reaches: %s via %s; remove that route, "+
+			"or create the cluster with another range: network { range = … }", pods, ErrOverlap, dst, via)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -32,6 +33,10 @@ func (c *Client) DialPort(ctx context.Context, allocID, name string) (net.Conn, 
 
 	allocIP := ""
 	if a.Slot > 0 && c.pods != nil {
+		if _, err := os.Stat(c.pods.NetNS(allocID)); err != nil { // the connection might follow the default route
+			return nil, api.NewError(api.CodeUnavailable, "check it with `drover alloc status`",
+				"the network of allocation %s is not set up", allocID)
+		}
 		allocIP = c.pods.Addr(a.Alloc)
 	}
 	port, err := choosePort(ports, allocIP, name)

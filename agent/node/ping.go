@@ -49,13 +49,15 @@ func (c *Client) FindNode(ctx context.Context, nodeID string) (replied bool, err
 	if replied, err = c.PingNode(ctx, nodeID); replied {
 		return true, nil
 	}
-	return false, inconclusive(cmp.Or(err, endpointErr), uptime)
+
+	peer := netNode(c.NetTable(), nodeID)
+	return false, inconclusive(cmp.Or(err, endpointErr), peer != nil && peer.Key != "", uptime)
 }
 
 // inconclusive returns err, which prevented a ping, unless the peer is the cause: it has no WireGuard, or has had time
 // to reconnect.
-func inconclusive(err error, uptime time.Duration) error {
-	noRoute := errors.Is(err, syscall.EHOSTUNREACH)
+func inconclusive(err error, peerHasKey bool, uptime time.Duration) error {
+	noRoute := errors.Is(err, syscall.EHOSTUNREACH) && !peerHasKey
 	silent := errors.Is(err, errNoHandshake) && uptime >= reconnectTime
 	if noRoute || silent {
 		return nil

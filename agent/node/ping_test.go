@@ -22,8 +22,12 @@ func TestInconclusivePing(t *testing.T) {
 		{"this node cannot send pings", errors.New("no pod network"), time.Hour, true},
 		{"the peer has no WireGuard", fmt.Errorf("ping: %w", syscall.EHOSTUNREACH), time.Second, false},
 	} {
-		if got := inconclusive(c.err, c.uptime); (got != nil) != c.want {
+		if got := inconclusive(c.err, false, c.uptime); (got != nil) != c.want {
 			t.Errorf("%s: got %v", c.name, got)
 		}
+	}
+
+	if inconclusive(syscall.EHOSTUNREACH, true, time.Hour) == nil {
+		t.Error("this node has no route to a peer with WireGuard, which counts as a missing reply")
 	}
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -31,9 +30,14 @@ func superseded(old *state.Node, req *api.RegisterRequest) bool {
 // checkDuplicate reports whether a machine responds at a node's address in the pod network.
 func (s *Server) checkDuplicate(ctx context.Context, nodeID string) (*api.RegisterResponse, error) {
 	snap := s.store.Snapshot()
-	target, from, broken := snap.Node(nodeID), s.podPingers(snap, nodeID), brokenPinger(snap.Nodes(), nodeID)
-	noPinger := len(from) == 0 && broken == nil
-	if target == nil || !target.PodsWork() || noPinger {
+	target := snap.Node(nodeID)
+	var from []site.Agent
+	var broken *state.Node
+	if target != nil && target.PodsWork() {
+		from, broken = s.podPingers(snap, target), brokenPinger(snap, target)
+	}
+
+	if len(from) == 0 && broken == nil {
 		s.log.Warn("the pod network does not reach a node whose address has changed; assuming that the machine has "+
 			"moved", "node_id", nodeID)
 		return &api.RegisterResponse{}, nil
@@ -50,10 +54,10 @@ func (s *Server) checkDuplicate(ctx context.Context, nodeID string) (*api.Regist
 }
 
 // brokenPinger returns a node that could ping another if its pod network still worked, or nil.
-func brokenPinger(nodes iter.Seq[*state.Node], targetID string) *state.Node {
-	for n := range nodes {
-		eligible := n.ID != targetID && n.Location().Public() && n.Status == state.NodeStatusReady
-		if eligible && n.NetKey != "" && !canPing(n) {
+func brokenPinger(snap *state.Snapshot, target *state.Node) *state.Node {
+	for n := range snap.Nodes() {
+		eligible := n.ID != target.ID && n.Location().Public() && n.Status == state.NodeStatusReady
+		if eligible && n.NetKey != "" && !canPing(n, target) {
 			return n
 		}
 	}

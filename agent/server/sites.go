@@ -285,18 +285,18 @@ func (s *Server) mayBeRunning(snap *state.Snapshot, target *state.Node) bool {
 		return true
 	}
 
-	from := s.podPingers(snap, target.ID)
+	from := s.podPingers(snap, target)
 	reached, tried := s.probeFrom(context.Background(), from, site.Probe{NodeID: target.ID}, site.PingRequestTimeout)
 	return reached || !tried
 }
 
 // podPingers returns the agents that ping a node in the pod network: this server if it can, and otherwise public nodes.
-func (s *Server) podPingers(snap *state.Snapshot, nodeID string) (from []site.Agent) {
-	if self := snap.Node(s.cfg.NodeID); self != nil && canPing(self) && s.cfg.Client.Enabled {
+func (s *Server) podPingers(snap *state.Snapshot, target *state.Node) (from []site.Agent) {
+	if self := snap.Node(s.cfg.NodeID); self != nil && canPing(self, target) && s.cfg.Client.Enabled {
 		from = append(from, agentOf(snap, self))
 	} else {
 		for n := range snap.Nodes() {
-			if n.ID != nodeID && n.Location().Public() && canPing(n) && n.Status == state.NodeStatusReady {
+			if n.ID != target.ID && n.Location().Public() && canPing(n, target) && n.Status == state.NodeStatusReady {
 				from = append(from, agentOf(snap, n))
 			}
 		}
@@ -304,8 +304,11 @@ func (s *Server) podPingers(snap *state.Snapshot, nodeID string) (from []site.Ag
 	return from
 }
 
-// canPing reports whether a node has a working pod network, and has not lost WireGuard.
-func canPing(n *state.Node) bool { return n.PodsWork() && (n.NetKey == "" || n.Encrypts()) }
+// canPing reports whether a node has a working pod network, with WireGuard if the path to target needs it.
+func canPing(n, target *state.Node) bool {
+	needsWireGuard := n.NetKey != "" || target.NetKey != "" && target.Site != n.Site
+	return n.PodsWork() && (n.Encrypts() || !needsWireGuard)
+}
 
 // probeAllowance returns how much longer than on a LAN a probe of the targets may take.
 func (s *Server) probeAllowance(targets []api.ProbeTarget) time.Duration {

@@ -34,7 +34,11 @@ func (o *overview) checkSites() {
 func (o *overview) checkUnreachableSites() {
 	causes := map[string]string{} // by machine ID
 	for _, s := range o.sites.Sites {
-		if s.Status != state.SiteUnreachable || slices.ContainsFunc(o.sites.Machines(s.Name), o.awaitsCloneCheck) {
+		if s.Status != state.SiteUnreachable {
+			continue
+		}
+		silent := slices.DeleteFunc(slices.Clone(o.sites.Machines(s.Name)), o.awaitsCloneCheck)
+		if len(silent) == 0 {
 			continue
 		}
 
@@ -44,7 +48,7 @@ func (o *overview) checkUnreachableSites() {
 			Why: "None of its nodes is connected to the servers. Check the site's uplink, and that its machines and " +
 				"agents are running. If the site is only cut off, its tasks keep running, except singletons.",
 		}
-		for _, id := range o.sites.Machines(s.Name) {
+		for _, id := range silent {
 			causes[id] = problemID(p.Kind, p.Subject)
 			if n := o.snap.Node(id); n != nil {
 				p.Since = max(p.Since, n.StatusUpdatedAt)

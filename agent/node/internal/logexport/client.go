@@ -103,7 +103,7 @@ func resolve(table *state.NetTable, addr string) (string, error) {
 			return net.JoinHostPort(table.Addr(e.Node, e.Slot).String(), strconv.Itoa(e.Port)), nil
 		}
 	}
-	return "", fmt.Errorf("service %q in namespace %q has no ready allocation for port %s",
+	return "", fmt.Errorf("service %q in namespace %q has no ready allocation for port %s that this node reaches",
 		key.Name, key.Namespace, port)
 }
 

@@ -57,6 +57,7 @@ type Pods struct {
 	net       *network.Network // nil while the network is not open
 	problem   string           // why net is nil
 	failed    bool             // problem is a failure, not a deliberate configuration
+	overlaps  bool             // problem is network.ErrOverlap
 	supported bool             // checkSupport has succeeded
 	saved     api.PodNetwork   // contents of file; zero if the node has never been supported
 	table     *state.NetTable
@@ -214,7 +215,7 @@ func (p *Pods) open(subnet api.PodNetwork) {
 	}
 	p.subnet = subnet
 	p.net = n
-	p.problem = problem
+	p.problem, p.overlaps = problem, errors.Is(err, network.ErrOverlap)
 	shouldWork := p.saved.Node > 0 && !errors.Is(err, network.ErrClaimed)
 	p.failed = errors.Is(err, network.ErrKernel) || err != nil && shouldWork
 	if !same {

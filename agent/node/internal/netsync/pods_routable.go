@@ -24,10 +24,26 @@ func (p *Pods) Routable(t *state.NetTable) *state.NetTable {
 
 // routable implements Routable. The caller must hold p.mu.
 func (p *Pods) routable(t *state.NetTable) *state.NetTable {
-	if t == nil || p.net != nil || p.cfg.Routed || hasRejectRoute(t.Range) {
+	if t == nil || p.reachesPods(t) {
 		return t
 	}
 	return withoutPodEndpoints(t)
+}
+
+// reachesPods reports whether packets for pods take a path that the cluster allows. The caller must hold p.mu.
+func (p *Pods) reachesPods(t *state.NetTable) bool {
+	switch {
+	case p.net != nil:
+		return true
+	case p.overlaps:
+		return false
+	case !p.cfg.Routed:
+		return hasRejectRoute(t.Range)
+	}
+
+	self := t.Node(p.subnet.Node)
+	mustEncrypt := t.Settings.Encryption == state.EncryptionRequired || self != nil && self.Key != ""
+	return !mustEncrypt
 }
 
 // hasRejectRoute reports whether an earlier or another agent has set up the pod network on this machine. Its route to
@@ -51,6 +67,7 @@ func withoutPodEndpoints(t *state.NetTable) *state.NetTable {
 	for i, s := range t.Services {
 		if slices.ContainsFunc(s.Endpoints, needsPodNetwork) {
 			rest.Services[i].Endpoints = slices.DeleteFunc(slices.Clone(s.Endpoints), needsPodNetwork)
+			rest.Services[i].OnDemand = false // it is awake, so holding requests would not help
 		}
 	}
 	return &rest
