@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/json"
@@ -13,6 +12,8 @@ import (
 	"sync"
 	"time"
 	"unicode"
+
+	"github.com/drover-io/drover/internal/jsontree"
 )
 
 // DiffJobs lists the fields in which two specifications differ, by their paths in a job file. A nil job has no fields.
@@ -155,17 +156,20 @@ func flatten(j *Job) flatJob {
 	if j == nil {
 		return nil
 	}
-	text := marshal(j.spec())
-	out := make(flatJob, bytes.Count(text, []byte(`,"`))-bytes.Count(text, []byte(`":null,"`))) // about one per field
 
-	var tree map[string]any
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	if d.Decode(&tree) == nil {
-		out.addStruct("", reflect.TypeFor[Job](), tree)
+	const fieldsPerBlock = 20
+	size := fieldsPerBlock
+	for i := range j.TaskGroups {
+		size += fieldsPerBlock * (1 + len(j.TaskGroups[i].Tasks))
 	}
+
+	out := make(flatJob, size)
+	tree, _ := jobTree()(reflect.Indirect(reflect.ValueOf(j.spec()))).(map[string]any)
+	out.addStruct("", reflect.TypeFor[Job](), tree)
 	return out
 }
+
+var jobTree = sync.OnceValue(func() jsontree.Converter { return jsontree.For(reflect.TypeFor[Job]()) })
 
 // add stores a field and returns its path, which gets a position suffix if it is already taken.
 func (f flatJob) add(path string, field flatField) string {

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+
+	"github.com/drover-io/drover/internal/jsontree"
 )
 
 // populate sets every field below v. Lists get two equal elements, which therefore have the same label.
@@ -155,4 +158,17 @@ func TestDiffOfSimilarValues(t *testing.T) {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	}
+}
+
+func TestDiffSeesTheJSONOfAJob(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		var j Job
+		v := reflect.ValueOf(&j).Elem()
+		fill(rt, v, 1)
+		j.Name, j.Meta = "\xff", map[string]string{"\xfe": "a"}
+
+		if want, got := jsontree.RoundTrip(v), jobTree()(v); !reflect.DeepEqual(want, got) {
+			rt.Fatalf("(-JSON +converted):\n%s", cmp.Diff(want, got))
+		}
+	})
 }

@@ -31,7 +31,18 @@ func String(v any) (string, error) {
 	if i, _ := n.Int64(); n.IsInt() && i != 0 && i == int64(int32(i)) { // Text is much slower
 		return strconv.FormatInt(i, 10), nil
 	}
+	if text, ok := shortDecimal(n); ok {
+		return text, nil
+	}
 	return n.Text('f', -1), nil
+}
+
+// shortDecimal formats a number of high precision if the digits of a float64 identify it.
+func shortDecimal(n *big.Float) (text string, ok bool) {
+	f, _ := n.Float64()
+	text = strconv.FormatFloat(f, 'f', -1, 64)
+	parsed, _, err := big.ParseFloat(text, 10, n.Prec(), big.ToNearestEven)
+	return text, err == nil && n.Prec() > 64 && parsed.Cmp(n) == 0
 }
 
 // Bool converts a boolean, "true" or "false" to a bool. It also accepts "1" and "0", which are common in environment

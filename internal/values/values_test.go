@@ -153,3 +153,12 @@ func TestStringOfSmallIntegerIsCheap(t *testing.T) {
 		t.Errorf("got %v allocations, want at most 4", allocs)
 	}
 }
+
+func TestStringKeepsTheDigitsOfNumbers(t *testing.T) {
+	for _, text := range []string{"0", "0.5", "-0.1", "1.10000000000000000001", "9007199254740993", "10000000000000"} {
+		n, _, _ := big.ParseFloat(text, 10, 512, big.ToNearestEven)
+		if got, err := String(n); got != text {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
+	}
+}

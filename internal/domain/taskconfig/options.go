@@ -293,11 +293,12 @@ func (o *Options) warnings() []Problem {
 	add := func(key, format string, args ...any) {
 		list = append(list, Problem{Key: key, Text: fmt.Sprintf(format, args...)})
 	}
-	if named, err := reference.ParseDockerRef(o.Image); err == nil && o.Auth.Server != "" {
-		if registry := reference.Domain(named); !SameRegistry(o.Auth.Server, registry) {
+	if o.Auth.Server != "" {
+		named, err := reference.ParseDockerRef(o.Image)
+		if err == nil && !SameRegistry(o.Auth.Server, reference.Domain(named)) {
 			add("auth", "server_address is %q, but the image's registry is %q; the credentials are sent to the "+
 				"image's registry",
-				o.Auth.Server, registry)
+				o.Auth.Server, reference.Domain(named))
 		}
 	}
 	if slices.ContainsFunc(o.Mounts, func(m MountOption) bool { return m.Labels }) {
