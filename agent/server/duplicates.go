@@ -67,9 +67,11 @@ func brokenPinger(snap *state.Snapshot, target *state.Node) *state.Node {
 // postponeCheck records that a machine waits for checkDuplicate, and returns the error that makes it retry.
 func (s *Server) postponeCheck(target *state.Node, pinger string) error {
 	why := fmt.Sprintf("node %s cannot ping node %s in the pod network", pinger, target.Name)
-	s.storeDuplicate(target.ID, duplicate{
-		boot: target.Boot, Condition: state.Condition{Code: state.ConditionCloneCheckPending, Message: why},
-	})
+	if s.voters()[target.ID] == "" { // a server does not wait
+		s.storeDuplicate(target.ID, duplicate{
+			boot: target.Boot, Condition: state.Condition{Code: state.ConditionCloneCheckPending, Message: why},
+		})
+	}
 	return api.NewError(api.CodeUnavailable, "wait up to 200 s after a reboot, or repair the pod network", "%s", why)
 }
 

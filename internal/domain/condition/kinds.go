@@ -127,7 +127,7 @@ func machineKinds() []Kind {
 		{
 			Code: state.ConditionCloneCheckPending, Combined: true, Causes: []string{state.ProblemNode},
 			Summary: "has a new address and waits for the check that it is not a clone",
-			Advice:  "The check needs the sender's pod network, and takes up to 200 s after that has started.",
+			Advice:  "Repair the pod network of the node that cannot ping. If that node has rebooted, wait 200 s.",
 		},
 		{
 			Code:    state.ConditionSnapshotsFailing,
