@@ -236,3 +236,70 @@ func ingressStatus(n *testbed.Node, want int) func(context.Context) error {
 		return nil
 	}
 }
+
+// A middleware and a template in the host network refer to a pod on another node.
+func TestNodeWithoutPodNetworkAvoidsPodAddresses(t *testing.T) {
+	t.Parallel()
+	image := helloImage(t)
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd})
+	server, worker, tap := bed.Nodes[0], bed.Nodes[1], tapEncrypted(t, bed)
+	run := func(line string) {
+		t.Helper()
+		_, err := worker.Run(t.Context(), "sh", "-c", line)
+		must(t, err)
+	}
+	rebootWith := func(line string) {
+		must(t, errors.Join(worker.PowerOff(), worker.Boot()))
+		run(line)
+		must(t, worker.StartAgent())
+	}
+	want := func(status int, rendered string) {
+		t.Helper()
+		eventually(t, time.Minute, fmt.Sprint("the ingress responds with ", status), ingressStatus(worker, status))
+		eventually(t, time.Minute, "the template renders "+rendered, func(ctx context.Context) error {
+			out, err := server.Drover(ctx, "alloc", "fs", "cat", "web", "t/local/counts")
+			if !strings.Contains(out, rendered) {
+				return errors.Join(fmt.Errorf("it renders %q", out), err)
+			}
+			return nil
+		})
+	}
+
+	command(t, server, 0, "job", "run", helloJob{
+		ID: "auth", Count: 1, Image: image, Node: server.Name, Network: "mode = \"bridge\"\nport \"http\" { to = 80 }",
+		Group: "service {\nname = \"auth\"\nport = \"http\"\n}\n",
+	}.file(t))
+	services, err := server.Drover(t.Context(), "service", "list")
+	must(t, err)
+	authIP := regexp.MustCompile(`10\.127\.\d+\.\d+`).FindString(services)
+	command(t, server, 0, "job", "run", helloJob{
+		ID: "web", Count: 1, Node: worker.Name,
+		Group: `service {
+			name = "web"
+			port = "http"
+			tags = ["traefik.enable=true", "traefik.http.routers.web.rule=Host(\"web.test\")",
+				"traefik.http.routers.web.middlewares=auth",
+				"traefik.http.middlewares.auth.forwardauth.address=http://` + authIP + `"]
+		}`,
+		Task: `template {
+			destination = "local/counts"
+			data        = "{{ len (nomadService \"auth\") }} pods"
+			change_mode = "noop"
+		}`,
+	}.file(t))
+	want(http.StatusOK, "1 pods")
+
+	rebootWith("ip route add 10.0.0.0/8 via " + server.IP.String())
+	want(http.StatusInternalServerError, "0 pods")
+	run("ip route delete 10.0.0.0/8")
+	want(http.StatusOK, "1 pods")
+
+	const forwarding = "/proc/sys/net/ipv4/ip_forward"
+	rebootWith(fmt.Sprintf("ip route replace default via %s && echo 0 >%[2]s && mount -o bind,ro %[2]s %[2]s",
+		server.IP, forwarding))
+	want(http.StatusInternalServerError, "1 pods")
+	run("! ip route get " + authIP)
+	run("umount " + forwarding)
+	want(http.StatusOK, "1 pods")
+	wantOnlyEncrypted(t, tap)
+}

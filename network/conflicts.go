@@ -47,7 +47,8 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 	droverLinks := map[int]bool{} // caches link lookups, because the overlay has a route for each node
 	for _, r := range routes {
 		dst := destination(r)
-		if droverLinks[r.LinkIndex] || !conflicts(dst, pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
+		own := droverLinks[r.LinkIndex] || isBlockRoute(r)
+		if own || !conflicts(dst, pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
 			continue
 		}
 		via := "a multipath, blackhole or unreachable route"

@@ -137,7 +137,10 @@ func (n *Network) open() (err error) {
 			n.cfg.Log.Error("cannot change the MTU of an allocation", "alloc", p.AllocID, "error", err)
 		}
 	}
-	return n.sync()
+	if err := n.sync(); err != nil {
+		return err
+	}
+	return removeBlocks(n.host, netip.Prefix{})
 }
 
 // Close releases the network's resources and leaves the kernel state in place for the next agent. It must not be called

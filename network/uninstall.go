@@ -35,13 +35,14 @@ func Traces(pods netip.Prefix) ([]Trace, error) {
 			out = append(out, Trace{"network link", name, func() error { return removeLink(l) }})
 		}
 	}
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{LinkIndex: lo}, netlink.RT_FILTER_OIF)
+	routes, err := netlink.RouteList(nil, netlink.FAMILY_V4)
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
 	for _, r := range routes {
 		// Without the range, Drover's links are the evidence that routes of this form are its own.
-		if isRejectRoute(r) && (pods.Contains(destination(r).Addr()) || !pods.IsValid() && len(out) > 0) {
+		inRange := pods.Contains(destination(r).Addr()) || !pods.IsValid() && len(out) > 0
+		if isBlockRoute(r) || r.LinkIndex == lo && isRejectRoute(r) && inRange {
 			out = append(out, Trace{"route", r.Dst.String(), func() error { return netlink.RouteDel(&r) }})
 		}
 	}

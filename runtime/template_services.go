@@ -196,6 +196,9 @@ func (d *serviceDigests) of(t *state.NetTable, k state.ServiceKey) uint64 {
 	digest, ok := d.known[k]
 	if !ok {
 		digest = serviceDigest(t, k)
+		if t.Unroutable { // the catalog omits instances
+			digest = ^digest
+		}
 		d.known[k] = digest
 	}
 	return digest

@@ -128,4 +128,14 @@ func TestServiceFunctions(t *testing.T) {
 			t.Errorf("%s\n got %q, %v\nwant %q", text, got, err, want)
 		}
 	}
+
+	table.Unroutable = true
+	for field, want := range map[string]string{"Address": "10.0.0.2;", "NodeAddress": "10.0.0.1;10.0.0.2;"} {
+		v := &serviceReader{table: func() *state.NetTable { return table }, digests: &serviceDigests{}}
+		read := func(function string, args ...string) (any, error) { return v.read(alloc, function, args, false) }
+		text := `{{ range service "web" }}{{ .` + field + ` }};{{ end }}`
+		if out, err := (templates.Template{Text: text}).Render(t.Context(), read); string(out.Text) != want {
+			t.Errorf("%s without a pod network: got %q, %v, want %q", field, out.Text, err, want)
+		}
+	}
 }

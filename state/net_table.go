@@ -52,6 +52,8 @@ type NetTable struct {
 	Relays map[string]int `json:",omitempty"`
 	// Self is the number of the node that uses this copy, or 0 in a cluster without sites. See SeenFrom.
 	Self int `json:",omitempty"`
+	// Unroutable is set by a node in its own copy if it must not send packets to pods, because it has no pod network.
+	Unroutable bool `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.

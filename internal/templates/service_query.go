@@ -26,7 +26,8 @@ type Instance struct {
 	Node                Node
 	Address             string
 	Port                int
-	HostPort            int // the port that is published on the node if Address is in the pod network, else 0
+	HostPort            int  // the port that is published on the node if Address is in the pod network, else 0
+	Unroutable          bool // Address is in the pod network, which the local node lacks
 	Tags                []string
 	Meta                map[string]string
 	Status              string

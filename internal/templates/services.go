@@ -117,12 +117,14 @@ func instanceLister[T any](r *rendering, function string, shape func(Instance) T
 		if !ok {
 			return v, err // a program that embeds the agent may provide its own type
 		}
-		out := make([]T, len(all))
-		for k, i := range all {
+		out := make([]T, 0, len(all))
+		for _, i := range all {
 			if r.analysis.nodeAddress && i.HostPort != 0 { // the port must be valid at both addresses
 				i.Address, i.Port = i.Node.Address, i.HostPort
+			} else if i.Unroutable {
+				continue
 			}
-			out[k] = shape(i)
+			out = append(out, shape(i))
 		}
 		return out, nil
 	}

@@ -63,6 +63,9 @@ func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job strin
 }
 
 func (z *Zone) appendPods(addrs []netip.Addr, pods []state.NetPod) []netip.Addr {
+	if z.table.Unroutable {
+		return addrs
+	}
 	for _, p := range pods {
 		if addr := state.PodAddr(z.table.Range, p.Node, p.Slot); !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)

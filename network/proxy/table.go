@@ -83,7 +83,7 @@ func (p *Proxy) Set(t *state.NetTable) error {
 // sameNodes reports whether endpoints have the same addresses and paths in two tables. prev may be nil.
 func sameNodes(prev, next *state.NetTable) bool {
 	return prev != nil && prev.Range == next.Range && netdiff.SameSlice(prev.Nodes, next.Nodes) &&
-		slices.Equal(prev.DeadPaths, next.DeadPaths) && prev.Self == next.Self
+		slices.Equal(prev.DeadPaths, next.DeadPaths) && prev.Self == next.Self && prev.Unroutable == next.Unroutable
 }
 
 // buildService builds the routes of a service.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/domain/netdiff"
+	"github.com/drover-io/drover/internal/domain/podaddr"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,10 +49,7 @@ func newTarget(config *state.RouteTarget) (*target, error) {
 		return nil, err
 	}
 	if config.Namespace == "" {
-		d := &net.Dialer{Timeout: externalDialTimeout}
-		if config.Confined {
-			d.Control = t.checkConfined // after DNS resolution, which the job's owner may control
-		}
+		d := &net.Dialer{Timeout: externalDialTimeout, Control: t.checkAddress}
 		t.transport.DialContext = d.DialContext
 		return t, nil
 	}
@@ -80,8 +78,16 @@ func clientTLS(c *state.RouteClientTLS, serverName string) (*tls.Config, error) 
 	return config, nil
 }
 
+// checkAddress runs after DNS resolution, which the job's owner may control.
+func (t *target) checkAddress(_, address string, _ syscall.RawConn) error {
+	if t.Confined {
+		return t.checkConfined(address)
+	}
+	return podaddr.Check(t.table.Load(), address)
+}
+
 // checkConfined rejects the addresses at which a connection from the node has more rights than one from an allocation.
-func (t *target) checkConfined(_, address string, _ syscall.RawConn) error {
+func (t *target) checkConfined(address string) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
@@ -169,7 +175,7 @@ func (t *target) follow(table *state.NetTable) {
 	}
 	t.endpoints.backends.Store(newBackends(table, s, &t.endpoints.Route, t.endpoints.backends.Load()))
 	t.table.Store(&state.NetTable{Range: table.Range, Nodes: table.Nodes, DeadPaths: table.DeadPaths, Self: table.Self,
-		Services: []state.NetService{*s}})
+		Unroutable: table.Unroutable, Services: []state.NetService{*s}})
 }
 
 // endToEnd returns a copy of the headers without those that describe one connection. If only is not empty, the copy has

@@ -66,7 +66,7 @@ func (c Catalog) members(v *state.NetService) (all []member) {
 		all = append(all, member{Endpoint: e, healthy: true})
 	}
 	if v.Catalog == nil {
-		return all
+		return slices.DeleteFunc(all, c.unroutable)
 	}
 	for _, e := range v.Catalog.Unready {
 		if !c.Restarting || !slices.Contains(v.WithRestarting, e) {
@@ -82,7 +82,26 @@ func (c Catalog) members(v *state.NetService) (all []member) {
 		return cmp.Or(cmp.Compare(a.details.JobID, b.details.JobID), cmp.Compare(a.details.Group, b.details.Group),
 			cmp.Compare(a.Index, b.Index), cmp.Compare(a.AllocID, b.AllocID), cmp.Compare(a.Port, b.Port))
 	})
-	return all
+	return slices.DeleteFunc(all, c.unroutable)
+}
+
+// unroutable reports whether all addresses of an instance are in the pod network, and this node lacks that.
+func (c Catalog) unroutable(m member) bool {
+	if !c.Table.Unroutable {
+		return false
+	}
+	if m.details.Address == "" {
+		onlyAtPod := m.Slot > 0 && m.HostPort == 0
+		return onlyAtPod || c.Table.Remote(m.Node)
+	}
+
+	n := c.Table.Node(m.Node)
+	return n != nil && m.details.Address == n.HostIP.String() && c.Table.Remote(m.Node)
+}
+
+// reaches reports whether this node may connect to the address of another.
+func (c Catalog) reaches(n *state.NetNode) bool {
+	return !c.Table.Unroutable || !c.Table.Remote(n.Number)
 }
 
 // Instances returns the registered instances of a service, sorted by job, group and allocation index.
@@ -118,6 +137,7 @@ func (c Catalog) instance(name string, m member, n *state.NetNode) templates.Ins
 		i.Address, i.Port = d.Address, m.HostPort
 	case m.Slot > 0:
 		i.Address, i.HostPort = state.PodAddr(c.Table.Range, m.Node, m.Slot).String(), m.HostPort
+		i.Unroutable = c.Table.Unroutable
 	}
 	for _, check := range d.Checks {
 		switch {
@@ -179,7 +199,7 @@ func (c Catalog) Nodes(query string) []templates.Node {
 	datacenter, near = c.datacenter(datacenter), c.nodeName(near)
 	all := []templates.Node{}
 	for i := range c.Table.Nodes {
-		if n := &c.Table.Nodes[i]; datacenter == "" || n.Datacenter == datacenter {
+		if n := &c.Table.Nodes[i]; c.reaches(n) && (datacenter == "" || n.Datacenter == datacenter) {
 			all = append(all, c.nodeOf(n))
 		}
 	}
@@ -193,7 +213,7 @@ func (c Catalog) Node(query string) (found templates.NodeServices, ok bool) {
 	name, _, _ = strings.Cut(name, "?")
 	name = c.nodeName(cmp.Or(name, localNode))
 	i := slices.IndexFunc(c.Table.Nodes, func(n state.NetNode) bool { return n.Name == name || n.ID == name })
-	if i < 0 {
+	if i < 0 || !c.reaches(&c.Table.Nodes[i]) {
 		return found, false
 	}
 	n := &c.Table.Nodes[i]
@@ -207,6 +227,7 @@ func (c Catalog) Node(query string) (found templates.NodeServices, ok bool) {
 			}
 		}
 	}
+	found.Instances = slices.DeleteFunc(found.Instances, func(i templates.Instance) bool { return i.Unroutable })
 	slices.SortFunc(found.Instances, func(a, b templates.Instance) int { return cmp.Compare(a.ID, b.ID) })
 	return found, true
 }

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/podaddr"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/state"
@@ -50,17 +51,12 @@ func newClient(cfg Config, to *api.LogDestination) *client {
 			if _, isService := serviceOf(req.URL.Hostname()); isService || cfg.Proxy == nil {
 				return nil, nil
 			}
-			return cfg.Proxy(req)
-		},
-		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			addr, err := resolve(cfg.Services(), addr)
-			if err != nil {
+			if err := podaddr.Check(cfg.Services(), net.JoinHostPort(req.URL.Hostname(), "0")); err != nil {
 				return nil, err
 			}
-			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-			defer cancel()
-			return cfg.Dial(ctx, addr)
+			return cfg.Proxy(req)
 		},
+		DialContext:         cfg.connect,
 		TLSHandshakeTimeout: connectTimeout, IdleConnTimeout: requestTimeout, MaxResponseHeaderBytes: maxResponseBytes,
 	}}
 	c.gzip, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
@@ -74,6 +70,30 @@ func newClient(cfg Config, to *api.LogDestination) *client {
 		c.secrets.Add(append(strings.Fields(value), value)...)
 	}
 	return c
+}
+
+// connect opens a connection to a service or to any other host.
+func (cfg Config) connect(ctx context.Context, _, addr string) (net.Conn, error) {
+	table := cfg.Services()
+	addr, err := resolve(table, addr)
+	if err == nil {
+		err = podaddr.Check(table, addr)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	conn, err := cfg.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := podaddr.Check(table, conn.RemoteAddr().String()); err != nil { // addr was a name
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
 }
 
 // serviceOf recognizes the fully qualified name of a service. With a shorter form, a job could take over the name of an

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -58,9 +59,12 @@ type Pods struct {
 	problem   string           // why net is nil
 	failed    bool             // problem is a failure, not a deliberate configuration
 	overlaps  bool             // problem is network.ErrOverlap
+	blocked   bool             // by blockRange
 	supported bool             // checkSupport has succeeded
 	saved     api.PodNetwork   // contents of file; zero if the node has never been supported
 	table     *state.NetTable
+
+	unroutable atomic.Pointer[state.NetTable] // see Unroutable
 
 	onView func(edge.View) // may be nil
 }
@@ -122,7 +126,11 @@ func OpenPods(cfg PodsConfig) *Pods {
 		p.problem = err.Error()
 		p.log.Warn("the pod network is unavailable on this node", "reason", err)
 	}
+	p.markTable()
 	if p.disabled {
+		if _, err := network.Block(netip.Prefix{}); err != nil { // no retry would notice a new overlap
+			p.log.Warn("cannot unblock the range of the pod network", "error", err)
+		}
 		return p
 	}
 	var subnet api.PodNetwork
@@ -205,18 +213,27 @@ func (p *Pods) open(subnet api.PodNetwork) {
 		}
 	}
 	n, err := p.connect(subnet)
+	changedSubnet := p.subnet != subnet
+	p.subnet, p.net, p.overlaps = subnet, n, errors.Is(err, network.ErrOverlap)
+	p.blocked = false
+
+	shouldWork := p.saved.Node > 0 && !errors.Is(err, network.ErrClaimed)
+	if err != nil && shouldWork {
+		if blockErr := p.blockRange(); blockErr != nil {
+			err = fmt.Errorf("%w; %w", err, blockErr)
+		}
+	}
+	p.markTable()
+
 	problem := ""
 	if err != nil {
 		problem = err.Error()
 	}
-	same := err != nil && p.subnet == subnet && p.problem == problem
+	same := err != nil && !changedSubnet && p.problem == problem
 	if err != nil && p.problem != problem {
 		p.log.Error("the pod network is unavailable on this node", "reason", err)
 	}
-	p.subnet = subnet
-	p.net = n
-	p.problem, p.overlaps = problem, errors.Is(err, network.ErrOverlap)
-	shouldWork := p.saved.Node > 0 && !errors.Is(err, network.ErrClaimed)
+	p.problem = problem
 	p.failed = errors.Is(err, network.ErrKernel) || err != nil && shouldWork
 	if !same {
 		p.notifyView()
@@ -356,6 +373,7 @@ func (p *Pods) SetTable(t *state.NetTable) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.table = t
+	p.markTable()
 	if p.net != nil {
 		p.net.SetTable(t)
 		if p.net.Outdated(t) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,6 +29,41 @@ func (p *Pods) routable(t *state.NetTable) *state.NetTable {
 		return t
 	}
 	return withoutPodEndpoints(t)
+}
+
+// Unroutable returns the whole table with its field Unroutable set if templates must omit pod addresses.
+// Otherwise it returns nil. It takes no lock, because the runner calls it. p may be nil.
+func (p *Pods) Unroutable() *state.NetTable {
+	if p == nil {
+		return nil
+	}
+	return p.unroutable.Load()
+}
+
+// markTable updates the result of Unroutable. Tasks restart when their templates change, so it does not mark a node
+// that waits for its subnet or has blocked the range. The caller must hold p.mu.
+func (p *Pods) markTable() {
+	var marked *state.NetTable
+	exempt := p.blocked || p.supported && p.subnet.Node == 0
+	if p.table != nil && !exempt && !p.reachesPods(p.table) {
+		marked = new(*p.table)
+		marked.Unroutable = true
+	}
+
+	if old := p.unroutable.Swap(marked); (old == nil) != (marked == nil) {
+		p.runner.ServicesChanged()
+	}
+}
+
+// blockRange keeps all programs on the machine from sending pod traffic by the default route. With the routed
+// transport, the range is the underlying network's. The caller must hold p.mu.
+func (p *Pods) blockRange() (err error) {
+	var pods netip.Prefix
+	if !p.cfg.Routed {
+		pods = p.subnet.Range
+	}
+	p.blocked, err = network.Block(pods)
+	return err
 }
 
 // reachesPods reports whether packets for pods take a path that the cluster allows. The caller must hold p.mu.
@@ -63,6 +99,7 @@ func withoutPodEndpoints(t *state.NetTable) *state.NetTable {
 	needsPodNetwork := func(e state.Endpoint) bool { return e.Slot > 0 || t.Remote(e.Node) }
 
 	rest := *t
+	rest.Unroutable = true
 	rest.Services = slices.Clone(t.Services)
 	for i, s := range t.Services {
 		if slices.ContainsFunc(s.Endpoints, needsPodNetwork) {
