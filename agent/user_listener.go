@@ -123,11 +123,26 @@ func (c *userConn) detectProtocol() {
 		})
 		c.inner = s
 		c.tlsConn.Store(s)
+		c.err = handshakeWithUser(s)
 	case c.a.allowsPlaintext(c.Conn):
 		c.inner = raw
 	default:
 		c.err = rejectPlaintext(raw)
 	}
+}
+
+// userHandshakeTimeout equals that of Go's HTTP client. Handshakes take seconds when many clients connect at once.
+const userHandshakeTimeout = 10 * time.Second
+
+// handshakeWithUser completes the TLS handshake, and then restarts the timeout for the request's headers.
+func handshakeWithUser(c *tls.Conn) error {
+	if err := c.SetReadDeadline(time.Now().Add(userHandshakeTimeout)); err != nil {
+		return err
+	}
+	if err := c.Handshake(); err != nil {
+		return err
+	}
+	return c.SetReadDeadline(time.Now().Add(firstByteTimeout))
 }
 
 // rejectPlaintext responds to a plain HTTP request with an error that points to HTTPS, and redirects a GET.
