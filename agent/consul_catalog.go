@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/consul"
+	"github.com/drover-io/drover/state"
 )
 
 // tokenTimeout is how long one server has to check the token of a catalog client.
@@ -28,6 +29,12 @@ func (a *Agent) openCatalog() {
 				return ""
 			}
 			return a.client.NamespaceAt(addr)
+		},
+		ServiceTable: func() *state.NetTable {
+			if a.client == nil {
+				return nil
+			}
+			return a.client.ServiceTable()
 		},
 		AllowedSources: func() []netip.Prefix { return a.Config().ConsulCatalog.Allowed() },
 		Leader: func() string {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -27,6 +28,9 @@ func (c *Client) CatalogChanged() {
 		c.edge.Refresh()
 	}
 }
+
+// ServiceTable is like NetTable, but sets Unroutable if programs on this node must not get pod addresses.
+func (c *Client) ServiceTable() *state.NetTable { return cmp.Or(c.pods.Unroutable(), c.NetTable()) }
 
 // NamespaceAt returns the namespace of the local allocation with an IP address, or "" if there is none.
 func (c *Client) NamespaceAt(addr netip.Addr) string {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/runtime/exec"
-	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 )
 
@@ -27,7 +25,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Steps = c.steps
 	cfg.Plugins = c.csi
 	cfg.Complete = c.complete
-	cfg.Services = func() *state.NetTable { return cmp.Or(c.pods.Unroutable(), c.NetTable()) }
+	cfg.Services = c.ServiceTable
 	cfg.Linger = c.propagationDelay
 	cfg.Called = c.hasPendingConns
 	cfg.Variables = c.readVariables

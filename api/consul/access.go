@@ -39,6 +39,11 @@ func httpClient(r *http.Request) client {
 	return c
 }
 
+// onThisNode reports whether a client runs on this node, directly or in an allocation.
+func (s *Server) onThisNode(c client) bool {
+	return !c.proxied && (c.local || c.addr.IsLoopback() || s.cfg.NamespaceAt(c.addr) != "")
+}
+
 // sourceAccess returns the lists of namespaces that a client sees because of its address. It returns nil if the address
 // grants no access.
 func (s *Server) sourceAccess(snap *snapshot, c client) [][]string {
@@ -64,6 +69,11 @@ func (s *Server) authorize(ctx context.Context, c client) (*view, *httpError) {
 		return nil, errorf(http.StatusServiceUnavailable, "%v", err)
 	}
 	v := &view{snapshot: snap, self: &s.cfg.Self, namespaces: s.sourceAccess(snap, c)}
+	if s.cfg.ServiceTable != nil && s.onThisNode(c) { // other clients have other routes
+		v.addresses = s.addresses.current(s.cfg.ServiceTable)
+		v.offset = v.addresses.changes
+	}
+
 	if c.token != "" {
 		trusted, offline := v.namespaces != nil, s.outage.Load() != nil
 		g, err := s.tokens.grantOf(ctx, c.token, snap.source.ACLIndex, trusted, offline)
@@ -75,7 +85,7 @@ func (s *Server) authorize(ctx context.Context, c client) (*view, *httpError) {
 		case len(g.namespaces) > 0:
 			v.namespaces = append(v.namespaces, g.namespaces)
 		}
-		v.offset = g.changes
+		v.offset += g.changes
 	}
 	if v.namespaces != nil {
 		return v, nil

@@ -150,7 +150,7 @@ func (v *view) answerService(m *dns.Msg, q dns.Question, name string) (exists bo
 		return false
 	}
 	var alias dns.RR
-	for _, in := range services[0].Instances {
+	for in := range v.addresses.instances(services[0].service) {
 		if !in.Ready || !hasTags(&in, tag) {
 			continue
 		}

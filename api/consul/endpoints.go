@@ -83,10 +83,9 @@ func hasTags(in *api.CatalogInstance, tags ...string) bool {
 // entries returns the instances of services that the query's parameters select, before its filter is applied.
 func (v *view) entries(services []named, q *query) (out []serviceEntry) {
 	for _, s := range services {
-		for i := range s.Instances {
-			in := &s.Instances[i]
-			if n := v.node(in.NodeID); (in.Ready || !q.passing) && hasTags(in, q.tags...) && q.selectsNode(n) {
-				out = append(out, entryRow(s, in, n))
+		for in := range v.addresses.instances(s.service) {
+			if n := v.node(in.NodeID); (in.Ready || !q.passing) && hasTags(&in, q.tags...) && q.selectsNode(n) {
+				out = append(out, entryRow(s, &in, n))
 			}
 		}
 	}

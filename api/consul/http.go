@@ -111,7 +111,7 @@ func (s *Server) respond(r *http.Request) (body any, index uint64, failure *http
 func (s *Server) await(ctx context.Context, c client, v *view, e *endpoint, q *query) (*view, *httpError) {
 	wait, cancel := context.WithTimeout(ctx, q.wait+rand.N(q.wait/jitterDivisor+1))
 	defer cancel()
-	recheck := time.NewTicker(tokenTTL) // a token expires without a change to the catalog
+	recheck := time.NewTicker(tokenTTL) // tokens expire and addresses change without a change to the catalog
 	defer recheck.Stop()
 	for e.index(v, q) == q.index && wait.Err() == nil {
 		select {

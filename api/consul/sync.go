@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -37,6 +38,8 @@ type Config struct {
 	ResolveToken func(ctx context.Context, token string) (*api.CatalogGrant, error)
 	// NamespaceAt returns the namespace of the local allocation with an IP address, or "" if there is none.
 	NamespaceAt func(netip.Addr) string
+	// ServiceTable returns the service table of this node. The function and its result may be nil.
+	ServiceTable func() *state.NetTable
 	// AllowedSources returns the ranges outside the cluster that are treated like nodes.
 	AllowedSources func() []netip.Prefix
 	// Leader returns the address of the leader, or "" if it is unknown.
@@ -53,6 +56,8 @@ type Server struct {
 	tokens   *tokenCache
 	identity func() (*placeholderCA, error)
 	markUsed func()
+
+	addresses addressCache
 
 	start   func()        // closes started; idempotent
 	started chan struct{} // closed at the first request

@@ -15,7 +15,8 @@ type view struct {
 	*snapshot
 	self       *api.CatalogNode
 	namespaces [][]string // sorted lists; the client sees their union
-	// offset is added to every index. It grows when the client's token gains or loses a namespace.
+	addresses  addressMap
+	// offset is added to every index. It grows when addresses changes or the client's token gains or loses a namespace.
 	offset uint64
 }
 
