@@ -7,8 +7,9 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 func TestHandshakeAndHeadersHaveSeparateTimeouts(t *testing.T) {
@@ -20,7 +21,7 @@ func TestHandshakeAndHeadersHaveSeparateTimeouts(t *testing.T) {
 		{11 * time.Second, 0, false},
 		{0, 6 * time.Second, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			a := &Agent{peerTLS: newPeerTLS(newTestMember(t)), self: &self{}}
 			a.self.current.Store(&a.cfg)
 			l := make(chanListener)
