@@ -1,7 +1,6 @@
 package images
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -60,11 +59,6 @@ func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, 
 	}
 	defer w.Close()
 
-	// containerd verifies a known digest, but does not return the digest of content that it already has.
-	hash := digest.SHA256.Digester()
-	if want == "" {
-		r = io.TeeReader(r, hash.Hash())
-	}
 	for left := size; left > 0; {
 		chunk := a.buffer[:min(left, chunkBytes)]
 		if _, err := io.ReadFull(r, chunk); err != nil {
@@ -76,7 +70,14 @@ func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, 
 		left -= int64(len(chunk))
 	}
 
-	want = cmp.Or(want, hash.Digest())
+	// Commit does not return the digest of content that containerd already has. Status updates the writer's digest.
+	if want == "" {
+		if _, err := w.Status(); err != nil {
+			return "", err
+		}
+		want = w.Digest()
+	}
+
 	err = w.Commit(ctx, size, want)
 	switch {
 	case errdefs.IsAlreadyExists(err):

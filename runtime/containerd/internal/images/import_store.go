@@ -112,6 +112,12 @@ func (w *importWriter) Write(p []byte) (int, error) {
 	return n, w.store.recordFailure(err)
 }
 
+// Status records the store's errors.
+func (w *importWriter) Status() (content.Status, error) {
+	status, err := w.Writer.Status()
+	return status, w.store.recordFailure(err)
+}
+
 // Commit records the store's errors. A digest that does not match is an error of the archive.
 func (w *importWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
 	err := w.Writer.Commit(ctx, size, expected, opts...)
