@@ -20,6 +20,7 @@ func crashDrills() []drill {
 	}
 	nonLeaderCrash, leaderCrash := base, base
 	nonLeaderCrash.name = "machine-death"
+	nonLeaderCrash.lane = exclusiveLane
 	nonLeaderCrash.limitP50 = 10 * time.Second
 	nonLeaderCrash.limit = 30 * time.Second
 	nonLeaderCrash.runTime = 10 * time.Second

@@ -40,7 +40,7 @@ type drill struct {
 	finish  func(context.Context, *rig) error                       // called once, after the last run
 }
 
-// exclusiveLane runs after the other lanes, because its drills use up the machine's CPU.
+// exclusiveLane runs after the other lanes, because its drills use up the machine's CPU or need it to be idle.
 const exclusiveLane = -1
 
 // Counters that apply to some drills only.

@@ -105,7 +105,8 @@ func (r *rig) tenantProcess(ctx context.Context, namespace, exceptAlloc string) 
 	_, err = waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(context.Context) error {
 		all := testbed.Named(r.tenantNode().Processes(), tenantProgram)
 		i := slices.IndexFunc(all, func(p testbed.Process) bool {
-			return p.Getenv("NOMAD_NAMESPACE") == namespace && p.AllocID() != exceptAlloc
+			alloc := p.AllocID() // empty once the process exits
+			return alloc != "" && alloc != exceptAlloc && p.Getenv("NOMAD_NAMESPACE") == namespace
 		})
 		if i < 0 {
 			return fmt.Errorf("namespace %s has no new task", namespace)
