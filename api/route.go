@@ -204,6 +204,7 @@ func Routes() []Route {
 		roomRoutes(),
 		topologyRoutes(),
 		siteRoutes(),
+		regionRoutes(),
 		uiRoutes(),
 		agentRoutes(),
 		doctorRoutes(),

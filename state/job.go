@@ -91,6 +91,10 @@ type Job struct {
 	// PurgeIndex is set if the job was started again before its purge had finished: the allocations that were created
 	// before this index belong to the purged job. Set by the cluster. From level 5 on.
 	PurgeIndex uint64 `json:",omitempty"`
+
+	// Multiregion is set only until the CLI has expanded the job, which sets RegionalCopy instead.
+	Multiregion  *Multiregion  `json:",omitempty"`
+	RegionalCopy *RegionalCopy `json:",omitempty" diff:"regional_copy"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not

@@ -255,6 +255,7 @@ func (j *Job) ValidateScaled(stored *Job) error {
 	v.pairs("meta", j.Meta, maxMetaBytes)
 	v.dependencies(j, j.DependsOn)
 	v.keepFor(j)
+	v.multiregion(j)
 	v.atMost("group", len(j.TaskGroups), maxGroups)
 	if len(j.TaskGroups) == 0 {
 		v.errorf("group", "at least one is required")

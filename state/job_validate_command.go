@@ -20,6 +20,10 @@ func (c RegisterJob) validate() error {
 	if c.Job == nil {
 		return fmt.Errorf("register job: job is missing: %w", ErrInvalid)
 	}
+	if c.Job.Multiregion != nil {
+		return fmt.Errorf("register job %q: a cluster runs only its own region's part of a multiregion job; submit "+
+			"the file with `drover job run`: %w", truncate(c.Job.ID, maxNameBytes), ErrInvalid)
+	}
 
 	var stored *Job
 	if c.Scales { // the proposer has compared it with the stored job

@@ -28,6 +28,7 @@ func (v validation) services(services []Service, g *TaskGroup) {
 		v.oneOf(at+".address_mode", s.AddressMode, "", "auto", "host", "driver", "alloc", "alloc_ipv6")
 		v.oneOf(at+".on_update", s.OnUpdate, "", OnUpdateHealthy, OnUpdateIgnoreWarnings, OnUpdateIgnore)
 		v.oneOf(at+".locality", s.Locality, "", localitySite, localityNone)
+		v.serviceRegions(at, s)
 		v.servicePort(at+".port", s.PortLabel, g)
 		v.taskOf(at+".task", s.TaskName, g)
 		v.between(at+".listen", s.Listen, 0, 1<<16-1, "")

@@ -26,11 +26,14 @@ func (n *Node) Impairment() Impairment {
 	return ""
 }
 
-// ImpairedDigest returns a hash of Impaired, Isolation, Relays and the nodes' locations. The other digests omit them,
-// because level 4 agents do.
+// ImpairedDigest returns a hash of Impaired, Isolation, Regions, Relays and the nodes' locations. The other digests
+// omit them, because level 4 agents do.
 func (t *NetTable) ImpairedDigest() (sum uint64) {
 	if t.Isolation != nil {
 		sum = t.Isolation.Digest
+	}
+	if t.Regions != nil {
+		sum += t.Regions.Digest
 	}
 	for number, impairment := range t.Impaired {
 		s := newHasher()

@@ -31,6 +31,10 @@ type Service struct {
 	Aliases []string `json:",omitempty"`
 	// Locality is "none" if clients do not prefer the allocations in their site. "" means "site". From level 5 on.
 	Locality string `json:",omitempty"`
+	// Failover lists the regions that receive the traffic while no allocation is ready, in order, and Export those that
+	// may send traffic here. A region ignores its own name. From level 5 on.
+	Failover []string `json:",omitempty"`
+	Export   []string `json:",omitempty"`
 }
 
 // ServiceWeights sets the relative share of connections that an allocation receives.

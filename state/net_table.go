@@ -54,6 +54,8 @@ type NetTable struct {
 	Self int `json:",omitempty"`
 	// Unroutable is set by a node in its own copy if it must not send packets to pods, because it has no pod network.
 	Unroutable bool `json:",omitempty"`
+	// Regions may be nil. Level 4 agents ignore it.
+	Regions *NetRegions `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.
@@ -178,6 +180,8 @@ type NetUpdate struct {
 	Relays    map[string]int     `json:",omitempty"` // set in every update
 
 	ImpairedDigest uint64 `json:",omitempty"` // NetTable.ImpairedDigest after the update
+
+	Regions *NetRegions `json:",omitempty"` // nil means unchanged
 }
 
 // ServiceKey identifies a service.
@@ -200,6 +204,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Settings, next.Ingress, next.Impaired = u.Settings, u.Ingress, u.Impaired
 	next.Isolation, next.Relays = cmp.Or(u.Isolation, t.Isolation), u.Relays
+	next.Regions = cmp.Or(u.Regions, t.Regions)
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/drover-io/drover/internal/cause"
@@ -166,6 +167,7 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	t.stopAwaiting(c.Node.ID)
 	n := *c.Node
 	n.Number, n.NamedVolumes = 0, nil
+	n.Region = cmp.Or(t.next.RegionName(), n.Region)
 	t.syncNodeVolumes(&n)
 	old := t.next.Node(n.ID)
 	if old == nil {

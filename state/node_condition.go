@@ -61,6 +61,10 @@ const (
 	// ConditionRequestsLimited means that an agent refuses requests beyond a share. The subject is the client's
 	// namespace, if it has one.
 	ConditionRequestsLimited ConditionCode = "RequestsLimited"
+	// ConditionGatewayFailing means that the node cannot accept traffic from other regions. It has no subject.
+	ConditionGatewayFailing ConditionCode = "GatewayFailing"
+	// ConditionFailoverFailing means that the node cannot send traffic to the region that is the subject.
+	ConditionFailoverFailing ConditionCode = "FailoverFailing"
 )
 
 const (

@@ -55,7 +55,8 @@ func (j *Job) needsLevel4() bool {
 }
 
 func (j *Job) needsLevel5() bool {
-	return j != nil && slices.ContainsFunc(j.TaskGroups, groupNeedsLevel5)
+	return j != nil && (j.RegionalCopy != nil || j.Multiregion != nil ||
+		slices.ContainsFunc(j.TaskGroups, groupNeedsLevel5))
 }
 
 func groupNeedsLevel5(g TaskGroup) bool {
@@ -64,7 +65,7 @@ func groupNeedsLevel5(g TaskGroup) bool {
 			return true
 		}
 	}
-	return g.setsLocality()
+	return g.setsLocality() || g.crossesRegions()
 }
 
 func groupNeedsLevel4(g TaskGroup) bool {

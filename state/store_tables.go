@@ -56,6 +56,8 @@ func tables() []anyTable {
 		newTable(volumeRestoreTable()),
 		newTable(awaitedNodeTable()),
 		newTable(upgradeTable()),
+		newTable(regionTable()),
+		newTable(peerTable()),
 	}
 }
 

@@ -119,6 +119,8 @@ const (
 	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets
 	ProblemNetwork     = "network"     // a node's pod network has failed, entirely or in part
 	ProblemSite        = "site"        // a site is unreachable, or other sites cannot reach its pods or a server
+	ProblemRegion      = "region"      // a paired region is unreachable, or nodes cannot fail over to it
+	ProblemFailover    = "failover"    // the traffic of a service goes to another region
 	// a volume is unavailable, full or short of replicas, or its storage has failed
 	ProblemVolume = "volume"
 	ProblemDNS    = "dns" // a node's DNS server does not resolve service names
@@ -150,7 +152,7 @@ type Problem struct {
 
 // Subject identifies the object that has a problem.
 type Subject struct {
-	Type      string // "job", "service", "node", "server", "certificate", "volume", "site" or "cluster"
+	Type      string // "job", "service", "node", "server", "certificate", "volume", "site", "region" or "cluster"
 	ID        string
 	Name      string
 	Namespace string `json:",omitempty"`

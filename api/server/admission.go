@@ -59,7 +59,8 @@ func admissions() map[admission]string {
 			operator.raft.remove-peer operator.raft.transfer-leadership operator.raft.wanted-servers
 			operator.evictions.allow operator.recover operator.snapshot.restore operator.recovery-code.rotate
 			operator.secure operator.keys.rotate operator.keyring.rotate operator.logs.set system.gc
-			upgrade.plan upgrade.upload upgrade.start upgrade.finalize upgrade.rollback`,
+			upgrade.plan upgrade.upload upgrade.start upgrade.finalize upgrade.rollback
+			region.rename region.pair region.unpair`,
 	}
 }
 

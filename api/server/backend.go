@@ -157,6 +157,8 @@ type Backend struct {
 	Calls func(context.Context, *api.CallsRequest) (*api.CallsResponse, error)
 	// SiteProbe tests a path from this agent. Optional.
 	SiteProbe func(context.Context, site.Probe) (reached bool, err error)
+
+	Regions Regions // servers only, optional
 }
 
 // validate returns an error if the backend lacks a component that its role requires.

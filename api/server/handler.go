@@ -59,7 +59,7 @@ func routes() ([]route, error) {
 		overviewHandlers(),
 		capacityHandlers(),
 		topologyHandlers(),
-		siteHandlers(),
+		siteHandlers(), regionHandlers(),
 		uiHandlers(),
 		agentHandlers(),
 		doctorHandlers(),

@@ -60,6 +60,8 @@ func senderOf(body any) string {
 		return req.Member.ID
 	case *api.DatagramRequest:
 		return req.NodeID
+	case *api.GatewayCertificateRequest:
+		return req.NodeID
 	}
 	return storageSenderOf(body)
 }

@@ -65,6 +65,7 @@ const (
 	PoolCopies       = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer
 	PoolDamage       = 5 // reports of damage and of units are stored
 	PoolInstant      = 5 // agents snapshot and replicate the volumes of an allocation at one instant
+	Regions          = 5 // the region's name is stored, clusters pair, and services fail over between them
 	SeparateBackends = 5 // agents correct shared IP addresses and send a route only to the block that declares it
 	Sites            = 5 // nodes have a site and a public address
 	Upgrades         = 5 // the cluster upgrades its agents

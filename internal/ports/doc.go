@@ -6,4 +6,6 @@ const (
 	HTTP = 4646
 	RPC  = 4647
 	Serf = 4648
+	// Gateway accepts traffic from other regions. It is not configurable.
+	Gateway = 4649
 )

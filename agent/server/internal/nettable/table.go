@@ -47,6 +47,9 @@ type Table struct {
 
 	impairedDigest uint64 // the table's ImpairedDigest
 	isolationAt    uint64 // index of the last possible change to the table's Isolation
+
+	regions   regionIndex
+	regionsAt uint64 // index of the last possible change to the table's Regions
 }
 
 // New returns an empty Table.
@@ -68,7 +71,7 @@ func (t *Table) reset(index, generation uint64) {
 	t.numbers = map[string]int{}
 	t.callers = newCallerIndex()
 	t.responses = map[uint64]func() ([]byte, error){}
-	t.holders = nil
+	t.holders, t.regions = nil, regionIndex{}
 	t.middlewares = sharedMiddlewares{tags: map[state.JobKey][]string{}}
 }
 
@@ -95,6 +98,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 		t.updateServices(snap, u)
 		t.updateOwners(snap, u)
 		t.updateIsolation(snap, u)
+		t.updateRegions(snap, u)
 	}
 	t.table, _ = t.table.With(u)
 	t.size = snap.NodeCount()
@@ -260,11 +264,14 @@ func (t *Table) since(index, generation uint64) *state.NetUpdate {
 	if t.isolationAt > index {
 		u.Isolation = t.table.Isolation
 	}
+	if t.regionsAt > index {
+		u.Regions = t.table.Regions
+	}
 	if index == 0 || index < t.floor || generation != t.generation {
 		u.Whole = true
 		u.Nodes = t.table.Nodes
 		u.Services = t.table.Services
-		u.Owners, u.Isolation = t.table.Owners, t.table.Isolation
+		u.Owners, u.Isolation, u.Regions = t.table.Owners, t.table.Isolation, t.table.Regions
 		return u
 	}
 	if t.ownersAt > index {

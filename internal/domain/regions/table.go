@@ -1,0 +1,99 @@
+package regions
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/state"
+)
+
+// Table returns what nodes need for the traffic between regions. jobs must include those with exports or failovers.
+func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
+	if !snap.Paired() {
+		return &state.NetRegions{}
+	}
+
+	t := &state.NetRegions{Self: snap.RegionName(), CA: CA(snap)}
+	for p := range snap.Peers() {
+		peer := state.NetPeer{Name: p.Name, Authorities: p.Authorities, Revoked: p.Revoked}
+		for _, addr := range p.Gateways {
+			peer.Gateways = append(peer.Gateways, netip.AddrPortFrom(addr, ports.Gateway))
+		}
+		t.Peers = append(t.Peers, peer)
+	}
+
+	for _, j := range jobs {
+		exports, failovers := j.RegionPorts()
+		t.Exports = append(t.Exports, exports...)
+		for _, f := range failovers {
+			f.Regions = Targets(snap, &f)
+			t.Failovers = append(t.Failovers, f)
+		}
+	}
+
+	t.Exports = mergeExports(snap, t.Exports)
+	slices.SortStableFunc(t.Failovers, func(a, b state.NetFailover) int {
+		return cmp.Or(a.Compare(b.ServicePort), strings.Compare(a.JobID, b.JobID))
+	})
+
+	digest := xxhash.New()
+	_ = json.NewEncoder(digest).Encode(t) // never fails
+	t.Digest = digest.Sum64()
+	return t
+}
+
+// Targets returns the regions of a failover in which its port is ready, in order.
+func Targets(snap *state.Snapshot, f *state.NetFailover) (out []string) {
+	for _, name := range f.Regions {
+		p := snap.Peer(name)
+		if p == nil || len(p.Gateways) == 0 {
+			continue
+		}
+		if _, ready := slices.BinarySearchFunc(p.Ready, f.ServicePort, state.ServicePort.Compare); ready {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// mergeExports returns one export for each port, with only the paired regions.
+func mergeExports(snap *state.Snapshot, all []state.NetExport) (out []state.NetExport) {
+	byPort := map[state.ServicePort][]string{}
+	for _, e := range all {
+		for _, name := range e.Regions {
+			if snap.Peer(name) != nil {
+				byPort[e.ServicePort] = append(byPort[e.ServicePort], name)
+			}
+		}
+	}
+
+	for port, names := range byPort {
+		slices.Sort(names)
+		out = append(out, state.NetExport{ServicePort: port, Regions: slices.Compact(names)})
+	}
+	slices.SortFunc(out, func(a, b state.NetExport) int { return a.Compare(b.ServicePort) })
+	return out
+}
+
+// HasEndpoint reports whether a port of a service has a ready endpoint in this region.
+func HasEndpoint(t *state.NetTable, port state.ServicePort) bool {
+	s := t.Service(port.Key())
+	return s != nil && slices.ContainsFunc(s.Endpoints, func(e state.Endpoint) bool { return e.Listen == port.Port })
+}
+
+// GatewayAddr returns the address at which other regions reach a node. ok is false if the node is not a gateway,
+// because the cluster has sites and the node has no public address.
+func GatewayAddr(t *state.NetTable, n *state.NetNode) (addr netip.Addr, ok bool) {
+	if n.Public.IsValid() {
+		return n.Public, true
+	}
+
+	hasLocation := func(n state.NetNode) bool { return n.Site != "" || n.Public.IsValid() }
+	return n.HostIP, !slices.ContainsFunc(t.Nodes, hasLocation)
+}
