@@ -63,6 +63,8 @@ type NetFailover struct {
 
 	JobID string // of the job that has the block
 	Group string
+	// Callers is the group's network policy, or nil. It also restricts who may use the failover.
+	Callers *Callers `json:",omitempty"`
 }
 
 // Peer returns the peer with the given name, or nil. r may be nil, as for the other methods.
@@ -126,7 +128,7 @@ func (j *Job) RegionPorts() (exports []NetExport, failovers []NetFailover) {
 			Tags:   strings.Join(j.interpolateTags(g, def, def.Tags), "\n"),
 			Routes: cmp.Or(strings.Join(def.Ingress.routeIDs(), ""), noRoutes),
 		}
-		failovers = append(failovers, NetFailover{port, def.Failover, block, j.ID, g.Name})
+		failovers = append(failovers, NetFailover{port, def.Failover, block, j.ID, g.Name, g.Callers(j.Namespace)})
 	})
 	return exports, failovers
 }
