@@ -122,6 +122,8 @@ type PollResponse struct {
 
 	LogRetentionOff bool   `json:",omitempty"` // see state.LogSettings
 	LogDestination  uint64 `json:",omitempty"` // changes with the LogDestination; 0 if logs are not forwarded
+
+	Region string `json:",omitempty"` // see state.Snapshot.RegionName
 }
 
 // RunOrder is one allocation to start, or several whose rows differ only in ID, index and name.
