@@ -14,6 +14,7 @@ type desiredState struct {
 	sets        map[string][]setKey
 	floatingIPs []netip.Addr            // the floating IPs of the site
 	redirected  map[uint16][]netip.Addr // the node's addresses, by the port that is redirected on them
+	regions     regionRules
 }
 
 // backends lists the endpoints of a service address. Each slot gets an equal share of the connections.
@@ -56,6 +57,7 @@ func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState 
 		d.publish(cfg, p)
 		d.addUpstreams(cfg, p, table, hosts)
 	}
+	d.addRegions(cfg, table, pods)
 	sortSets(d.sets)
 	return d
 }

@@ -41,6 +41,8 @@ func sets() []nft.Set {
 		{Name: setNodes, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setGuarded, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setAllowed, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
+		{Name: setFailover, KeyType: addressAndPort, KeySize: 8},
+		{Name: setFailoverCallers, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress, nft.TypePort), KeySize: 12},
 	}
 }
 

@@ -20,6 +20,7 @@ type ruleset struct {
 	cfg     Config
 	conn    *nft.Conn
 	current *rulesetState // nil if the kernel's table must be read again
+	regions regionRules
 }
 
 // rulesetState mirrors the dynamic part of the nftables table.
@@ -46,6 +47,12 @@ func openRuleset(cfg Config) (*ruleset, error) {
 // apply updates the nftables table to match desired, and deletes the conntrack entries of UDP flows whose backend has
 // changed.
 func (r *ruleset) apply(desired desiredState) error {
+	// The rules for failover stay after the last one is removed, because open tunnels need them even to close.
+	desired.regions.failover = desired.regions.failover || r.regions.failover
+	if desired.regions != r.regions {
+		r.regions, r.current = desired.regions, nil
+	}
+
 	cached := r.current != nil
 	changed, err := r.write(desired)
 	if err != nil && cached { // another program may have changed the table, and the notification has not arrived yet
@@ -246,9 +253,14 @@ func (s selector) changes() []nft.Change {
 func (r *ruleset) staticRules() []nft.Change {
 	changes := []nft.Change{table.Add()}
 	for _, s := range sets() {
-		changes = append(changes, table.AddSet(s))
+		if r.regions.failover || !strings.HasPrefix(s.Name, setFailover) {
+			changes = append(changes, table.AddSet(s))
+		}
 	}
+
+	first := r.regions.byChain(r.cfg)
 	for _, c := range r.cfg.chains() {
+		c.rules = slices.Concat(first[c.Name], c.rules)
 		changes = append(changes, c.changes()...)
 	}
 	return changes

@@ -20,14 +20,19 @@ const (
 	// The published ports of other nodes that are translated only for local pods; see divert.
 	setDiverted = "diverted"
 
+	// The service addresses and ports whose TCP connections go to another region.
+	setFailover = "failover"
+	// The local pods that may use them. A service address paired with itself allows all pods.
+	setFailoverCallers = setFailover + "-callers"
+
 	// The node's addresses and ports that are not redirected because a host process listens on them.
 	setHostPrefix = "host-"
 	setHostTCP    = setHostPrefix + "tcp"
 	setHostUDP    = setHostPrefix + "udp"
 )
 
-// setKey is an element of an nftables set in the kernel's encoding: one address, two addresses, or an address and a
-// port.
+// setKey is an element of an nftables set in the kernel's encoding: one or two addresses, which a port may
+// follow.
 type setKey string
 
 func (k setKey) String() string {
@@ -75,18 +80,24 @@ func (d *desiredState) addNetworkPolicy(cfg Config, p Pod, table *state.NetTable
 	if p.Callers.Outside {
 		d.add(setAllowed, pod, pod)
 	}
-	for _, key := range p.Callers.Services {
+	for _, c := range callerPods(table, p.Callers) {
+		d.add(setAllowed, state.PodAddr(cfg.Range, c.Node, c.Slot), pod)
+	}
+}
+
+// callerPods returns the pods of the services that a network policy lists.
+func callerPods(table *state.NetTable, callers *state.Callers) (pods []state.NetPod) {
+	for _, key := range callers.Services {
 		s := table.Service(key)
 		if s == nil {
 			continue
 		}
 		for _, e := range s.Endpoints {
 			if e.Slot > 0 {
-				d.add(setAllowed, state.PodAddr(cfg.Range, e.Node, e.Slot), pod)
+				pods = append(pods, state.NetPod{Node: e.Node, Slot: e.Slot})
 			}
 		}
-		for _, c := range s.Others {
-			d.add(setAllowed, state.PodAddr(cfg.Range, c.Node, c.Slot), pod)
-		}
+		pods = append(pods, s.Others...)
 	}
+	return pods
 }

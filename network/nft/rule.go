@@ -70,8 +70,13 @@ func Protocol(p byte) Rule {
 }
 
 // To matches packets with a destination port. It must follow a Protocol that has ports.
-func To(port uint16) Rule {
-	return Join(load(reg0, unix.NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2),
+func To(port uint16) Rule { return matchPort(2, port) }
+
+// SourcePort matches packets with a source port. It must follow a Protocol that has ports.
+func SourcePort(port uint16) Rule { return matchPort(0, port) }
+
+func matchPort(offset uint32, port uint16) Rule {
+	return Join(load(reg0, unix.NFT_PAYLOAD_TRANSPORT_HEADER, offset, 2),
 		compare(unix.NFT_CMP_EQ, binary.BigEndian.AppendUint16(nil, port)))
 }
 
@@ -144,6 +149,13 @@ func KnownPort(set string, f Field) Rule {
 		key = Join(loadAddress(reg0, Source), load(reg1, unix.NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2))
 	}
 	return Join(key, matchSet(set, 0, nil))
+}
+
+// KnownPair matches if a set contains the concatenation of a field, the destination address and the destination port.
+// It must follow a Protocol that has ports.
+func KnownPair(set string, f Field) Rule {
+	return Join(loadAddress(reg0, f), loadAddress(reg1, Destination),
+		load(reg2, unix.NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2), matchSet(set, 0, nil))
 }
 
 // Ask looks up the destination address and port in a verdict map, and applies the verdict.
@@ -238,10 +250,23 @@ func From(a netip.Addr) Rule { return translate(unix.NFT_NAT_SNAT, a) }
 // Lead translates the destination address of a connection (DNAT), and keeps the port.
 func Lead(a netip.Addr) Rule { return translate(unix.NFT_NAT_DNAT, a) }
 
+// LeadTo translates the destination address and port of a connection (DNAT).
+func LeadTo(to netip.AddrPort) Rule {
+	return Join(immediate(reg0, to.Addr().AsSlice()), immediate(reg1, binary.BigEndian.AppendUint16(nil, to.Port())),
+		dnatToRegisters)
+}
+
+// dnatToRegisters translates the destination to the address in the first register and the port in the second.
+var dnatToRegisters = expression("nat", uint32Attr(unix.NFTA_NAT_TYPE, unix.NFT_NAT_DNAT),
+	uint32Attr(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4), uint32Attr(unix.NFTA_NAT_REG_ADDR_MIN, reg0),
+	uint32Attr(unix.NFTA_NAT_REG_PROTO_MIN, reg1))
+
+func immediate(into uint32, v []byte) Rule {
+	return expression("immediate", uint32Attr(unix.NFTA_IMMEDIATE_DREG, into), dataAttr(unix.NFTA_IMMEDIATE_DATA, v))
+}
+
 func translate(kind uint32, a netip.Addr) Rule {
-	return Join(
-		expression("immediate", uint32Attr(unix.NFTA_IMMEDIATE_DREG, reg0), dataAttr(unix.NFTA_IMMEDIATE_DATA,
-			a.AsSlice())),
+	return Join(immediate(reg0, a.AsSlice()),
 		expression("nat", uint32Attr(unix.NFTA_NAT_TYPE, kind), uint32Attr(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4),
 			uint32Attr(unix.NFTA_NAT_REG_ADDR_MIN, reg0)))
 }
@@ -257,8 +282,5 @@ func Pick(set string, n int, sticky bool) Rule {
 				uint32(n)),
 			uint32Attr(unix.NFTA_HASH_SEED, 1), uint32Attr(unix.NFTA_HASH_TYPE, unix.NFT_HASH_JENKINS)))
 	}
-	return Join(loadDestination, slot, lookup(set, reg0),
-		expression("nat", uint32Attr(unix.NFTA_NAT_TYPE, unix.NFT_NAT_DNAT), uint32Attr(unix.NFTA_NAT_FAMILY,
-			unix.NFPROTO_IPV4),
-			uint32Attr(unix.NFTA_NAT_REG_ADDR_MIN, reg0), uint32Attr(unix.NFTA_NAT_REG_PROTO_MIN, reg1)))
+	return Join(loadDestination, slot, lookup(set, reg0), dnatToRegisters)
 }

@@ -1,0 +1,119 @@
+package network
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/network/nft"
+	"github.com/drover-io/drover/state"
+)
+
+// While a service port fails over, its TCP connections are translated to a port of the edge, which looks up their
+// original destination and tunnels them to another region. They pass no pod whose network policy could reject them, so
+// only the connections of allowed callers are translated. The others are rejected as for any service without endpoints.
+
+// regionRules selects the static rules that a node needs only for traffic between regions.
+type regionRules struct {
+	failover bool // some service has a failover, whether or not it is in use
+	gateway  bool // other regions connect to this node
+}
+
+// byChain returns the rules to insert at the start of the static chains.
+func (r regionRules) byChain(c Config) map[string][]nft.Rule {
+	tcp := nft.Protocol(unix.IPPROTO_TCP)
+	rules := map[string][]nft.Rule{}
+
+	if r.failover {
+		edge := netip.MustParseAddr(state.ResolverAddr)
+		toEdge := nft.Join(nft.In(nft.Destination, netip.PrefixFrom(edge, 32)), tcp, nft.To(ports.Gateway))
+		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)), tcp, nft.SourcePort(ports.Gateway))
+		fromPod := nft.Join(nft.In(nft.Source, state.PodPrefix(c.Range, c.Number)), tcp)
+		tunnel := nft.LeadTo(netip.AddrPortFrom(edge, ports.Gateway))
+
+		// Unlike DNS at the same address, these connections need conntrack.
+		rules["arrive"] = []nft.Rule{nft.Join(toEdge, nft.Return)}
+		rules["depart"] = []nft.Rule{nft.Join(toEdge, nft.Return), nft.Join(fromEdge, nft.Return)}
+
+		rules["lead"] = []nft.Rule{
+			nft.Join(fromPod, nft.KnownPair(setFailoverCallers, nft.Destination), tunnel),
+			nft.Join(fromPod, nft.KnownPair(setFailoverCallers, nft.Source), tunnel),
+		}
+		rules["lead-own"] = []nft.Rule{nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination), tunnel)}
+		rules["receive"] = []nft.Rule{
+			nft.Join(toEdge, nft.Led, nft.Mark(passMark), nft.Return),
+			nft.Join(toEdge, nft.Reset),
+		}
+	}
+
+	if r.gateway {
+		rules["receive"] = append(rules["receive"], nft.Join(tcp, nft.To(ports.Gateway), nft.Mark(passMark)))
+	}
+	return rules
+}
+
+// addRegions adds the service ports that fail over. It must be called after addService.
+func (d *desiredState) addRegions(cfg Config, table *state.NetTable, pods []Pod) {
+	r := table.Regions
+	if r == nil {
+		return
+	}
+
+	reachable := table.Self == 0 || cfg.isPublic(table)
+	d.regions = regionRules{failover: len(r.Failovers) > 0, gateway: reachable && len(r.Exports) > 0}
+
+	for i := range r.Failovers {
+		f := &r.Failovers[i]
+		s := table.Service(f.Key())
+		if s == nil || s.OnDemand || len(f.Regions) == 0 {
+			continue
+		}
+		if to := newHostPort(state.ServiceAddr(cfg.Range, s.Number), f.Port); d.services[to].slots == nil {
+			d.addFailover(cfg, table, f.ServicePort, to, pods)
+		}
+	}
+}
+
+// addFailover sends the connections for a service address to another region. If several groups provide the port, a
+// caller needs the permission of each, because the other region may choose any of them.
+func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state.ServicePort, to hostPort, pods []Pod) {
+	d.sets[setFailover] = append(d.sets[setFailover], setKey(to.bytes()))
+	allow := func(from [4]byte) {
+		d.sets[setFailoverCallers] = append(d.sets[setFailoverCallers], setKey(append(from[:], to.bytes()...)))
+	}
+
+	var policies []func(Pod) bool
+	for _, f := range table.Regions.FailoversOf(port.Key()) {
+		if allows := failoverPolicy(cfg, table, &f); f.Port == port.Port && allows != nil {
+			policies = append(policies, allows)
+		}
+	}
+	if len(policies) == 0 {
+		allow(to.ip)
+		return
+	}
+
+	for _, p := range pods {
+		if !slices.ContainsFunc(policies, func(allows func(Pod) bool) bool { return !allows(p) }) {
+			allow(cfg.podAddr(p.Slot).As4())
+		}
+	}
+}
+
+// failoverPolicy returns a function that reports whether the group of a failover accepts a local pod, or nil if it
+// accepts all. It corresponds to addNetworkPolicy and isolate.
+func failoverPolicy(cfg Config, table *state.NetTable, f *state.NetFailover) func(Pod) bool {
+	if f.Callers != nil {
+		callers := callerPods(table, f.Callers)
+		return func(p Pod) bool { return slices.Contains(callers, state.NetPod{Node: cfg.Number, Slot: p.Slot}) }
+	}
+
+	if table.Isolation != nil {
+		if _, isolated := table.Isolation.Pods[f.Namespace]; isolated {
+			return func(p Pod) bool { return p.Namespace == f.Namespace }
+		}
+	}
+	return nil
+}
