@@ -41,6 +41,7 @@ type App struct {
 
 	Cmd          *cobra.Command // the running command
 	Context      SavedContext   // the active context, or the zero value if there is none
+	credentials  []SavedContext // from DROVER_CREDENTIALS; nil if the saved contexts apply
 	CachedClient *api.Client    // created on first use, see Client
 	Target       Target         // the agent that the client talks to
 	Conn         *Connection    // nil if the client uses a Unix socket
@@ -114,9 +115,10 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 	if a.AllNamespaces && a.Namespace != "" && a.Namespace != api.AllNamespaces {
 		return errors.New("use either --all-namespaces or --namespace, not both")
 	}
-	var err error
-	a.Context, err = a.ActiveContext()
-	return err
+	if err := a.loadContext(); err != nil {
+		return err
+	}
+	return a.selectRegion()
 }
 
 // CurrentNamespace returns the namespace that the user selected, or "" if there is none.

@@ -25,6 +25,8 @@ type Connection struct {
 	CA       TrustedCA
 	Verifier *clienttls.Verifier
 	servers  *failover.Transport // nil if the command must not fail over
+
+	transport http.RoundTripper // of the client
 }
 
 // Client returns the API client, creating it on first use. It does not connect.
@@ -38,7 +40,7 @@ func (a *App) Client() (*api.Client, error) {
 	}
 	cfg := api.Config{
 		Addr: a.Target.URL, Token: a.CurrentToken(), Namespace: a.CurrentNamespace(),
-		Region: cmp.Or(a.region, cmp.Or(a.Env("REGION"), a.Context.Region)),
+		Region: a.expectedRegion(),
 	}
 	if strings.ContainsFunc(cfg.Token, unicode.IsControl) {
 		return nil, errors.New("the token contains a line break or another control character\n" +
@@ -91,8 +93,9 @@ func (a *App) connect() (*http.Client, error) {
 		c.servers = failover.New(cfg)
 		transport = c.servers
 	}
+	c.transport = &tokenRenewer{app: a, next: transport}
 	a.Conn = c
-	return &http.Client{Transport: &tokenRenewer{app: a, next: transport}}, nil
+	return &http.Client{Transport: c.transport}, nil
 }
 
 // AgentURL returns the address of the agent that requests currently go to.

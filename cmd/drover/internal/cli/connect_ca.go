@@ -40,7 +40,7 @@ func (a *App) chooseCA(addrs []string) (TrustedCA, error) {
 	if text == "" || !a.contextApplies() {
 		return TrustedCA{System: true}, nil
 	}
-	ca = TrustedCA{System: a.Context.Authority == "", Source: fmt.Sprintf("context %q", a.Context.Name)}
+	ca = TrustedCA{System: a.Context.Authority == "", Source: a.contextSource()}
 	if ca.Certs, err = clienttls.Parse([]byte(text)); err != nil {
 		return ca, fmt.Errorf("read the CA certificate of %s: %w\n  Replace it: drover context set %s --ca-cert <file>",
 			ca.Source, err, a.Context.Name)

@@ -25,7 +25,8 @@ type SavedContext struct {
 	Address   string `json:"address,omitempty"`
 	Token     string `json:"token,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
-	Region    string `json:"region,omitempty"`
+	Region    string `json:"region,omitempty"`    // the cluster's region; its agents reject requests for any other
+	Group     string `json:"group,omitempty"`     // shared with the contexts of the other regions
 	Authority string `json:"authority,omitempty"` // PEM of the only trusted CAs; "" for the system's CAs
 	// ServerName is expected in the certificate instead of the host of Address.
 	ServerName string `json:"tls_server_name,omitempty"`
@@ -97,6 +98,22 @@ func (a *App) ContextNames() ([]string, error) {
 	}
 	sort.Strings(names)
 	return names, nil
+}
+
+// Contexts returns all saved contexts, sorted by name.
+func (a *App) Contexts() ([]SavedContext, error) {
+	names, err := a.ContextNames()
+	if err != nil {
+		return nil, err
+	}
+
+	all := make([]SavedContext, len(names))
+	for i, name := range names {
+		if all[i], err = a.ReadContext(name); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // ReadContext loads the named context. If it does not exist, the error suggests alternatives.

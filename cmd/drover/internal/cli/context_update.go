@@ -97,7 +97,9 @@ func (a *App) contextUpdater(conn *Connection) func(addr string, info *api.Acces
 			!conn.CA.Explicit {
 			conn.Verifier.Trust(certs, conn.CA.System)
 		}
-		_ = a.UpdateContext(known.Name, update) // best effort: a read-only context is still usable
+		if a.credentials == nil {
+			_ = a.UpdateContext(known.Name, update) // best effort: a read-only context is still usable
+		}
 		known = updated
 	}
 }

@@ -42,8 +42,12 @@ func (a *App) ResolveTarget() (Target, error) {
 		}
 	}
 	if a.Context.Address != "" {
-		return Target{URL: a.Context.Address, Source: fmt.Sprintf("context %q", a.Context.Name), context: true,
-			Hint: "start an agent at that address, or stop using the context: `drover context use --none`"}, nil
+		t := Target{URL: a.Context.Address, Source: a.contextSource(), context: true,
+			Hint: "start an agent at that address, or stop using the context: `drover context use --none`"}
+		if a.grouped() {
+			t.Hint = "check the network, or select another region with --region"
+		}
+		return t, nil
 	}
 	t := a.LocalTarget()
 	return t, t.Err

@@ -1,0 +1,255 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+)
+
+// A group is a set of contexts, one for each region. Only the user's commands change a context's group and region.
+
+const (
+	// allRegions is the value of --region that selects every region of the group.
+	allRegions = "*"
+	// annotationAllRegions marks the commands that accept allRegions.
+	annotationAllRegions = "all-regions"
+)
+
+// AcceptAllRegions marks a command that handles --region '*'. All other commands reject it.
+func AcceptAllRegions(cmd *cobra.Command) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[annotationAllRegions] = "true"
+}
+
+// RequestedRegion returns the region that a flag or the environment selects, which may be "*", or "" if there is none.
+// NOMAD_REGION=global is Nomad's default, and selects nothing.
+func (a *App) RequestedRegion() string {
+	name := cmp.Or(a.region, a.Getenv("DROVER_REGION"))
+	if nomad := a.Getenv("NOMAD_REGION"); name == "" && nomad != "global" {
+		return nomad
+	}
+	return name
+}
+
+// AllRegions reports whether the user selected all regions.
+func (a *App) AllRegions() bool { return a.RequestedRegion() == allRegions }
+
+// expectedRegion returns the region that requests name. An agent in any other region rejects them.
+func (a *App) expectedRegion() string {
+	switch {
+	case a.AllRegions():
+		return a.Context.Region
+	case a.grouped():
+		return cmp.Or(a.RequestedRegion(), a.Context.Region)
+	}
+	return cmp.Or(a.region, a.Env("REGION"), a.Context.Region)
+}
+
+// grouped reports whether the active context's group applies. An explicit address selects a single cluster.
+func (a *App) grouped() bool {
+	return a.Context.Group != "" && a.Context.Region != "" && a.explicitAddress() == ""
+}
+
+func (a *App) explicitAddress() string { return cmp.Or(a.Address, a.Env("ADDR")) }
+
+// GroupContexts returns the saved contexts of a group.
+func (a *App) GroupContexts(group string) ([]SavedContext, error) {
+	all, err := a.Contexts()
+	return slices.DeleteFunc(all, func(c SavedContext) bool {
+		return group == "" || c.Group != group || c.Region == ""
+	}), err
+}
+
+// group returns the contexts in the group of the active one.
+func (a *App) group() ([]SavedContext, error) {
+	if a.credentials != nil {
+		return a.credentials, nil
+	}
+	return a.GroupContexts(a.Context.Group)
+}
+
+// RegionNames returns the sorted regions of the current group, or none if there is no group. It contacts no agent.
+func (a *App) RegionNames() ([]string, error) {
+	if !a.grouped() {
+		return nil, nil
+	}
+
+	members, err := a.group()
+	names := Names(members, func(c SavedContext) string { return c.Region })
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// RegionContext returns the context of a region in the current group.
+func (a *App) RegionContext(name string) (SavedContext, error) {
+	if name == a.Context.Region {
+		return a.Context, nil
+	}
+
+	members, err := a.group()
+	if err != nil {
+		return SavedContext{}, err
+	}
+
+	found := slices.DeleteFunc(slices.Clone(members), func(c SavedContext) bool { return c.Region != name })
+	switch len(found) {
+	case 0:
+		known := Names(members, func(c SavedContext) string { return c.Region })
+		return SavedContext{}, fmt.Errorf("you have no credentials for region %q, only for %s\n  %s",
+			name, humanize.Join(known), a.missingRegionHint())
+	case 1:
+		return found[0], nil
+	}
+	return SavedContext{}, fmt.Errorf("contexts %q and %q are both for region %q\n  Remove one from the group: "+
+		"drover context set %[2]s --group ''", found[0].Name, found[1].Name, name)
+}
+
+// missingRegionHint tells the user how to get credentials for more regions.
+func (a *App) missingRegionHint() string {
+	switch {
+	case a.explicitAddress() != "":
+		return "An address selects a single region: use contexts or DROVER_CREDENTIALS without --address and DROVER_ADDR"
+	case a.credentials != nil:
+		return "Replace DROVER_CREDENTIALS with the output of `drover --region '*' acl token create`"
+	}
+	return "Log in with an invitation from `drover --region '*' invite --user`, or group your contexts with " +
+		"`drover context set <context> --group " + humanize.ShellQuote(cmp.Or(a.Context.Group, "prod")) +
+		" --region <region>`"
+}
+
+// InRegion returns a copy of a that talks to one region of the current group, in the current namespace. Without a
+// group, the copy talks to the same agent, which must be in that region. Copies can be used concurrently.
+func (a *App) InRegion(name string) (*App, error) {
+	b := a.disconnected()
+	b.region = name
+	if !a.grouped() || name == a.Context.Region {
+		return b, nil
+	}
+
+	c, err := a.RegionContext(name)
+	if err != nil {
+		return nil, err
+	}
+	c.Namespace = a.Context.Namespace
+	b.useOnly(c)
+	return b, nil
+}
+
+// InContext returns a copy of a that uses nothing but the given context to connect.
+func (a *App) InContext(c SavedContext) *App {
+	b := a.disconnected()
+	b.region, b.credentials = c.Region, nil
+	b.useOnly(c)
+	return b
+}
+
+// disconnected returns a copy of a without its client.
+func (a *App) disconnected() *App {
+	b := *a
+	b.CachedClient, b.Conn, b.Target = nil, nil, Target{}
+	return &b
+}
+
+// useOnly activates c, and drops the connection settings of flags and the environment, which are for another cluster.
+func (a *App) useOnly(c SavedContext) {
+	a.Context = c
+	a.Address, a.Token, a.ServerName = "", "", ""
+	a.caCert, a.caPath = "", ""
+	a.hideEnv("ADDR", "TOKEN", "CACERT", "CAPATH", "TLS_SERVER_NAME", "REGION")
+}
+
+// hideEnv makes the environment variables that Env reads for the given names appear unset.
+func (a *App) hideEnv(names ...string) {
+	getenv := a.Getenv
+	a.Getenv = func(name string) string {
+		prefix, rest, _ := strings.Cut(name, "_")
+		if (prefix == "DROVER" || prefix == "NOMAD") && slices.Contains(names, rest) {
+			return ""
+		}
+		return getenv(name)
+	}
+}
+
+// selectRegion activates the context of the requested region.
+func (a *App) selectRegion() error {
+	name := a.RequestedRegion()
+	switch {
+	case name == allRegions && a.Cmd.Annotations[annotationAllRegions] == "":
+		return a.oneRegionError("`" + a.Cmd.CommandPath() + "`")
+	case name == "", name == allRegions, name == a.Context.Region, !a.grouped():
+		return nil
+	}
+
+	c, err := a.RegionContext(name)
+	if err != nil {
+		return err
+	}
+	if a.hasConnectionFlags() {
+		return fmt.Errorf("--token and the TLS flags apply to region %s of the current context, and are not sent to "+
+			"region %s\n  To use them there, replace --region with --context %s", a.Context.Region, name, c.Name)
+	}
+
+	a.region = name
+	a.useOnly(c)
+	return nil
+}
+
+func (a *App) hasConnectionFlags() bool {
+	return cmp.Or(a.Token, a.caCert, a.caPath, a.ServerName) != ""
+}
+
+// oneRegionError returns the error for something that does not accept all regions.
+func (a *App) oneRegionError(what string) error {
+	text := what + " works in one region at a time, and does not accept the region '*'\n  Select one with --region"
+	if names, err := a.RegionNames(); err == nil && len(names) > 0 {
+		text += ": " + strings.Join(names, ", ")
+	}
+	return errors.New(text)
+}
+
+// RegionTransport returns the URL of the agent's API, and a transport that sends requests as the client does: it
+// verifies certificates, fails over between servers, and adds and renews the token.
+func (a *App) RegionTransport() (base *url.URL, rt http.RoundTripper, err error) {
+	if _, err := a.Client(); err != nil {
+		return nil, nil, err
+	}
+
+	if a.Conn != nil {
+		base, err = url.Parse(a.Conn.URLs[0])
+		return base, tokenSender{a.CurrentToken(), a.Conn.transport}, err
+	}
+
+	socket := strings.TrimPrefix(a.Target.URL, "unix://")
+	rt = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}}
+	return &url.URL{Scheme: "http", Host: "localhost"}, tokenSender{a.CurrentToken(), rt}, nil
+}
+
+// tokenSender is a transport that sets the token of each request.
+type tokenSender struct {
+	token string
+	next  http.RoundTripper
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t tokenSender) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	if t.token != "" {
+		req.Header.Set(api.TokenHeader, t.token)
+	}
+	return t.next.RoundTrip(req)
+}
