@@ -100,7 +100,7 @@ func (p fieldPath) child(k *node, i int) fieldPath {
 		return fieldPath{group: k.label}
 	case "task":
 		return fieldPath{group: p.group, task: k.label}
-	case "service", "template", "artifact", "volume.snapshot", "service.check",
+	case "service", "template", "artifact", "volume.snapshot", "service.check", "multiregion.region",
 		"service.connect.sidecar_service.proxy.upstreams":
 		return p.join(fmt.Sprintf("%s[%d]", k.Name(), i))
 	case "network.port", "volume", "action", "task.scaling":

@@ -1,6 +1,7 @@
 package jobspecs
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +33,9 @@ const onEveryNode = "the job runs one allocation on every node that meets its co
 func (c *collector) dropIneffectiveInJob(job *node) {
 	if state.OnEveryNode(job.str("type")) && job.attrs["all_at_once"].value == true {
 		c.ignore(job, "all_at_once", onEveryNode)
+	}
+	if job.child("multiregion") != nil && cmp.Or(job.str("region"), "global") != "global" {
+		c.ignore(job, "region", "the multiregion block lists the regions")
 	}
 	c.dropPreferences(job, job)
 	if p := job.child("parameterized"); p != nil {

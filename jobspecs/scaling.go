@@ -48,7 +48,9 @@ func (c *collector) scaling(job, g *node) {
 	}
 	low, _ := s.attrs["min"].value.(int64)
 	c.scalingPolicy(g, s, low)
-	c.scaledCount(g, s, low, high)
+	if setByRegion := job.child("multiregion") != nil && g.attrs["count"].value == int64(0); !setByRegion {
+		c.scaledCount(g, s, low, high)
+	}
 }
 
 // scaledCount sets the group's count to a value within the bounds of its scaling block s.

@@ -240,6 +240,7 @@ func (o CertificateOptions) wildcardChecker(owners *state.HostOwners) func(wildc
 func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	names, hosts := jobCertificateNames(job)
 	out = o.limitWarnings(snap, job.Namespace, slices.Concat(names, hosts))
+	out = append(out, o.sharedHostWarnings(job, hosts)...)
 	if len(names) == 0 {
 		return out
 	}
@@ -253,6 +254,22 @@ func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out 
 			}
 		case !slices.Contains(o.Wildcards, name) && skipReason(name, job.Namespace) != "":
 			out = append(out, fmt.Sprintf("ingress: %s gets no certificate: %s", name, skipReason(name, job.Namespace)))
+		}
+	}
+	return out
+}
+
+// sharedHostWarnings returns a warning for each host of a multiregion job that is validated over HTTP. The CA's request
+// reaches only one of the regions.
+func (o CertificateOptions) sharedHostWarnings(job *state.Job, hosts []string) (out []string) {
+	if job.RegionalCopy == nil || len(job.RegionalCopy.Regions) < 2 {
+		return nil
+	}
+
+	for _, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
+		if !o.UsesDNS(host) {
+			out = append(out, fmt.Sprintf("ingress: %s may get no certificate: several regions serve it, which needs "+
+				"DNS challenges; set ingress.acme.dns for it on the servers", host))
 		}
 	}
 	return out

@@ -1,6 +1,13 @@
 package state
 
-import "fmt"
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+)
 
 // Multiregion describes how the CLI expands a job into one ordinary job for each region. It is never stored.
 type Multiregion struct {
@@ -33,6 +40,56 @@ type MultiregionRegion struct {
 type RegionalCopy struct {
 	Regions []string // all of its regions, in order
 	Digest  string   // of the unexpanded job
+}
+
+// ExpandRegions returns the ordinary job of each region of a multiregion job, in order, or nil for another job. The
+// copies share no memory. They must be validated, because a region's count may not suit the rest of the job.
+func (j *Job) ExpandRegions() ([]*Job, error) {
+	if j.Multiregion == nil {
+		return nil, nil
+	}
+
+	spec := j.spec()
+	spec.Region, spec.RegionalCopy = "", nil
+	text := marshal(spec)
+	sum := sha256.Sum256(text)
+
+	var names []string
+	for _, r := range j.Multiregion.Regions {
+		names = append(names, r.Name)
+	}
+
+	var copies []*Job
+	for _, r := range j.Multiregion.Regions {
+		c := new(Job)
+		if err := json.Unmarshal(text, c); err != nil {
+			return nil, fmt.Errorf("copy job %q for region %q: %w", j.ID, r.Name, err)
+		}
+		c.Multiregion = nil
+		c.RegionalCopy = &RegionalCopy{Regions: slices.Clone(names), Digest: fmt.Sprintf("%x", sum[:8])}
+		r.override(c)
+		copies = append(copies, c)
+	}
+	return copies, nil
+}
+
+// override applies the region's settings to its copy of the job.
+func (r MultiregionRegion) override(j *Job) {
+	j.Region = r.Name
+	j.NodePool = cmp.Or(r.NodePool, j.NodePool)
+	if len(r.Datacenters) > 0 {
+		j.Datacenters = slices.Clone(r.Datacenters)
+	}
+
+	if j.Meta == nil && len(r.Meta) > 0 {
+		j.Meta = map[string]string{}
+	}
+	maps.Copy(j.Meta, r.Meta)
+
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		g.Count = cmp.Or(g.Count, r.Count)
+	}
 }
 
 func (v validation) multiregion(j *Job) {

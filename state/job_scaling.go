@@ -420,6 +420,7 @@ func (v validation) scaling(j *Job, g *TaskGroup) {
 	switch {
 	case s.Min > s.Max:
 		v.errorf("scaling.min", "%d is greater than max (%d); lower min or raise max", s.Min, s.Max)
+	case g.Count == 0 && j.Multiregion != nil: // each region sets the count
 	case g.Count != s.clamp(g.Count):
 		v.errorf("count", "must be between scaling.min (%d) and scaling.max (%d), got %d", s.Min, s.Max, g.Count)
 	}

@@ -27,8 +27,10 @@ func certificateOptions(cfg config.Ingress) sched.CertificateOptions {
 
 // jobWarnings returns the scheduler's warnings about a job, and those that depend on this server's ACME settings.
 func (s *Server) jobWarnings(snap *state.Snapshot, job *state.Job) []string {
+	cfg := s.agent.Config()
 	return slices.Concat(sched.Warnings(snap, job), s.scalingWarner.Warnings(snap, job),
-		certificateOptions(s.agent.Config().Ingress).Warnings(snap, job))
+		certificateOptions(cfg.Ingress).Warnings(snap, job),
+		unpairedWarnings(snap, job, cmp.Or(snap.RegionName(), cfg.Region)))
 }
 
 // authority returns the configured CA.

@@ -129,6 +129,9 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
 			id, job.ID)
 	}
+	if err := rejectMultiregion(job); err != nil {
+		return nil, nil, err
+	}
 	if ns := c.query.Get("namespace"); ns != "" && ns != api.AllNamespaces && ns != job.Namespace {
 		return nil, nil, api.NewError(api.CodeInvalid, "",
 			"namespace %q in the query does not match the job's namespace %q", ns, job.Namespace)
@@ -152,6 +155,15 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, err
 	}
 	return job, warnings, c.checkConfined(c.s.b.State.Snapshot(), job)
+}
+
+// rejectMultiregion refuses a job that the CLI has not expanded, because a cluster cannot deploy to other regions.
+func rejectMultiregion(job *state.Job) error {
+	if job.Multiregion == nil {
+		return nil
+	}
+	return api.NewError(api.CodeInvalid, "submit the file with `drover job run`, which deploys it in each region",
+		"job %q has a multiregion block, but a cluster runs jobs only in its own region", job.ID)
 }
 
 func stopJob(c *call) (*api.WriteResponse, error) {
@@ -191,7 +203,13 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	view := c.s.b.Decider.Plan(c.withClaims(snap, job), job, c.s.b.Now())
+	claimed := c.withClaims(snap, job)
+	if job.RegionalCopy != nil { // a rollout must learn of a refusal before it changes another region
+		if err := claimed.TryRegistrations([]*state.Job{job}, false, cmd.Time)[0]; err != nil {
+			return nil, err
+		}
+	}
+	view := c.s.b.Decider.Plan(claimed, job, c.s.b.Now())
 	if view == nil {
 		return nil, fmt.Errorf("plan job %s: the scheduler returned no plan", job.ID)
 	}

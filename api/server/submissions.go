@@ -69,6 +69,9 @@ func parseJobFile(c *call, req *api.JobParseRequest) (*api.JobParseResponse, err
 	if job == nil {
 		return nil, jobFileError(notes)
 	}
+	if err := rejectMultiregion(job); err != nil {
+		return nil, err
+	}
 	if job.Namespace == api.DefaultNamespace { // the file sets the default namespace or none
 		job.Namespace = c.opts.namespace
 	}

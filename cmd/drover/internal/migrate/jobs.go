@@ -150,6 +150,10 @@ func (m *migration) readJob(ctx context.Context, j *nomadJob) error {
 		j.object.note("its region %q is replaced by \"global\", which stands for Drover's region", spec.Region)
 		spec.Region = "global"
 	}
+	if spec.Multiregion != nil { // Nomad has already applied this region's settings
+		j.object.note("it is imported without its multiregion block; `drover job run` deploys its file in all regions")
+		spec.Multiregion = nil
+	}
 	if err := m.findSource(ctx, j, spec); err != nil {
 		return err
 	}

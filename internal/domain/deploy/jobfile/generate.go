@@ -80,6 +80,9 @@ type editor struct {
 	err                             error // the first reason why the file cannot be edited
 }
 
+// editedDigest replaces the digest of a multiregion job's copy that no longer matches the job's file.
+const editedDigest = "edited"
+
 // Generate returns the job that req describes. It does not modify req.
 func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateResponse, error) {
 	if err := validate(&req); err != nil {
@@ -124,6 +127,10 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 	if req.Job.Stack != "" {
 		e.warnf("the job belongs to stack %q: make the same change in its files, or the next apply undoes it",
 			req.Job.Stack)
+	}
+	if c := req.Job.RegionalCopy; c != nil {
+		e.warnf("the job is a copy of a multiregion job: make the same change in its file, or the next run undoes it")
+		job.RegionalCopy = &state.RegionalCopy{Regions: c.Regions, Digest: editedDigest}
 	}
 	job.Version, job.CreateIndex = req.Job.Version, req.Job.CreateIndex // see Snapshot.ResolveNetworks
 	return &deploy.JobGenerateResponse{
