@@ -76,7 +76,8 @@ func (s *Snapshot) ServiceRoutes(row *ServiceName, offers []Offer, lent Lent) (o
 // ServiceRoutes implements Snapshot.ServiceRoutes.
 func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []IngressRoute) {
 	all := r.routes(row, offers)
-	ready, denied := map[string]readiness{"": r.snap.readiness(row, offers)}, deniesIngress(offers)
+	ready := map[string]readiness{"": r.snap.readiness(row, offers)}
+	denied := r.snap.ingressDenied(ServiceKey{row.Namespace, row.Name}, offers)
 	for _, route := range all.routes {
 		if ready[route.to] == nil {
 			target := r.snap.ServiceName(row.Namespace, route.to)

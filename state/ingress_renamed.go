@@ -79,7 +79,7 @@ func (r *Routing) effectiveRoutes(out *serviceRoutes, j *Job, service string, of
 
 // effectivePorts is like Snapshot.nodePorts, but omits the ports that a preferred service opens too.
 func (r *Routing) effectivePorts(row *ServiceName, offers []Offer) []NetPort {
-	ports := r.snap.nodePorts(offers)
+	ports := r.snap.addFailoverPorts(r.snap.nodePorts(offers), ServiceKey{row.Namespace, row.Name}, offers)
 	if len(ports) == 0 {
 		return nil
 	}

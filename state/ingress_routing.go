@@ -99,7 +99,7 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 				targets = r.offersOf(row.Namespace, route.to)
 			}
 			reason[k] = r.snap.forbiddenPort(targets, route.Port)
-			if route.to != "" && deniesIngress(targets) {
+			if route.to != "" && r.snap.ingressDenied(ServiceKey{row.Namespace, route.to}, targets) {
 				reason[k] = fmt.Sprintf("network.allow_from of service %q does not allow ingress traffic", route.to)
 			}
 		}
@@ -386,13 +386,15 @@ func (g *TaskGroup) UsesHostNetwork() bool {
 	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return !g.Shares(&t) })
 }
 
-// onDemandTags returns the tags that define the routes of a service in the groups that scale to zero and have none of
-// the offers, by service block and interpolated as far as the job determines them.
+// onDemandTags returns the tags that define the routes of a service in the groups that scale to zero or fail over and
+// have none of the offers, by service block and interpolated as far as the job determines them.
 func (j *Job) onDemandTags(service string, offers []Offer) (tags [][]string) {
 	j.eachService(func(g *TaskGroup, def *Service) {
 		onDemand := def.Name == service && g.Scaling.ScalesToZero() && j.SleepObstacle(g) == ""
 		inGroup := func(o Offer) bool { return o.JobID == j.ID && o.TaskGroup == g.Name }
-		if onDemand && !slices.ContainsFunc(offers, inGroup) {
+		failsOver := def.Name == service && len(def.Failover) > 0 &&
+			!slices.ContainsFunc(j.interpolateTags(g, def, def.Tags), perAllocRouteTag.MatchString)
+		if (onDemand || failsOver) && !slices.ContainsFunc(offers, inGroup) {
 			tags = append(tags, j.interpolateTags(g, def, def.Tags))
 		}
 	})

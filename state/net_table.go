@@ -421,7 +421,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	v.Aliases = s.netAliases(row, offers)
 	v.TCP = r.effectivePorts(row, offers)
 	v.OnDemand = len(s.OnDemandGroups(v.Key())) > 0
-	if !deniesIngress(offers) {
+	if !s.ingressDenied(v.Key(), offers) {
 		v.Routes, others = r.routes(row, offers).split()
 	}
 	return v, others, row.Number > 0 && (len(offers) > 0 || s.serviceDefined(row))
