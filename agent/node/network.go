@@ -42,6 +42,7 @@ func (c *Client) openEdge() *netsync.Edge {
 		return nil
 	}
 	return netsync.OpenEdge(c.pods, netsync.EdgeConfig{
+		NodeID:            c.cfg.NodeID,
 		DataDir:           c.cfg.DataDir,
 		HostIP:            c.cfg.HostIP,
 		Ingress:           func() config.Ingress { return c.agent.Config().Ingress },
@@ -54,13 +55,20 @@ func (c *Client) openEdge() *netsync.Edge {
 	})
 }
 
-// watchEdge maintains the conditions AccessLogFailing and TrafficLimited until ctx is canceled.
+// watchEdge maintains the conditions that the edge process reports, until ctx is canceled.
 func (c *Client) watchEdge(ctx context.Context) error {
 	const interval = 5 * time.Second
 	for pause.Aligned(ctx, interval) == nil {
 		err := condition.Failure(c.edge.AccessLogProblem())
 		condition.Observe(ctx, state.ConditionAccessLogFailing, netsync.AccessLog, err)
 		c.observeAll(ctx, state.ConditionTrafficLimited, c.edge.LimitsReached())
+
+		gateway := map[string]error{}
+		if problem := c.edge.GatewayProblem(); problem != "" {
+			gateway[""] = condition.Failure(problem)
+		}
+		c.observeAll(ctx, state.ConditionGatewayFailing, gateway)
+		c.observeAll(ctx, state.ConditionFailoverFailing, c.edge.FailoverProblems())
 	}
 	return ctx.Err()
 }

@@ -21,6 +21,8 @@ import (
 
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -63,6 +65,9 @@ type childStatus struct {
 	AccessLog string            `json:",omitempty"` // why the access log cannot be written
 	Limits    map[string]string `json:",omitempty"` // the limits that have recently refused traffic, by resource
 
+	Gateway   string            `json:",omitempty"` // why the edge has no usable gateway certificate
+	Failovers map[string]string `json:",omitempty"` // why tunnels fail, by region
+
 	Panics   map[string]uint64 `json:",omitempty"` // recovered since the edge started, by handler
 	Rejected map[string]uint64 `json:",omitempty"` // connections rejected by a limit since then, by listener
 }
@@ -94,6 +99,7 @@ func Main(args []string) int {
 type child struct {
 	server    *server
 	proxy     *proxy.Proxy
+	gateway   *gateway.Gateway
 	listeners *listenerSet
 	panics    *panics.Recorder
 
@@ -101,6 +107,7 @@ type child struct {
 	agents    map[*net.UnixConn]bool // true once the agent has sent an update
 	agentSeen bool                   // an agent has connected
 	certs     []proxy.Pair
+	identity  *regioncert.Credentials
 	table     *state.NetTable
 	status    childStatus
 }
@@ -127,6 +134,8 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	if c.proxy, err = proxy.New(os.NewFile(accessFD, "access log")); err != nil {
 		return err
 	}
+	c.gateway = gateway.New(c.panics)
+	c.proxy.SetTunnels(c.gateway.Dial)
 	c.server = &server{self: dnsAddr, upstream: newUpstream(resolvConf, "53", dnsAddr, c.reportUpstreamProblem),
 		panics: c.panics}
 	defer c.server.upstream.close()
@@ -135,6 +144,8 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	c.server.upstream.checkConfig()
 	g, ctx := errgroup.WithContext(ctx)
 	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
+	c.listeners.gateway = c.gateway
+	g.Go(func() error { return c.closeTunnels(ctx) })
 	g.Go(func() error { return c.watchSocketFile(ctx, socket) })
 	g.Go(func() error { return c.reportWaiting(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
@@ -239,6 +250,7 @@ func (c *child) acknowledge(conn *net.UnixConn, u *update) {
 	defer c.mu.Unlock()
 	c.agents[conn] = true
 	c.status.Doors, c.status.Heard = c.listeners.addrs(), u.Number
+	c.status.Gateway, c.status.Failovers = c.certificateProblem(), c.gateway.Problems()
 	c.status.Panics = c.proxy.Panics()
 	maps.Copy(c.status.Panics, c.panics.Counts())
 	c.status.Rejected = map[string]uint64{"ingress": c.proxy.RejectedConns(), "dns": c.server.rejected.Load()}
@@ -260,8 +272,15 @@ func (c *child) applyView(v View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var errs []error
+	if v.Credentials != nil && v.Credentials != c.identity {
+		c.identity = v.Credentials
+		if err := c.gateway.SetCredentials(v.Credentials); err != nil {
+			slog.Error("cannot use the gateway certificate", "error", err)
+		}
+	}
 	if v.Table != nil {
 		c.table = v.Table
+		c.gateway.Set(v.Table)
 		errs = append(errs, c.panics.Do("edge", func() error { return c.proxy.Set(v.Table) }))
 	}
 	v.Table = c.table
@@ -298,6 +317,7 @@ func (c *child) reportConditions(ctx context.Context) error {
 		}
 		limits := c.proxy.LimitsReached()
 		maps.Copy(limits, c.server.upstream.refusals.Recent())
+		maps.Copy(limits, c.gateway.LimitsReached())
 
 		c.mu.Lock()
 		if problem != c.status.AccessLog || !maps.Equal(limits, c.status.Limits) {

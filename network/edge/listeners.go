@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/network/proxy"
 )
 
@@ -20,6 +21,7 @@ import (
 type listenerSet struct {
 	dnsServer *server
 	proxy     *proxy.Proxy
+	gateway   *gateway.Gateway
 	group     *errgroup.Group
 	ctx       context.Context // new connections are accepted until it is canceled
 	drainCtx  context.Context // open connections are served until it is canceled
@@ -80,11 +82,16 @@ func (s *listenerSet) update(files []*os.File, wanted []string) error {
 	return err
 }
 
-// serveIngress starts the proxy on a socket.
+// serveIngress starts the proxy or the gateway on a socket.
 func (s *listenerSet) serveIngress(addr listenAddr, f *os.File) error {
 	var l io.Closer
 	var serve func(context.Context) error
-	if addr.network == "udp" {
+	if addr.network == regionNetwork {
+		var err error
+		if l, serve, err = s.regionServer(addr, f); err != nil {
+			return err
+		}
+	} else if addr.network == "udp" {
 		c, err := net.FilePacketConn(f)
 		udp, ok := c.(*net.UDPConn)
 		if !ok {

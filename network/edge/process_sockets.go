@@ -31,7 +31,7 @@ func (c *Config) ingressAddr(port int) listenAddr {
 
 // isIngress reports whether an address can be that of an ingress socket.
 func (c *Config) isIngress(a listenAddr) bool {
-	return a.addr.Addr() == c.Web && a.addr.Port() != dnsPort
+	return a.addr.Addr() == c.Web && a.addr.Port() != dnsPort && a.network != regionNetwork
 }
 
 // desiredSockets returns the sockets that a View requires. The ports of an entry point are required once it has a
@@ -62,7 +62,7 @@ func (c *Config) desiredSockets(v View, open socketSet) (wanted []listenAddr, ta
 			taken = append(taken, port)
 		}
 	}
-	return wanted, taken
+	return append(wanted, c.regionSockets(v, open)...), taken
 }
 
 // syncSockets opens and closes sockets to match the latest View.
@@ -105,7 +105,9 @@ func (p *Process) publishSockets(wanted []listenAddr, taken []int) {
 	if p.sockets[p.cfg.dnsAddrs()[0]] != nil {
 		addrErr = addLoopbackAddr(p.cfg.Addr.Addr())
 	}
+	gatewayErr, failoverErr := p.regionSocketProblem(p.cfg.gatewayAddr()), p.regionSocketProblem(p.cfg.failoverAddr())
 	p.updateStatus(func(s *status) {
+		s.gatewayErr, s.failoverErr = gatewayErr, failoverErr
 		s.open = nil
 		s.dnsErr = ""
 		s.ingressErr = ""
@@ -123,7 +125,7 @@ func (p *Process) publishSockets(wanted []listenAddr, taken []int) {
 			if err := p.listenFailures[addr].err; err != nil && addr.addr.Port() == dnsPort {
 				s.dnsErr = err.Error()
 				s.otherAgent = errors.Is(err, errOtherAgent)
-			} else if err != nil {
+			} else if err != nil && addr.network != regionNetwork {
 				s.ingressErr = strings.TrimPrefix(s.ingressErr+"; "+err.Error(), "; ")
 			}
 		}
@@ -136,7 +138,8 @@ func (p *Process) adoptSockets(files []*os.File) (addrs []listenAddr) {
 	received := socketSet{}
 	_, _ = received.addAll(files) // files that are not sockets are dropped
 	for addr, f := range received {
-		expected := slices.Contains(p.cfg.dnsAddrs(), addr) || p.cfg.isIngress(addr)
+		expected := slices.Contains(p.cfg.dnsAddrs(), addr) || p.cfg.isIngress(addr) ||
+			addr == p.cfg.gatewayAddr() || addr == p.cfg.failoverAddr()
 		if expected {
 			addrs = append(addrs, addr)
 		}

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -16,9 +17,9 @@ import (
 
 const (
 	dnsPort, httpPort, httpsPort = 53, 80, 443
-	// maxSockets is the number of sockets that one message can hand over: TCP and UDP for every port, and DNS. The
-	// kernel allows 253.
-	maxSockets = 2*(entrypoint.MaxPorts+2) + 2
+	// maxSockets is the number of sockets that one message can hand over: TCP and UDP for every port, DNS, and two
+	// for other regions. The kernel allows 253.
+	maxSockets = 2*(entrypoint.MaxPorts+2) + 2 + 2
 )
 
 // listenAddr identifies a socket on which DNS queries or ingress requests arrive. The agent opens these sockets,
@@ -54,11 +55,15 @@ func (a listenAddr) open() (*os.File, error) {
 		}
 		conn, closer = udp, udp
 	} else {
-		tcp, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(a.addr))
+		var config net.ListenConfig
+		if a.network == regionNetwork {
+			config.Control = reusePort
+		}
+		tcp, err := config.Listen(context.Background(), "tcp", net.TCPAddrFromAddrPort(a.addr).String())
 		if err != nil {
 			return nil, describePortConflict(err, a.addr)
 		}
-		conn, closer = tcp, tcp
+		conn, closer = tcp.(*net.TCPListener), tcp
 	}
 	f, err := duplicate(conn)
 	return f, errors.Join(err, closer.Close())
@@ -106,6 +111,8 @@ func socketAddr(f *os.File) (addr listenAddr, err error) {
 	addr.network = "tcp"
 	if sockType == unix.SOCK_DGRAM {
 		addr.network = "udp"
+	} else if on, _ := unix.GetsockoptInt(int(f.Fd()), unix.SOL_SOCKET, unix.SO_REUSEPORT); on > 0 {
+		addr.network = regionNetwork
 	}
 	name, err := unix.Getsockname(int(f.Fd()))
 	switch a := name.(type) {

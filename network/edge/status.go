@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/network/proxy"
 )
 
@@ -21,6 +22,8 @@ type status struct {
 	slow               string      // why the running edge may not be serving
 	child              childStatus // the last status that the edge sent
 	seq                int         // the sequence number of the last update
+
+	gatewayErr, failoverErr string // why a socket for traffic between regions is not open
 
 	listening   bool          // DNS queries reach an edge, now or after its restart
 	initialized chan struct{} // closed once listening is valid
@@ -196,7 +199,11 @@ func (p *Process) Answers() bool {
 // Free blocks until a port in View.Taken has been released, so that an allocation can listen on it.
 func (p *Process) Free(ctx context.Context, port int) error {
 	tcp := p.cfg.ingressAddr(port)
-	hasPort := func(addr string) bool { return addr == tcp.String() || addr == listenAddr{"udp", tcp.addr}.String() }
+	names := []string{tcp.String(), listenAddr{"udp", tcp.addr}.String()}
+	if port == ports.Gateway {
+		names = append(names, p.cfg.gatewayAddr().String(), p.cfg.failoverAddr().String())
+	}
+	hasPort := func(addr string) bool { return slices.Contains(names, addr) }
 	for {
 		p.mu.Lock()
 		changed := p.status.changed

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/domain/netdiff"
+	"github.com/drover-io/drover/internal/regioncert"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -24,6 +25,9 @@ type View struct {
 	Old     bool                  // Table was saved by an earlier agent, so a running edge has a newer one
 	Jobs    map[netip.Addr]string // the job ID of each pod on the node
 	Agent   Agent
+
+	NodeID      string
+	Credentials *regioncert.Credentials // for traffic between regions; nil keeps those that the edge has
 
 	MaxConnsPerClient int // at each port of the ingress; 0 means no limit
 
@@ -61,6 +65,9 @@ type update struct {
 	SameOwners bool `json:",omitempty"` // Rest omits the unchanged owners
 	Traffic    bool `json:",omitempty"` // requests the traffic counters
 
+	SameRegions bool                    `json:",omitempty"` // Rest omits the unchanged regions
+	Credentials *regioncert.Credentials `json:",omitempty"` // nil if unchanged
+
 	Agent    Agent              `json:",omitzero"`
 	Pause    []state.ServiceKey `json:",omitempty"` // services to pause before the counters are read
 	Refusals []proxy.Refusal    `json:",omitempty"`
@@ -80,6 +87,9 @@ func diff(prev, next View) update {
 	if prev.Ordered != next.Ordered {
 		u.Ordered = next.Ordered
 	}
+	if prev.Credentials != next.Credentials {
+		u.Credentials = next.Credentials
+	}
 	if next.Table == nil {
 		return u
 	}
@@ -93,6 +103,9 @@ func diff(prev, next View) update {
 		}
 		if u.SameOwners = prev.Table.Owners == rest.Owners; u.SameOwners {
 			rest.Owners = nil
+		}
+		if u.SameRegions = rest.Regions != nil && prev.Table.Regions == rest.Regions; u.SameRegions {
+			rest.Regions = nil
 		}
 		old = prev.Table.Services
 	}
@@ -109,7 +122,7 @@ func diff(prev, next View) update {
 // apply returns the View that results from applying an update to v.
 func (v View) apply(u update) View {
 	next := View{Pods: u.Pods, Direct: u.Direct, Certs: u.Certs, Trust: u.Trust, Ordered: cmp.Or(u.Ordered, v.Ordered),
-		MaxConnsPerClient: u.MaxConns, Jobs: u.Jobs, Agent: u.Agent}
+		MaxConnsPerClient: u.MaxConns, Jobs: u.Jobs, Agent: u.Agent, Credentials: cmp.Or(u.Credentials, v.Credentials)}
 	if !u.NewCerts {
 		next.Certs = v.Certs
 	}
@@ -124,6 +137,9 @@ func (v View) apply(u update) View {
 		}
 		if u.SameOwners {
 			t.Owners = v.Table.Owners
+		}
+		if u.SameRegions {
+			t.Regions = v.Table.Regions
 		}
 	}
 	t.Services = u.applyServices(v.Table)

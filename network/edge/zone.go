@@ -319,10 +319,18 @@ func (z *Zone) srvRecords(name string, t target) (a Answer) {
 	}
 	if t.pods == nil && !z.direct {
 		var ports []int
+		addPort := func(port int) {
+			if !slices.Contains(ports, port) {
+				ports = append(ports, port)
+				add(host, port, 1, z.serviceAddr(t.service), serviceTTL)
+			}
+		}
 		for _, e := range t.service.Endpoints {
-			if !slices.Contains(ports, e.Listen) {
-				ports = append(ports, e.Listen)
-				add(host, e.Listen, 1, z.serviceAddr(t.service), serviceTTL)
+			addPort(e.Listen)
+		}
+		for _, f := range z.table.Regions.FailoversOf(t.service.Key()) {
+			if len(f.Regions) > 0 {
+				addPort(f.Port)
 			}
 		}
 		return a

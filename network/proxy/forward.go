@@ -126,11 +126,18 @@ func isGRPC(req *http.Request) bool {
 func (r *request) forward(w http.ResponseWriter, req *http.Request) {
 	r.track()
 	defer r.untrack()
-	if r.isSimple(req) {
+
+	var transport http.RoundTripper
+	if f := r.proxy.failoverOf(r.route); f != nil {
+		transport = tunnelTransport{r, f}
+	} else if r.isSimple(req) {
 		r.forwardSimple(w, req)
 		return
+	} else {
+		transport = r.transport()
 	}
-	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r.transport(), BufferPool: r.proxy.transports,
+
+	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: transport, BufferPool: r.proxy.transports,
 		ModifyResponse: checkStatus, ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
 	p.ServeHTTP(w, req)
 }

@@ -35,6 +35,7 @@ type Proxy struct {
 	acme       atomic.Pointer[acmeCerts]
 	trusted    atomic.Pointer[trustedProxies]
 	transports *transports
+	tunnels    *tunnels // nil unless SetTunnels was called
 	metrics    metrics
 	holds      holds
 	accessLog  *accessLog

@@ -319,6 +319,11 @@ func writeWakeError(w http.ResponseWriter, service string, reason error) {
 
 // connect connects a TCP stream to a backend. For an on-demand service, it waits until one accepts the connection.
 func (p *Proxy) connect(ctx context.Context, s *stream, r *route) (c net.Conn, b *backend, err error) {
+	if f := p.failoverOf(r); f != nil {
+		c, err = p.tunnels.dial(ctx, f)
+		return c, &backend{open: new(atomic.Int64)}, err
+	}
+
 	try := func(current *route) bool {
 		c, b, err = current.dial(ctx, "tcp", s.request)
 		return err == nil

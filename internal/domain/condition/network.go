@@ -42,6 +42,17 @@ func networkKinds() []Kind {
 			Summary: "refuses traffic that exceeds a share",
 			Advice:  "Block the client, or spread the traffic over more nodes.",
 		},
+		{
+			Code: state.ConditionGatewayFailing, RaiseAfter: 4 * time.Second, OnNode: true,
+			Summary: "cannot accept traffic from other regions",
+			Advice:  "They use the other gateways. Free TCP port 4649, and check the node's connection to the servers.",
+		},
+		{
+			Code: state.ConditionFailoverFailing, RaiseAfter: 14 * time.Second, OnNode: true,
+			Summary: "cannot send traffic to another region",
+			Advice: "Services fail over to their next region, if they have one. Allow TCP port 4649 to that region's " +
+				"gateways, and check its health.",
+		},
 	}
 }
 

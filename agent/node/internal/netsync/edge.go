@@ -44,6 +44,7 @@ type Edge struct {
 	log            hclog.Logger
 	certs          *fileCerts
 	acme           *acmeCerts
+	gateway        *gatewayCerts
 	trustedProxies func() []netip.Prefix // returns the currently trusted proxies
 	lastSync       func() time.Time      // returns when a server last confirmed the service table
 
@@ -56,6 +57,7 @@ type Edge struct {
 
 // EdgeConfig configures an Edge.
 type EdgeConfig struct {
+	NodeID            string
 	DataDir           string
 	HostIP            string
 	Ingress           func() config.Ingress // returns the current ingress configuration
@@ -96,6 +98,8 @@ func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 	}
 	e.certs.reload()
 	e.acme = openACMECerts(filepath.Join(cfg.DataDir, "client", "certificates.json"), cfg.Peers, cfg.Logger)
+	e.gateway = openGatewayCerts(filepath.Join(cfg.DataDir, "client", "gateway.json"), cfg.NodeID,
+		requestFrom(cfg.Peers), cfg.Logger)
 	pods.subscribe(e.update)
 	return e
 }
@@ -111,6 +115,7 @@ func (e *Edge) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return e.Process.Run(ctx) })
 	g.Go(func() error { return e.acme.run(ctx, e.Refresh) })
+	g.Go(func() error { return e.gateway.run(ctx, e.Refresh) })
 	g.Go(func() error {
 		for prev := e.trustedProxies(); ; {
 			if err := pause.For(ctx, certPollInterval); err != nil {
@@ -130,6 +135,7 @@ func (e *Edge) Run(ctx context.Context) error {
 func (e *Edge) update(v edge.View) {
 	v.Certs, v.Trust, v.Old = e.certs.pairs(), e.trustedProxies(), e.lastSync().IsZero()
 	v.Ordered = e.acme.current.Load()
+	v.NodeID, v.Credentials = e.gateway.nodeID, e.gateway.follow(v.Table.Regions)
 	v.MaxConnsPerClient = e.maxConns
 	if e.agent != nil {
 		v.Agent = e.agent()
