@@ -260,7 +260,7 @@ func (a *Agent) nodeConfig() node.Config {
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,
 		CSIHost: a.opts.CSIHost, Catalog: a.catalogPorts, Conditions: a.conditions.OnNode,
-		DeferPodNetwork: a.unchecked != nil,
+		DeferPodNetwork: a.unchecked != nil, StoredRegion: a.self.region,
 	}
 }
 
@@ -270,7 +270,7 @@ func (a *Agent) openIdentity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.self = &self{dir: dir, id: dir.Identity(), writable: dir.Writable}
+	a.self = &self{dir: dir, id: dir.Identity(), writable: dir.Writable, region: newRegionName(dir.Identity().Region)}
 	if a.opts.Writable != nil {
 		a.self.writable = a.opts.Writable
 	}
@@ -370,6 +370,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.watchDisk(ctx) })
 	g.Go(func() error { return links{a}.watch(ctx) })
 	g.Go(func() error { return a.watchKeys(ctx) })
+	g.Go(func() error { return a.saveRegion(ctx) })
 	g.Go(func() error { return a.watchRemoval(ctx) })
 	g.Go(func() error { return a.forgetRemoved(ctx) })
 	if a.opts.Installer != nil {

@@ -38,7 +38,7 @@ func (a *Agent) backend() apiserver.Backend {
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer, CheckPurged: a.checkPurged,
 		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
-		SyncUpgrade: a.syncUpgrade, SiteProbe: a.siteProbe,
+		SyncUpgrade: a.syncUpgrade, SiteProbe: a.siteProbe, Region: a.region,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
@@ -181,7 +181,7 @@ func (a *Agent) clusterNow() int64 {
 // Self describes this agent.
 func (a *Agent) Self() api.AgentSelf {
 	self := api.AgentSelf{
-		NodeID: a.self.id.NodeID, Name: a.cfg.Name, Region: a.cfg.Region, Datacenter: a.cfg.Datacenter,
+		NodeID: a.self.id.NodeID, Name: a.cfg.Name, Region: a.region(), Datacenter: a.cfg.Datacenter,
 		NodePool:  a.cfg.Client.NodePool,
 		ClusterID: a.self.ClusterID(), Version: a.opts.Version, Server: a.server != nil, Client: a.client != nil,
 		Leader:   a.IsLeader(),
@@ -265,10 +265,12 @@ func (a *Agent) NetTable() *state.NetTable {
 // Members returns the gossip members, sorted by name.
 func (a *Agent) Members() []api.Member {
 	leader, _, _ := a.Leader()
+	region := a.storedRegion()
 	var out []api.Member
 	for _, m := range a.members.all() {
 		if !a.hasTombstone(m.ID) {
 			view := memberView(m, leader)
+			view.Region = cmp.Or(region, view.Region) // gossip has the configured one
 			polling, _ := a.sites.registry.Member(m.ID)
 			view.RoundTrip = polling.RoundTrip
 			out = append(out, view)

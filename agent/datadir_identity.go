@@ -30,6 +30,8 @@ type Identity struct {
 	// so that a node that lost the file but kept its ID does not count from below its old reports.
 	Boot   uint64
 	BootID string // kernel boot ID at the agent's last start
+	// Region is the name that the cluster stores for its region, or "".
+	Region string `json:",omitempty"`
 
 	// Rebooted is set if the host has rebooted since the agent last ran, so no tasks are running.
 	Rebooted bool `json:"-"`

@@ -15,6 +15,7 @@ type self struct {
 	writable         func() error                  // see Writable
 	current          atomic.Pointer[config.Config] // changed by Reload
 	advertiseCluster func(cluster string) error    // advertises the cluster ID through gossip
+	region           *regionName
 
 	mu sync.Mutex
 	id Identity // only Boot and ClusterID change after Open

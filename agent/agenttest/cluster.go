@@ -80,6 +80,7 @@ type Node struct {
 
 	MachineID string // if set, the agent checks that its data directory belongs to this machine
 	Version   string // the version that the agent reports; default "test"
+	Region    string // configured region; "" for the default
 
 	c       *Cluster
 	index   int
@@ -194,6 +195,7 @@ func (c *Cluster) Close() {
 func (n *Node) config() config.Config {
 	cfg := config.Default()
 	cfg.Name = n.Name
+	cfg.Region = cmp.Or(n.Region, cfg.Region)
 	cfg.DataDir = n.Dir
 	cfg.BindAddr = n.Host.IP()
 	cfg.Insecure = true

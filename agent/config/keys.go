@@ -44,7 +44,7 @@ func agentKeys() []Key {
 		{"name", "DROVER_NODE_NAME", "node", "node name (default: host name)", func(c *Config) any { return &c.Name }},
 		{"datacenter", "DROVER_DATACENTER", "dc", "datacenter of this node",
 			func(c *Config) any { return &c.Datacenter }},
-		{"region", "DROVER_REGION", "region", "region of the cluster", func(c *Config) any { return &c.Region }},
+		{"region", "DROVER_REGION", "region", "region of a new cluster, which machines that join inherit", func(c *Config) any { return &c.Region }},
 		{"data_dir", "DROVER_DATA_DIR", "data-dir", "absolute path of the directory in which the agent stores its data",
 			func(c *Config) any { return &c.DataDir }},
 		{"log_level", "DROVER_LOG_LEVEL", "log-level", "log level: trace, debug, info, warn or error",

@@ -40,7 +40,7 @@ func rejectedKeys() []nomadOnlyKey {
 		{path: "vault_retry", reason: "Vault is not supported; remove it"},
 		{path: "enable_syslog", reason: "logs are written to standard error, where systemd collects them; remove it"},
 		{path: "log_file", reason: "logs are written to standard error, where systemd collects them; remove it"},
-		{path: "server.authoritative_region", reason: "only one region is supported; remove it"},
+		{path: "server.authoritative_region", reason: "regions do not replicate ACLs; remove it"},
 		{path: "server.license_path", reason: "no license is needed; remove it"},
 		{path: "server.redundancy_zone", reason: "redundancy zones are not supported; remove it"},
 		{path: "server.start_join", reason: "use retry_join"},

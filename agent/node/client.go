@@ -77,6 +77,8 @@ type Config struct {
 
 	// DeferPodNetwork leaves the pod network unconfigured until Run is called.
 	DeferPodNetwork bool
+	// StoredRegion takes precedence over the configured region. It may be nil.
+	StoredRegion Region
 }
 
 // Client is the worker side of an agent. It runs the allocations that the servers assign to it through its Link.
@@ -183,7 +185,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		setCertIndex = c.edge.SetCertIndex
 	}
 	c.Link = NewLink(cfg.Agent, c.runner, LinkConfig{
-		Given: setSubnet, Certificates: setCertIndex, Removed: cfg.Removed,
+		Given: setSubnet, Certificates: setCertIndex, Removed: cfg.Removed, Region: c.setRegion,
 		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})

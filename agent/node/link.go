@@ -65,6 +65,7 @@ type Runner interface {
 // LinkConfig configures a Link.
 type LinkConfig struct {
 	Certificates func(index uint64) // receives the index of the last certificate change; must not block; may be nil
+	Region       func(name string)  // receives api.PollResponse.Region before any order; must not block; may be nil
 
 	NodeID            string
 	Node              func() *state.Node // returns the latest fingerprint

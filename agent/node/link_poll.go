@@ -92,6 +92,9 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)
 	}
+	if l.cfg.Region != nil {
+		l.cfg.Region(resp.Region)
+	}
 	l.session.index = resp.Index
 	l.session.restore = resp.RestoreGeneration
 	l.session.first = false

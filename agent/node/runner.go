@@ -16,7 +16,7 @@ import (
 
 func (c *Client) runnerConfig() runtime.Config {
 	cfg := runtime.DefaultConfig()
-	cfg.Node = c.current
+	cfg.Node = c.withRegion
 	cfg.Devices = c.devices
 	cfg.Probe = c.prober.probe
 	cfg.Volume = c.volumes.store.Path

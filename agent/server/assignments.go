@@ -21,6 +21,9 @@ func assignments(snap *state.Snapshot, req *api.PollRequest) *api.PollResponse {
 		return resp
 	}
 	resp.NodeStatus, resp.NodeName, resp.ToRun = node.Status, node.Name, snap.OrdersOf(node.ID).Run
+	if region := snap.RegionName(); region != "" && region != node.Region {
+		resp.Register = true // the row was restored from before a rename
+	}
 	resp.Ineligible = node.Eligibility != state.NodeEligible
 	switch {
 	case req.Since == 0:

@@ -178,7 +178,7 @@ func (s *Server) pollResponse(snap *state.Snapshot, req *api.PollRequest) (*api.
 // withClusterInfo adds the cluster-wide fields to a poll response.
 func (s *Server) withClusterInfo(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
-	resp.Sites = s.usesSites()
+	resp.Sites, resp.Region = s.usesSites(), snap.RegionName()
 	resp.Level, resp.LeasePeriod = snap.Level(), liveness.LeasePeriod(snap.NodeCount())
 	resp.Certificates, resp.Removals = snap.CertificatesIndex(), snap.RemovalsIndex()
 	if ring := snap.Keyring(); ring != nil {

@@ -34,6 +34,9 @@ func (t *term) manageServers(ctx context.Context) error {
 		if err := t.raiseLevel(ctx); err != nil {
 			return err
 		}
+		if err := t.initRegion(ctx); err != nil {
+			return err
+		}
 		if err := t.initEpoch(ctx); err != nil {
 			return err
 		}

@@ -88,6 +88,8 @@ type Backend struct {
 	// UILabel returns the label that the UI shows for the cluster, and its color. Every agent, optional.
 	UILabel func() (label, color string)
 
+	// Region returns the current name of the cluster's region. nil means that Cluster.Self has a constant one.
+	Region func() string
 	// Secure reports whether the cluster requires authentication. If so, users without a token get the "anonymous"
 	// policy, and workers leave authorization to the servers.
 	Secure func() bool
@@ -211,7 +213,7 @@ type Writer interface {
 
 // Cluster provides the identity of this agent, the cluster membership and the leader.
 type Cluster interface {
-	// Self describes this agent. Its ID, region and addresses must not change while the server runs.
+	// Self describes this agent. Its ID and addresses must not change while the server runs.
 	Self() api.AgentSelf
 	// Health returns the health of this agent's roles.
 	Health() api.AgentHealth

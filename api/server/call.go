@@ -130,8 +130,7 @@ func (c *call) checkOptions() error {
 			"the parameters stale and consistent are mutually exclusive")
 	}
 	if region, own := c.query.Get("region"), c.s.self().Region; region != "" && region != own {
-		return api.NewError(api.CodeInvalid, "use an agent in that region", "this agent is in region %q, not %q", own,
-			region)
+		return otherRegion(own, region)
 	}
 	if c.opts.namespace == api.AllNamespaces && !c.rt.List && !c.rt.AnyNamespace {
 		return api.NewError(api.CodeInvalid, "specify a single namespace",

@@ -142,11 +142,11 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	if err := errs.First(c.checkMounts(job), c.checkCSI(job), c.s.b.State.Snapshot().CheckRouters(job)); err != nil {
 		return nil, nil, err
 	}
-	if own := c.s.self().Region; job.Region != "" && job.Region != own && job.Region != "global" {
-		return nil, nil, api.NewError(api.CodeInvalid,
-			"register the job with an agent in that region, or remove region from the job",
-			"this agent is in region %q, but the job is for region %q", own, job.Region)
+	regionWarnings, err := c.checkJobRegion(job)
+	if err != nil {
+		return nil, nil, err
 	}
+	warnings = append(warnings, regionWarnings...)
 	job.NodePool = c.jobSnapshot().PoolFor(job)
 	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
 	job, warnings = c.dropIdentities(job, warnings)

@@ -107,8 +107,7 @@ func isUnset(v any) bool {
 
 func rejectOtherRegion(c *call, v any) *api.Error {
 	if own := c.s.self().Region; !isUnset(v) && v != own && v != "global" {
-		return api.NewError(api.CodeInvalid, "use an agent in that region", "this agent is in region %q, not %q", own,
-			v)
+		return otherRegion(own, v)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ type Server struct {
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	limitedLog           limit.Log            // rate-limits log entries that clients can trigger
-	self                 func() api.AgentSelf // cached, because the ID, region and addresses do not change
+	self                 func() api.AgentSelf // cached, because the ID and addresses do not change
 	cache                responseCache
 	codec                codecLimiter // limits decoding and encoding for other agents
 	logCodec             codecLimiter // the same for the copies of logs
@@ -96,7 +96,7 @@ func New(b Backend) (*Server, error) {
 	s.watchers, s.bodies = newSlots(b.Limits.MaxWatchers), body.NewBudget()
 	s.commands.Size, s.nodeLogs.Size = b.Limits.MaxCommands, maxNodeLogs
 	s.logCodec, s.copyMemory.Size = make(codecLimiter, 1), maxCopyMemory
-	s.self = sync.OnceValue(b.Cluster.Self)
+	s.self = cachedSelf(&b)
 	var err error
 	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {
 		return nil, err
