@@ -60,6 +60,12 @@ func (f *MonitorOptions) Monitor(
 		_, err := fmt.Fprintf(a.Out, "Check its status with: %s\n", CommandLine(a, "status", resp.Namespace, resp.ID))
 		return err
 	}
+	return f.newMonitor(a, c, resp, started).run(ctx)
+}
+
+func (f *MonitorOptions) newMonitor(
+	a *cli.App, c *api.Client, resp *api.JobRegisterResponse, started time.Time,
+) *versionMonitor {
 	m := &versionMonitor{
 		jobWatcher: newJobWatcher(a, c, resp.Namespace, resp.ID), version: resp.Version,
 		versions: map[uint64]*state.Job{},
@@ -70,7 +76,7 @@ func (f *MonitorOptions) Monitor(
 	m.started = started
 	m.deadline = started.Add(f.Timeout)
 	m.defaultTimeout = f.flags != nil && !f.flags.Changed("timeout") // without flags, the timeout always applies
-	return m.run(ctx)
+	return m
 }
 
 // printAlreadyFinished reports that a job finished earlier and is not being run again.

@@ -28,6 +28,9 @@ func (m *versionMonitor) replacesOlderVersion() bool {
 // deploymentOutcome adjusts the observed outcome for the job's deployment. A deployment continues while individual
 // allocations fail, so only its own status finishes monitoring.
 func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
+	if m.untilHealthy && m.job.Rollout.Failed() {
+		return outcomeFailed
+	}
 	if !m.replacesOlderVersion() {
 		return observed
 	}

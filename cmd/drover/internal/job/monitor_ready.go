@@ -30,6 +30,9 @@ func waitsForChecks(job *state.Job, g *state.TaskGroup) bool {
 
 // overdue reports whether an allocation with checks has not become ready within its group's healthy_deadline.
 func (m *versionMonitor) overdue(x api.AllocListItem, now time.Time) bool {
+	if m.untilHealthy && x.Health == state.HealthUnhealthy {
+		return true
+	}
 	if passesChecks(m.job, x) {
 		delete(m.notReadySince, x.ID)
 		return false
@@ -52,7 +55,8 @@ func (m *versionMonitor) extendTimeout() {
 		if g.Ordered { // its allocations start one after another
 			limit *= time.Duration(g.Count)
 		}
-		if until := m.started.Add(limit); until.After(m.deadline) && (g.Ordered || waitsForChecks(m.job, g)) {
+		waits := g.Ordered || m.untilHealthy || waitsForChecks(m.job, g)
+		if until := m.started.Add(limit); until.After(m.deadline) && waits {
 			m.deadline = until
 		}
 	}

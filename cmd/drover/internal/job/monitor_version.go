@@ -35,6 +35,9 @@ type versionMonitor struct {
 	condition      state.JobCondition    // at the outcome; older servers have none
 	createIndex    uint64                // of the job, whose versions start again if it is purged
 
+	untilHealthy bool // other regions wait for the outcome, so running allocations and healthy canaries do not suffice
+	promotes     bool // with untilHealthy, promote healthy canaries instead of waiting for a user
+
 	failFast   bool
 	faultSince map[string]time.Time // when each current fault was first seen
 	failReason string               // why this monitor failed the deployment; older servers do not store it
@@ -80,7 +83,11 @@ func (m *versionMonitor) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if result != outcomeInProgress {
+		if result == outcomeNeedsPromotion && m.untilHealthy {
+			if err := m.passPromotion(ctx); err != nil {
+				return err
+			}
+		} else if result != outcomeInProgress {
 			return m.finish(ctx, result, total)
 		}
 	}
@@ -159,7 +166,7 @@ func (m *versionMonitor) observation(now time.Time) observation {
 		}
 	}
 	return observation{
-		job: m.job, allocs: m.allocs, systemPlan: m.systemPlan,
+		job: m.job, allocs: m.allocs, systemPlan: m.systemPlan, untilHealthy: m.untilHealthy,
 		upToDate: func(version uint64, group string) bool {
 			older := m.versions[version]
 			return older != nil && upToDate(older, m.job, group)
@@ -287,8 +294,9 @@ func (m *versionMonitor) printCondition() {
 func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {
 	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
 		(t.Overdue == 0 || m.job.Rollout.Failed())
+	failedFirstVersion := m.untilHealthy && m.job.Rollout.Failed()
 	switch {
-	case m.revertReason != "" || deploymentFailed:
+	case m.revertReason != "" || deploymentFailed || failedFirstVersion:
 		return m.finishFailedDeployment(ctx, t)
 	case result == outcomeBlocked:
 		return m.finishBlocked(ctx, t)

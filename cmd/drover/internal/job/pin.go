@@ -73,8 +73,7 @@ func (p *PinOptions) Apply(
 	return mode, api.PinAnswers(job, results), nil
 }
 
-// register pins the job's images and registers the job. If the server rejects the job's source text, register retries
-// without it.
+// register pins the job's images and registers the job.
 func (p *PinOptions) register(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
 ) (*api.JobRegisterResponse, error) {
@@ -83,13 +82,19 @@ func (p *PinOptions) register(
 		return nil, err
 	}
 	req.Pin = mode
+	resp, err := submit(ctx, c, req)
+	if err == nil {
+		resp.Pins = append(pins, resp.Pins...)
+	}
+	return resp, err
+}
+
+// submit registers a job. If the server rejects the job's source text, submit retries without it.
+func submit(ctx context.Context, c *api.Client, req *api.JobRegisterRequest) (*api.JobRegisterResponse, error) {
 	resp, err := c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
 	if cli.IsSubmissionRejected(err) {
 		req.Submission = nil
 		resp, err = c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
-	}
-	if err == nil {
-		resp.Pins = append(pins, resp.Pins...)
 	}
 	return resp, err
 }

@@ -99,7 +99,14 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 	if err != nil {
 		return false, err
 	}
-	c, err := a.Client()
+	if spansRegions(a, job) {
+		return o.planAllRegions(ctx, a, job, path)
+	}
+	if job, err = RequestedCopy(a, job); err != nil {
+		return false, err
+	}
+
+	c, err := connectForJob(ctx, a, job)
 	if err != nil {
 		return false, err
 	}
@@ -122,14 +129,17 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 		}
 		writeRunsPlan(w, job, view)
 		_, err := fmt.Fprintf(w, "\nJob Modify Index: %d\nNo changes were made. To apply this plan, run:\n  %s\n",
-			view.JobModifyIndex, o.runCommandLine(a, view.JobModifyIndex, path))
+			view.JobModifyIndex, o.runCommandLine(a, path, "--check-index", strconv.FormatUint(view.JobModifyIndex, 10)))
 		return err
 	})
 }
 
 // runCommandLine returns the `job run` command line that applies the plan.
-func (o *planOptions) runCommandLine(a *cli.App, index uint64, path string) string {
-	args := []string{"drover", "job", "run", "--check-index", strconv.FormatUint(index, 10)}
+func (o *planOptions) runCommandLine(a *cli.App, path string, flags ...string) string {
+	args := append([]string{"drover", "job", "run"}, flags...)
+	if region := a.RequestedRegion(); region != "" {
+		args = append(args, "--region", humanize.ShellQuote(region))
+	}
 	if a.Address != "" {
 		args = append(args, "--address", humanize.ShellQuote(a.Address))
 	}

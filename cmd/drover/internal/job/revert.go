@@ -125,6 +125,7 @@ func becameHealthy(r *state.Rollout) bool {
 
 func withoutCounts(j *state.Job) *state.Job {
 	out := *j
+	out.RegionalCopy = nil // changes with the counts of other regions
 	out.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range out.TaskGroups {
 		out.TaskGroups[i].Count = 0

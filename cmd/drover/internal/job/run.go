@@ -48,6 +48,10 @@ With --fail-fast, a permanent error, a crash loop, an allocation that cannot be
 placed, or a task that listens on the wrong port fails the deployment. The
 command waits for the rollback if auto_revert is set, and exits with code 1.
 
+A job with a multiregion block is planned in all of its regions, and then deployed
+in one after another, each time until it is healthy. Running the command again
+resumes the rollout. With --region, the job is deployed only there.
+
 Exit codes:
   0  all allocations are running (or complete, for a batch job), the deployment
      was successful, the canaries are waiting for promotion, or --detach was set
@@ -86,10 +90,19 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 	if err != nil {
 		return err
 	}
+	if !spansRegions(a, job) {
+		if job, err = RequestedCopy(a, job); err != nil {
+			return err
+		}
+	}
 	if o.printOnly {
 		return cli.WriteJSON(a.Out, map[string]any{"Job": job})
 	}
-	c, err := a.Client()
+	if job.Multiregion != nil {
+		return o.rollOut(ctx, a, job)
+	}
+
+	c, err := connectForJob(ctx, a, job)
 	if err != nil {
 		return err
 	}
@@ -120,8 +133,17 @@ func (o *runOptions) register(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
 ) (*api.JobRegisterResponse, error) {
 	resp, err := o.pin.register(ctx, a, c, req)
-	if err != nil || resp.FinishedAt == 0 || !o.force {
-		return resp, err
+	if err != nil {
+		return nil, err
+	}
+	return o.rerunIfForced(ctx, c, resp)
+}
+
+func (o *runOptions) rerunIfForced(
+	ctx context.Context, c *api.Client, resp *api.JobRegisterResponse,
+) (*api.JobRegisterResponse, error) {
+	if resp.FinishedAt == 0 || !o.force {
+		return resp, nil
 	}
 	rerun, err := c.RunJobAgain(ctx, resp.ID, api.WriteOptions{Namespace: resp.Namespace})
 	if err != nil {

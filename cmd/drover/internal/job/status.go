@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -72,6 +73,7 @@ type jobStatus struct {
 	LastFailure *alloc.Failure      `json:",omitempty"` // latest failure of a task that was restarted or replaced
 	ScaleStatus *api.JobScaleStatus `json:",omitempty"` // set if a group has a scaling block
 	URLs        []string            `json:",omitempty"`
+	Regions     []copyStatus        `json:",omitempty"` // set for a copy of a multiregion job
 }
 
 // ShowStatus prints the status of the job that matches prefix.
@@ -111,11 +113,14 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		}
 	}
 	st.URLs = jobURLs(ctx, r, c, job.Job, allocs)
+	if !o.short {
+		st.Regions = readCopies(ctx, r.App, job.Job)
+	}
 	return s.PrintNamed(r.App.Out, st, st.ID, func(w io.Writer) error {
 		if err := st.write(w, r.App, o); err != nil || o.short {
 			return err
 		}
-		if err := writeActions(w, st.Job); err != nil {
+		if err := errors.Join(writeCopies(w, st.Regions), writeActions(w, st.Job)); err != nil {
 			return err
 		}
 		if st.StartsRuns() {

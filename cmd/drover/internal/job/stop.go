@@ -48,12 +48,16 @@ after --purge, until its node confirms the stop or you run "drover node lost".`,
 					return err
 				}
 			}
+			stored, _, readErr := c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
 			w := api.WriteOptions{Namespace: job.Namespace, NoShutdownDelay: noShutdownDelay}
 			resp, err := c.StopJob(ctx, job.ID, purge, w)
 			if err != nil {
 				return err
 			}
 			fmt.Fprintf(a.Out, "Stopping job %q.\n", job.ID)
+			if readErr == nil { // a token may stop a job that it cannot read
+				printRemainingCopies(ctx, a, stored.Job)
+			}
 			if startsRuns(&job) {
 				runs, _, err := c.RunsOf(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
 				if err != nil {

@@ -36,14 +36,20 @@ network because of the cluster's default network mode.`,
 			if err != nil {
 				return err
 			}
+			copies, err := expand(job)
+			if err != nil {
+				return err
+			}
 			for _, warning := range append(hostNetworkWarnings(cmd.Context(), a, job), grantWarnings(job)...) {
 				fmt.Fprintln(a.Err, "Warning:", warning)
 			}
 			return s.Print(a.Out, job, func(w io.Writer) error {
 				groups := humanize.Plural(len(job.TaskGroups), "group")
-				size := humanize.Plural(totalCount(job), "allocation")
-				if state.OnEveryNode(job.Type) {
-					size = "on every eligible node"
+				size := formatSize(job)
+				if copies != nil {
+					size = humanize.Join(cli.Names(copies, func(c *state.Job) string {
+						return formatSize(c) + " in " + c.Region
+					}))
 				}
 				_, err := fmt.Fprintf(w, "Job %q is valid: %s, %s.\n", job.ID, groups, size)
 				return err
@@ -55,6 +61,13 @@ network because of the cluster's default network mode.`,
 	cli.AddIgnoredFlags(cmd.Flags(), "vault-token", "vault-namespace")
 	s.AddFlags(cmd)
 	return cmd
+}
+
+func formatSize(job *state.Job) string {
+	if state.OnEveryNode(job.Type) {
+		return "on every eligible node"
+	}
+	return humanize.Plural(totalCount(job), "allocation")
 }
 
 // defaultsTimeout limits how long validation waits for the cluster, which is optional.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -73,7 +74,7 @@ func (o *applyOptions) loadFiles(a *cli.App) (*jobFiles, error) {
 	files := &jobFiles{}
 	pathByJob := map[state.JobKey]string{}
 	for _, path := range paths {
-		job, err := o.file.Parse(a, path)
+		job, err := o.parseFile(a, path)
 		if err != nil {
 			files.invalid = append(files.invalid, newInvalidFile(path, err, o.file.Diagnostics))
 			continue
@@ -88,6 +89,15 @@ func (o *applyOptions) loadFiles(a *cli.App) (*jobFiles, error) {
 		files.valid = append(files.valid, jobFile{path, job, o.file.Submission, len(o.file.Diagnostics)})
 	}
 	return files, nil
+}
+
+// parseFile returns the job that a file defines for the selected region.
+func (o *applyOptions) parseFile(a *cli.App, path string) (*state.Job, error) {
+	parsed, err := o.file.Parse(a, path)
+	if err != nil {
+		return nil, err
+	}
+	return job.RequestedCopy(a, parsed)
 }
 
 // newInvalidFile describes a file for which FileOptions.Parse returned err.

@@ -48,6 +48,8 @@ func changes() []change {
 		{"rename-service", 0, 2, func(e *editor) { e.service().Name = e.job.newName("s") }},
 		{"service-port", 0, 2, func(e *editor) { e.service().Port = e.port().Label }},
 		{"locality", 1, 1, func(e *editor) { e.service().Locality = oneOf(e, "none", "site") }},
+		{"failover", 1, 1, func(e *editor) { s := e.service(); s.Failover = !s.Failover }},
+		{"export", 1, 1, func(e *editor) { s := e.service(); s.Export = !s.Export }},
 		{"add-check", 6, 2, addCheck},
 		{"remove-check", 0, 3, func(e *editor) { remove(e, &some(e, e.group.Services).Checks) }},
 		{"add-route", 8, 2, addRoute},

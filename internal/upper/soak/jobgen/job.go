@@ -123,6 +123,8 @@ type Service struct {
 	Connect   bool
 	Upstreams []*Upstream
 	Locality  string
+	Failover  bool // to a region that is not paired, which must change nothing
+	Export    bool // likewise
 }
 
 // Route is an ingress route.

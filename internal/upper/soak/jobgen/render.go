@@ -143,6 +143,8 @@ func (f *file) service(g *Group, s *Service) {
 		f.lineIf(!p.Published, `port = "%d"`, p.Number)
 	}
 	f.lineIf(s.Locality != "", "locality = %q", s.Locality)
+	f.lineIf(s.Failover, `failover = ["global", "other"]`)
+	f.lineIf(s.Export, `export = ["other"]`)
 	f.routes(s)
 
 	for _, kind := range s.Checks {

@@ -99,7 +99,7 @@ func (s *Service) valid(g *Group) bool {
 	case isRepeated:
 		return false
 	case s.Port == "":
-		return len(s.Checks) == 0 && len(s.Routes) == 0 && !s.Connect
+		return len(s.Checks) == 0 && len(s.Routes) == 0 && !s.Connect && !s.Failover && !s.Export
 	case s.Connect:
 		return g.Mode == "bridge" && !s.InTask
 	}

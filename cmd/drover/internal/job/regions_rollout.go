@@ -1,0 +1,241 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+// regionRollout is the deployment of a multiregion job in one region.
+type regionRollout struct {
+	*regionPlan
+	registered *api.JobRegisterResponse // nil until the job is registered
+	result     string                   // for the summary
+	err        error
+}
+
+// rollOut deploys a multiregion job in all of its regions.
+func (o *runOptions) rollOut(ctx context.Context, a *cli.App, job *state.Job) error {
+	if o.monitor.detach || o.out.MachineReadable() || o.checkIndex.Value != nil {
+		return fmt.Errorf("job %q is deployed in one region after another, so --detach, --json, --template and "+
+			"--check-index require --region", job.ID)
+	}
+	plans, err := planRegions(ctx, a, job, &o.pin, &o.preserve)
+	if err != nil {
+		return err
+	}
+
+	var regions []*regionRollout
+	for _, p := range plans {
+		regions = append(regions, &regionRollout{regionPlan: p, result: "not changed"})
+	}
+	strategy := *cmp.Or(job.Multiregion.Strategy, &state.MultiregionStrategy{})
+	reverts := strategy.OnFailure == state.RegionsFailAll &&
+		slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool { return g.Update.AutoRevert })
+
+	failure := o.deployInOrder(ctx, regions, strategy, reverts)
+	for _, r := range regions {
+		updated := r.registered != nil && r.registered.Changed
+		if failure != nil && reverts && updated && ctx.Err() == nil {
+			r.result += "; " + r.revert(ctx, &o.monitor)
+		}
+	}
+
+	var rows [][]string
+	for _, r := range regions {
+		rows = append(rows, []string{r.Region, r.result})
+	}
+	fmt.Fprintln(a.Out)
+	err = cli.WriteTable(a.Out, "Region|Result", rows)
+
+	switch {
+	case ctx.Err() != nil:
+		fmt.Fprintln(a.Err, "Interrupted. Started deployments continue; run the command again to resume the rollout.")
+		return cli.ExitCode(cli.ExitInterrupted)
+	case errors.Is(failure, exitUnplaced):
+		return exitUnplaced
+	case failure != nil:
+		return cli.ExitCode(cli.ExitFailure)
+	}
+	return err
+}
+
+// deployInOrder deploys in up to MaxParallel regions at a time, and returns the first failure. If reverts is set, a
+// failure also ends the wait for the other regions.
+func (o *runOptions) deployInOrder(
+	ctx context.Context, waiting []*regionRollout, strategy state.MultiregionStrategy, reverts bool,
+) (failure error) {
+	waitCtx, stopWaiting := context.WithCancel(ctx)
+	defer stopWaiting()
+
+	finished := make(chan *regionRollout)
+	for running := 0; ; running-- {
+		proceeds := ctx.Err() == nil && (failure == nil || strategy.OnFailure == state.RegionsFailLocal)
+		for ; proceeds && len(waiting) > 0 && running < max(1, strategy.MaxParallel); running++ {
+			r := waiting[0]
+			waiting = waiting[1:]
+			go func() { // ends before deployInOrder returns
+				r.err = r.deploy(ctx, waitCtx, o)
+				finished <- r
+			}()
+		}
+		if running == 0 {
+			return failure
+		}
+
+		r := <-finished
+		failure = cmp.Or(failure, r.err)
+		if failure != nil && reverts {
+			stopWaiting()
+		}
+	}
+}
+
+// deploy registers the region's copy, and waits until it is healthy or waitCtx ends. Registering an unchanged job
+// changes nothing, unless its deployment has failed.
+func (r *regionRollout) deploy(ctx, waitCtx context.Context, o *runOptions) error {
+	started := time.Now()
+	resp, err := submit(ctx, r.client, &api.JobRegisterRequest{
+		Job: r.job, EnforceIndex: true, JobModifyIndex: r.JobModifyIndex, Pin: r.pinMode,
+		PreserveCounts: o.preserve.counts, Submission: o.file.Submission,
+	})
+	if err == nil {
+		resp.Pins = r.Pins
+		resp, err = o.rerunIfForced(ctx, r.client, resp)
+	}
+	if err != nil {
+		r.result = "registration failed"
+		return r.report(err)
+	}
+
+	r.registered = resp
+	for _, w := range o.file.UnreportedWarnings(resp.Warnings) {
+		fmt.Fprintln(r.app.Err, "Warning:", w)
+	}
+	WriteRegistration(r.app.Out, resp)
+	if resp.FinishedAt != 0 {
+		printAlreadyFinished(r.app, resp)
+	}
+
+	status := "registered, not awaited"
+	if !state.RunsToEnd(r.job.Type) {
+		status, err = r.await(waitCtx, o.monitor.newMonitor(r.app, r.client, resp, started))
+	}
+	r.result = fmt.Sprintf("version %d: %s", resp.Version, status)
+	return err
+}
+
+// await waits until all allocations of a version are healthy, and describes the outcome.
+func (r *regionRollout) await(ctx context.Context, m *versionMonitor) (status string, err error) {
+	m.untilHealthy = true
+	err = m.run(ctx)
+	switch {
+	case ctx.Err() != nil:
+		return "not awaited", ctx.Err()
+	case errors.Is(err, exitUnplaced):
+		return "cannot be placed", r.report(err)
+	case err != nil && m.revertReason != "":
+		return fmt.Sprintf("failed; replaced by version %d", m.version), r.report(err)
+	case err != nil:
+		return "failed", r.report(err)
+	}
+
+	var idle []string
+	groups := m.observation(time.Now()).count()
+	for _, g := range groups {
+		if g.Wanted == 0 && m.job.Group(g.Group) != nil {
+			idle = append(idle, g.Group)
+		}
+	}
+	switch {
+	case sum(groups).Wanted == 0:
+		return "not verified, because it has no allocations", nil
+	case len(idle) > 0:
+		return "healthy; not verified in groups without allocations: " + strings.Join(idle, ", "), nil
+	}
+	return "healthy", nil
+}
+
+// report prints an error, unless it only sets the exit code, and returns it.
+func (r *regionRollout) report(err error) error {
+	if _, printed := errors.AsType[cli.ExitCode](err); !printed {
+		fmt.Fprintln(r.app.Err, "Error:", cli.FormatError(r.app, err))
+	}
+	return err
+}
+
+// revert undoes this run's change of the region, and describes the outcome.
+func (r *regionRollout) revert(ctx context.Context, f *MonitorOptions) string {
+	to, obstacle, err := r.revertTarget(ctx)
+	if obstacle != "" {
+		return obstacle
+	}
+
+	var resp *api.JobRegisterResponse
+	if err == nil {
+		w := api.WriteOptions{Namespace: r.job.Namespace}
+		resp, err = r.client.RevertJob(ctx, r.job.ID, to.Version, &r.registered.Version, w)
+	}
+	if err != nil {
+		_ = r.report(err)
+		return "the revert failed"
+	}
+
+	fmt.Fprintf(r.app.Out, "Reverted job %q to version %d; the new version is %d.\n", r.job.ID, to.Version,
+		resp.Version)
+	m := f.newMonitor(r.app, r.client, resp, time.Now())
+	m.promotes = true
+	status, _ := r.await(ctx, m) // the rollout has failed in any case
+	return fmt.Sprintf("reverted to version %d: %s", to.Version, status)
+}
+
+// revertTarget returns the version that ran before this run or, if that never became healthy, the last stable one.
+// Otherwise it returns why the region is not reverted.
+func (r *regionRollout) revertTarget(ctx context.Context) (to *state.Job, obstacle string, err error) {
+	history, _, err := r.client.JobVersions(ctx, r.job.ID, api.QueryOptions{Namespace: r.job.Namespace})
+	switch {
+	case err != nil:
+		return nil, "", err
+	case len(history.Versions) == 0 || history.Versions[0].Version != r.registered.Version:
+		return nil, "no longer the current version", nil
+	case r.stored == nil || r.stored.Stop:
+		return nil, "not reverted, because no earlier version was running", nil
+	}
+
+	if before := r.stored.Rollout; before == nil || before.Status == state.RolloutSuccessful || before.Proven {
+		return r.stored, "", nil
+	}
+	if to = lastStableVersion(history.Versions, nil); to == nil {
+		return nil, "not reverted, because no earlier version is stable", nil
+	}
+	return to, "", nil
+}
+
+// passPromotion keeps a rollout waiting while canaries await promotion. It promotes those of a revert itself.
+func (m *versionMonitor) passPromotion(ctx context.Context) error {
+	if !m.promotes {
+		if !m.firstReport("promotion") {
+			return nil
+		}
+		return errors.Join(m.finishCanaries(), m.printf("Waiting for the promotion.\n"))
+	}
+
+	all, _, err := m.client.JobDeployments(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
+	for _, d := range all {
+		if d.JobVersion == m.version && d.JobCreateIndex == m.createIndex {
+			_, err = m.client.PromoteDeployment(ctx, d.ID, nil, api.WriteOptions{Namespace: m.namespace})
+		}
+	}
+	if errors.Is(err, api.ErrConflict) { // the deployment has changed since the last poll
+		return nil
+	}
+	return err
+}
