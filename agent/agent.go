@@ -246,7 +246,7 @@ func (a *Agent) serverConfig() server.Config {
 		Transport: a.peer.raftLayer, Dial: a.dialUnverified, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
 		Identify: a.identifyPeer, Conditions: &a.conditions, OptionalSpace: datadir.OptionalSpace,
-		SiteMembers: &a.sites.registry,
+		SiteMembers: &a.sites.registry, DialRegion: a.network.Dial,
 	}
 }
 
@@ -378,6 +378,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	if a.server != nil {
 		g.Go(func() error { return a.server.Run(ctx) })
+		g.Go(func() error { return a.server.ServeRegions(ctx, a.peer.regionListener()) })
 		g.Go(func() error { return a.alerts.Run(ctx) })
 		g.Go(func() error { return a.serveChallenges(ctx) })
 	}

@@ -72,7 +72,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.StoreLogs, b.LogCopies = s.StoreLogs, s.LogCopies
 		b.Calls = a.serveCalls
 		b.Advice = s.Advice
-		b.Upgrades = s.Upgrades()
+		b.Upgrades, b.Regions = s.Upgrades(), s.Regions()
 		b.ExplainName = explainName
 		b.Meets = stickyBackend
 	}

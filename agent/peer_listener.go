@@ -46,6 +46,7 @@ type peerListener struct {
 	log      hclog.Logger
 	raft     chan net.Conn
 	http     chan net.Conn
+	regions  chan net.Conn
 	done     chan struct{}
 	once     sync.Once
 	wg       sync.WaitGroup
@@ -71,7 +72,7 @@ func openPeerListener(ctx context.Context, a *Agent, addr string, log hclog.Logg
 		listener: l, a: a, log: log,
 		raft: make(chan net.Conn), http: make(chan net.Conn), done: make(chan struct{}),
 		handshakes: a.metrics.Counter("drover_peer_handshakes_total", "ok", "failed"),
-		reading:    map[net.Conn]struct{}{},
+		reading:    map[net.Conn]struct{}{}, regions: make(chan net.Conn),
 	}
 	if a.cfg.Location().Public() {
 		p.unverified = &limit.Unverified{
@@ -180,6 +181,12 @@ func (p *peerListener) dispatch(ctx context.Context, raw net.Conn) {
 	c, first, err := p.identify(raw)
 	if err != nil {
 		closeQuietly(raw)
+		return
+	}
+
+	if foreign, paired := p.fromRegion(c); paired {
+		markVerified(raw)
+		p.deliver(foreign, p.regions)
 		return
 	}
 

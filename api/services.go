@@ -30,6 +30,15 @@ type ServiceListItem struct {
 	Sleeping    bool     `json:",omitempty"` // it has no ready allocation, because it is scaled to zero
 	Isolated    bool     `json:",omitempty"` // an allocation without allow_from rejects other namespaces
 	Unisolated  bool     `json:",omitempty"` // the namespace is isolated, but that cannot be enforced for an allocation
+	// Failovers lists the ports that have a failover and no ready allocation in this region.
+	Failovers []ServiceFailover `json:",omitempty"`
+}
+
+// ServiceFailover tells where the traffic of a service port goes.
+type ServiceFailover struct {
+	Port        int
+	Region      string // "" if no other region has a ready endpoint
+	Unreachable bool   `json:",omitempty"` // the servers of Region do not respond
 }
 
 func serviceRoutes() []Route {

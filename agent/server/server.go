@@ -26,6 +26,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/logstore"
 	"github.com/drover-io/drover/agent/server/internal/nettable"
+	"github.com/drover-io/drover/agent/server/internal/peering"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
@@ -87,6 +88,8 @@ type Config struct {
 	OptionalSpace func(dir string) (int64, error)
 	// SiteMembers holds the agents that poll this server for calls. It may be nil.
 	SiteMembers siteMembers
+	// DialRegion opens an unencrypted connection to a server of another cluster.
+	DialRegion func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Server implements the server role of an agent.
@@ -109,6 +112,7 @@ type Server struct {
 	window     *window
 	responding chan struct{} // semaphore for building poll responses
 	net        *nettable.Table
+	peering    *peering.Service
 	catalog    catalog.Builder
 	term       atomic.Pointer[term] // nil unless this server is the leader
 
@@ -147,6 +151,7 @@ func Open(cfg Config) (*Server, error) {
 	s.voterPoll.Store(&voterPoll{})
 	s.logs = logstore.New(s.path("task-logs"), s.store.Snapshot, s.logCapacity)
 	s.backups = s.newBackupScheduler()
+	s.peering = s.newPeering()
 	s.markAdmitted = sync.OnceFunc(func() { close(s.admitted) })
 	var err error
 	if s.auditLog, err = audit.Open(s.path("audit"), cfg.Name, s.log); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/regions"
 	"github.com/drover-io/drover/state"
 )
 
@@ -71,6 +72,9 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 		}
 	}
 	item.Sleeping = item.Serving == 0 && snap.ServiceSleeps(state.ServiceKey{Namespace: s.Namespace, Name: s.Name})
+	for _, f := range regions.ActiveFailovers(snap, state.ServiceKey{Namespace: s.Namespace, Name: s.Name}) {
+		item.Failovers = append(item.Failovers, api.ServiceFailover(f))
+	}
 	item.Missing = item.Allocations - item.Serving
 	slices.Sort(item.Tags)
 	slices.Sort(item.Ports)

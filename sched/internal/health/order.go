@@ -13,7 +13,7 @@ func sortBySeverity(problems []state.Problem) {
 		state.ProblemNoLeader, state.ProblemSite, state.ProblemHeld, state.ProblemNode, state.ProblemServer,
 		state.ProblemVolume, state.ProblemPlugin, state.ProblemUnplaced, state.ProblemFailing, state.ProblemService,
 		state.ProblemRollout, state.ProblemResize, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
-		state.ProblemScaling, state.ProblemCertificate, state.ProblemBackup,
+		state.ProblemScaling, state.ProblemCertificate, state.ProblemBackup, state.ProblemRegion,
 		state.ProblemDriver, state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS,
 	}
 	slices.SortStableFunc(problems, func(a, b state.Problem) int {

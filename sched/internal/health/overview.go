@@ -97,6 +97,7 @@ func (in Input) Overview(
 	o.checkConditions()
 	o.checkPaths()
 	o.checkUpgrade()
+	o.checkRegions()
 	o.out.Problems = slices.Concat(o.out.Problems, csivolumes.Problems(snap, visible), extra)
 
 	o.linkCauses()

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/domain/regions"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -186,7 +187,11 @@ func (o *overview) checkService(cause string, subject state.Subject, row *state.
 	if i := slices.IndexFunc(offers, func(offer state.Offer) bool { return offer.Why != "" }); i >= 0 {
 		p.Why = fmt.Sprintf("%s is not ready: %s", offers[i].Name, withPeriod(offers[i].Why))
 	}
-	if len(rules) > 0 {
+
+	failovers := regions.ActiveFailovers(o.snap, state.ServiceKey{Namespace: row.Namespace, Name: row.Name})
+	if len(failovers) > 0 {
+		p.Why += " " + describeFailovers(failovers)
+	} else if len(rules) > 0 {
 		p.Why += " Requests are failing for " + strings.Join(rules[:min(len(rules), maxNamed)], ", ") + "."
 	}
 	o.add(p)

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/domain/regions"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -67,6 +68,10 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 		fmt.Fprintf(w, "Connections are accepted only from %s: see network.allow_from in job %s.\n",
 			formatAllowFrom(&v.ServiceListItem), strings.Join(v.Jobs, ", "))
 	}
+	for _, f := range v.Failovers {
+		fmt.Fprintln(w, regions.Failover(f))
+	}
+
 	switch {
 	case v.Sleeping:
 		_, err := fmt.Fprintf(w, "Service %s is sleeping. A request at the ingress wakes it.\n", v.ServiceName)

@@ -1,0 +1,99 @@
+package regions
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// Gateways returns the addresses of up to MaxGateways nodes that can accept traffic from other regions. It agrees with
+// GatewayAddr.
+func Gateways(snap *state.Snapshot) (addrs []netip.Addr) {
+	usesSites := false
+	for n := range snap.PresentNodes() {
+		usesSites = usesSites || !n.Location().IsZero()
+	}
+
+	for n := range snap.PresentNodes() {
+		works := n.Status == state.NodeStatusReady && n.Level >= feature.Regions && n.Impairment() == "" &&
+			!n.HasCondition(state.ConditionGatewayFailing)
+
+		switch v, listed := n.NetNode(); {
+		case !works || !listed:
+		case v.Public.IsValid():
+			addrs = append(addrs, v.Public)
+		case !usesSites:
+			addrs = append(addrs, v.HostIP)
+		}
+
+		if len(addrs) == MaxGateways {
+			break
+		}
+	}
+	return addrs
+}
+
+// Failover describes a service port that has a failover but no ready endpoint in this region.
+type Failover struct {
+	Port int
+	// Region is the first region in which the port was last known to be ready, or "" if there is none. A region that
+	// the leader can reach takes precedence.
+	Region string
+	// Unreachable is set if the leader cannot reach Region.
+	Unreachable bool
+}
+
+// ActiveFailovers returns the ports of a service whose traffic cannot be served in this region, and has a failover.
+func ActiveFailovers(snap *state.Snapshot, k state.ServiceKey) (out []Failover) {
+	row := snap.ServiceName(k.Namespace, k.Name)
+	if !snap.Paired() || row == nil {
+		return nil
+	}
+
+	var blocks []state.NetFailover
+	for _, id := range row.Jobs {
+		_, failovers := snap.Job(k.Namespace, id).RegionPorts()
+		blocks = append(blocks, slices.DeleteFunc(failovers, func(f state.NetFailover) bool { return f.Key() != k })...)
+	}
+	if len(blocks) == 0 || len(snap.OnDemandGroups(k)) > 0 {
+		return nil
+	}
+
+	covered := map[int]bool{}
+	for _, e := range snap.Endpoints(k.Namespace, k.Name) {
+		covered[e.Listen] = true
+	}
+	for _, block := range blocks {
+		if !covered[block.Port] {
+			covered[block.Port] = true
+			out = append(out, failoverOf(snap, &block))
+		}
+	}
+	return out
+}
+
+func failoverOf(snap *state.Snapshot, block *state.NetFailover) Failover {
+	targets := Targets(snap, block)
+	if len(targets) == 0 {
+		return Failover{Port: block.Port}
+	}
+
+	reachable := func(name string) bool { return snap.Peer(name).Status != state.PeerUnreachable }
+	i := slices.IndexFunc(targets, reachable)
+	return Failover{Port: block.Port, Region: targets[max(0, i)], Unreachable: i < 0}
+}
+
+// String describes where the port's traffic goes, as a sentence.
+func (f Failover) String() string {
+	switch {
+	case f.Region == "":
+		return fmt.Sprintf("Port %d cannot fail over: none of its regions has a ready endpoint that is exported to "+
+			"this region.", f.Port)
+	case f.Unreachable:
+		return fmt.Sprintf("Port %d fails over to region %s, whose servers are unreachable.", f.Port, f.Region)
+	}
+	return fmt.Sprintf("Port %d fails over to region %s.", f.Port, f.Region)
+}

@@ -1,0 +1,134 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/domain/regions"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// maxFailoverWarnings limits the services whose failover is reported.
+const maxFailoverWarnings = 20
+
+// checkRegions reports the problems of a paired cluster, and the services that other regions serve.
+func (o *overview) checkRegions() {
+	if !o.snap.Paired() {
+		return
+	}
+
+	for p := range o.snap.Peers() {
+		o.checkPeer(p)
+	}
+
+	exported := false
+	var services []state.ServiceKey
+	for j := range o.snap.Jobs() {
+		exports, failovers := j.RegionPorts()
+		exported = exported || slices.ContainsFunc(exports, o.reachesPeer)
+		for _, f := range failovers {
+			services = append(services, f.Key())
+		}
+	}
+
+	if exported && len(regions.Gateways(o.snap)) == 0 {
+		o.add(state.Problem{
+			Kind: state.ProblemRegion, Subject: clusterSubject(), What: "exported services have no gateway",
+			Why: fmt.Sprintf("Other regions cannot fail over to this one. A gateway is a ready, upgraded node that "+
+				"can listen on TCP port %d. In a cluster with sites, it also needs a public address.", ports.Gateway),
+		})
+	}
+	if len(services) > 0 {
+		slices.SortFunc(services, state.ServiceKey.Compare)
+		o.checkFailovers(slices.Compact(services))
+		o.checkFailoverAgents()
+	}
+}
+
+func (o *overview) reachesPeer(e state.NetExport) bool {
+	return slices.ContainsFunc(e.Regions, func(name string) bool { return o.snap.Peer(name) != nil })
+}
+
+func (o *overview) checkPeer(peer *state.Peer) {
+	p := state.Problem{
+		Kind: state.ProblemRegion, Subject: state.Subject{Type: "region", ID: peer.Name, Name: peer.Name},
+		Why: withPeriod(sentence.From(peer.Message)),
+	}
+
+	switch peer.Status {
+	case state.PeerUnreachable:
+		p.What = "region is unreachable"
+		p.Why += " Failover uses its last known gateways. Check its servers, and that their peer port is open."
+		p.Suggestions = []state.Suggested{{Text: "View the peers", Command: "drover region list"}}
+	case state.PeerRefused, state.PeerUntrusted:
+		p.What = "region must be paired again"
+		p.Why += " Services do not fail over to it. Run `drover region pair` with the contexts of both regions."
+		p.Suggestions = []state.Suggested{{
+			Text: "Or remove the peer", Command: suggest.Command("region unpair", "", peer.Name),
+		}}
+	default:
+		return
+	}
+	o.add(p)
+}
+
+// checkFailovers adds warnings rather than problems, because a service may run only in another region on purpose.
+func (o *overview) checkFailovers(services []state.ServiceKey) {
+	warned := 0
+	for _, k := range services {
+		if !o.visible(k.Namespace) || warned == maxFailoverWarnings {
+			continue
+		}
+
+		active := regions.ActiveFailovers(o.snap, k)
+		if len(active) == 0 {
+			continue
+		}
+
+		what := "service has no endpoints in any region"
+		if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Region != "" }) {
+			what = "service fails over to another region"
+		}
+
+		warned++
+		o.warn(state.Problem{
+			Kind:    state.ProblemFailover,
+			Subject: state.Subject{Type: "service", ID: k.Name, Name: k.Name, Namespace: k.Namespace},
+			What:    what, Why: describeFailovers(active),
+			Suggestions: []state.Suggested{{
+				Text: "View the service's allocations", Command: suggest.Command("service why", k.Namespace, k.Name),
+			}},
+		})
+	}
+}
+
+func describeFailovers(all []regions.Failover) string {
+	var sentences []string
+	for _, f := range all[:min(len(all), maxNamed)] {
+		sentences = append(sentences, f.String())
+	}
+	return strings.Join(sentences, " ")
+}
+
+func (o *overview) checkFailoverAgents() {
+	var names []string
+	for n := range o.snap.Nodes() {
+		if n.Level < feature.Regions && n.Status == state.NodeStatusReady {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+
+	slices.Sort(names)
+	o.warn(state.Problem{
+		Kind: state.ProblemRegion, Subject: clusterSubject(), What: "some nodes do not fail over to other regions",
+		Why: fmt.Sprintf("The agent is too old on %s. Upgrade it.", joinNames(names)),
+	})
+}
