@@ -65,7 +65,7 @@ var allowedImports = map[string][]string{
 
 	"network":       {"network/nft", "state"},
 	"network/nft":   {},
-	"network/edge":  {"network/proxy", "state"},
+	"network/edge":  {"network", "network/proxy", "state"}, // of network, only its internal packages
 	"network/proxy": {"state"},
 
 	"agent/config": {"runtime", "runtime/containerd", "state"},

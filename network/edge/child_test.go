@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/network/proxy"
 )
 
@@ -42,7 +43,8 @@ func TestSocketsBelongToTheirMessage(t *testing.T) {
 		}
 	}
 
-	p := &child{agents: map[*net.UnixConn]bool{}, server: &server{}, panics: failOnPanic(t)}
+	p := &child{gateway: gateway.New(nil), agents: map[*net.UnixConn]bool{}, server: &server{},
+		panics: failOnPanic(t)}
 	if p.proxy, err = proxy.New(nil); err != nil {
 		t.Fatal(err)
 	}

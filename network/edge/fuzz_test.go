@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -134,7 +135,7 @@ func FuzzChanges(f *testing.F) {
 	}
 	f.Add([]byte(`{"Files": -1, "Rest": {}, "Services": [{"Routes": [{}], "Endpoints": [{"Slot": 1}]}]}`))
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		p := &child{server: &server{}, panics: failOnPanic(t)}
+		p := &child{gateway: gateway.New(nil), server: &server{}, panics: failOnPanic(t)}
 		var err error
 		if p.proxy, err = proxy.New(nil); err != nil {
 			t.Fatal(err)

@@ -82,7 +82,9 @@ func (p *Process) regionSocketProblem(addr listenAddr) string {
 
 func reusePort(_, _ string, c syscall.RawConn) error {
 	var err error
-	controlErr := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	controlErr := c.Control(func(fd uintptr) {
+		err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
+	})
 	return errors.Join(controlErr, err)
 }
 

@@ -8,13 +8,14 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
 
 // endpointChange returns a function that passes a change of one endpoint from an agent to an edge with n routes.
 func endpointChange(t *testing.T, n int) func() {
-	c := &child{server: &server{}, panics: failOnPanic(t)}
+	c := &child{gateway: gateway.New(nil), server: &server{}, panics: failOnPanic(t)}
 	var err error
 	if c.proxy, err = proxy.New(nil); err != nil {
 		t.Fatal(err)

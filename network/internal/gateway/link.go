@@ -157,6 +157,10 @@ func (g *Gateway) review(l *link) (obsolete []*outbound, needsConn, removed bool
 
 	// A connection is replaced with the certificate, so that none depends on a CA that a rotation drops later.
 	isCurrent := spare != nil && spare.cert == g.cert.Load()
+	if isCurrent {
+		l.err = nil
+		g.notify() // a tunnel may have finished and made room
+	}
 	return obsolete, l.wanted && !isCurrent && len(l.conns) < maxConnsPerLink, false
 }
 
