@@ -59,6 +59,7 @@ test-ui: ## lint the web UI and test it in Chromium against real agents; screens
 	@$(GO) build -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
 	@$(MAKE) -s build
+	@cd ui && node --test --test-reporter=spec test/regions.mjs
 	@$(GO) build -o $(BIN)/ ./e2e/ui/machine ./e2e/ui/guestbook
 	@$(BIN)/machine --drover $(BIN)/drover --guestbook $(BIN)/guestbook node --test --test-reporter=spec ui/test/journey.mjs
 

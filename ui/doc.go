@@ -1,5 +1,5 @@
 // Package ui serves the web UI, a single-page application that is built from the TypeScript in src and embedded in
-// every agent. The UI reads the cluster only through the agent's API, like any other client.
+// every agent and CLI. The UI reads the cluster only through the agent's API, like any other client.
 //
 // It owns: the bundled files and their HTTP headers (security policy, caching, compression), and the fallback page of
 // builds without a UI. `make build` creates the bundle if Node is installed; the bundle is never committed.
@@ -13,6 +13,8 @@
 //	src/logreader.ts  reads the logs of a job as one stream
 //	src/terminal.ts   the terminal, a separate document because it needs a looser security policy
 //	src/routes.ts     the route table: to add a page, create a file in src/pages, list it here and add a test
+//	src/region.ts     the selected region, if the CLI serves the UI for several regions
+//	src/regions       the pages that combine regions, the region selector, and a cluster's peers
 //	src/components    components that the pages share
 //	src/nodes         the node map, the capacity search, node actions and rebalancing
 //	src/volumes       what the pages of volumes share, and the actions on volumes

@@ -78,6 +78,7 @@ const rootTypes = [
   "NewInvitation",
   "QuotaView",
   "Upgrade",
+  "RegionView",
 ];
 
 /** Returns the contents of src/types.ts for an OpenAPI document. */

@@ -22,6 +22,7 @@ var notRun = map[string]string{
 	"drover agent --dev":          "is no secure cluster; TestAgentCommand of cmd/drover runs it",
 	"bin/drover deploy":           "needs the development agent and a registry; the tutorial deploys the same image",
 	"drover job run --var image=": "needs a registry on the internet; the tests in e2e pull from their own",
+	"drover --region '*' ui":      "needs two clusters and a browser; make test-ui runs it",
 	"drover upgrade":              "needs a second version; make drills DRILL=cluster-upgrade runs the commands",
 
 	"drover operator logs set-config --otlp-endpoint": "needs a receiver on the internet; make test-otlp has its own",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -32,19 +33,20 @@ func main() {
 	files := flag.String("files", "", "directory to serve the UI from (default: the embedded UI)")
 	names := flag.String("agents", "n1,n2,n3", "comma-separated agent names; every agent is a server")
 	open := flag.Bool("open", false, "create an open cluster instead of a secure one")
+	region := flag.String("region", "", "name of the cluster's region")
 	flag.Parse()
-	if err := run(*files, *open, strings.Split(*names, ",")); err != nil {
+	if err := run(*files, *region, *open, strings.Split(*names, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "ui:", err)
 		os.Exit(1)
 	}
 }
 
-func run(files string, open bool, names []string) error {
+func run(files, region string, open bool, names []string) error {
 	dir, err := os.MkdirTemp("", "drover-ui-")
 	if err != nil {
 		return err
 	}
-	c := &cluster{files: files, dir: dir, open: open}
+	c := &cluster{files: files, region: region, dir: dir, open: open}
 	err = c.create(names)
 	if err == nil {
 		err = c.runCommands()
@@ -55,6 +57,7 @@ func run(files string, open bool, names []string) error {
 // cluster is a set of agents that run in this process.
 type cluster struct {
 	files  string
+	region string
 	dir    string
 	open   bool
 	token  string // management token; empty in an open cluster
@@ -108,6 +111,7 @@ func (c *cluster) create(names []string) error {
 func (c *cluster) config(name string, ports []int) config.Config {
 	cfg := config.Default()
 	cfg.Name = name
+	cfg.Region = cmp.Or(c.region, cfg.Region)
 	cfg.DataDir = filepath.Join(c.dir, name)
 	cfg.LogLevel = "error"
 	cfg.BindAddr = "127.0.0.1"

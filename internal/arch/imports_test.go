@@ -104,7 +104,7 @@ var allowedImports = map[string][]string{
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
 		"runtime/containerd/embedded", "internal/upper/preflight", "volumes", "volumes/pool", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
-		"runtime/containerd/companion", "internal/testing/alertsink",
+		"runtime/containerd/companion", "internal/testing/alertsink", "ui",
 	},
 
 	"internal/upper/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},

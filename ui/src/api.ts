@@ -1,9 +1,17 @@
 // HTTP client for the API of the agent that served the page. It works behind any reverse proxy prefix.
+import { region, reserveConnection } from "./region";
 import type { TextNote } from "./types";
 
 /** The base URLs of the UI and of the API. The server sets the document's base for each page URL. */
 export const uiBase = new URL(document.baseURI);
-export const apiBase = new URL("../", uiBase);
+export const apiBase = new URL(region ? "/" : "../", uiBase);
+
+/** Returns the URL of an API path in the selected region. */
+export function apiURL(path: string): URL {
+  const url = new URL(path, apiBase);
+  if (region) url.searchParams.set("region", region);
+  return url;
+}
 
 const tokenKey = `drover.token ${apiBase.pathname}`;
 let memoryToken: string | undefined; // used if sessionStorage is unavailable
@@ -61,15 +69,22 @@ const requestTimeout = 20_000;
 
 /** Sends a request. It throws an ApiError unless the status is 2xx or 304. */
 export async function request(path: string, init: RequestInit = {}): Promise<Response> {
+  const isBoundedRead = !init.method && !init.signal;
+  const release = region && isBoundedRead ? await reserveConnection() : undefined;
   const signal = init.signal ?? AbortSignal.timeout(requestTimeout);
   const headers = new Headers(init.headers);
   if (token()) headers.set("X-Drover-Token", token());
   let res: Response;
   try {
-    res = await fetch(new URL(path, apiBase), { cache: "no-store", ...init, headers, signal });
+    res = await fetch(apiURL(path), { cache: "no-store", ...init, headers, signal });
+    if (release) await res.clone().arrayBuffer(); // the connection is in use until the body has arrived
   } catch (e) {
     if (init.signal?.aborted) throw e;
-    throw new ApiError(unreachable, "this agent is unreachable");
+    if (!region) throw new ApiError(unreachable, "this agent is unreachable");
+    if (signal.aborted) throw new ApiError(unreachable, `region ${region} is not responding`);
+    throw new ApiError(unreachable, "the connection was lost", "Check that drover ui is still running.");
+  } finally {
+    release?.();
   }
   if (res.headers.get("X-Drover-Token-Due") === "renew") renewToken();
   if (res.ok || res.status === 304) return res;

@@ -4,7 +4,7 @@ import { render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { uiBase } from "./api";
 import { applyPreferences, toggleTheme } from "./preferences";
-import { connection, watchCluster, now, useQuery } from "./live";
+import { connection, watchCluster, now, refresh, useQuery } from "./live";
 import { selectNamespace, namespace, rootProblems, visibleProblems, useOverview } from "./overview";
 import { Icon, StatusIcon } from "./components/icons";
 import { lazy } from "./components/lazy";
@@ -15,25 +15,24 @@ import { downloadFailure, authenticate, shareToken } from "./auth";
 import { installRouter, currentLocation } from "./router";
 import { matchRoute, routes } from "./routes";
 import { Nav } from "./nav";
+import { allRegions, region } from "./region";
+import { RegionSelector } from "./regions/selector";
 import type { Overview, UIConfig } from "./types";
-import { pluralize, formatDuration } from "./format";
+import { capitalize, pluralize, formatDuration } from "./format";
 
 /** The age in milliseconds after which data is marked as stale. */
 const staleAfter = 5_000;
 
 /** A cluster is named after its region, unless that is the default. */
-const clusterName = (region?: string) => (region === "global" ? undefined : region);
+const clusterName = (name?: string) => region || (name === "global" ? undefined : name);
 
 function Header({ data }: { data?: Overview }) {
   const names = data?.Namespaces ?? [];
   const { data: config } = useQuery<UIConfig>("v1/ui/config", 60_000);
   return (
     <header class="top">
-      <a class="brand" href="./" aria-label="Drover, overview">
-        <Logo />
-        <span>Drover</span>
-      </a>
-      {clusterName(config?.Name) && <strong class="wide">{config?.Name}</strong>}
+      <Brand />
+      {region ? <RegionSelector /> : clusterName(config?.Name) && <strong class="wide">{config?.Name}</strong>}
       {config?.Label && <b class={`label ${config.Color ?? ""}`}>{config.Label}</b>}
       {names.length > 1 && (
         <select
@@ -54,12 +53,23 @@ function Header({ data }: { data?: Overview }) {
         <span>Search or jump to</span> <kbd>Ctrl K</kbd>
       </button>
       <LiveIndicator />
-      <button class="icon" aria-label="Toggle dark mode" onClick={toggleTheme}>
-        <Icon name="theme" />
-      </button>
+      <ThemeButton />
     </header>
   );
 }
+
+const Brand = () => (
+  <a class="brand" href="./" aria-label="Drover, overview">
+    <Logo />
+    <span>Drover</span>
+  </a>
+);
+
+const ThemeButton = () => (
+  <button class="icon" aria-label="Toggle dark mode" onClick={toggleTheme}>
+    <Icon name="theme" />
+  </button>
+);
 
 const Logo = () => (
   <svg viewBox="0 0 24 24" aria-hidden="true">
@@ -94,21 +104,23 @@ function LiveIndicator() {
 /** Explains why the data is stale, and links to the other servers if this agent is unreachable. */
 function StaleBanner({ data }: { data?: Overview }) {
   const { data: config } = useQuery<UIConfig>("v1/ui/config", 60_000);
+  const { error } = useOverview();
   if (age() <= staleAfter) return null;
   const scheme = config?.HTTPS ? "https:" : "http:";
   const pagePath = location.pathname.slice(uiBase.pathname.length) + location.search;
   // List all other servers: one that was unreachable in the last response may have recovered since.
-  const others = (data?.Cluster.Servers ?? []).filter((s) => s.HTTPAddr !== location.host);
+  const others = (data?.Cluster.Servers ?? []).filter((s) => !region && s.HTTPAddr !== location.host);
   others.sort((a, b) => Number(b.Alive) - Number(a.Alive));
   const { reachable, leader } = connection.value;
   // Requests to a machine without power hang instead of failing, so only a response shows that there is no leader.
   const noLeader = reachable && !leader;
   const agentProblem = reachable ? "This agent is not responding." : "This agent is unreachable.";
+  const regionProblem = error ? `${capitalize(error.message)}.` : `Region ${region} is not responding.`;
   return (
     <div class="banner" role="alert">
       <StatusIcon state="unknown" />
       <p>
-        <b>{noLeader ? "The cluster has no leader." : agentProblem}</b>{" "}
+        <b>{noLeader ? "The cluster has no leader." : region ? regionProblem : agentProblem}</b>{" "}
         {noLeader && "Singletons stop, and other workloads keep running. "}The data shown is {formatDuration(age())} old
         {noLeader ? ", and changes will fail until quorum is restored." : "."}
       </p>
@@ -190,14 +202,33 @@ function App() {
   );
 }
 
+const Combined = lazy(async () => (await import("./regions/combined")).Combined);
+
+const AllRegionsApp = () => (
+  <div class="app">
+    <header class="top">
+      <Brand />
+      <RegionSelector />
+      <span class="grow" />
+      <ThemeButton />
+    </header>
+    <Combined />
+  </div>
+);
+
 applyPreferences();
 installRouter();
-installShortcuts();
+if (region !== allRegions) installShortcuts();
 shareToken();
 void authenticate().then((loginMessage) => {
   if (loginMessage !== undefined) {
     const Login = lazy(async () => (await import("./pages/login")).Login);
     return render(<Login message={loginMessage} />, document.body);
+  }
+  if (region === allRegions) {
+    setInterval(() => (now.value = Date.now()), 1_000);
+    document.addEventListener("visibilitychange", refresh);
+    return render(<AllRegionsApp />, document.body);
   }
   watchCluster();
   render(<App />, document.body);

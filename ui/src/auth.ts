@@ -3,6 +3,7 @@
 import { signal } from "@preact/signals";
 import { type ApiError, setToken, query, read, request, apiBase, token, write } from "./api";
 import { useQuery } from "./live";
+import { region } from "./region";
 import type { ACLSelf, NewACLToken } from "./types";
 
 /** Returns the user's identity and capabilities in a namespace. */
@@ -79,6 +80,13 @@ async function logInWithLink() {
   tabs.postMessage(token());
 }
 
+/** Reports whether the CLI accepts the session. The request does not wait for a region. */
+const hasSession = () =>
+  request("v1/ui/session", { method: "GET" }).then(
+    () => true,
+    () => false,
+  );
+
 /**
  * Authenticates the user. It returns undefined if the UI can be shown, or else the message for the login page, which
  * may be empty.
@@ -98,8 +106,9 @@ export async function authenticate(): Promise<string | undefined> {
   } catch (e) {
     const { code, message } = e as ApiError;
     const reason = code === "forbidden" ? message : `the link could not be used: ${message}`;
-    loginMessage = `${reason}. Run drover ui for a new link.`;
+    loginMessage = `${reason}. Run ${region ? "drover --region '*' ui" : "drover ui"} for a new link.`;
   }
+  if (region) return token() && (await hasSession()) ? undefined : loginMessage;
   try {
     const { data: self } = await read<ACLSelf>("v1/acl/token/self?stale");
     return self!.Open || self!.AccessorID || self!.Management || self!.Namespaces?.length ? undefined : loginMessage;

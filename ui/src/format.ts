@@ -1,5 +1,6 @@
 // Formatting of numbers, sizes, times and names for display.
 import { now } from "./live";
+import { region } from "./region";
 
 const number = new Intl.NumberFormat("en");
 
@@ -70,6 +71,10 @@ export const withCheckDisplayNames = (message: string) =>
 /** Quotes a word for a POSIX shell, if necessary. */
 export const shellQuote = (word: string) =>
   /^[\w./=@:,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+
+/** Adds the selected region to the drover commands of a script, which would otherwise use the current context. */
+export const inRegion = (script: string) =>
+  region ? script.replace(/(^|&& |\| )drover /gm, (start) => `${start}--region ${shellQuote(region)} `) : script;
 
 /** Joins names for a sentence: "a, b and c", or "a, b, c and 4 more". */
 export function formatList(names: string[], max = 5): string {

@@ -3,6 +3,7 @@
 import { signal, type Signal } from "@preact/signals";
 import { useEffect, useMemo } from "preact/hooks";
 import { ApiError, read, request, apiBase, unreachable } from "./api";
+import { perRegion } from "./region";
 
 /** The result of a live query. The last data is retained if a later request fails. */
 export interface QueryResult<T> {
@@ -134,7 +135,7 @@ const ownerTimeout = 2_500; // after this time without a message, no other tab h
  */
 export function watchCluster() {
   const tabID = Math.random();
-  const tabs = new BroadcastChannel(`drover ${apiBase.pathname}`);
+  const tabs = new BroadcastChannel(perRegion(`drover ${apiBase.pathname}`));
   const broadcast = (says: TabMessage["says"]) => tabs.postMessage({ from: tabID, says } satisfies TabMessage);
   let stream: AbortController | undefined;
   // Last message from another tab; the initial value leaves time for one to arrive.

@@ -4,6 +4,7 @@ import { logIn, logOut, missingPermission, useSelf } from "./auth";
 import { Icon } from "./components/icons";
 import { formatCount, shortID } from "./format";
 import { rootProblems, visibleProblems } from "./overview";
+import { region } from "./region";
 import { currentLocation } from "./router";
 import { groups, type Route, routes } from "./routes";
 import type { Overview } from "./types";
@@ -75,14 +76,15 @@ export function Nav({ data }: { data?: Overview }) {
 
 function CurrentUser() {
   const { data: self, error } = useSelf();
-  if (error?.code === "forbidden") location.reload(); // the token was revoked, or has expired
+  // The token was revoked, or has expired. The CLI's token for a region cannot be replaced on the login page.
+  if (error?.code === "forbidden" && !region) location.reload();
   if (!self) return <p />;
   if (self.Open) return <p>This cluster has no access control. Anyone who can open this page has full access.</p>;
   return (
     <p>
       Logged in as {self.Name || (self.AccessorID ? `token ${shortID(self.AccessorID)}` : "anonymous")}.{" "}
-      <button class="link" onClick={self.AccessorID ? logOut : logIn}>
-        {self.AccessorID ? "Log out" : "Log in"}
+      <button class="link" onClick={self.AccessorID || region ? logOut : logIn}>
+        {self.AccessorID || region ? "Log out" : "Log in"}
       </button>
     </p>
   );

@@ -1,6 +1,7 @@
 // The cluster overview. The navigation and all pages share one query for their counts and problems.
 import { signal } from "@preact/signals";
 import { useQuery } from "./live";
+import { perRegion } from "./region";
 import type { Overview, Problem } from "./types";
 
 /** The polling interval. It is short enough that data is not marked as stale between polls. */
@@ -8,12 +9,14 @@ const pollInterval = 3_000;
 
 export const useOverview = () => useQuery<Overview>("v1/overview?stale", pollInterval);
 
+const namespaceKey = perRegion("drover.namespace");
+
 /** The namespace that lists are filtered by; "*" selects all. It is stored per tab. */
 export const namespace = signal(initialNamespace());
 
 function initialNamespace(): string {
   try {
-    return new URLSearchParams(location.search).get("namespace") || sessionStorage.getItem("drover.namespace") || "*";
+    return new URLSearchParams(location.search).get("namespace") || sessionStorage.getItem(namespaceKey) || "*";
   } catch {
     return "*";
   }
@@ -22,7 +25,7 @@ function initialNamespace(): string {
 export function selectNamespace(name: string) {
   namespace.value = name;
   try {
-    sessionStorage.setItem("drover.namespace", name);
+    sessionStorage.setItem(namespaceKey, name);
   } catch {
     // Storage is unavailable, so the selection lasts until the page is reloaded.
   }

@@ -5,7 +5,8 @@ import "@xterm/xterm/css/xterm.css";
 import "./terminal.css";
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
-import { query, apiBase, token } from "./api";
+import { query, apiURL, token } from "./api";
+import { region } from "./region";
 
 /** A status message for the parent page. */
 export interface TerminalStatus {
@@ -59,17 +60,17 @@ const toBase64 = (data: Uint8Array) => btoa(String.fromCharCode(...data));
  * task.
  */
 function run(command: string[]): Promise<string | undefined> {
-  const url = new URL(
+  const url = apiURL(
     query(`v1/client/allocation/${params.get("alloc")}/exec`, {
       task: params.get("task") ?? "",
       tty: true,
-      ws_handshake: true,
+      ws_handshake: !region,
       command: JSON.stringify(command),
     }),
-    apiBase,
   );
   url.protocol = url.protocol.replace("http", "ws");
-  const socket = new WebSocket(url);
+  // The CLI forwards messages unread, so it takes the session from a subprotocol instead of the first message.
+  const socket = new WebSocket(url, region ? ["drover", token()] : []);
   const send = (message: object) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(message));
   const sendInput = (data: Uint8Array) => {
     for (let i = 0; i < data.length; i += chunkSize)
@@ -87,7 +88,7 @@ function run(command: string[]): Promise<string | undefined> {
   let started = false;
   socket.onopen = () => {
     opened = true;
-    send({ version: 1, auth_token: token() });
+    if (!region) send({ version: 1, auth_token: token() });
     sendSize();
   };
   socket.onmessage = (e) => {
@@ -139,4 +140,5 @@ term.open(document.body);
 fit.fit();
 new ResizeObserver(() => fit.fit()).observe(document.body);
 term.focus();
-void session();
+// Only the UI may frame this document. Opened from a link, it would run a command that the user never entered.
+if (parent !== window) void session();

@@ -10,8 +10,8 @@ const dist = fileURLToPath(new URL("../dist", import.meta.url));
 export const tokens = new Map();
 
 /** Starts a secure or an open cluster. Its agents serve the latest build of the UI from dist. */
-export async function startCluster({ names = ["ams-01", "ams-02", "fra-01"], open = false } = {}) {
-  const args = ["--files", dist, "--agents", names.join(","), `--open=${open}`];
+export async function startCluster({ names = ["ams-01", "ams-02", "fra-01"], open = false, region = "" } = {}) {
+  const args = ["--files", dist, "--agents", names.join(","), `--open=${open}`, `--region=${region}`];
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const urls = {};
@@ -27,6 +27,7 @@ export async function startCluster({ names = ["ams-01", "ams-02", "fra-01"], ope
   }
   return {
     urls,
+    process: child,
     url: urls[names[0]],
     /** Sends a command such as "stop ams-02" or "start ams-02", and waits for it to finish. */
     async send(command) {

@@ -5,6 +5,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api";
 import { refresh } from "../live";
 import { useMissingPermission } from "../auth";
+import { inRegion } from "../format";
 
 export function Action(p: {
   label: string; // button label
@@ -64,7 +65,7 @@ export function Action(p: {
           <div class="empty">
             <b>{p.title}</b>
             <div class="dialog-body">{p.children}</div>
-            <code class="mono">{p.command}</code>
+            <code class="mono">{inRegion(p.command)}</code>
             {error && (
               <p role="alert" class="failed">
                 {error.message}. {error.next}

@@ -94,8 +94,11 @@ export function jobStatus(job: JobListItem, overview?: Overview): { state: State
   return { state: conditionIcons[c.Code] ?? severityIcons[c.Severity] ?? "unknown", label: c.Summary };
 }
 
-/** Returns the columns of a job table. Set showNamespace if the jobs belong to more than one namespace. */
-export function jobColumns(overview: Overview | undefined, showNamespace: boolean): Column<JobListItem>[] {
+/**
+ * Returns the columns of a job table. Set showNamespace if the jobs belong to more than one namespace, and base to link
+ * to the pages of another region.
+ */
+export function jobColumns(overview: Overview | undefined, showNamespace: boolean, base = ""): Column<JobListItem>[] {
   return [
     {
       title: "Job",
@@ -104,7 +107,7 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
       tooltip: (job) => job.ID,
       cell: (job) => (
         <>
-          <a class="name" href={jobURL(job.ID, job.Namespace)}>
+          <a class="name" href={base + jobURL(job.ID, job.Namespace)}>
             {job.ParentID ? job.ID : job.Name}
           </a>
           {showNamespace && <small class="wide"> {job.Namespace}</small>}
@@ -117,7 +120,7 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
       width: "22%",
       cell: (job) =>
         job.Periodic || job.ParameterizedJob ? (
-          <RunsLink job={job} />
+          <RunsLink job={job} base={base} />
         ) : (
           <AllocStrip
             maxSegments={16}
@@ -148,12 +151,12 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
 export const jobID = (job: { Namespace: string; ID: string }) => `${job.Namespace}/${job.ID}`;
 
 /** Links to the runs of a periodic or parameterized job. */
-function RunsLink({ job }: { job: JobListItem }) {
+function RunsLink({ job, base }: { job: JobListItem; base: string }) {
   const c = job.JobSummary.Children;
   const count = c ? c.Pending + c.Running + c.Dead : 0;
   if (count === 0) return <span class="dim">no runs</span>;
   return (
-    <a href={query("jobs", { parent: `${job.ID}@${job.Namespace}`, sort: "-SubmitTime" })}>
+    <a href={query(`${base}jobs`, { parent: `${job.ID}@${job.Namespace}`, sort: "-SubmitTime" })}>
       <u>{pluralize(count, "run")}</u>
     </a>
   );

@@ -5,7 +5,7 @@ import { allocURL, editJobURL, jobURL, nodeURL, serviceURL } from "../router";
 import type { Problem } from "../types";
 import { Ago } from "./common";
 import { StatusIcon, type State } from "./icons";
-import { withCheckDisplayNames } from "../format";
+import { inRegion, withCheckDisplayNames } from "../format";
 
 const problemIcons: Record<string, State> = {
   scaling: "blocked",
@@ -15,12 +15,16 @@ const problemIcons: Record<string, State> = {
   server: "lost",
   promote: "pending",
   held: "unknown",
+  region: "lost",
+  failover: "blocked",
 };
+
+export const problemIcon = (p: Problem) => problemIcons[p.Kind] ?? "failed";
 
 /** Returns a key that distinguishes a problem from the others in a list. */
 export const problemKey = (p: Problem) => p.ID ?? [p.Kind, p.Subject.Namespace, p.Subject.ID, p.What].join("/");
 
-function subjectURL(s: Problem["Subject"]): string | undefined {
+export function subjectURL(s: Problem["Subject"]): string | undefined {
   if (s.Type === "job") return jobURL(s.ID, s.Namespace ?? "");
   if (s.Type === "service") return serviceURL(s.ID, s.Namespace ?? "");
   if (s.Type === "site") return "clients";
@@ -46,7 +50,7 @@ export function ProblemItem({
   const cause = useOverview().data?.Problems?.find((x) => p.Cause && x.ID === p.Cause);
   return (
     <li class="problem">
-      <StatusIcon state={warning ? "blocked" : (problemIcons[p.Kind] ?? "failed")} />
+      <StatusIcon state={warning ? "blocked" : problemIcon(p)} />
       <h2>{onSubjectPage ? p.What[0]!.toUpperCase() + p.What.slice(1) : <Title problem={p} />}</h2>
       {p.Since ? <Ago at={p.Since} prefix="for " /> : <span />}
       {cause && (
@@ -101,7 +105,7 @@ function Details({ problem: p }: { problem: Problem }) {
       )}
       {p.Suggestions?.map((x) => (
         <p class="cause" key={x.Text}>
-          {x.Text}: <code class="mono">{x.Command}</code>
+          {x.Text}: <code class="mono">{inRegion(x.Command)}</code>
         </p>
       ))}
     </>

@@ -1,5 +1,6 @@
 // Loads and stores the editable text of a job: the submitted source, or the job as JSON if no source is stored.
 import { query, read } from "../api";
+import { perRegion } from "../region";
 import type { Job, JobSubmission, JobView } from "../types";
 
 /** The contents of the editor. Drafts are stored in sessionStorage. */
@@ -52,7 +53,7 @@ export function jobSpec(job: Pick<Job, "Scaled">): Job {
 const variableLine = ([name, value]: [string, string]) =>
   `${name} = ${/^\s*[[{]/.test(value) ? value : JSON.stringify(value).replaceAll("${", "$${")}\n`;
 
-const storageKey = (jobID: string) => `drover.draft.${jobID}`;
+const storageKey = (jobID: string) => perRegion(`drover.draft.${jobID}`);
 
 /**
  * Returns the draft of a job that was saved in this tab, so that edits survive a reload. The ID is "" for a new job.

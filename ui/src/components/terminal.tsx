@@ -5,7 +5,7 @@ import { uiBase, query } from "../api";
 import { useMissingPermission } from "../auth";
 import type { TerminalStatus } from "../terminal";
 import type { AllocView } from "../types";
-import { shortID } from "../format";
+import { inRegion, shortID } from "../format";
 
 /** Splits a command line into arguments, honoring quotes. */
 const splitArgs = (text: string) => [...text.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map((m) => m[1] ?? m[2] ?? m[3]!);
@@ -68,7 +68,7 @@ export function TerminalPanel({ alloc }: { alloc: AllocView }) {
           {status.ended ??
             (!canConnect ? "" : status.command ? `Running ${status.command} in ${task}.` : "Connecting…")}
         </span>
-        <code class="mono dim wide">{cliCommand}</code>
+        <code class="mono dim wide">{inRegion(cliCommand)}</code>
       </form>
       {canConnect || status.command || status.ended ? (
         <iframe

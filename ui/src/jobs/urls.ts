@@ -1,6 +1,7 @@
 // The services of a job, and the URLs of their ingress routes.
 import { filterString, query } from "../api";
 import { useQuery } from "../live";
+import { region } from "../region";
 import type { IngressRoute, JobView, ServiceListItem, ServicesOfNamespace } from "../types";
 
 const maxServices = 50;
@@ -54,7 +55,7 @@ function targetsOf(route: IngressRoute): RouteTarget[] {
   const paths = matcherArguments(rule, "Path|PathPrefix");
   const path = paths[0]?.startsWith("/") && paths[0] !== "/" ? paths[0] : "";
   if (hosts.length === 0) {
-    if (/Regexp\(/.test(rule)) return [{ label: rule, route }];
+    if (region || /Regexp\(/.test(rule)) return [{ label: rule, route }];
     hosts.push(location.hostname); // every node runs the ingress, including the one that serves this page
   }
   return hosts.map((host) => {

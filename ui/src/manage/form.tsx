@@ -5,7 +5,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api";
 import { missingPermission, useSelf } from "../auth";
-import { capitalize, shellQuote } from "../format";
+import { capitalize, inRegion, shellQuote } from "../format";
 import { refresh } from "../live";
 import { namespace } from "../overview";
 
@@ -251,7 +251,7 @@ export function DialogForm(p: {
       <div class="dialog-body">
         <Entries>{p.children}</Entries>
       </div>
-      <code class="mono">{p.command}</code>
+      <code class="mono">{inRegion(p.command)}</code>
       <ErrorLine error={error} />
       <div class="buttons">
         <button class="btn primary" disabled={busy || p.ready === false} onClick={submit}>

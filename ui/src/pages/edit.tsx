@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { ApiError, query, write } from "../api";
 import { refresh, useQuery } from "../live";
 import { useMissingPermission } from "../auth";
+import { inRegion } from "../format";
 import { getParam, navigate, parseNamespacedID, jobURL } from "../router";
 import { Panel, ErrorPanel } from "../components/common";
 import { Diff } from "../components/diff";
@@ -273,7 +274,7 @@ export function JobEditor(p: {
                     Run
                   </button>
                   <code class="mono">
-                    drover job run -check-index {planned.view.JobModifyIndex} {planned.job.ID}.nomad.hcl
+                    {inRegion(`drover job run -check-index ${planned.view.JobModifyIndex} ${planned.job.ID}.nomad.hcl`)}
                   </code>
                 </>
               )}

@@ -6,6 +6,7 @@ import { capitalize, formatDate, formatDuration } from "../format";
 import { acceptInvitation, findInvitation, type PersonalToken } from "../invitation";
 import { Environment } from "../manage/environment";
 import { Copyable, toApiError } from "../manage/form";
+import { region } from "../region";
 
 export function Login({ message }: { message: string }) {
   // The history entry keeps a new token across a reload, until the user has saved it.
@@ -20,10 +21,22 @@ export function Login({ message }: { message: string }) {
         <h1>{accepted ? `Welcome, ${accepted.Name || "new user"}` : "Log in to Drover"}</h1>
       </div>
       <section class="panel" aria-label="Log in">
-        {accepted ? <SaveToken token={accepted} /> : <LoginForm message={message} onAccept={onAccept} />}
+        {region ? (
+          <NeedsLink message={message} />
+        ) : accepted ? (
+          <SaveToken token={accepted} />
+        ) : (
+          <LoginForm message={message} onAccept={onAccept} />
+        )}
       </section>
     </main>
   );
+}
+
+/** The CLI accepts only its own link. */
+function NeedsLink({ message }: { message: string }) {
+  useEffect(() => void requestTokenFromTabs(), []);
+  return <p role="alert">{capitalize(message) || "You have no session. Run drover --region '*' ui for a new link."}</p>;
 }
 
 function enter(secret: string) {

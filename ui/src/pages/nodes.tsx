@@ -9,7 +9,7 @@ import { AddNode } from "../manage/addnode";
 import { useOverview } from "../overview";
 import { getParam, setParam } from "../router";
 import type { Room } from "../types";
-import { formatCount, pluralize, formatMiB } from "../format";
+import { formatCount, inRegion, pluralize, formatMiB } from "../format";
 
 const NodeMap = lazy(async () => (await import("../nodes/map")).NodeMap);
 const Sites = lazy(async () => (await import("../nodes/sites")).Sites);
@@ -179,7 +179,7 @@ function Suggestions({ request, capacity }: { request: CapacityRequest; capacity
         </li>
       ))}
       <li>
-        CLI equivalent: <code class="mono">{capacityCommand(request)}</code>
+        CLI equivalent: <code class="mono">{inRegion(capacityCommand(request))}</code>
       </li>
     </ul>
   );

@@ -9,6 +9,7 @@ import { StatusIcon } from "../components/icons";
 import { lazy } from "../components/lazy";
 import { ProblemItem, problemKey } from "../components/problem";
 import { UpgradeNotice } from "../components/upgradenotice";
+import { Peers } from "../regions/peers";
 import { eventsURL } from "../router";
 import type { JobListItem, Overview, Problem } from "../types";
 import { formatCount, pluralize, formatMiB, formatMHz } from "../format";
@@ -68,6 +69,7 @@ export function OverviewPage() {
         <div class="stack">
           <Capacity data={data} />
           <Servers data={data} />
+          <Peers />
         </div>
       </div>
     </>

@@ -1,5 +1,5 @@
 import "./servers.css";
-import { query, request, write } from "../api";
+import { apiURL, query, request, write } from "../api";
 import { now, useQuery } from "../live";
 import { useOverview } from "../overview";
 import { Ago, Panel, Summary, ErrorPanel } from "../components/common";
@@ -37,7 +37,7 @@ export function ServersPage() {
         <div class="buttons actions">
           <a
             class="btn"
-            href={query("../v1/operator/snapshot", { stale: !c.Leader })}
+            href={apiURL(query("v1/operator/snapshot", { stale: !c.Leader })).href}
             download={`${c.Name}.snap`}
             title="drover operator snapshot save backup.snap"
           >

@@ -17,7 +17,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/uiproxy"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/ui"
 )
 
 // publicURLTimeout limits the check of whether the API's public host name is reachable.
@@ -33,26 +35,90 @@ func NewUICommand(a *cli.App) *cobra.Command {
 logs you in; it works once and expires after two minutes. The session has your
 permissions. It expires after 12 hours, or earlier if your token expires or is revoked.
 
-On another machine, run "drover login" first.`,
-		Example:    "  drover ui\n  sudo drover ui --show-url",
+On another machine, run "drover login" first.
+
+With --region '*', the command serves one web UI for all your regions on a loopback
+port, and keeps running until you interrupt it.`,
+		Example:    "  drover ui\n  sudo drover ui --show-url\n  drover --region '*' ui",
 		SuggestFor: []string{"web", "dashboard", "browser"},
 		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			link, err := uiLink(ctx, a, c)
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if a.AllRegions() {
+				return serveRegionsUI(cmd.Context(), a, show)
+			}
+
+			c, err := a.Client()
 			if err != nil {
 				return err
 			}
-			if !show && a.IsTerminal() && openBrowser(a, link) {
-				_, err = fmt.Fprintln(a.Out, "Opened the web UI in your browser.")
+			link, err := uiLink(cmd.Context(), a, c)
+			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintln(a.Out, link)
-			return err
-		}),
+			return presentLink(a, link, show)
+		},
 	}
 	cmd.Flags().BoolVar(&show, "show-url", false, "print the link instead of opening a browser")
 	cli.AddIgnoredFlags(cmd.Flags(), "authenticate")
+	cli.AcceptAllRegions(cmd)
 	return cmd
+}
+
+// presentLink opens a link in a browser, or prints it.
+func presentLink(a *cli.App, link string, show bool) error {
+	if !show && a.IsTerminal() && openBrowser(a, link) {
+		link = "Opened the web UI in your browser."
+	}
+	_, err := fmt.Fprintln(a.Out, link)
+	return err
+}
+
+// serveRegionsUI serves the web UI for all regions until ctx is canceled.
+func serveRegionsUI(ctx context.Context, a *cli.App, show bool) error {
+	regions, err := proxiedRegions(a)
+	if err != nil {
+		return err
+	}
+	proxy, err := uiproxy.Listen(ui.Bundle(), regions)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(a.Err, "Serving the web UI for all regions. Press Ctrl-C to stop.")
+
+	// xdg-open may return only when the browser exits, so the server starts first. It stops when ctx is canceled.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	served := make(chan error, 1)
+	go func() { served <- proxy.Serve(ctx) }()
+
+	if err := presentLink(a, proxy.Link(), show); err != nil {
+		return err
+	}
+	return <-served
+}
+
+// proxiedRegions returns the user's regions. The UI shows the error of a region that has no usable credentials.
+func proxiedRegions(a *cli.App) ([]uiproxy.Region, error) {
+	names, err := a.RegionNames()
+	if err != nil {
+		return nil, err
+	}
+	if len(names) == 0 {
+		return nil, errors.New("the current context is not in a group of regions\n" +
+			"  Run `drover region pair` or `drover login`, or omit --region")
+	}
+
+	regions := make([]uiproxy.Region, len(names))
+	for i, name := range names {
+		r := &regions[i]
+		r.Name = name
+
+		var app *cli.App
+		if app, r.Err = a.InRegion(name); r.Err == nil {
+			r.Base, r.Transport, r.Err = app.RegionTransport()
+		}
+	}
+	return regions, nil
 }
 
 // uiLink returns the URL of the web UI. The one-time token is in the fragment, which browsers never send in a request
