@@ -14,7 +14,8 @@ func multiregionJob() *Job {
 
 	j.Meta = map[string]string{"team": "a", "currency": "USD"}
 	j.Multiregion = &Multiregion{Regions: []MultiregionRegion{
-		{Name: "eu", Count: 3, Datacenters: []string{"fra"}, NodePool: "web", Meta: map[string]string{"currency": "EUR"}},
+		{Name: "eu", Count: 3, Datacenters: []string{"fra"}, NodePool: "web",
+			Meta: map[string]string{"currency": "EUR"}},
 		{Name: "us"},
 	}}
 	return j

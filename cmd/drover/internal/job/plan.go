@@ -128,8 +128,9 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 			return err
 		}
 		writeRunsPlan(w, job, view)
+		command := o.runCommandLine(a, path, "--check-index", strconv.FormatUint(view.JobModifyIndex, 10))
 		_, err := fmt.Fprintf(w, "\nJob Modify Index: %d\nNo changes were made. To apply this plan, run:\n  %s\n",
-			view.JobModifyIndex, o.runCommandLine(a, path, "--check-index", strconv.FormatUint(view.JobModifyIndex, 10)))
+			view.JobModifyIndex, command)
 		return err
 	})
 }

@@ -55,7 +55,8 @@ func RequestedCopy(a *cli.App, job *state.Job) (*state.Job, error) {
 		return nil, fmt.Errorf("region %q is selected, but job %q lists only %s", name, job.ID, humanize.Join(all))
 	}
 
-	fmt.Fprintf(a.Err, "Using only region %s of job %q, because --region or the environment selects it.\n", name, job.ID)
+	fmt.Fprintf(a.Err, "Using only region %s of job %q, because --region or the environment selects it.\n", name,
+		job.ID)
 	return copies[i], nil
 }
 

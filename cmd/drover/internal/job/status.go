@@ -113,9 +113,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		}
 	}
 	st.URLs = jobURLs(ctx, r, c, job.Job, allocs)
-	if !o.short {
-		st.Regions = readCopies(ctx, r.App, job.Job)
-	}
+	st.readRegions(ctx, r.App, o)
 	return s.PrintNamed(r.App.Out, st, st.ID, func(w io.Writer) error {
 		if err := st.write(w, r.App, o); err != nil || o.short {
 			return err
@@ -128,6 +126,12 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		}
 		return st.writeAllocs(w, o)
 	})
+}
+
+func (st *jobStatus) readRegions(ctx context.Context, a *cli.App, o StatusOptions) {
+	if !o.short {
+		st.Regions = readCopies(ctx, a, st.Job)
+	}
 }
 
 func (st jobStatus) stackFields() []string {
