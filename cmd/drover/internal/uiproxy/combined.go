@@ -114,5 +114,6 @@ func (g *Region) read(ctx context.Context, path *url.URL, query url.Values, deco
 	}
 
 	total, _ := strconv.Atoi(res.Header.Get(api.HeaderTotal)) // only lists have the header
-	return part{Region: g.Name, Data: data, Total: total, NoLeader: res.Header.Get(api.HeaderKnownLeader) == "false"}, nil
+	noLeader := res.Header.Get(api.HeaderKnownLeader) == "false"
+	return part{Region: g.Name, Data: data, Total: total, NoLeader: noLeader}, nil
 }

@@ -35,7 +35,8 @@ func (g *Region) send(req *http.Request, query url.Values) (*http.Response, erro
 	}
 
 	req.URL = &url.URL{
-		Scheme: g.Base.Scheme, Host: g.Base.Host, Path: req.URL.Path, RawPath: req.URL.RawPath, RawQuery: query.Encode(),
+		Scheme: g.Base.Scheme, Host: g.Base.Host,
+		Path: req.URL.Path, RawPath: req.URL.RawPath, RawQuery: query.Encode(),
 	}
 	req.Header.Set(api.HeaderClient, "ui")
 	res, err := g.Transport.RoundTrip(req)
