@@ -85,11 +85,11 @@ func serveRegionsUI(ctx context.Context, a *cli.App, show bool) error {
 	}
 	fmt.Fprintln(a.Err, "Serving the web UI for all regions. Press Ctrl-C to stop.")
 
-	// xdg-open may return only when the browser exits, so the server starts first. It stops when ctx is canceled.
+	// xdg-open may return only when the browser exits, so the server starts first.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	served := make(chan error, 1)
-	go func() { served <- proxy.Serve(ctx) }()
+	go func() { served <- proxy.Serve(ctx) }() // ends when ctx is canceled
 
 	if err := presentLink(a, proxy.Link(), show); err != nil {
 		return err
