@@ -38,6 +38,7 @@ func commands(a *cli.App) []*cobra.Command {
 		node.NewCommand(a),
 		daemon.NewServerCommand(a),
 		node.NewSiteCommand(a),
+		access.NewRegionCommand(a),
 		resource.NewServiceCommand(a),
 		resource.NewIngressCommand(a),
 		volume.NewCommand(a),

@@ -8,7 +8,7 @@
 //   - humanize: formatting of IDs, times, sizes and lists
 //   - host: installation of the service on a machine
 //   - cli: global flags, the API client, contexts, output formats and queries
-//   - access: acl, audit, context, invite, login, ui
+//   - access: acl, audit, context, invite, login, region, ui
 //   - alloc: alloc
 //   - job: job, deploy, deployment, ps
 //   - node: node, site

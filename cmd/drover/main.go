@@ -39,9 +39,12 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 // execute runs one command line with a and returns the exit code.
 func execute(ctx context.Context, a *cli.App, args []string) int {
 	defer a.EscapeOutput()()
-	root := rootFor(a, args)
-	root.SetArgs(cli.NormalizeArgs(root, args))
-	err := root.ExecuteContext(ctx)
+	a.Execute = func(ctx context.Context, a *cli.App) error {
+		root := rootFor(a, args)
+		root.SetArgs(cli.NormalizeArgs(root, args))
+		return root.ExecuteContext(ctx)
+	}
+	err := a.Execute(ctx, a)
 	var code cli.ExitCode
 	switch {
 	case err == nil:

@@ -74,6 +74,8 @@ func withRemote(t *testing.T, f func(t *testing.T, r *remote)) {
 type laptop struct {
 	r   *remote
 	env map[string]string
+
+	stdin string // of every command
 }
 
 func (r *remote) laptop(env ...string) *laptop {
@@ -101,7 +103,7 @@ func (r *remote) login(address, inviteFlags string) *laptop {
 func (l *laptop) start(ctx context.Context, line string) (out *lockedBuffer, wait func() cmdResult) {
 	var errOut lockedBuffer
 	out = &lockedBuffer{}
-	a := cli.NewApp(strings.NewReader(""), out, &errOut)
+	a := cli.NewApp(strings.NewReader(l.stdin), out, &errOut)
 	a.Getenv = func(name string) string { return l.env[name] }
 	a.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return l.r.host.Dial(ctx, strings.NewReplacer("lb-worker:", "10.0.0.4:", "lb:", "10.0.0.2:").Replace(addr))

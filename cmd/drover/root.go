@@ -79,9 +79,24 @@ fails, its allocations are rescheduled on other nodes.`,
 	root.AddCommand(cmds...)
 	root.SetHelpCommand(newHelp(a))
 	root.InitDefaultHelpCmd()
+	acceptAllRegions(a, root)
 	applyDefaults(root)
 	cli.AddAliases(root)
 	return root
+}
+
+// acceptAllRegions makes the commands below that only need to be repeated in each region accept --region '*'.
+func acceptAllRegions(a *cli.App, root *cobra.Command) {
+	cli.Walk(root, func(cmd *cobra.Command) {
+		switch strings.TrimPrefix(cmd.CommandPath(), "drover ") {
+		case "job status", "status", "node status", "service list", "health":
+			a.ListInAllRegions(cmd, 0)
+		case "ps":
+			a.ListInAllRegions(cmd, 1)
+		case "acl token delete", "acl policy apply", "namespace apply", "var put", "image import":
+			a.RepeatInAllRegions(cmd)
+		}
+	})
 }
 
 // applyDefaults sets the default completion and the help flag on cmd and its descendants.

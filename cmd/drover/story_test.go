@@ -201,6 +201,8 @@ var testedElsewhere = map[string]string{
 	"drover volume disk list":   "TestProcedures/volume-recovery in e2e/manual",
 	"drover volume disk check":  "TestProcedures/volume-recovery in e2e/manual",
 	"drover volume disk export": "TestProcedures/volume-recovery in e2e/manual",
+	"drover region pair":        "TestRegionPair",
+	"drover region unpair":      "TestRegionPair",
 }
 
 // TestEveryCommandIsCovered checks that every command has an example, a story in which it succeeds, a story in which it

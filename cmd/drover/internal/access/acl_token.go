@@ -50,15 +50,27 @@ are the values for DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. With --json and 
 they are the fields SecretID, Address and CACert. The secret is shown only once.
 
 For a pipeline, use the policy ci, or ci@NAMESPACE for one namespace. It deploys
-containers, and cannot become root on the nodes.`,
+containers, and cannot become root on the nodes.
+
+With --region '*', the command creates a token in every region, and prints one value for
+DROVER_CREDENTIALS that replaces those variables. It is the field Credentials.`,
 		Example: "  drover acl token create --name=alice --policy=shop-dev\n" +
 			"  drover acl token create --name=pipeline --policy=ci --ttl=720h",
 		SuggestFor: []string{"add", "new", "make"},
 		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx := cmd.Context()
 			if req.Type != state.TokenManagement && len(req.Policies) == 0 && len(req.Roles) == 0 {
 				return errors.New("--policy is required: a token without policies grants no permissions\n  List the " +
 					"policies with `drover acl policy list`, or use --type=management for all permissions")
+			}
+			if a.AllRegions() {
+				return createCredentials(ctx, a, &req, s)
+			}
+
+			c, err := a.Client()
+			if err != nil {
+				return err
 			}
 			created, err := c.CreateACLToken(ctx, &req)
 			if err != nil {
@@ -70,8 +82,9 @@ containers, and cannot become root on the nodes.`,
 				return revokeUnprinted(ctx, c, t.AccessorID, err)
 			}
 			return nil
-		}),
+		},
 	}
+	cli.AcceptAllRegions(cmd)
 	addTokenFlags(a, cmd, &req)
 	cmd.Flags().DurationVar(&req.ExpirationTTL, "ttl", 0,
 		"lifetime of the token, which cannot be renewed (default: no expiry)")

@@ -39,17 +39,22 @@ func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.N
 			humanize.BriefError(err))
 		return out
 	}
+	out.Address = serverAddresses(a, info)
+	if out.customCert = info.CustomCertificate; !out.customCert {
+		out.CACert = info.CACert
+	}
+	return out
+}
+
+// serverAddresses returns the URLs at which other machines reach the cluster, separated by commas.
+func serverAddresses(a *cli.App, info *api.AccessInfo) string {
 	var addrs []string
 	if a.Conn != nil { // keep a load balancer or public address: the servers' own addresses may be unreachable
 		addrs = slices.DeleteFunc(slices.Clone(a.Conn.URLs), func(addr string) bool {
 			return !isRemoteURL(addr) || slices.Contains(info.Addresses, addr) || addr != a.AgentURL()
 		})
 	}
-	out.Address = strings.Join(append(addrs, info.Addresses...), ",")
-	if out.customCert = info.CustomCertificate; !out.customCert {
-		out.CACert = info.CACert
-	}
-	return out
+	return strings.Join(append(addrs, info.Addresses...), ",")
 }
 
 // isRemoteURL reports whether an agent's URL can also work on other machines.

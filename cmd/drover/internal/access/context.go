@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,6 +46,7 @@ type contextView struct {
 	Address   string
 	Namespace string
 	Region    string
+	Group     string `json:",omitempty"`
 	HasToken  bool
 	HasCACert bool
 	Servers   []string // discovered from the cluster
@@ -54,6 +56,7 @@ func newContextView(c cli.SavedContext, current string) contextView {
 	return contextView{
 		Name: c.Name, Current: c.Name == current, Address: c.Address, Namespace: c.Namespace, Region: c.Region,
 		HasToken: c.Token != "", HasCACert: c.Authority != "", Servers: append([]string{}, c.Servers...),
+		Group: c.Group,
 	}
 }
 
@@ -83,6 +86,7 @@ func newContextList(a *cli.App) *cobra.Command {
 				}
 				views = append(views, newContextView(c, current))
 			}
+			grouped := slices.ContainsFunc(views, func(c contextView) bool { return c.Group != "" })
 			return cli.PrintList(a.Out, s, cli.List[contextView]{
 				Items: views, Name: func(c contextView) string { return c.Name },
 				Empty: "No contexts. Create one with `drover login` or `drover context set <name> --address <URL>`.",
@@ -93,6 +97,9 @@ func newContextList(a *cli.App) *cobra.Command {
 					{Header: "Namespace", Cell: func(c contextView) string { return humanize.OrDash(c.Namespace) }},
 					{Header: "Region", Cell: func(c contextView) string { return humanize.OrDash(c.Region) }},
 					{Header: "Token", Cell: func(c contextView) string { return humanize.YesNo(c.HasToken) }},
+					{Header: "Group", Wide: !grouped, Cell: func(c contextView) string {
+						return humanize.OrDash(c.Group)
+					}},
 				},
 			})
 		},
@@ -156,7 +163,10 @@ func newContextSet(a *cli.App) *cobra.Command {
 
 A cluster created by "drover up" requires --ca-cert and --token. The CA certificate
 is copied into the context. "--token -" reads the token from standard input, which
-keeps it out of the process list.`,
+keeps it out of the process list.
+
+--group and --region make the context the one for that region in a group. See
+"drover region --help".`,
 		Example: `  drover context set prod --address https://10.0.0.1:4646 --ca-cert drover-ca.pem
   drover context set prod --token - < token.txt
   drover context set prod --namespace shop --use`,
@@ -169,6 +179,7 @@ keeps it out of the process list.`,
 		ValidArgsFunction: a.CompleteContexts,
 	}
 	cmd.Flags().BoolVar(&use, "use", false, "switch to the context")
+	cmd.Flags().String("group", "", "`name` of the group of contexts that --region selects from")
 	return cmd
 }
 
@@ -203,6 +214,9 @@ func setContext(a *cli.App, cmd *cobra.Command, name string, use bool) error {
 		return fmt.Errorf("nothing to set: use --address, --namespace, --region, --token or --ca-cert\n"+
 			"  See `%s --help`", cmd.CommandPath())
 	}
+	if err := checkGroup(a, c); err != nil {
+		return err
+	}
 	if err := a.WriteContext(c); err != nil {
 		return fmt.Errorf("write context %s: %w", name, err)
 	}
@@ -222,11 +236,14 @@ func setContext(a *cli.App, cmd *cobra.Command, name string, use bool) error {
 func applyContextFlags(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (changed bool, err error) {
 	fs, address := cmd.Flags(), c.Address
 	for flag, field := range map[string]*string{"address": &c.Address, "namespace": &c.Namespace, "region": &c.Region,
-		"token": &c.Token, "tls-server-name": &c.ServerName} {
+		"token": &c.Token, "tls-server-name": &c.ServerName, "group": &c.Group} {
 		if f := fs.Lookup(flag); f != nil && f.Changed {
 			changed = true
 			*field = f.Value.String()
 		}
+	}
+	if fs.Changed("token") {
+		c.Invitation, c.InvitationID = "", ""
 	}
 	if fs.Changed("ca-cert") || fs.Changed("ca-path") {
 		ca, err := a.ExplicitCA(false)
@@ -281,12 +298,16 @@ func newContextShow(a *cli.App) *cobra.Command {
 			}
 			v := newContextView(c, current)
 			return s.PrintNamed(a.Out, v, v.Name, func(w io.Writer) error {
-				return cli.WriteKeyValues(w,
+				fields := []string{
 					"Name", v.Name, "In Use", humanize.YesNo(v.Current), "Address", humanize.OrDash(v.Address),
 					"Namespace", humanize.OrDash(v.Namespace), "Region", humanize.OrDash(v.Region), "Token",
 					humanize.YesNo(v.HasToken),
 					"CA Cert", humanize.YesNo(v.HasCACert), "Servers", humanize.OrDash(strings.Join(v.Servers, ", ")),
-				)
+				}
+				if v.Group != "" {
+					fields = append(fields, "Group", v.Group)
+				}
+				return cli.WriteKeyValues(w, fields...)
 			})
 		},
 		ValidArgsFunction: a.CompleteContexts,

@@ -31,7 +31,8 @@ With --user, the invitation is for a user, who exchanges it for a personal token
 with "drover login". With --namespace, that token is limited to one namespace: the
 policy (developer by default, or ci, deployer or viewer) applies to that namespace and
 also allows reading nodes. The token expires when it has not been used for
---token-ttl. With --no-renew, it expires that long after the login.
+--token-ttl. With --no-renew, it expires that long after the login. With --region '*',
+the user is invited to every region, and logs in to all of them with one command.
 
 With --offline, the command contacts no cluster. It prints join tokens for the
 configuration files of servers that will bootstrap a new cluster, and of its workers.`,
@@ -44,10 +45,6 @@ configuration files of servers that will bootstrap a new cluster, and of its wor
 				return printBootstrapTokens(a)
 			}
 			ctx := cmd.Context()
-			c, err := a.Client()
-			if err != nil {
-				return err
-			}
 			if req.User != "" && cmd.Flags().Changed("namespace") {
 				req.Policies = scopedPolicies(req.Policies, a.Namespace)
 			}
@@ -55,6 +52,14 @@ configuration files of servers that will bootstrap a new cluster, and of its wor
 				return err
 			}
 			if err := setTokenTTL(cmd, &req); err != nil {
+				return err
+			}
+			if a.AllRegions() {
+				return inviteToRegions(ctx, a, &req)
+			}
+
+			c, err := a.Client()
+			if err != nil {
 				return err
 			}
 			return invite(ctx, a, c, &req)
@@ -73,6 +78,7 @@ configuration files of servers that will bootstrap a new cluster, and of its wor
 	cmd.Flags().DurationVar(&req.TokenTTL, "token-ttl", api.DefaultTokenTTL,
 		"lifetime of the user's token, 0 for no expiry")
 	cmd.Flags().BoolVar(&req.FixedExpiry, "no-renew", false, "disable renewal of the user's token")
+	cli.AcceptAllRegions(cmd)
 	cmd.AddCommand(newInviteList(a), newInviteRevoke(a))
 	return cmd
 }

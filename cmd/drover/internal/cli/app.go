@@ -47,6 +47,12 @@ type App struct {
 	Conn         *Connection    // nil if the client uses a Unix socket
 	promptReader *bufio.Reader  // buffers In for Confirm
 
+	// Execute runs the current command line with another App, for --region '*'. Package main sets it.
+	Execute   func(context.Context, *App) error
+	prepared  *App          // in such a run, the settings that replace those of the flags
+	inputs    *sharedInputs // in such a run, the inputs that all regions read
+	responded func()        // if not nil, called after each successful response
+
 	Getenv func(name string) string
 	Notify func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
 	Dial   clienttls.DialFunc                             // for tests; nil means TCP
@@ -84,7 +90,7 @@ func (a *App) Env(name string) string {
 func (a *App) AddGlobalFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&a.Address, "address", "",
 		"agent `URL`, or a comma-separated list (DROVER_ADDR; default: the local agent)")
-	fs.StringVar(&a.region, "region", "", "`region` to query (DROVER_REGION; default: the agent's region)")
+	fs.StringVar(&a.region, "region", "", "`region` to use, * for all (DROVER_REGION; see drover region)")
 	fs.StringVar(&a.Namespace, "namespace", "", "`namespace`, * for all (DROVER_NAMESPACE; default \"default\")")
 	fs.BoolVarP(&a.AllNamespaces, "all-namespaces", "A", false, "all namespaces, same as --namespace '*'")
 	fs.StringVar(&a.Token, "token", "", "access `token` (DROVER_TOKEN)")
@@ -100,6 +106,12 @@ func (a *App) AddGlobalFlags(fs *pflag.FlagSet) {
 
 // Prepare sets up the screen and, for commands that contact an agent, loads the active context.
 func (a *App) Prepare(cmd *cobra.Command) error {
+	if a.prepared != nil {
+		*a = *a.prepared
+		a.Cmd = cmd
+		return nil
+	}
+
 	a.Cmd = cmd
 	if _, done := a.Out.(*Screen); !done {
 		s := &Screen{Writer: a.Out, terminal: IsTerminal(a.Out), color: a.useColor(a.Out)}

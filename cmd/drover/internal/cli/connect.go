@@ -83,7 +83,8 @@ func (a *App) connect() (*http.Client, error) {
 	}
 	var transport http.RoundTripper = c.Verifier.Transport(a.Dial)
 	cfg := failover.Config{Given: given, Base: transport}
-	if a.Target.context {
+	pending := a.Context.Invitation != "" && a.CurrentToken() == a.Context.Token
+	if a.Target.context && !pending {
 		cfg.Learned = a.Context.Servers
 		cfg.ClusterID = a.Context.ClusterID
 		cfg.Preferred = a.Context.LastServer
@@ -92,6 +93,9 @@ func (a *App) connect() (*http.Client, error) {
 	if (a.Target.context || len(given) > 1) && !targetsConnectedAgent(a.Cmd) {
 		c.servers = failover.New(cfg)
 		transport = c.servers
+	}
+	if pending {
+		transport = &pendingLogin{app: a, conn: c, next: transport, turn: make(chan struct{}, 1)}
 	}
 	c.transport = &tokenRenewer{app: a, next: transport}
 	a.Conn = c

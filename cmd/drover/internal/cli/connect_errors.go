@@ -32,7 +32,7 @@ func (a *App) explainConnection(err error) string {
 	}
 	switch {
 	case hint != "":
-	case a.Target.context:
+	case a.Target.context && a.credentials == nil:
 		hint = "Check the network. If all servers were replaced, set a new address: drover context set " +
 			a.Context.Name +
 			" --address <URL>"

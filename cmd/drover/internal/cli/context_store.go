@@ -31,6 +31,11 @@ type SavedContext struct {
 	// ServerName is expected in the certificate instead of the host of Address.
 	ServerName string `json:"tls_server_name,omitempty"`
 
+	// Invitation is set until Token has been redeemed, which the first request does.
+	Invitation string `json:"invitation,omitempty"`
+	// InvitationID identifies the login to several regions that created the context, so that it can be repeated.
+	InvitationID string `json:"invitation_id,omitempty"`
+
 	// The remaining fields are discovered from the cluster.
 	Servers    []string `json:"servers,omitempty"`
 	LastServer string   `json:"last_server,omitempty"` // tried first

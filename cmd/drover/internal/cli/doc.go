@@ -8,6 +8,8 @@
 //   - App.WithClient returns a RunE that receives an API client. Commands that contact no agent set AnnotationOffline.
 //   - Output implements -o, --json and -t. PrintList prints a List, and Output.PrintNamed prints one object.
 //   - Query implements --stale and --watch. Fetch, FetchOne, FetchAll and Find read through it.
+//   - App.InRegion and EachRegion reach the other regions of a context's group. App.ListInAllRegions and
+//     App.RepeatInAllRegions make an ordinary command accept --region '*'.
 //   - WriteTable and WriteKeyValues print rows and fields.
 //   - App.ByteStream passes logs and files to a pipe unchanged.
 //   - App.ReadInput, App.Confirm and App.NewProgressReader read input, prompt the user and show progress.

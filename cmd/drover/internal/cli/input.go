@@ -12,7 +12,14 @@ const byteOrderMark = "\ufeff"
 
 // ReadInput reads at most limit bytes from a file, or from standard input if path is "-".
 func (a *App) ReadInput(path string, limit int64) ([]byte, error) {
-	in, name := a.In, "standard input"
+	if a.inputs != nil {
+		return a.inputs.file(path, func() ([]byte, error) { return readInput(a.inputs.in, path, limit) })
+	}
+	return readInput(a.In, path, limit)
+}
+
+func readInput(stdin io.Reader, path string, limit int64) ([]byte, error) {
+	in, name := stdin, "standard input"
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {

@@ -122,6 +122,8 @@ func (s Output) Print(w io.Writer, v any, printText func(io.Writer) error) error
 // PrintNamed is like Print, but also supports -o name.
 func (s Output) PrintNamed(w io.Writer, v any, name string, printText func(io.Writer) error) error {
 	switch {
+	case keeper(w) != nil:
+		return keepValue(keeper(w), w, s, v, printText)
 	case s.JSON || s.Format == formatJSON:
 		return WriteJSON(w, v)
 	case s.Format == formatYAML:
@@ -185,8 +187,20 @@ type Column[T any] struct {
 	Time      func(T) int64 // replaces Cell with a time in Unix nanoseconds, shown as an age
 }
 
+// text returns the cell of an item.
+func (c Column[T]) text(w io.Writer, x T, now time.Time) string {
+	if c.Time != nil {
+		return Age(w, c.Time(x), now)
+	}
+	return c.Cell(x)
+}
+
 // PrintList prints a list in the selected format.
 func PrintList[T any](w io.Writer, s Output, l List[T]) error {
+	if p := keeper(w); p != nil {
+		return keepList(p, w, s, l)
+	}
+
 	response := l.Response
 	if response == nil {
 		response = l.Items
@@ -229,12 +243,8 @@ func (l List[T]) WriteTable(w io.Writer, wide bool) error {
 	for _, x := range l.Items {
 		row := make([]string, 0, len(headers))
 		for _, c := range l.Columns {
-			switch {
-			case c.Wide && !wide:
-			case c.Time != nil:
-				row = append(row, Age(w, c.Time(x), now))
-			default:
-				row = append(row, c.Cell(x))
+			if wide || !c.Wide {
+				row = append(row, c.text(w, x, now))
 			}
 		}
 		rows = append(rows, row)

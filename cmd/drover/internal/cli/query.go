@@ -34,7 +34,7 @@ func (r *Query) AddWatchFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&r.Watching, "watch", "w", false, "refresh the output on every change until interrupted")
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !r.Watching {
+		if !r.Watching || keeper(r.App.Out) != nil { // for all regions, the whole command is repeated
 			return show(cmd, args)
 		}
 		return r.watch(cmd.Context(), wantsDocument(cmd), func(ctx context.Context) error {

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -64,6 +65,11 @@ func (a *App) grouped() bool {
 }
 
 func (a *App) explicitAddress() string { return cmp.Or(a.Address, a.Env("ADDR")) }
+
+// UsesSavedContext reports whether the client connects to the cluster of a saved context. Call it after Client.
+func (a *App) UsesSavedContext() bool {
+	return a.Context.Name != "" && a.credentials == nil && a.contextApplies()
+}
 
 // GroupContexts returns the saved contexts of a group.
 func (a *App) GroupContexts(group string) ([]SavedContext, error) {
@@ -151,7 +157,7 @@ func (a *App) InRegion(name string) (*App, error) {
 // InContext returns a copy of a that uses nothing but the given context to connect.
 func (a *App) InContext(c SavedContext) *App {
 	b := a.disconnected()
-	b.region, b.credentials = c.Region, nil
+	b.region, b.credentials = "", nil
 	b.useOnly(c)
 	return b
 }
@@ -160,6 +166,7 @@ func (a *App) InContext(c SavedContext) *App {
 func (a *App) disconnected() *App {
 	b := *a
 	b.CachedClient, b.Conn, b.Target = nil, nil, Target{}
+	b.responded = nil
 	return &b
 }
 
@@ -218,6 +225,30 @@ func (a *App) oneRegionError(what string) error {
 		text += ": " + strings.Join(names, ", ")
 	}
 	return errors.New(text)
+}
+
+// renamedHint returns a hint if the agent rejected a request because it is no longer in the region of its context.
+func (a *App) renamedHint(e *api.Error) string {
+	if e.Code != api.CodeInvalid || !a.grouped() || a.Conn == nil {
+		return ""
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	c, err := api.New(api.Config{Addr: a.Conn.URLs[0], HTTPClient: &http.Client{Transport: a.Conn.transport}})
+	if err != nil {
+		return ""
+	}
+
+	ui, err := c.UIConfig(ctx)
+	switch {
+	case err != nil || ui.Name == a.Context.Region:
+		return ""
+	case a.credentials != nil:
+		return a.missingRegionHint()
+	}
+	return fmt.Sprintf("if the region was renamed, update its context: drover context set %s --region=%s",
+		a.Context.Name, humanize.ShellQuote(ui.Name))
 }
 
 // RegionTransport returns the URL of the agent's API, and a transport that sends requests as the client does: it

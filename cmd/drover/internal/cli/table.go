@@ -23,6 +23,8 @@ type Screen struct {
 	Width         int  // columns of the terminal; 0 means no limit
 	color         bool // whether to use colors
 	absoluteTimes bool // output is not redrawn, so show times instead of ages
+
+	keep *printed // if not nil, receives results instead of the Writer
 }
 
 // ANSI colors.

@@ -33,6 +33,9 @@ type tokenRenewer struct {
 // RoundTrip implements http.RoundTripper.
 func (t *tokenRenewer) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := t.next.RoundTrip(req)
+	if err == nil && res.StatusCode == http.StatusOK && t.app.responded != nil {
+		t.app.responded()
+	}
 	if err != nil || strings.HasSuffix(req.URL.Path, "/self/renew") {
 		return res, err
 	}
