@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/agenttest"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
@@ -36,11 +35,13 @@ func withRegionLab(t *testing.T, regions []string, f func(t *testing.T, lab *reg
 
 		for i, region := range regions {
 			c := agenttest.New(t, t.TempDir(), agenttest.Options{
-				Clients: 1, Net: network, Subnet: fmt.Sprintf("10.%d.0", i+1),
-				Config:     func(_ int, c *config.Config) { c.Region = region },
+				Clients: 1, Net: network, Subnet: fmt.Sprintf("10.%d.0", i+1), Idle: true,
 				Membership: func(int) *agent.Membership { return &agent.Membership{} },
 			})
 			defer c.Close()
+			c.Nodes[0].Region = region
+			c.Nodes[0].Start()
+
 			lab.clusters = append(lab.clusters, c)
 			lab.admin.must(fmt.Sprintf("login 10.%d.0.1 --name c%d --token %s", i+1, i, lab.inviteAdmin(i)))
 		}

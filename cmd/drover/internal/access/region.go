@@ -63,9 +63,8 @@ is in your group of contexts but is not a peer is "unpaired".`,
 		SuggestFor: []string{"status", "peers"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			v, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.RegionView, api.QueryMeta, error) {
-				return readRegion(ctx, c, q)
-			})
+			read := func(q api.QueryOptions) (*api.RegionView, api.QueryMeta, error) { return readRegion(ctx, c, q) }
+			v, err := cli.Fetch(r, api.QueryOptions{}, read)
 			if err != nil {
 				return err
 			}
@@ -102,7 +101,8 @@ func regionItems(a *cli.App, v *api.RegionView) ([]regionItem, error) {
 	}
 	for _, p := range v.Peers {
 		items = append(items, regionItem{
-			Name: p.Name, Status: string(p.Status), Message: p.Message, URL: p.URL, Gateways: p.Gateways, Ready: p.Ready,
+			Name: p.Name, Status: string(p.Status), Message: p.Message, URL: p.URL,
+			Gateways: p.Gateways, Ready: p.Ready,
 		})
 	}
 
@@ -223,7 +223,8 @@ func renameRegion(ctx context.Context, a *cli.App, c *api.Client, name string) e
 	}
 
 	if err := a.UpdateContext(renamed.Name, func(c *cli.SavedContext) { c.Region = name }); err != nil {
-		return fmt.Errorf("update context %s: %w\n  Run: drover context set %[1]s --region=%[3]s", renamed.Name, err, name)
+		return fmt.Errorf("update context %s: %w\n  Run: drover context set %[1]s --region=%[3]s",
+			renamed.Name, err, name)
 	}
 	return nil
 }

@@ -122,7 +122,8 @@ func (r *RegionResult[T]) run(
 	if err != nil && !isExitCode(err) && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	if r.Err = err; err != nil && !isExitCode(err) {
+	r.Err = err
+	if err != nil && !isExitCode(err) {
 		r.message = FormatError(a, err)
 	}
 }

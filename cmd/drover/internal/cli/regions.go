@@ -127,7 +127,7 @@ func (a *App) RegionContext(name string) (SavedContext, error) {
 func (a *App) missingRegionHint() string {
 	switch {
 	case a.explicitAddress() != "":
-		return "An address selects a single region: use contexts or DROVER_CREDENTIALS without --address and DROVER_ADDR"
+		return "An address selects a single region: use contexts or DROVER_CREDENTIALS instead"
 	case a.credentials != nil:
 		return "Replace DROVER_CREDENTIALS with the output of `drover --region '*' acl token create`"
 	}
