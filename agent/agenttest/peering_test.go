@@ -22,9 +22,11 @@ import (
 )
 
 // withTwoRegions runs a test with the unpaired regions eu, whose other nodes are not started, and us, of one server.
+// Only us can run containers.
 func withTwoRegions(t *testing.T, f func(t *testing.T, eu *secureCluster, us *Cluster)) {
 	inSecureBubble(t, func(t *testing.T, eu *secureCluster) {
 		us := New(t, t.TempDir(), Options{Clients: 1, Idle: true, Net: eu.Net, Subnet: "10.7.0",
+			Drivers:    []string{"fake", "containerd"},
 			Membership: func(int) *agent.Membership { return &agent.Membership{} }})
 		us.Nodes[0].Region = "us"
 		us.Nodes[0].Start()
@@ -97,10 +99,11 @@ func (c *Cluster) runShop(count int) {
 // awaitTargets waits until each running node has the given failovers, as in "8080:[us] 9090:[]".
 func (c *Cluster) awaitTargets(want string) time.Duration {
 	c.t.Helper()
+	shop := state.ServiceKey{Namespace: "default", Name: "shop"}
 	return c.Eventually(time.Minute, func() error {
 		for _, n := range slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.Running() }) {
 			var got []string
-			for _, f := range n.agent.NetTable().Regions.FailoversOf(state.ServiceKey{Namespace: "default", Name: "shop"}) {
+			for _, f := range n.agent.NetTable().Regions.FailoversOf(shop) {
 				got = append(got, fmt.Sprintf("%d:%v", f.Port, f.Regions))
 			}
 			if strings.Join(got, " ") != want {
@@ -148,6 +151,11 @@ func TestPeersFollowExports(t *testing.T) {
 		want := []api.ServiceFailover{{Port: 8080, Region: "us"}, {Port: 9090}}
 		if err != nil || !slices.Equal(service.Failovers, want) {
 			t.Errorf("the service has the failovers %+v (%v), want %+v", service.Failovers, err, want)
+		}
+
+		eu.awaitReport(state.ProblemRegion, "exported services have no gateway")
+		if got := us.regionView().Peers[0].Gateways; got != 0 {
+			t.Errorf("eu has offered %d gateways, but its nodes have no edge process", got)
 		}
 
 		t.Log("pairing again and a new leader change nothing")
@@ -225,8 +233,8 @@ func TestPeersFollowCARotations(t *testing.T) {
 		eu.awaitPeer(state.PeerConnected, 1)
 
 		rotate := func(distrust bool) {
-			_, err := us.Leader().API.RotateKeys(t.Context(), &api.RotateRequest{Distrust: distrust}, api.WriteOptions{})
-			if err != nil {
+			req := &api.RotateRequest{Distrust: distrust}
+			if _, err := us.Leader().API.RotateKeys(t.Context(), req, api.WriteOptions{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -349,7 +357,9 @@ func (c *Cluster) pairFaultyPeer() (p *faultyPeer, stop func()) {
 		}
 	})
 
-	req := api.PairRequest{ClusterID: "other", Servers: []string{"10.7.0.1:4647"}, Authority: keys.Authority.Certificate}
+	req := api.PairRequest{
+		ClusterID: "other", Servers: []string{"10.7.0.1:4647"}, Authority: keys.Authority.Certificate,
+	}
 	if err := c.addPeer("us", req); err != nil {
 		c.t.Fatal(err)
 	}

@@ -18,11 +18,8 @@ func Gateways(snap *state.Snapshot) (addrs []netip.Addr) {
 	}
 
 	for n := range snap.PresentNodes() {
-		works := n.Status == state.NodeStatusReady && n.Level >= feature.Regions && n.Impairment() == "" &&
-			!n.HasCondition(state.ConditionGatewayFailing)
-
 		switch v, listed := n.NetNode(); {
-		case !works || !listed:
+		case !listed || !canBeGateway(n):
 		case v.Public.IsValid():
 			addrs = append(addrs, v.Public)
 		case !usesSites:
@@ -34,6 +31,14 @@ func Gateways(snap *state.Snapshot) (addrs []netip.Addr) {
 		}
 	}
 	return addrs
+}
+
+func canBeGateway(n *state.Node) bool {
+	_, runsContainers := n.Drivers["containerd"]
+	hasEdge := runsContainers && n.HasPods() && n.Level >= feature.Regions
+
+	works := n.Status == state.NodeStatusReady && n.Impairment() == "" && !n.HasCondition(state.ConditionGatewayFailing)
+	return hasEdge && works
 }
 
 // Failover describes a service port that has a failover but no ready endpoint in this region.

@@ -40,7 +40,8 @@ func (o *overview) checkRegions() {
 		o.add(state.Problem{
 			Kind: state.ProblemRegion, Subject: clusterSubject(), What: "exported services have no gateway",
 			Why: fmt.Sprintf("Other regions cannot fail over to this one. A gateway is a ready, upgraded node that "+
-				"can listen on TCP port %d. In a cluster with sites, it also needs a public address.", ports.Gateway),
+				"can run containers and listen on TCP port %d. In a cluster with sites, it also needs a public "+
+				"address.", ports.Gateway),
 		})
 	}
 	if len(services) > 0 {
