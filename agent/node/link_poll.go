@@ -89,12 +89,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	l.keyring = max(l.keyring, resp.Keyring)
 	l.removals, l.sites = resp.Removals, resp.Sites
 	l.logs = logSettings{retain: !resp.LogRetentionOff, destination: resp.LogDestination}
-	if l.cfg.Certificates != nil {
-		l.cfg.Certificates(resp.Certificates)
-	}
-	if l.cfg.Region != nil {
-		l.cfg.Region(resp.Region)
-	}
+	l.notifyAgent(resp)
 	l.session.index = resp.Index
 	l.session.restore = resp.RestoreGeneration
 	l.session.first = false
@@ -230,5 +225,15 @@ func (l *Link) markFinished(reported []state.AllocReport) {
 			l.roster.RecheckBy(time.Now().Add(stoppedRecheckDelay))
 		}
 		l.roster.Ended(r.ID)
+	}
+}
+
+// notifyAgent passes the parts of a response on that other parts of the agent use.
+func (l *Link) notifyAgent(resp *api.PollResponse) {
+	if l.cfg.Certificates != nil {
+		l.cfg.Certificates(resp.Certificates)
+	}
+	if l.cfg.Region != nil {
+		l.cfg.Region(resp.Region)
 	}
 }
