@@ -48,6 +48,9 @@ func TestSoak(t *testing.T) {
 				if err := o.SelectFaults(*soakFaults, false); err != nil {
 					t.Fatal(err)
 				}
+				peer := newSoakPeer(c)
+				defer peer.Nodes[0].Stop() // closing the peer would also close the network
+				o.Peer = peer.Nodes[0].Root()
 				o.Logs = &soak.LogReceiver{}
 				o.Logs.URL = c.serveLogReceiver(o.Logs)
 				o.Rounds = tier.Repeats(o.Rounds, 4)
@@ -62,6 +65,17 @@ func TestSoak(t *testing.T) {
 			}, prepareSoak)
 		})
 	}
+}
+
+// newSoakPeer returns a secure cluster of one server on the network of c.
+func newSoakPeer(c *secureCluster) *Cluster {
+	peer := New(c.t, c.t.TempDir(), Options{Clients: 1, Idle: true, Net: c.Net, Subnet: "10.7.0",
+		Membership: func(int) *agent.Membership { return &agent.Membership{} }})
+	peer.Nodes[0].Region = soak.PeerRegion
+	peer.Nodes[0].Start()
+	peer.allowAll()
+	peer.WaitReady(time.Minute)
+	return peer
 }
 
 // soakCluster implements soak.Cluster.

@@ -1,7 +1,6 @@
-// Package soak is a model-based test of a whole cluster. It runs a mix of jobs. In each round it interleaves random
-// operations with random faults, heals the faults, and checks invariants from the outside, using the processes on the
-// machines and their responses. Two harnesses implement [Cluster]: e2e/soak with real agents and containers (`make
-// soak`), and agent/agenttest in virtual time.
+// Package soak is a model-based test of a cluster that runs a mix of jobs. Each round interleaves random operations
+// with random faults, heals the faults, and checks invariants using the processes on the machines and their responses.
+// e2e/soak implements [Cluster] with real agents and containers (`make soak`), and agent/agenttest in virtual time.
 //
 // After the faults are healed and the cluster has converged:
 //
@@ -29,6 +28,7 @@
 //	I34 the generated jobs, each of which is edited once in a round, satisfy the rules of the oracle
 //	I39 the OTLP receiver has the lines that running tasks printed before the faults, while it was down
 //	I42 with sites, there is a relay, and every agent reaches every other; I3, I31 and I32 then prefer the node's site
+//	I43 all agents have the region's name; paired regions are connected, and know whether the other's service is ready
 //
 // At all times:
 //

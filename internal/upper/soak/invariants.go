@@ -35,6 +35,7 @@ func invariants() []invariant {
 		{"I31", tcpRouterReachesReady}, {"I32", fabioRouteIsShared}, {"I33", actionIsCurrent},
 		{"I25", identitiesFollowAllocations},
 		{"I34", generatedJobsWork}, {"I39", logsAreForwarded}, {"I42", sitesAreConnected},
+		{"I43", regionIsKnown}, {"I43", peersAreConnected},
 		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},
 	}
 }

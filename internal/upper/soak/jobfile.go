@@ -38,7 +38,12 @@ reschedule {
   unlimited      = true
 }
 service {
+  [[if and .Regions (eq .ID "web")]]
+  name = "web"
+  [[template "regions" .]]
+  [[else]]
   name = "${NOMAD_JOB_NAME}"
+  [[end]]
   port = "http"
   task = "main"
   tags = [
@@ -68,6 +73,11 @@ service {
     timeout  = "5s"
   }
 }
+[[end]]
+
+[[define "regions"]]
+failover = [ [[range .Regions]]"[[.]]", [[end]] ]
+export   = [ [[range .Regions]]"[[.]]", [[end]] ]
 [[end]]
 
 [[define "task"]]
@@ -119,6 +129,10 @@ func (m *model) render(j *job, s spec, count int) (*state.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	var regions []string
+	if m.Peer != nil {
+		regions = regionNames()
+	}
 	var file bytes.Buffer
 	plugin, _ := m.cluster.CSIPlugin()
 	if err := t.Execute(&file, map[string]any{
@@ -126,7 +140,7 @@ func (m *model) render(j *job, s spec, count int) (*state.Job, error) {
 		"Plugin": plugin, "SomeNode": m.nodes[s.Release%len(m.nodes)].name,
 		"Middlewares": []string{OpenMiddleware, ClosedMiddleware},
 		"Release":     s.Release, "Broken": s.Broken, "Canary": s.Canary, "Tag": s.Tag, "Check": s.Check,
-		"Size": s.Size, "Tags": j.tags,
+		"Size": s.Size, "Tags": j.tags, "Regions": regions,
 		"Bridge": m.kernel != nil, "Container": m.cluster.Driver(true), "Native": m.cluster.Driver(false),
 		"EntryPoints": []string{OpenEntryPoint, ClosedEntryPoint},
 	}); err != nil {

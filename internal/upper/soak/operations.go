@@ -30,6 +30,7 @@ func operations() []operation {
 		changeJournal, changeJournal,
 		setNetworkDefault, setPodNetwork,
 		stealHost, toggleSameNameVolume, reserveAPIHost, changeEntryPoint, changeMiddlewares,
+		changeRegion, changeRegion, togglePeerService,
 	}
 }
 

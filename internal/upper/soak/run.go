@@ -31,6 +31,7 @@ type Options struct {
 	Webhook         *Webhook          // receives the cluster's alerts; may be nil
 	Logs            *LogReceiver      // required by Run
 	Sites           Sites             // nil in a cluster without sites
+	Peer            *api.Client       // manages a second cluster, named PeerRegion, that no fault affects; may be nil
 }
 
 // model is the state of a run. Operations own the expectations, and faults own the nodes.
@@ -55,6 +56,7 @@ type model struct {
 	trials      [generatedJobs]*trial
 	load        load
 	backups     backups
+	region      region
 	counter     int
 	baseline    map[string]int         // see usageWithinLimit
 	orphaned    map[Resource]time.Time // when nothingLeaked first found each resource without its allocation
@@ -182,6 +184,9 @@ func (m *model) setUp(parent context.Context) error {
 	ctx, cancel := context.WithTimeout(parent, m.ConvergeTimeout)
 	defer cancel()
 	if err := m.createVolumeAndNamespace(ctx); err != nil {
+		return err
+	}
+	if err := m.setUpRegion(ctx); err != nil {
 		return err
 	}
 	for _, namespace := range namespaces() {
