@@ -48,6 +48,7 @@ func procedures() []procedure {
 		{"stateful", stateful, statefulSections},
 		{"tutorial", tutorial, tutorialSections},
 		{"sites", sites, []string{sitesCreate, sitesJob, sitesMore, sitesCheck}},
+		{"regions", regions, []string{regionsPair, regionsLogin, regionsView, regionsChanges, regionsRename}},
 		{"examples", examples, nil},
 		{"encryption", encryption, []string{transportSection, plaintextSection}},
 		{"images", importImages, []string{"images.md: Images without a registry"}},
