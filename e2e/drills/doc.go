@@ -21,6 +21,9 @@
 //
 // The "sites" drill has two clouds and two homes, and a different fault of the network or of a machine in each run.
 //
+// The "regions" drill pairs two clusters that are 80 ms apart. Its time is the longest interruption of a service that
+// fails over, or how long a tunnel outlives the pairing.
+//
 // The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
 //
 // Drills run in several concurrent lanes, because most of their time is spent waiting for the cluster to detect a

@@ -56,7 +56,7 @@ func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
 		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills(), siteDrills(),
-		floatingIPDrills())
+		floatingIPDrills(), regionDrills())
 }
 
 // runs returns how many times the fault is injected.

@@ -25,6 +25,7 @@ type Bridge struct {
 	machines []*Machine
 	sites    []*Site
 	last     byte
+	distant  *distantBridge // nil until AddDistance
 }
 
 // HostIP returns the program's own address on the bridge.
@@ -83,6 +84,10 @@ func (w *Bridge) Close() error {
 		first = cmp.Or(first, netlink.LinkDel(s.lan))
 	}
 	w.sites = nil
+	if w.distant != nil {
+		first = cmp.Or(first, w.distant.close())
+		w.distant = nil
+	}
 	if w.bridge == nil {
 		return first
 	}
@@ -113,6 +118,9 @@ func linkName(m *Machine) string { return fmt.Sprintf("w%dm%d", m.wire.number, m
 // attach creates a machine's veth pair, with one end on the bridge and the other as eth0 inside the machine.
 func (w *Bridge) attach(m *Machine, pid int) error {
 	bridge, gateway := w.bridge, w.HostIP()
+	if w.distant != nil && m.number >= w.distant.firstMachine {
+		bridge = w.distant.bridge
+	}
 	if m.Site != nil {
 		bridge, gateway = m.Site.lan, m.Site.address(1)
 	}
