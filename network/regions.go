@@ -30,7 +30,9 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 		edge := netip.MustParseAddr(state.ResolverAddr)
 		toEdge := nft.Join(nft.In(nft.Destination, netip.PrefixFrom(edge, 32)), tcp, nft.To(ports.Gateway))
 		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)), tcp, nft.SourcePort(ports.Gateway))
-		fromPod := nft.Join(nft.In(nft.Source, state.PodPrefix(c.Range, c.Number)), tcp)
+		failsOver := nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination), nft.NotTo(setHostTCP))
+		fromPod := nft.Join(failsOver, nft.In(nft.Source, state.PodPrefix(c.Range, c.Number)))
+		toIngressPort := nft.Join(failsOver, nft.NotIn(nft.Destination, c.Range))
 		tunnel := nft.LeadTo(netip.AddrPortFrom(edge, ports.Gateway))
 
 		// Unlike DNS at the same address, these connections need conntrack.
@@ -40,8 +42,9 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 		rules["lead"] = []nft.Rule{
 			nft.Join(fromPod, nft.KnownPair(setFailoverCallers, nft.Destination), tunnel),
 			nft.Join(fromPod, nft.KnownPair(setFailoverCallers, nft.Source), tunnel),
+			nft.Join(toIngressPort, nft.NotIn(nft.Source, c.Range), tunnel),
 		}
-		rules["lead-own"] = []nft.Rule{nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination), tunnel)}
+		rules["lead-own"] = []nft.Rule{nft.Join(failsOver, tunnel)}
 		rules["receive"] = []nft.Rule{
 			nft.Join(toEdge, nft.Led, nft.Mark(passMark), nft.Return),
 			nft.Join(toEdge, nft.Reset),
@@ -54,7 +57,7 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 	return rules
 }
 
-// addRegions adds the service ports that fail over. It must be called after addService.
+// addRegions adds the service ports that fail over. It must be called after addService and publish.
 func (d *desiredState) addRegions(cfg Config, table *state.NetTable, pods []Pod) {
 	r := table.Regions
 	if r == nil {
@@ -70,15 +73,39 @@ func (d *desiredState) addRegions(cfg Config, table *state.NetTable, pods []Pod)
 		if s == nil || s.OnDemand || len(f.Regions) == 0 {
 			continue
 		}
-		if to := newHostPort(state.ServiceAddr(cfg.Range, s.Number), f.Port); d.services[to].slots == nil {
+
+		d.addFailover(cfg, table, f.ServicePort, newHostPort(state.ServiceAddr(cfg.Range, s.Number), f.Port), pods)
+		for _, to := range d.ingressAddrs(cfg, s, f) {
 			d.addFailover(cfg, table, f.ServicePort, to, pods)
+			d.redirected[to.port] = append(d.redirected[to.port], netip.AddrFrom4(to.ip))
 		}
 	}
 }
 
-// addFailover sends the connections for a service address to another region. If several groups provide the port, a
-// caller needs the permission of each, because the other region may choose any of them.
+// ingressAddrs returns the node's addresses at which external clients may reach the block of a failover.
+func (d *desiredState) ingressAddrs(cfg Config, s *state.NetService, f *state.NetFailover) (all []hostPort) {
+	if f.Callers != nil && !f.Callers.Outside {
+		return nil
+	}
+
+	for _, p := range s.TCP {
+		if !f.Block.ServesPort(p) {
+			continue
+		}
+		for _, ip := range append([]netip.Addr{cfg.HostIP}, d.floatingIPs...) {
+			all = append(all, newHostPort(ip, p.Port))
+		}
+	}
+	return all
+}
+
+// addFailover sends the connections for an address to another region, unless it has backends. If several groups provide
+// the port, a pod needs the permission of each, because the other region may choose any of them.
 func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state.ServicePort, to hostPort, pods []Pod) {
+	if d.services[to].slots != nil {
+		return
+	}
+
 	d.sets[setFailover] = append(d.sets[setFailover], setKey(to.bytes()))
 	allow := func(from [4]byte) {
 		d.sets[setFailoverCallers] = append(d.sets[setFailoverCallers], setKey(append(from[:], to.bytes()...)))

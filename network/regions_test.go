@@ -156,6 +156,46 @@ func TestFailoverCallers(t *testing.T) {
 	}
 }
 
+func TestIngressPortFailsOver(t *testing.T) {
+	const outside, port = "/proc/self/ns/net", "172.31.0.1:5432"
+	m := failoverMachine(t)
+	expect := func(when string, callers *state.Callers, want map[string]string) {
+		t.Helper()
+		m.applyFailover(t, func(n *state.NetTable) {
+			n.Services[1].TCP = []state.NetPort{{Port: 5432, Listen: 80}, {Port: 5433, Listen: 81}}
+			n.Regions.Failovers[0].Block.Listen, n.Regions.Failovers[0].Callers = 80, callers
+		})
+
+		for from, want := range want {
+			if got := greeting(t, from, port); got != want {
+				t.Errorf("%s, from %s: got %q, want %q", when, filepath.Base(from), got, want)
+			}
+		}
+		if got := greeting(t, outside, "172.31.0.1:5433"); got != "" {
+			t.Errorf("%s: the port of another block leads to %q", when, got)
+		}
+	}
+
+	const tunnel = "tunnel to " + port
+	expect("without a policy", nil, map[string]string{outside: tunnel, m.ns: tunnel, m.Netns("shop"): tunnel})
+	expect("with ingress", &state.Callers{Outside: true}, map[string]string{outside: tunnel, m.Netns("shop"): ""})
+	expect("without ingress", &state.Callers{}, map[string]string{outside: ""})
+
+	var l net.Listener
+	m.in(t, func() (err error) {
+		l, err = net.Listen("tcp4", port)
+		return err
+	})
+	defer l.Close()
+	go func() {
+		if c, err := l.Accept(); err == nil {
+			_, _ = io.WriteString(c, "host")
+			_ = c.Close()
+		}
+	}()
+	expect("with a host process on the port", nil, map[string]string{outside: "host"})
+}
+
 func TestFailoverEndsWithoutCuttingTunnels(t *testing.T) {
 	m := failoverMachine(t)
 	m.serve(t, Pod{AllocID: "web", Slot: 5})

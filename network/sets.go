@@ -20,9 +20,9 @@ const (
 	// The published ports of other nodes that are translated only for local pods; see divert.
 	setDiverted = "diverted"
 
-	// The service addresses and ports whose TCP connections go to another region.
+	// The service addresses and ingress ports whose TCP connections go to another region.
 	setFailover = "failover"
-	// The local pods that may use them. A service address paired with itself allows all pods.
+	// The local pods that may use them. An address paired with itself allows all pods.
 	setFailoverCallers = setFailover + "-callers"
 
 	// The node's addresses and ports that are not redirected because a host process listens on them.
