@@ -202,6 +202,13 @@ service {
   failover = ["eu", "us"]
   export   = ["eu", "us"]
   ingress { hosts = [%q] }
+}
+service {
+  name     = "raw"
+  port     = "http"
+  failover = ["eu", "us"]
+  export   = ["eu", "us"]
+  ingress { port = 8000 }
 }`
 
 // deploy runs `drover job run` for a version of the service. A broken version crashes at once.

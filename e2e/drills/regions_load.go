@@ -22,13 +22,16 @@ type regionPath struct {
 }
 
 func (g *regionRig) paths() []regionPath {
-	return []regionPath{{"ingress", g.eu.callIngress}, {"service IP", g.callerIn(g.client)}}
+	callPort := func(ctx context.Context) (testbed.Reply, error) { return g.eu.call(ctx, "8000") }
+	return []regionPath{{"ingress", g.eu.callIngress}, {"service IP", g.callerIn(g.client)}, {"TCP port", callPort}}
 }
 
-func (r region) callIngress(ctx context.Context) (testbed.Reply, error) {
+func (r region) callIngress(ctx context.Context) (testbed.Reply, error) { return r.call(ctx, "80") }
+
+func (r region) call(ctx context.Context, port string) (testbed.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return testbed.GetVia(ctx, &http.Transport{DisableKeepAlives: true}, r.server.IP.String()+":80", regionHost)
+	return testbed.GetVia(ctx, &http.Transport{DisableKeepAlives: true}, r.server.IP.String()+":"+port, regionHost)
 }
 
 func (g *regionRig) callerIn(netns string) func(context.Context) (testbed.Reply, error) {
