@@ -19,6 +19,8 @@ import (
 type rolloutRegions struct {
 	t      *testing.T
 	eu, us *storyCluster
+
+	nomadRegion string // NOMAD_REGION
 }
 
 func newRolloutRegions(t *testing.T) *rolloutRegions {
@@ -39,7 +41,9 @@ func newRolloutRegions(t *testing.T) *rolloutRegions {
 func (r *rolloutRegions) app(out *lockedBuffer) *cli.App {
 	a := r.eu.app(strings.NewReader(""), out, out)
 	a.Getenv = func(name string) string {
-		return map[string]string{"XDG_CONFIG_HOME": r.eu.tmp, "DROVER_CONTEXT": "eu"}[name]
+		return map[string]string{
+			"XDG_CONFIG_HOME": r.eu.tmp, "DROVER_CONTEXT": "eu", "NOMAD_REGION": r.nomadRegion,
+		}[name]
 	}
 	return a
 }
@@ -124,7 +128,8 @@ func TestRolloutAcrossRegions(t *testing.T) {
 	r.want("job run --detach "+file, 1, "require --region")
 	r.want("apply -f "+file, 1, "drover job run")
 	r.want("--region asia job run "+file, 1, "asia")
-	r.want("job run "+file, 1, "no image", "not changed")
+	r.want("--region asia job plan "+file, 255, "asia")
+	r.want("job run "+file, 1, "no image", "not changed", "add --region eu")
 	r.wantReleases("1", "")
 	r.want("job status shop", 0, "missing")
 
@@ -149,6 +154,25 @@ func TestRolloutAcrossRegions(t *testing.T) {
 	r.us.stop()
 	r.want("job run "+r.file(shopFile{release: "3"}), 1, "region us", "No region was changed")
 	r.want("job status shop", 0, "unknown", "stopped")
+}
+
+func TestRolloutCoversTheRegionsOfTheFile(t *testing.T) {
+	t.Parallel()
+	r := newRolloutRegions(t)
+
+	r.nomadRegion = "us" // as in a CI runner that is a task there
+	r.want("job run "+r.file(shopFile{release: "1"}), 0)
+	r.wantReleases("1", "1")
+	r.nomadRegion = ""
+
+	r.want("--region * job run "+r.file(shopFile{release: "2"}), 0)
+	r.wantReleases("2", "2")
+
+	const task = "task \"t\" { driver = \"fake\" }"
+	r.want("--region * job run "+r.eu.file("one.hcl", "job \"one\" {\n"+task+"\n}"), 1, "no multiregion block")
+
+	onlyEU := r.eu.file("eu.hcl", "job \"shop\" {\nmultiregion {\nregion \"eu\" {}\n}\n"+task+"\n}")
+	r.want("job plan "+onlyEU, 1, "still runs in region us", "job stop --region us shop")
 }
 
 func TestAPIRejectsUnexpandedJobs(t *testing.T) {

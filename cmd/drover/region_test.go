@@ -287,3 +287,43 @@ func TestRegionWrites(t *testing.T) {
 		admin.expect("--region * job restart shop", 1, "one region at a time", "eu, us")
 	})
 }
+
+func TestRegionSelection(t *testing.T) {
+	withRegionLab(t, []string{"eu", "us"}, func(t *testing.T, lab *regionLab) {
+		admin := lab.admin
+		admin.must("region pair c0 c1")
+		const address = " node list -t {{.Address}}"
+
+		// The region that pairing has saved does not apply to the address of another cluster.
+		other := "--address https://10.2.0.1:4646 --ca-cert " +
+			admin.file("ca.pem", admin.must("--region us operator ca cert")) + " --token " +
+			admin.must("--region us acl token create --policy viewer -t {{.SecretID}}")
+		admin.prints(other+address, "10.2.0.1")
+		admin.expect("--region * "+other+address, 2, "region eu: you have no credentials")
+
+		// A variable does not redirect a command that names its context.
+		admin.env["DROVER_REGION"] = "us"
+		admin.prints(address, "10.2.0.1")
+		admin.expect("--context c0"+address, 1, `DROVER_REGION or NOMAD_REGION selects region "us"`)
+		admin.prints("--context c0 --region us"+address, "10.2.0.1")
+		delete(admin.env, "DROVER_REGION")
+
+		// Every way to select a region uses the namespace of the current context.
+		admin.must("--region * namespace apply shop")
+		admin.must("context set c0 --namespace shop")
+		admin.must("--region * var put db password=secret")
+		admin.prints("--region us var get db -t {{.Namespace}}", "^shop")
+
+		// A region that hangs delays the status of another copy by no more than its time limit.
+		const regions = "multiregion {\nregion \"eu\" {}\nregion \"us\" {}\n}\ntype ="
+		admin.must("job run " + admin.file("a.hcl", strings.Replace(jobSpec("a", "batch", 1, ""), "type =", regions, 1)))
+		defer lab.freeze(1)()
+		start := time.Now()
+		admin.prints("job status a", "us +unknown")
+		if took := time.Since(start); took > 5*time.Second {
+			t.Errorf("job status took %s", took)
+		}
+
+		admin.prints("region unpair us", "still include it.*context set c1 --group ''")
+	})
+}

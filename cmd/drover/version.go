@@ -70,8 +70,7 @@ func clusterVersions(ctx context.Context, a *cli.App) []versionmix.Group {
 	quiet := *a
 	quiet.Err, quiet.AgentTimeout = io.Discard, clusterVersionsTimeout/4
 
-	var err error
-	if quiet.Context, err = quiet.ActiveContext(); err != nil {
+	if quiet.SelectContext() != nil {
 		return nil
 	}
 	c, err := quiet.Client()

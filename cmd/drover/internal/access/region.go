@@ -169,6 +169,10 @@ Your contexts stay in their group.`,
 
 			_, err := fmt.Fprintf(a.Out, "Unpaired region %q. It lists this region until it is unpaired there too.\n",
 				args[0])
+			if peer, missing := a.RegionContext(args[0]); missing == nil && a.UsesSavedContext() {
+				fmt.Fprintf(a.Out, "Commands with --region '*' still include it. To exclude it, run: drover context "+
+					"set %s --group ''\n", peer.Name)
+			}
 			return err
 		}),
 	}

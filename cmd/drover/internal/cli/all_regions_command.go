@@ -106,7 +106,7 @@ func (a *App) listRegions(ctx context.Context, cmd *cobra.Command, errOut io.Wri
 	var code ExitCode
 	for _, r := range results {
 		switch {
-		case errors.Is(r.Err, api.ErrNotFound): // an argument names a job that only other regions have
+		case cmd.Flags().NArg() > 0 && errors.Is(r.Err, api.ErrNotFound): // only other regions have that job
 			r.Err, r.message = nil, ""
 		case r.message != "":
 			code = ExitPartial

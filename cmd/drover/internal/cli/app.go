@@ -127,10 +127,7 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 	if a.AllNamespaces && a.Namespace != "" && a.Namespace != api.AllNamespaces {
 		return errors.New("use either --all-namespaces or --namespace, not both")
 	}
-	if err := a.loadContext(); err != nil {
-		return err
-	}
-	return a.selectRegion()
+	return a.SelectContext()
 }
 
 // CurrentNamespace returns the namespace that the user selected, or "" if there is none.

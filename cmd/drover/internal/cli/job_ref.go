@@ -132,8 +132,8 @@ func RewriteCommandLine(cmd *cobra.Command, old, replacement string) string {
 // CommandLine returns a command to suggest for the object id in a namespace. It includes --namespace if the command
 // would otherwise act on an object of the same name in another namespace.
 func (a *App) CommandLine(command, namespace, id string) string {
-	if a.region != "" && a.grouped() && !a.AllRegions() {
-		command += " --region " + humanize.ShellQuote(a.region)
+	if region := a.RequestedRegion(); region != "" && a.grouped() && !a.AllRegions() {
+		command += " --region " + humanize.ShellQuote(region)
 	}
 	if namespace != cmp.Or(a.Env("NAMESPACE"), a.Context.Namespace, api.DefaultNamespace) {
 		command += " --namespace " + humanize.ShellQuote(namespace)

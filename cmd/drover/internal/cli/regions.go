@@ -38,25 +38,34 @@ func AcceptAllRegions(cmd *cobra.Command) {
 // RequestedRegion returns the region that a flag or the environment selects, which may be "*", or "" if there is none.
 // NOMAD_REGION=global is Nomad's default, and selects nothing.
 func (a *App) RequestedRegion() string {
-	name := cmp.Or(a.region, a.Getenv("DROVER_REGION"))
+	name := a.ExplicitRegion()
 	if nomad := a.Getenv("NOMAD_REGION"); name == "" && nomad != "global" {
 		return nomad
 	}
 	return name
 }
 
+// ExplicitRegion is RequestedRegion without NOMAD_REGION, which is set in every task, such as a CI runner. Only an
+// explicit region takes precedence over the regions that a job file names.
+func (a *App) ExplicitRegion() string { return cmp.Or(a.region, a.Getenv("DROVER_REGION")) }
+
 // AllRegions reports whether the user selected all regions.
 func (a *App) AllRegions() bool { return a.RequestedRegion() == allRegions }
 
 // expectedRegion returns the region that requests name. An agent in any other region rejects them.
 func (a *App) expectedRegion() string {
+	saved := a.Context.Region
+	if a.Context.Group != "" && !a.contextApplies() {
+		saved = "" // pairing or a login has set it, and the address is that of another cluster
+	}
+
 	switch {
 	case a.AllRegions():
-		return a.Context.Region
+		return saved
 	case a.grouped():
-		return cmp.Or(a.RequestedRegion(), a.Context.Region)
+		return cmp.Or(a.RequestedRegion(), saved)
 	}
-	return cmp.Or(a.region, a.Env("REGION"), a.Context.Region)
+	return cmp.Or(a.region, a.Env("REGION"), saved)
 }
 
 // grouped reports whether the active context's group applies. An explicit address selects a single cluster.
@@ -99,7 +108,8 @@ func (a *App) RegionNames() ([]string, error) {
 	return slices.Compact(names), err
 }
 
-// RegionContext returns the context of a region in the current group.
+// RegionContext returns the context of a region in the current group. It has the namespace of the active context, so
+// that a name means the same job whichever way its region is selected.
 func (a *App) RegionContext(name string) (SavedContext, error) {
 	if name == a.Context.Region {
 		return a.Context, nil
@@ -117,6 +127,7 @@ func (a *App) RegionContext(name string) (SavedContext, error) {
 		return SavedContext{}, fmt.Errorf("you have no credentials for region %q, only for %s\n  %s",
 			name, humanize.Join(known), a.missingRegionHint())
 	case 1:
+		found[0].Namespace = a.Context.Namespace
 		return found[0], nil
 	}
 	return SavedContext{}, fmt.Errorf("contexts %q and %q are both for region %q\n  Remove one from the group: "+
@@ -149,7 +160,6 @@ func (a *App) InRegion(name string) (*App, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Namespace = a.Context.Namespace
 	b.useOnly(c)
 	return b, nil
 }
@@ -158,6 +168,7 @@ func (a *App) InRegion(name string) (*App, error) {
 func (a *App) InContext(c SavedContext) *App {
 	b := a.disconnected()
 	b.region, b.credentials = "", nil
+	b.hideEnv("REGION")
 	b.useOnly(c)
 	return b
 }
@@ -175,7 +186,7 @@ func (a *App) useOnly(c SavedContext) {
 	a.Context = c
 	a.Address, a.Token, a.ServerName = "", "", ""
 	a.caCert, a.caPath = "", ""
-	a.hideEnv("ADDR", "TOKEN", "CACERT", "CAPATH", "TLS_SERVER_NAME", "REGION")
+	a.hideEnv("ADDR", "TOKEN", "CACERT", "CAPATH", "TLS_SERVER_NAME")
 }
 
 // hideEnv makes the environment variables that Env reads for the given names appear unset.
@@ -190,14 +201,21 @@ func (a *App) hideEnv(names ...string) {
 	}
 }
 
-// selectRegion activates the context of the requested region.
-func (a *App) selectRegion() error {
+// SelectContext activates the context that flags and the environment select, which is that of the requested region.
+func (a *App) SelectContext() error {
+	if err := a.loadContext(); err != nil {
+		return err
+	}
+
 	name := a.RequestedRegion()
 	switch {
 	case name == allRegions && a.Cmd.Annotations[annotationAllRegions] == "":
 		return a.oneRegionError("`" + a.Cmd.CommandPath() + "`")
 	case name == "", name == allRegions, name == a.Context.Region, !a.grouped():
 		return nil
+	case a.contextName != "" && a.region == "":
+		return fmt.Errorf("context %q is for region %s, but DROVER_REGION or NOMAD_REGION selects region %q\n  Unset "+
+			"the variable, or add --region", a.contextName, a.Context.Region, name)
 	}
 
 	c, err := a.RegionContext(name)
@@ -209,7 +227,6 @@ func (a *App) selectRegion() error {
 			"region %s\n  To use them there, replace --region with --context %s", a.Context.Region, name, c.Name)
 	}
 
-	a.region = name
 	a.useOnly(c)
 	return nil
 }

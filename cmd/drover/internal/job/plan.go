@@ -51,6 +51,12 @@ Exit codes:
 		Example:    "  drover job plan hello.nomad.hcl\n  drover job plan --var count=3 hello.nomad.hcl",
 		SuggestFor: []string{"diff", "dry-run"},
 		Args:       planArguments,
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.Prepare(cmd); err != nil {
+				return cli.ExitError{Err: err, Code: exitPlanError}
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes, err := o.plan(cmd.Context(), a, args[0])
 			if errors.Is(err, cli.ExitCode(cli.ExitFailure)) {
@@ -65,6 +71,7 @@ Exit codes:
 			return nil
 		},
 	}
+	cli.AcceptAllRegions(cmd)
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return cli.ExitError{Err: cli.FlagError(cmd, err), Code: exitPlanError}
 	})
@@ -138,7 +145,7 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 // runCommandLine returns the `job run` command line that applies the plan.
 func (o *planOptions) runCommandLine(a *cli.App, path string, flags ...string) string {
 	args := append([]string{"drover", "job", "run"}, flags...)
-	if region := a.RequestedRegion(); region != "" {
+	if region := a.ExplicitRegion(); region != "" {
 		args = append(args, "--region", humanize.ShellQuote(region))
 	}
 	if a.Address != "" {

@@ -41,11 +41,15 @@ func expand(job *state.Job) ([]*state.Job, error) {
 // RequestedCopy returns a multiregion job's copy for the region that the user selected, and any other job unchanged.
 func RequestedCopy(a *cli.App, job *state.Job) (*state.Job, error) {
 	copies, err := expand(job)
+	if copies == nil && err == nil && a.AllRegions() {
+		err = fmt.Errorf("job %q has no multiregion block, so it runs in one region\n  Add the block, or select a "+
+			"region with --region", job.ID)
+	}
 	if err != nil || copies == nil {
 		return job, err
 	}
 
-	name, all := a.RequestedRegion(), copies[0].RegionalCopy.Regions
+	name, all := a.ExplicitRegion(), copies[0].RegionalCopy.Regions
 	i := slices.Index(all, name)
 	switch {
 	case name == "":
@@ -55,20 +59,19 @@ func RequestedCopy(a *cli.App, job *state.Job) (*state.Job, error) {
 		return nil, fmt.Errorf("region %q is selected, but job %q lists only %s", name, job.ID, humanize.Join(all))
 	}
 
-	fmt.Fprintf(a.Err, "Using only region %s of job %q, because --region or the environment selects it.\n", name,
-		job.ID)
+	fmt.Fprintf(a.Err, "Using only region %s of job %q, because --region or DROVER_REGION selects it.\n", name, job.ID)
 	return copies[i], nil
 }
 
 // spansRegions reports whether a command applies to all regions of a job.
 func spansRegions(a *cli.App, job *state.Job) bool {
-	return job.Multiregion != nil && a.RequestedRegion() == ""
+	return job.Multiregion != nil && (a.ExplicitRegion() == "" || a.AllRegions())
 }
 
 // connectForJob returns a client for the region that a job names, if that is in the current group and the user has
 // selected none. It then binds a to that region.
 func connectForJob(ctx context.Context, a *cli.App, job *state.Job) (*api.Client, error) {
-	if job.Region != anyRegion && a.RequestedRegion() == "" {
+	if job.Region != anyRegion && a.ExplicitRegion() == "" {
 		names, err := a.RegionNames()
 		if err != nil {
 			return nil, err
@@ -156,7 +159,7 @@ func readCopy(ctx context.Context, a *cli.App, region string, job *state.Job) co
 		c, err = there.Client()
 	}
 	if err == nil {
-		defer c.Close()
+		defer func() { go c.Close() }() // ends when the probes of silent servers have timed out
 		view, _, err = c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
 	}
 
@@ -199,19 +202,20 @@ func writeCopies(w io.Writer, copies []copyStatus) error {
 	return cli.WriteTable(w, "Region|Copy|Version|Condition", rows)
 }
 
-// printRemainingCopies names the regions in which a job that was just stopped may still run.
-func printRemainingCopies(ctx context.Context, a *cli.App, job *state.Job) {
+// remainingCopies returns a sentence for each region in which a job may still run.
+func remainingCopies(ctx context.Context, a *cli.App, job *state.Job) (lines []string) {
 	for _, c := range readCopies(ctx, a, job) {
 		region := cli.OneLine(c.Region)
 		switch c.Status {
 		case copySame, copyDiffers:
 			there, _ := a.InRegion(c.Region) // it has just succeeded
-			fmt.Fprintf(a.Out, "The job still runs in region %s. Stop it with: %s\n", region,
-				CommandLine(there, "stop", job.Namespace, job.ID))
+			lines = append(lines, fmt.Sprintf("The job still runs in region %s. Stop it with: %s", region,
+				CommandLine(there, "stop", job.Namespace, job.ID)))
 		case copyUnknown:
-			fmt.Fprintf(a.Out, "The job may still run in region %s: %s\n", region, cli.OneLine(c.Message))
+			lines = append(lines, fmt.Sprintf("The job may still run in region %s: %s", region, cli.OneLine(c.Message)))
 		}
 	}
+	return lines
 }
 
 // regionWriter starts each line with the name of a region. Writers that share a mutex never mix their lines.

@@ -61,6 +61,7 @@ func planRegions(
 			"\nNo region was changed. To use a single region, select it with --region")
 	}
 	warnDifferentImages(a, plans)
+	warnDroppedRegions(ctx, a, plans)
 	return plans, nil
 }
 
@@ -99,6 +100,27 @@ func warnDifferentImages(a *cli.App, plans []*regionPlan) {
 				break
 			}
 		}
+	}
+}
+
+// warnDroppedRegions names the copies in regions that the file no longer lists. After the rollout, no other copy refers
+// to them.
+func warnDroppedRegions(ctx context.Context, a *cli.App, plans []*regionPlan) {
+	job := *plans[0].job
+	var dropped []string
+	for _, p := range plans {
+		if p.stored != nil && p.stored.RegionalCopy != nil {
+			dropped = append(dropped, p.stored.RegionalCopy.Regions...)
+		}
+	}
+	dropped = slices.DeleteFunc(dropped, func(name string) bool {
+		return slices.Contains(job.RegionalCopy.Regions, name)
+	})
+	slices.Sort(dropped)
+
+	job.RegionalCopy = &state.RegionalCopy{Regions: slices.Compact(dropped)}
+	for _, line := range remainingCopies(ctx, a, &job) {
+		fmt.Fprintln(a.Err, "Warning: a region was removed from the multiregion block.", line)
 	}
 }
 

@@ -168,6 +168,8 @@ func (r *regionRollout) await(ctx context.Context, m *versionMonitor) (status st
 func (r *regionRollout) report(err error) error {
 	if _, printed := errors.AsType[cli.ExitCode](err); !printed {
 		fmt.Fprintln(r.app.Err, "Error:", cli.FormatError(r.app, err))
+	} else {
+		fmt.Fprintf(r.app.Out, "To inspect these allocations, add --region %s to `drover alloc` commands.\n", r.Region)
 	}
 	return err
 }

@@ -82,6 +82,7 @@ Exit codes:
 	cli.AddIgnoredFlags(cmd.Flags(), "eval-priority", "policy-override", "ui", "consul-token", "consul-namespace",
 		"vault-token", "vault-namespace")
 	o.monitor.AddFlags(cmd)
+	cli.AcceptAllRegions(cmd)
 	return cmd
 }
 

@@ -56,7 +56,9 @@ after --purge, until its node confirms the stop or you run "drover node lost".`,
 			}
 			fmt.Fprintf(a.Out, "Stopping job %q.\n", job.ID)
 			if readErr == nil { // a token may stop a job that it cannot read
-				printRemainingCopies(ctx, a, stored.Job)
+				for _, line := range remainingCopies(ctx, a, stored.Job) {
+					fmt.Fprintln(a.Out, line)
+				}
 			}
 			if startsRuns(&job) {
 				runs, _, err := c.RunsOf(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})

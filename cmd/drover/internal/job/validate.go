@@ -80,8 +80,7 @@ func hostNetworkWarnings(ctx context.Context, a *cli.App, job *state.Job) []stri
 	if len(warnings) == 0 {
 		return nil
 	}
-	var err error
-	if a.Context, err = a.ActiveContext(); err != nil {
+	if a.SelectContext() != nil {
 		return nil
 	}
 	a.AgentTimeout = defaultsTimeout
