@@ -316,7 +316,8 @@ func TestRegionSelection(t *testing.T) {
 
 		// A region that hangs delays the status of another copy by no more than its time limit.
 		const regions = "multiregion {\nregion \"eu\" {}\nregion \"us\" {}\n}\ntype ="
-		admin.must("job run " + admin.file("a.hcl", strings.Replace(jobSpec("a", "batch", 1, ""), "type =", regions, 1)))
+		spec := strings.Replace(jobSpec("a", "batch", 1, ""), "type =", regions, 1)
+		admin.must("job run " + admin.file("a.hcl", spec))
 		defer lab.freeze(1)()
 		start := time.Now()
 		admin.prints("job status a", "us +unknown")
