@@ -39,6 +39,7 @@ type ServiceFailover struct {
 	Port        int
 	Region      string // "" if no other region has a ready endpoint
 	Unreachable bool   `json:",omitempty"` // the servers of Region do not respond
+	Blocked     bool   `json:",omitempty"` // a node reports that it cannot send traffic to Region
 }
 
 func serviceRoutes() []Route {

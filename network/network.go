@@ -281,6 +281,7 @@ func (n *Network) sync() (err error) {
 	if err != nil {
 		return err
 	}
+	desired.requireEdge(listeners)
 	busy := desired.exemptHostPorts(n.cfg, listeners)
 	if err := n.ruleset.apply(desired); err != nil {
 		return err

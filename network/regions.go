@@ -106,6 +106,10 @@ func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state
 		return
 	}
 
+	if d.redirected[ports.Gateway] == nil {
+		d.redirected[ports.Gateway] = []netip.Addr{} // watches the port's listeners, for requireEdge
+	}
+
 	d.sets[setFailover] = append(d.sets[setFailover], setKey(to.bytes()))
 	allow := func(from [4]byte) {
 		d.sets[setFailoverCallers] = append(d.sets[setFailoverCallers], setKey(append(from[:], to.bytes()...)))
@@ -126,6 +130,15 @@ func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state
 		if !slices.ContainsFunc(policies, func(allows func(Pod) bool) bool { return !allows(p) }) {
 			allow(cfg.podAddr(p.Slot).As4())
 		}
+	}
+}
+
+// requireEdge removes the failovers unless the edge has its socket. Their connections would otherwise reach a host
+// process that has taken the port on all addresses.
+func (d *desiredState) requireEdge(listeners []listener) {
+	edge := listener{"tcp", netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), ports.Gateway)}
+	if !slices.Contains(listeners, edge) {
+		delete(d.sets, setFailover)
 	}
 }
 

@@ -29,33 +29,42 @@ var webPort = state.ServicePort{Namespace: "bank", Name: "web", Port: 80}
 // listener at the edge's address. It responds with a connection's original destination, and then echoes.
 func failoverMachine(t *testing.T) *machine {
 	t.Helper()
+	return machineListeningAt(t, edgeAddr, "172.31.0.1:4649")
+}
+
+func machineListeningAt(t *testing.T, addrs ...string) *machine {
+	t.Helper()
 	m := lan(t, 1500)[0]
 	for _, p := range []Pod{{AllocID: "teller", Namespace: "bank", Slot: 6},
 		{AllocID: "clerk", Namespace: "bank", Slot: 7}, {AllocID: "shop", Namespace: "shop", Slot: 8}} {
 		m.in(t, func() error { return m.AddPod(t.Context(), p) })
 	}
 
-	var l net.Listener
-	m.in(t, func() (err error) {
+	m.in(t, func() error {
 		addr := &netlink.Addr{Scope: unix.RT_SCOPE_HOST, IPNet: singleIPNet(netip.MustParseAddr(state.ResolverAddr))}
-		if err := netlink.AddrAdd(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}, addr); err != nil {
-			return err
-		}
-		l, err = net.Listen("tcp4", ":4649")
-		return err
+		return netlink.AddrAdd(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}, addr)
 	})
-	t.Cleanup(func() { _ = l.Close() })
 
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go func() {
-				defer c.Close()
-				_, _ = fmt.Fprint(c, "tunnel to ", originalDestination(c.(*net.TCPConn)))
-				_, _ = io.Copy(c, c)
-			}()
-		}
-	}()
+	for _, addr := range addrs {
+		var l net.Listener
+		m.in(t, func() (err error) {
+			l, err = net.Listen("tcp4", addr)
+			return err
+		})
+		t.Cleanup(func() { _ = l.Close() })
+		go greetTunnels(l)
+	}
 	return m
+}
+
+func greetTunnels(l net.Listener) {
+	for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+		go func() {
+			defer c.Close()
+			_, _ = fmt.Fprint(c, "tunnel to ", originalDestination(c.(*net.TCPConn)))
+			_, _ = io.Copy(c, c)
+		}()
+	}
 }
 
 func originalDestination(c *net.TCPConn) (to hostPort) {
@@ -152,6 +161,17 @@ func TestFailoverCallers(t *testing.T) {
 		}
 		if got := strings.Join(got, " "); got != c.want {
 			t.Errorf("%s: tunneled for %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestFailoverDoesNotReachAnotherProcess(t *testing.T) {
+	m := machineListeningAt(t, ":4649")
+	m.applyFailover(t, func(*state.NetTable) {})
+
+	for _, from := range []string{m.ns, m.Netns("teller")} {
+		if got := greeting(t, from, web); got != "" {
+			t.Errorf("%s received %q", filepath.Base(from), got)
 		}
 	}
 }

@@ -256,6 +256,7 @@ func (j *Job) ValidateScaled(stored *Job) error {
 	v.dependencies(j, j.DependsOn)
 	v.keepFor(j)
 	v.multiregion(j)
+	v.distinctExports(j)
 	v.atMost("group", len(j.TaskGroups), maxGroups)
 	if len(j.TaskGroups) == 0 {
 		v.errorf("group", "at least one is required")

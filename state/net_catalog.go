@@ -71,6 +71,9 @@ func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
 	if e.Routes != "" {
 		b.sum.texts(e.Routes)
 	}
+	if e.Exports != "" {
+		b.sum.texts("export", e.Exports)
+	}
 	if e.NoUpstreams {
 		b.sum.texts("no upstreams")
 	}

@@ -119,6 +119,7 @@ type Endpoint struct {
 	// Level 4 agents ignore the following fields, so they are part of NetCatalog.Digest, which only servers compute.
 	Routes      string `json:",omitempty"` // the routes of ingress blocks that it serves; "" means all, see Serves
 	NoUpstreams bool   `json:",omitempty"` // Connect upstreams use other endpoints
+	Exports     string `json:",omitempty"` // the regions in its block's export, separated by newlines
 }
 
 // PodPrefix returns the subnet of a node. Node numbers start at 1.
@@ -402,7 +403,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 		}
 		e := o.endpoint(s.Node(o.NodeID))
 		e.Tags, e.Routes, e.NoUpstreams = selectors[i].Tags, selectors[i].Routes, selectors[i].NoUpstreams
-		e.Canary = o.Canary
+		e.Canary, e.Exports = o.Canary, strings.Join(o.Service.Export, "\n")
 		catalog.add(o, &e)
 		if !listed {
 			continue

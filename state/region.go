@@ -45,6 +45,15 @@ type PeerContact struct {
 	Message string     `json:",omitempty"` // the error behind Status
 }
 
+// Accepted returns the CAs whose certificates may connect to this region. There are none while the peer's servers use
+// an unknown CA, because the peer may have distrusted the known ones at a time when the leader could not ask it.
+func (c *PeerContact) Accepted() [][]byte {
+	if c.Status == PeerUntrusted {
+		return nil
+	}
+	return c.Authorities
+}
+
 // PeerStatus is the result of the leader's requests to a peer.
 type PeerStatus string
 

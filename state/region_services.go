@@ -90,6 +90,12 @@ func (r *NetRegions) ExportsTo(region string, port ServicePort) bool {
 	return found && slices.Contains(r.Exports[i].Regions, region)
 }
 
+// ServesRegion reports whether another region's connections to a port of the service may use the endpoint. Blocks that
+// are not exported can have the same port, because all dynamic ports default to 80.
+func (e *Endpoint) ServesRegion(region string, port int) bool {
+	return e.Listen == port && region != "" && hasTags(e.Exports, region)
+}
+
 // FailoversOf returns the blocks of a service that have a failover. The result must not be modified.
 func (r *NetRegions) FailoversOf(k ServiceKey) []NetFailover {
 	if r == nil {
@@ -172,6 +178,35 @@ func (v validation) serviceRegions(at string, s *Service) {
 
 	check(at+".failover", s.Failover)
 	check(at+".export", s.Export)
+}
+
+// distinctExports rejects different blocks that export the same port. A gateway cannot tell them apart, so the ingress
+// of another region would reach both.
+func (v validation) distinctExports(j *Job) {
+	if !slices.ContainsFunc(j.TaskGroups, TaskGroup.crossesRegions) {
+		return
+	}
+
+	seen := map[ServicePort]Offer{}
+	j.eachService(func(g *TaskGroup, def *Service) {
+		if len(def.Export) == 0 {
+			return
+		}
+
+		o := Offer{Group: g, Service: def}
+		port := ServicePort{Name: def.Name, Port: o.Listen()}
+		other, shared := seen[port]
+		seen[port] = o
+		if !shared {
+			return
+		}
+
+		otherPort := other.Group == g && other.Service.PortLabel != def.PortLabel
+		if otherPort || (other.Service.Ingress == nil) != (def.Ingress == nil) {
+			v.errorf("group", "two different blocks of service %q export its port %d, and other regions cannot tell "+
+				"them apart; give one another name or another listen port", truncate(def.Name, maxNameBytes), port.Port)
+		}
+	})
 }
 
 func (v validation) regionNames(field string, regions []string) {

@@ -34,6 +34,7 @@ func regionView(n *node, name string) (View, state.NetPeer) {
 
 	v := View{Table: ingressTable(n.t), NodeID: "n1", Credentials: &regioncert.Credentials{Key: nodeKey, Chain: chain}}
 	v.Table.Nodes[0].ID, v.Table.Services[0].Endpoints[0].Listen = "n1", 80
+	v.Table.Services[0].Endpoints[0].Exports = "eu"
 	return v, state.NetPeer{Name: name, Authorities: [][]byte{ca.Certificate},
 		Gateways: []netip.AddrPort{n.cfg.gatewayAddr().addr}}
 }

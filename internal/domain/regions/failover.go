@@ -49,6 +49,8 @@ type Failover struct {
 	Region string
 	// Unreachable is set if the leader cannot reach Region.
 	Unreachable bool
+	// Blocked is set if a node reports that it cannot send traffic to Region.
+	Blocked bool
 }
 
 // ActiveFailovers returns the ports of a service whose traffic cannot be served in this region, and has a failover.
@@ -88,7 +90,18 @@ func failoverOf(snap *state.Snapshot, block *state.NetFailover) Failover {
 
 	reachable := func(name string) bool { return snap.Peer(name).Status != state.PeerUnreachable }
 	i := slices.IndexFunc(targets, reachable)
-	return Failover{Port: block.Port, Region: targets[max(0, i)], Unreachable: i < 0}
+	region := targets[max(0, i)]
+	return Failover{Port: block.Port, Region: region, Unreachable: i < 0, Blocked: isBlocked(snap, region)}
+}
+
+func isBlocked(snap *state.Snapshot, region string) bool {
+	failing := func(c state.Condition) bool { return c.Code == state.ConditionFailoverFailing && c.Subject == region }
+	for n := range snap.Nodes() {
+		if n.Status == state.NodeStatusReady && slices.ContainsFunc(n.Conditions, failing) {
+			return true
+		}
+	}
+	return false
 }
 
 // String describes where the port's traffic goes, as a sentence.
@@ -97,6 +110,9 @@ func (f Failover) String() string {
 	case f.Region == "":
 		return fmt.Sprintf("Port %d cannot fail over: none of its regions has a ready endpoint that is exported to "+
 			"this region.", f.Port)
+	case f.Blocked:
+		return fmt.Sprintf("Port %d should fail over to region %s, but a node cannot send traffic there.", f.Port,
+			f.Region)
 	case f.Unreachable:
 		return fmt.Sprintf("Port %d fails over to region %s, whose servers are unreachable.", f.Port, f.Region)
 	}

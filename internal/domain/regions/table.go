@@ -21,7 +21,7 @@ func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
 
 	t := &state.NetRegions{Self: snap.RegionName(), CA: CA(snap)}
 	for p := range snap.Peers() {
-		peer := state.NetPeer{Name: p.Name, Authorities: p.Authorities, Revoked: p.Revoked}
+		peer := state.NetPeer{Name: p.Name, Authorities: p.Accepted(), Revoked: p.Revoked}
 		for _, addr := range p.Gateways {
 			peer.Gateways = append(peer.Gateways, netip.AddrPortFrom(addr, ports.Gateway))
 		}
@@ -81,10 +81,11 @@ func mergeExports(snap *state.Snapshot, all []state.NetExport) (out []state.NetE
 	return out
 }
 
-// HasEndpoint reports whether a port of a service has a ready endpoint in this region.
-func HasEndpoint(t *state.NetTable, port state.ServicePort) bool {
+// HasEndpoint reports whether a port of a service has a ready endpoint that is exported to a peer.
+func HasEndpoint(t *state.NetTable, port state.ServicePort, peer string) bool {
 	s := t.Service(port.Key())
-	return s != nil && slices.ContainsFunc(s.Endpoints, func(e state.Endpoint) bool { return e.Listen == port.Port })
+	serves := func(e state.Endpoint) bool { return e.ServesRegion(peer, port.Port) }
+	return s != nil && slices.ContainsFunc(s.Endpoints, serves)
 }
 
 // GatewayAddr returns the address at which other regions reach a node. ok is false if the node is not a gateway,

@@ -219,7 +219,11 @@ func TestOnlyExportedPorts(t *testing.T) {
 	eu, us := pair(t)
 	private := endpoint(t, func(*net.TCPConn) { t.Error("a private port was reached") })
 	us.change(func(_ *state.NetRegions, s *state.NetService) {
-		s.Endpoints = []state.Endpoint{{Node: 1, Listen: 9000, Port: int(private)}}
+		s.Endpoints = []state.Endpoint{
+			{Node: 1, Listen: 9000, Port: int(private), Exports: "eu"},
+			{Node: 1, Listen: 80, Port: int(private)},
+			{Node: 1, Listen: 80, Port: int(private), Exports: "ap\neu2"},
+		}
 	})
 
 	config := &tls.Config{Certificates: []tls.Certificate{*must(eu.Certificate())}, InsecureSkipVerify: true}

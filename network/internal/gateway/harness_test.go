@@ -145,7 +145,7 @@ func (r *region) setEndpoints(ports ...uint16) {
 		s.Endpoints = nil
 		for _, port := range ports {
 			s.Endpoints = append(s.Endpoints,
-				state.Endpoint{AllocID: fmt.Sprint(port), Node: 1, Listen: 80, Port: int(port)})
+				state.Endpoint{AllocID: fmt.Sprint(port), Node: 1, Listen: 80, Port: int(port), Exports: "eu\nus\nap"})
 		}
 	})
 }

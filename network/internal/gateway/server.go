@@ -168,7 +168,8 @@ func (g *Gateway) serveTunnel(w http.ResponseWriter, req *http.Request) {
 	}
 	defer g.tunnelsByRegion.Release(in.region)
 
-	endpoint, err := g.dialEndpoint(ctx, port.Key(), listensOn(port.Port))
+	exported := func(e *state.Endpoint) bool { return e.ServesRegion(in.region, port.Port) }
+	endpoint, err := g.dialEndpoint(ctx, port.Key(), exported)
 	if err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return

@@ -92,7 +92,9 @@ func (o *overview) checkFailovers(services []state.ServiceKey) {
 		}
 
 		what := "service has no endpoints in any region"
-		if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Region != "" }) {
+		if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Blocked }) {
+			what = "service may not reach another region"
+		} else if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Region != "" }) {
 			what = "service fails over to another region"
 		}
 

@@ -55,6 +55,8 @@ func nextContact(p *state.Peer, e *exports, failure error, local *state.NetRegio
 		next.Status, next.Message = state.PeerUntrusted, "it has distrusted the CA that was paired"
 	case failure == nil:
 		return next
+	case p.Status == state.PeerUntrusted && statusOf(failure) == state.PeerUnreachable:
+		return p.PeerContact // an outage must not make its previous CA valid again
 	default:
 		next.Status = statusOf(failure)
 		next.Message = state.PlainText(strings.ReplaceAll(failure.Error(), "\n", " "), maxMessageBytes)

@@ -36,7 +36,7 @@ func (s *Service) Trusts(chain []*x509.Certificate) bool {
 func reader(snap *state.Snapshot, chain []*x509.Certificate) *state.Peer {
 	id, _ := regioncert.Claim(chain) // no peer has the empty name
 	p := snap.Peer(id.Region)
-	if p == nil || trustOf(p).Verify(chain, regioncert.Reader, time.Now()) != nil {
+	if p == nil || len(p.Accepted()) == 0 || trustOf(p).Verify(chain, regioncert.Reader, time.Now()) != nil {
 		return nil
 	}
 	return p
@@ -159,7 +159,7 @@ func exportsTo(peer string, snap *state.Snapshot, table *state.NetTable, servers
 			continue
 		}
 		exportsAny = true
-		if regions.HasEndpoint(table, e.ServicePort) {
+		if regions.HasEndpoint(table, e.ServicePort, peer) {
 			out.Ready = append(out.Ready, e.ServicePort)
 		}
 	}

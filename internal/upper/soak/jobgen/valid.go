@@ -93,7 +93,7 @@ func (g *Group) fits(nodes int) bool {
 
 func (s *Service) valid(g *Group) bool {
 	isRepeated := slices.ContainsFunc(g.Services, func(o *Service) bool {
-		return o != s && o.Name == s.Name && o.Port == s.Port
+		return o != s && o.Name == s.Name && (o.Port == s.Port || o.Export && s.Export)
 	})
 	switch {
 	case isRepeated:
