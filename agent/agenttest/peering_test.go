@@ -189,6 +189,34 @@ func TestPeersFollowExports(t *testing.T) {
 	})
 }
 
+// TestAmbiguousPortStaysLocal adds a public route to the name and port under which another job exports a private
+// backend. Neither region may then connect the two.
+func TestAmbiguousPortStaysLocal(t *testing.T) {
+	withTwoRegions(t, func(t *testing.T, eu *secureCluster, us *Cluster) {
+		eu.pairWith(us)
+		us.runShop(1)
+		eu.runShop(0)
+		eu.awaitTargets("8080:[us] 9090:[]")
+
+		public := Job("public", 0)
+		public.TaskGroups[0].Services = []state.Service{{
+			Name: "shop", Provider: "nomad", PortLabel: "8080", Failover: []string{"eu", "us"},
+			Ingress: &state.Ingress{Hosts: []string{"shop.example.com"}},
+		}}
+
+		if err := eu.Run(eu.Leader(), public); err != nil {
+			t.Fatal(err)
+		}
+		eu.awaitTargets("8080:[] 8080:[] 9090:[]")
+		eu.awaitReport(state.ProblemRegion, "different routes share port 8080")
+
+		if err := us.Run(us.Leader(), public); err != nil {
+			t.Fatal(err)
+		}
+		eu.awaitPeer(state.PeerConnected, 0)
+	})
+}
+
 func TestPairingIsChecked(t *testing.T) {
 	withTwoRegions(t, func(t *testing.T, eu *secureCluster, us *Cluster) {
 		own := eu.regionView().Pairing

@@ -87,16 +87,18 @@ func regionJob() *state.Job {
 
 // checkProbe returns an error unless the node's task of regionJob has the given values.
 func (n *Node) checkProbe(env, template string) error {
-	for _, id := range n.Machine.Running() {
-		spec, _ := n.Machine.Spec(id)
-		rendered, err := os.ReadFile(filepath.Join(spec.Dirs.Local, "region"))
-		if spec.Env["WHERE"] != env || spec.Env["NOMAD_REGION"] != env || string(rendered) != template {
-			return fmt.Errorf("%s: the task has %q, %q and the file %q (%v)", n.Name, spec.Env["WHERE"],
-				spec.Env["NOMAD_REGION"], rendered, err)
-		}
-		return nil
+	running := n.Machine.Running()
+	if len(running) == 0 {
+		return fmt.Errorf("%s runs no task", n.Name)
 	}
-	return fmt.Errorf("%s runs no task", n.Name)
+
+	spec, _ := n.Machine.Spec(running[0])
+	rendered, err := os.ReadFile(filepath.Join(spec.Dirs.Local, "region"))
+	if spec.Env["WHERE"] != env || spec.Env["NOMAD_REGION"] != env || string(rendered) != template {
+		return fmt.Errorf("%s: the task has %q, %q and the file %q (%v)", n.Name, spec.Env["WHERE"],
+			spec.Env["NOMAD_REGION"], rendered, err)
+	}
+	return nil
 }
 
 func (c *Cluster) awaitProbes(env, template string) {

@@ -61,8 +61,13 @@ func ActiveFailovers(snap *state.Snapshot, k state.ServiceKey) (out []Failover) 
 	}
 
 	var blocks []state.NetFailover
+	var jobs []*state.Job
 	for _, id := range row.Jobs {
-		_, failovers := snap.Job(k.Namespace, id).RegionPorts()
+		j := snap.Job(k.Namespace, id)
+		exports, failovers := j.RegionPorts()
+		if len(exports)+len(failovers) > 0 {
+			jobs = append(jobs, j)
+		}
 		blocks = append(blocks, slices.DeleteFunc(failovers, func(f state.NetFailover) bool { return f.Key() != k })...)
 	}
 	if len(blocks) == 0 || len(snap.OnDemandGroups(k)) > 0 {
@@ -70,6 +75,9 @@ func ActiveFailovers(snap *state.Snapshot, k state.ServiceKey) (out []Failover) 
 	}
 
 	covered := map[int]bool{}
+	for _, port := range snap.AmbiguousPorts(jobs) {
+		covered[port.Port] = covered[port.Port] || port.Key() == k // it has no failover
+	}
 	for _, e := range snap.Endpoints(k.Namespace, k.Name) {
 		covered[e.Listen] = true
 	}

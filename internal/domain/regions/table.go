@@ -28,11 +28,16 @@ func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
 		t.Peers = append(t.Peers, peer)
 	}
 
+	ambiguous := snap.AmbiguousPorts(jobs)
+	isAmbiguous := func(e state.NetExport) bool { return slices.Contains(ambiguous, e.ServicePort) }
 	for _, j := range jobs {
 		exports, failovers := j.RegionPorts()
-		t.Exports = append(t.Exports, exports...)
+		t.Exports = append(t.Exports, slices.DeleteFunc(exports, isAmbiguous)...)
 		for _, f := range failovers {
 			f.Regions = Targets(snap, &f)
+			if slices.Contains(ambiguous, f.ServicePort) {
+				f.Regions = nil
+			}
 			t.Failovers = append(t.Failovers, f)
 		}
 	}

@@ -28,14 +28,19 @@ func (o *overview) checkRegions() {
 
 	exported := false
 	var services []state.ServiceKey
+	var jobs []*state.Job
 	for j := range o.snap.Jobs() {
 		exports, failovers := j.RegionPorts()
+		if len(exports)+len(failovers) > 0 {
+			jobs = append(jobs, j)
+		}
 		exported = exported || slices.ContainsFunc(exports, o.reachesPeer)
 		for _, f := range failovers {
 			services = append(services, f.Key())
 		}
 	}
 
+	o.checkAmbiguousPorts(jobs)
 	if exported && len(regions.Gateways(o.snap)) == 0 {
 		o.add(state.Problem{
 			Kind: state.ProblemRegion, Subject: clusterSubject(), What: "exported services have no gateway",
@@ -48,6 +53,22 @@ func (o *overview) checkRegions() {
 		slices.SortFunc(services, state.ServiceKey.Compare)
 		o.checkFailovers(slices.Compact(services))
 		o.checkFailoverAgents()
+	}
+}
+
+func (o *overview) checkAmbiguousPorts(jobs []*state.Job) {
+	for _, port := range o.snap.AmbiguousPorts(jobs) {
+		if !o.visible(port.Namespace) {
+			continue
+		}
+
+		o.add(state.Problem{
+			Kind:    state.ProblemRegion,
+			Subject: state.Subject{Type: "service", ID: port.Name, Name: port.Name, Namespace: port.Namespace},
+			What:    "failover and export are disabled",
+			Why: fmt.Sprintf("Service blocks with different routes share port %d, and another region cannot tell them "+
+				"apart. Give one another name or another listen port.", port.Port),
+		})
 	}
 }
 
