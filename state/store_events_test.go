@@ -122,6 +122,8 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"alert-receivers":    "secret",
 		"upgrade":            "only operators may read it",
 		"log-settings":       "secret",
+		"region":             "the nodes change with it",
+		"peers":              "the overview reports failures",
 		"backup-settings":    "secret",
 		"backups":            "restricted by ACLs",
 		"volume-restores":    "same",

@@ -192,6 +192,8 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 
 		"node-protocol.log-destination": refused(api.LogDestinationRequest{NodeID: victim}),
 
+		"node-protocol.gateway-certificate": refused(api.GatewayCertificateRequest{NodeID: victim}),
+
 		"node-protocol.load":        refused(api.LoadRequest{}),
 		"node-protocol.usage":       refused(api.UsageRequest{}),
 		"node-protocol.volume":      refused(api.VolumeOrder{Name: own.volume.Name, Dir: own.volume.Dir, Remove: true}),

@@ -153,6 +153,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		b.Alerts = alertsFake{}
 		b.Backups = backupsFake{}
 		b.Upgrades = upgradesFake{}
+		b.Regions = regionsFake{}
 		b.Seal, b.Unseal = fakeSeal, fakeUnseal
 		b.Issuer = "https://drover.example.com"
 		b.ExplainName = func(_ *state.Snapshot, _, name string) []state.NameMeaning {
