@@ -244,7 +244,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 }
 
 const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped
-Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex
+Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
@@ -265,7 +265,7 @@ Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript 
 TemplateScript: Command Args Timeout FailOnError RunOnFirstRender
 TemplateQuiescence: Min Max
 VolumeMount: Volume Destination ReadOnly PropagationMode
-Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality
+Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export
 ServiceCheck: Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout InitialStatus OnUpdate Notes SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning CheckRestart
 CheckRestart: Limit Grace IgnoreWarnings
 ServiceWeights: Passing Warning
@@ -303,6 +303,10 @@ ScalingOverride: Count Ceiling Since
 ScalingEvent: Time Index From To By Actor Message Resize
 TaskResize: Task Resource From To Unit
 TaskScale: Task Resource Declared Amount Unit Time
+Multiregion: Strategy Regions
+MultiregionStrategy: MaxParallel OnFailure
+MultiregionRegion: Name Count Datacenters NodePool Meta
+RegionalCopy: Regions Digest
 Submission: Source Format Variables VariableFlags`
 
 func BenchmarkPack(b *testing.B) {

@@ -5,19 +5,18 @@ import (
 	"testing"
 )
 
-func TestHashesOfFortyTables(t *testing.T) {
+func TestHashesWithAnotherTable(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	older, newer := h.snap(), h.snap().clone()
-	for len(newer.tables) < 40 {
-		newer.tables = append(newer.tables, newTable(nodePoolTable()))
-	}
+	added := Table(len(newer.tables))
+	newer.tables = append(newer.tables, newTable(nodePoolTable()))
 	if newer.Hash() != older.Hash() {
 		t.Fatal("empty tables changed the hashes")
 	}
 
-	newer.tables[39].(*table[NodePool]).insert(&NodePool{Name: "gpu"})
-	if got, want := newer.Hash().diff(older.Hash(), 40), []Table{7, 39}; !slices.Equal(got, want) {
+	newer.tables[added].(*table[NodePool]).insert(&NodePool{Name: "gpu"})
+	if got, want := newer.Hash().diff(older.Hash(), int(added)+1), []Table{added - 32, added}; !slices.Equal(got, want) {
 		t.Errorf("differing tables = %v, want %v", got, want)
 	}
 	if got, want := Table(99).String(), "table 99"; got != want {

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -254,6 +255,7 @@ func TestPairingIsChecked(t *testing.T) {
 }
 
 func TestPeersFollowCARotations(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	withTwoRegions(t, func(t *testing.T, eu *secureCluster, us *Cluster) {
 		eu.pairWith(us)
 		us.runShop(1)
@@ -411,6 +413,7 @@ func (p *faultyPeer) send(change func(fields map[string]any)) {
 }
 
 func TestFaultyPeerHarmsNothing(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	inSecureBubble(t, func(t *testing.T, eu *secureCluster) {
 		eu.WaitReady(time.Minute)
 		eu.runShop(0)

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -111,6 +112,7 @@ func (c *Cluster) awaitProbes(env, template string) {
 // TestMachinesInheritTheRegion joins machines with no region and with another one, renames the region, and restarts the
 // agents without a quorum.
 func TestMachinesInheritTheRegion(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		if err := c.Run(c.Nodes[0], regionJob()); err != nil {
 			t.Fatal(err)

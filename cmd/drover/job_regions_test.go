@@ -157,6 +157,7 @@ func TestRolloutAcrossRegions(t *testing.T) {
 }
 
 func TestRolloutCoversTheRegionsOfTheFile(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	t.Parallel()
 	r := newRolloutRegions(t)
 

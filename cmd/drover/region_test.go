@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -95,6 +96,7 @@ func matchOutput(t *testing.T, out, pattern string) {
 }
 
 func TestRegionPair(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	withRegionLab(t, []string{"eu", "us", "us"}, func(t *testing.T, lab *regionLab) {
 		admin := lab.admin
 		const statuses = "region list -t {{.Name}}={{.Status}},{{.Context}}"
@@ -138,6 +140,7 @@ func TestRegionPair(t *testing.T) {
 }
 
 func TestRegionLogin(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	withRegionLab(t, []string{"eu", "us"}, func(t *testing.T, lab *regionLab) {
 		lab.group()
 		invite := func() string {
@@ -222,6 +225,7 @@ func TestRegionCredentialsStayApart(t *testing.T) {
 }
 
 func TestRegionLists(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	withRegionLab(t, []string{"eu", "us"}, func(t *testing.T, lab *regionLab) {
 		lab.group()
 		admin := lab.admin

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,6 +56,7 @@ func reports(problem func() bool) func() error {
 }
 
 func TestFailoverBetweenEdges(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	t.Parallel()
 	eu, us := newNode(t, 71), newNode(t, 72)
 	euView, euPeer := regionView(eu, "eu")

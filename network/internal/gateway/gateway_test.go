@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -128,6 +129,7 @@ func TestEndpointsAndRegionsInOrder(t *testing.T) {
 
 // TestSilentGateway checks that requests stop waiting for a gateway whose packets are dropped.
 func TestSilentGateway(t *testing.T) {
+	tier.Slow(t, "takes about 5 seconds")
 	t.Parallel()
 	eu, us, ap := newRegion(t, "eu"), newRegion(t, "us"), newRegion(t, "ap")
 	us.setEndpoints(endpoint(t, echo("us")))

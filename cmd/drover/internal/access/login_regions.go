@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -113,7 +114,7 @@ func planContexts(a *cli.App, regions []cli.RegionAccess, name string) ([]cli.Sa
 	group = cmp.Or(group, newGroupName(saved, contexts))
 	for i := range contexts {
 		contexts[i].Group = group
-		if err := cmp.Or(checkWritable(a, contexts[i].Name), checkGroup(a, contexts[i])); err != nil {
+		if err := errs.First(checkWritable(a, contexts[i].Name), checkGroup(a, contexts[i])); err != nil {
 			return nil, err
 		}
 	}
