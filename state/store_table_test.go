@@ -16,7 +16,8 @@ func TestHashesWithAnotherTable(t *testing.T) {
 	}
 
 	newer.tables[added].(*table[NodePool]).insert(&NodePool{Name: "gpu"})
-	if got, want := newer.Hash().diff(older.Hash(), int(added)+1), []Table{added - 32, added}; !slices.Equal(got, want) {
+	got := newer.Hash().diff(older.Hash(), int(added)+1)
+	if want := []Table{added - 32, added}; !slices.Equal(got, want) {
 		t.Errorf("differing tables = %v, want %v", got, want)
 	}
 	if got, want := Table(99).String(), "table 99"; got != want {
