@@ -37,12 +37,18 @@ type PeerContact struct {
 	Servers     []string // peer addresses
 	Authorities [][]byte // DER certificates of its CAs, newest first; none once it has distrusted them
 
-	Gateways []netip.Addr  `json:",omitempty"`
-	Revoked  []uint64      `json:",omitempty"` // sorted hashes of the IDs of its removed nodes
-	Ready    []ServicePort `json:",omitempty"` // sorted; its ready exports that local services fail over to
+	Gateways []netip.Addr `json:",omitempty"`
+	Revoked  []uint64     `json:",omitempty"` // sorted hashes of the IDs of its removed nodes
+	Ready    []ReadyPort  `json:",omitempty"` // sorted; its ready exports that local services fail over to
 
 	Status  PeerStatus `json:",omitempty"`
 	Message string     `json:",omitempty"` // the error behind Status
+}
+
+// ReadyPort is an exported port that has a ready endpoint.
+type ReadyPort struct {
+	ServicePort
+	Backend PortBackend `json:",omitzero"`
 }
 
 // Accepted returns the CAs whose certificates may connect to this region. There are none while the peer's servers use

@@ -48,7 +48,8 @@ type NetPeer struct {
 // NetExport is a port that other regions may call.
 type NetExport struct {
 	ServicePort
-	Regions []string // sorted
+	Regions []string    // sorted
+	Backend PortBackend `json:",omitzero"`
 }
 
 // NetFailover is a service block whose traffic goes to other regions while it has no ready endpoint.
@@ -65,6 +66,8 @@ type NetFailover struct {
 	Group string
 	// Callers is the group's network policy, or nil. It also restricts who may use the failover.
 	Callers *Callers `json:",omitempty"`
+
+	Backend PortBackend `json:",omitzero"` // of all blocks that fail over the port
 }
 
 // Peer returns the peer with the given name, or nil. r may be nil, as for the other methods.
@@ -80,14 +83,14 @@ func (r *NetRegions) Peer(name string) *NetPeer {
 	return &r.Peers[i]
 }
 
-// ExportsTo reports whether a region may call a port.
-func (r *NetRegions) ExportsTo(region string, port ServicePort) bool {
+// ExportsTo reports whether a region may call a port on behalf of its own backend.
+func (r *NetRegions) ExportsTo(region string, port ServicePort, caller PortBackend) bool {
 	if r == nil {
 		return false
 	}
 
 	i, found := slices.BinarySearchFunc(r.Exports, port, func(e NetExport, p ServicePort) int { return e.Compare(p) })
-	return found && slices.Contains(r.Exports[i].Regions, region)
+	return found && slices.Contains(r.Exports[i].Regions, region) && caller.MayUse(r.Exports[i].Backend)
 }
 
 // ServesRegion reports whether another region's connections to a port of the service may use the endpoint. Blocks that
@@ -113,7 +116,7 @@ func (r *NetRegions) FailoversOf(k ServiceKey) []NetFailover {
 }
 
 // RegionPorts returns the exports and the failovers of the job's service blocks, with the regions as they are written.
-// j may be nil.
+// It does not set their Backend. j may be nil.
 func (j *Job) RegionPorts() (exports []NetExport, failovers []NetFailover) {
 	if j == nil || j.Stop || !slices.ContainsFunc(j.TaskGroups, TaskGroup.crossesRegions) {
 		return nil, nil
@@ -123,7 +126,7 @@ func (j *Job) RegionPorts() (exports []NetExport, failovers []NetFailover) {
 		o := Offer{Group: g, Service: def}
 		port := ServicePort{j.Namespace, def.Name, o.Listen()}
 		if len(def.Export) > 0 {
-			exports = append(exports, NetExport{port, def.Export})
+			exports = append(exports, NetExport{ServicePort: port, Regions: def.Export})
 		}
 		if len(def.Failover) == 0 {
 			return
@@ -134,7 +137,10 @@ func (j *Job) RegionPorts() (exports []NetExport, failovers []NetFailover) {
 			Tags:   strings.Join(j.interpolateTags(g, def, def.Tags), "\n"),
 			Routes: cmp.Or(strings.Join(def.Ingress.routeIDs(), ""), noRoutes),
 		}
-		failovers = append(failovers, NetFailover{port, def.Failover, block, j.ID, g.Name, g.Callers(j.Namespace)})
+		failovers = append(failovers, NetFailover{
+			ServicePort: port, Regions: def.Failover, Block: block,
+			JobID: j.ID, Group: g.Name, Callers: g.Callers(j.Namespace),
+		})
 	})
 	return exports, failovers
 }

@@ -218,6 +218,38 @@ func TestAmbiguousPortStaysLocal(t *testing.T) {
 	})
 }
 
+// TestRouteFailsOverOnlyToItsOwnBlock gives each region a different job for one name and port, so that neither sees
+// an ambiguous port.
+func TestRouteFailsOverOnlyToItsOwnBlock(t *testing.T) {
+	withTwoRegions(t, func(t *testing.T, eu *secureCluster, us *Cluster) {
+		run := func(c *Cluster, id string, count int, hosts ...string) {
+			both := []string{"eu", "us"}
+			s := state.Service{Name: "shop", Provider: "nomad", PortLabel: "8080", Failover: both, Export: both}
+			if len(hosts) > 0 {
+				s.Ingress = &state.Ingress{Hosts: hosts}
+			}
+
+			j := Job(id, count)
+			j.TaskGroups[0].Services = []state.Service{s}
+			if err := c.Run(c.Leader(), j); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		eu.pairWith(us)
+		run(us, "private", 1)
+		run(eu.Cluster, "public", 0)
+		eu.awaitTargets("8080:[us]")
+
+		run(eu.Cluster, "public", 0, "shop.example.com")
+		eu.awaitTargets("8080:[]")
+		eu.awaitReport(state.ProblemRegion, "A different service block exports port 8080")
+
+		run(us, "private", 1, "shop.example.com")
+		eu.awaitTargets("8080:[us]")
+	})
+}
+
 func TestPairingIsChecked(t *testing.T) {
 	withTwoRegions(t, func(t *testing.T, eu *secureCluster, us *Cluster) {
 		own := eu.regionView().Pairing

@@ -103,6 +103,6 @@ func (t tunnelTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 // get the tunnels of another.
 func poolAddr(f *state.NetFailover, now time.Time) string {
 	period := now.UnixNano() / int64(tunnelReuse)
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d", f.Namespace, f.Name, f.Regions, period))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %d", f.Namespace, f.Name, f.Regions, f.Backend, period))
 	return netip.AddrPortFrom(netip.AddrFrom16([16]byte(sum[:16])), uint16(f.Port)).String()
 }

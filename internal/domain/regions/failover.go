@@ -81,7 +81,10 @@ func ActiveFailovers(snap *state.Snapshot, k state.ServiceKey) (out []Failover) 
 	for _, e := range snap.Endpoints(k.Namespace, k.Name) {
 		covered[e.Listen] = true
 	}
+
+	_, backends := snap.PortBackends(jobs)
 	for _, block := range blocks {
+		block.Backend = backends[block.ServicePort]
 		if !covered[block.Port] {
 			covered[block.Port] = true
 			out = append(out, failoverOf(snap, &block))
@@ -117,7 +120,7 @@ func (f Failover) String() string {
 	switch {
 	case f.Region == "":
 		return fmt.Sprintf("Port %d cannot fail over: none of its regions has a ready endpoint that is exported to "+
-			"this region.", f.Port)
+			"this region by a matching service block.", f.Port)
 	case f.Blocked:
 		return fmt.Sprintf("Port %d should fail over to region %s, but a node cannot send traffic there.", f.Port,
 			f.Region)

@@ -28,12 +28,14 @@ func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
 		t.Peers = append(t.Peers, peer)
 	}
 
+	exported, failingOver := snap.PortBackends(jobs)
 	ambiguous := snap.AmbiguousPorts(jobs)
 	isAmbiguous := func(e state.NetExport) bool { return slices.Contains(ambiguous, e.ServicePort) }
 	for _, j := range jobs {
 		exports, failovers := j.RegionPorts()
 		t.Exports = append(t.Exports, slices.DeleteFunc(exports, isAmbiguous)...)
 		for _, f := range failovers {
+			f.Backend = failingOver[f.ServicePort]
 			f.Regions = Targets(snap, &f)
 			if slices.Contains(ambiguous, f.ServicePort) {
 				f.Regions = nil
@@ -43,6 +45,10 @@ func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
 	}
 
 	t.Exports = mergeExports(snap, t.Exports)
+	for i := range t.Exports {
+		t.Exports[i].Backend = exported[t.Exports[i].ServicePort]
+	}
+
 	slices.SortStableFunc(t.Failovers, func(a, b state.NetFailover) int {
 		return cmp.Or(a.Compare(b.ServicePort), strings.Compare(a.JobID, b.JobID))
 	})
@@ -53,18 +59,41 @@ func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
 	return t
 }
 
-// Targets returns the regions of a failover in which its port is ready, in order.
+// Targets returns the regions of a failover in which its port is ready and usable, in order.
 func Targets(snap *state.Snapshot, f *state.NetFailover) (out []string) {
 	for _, name := range f.Regions {
 		p := snap.Peer(name)
 		if p == nil || len(p.Gateways) == 0 {
 			continue
 		}
-		if _, ready := slices.BinarySearchFunc(p.Ready, f.ServicePort, state.ServicePort.Compare); ready {
+		if ready := FindReady(p.Ready, f.ServicePort); ready != nil && f.Backend.MayUse(ready.Backend) {
 			out = append(out, name)
 		}
 	}
 	return out
+}
+
+// Mismatches returns the regions of a failover that export its port from a block that its routes must not reach.
+func Mismatches(snap *state.Snapshot, f *state.NetFailover) (out []string) {
+	for _, name := range f.Regions {
+		p := snap.Peer(name)
+		if p == nil {
+			continue
+		}
+		if ready := FindReady(p.Ready, f.ServicePort); ready != nil && !f.Backend.MayUse(ready.Backend) {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// FindReady returns the entry for a port in a sorted list, or nil.
+func FindReady(all []state.ReadyPort, port state.ServicePort) *state.ReadyPort {
+	i, found := slices.BinarySearchFunc(all, port, state.ReadyPort.Compare)
+	if !found {
+		return nil
+	}
+	return &all[i]
 }
 
 // mergeExports returns one export for each port, with only the paired regions.

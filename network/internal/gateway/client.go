@@ -47,7 +47,7 @@ func (g *Gateway) Dial(ctx context.Context, f *state.NetFailover) (net.Conn, err
 			continue
 		}
 
-		t, err := g.open(ctx, conn, f.ServicePort)
+		t, err := g.open(ctx, conn, f)
 		if err == nil {
 			g.recordRefusal(l, f.ServicePort, nil)
 			return t, nil
@@ -128,7 +128,7 @@ func (l *link) reserve() *outbound {
 }
 
 // open opens the tunnel that was reserved on a connection.
-func (g *Gateway) open(ctx context.Context, conn *outbound, port state.ServicePort) (*tunnel, error) {
+func (g *Gateway) open(ctx context.Context, conn *outbound, f *state.NetFailover) (*tunnel, error) {
 	reader, received := net.Pipe()
 	sent, writer := net.Pipe()
 	t := &tunnel{Conn: reader, out: writer}
@@ -138,7 +138,7 @@ func (g *Gateway) open(ctx context.Context, conn *outbound, port state.ServicePo
 	openCtx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	stop := context.AfterFunc(openCtx, t.abort)
-	resp, err := conn.RoundTrip(connectRequest(t.ctx, targetHeader(port), sent))
+	resp, err := conn.RoundTrip(connectRequest(t.ctx, failoverHeader(f), sent))
 
 	switch inTime := stop(); {
 	case !inTime && ctx.Err() != nil:

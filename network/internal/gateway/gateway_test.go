@@ -238,10 +238,17 @@ func TestOnlyExportedPorts(t *testing.T) {
 		req.Method, req.Host = method, host
 		return req
 	}
+	routed := request("CONNECT", "", shop())
+	routed.Header = failoverHeader(&state.NetFailover{
+		ServicePort: shop(), Backend: state.PortBackend{Blocks: "other", Routes: "public"},
+	})
+
 	addr := netip.AddrPortFrom(us.addr.Addr(), private).String()
 	for req, want := range map[*http.Request]int{
 		request("CONNECT", "", state.ServicePort{Namespace: "default", Name: "shop", Port: 9000}): 403,
 		request("CONNECT", "", state.ServicePort{Namespace: "other", Name: "shop", Port: 80}):     403,
+
+		routed: 403,
 
 		request("CONNECT", addr, state.ServicePort{}): 400,
 		request("CONNECT", addr, shop()):              503,

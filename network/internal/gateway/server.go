@@ -146,10 +146,11 @@ func (g *Gateway) serveTunnel(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 
+	caller := state.PortBackend{Blocks: req.Header.Get(headerBlocks), Routes: req.Header.Get(headerRoutes)}
 	ctx, cancel := context.WithCancel(req.Context())
 	defer cancel()
 	release, err := g.allow(func(r *state.NetRegions) error {
-		if !r.ExportsTo(in.region, port) {
+		if !r.ExportsTo(in.region, port, caller) {
 			return errNotExported
 		}
 		return nil

@@ -18,6 +18,7 @@ import (
 const (
 	// The headers of a CONNECT request. Its authority is a constant, which the gateway ignores.
 	headerNamespace, headerService, headerPort = "Drover-Namespace", "Drover-Service", "Drover-Port"
+	headerBlocks, headerRoutes                 = "Drover-Blocks", "Drover-Routes"
 	authority                                  = "gateway:4649"
 
 	frameHeader = 4
@@ -29,6 +30,15 @@ var errAborted = errors.New("the tunnel to another region was aborted")
 
 func targetHeader(p state.ServicePort) http.Header {
 	return http.Header{headerNamespace: {p.Namespace}, headerService: {p.Name}, headerPort: {strconv.Itoa(p.Port)}}
+}
+
+// failoverHeader adds the caller's backend to targetHeader, because what the caller knows about the export may be
+// outdated.
+func failoverHeader(f *state.NetFailover) http.Header {
+	h := targetHeader(f.ServicePort)
+	h.Set(headerBlocks, f.Backend.Blocks)
+	h.Set(headerRoutes, f.Backend.Routes)
+	return h
 }
 
 // parseTarget is the inverse of targetHeader. ok is false unless each header occurs once and the port is valid.

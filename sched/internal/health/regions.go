@@ -41,6 +41,7 @@ func (o *overview) checkRegions() {
 	}
 
 	o.checkAmbiguousPorts(jobs)
+	o.checkMismatchedExports(jobs)
 	if exported && len(regions.Gateways(o.snap)) == 0 {
 		o.add(state.Problem{
 			Kind: state.ProblemRegion, Subject: clusterSubject(), What: "exported services have no gateway",
@@ -69,6 +70,29 @@ func (o *overview) checkAmbiguousPorts(jobs []*state.Job) {
 			Why: fmt.Sprintf("Service blocks with different routes share port %d, and another region cannot tell them "+
 				"apart. Give one another name or another listen port.", port.Port),
 		})
+	}
+}
+
+func (o *overview) checkMismatchedExports(jobs []*state.Job) {
+	_, backends := o.snap.PortBackends(jobs)
+	for _, j := range jobs {
+		_, failovers := j.RegionPorts()
+		for _, f := range failovers {
+			f.Backend = backends[f.ServicePort]
+			names := regions.Mismatches(o.snap, &f)
+			if len(names) == 0 || !o.visible(f.Namespace) {
+				continue
+			}
+
+			delete(backends, f.ServicePort) // one problem for each port
+			o.add(state.Problem{
+				Kind:    state.ProblemRegion,
+				Subject: state.Subject{Type: "service", ID: f.Name, Name: f.Name, Namespace: f.Namespace},
+				What:    "failover to " + joinNames(names) + " is disabled",
+				Why: fmt.Sprintf("A different service block exports port %d there, and this region's routes would make "+
+					"it public. Use the same job, group and port label in both regions, or the same routes.", f.Port),
+			})
+		}
 	}
 }
 

@@ -19,6 +19,7 @@ const (
 	maxLinks   = 20
 
 	maxMessageBytes = 300
+	maxDigestBytes  = 64
 )
 
 // normalize checks the limits of a response from a region, and sorts its lists.
@@ -37,8 +38,14 @@ func (e *exports) normalize(region string) error {
 		return errors.New("it has no CA certificate")
 	}
 
+	for _, port := range e.Ready {
+		if max(len(port.Backend.Blocks), len(port.Backend.Routes)) > maxDigestBytes {
+			return errors.New("a digest exceeds its limit")
+		}
+	}
+
 	slices.Sort(e.Revoked)
-	slices.SortFunc(e.Ready, state.ServicePort.Compare)
+	slices.SortFunc(e.Ready, func(a, b state.ReadyPort) int { return a.Compare(b.ServicePort) })
 	return nil
 }
 
@@ -104,8 +111,8 @@ func contactFrom(p *state.Peer, e *exports, local *state.NetRegions) state.PeerC
 	}
 
 	for _, f := range local.Failovers {
-		if _, ready := slices.BinarySearchFunc(e.Ready, f.ServicePort, state.ServicePort.Compare); ready {
-			next.Ready = append(next.Ready, f.ServicePort)
+		if ready := regions.FindReady(e.Ready, f.ServicePort); ready != nil {
+			next.Ready = append(next.Ready, *ready)
 		}
 	}
 	next.Ready = slices.Compact(next.Ready)

@@ -60,8 +60,8 @@ type exports struct {
 	Links     [][]byte `json:",omitempty"` // see state.Keyring.Links
 	Revoked   []uint64 `json:",omitempty"` // see state.PeerContact.Revoked
 
-	Gateways []netip.Addr        `json:",omitempty"`
-	Ready    []state.ServicePort `json:",omitempty"` // the ports exported to that peer that have a ready endpoint
+	Gateways []netip.Addr      `json:",omitempty"`
+	Ready    []state.ReadyPort `json:",omitempty"` // the ports exported to that peer that have a ready endpoint
 }
 
 func trustOf(p *state.Peer) regioncert.Peer {

@@ -160,7 +160,7 @@ func exportsTo(peer string, snap *state.Snapshot, table *state.NetTable, servers
 		}
 		exportsAny = true
 		if regions.HasEndpoint(table, e.ServicePort, peer) {
-			out.Ready = append(out.Ready, e.ServicePort)
+			out.Ready = append(out.Ready, state.ReadyPort{ServicePort: e.ServicePort, Backend: e.Backend})
 		}
 	}
 
