@@ -250,22 +250,22 @@ Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
 SpreadTarget: Value Percent
 TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered
-Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom
+Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom Subdomain
 Port: Label Value To HostNetwork
 DNSConfig: Servers Searches Options
 RestartPolicy: Attempts Interval Delay Mode RenderTemplates
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited
 UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge
 EphemeralDisk: SizeMB Sticky Migrate
-Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities
+Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities Probes PreStop ExpandEnv
 Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices Resize
 RequestedDevice: Name Count Constraints Affinities
 LogConfig: MaxFiles MaxFileSizeMB Disabled
-Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript Splay Perms Uid Gid LeftDelim RightDelim Envvars Once ErrMissingKey Wait
+Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript Splay Perms Uid Gid LeftDelim RightDelim Envvars Once ErrMissingKey Wait Directory
 TemplateScript: Command Args Timeout FailOnError RunOnFirstRender
 TemplateQuiescence: Min Max
-VolumeMount: Volume Destination ReadOnly PropagationMode
-Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export
+VolumeMount: Volume Destination ReadOnly PropagationMode SubPath
+Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export Headless PublishNotReady
 ServiceCheck: Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout InitialStatus OnUpdate Notes SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning CheckRestart
 CheckRestart: Limit Grace IgnoreWarnings
 ServiceWeights: Passing Warning
@@ -274,14 +274,16 @@ SidecarService: Proxy
 SidecarProxy: Upstreams
 Upstream: DestinationName DestinationNamespace LocalBindAddress LocalBindPort
 Ingress: Hosts Path TLS Redirect Timeout Sticky Canary Port
-Lifecycle: Hook Sidecar
+Lifecycle: Hook Sidecar After
 DispatchPayload: File
 Artifact: GetterSource GetterOptions GetterHeaders GetterMode GetterInsecure RelativeDest Chown
 Action: Name Command Args
 TaskScaling: Type Min Max Enabled
 CSIPluginConfig: ID Type MountDir StagePublishBaseDir HealthTimeout
 WorkloadIdentity: Name Audience Env File Filepath TTL ChangeMode ChangeSignal
-VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup
+Probe: Kind Type PortLabel Path Protocol Header GRPCService Command Args InitialDelay Interval Timeout SuccessThreshold FailureThreshold
+PreStop: Command Args Sleep
+VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup Group
 CSIMountOptions: FSType MountFlags
 SnapshotSchedule: Every Cron Keep
 MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline

@@ -166,6 +166,12 @@ type Task struct {
 	ScalingPolicies []TaskScaling      `json:",omitempty" diff:"scaling"`                   // from level 4 on
 	CSIPlugin       *CSIPluginConfig   `json:"CSIPluginConfig,omitempty" diff:"csi_plugin"` // from level 4 on
 	Identities      []WorkloadIdentity `json:",omitempty" diff:"identity"`                  // from level 4 on
+
+	// From level 5 on.
+	Probes  []Probe  `json:",omitempty" diff:"probe"`
+	PreStop *PreStop `json:",omitempty"`
+	// ExpandEnv is false if ${NAME} stays literal although NAME is an environment variable. nil means true.
+	ExpandEnv *bool `json:",omitempty"`
 }
 
 // Action is a named command that users run in a task on demand. Only clients read it: they run it with exec.
@@ -215,6 +221,8 @@ type Network struct {
 	// AllowFrom is the network policy. Each entry is SERVICE, NAMESPACE/SERVICE or AllowIngress; an empty list allows
 	// all traffic. From level 3 on.
 	AllowFrom []string `json:",omitempty"`
+	// Subdomain makes HOSTNAME.SUBDOMAIN.NAMESPACE.svc.cluster.local the containers' full host name. From level 5 on.
+	Subdomain string `json:",omitempty"`
 }
 
 // DNSConfig is the content of the containers' resolv.conf.

@@ -16,6 +16,7 @@ const (
 type Lifecycle struct {
 	Hook    string // HookPrestart, HookPoststart or HookPoststop
 	Sidecar bool   `json:",omitempty"` // runs alongside the main tasks and is stopped after them
+	After   string `json:",omitempty"` // the prestart task that precedes this one; from level 5 on
 }
 
 // Hook returns the task's lifecycle hook, or "" for a main task.

@@ -35,6 +35,10 @@ type Template struct {
 	Once          bool                `json:",omitempty"`            // render once and ignore changes
 	ErrMissingKey bool                `json:",omitempty" diff:"error_on_missing_key"`
 	Wait          *TemplateQuiescence `json:",omitempty"`
+
+	// Directory is set if the template renders a JSON object, whose members become the files in DestPath. From level 5
+	// on.
+	Directory bool `json:",omitempty"`
 }
 
 // TemplateScript is a command that runs in the task.

@@ -68,6 +68,9 @@ type VolumeRequest struct {
 
 	// Backup applies to pool and created volumes, see Volume.NoBackup. From level 5 on.
 	Backup *bool `json:",omitempty"`
+
+	// Group is the ID of the group that owns the volume's files and may write to them. From level 5 on.
+	Group *int `json:",omitempty"`
 }
 
 // VolumeMount mounts a volume of the group into a task.
@@ -76,6 +79,7 @@ type VolumeMount struct {
 	Destination     string `diff:",label,quoted"` // path in the task
 	ReadOnly        bool   `json:",omitempty"`
 	PropagationMode string `json:",omitempty"` // a Propagation constant; "" means private
+	SubPath         string `json:",omitempty"` // path in the volume to mount instead of its root; from level 5 on
 }
 
 // Propagation modes, for mounts that are later created below a volume.

@@ -35,6 +35,10 @@ type Service struct {
 	// may send traffic here. A region ignores its own name. From level 5 on.
 	Failover []string `json:",omitempty"`
 	Export   []string `json:",omitempty"`
+	// Headless resolves the name to the addresses of the allocations, and HOSTNAME.NAME to one of them. PublishNotReady
+	// includes those that are not ready. From level 5 on.
+	Headless        bool `json:",omitempty"`
+	PublishNotReady bool `json:",omitempty"`
 }
 
 // ServiceWeights sets the relative share of connections that an allocation receives.

@@ -61,6 +61,7 @@ const (
 	LogSettings      = 5 // the cluster stores whether task logs are retained and where they are forwarded
 	LogTimes         = 5 // agents record the time of each line of output
 	LogsWithFiles    = 5 // read-fs includes read-logs in the policies that are written
+	Pods             = 5 // probes, headless services and the other settings that state.TaskGroup.PodFeature lists
 	PolicySemantics  = 5 // policies have Semantics and apply to templates, and imported roles keep their IDs
 	PoolCopies       = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer
 	PoolDamage       = 5 // reports of damage and of units are stored
