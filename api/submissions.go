@@ -33,20 +33,42 @@ type JobParseResponse struct {
 	Warnings []TextNote `json:",omitempty"`
 }
 
-// JobConvertRequest converts a Docker Compose file to a job file. The file must not refer to other files.
+// JobConvertRequest converts either a Docker Compose file or Kubernetes manifests to job files. The input must not
+// refer to other files.
 type JobConvertRequest struct {
 	Compose string
 	Name    string // of the job, unless the file sets one
+
+	Manifests string `json:",omitempty"` // YAML or JSON
+	Namespace string `json:",omitempty"` // of the objects that have none; by default the request's
+	Skip      string `json:",omitempty"` // objects (KIND/NAME) and fields to omit, separated by spaces
 }
 
-// JobConvertResponse is a job file that was generated from a Compose file.
+// JobConvertResponse has the job file for a Compose file in JobHCL, or those for manifests in Jobs.
 type JobConvertResponse struct {
 	JobHCL      string
 	Notes       []ConversionNote `json:",omitempty"`
 	AgentConfig string           `json:",omitempty"` // what the configuration of the job's nodes must contain
+
+	Jobs    []ConvertedJob    `json:",omitempty"`
+	Secrets []ConvertedSecret `json:",omitempty"`
 }
 
-// ConversionNote describes a difference between a Compose file and the job file.
+// ConvertedJob is the job file for a Kubernetes workload.
+type ConvertedJob struct {
+	Namespace string
+	Name      string
+	JobHCL    string
+}
+
+// ConvertedSecret is the variable from which jobs read a Kubernetes Secret. Its values are neither stored nor returned.
+type ConvertedSecret struct {
+	Namespace string
+	Path      string
+	Items     []string `json:",omitempty"` // sorted names
+}
+
+// ConversionNote describes a difference between the input of a conversion and its result.
 type ConversionNote struct {
 	At       string   // the affected keys, such as "web.build"
 	Text     string   // what differs and what to do about it
@@ -55,7 +77,7 @@ type ConversionNote struct {
 
 // TextNote is a diagnostic for a position in a file.
 type TextNote struct {
-	Text    string // SourceText or VariablesText
+	Text    string // SourceText, VariablesText or ManifestsText
 	Line    int    // starting at 1
 	Column  int    // in characters, starting at 1
 	Width   int    // length of the range in characters
@@ -69,6 +91,7 @@ type TextNote struct {
 const (
 	SourceText    = "job file"
 	VariablesText = "variables"
+	ManifestsText = "manifests"
 )
 
 // parseTimeout allows time for unresponsive registries.
@@ -95,7 +118,7 @@ func submissionRoutes() []Route {
 			Capability: CapParseJob, Scope: ScopeNamespace,
 			Where: Here, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 512 << 10,
 			Request: reflect.TypeFor[JobConvertRequest](), Response: reflect.TypeFor[JobConvertResponse](),
-			Doc: "convert a Docker Compose file to a job file, and list the differences",
+			Doc: "convert a Docker Compose file or Kubernetes manifests to job files, and list the differences",
 		},
 		{
 			Name: "job.generate", Method: put, Path: "/v1/jobs/generate",
@@ -121,7 +144,7 @@ func (c *Client) ParseJob(ctx context.Context, req *JobParseRequest, w WriteOpti
 	return writeInto[JobParseResponse](ctx, c, "job.parse", "", w, nil, req)
 }
 
-// ConvertJob converts a Docker Compose file to a job file.
+// ConvertJob converts a Docker Compose file or Kubernetes manifests to job files.
 func (c *Client) ConvertJob(ctx context.Context, req *JobConvertRequest, w WriteOptions) (*JobConvertResponse, error) {
 	return writeInto[JobConvertResponse](ctx, c, "job.convert", "", w, nil, req)
 }

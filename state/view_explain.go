@@ -271,4 +271,9 @@ type Prerequisite struct {
 	Jobs    []JobKey // the jobs that need it
 
 	Blocking bool `json:",omitempty"` // the cluster rejects the jobs until it is provided
+
+	// For PrerequisiteVariable, the variable and those of its items that are read and missing.
+	Namespace string   `json:",omitempty"`
+	Path      string   `json:",omitempty"`
+	Items     []string `json:",omitempty"`
 }

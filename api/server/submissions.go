@@ -86,6 +86,11 @@ func convertCompose(c *call, req *api.JobConvertRequest) (*api.JobConvertRespons
 		return nil, api.NewError(api.CodeUnavailable, "run `drover convert`",
 			"this agent does not convert Compose files")
 	}
+	if req.Compose != "" && req.Manifests != "" {
+		return nil, api.NewError(api.CodeInvalid, "send one of them", "both Compose and Manifests are set")
+	}
+
+	req.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
 	return c.s.b.ConvertCompose(c.ctx, req)
 }
 

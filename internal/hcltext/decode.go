@@ -108,6 +108,13 @@ func (f File) WrongKind(actual string) hcl.Diagnostics {
 		}
 		help = "To convert it, run: drover convert " + suggest.Quote(name) + " -o job.nomad.hcl"
 	}
+	if actual == manifest && f.Kind == JobFile {
+		name := suggest.Quote(f.Name)
+		if f.Name == "<stdin>" {
+			name = "-"
+		}
+		help = fmt.Sprintf("Run it with `drover apply -f %s`, or check it with `drover convert -f %[1]s`.", name)
+	}
 	return f.errorAt(nil, 0, "This is "+actual+", not "+f.Kind, help)
 }
 

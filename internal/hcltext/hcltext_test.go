@@ -68,7 +68,8 @@ func TestOneDiagnosticPerMistake(t *testing.T) {
 	for text, want := range map[string]string{
 		"services:\n  web:\n    image: x\n": "This is a Compose file, not a job file: To " +
 			"convert it, run: drover convert f -o job.nomad.hcl",
-		"---\n# x\napiVersion: v1\nkind: Pod\n":                  wrongKind("a Kubernetes manifest"),
+		"---\n# x\napiVersion: v1\nkind: Pod\n": "This is a Kubernetes manifest, not a job file: Run it with " +
+			"`drover apply -f f`, or check it with `drover convert -f f`.",
 		"- hosts: all\n  tasks: []\n":                            wrongKind("a YAML file"),
 		"[Unit]\nDescription=x\n\n[Service]\nExecStart=/bin/x\n": wrongKind("a systemd unit"),
 		"title = \"x\"\n[owner]\nname = \"y\"\n":                 wrongKind("a TOML file"),

@@ -30,6 +30,9 @@ type kind struct{ name, firstLine, content string }
 // result of Kind with this text and with "a YAML file".
 const compose = "a Compose file"
 
+// manifest is the kind of file that `drover apply` accepts besides job files.
+const manifest = "a Kubernetes manifest"
+
 // kinds returns the formats that users mistake for HCL, most specific first. Detection relies on the first line,
 // because an HCL file may embed any of these formats in a string.
 func kinds() []kind {
@@ -39,7 +42,7 @@ func kinds() []kind {
 		{"a Markdown code block (```)", "^```", ""},
 		{"a web page", `(?i)^<(!doctype html|html)`, ""},
 		{"an XML file", `^<\?xml`, ""},
-		{"a Kubernetes manifest", yamlOrJSON, `(?m)^["{ ]*apiVersion"?\s*:`},
+		{manifest, yamlOrJSON, `(?m)^["{ ]*apiVersion"?\s*:|^\{\s*"kind"\s*:.*"apiVersion"\s*:`},
 		{compose, yamlOrJSON, `(?m)^(services|[{ ]*"services")\s*:`},
 		{"a YAML file", yaml, ""},
 		{"a Levant or Nomad Pack template", "", `\[\[-?\s*(\.\w|if |range |template |var ")`},

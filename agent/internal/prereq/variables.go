@@ -52,7 +52,7 @@ func (c *checker) checkVariables(jobs []*state.Job, itemNames func(*state.Variab
 func (m *missingVariable) prerequisite(
 	stored *state.Variable, itemNames func(*state.Variable) []string,
 ) state.Prerequisite {
-	p := state.Prerequisite{Kind: state.PrerequisiteVariable,
+	p := state.Prerequisite{Kind: state.PrerequisiteVariable, Namespace: m.namespace, Path: m.path, Items: m.items,
 		Summary: fmt.Sprintf("Variable %q does not exist%s.", m.path, inNamespace(m.namespace))}
 	items := m.items
 	if stored != nil {
