@@ -96,7 +96,7 @@ var allowedImports = map[string][]string{
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api", "api/acl", "usage",
 		"api/server", "internal/simnet", "trust", "internal/upper/soak", "internal/upper/soak/workload",
-		"network/proxy",
+		"network/edge", "network/proxy",
 		"csi", "internal/upper/csiplugin", "internal/upper/soak/jobgen", "internal/testing/alertsink",
 	},
 	"cmd/drover": {
