@@ -204,6 +204,8 @@ type TaskSpec struct {
 	LocalFiles  *LocalFiles // node files that are allowed as the image source
 
 	Raw bool // the job names the driver raw_exec
+
+	Domain string // follows a container's host name in its full host name; may be ""
 }
 
 // TaskDirs are the directories of a task on the host.

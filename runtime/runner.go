@@ -43,6 +43,8 @@ type Config struct {
 	Checks func(StepInput) Checker
 	// Complete adds the results of the steps, such as NetNS, to a task's specification before it starts. It may be nil.
 	Complete func(StepInput, *TaskSpec)
+	// Address returns the IP address of an allocation that has its own. It may be nil.
+	Address func(*state.Alloc) string
 
 	Cgroup  string // parent of the tasks' cgroups, "/drover/<node>"; "" disables cgroups
 	Cgroups string // the cgroup mount, for reading usage; "" means that drivers are queried instead

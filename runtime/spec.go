@@ -83,6 +83,9 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 	if a.r.cfg.Cgroup != "" {
 		s.Cgroup = filepath.Join(a.r.cfg.Cgroup, a.id, name)
 	}
+	if a.r.cfg.Address != nil && rec.Alloc.Slot > 0 && rec.group().Shares(t) {
+		s.Address = a.r.cfg.Address(rec.Alloc)
+	}
 	if t.LogConfig.Disabled {
 		s.Stdout, s.Stderr = os.DevNull, os.DevNull
 	}

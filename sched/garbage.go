@@ -111,7 +111,8 @@ func (c *collector) collectJob(j *state.Job) {
 		c.collectAllocs(j)
 		return
 	}
-	keeps := j.Stays() || len(data) > 0 && !state.RunsToEnd(j.Type)
+	hasData := len(data) > 0 && !state.RunsToEnd(j.Type)
+	keeps := j.Stays() || j.KeptByStack() || hasData
 	if !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead && c.pastRetention(latest, j.Kept()) {
 		c.expired = append(c.expired, keyOf(j))
 		return

@@ -105,6 +105,8 @@ func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
 	if len(wanted) == 0 && len(static) == 0 || j.StartsRuns() || j.ParentID != "" {
 		return ""
 	}
+
+	sharing := s.routeSharing(j)
 	for other := range s.jobs.candidates(conflictLabels(wanted, static)...) {
 		if !j.competes(other) {
 			continue
@@ -115,9 +117,9 @@ func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
 			switch {
 			case !inSorted(wanted, key) && (i >= len(routed) || !inSorted(static, key)):
 			case other.Namespace == j.Namespace:
-				return fmt.Sprintf("ingress: %s is already used by job %q in namespace %q; choose another one, or "+
-					"stop that job",
-					key, other.ID, other.Namespace)
+				if reason := sharing.conflict(other, key); reason != "" {
+					return reason
+				}
 			case s.listedForOthers(j, key): // ownershipConflict handles this case
 			case i >= len(routed) || !s.listedForOthers(other, key):
 				return fmt.Sprintf("ingress: %s is already used by a job in another namespace; choose another one",

@@ -149,6 +149,9 @@ func (r *Routing) tcpRoutes(row *ServiceName, ports []NetPort, ready readiness) 
 			if def.Ingress == nil || def.Ingress.Port == 0 {
 				continue
 			}
+			if slices.ContainsFunc(out, func(o IngressRoute) bool { return o.TCP == def.Ingress.Port }) {
+				continue // several jobs share the port
+			}
 			entry := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: def.Ingress.Port}
 			if i := slices.IndexFunc(ports, func(p NetPort) bool { return p.Port == entry.TCP }); i >= 0 {
 				entry.Serving = ready.count(func(e *Endpoint) bool { return e.ServesPort(ports[i]) })

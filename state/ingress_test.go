@@ -93,7 +93,7 @@ func TestRouteConflicts(t *testing.T) {
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	with := func(id string, in Ingress) *Job {
 		j := served(id, 1)
-		j.TaskGroups[0].Services[0].Ingress = &in
+		j.TaskGroups[0].Services[0].Name, j.TaskGroups[0].Services[0].Ingress = id, &in
 		return j
 	}
 	h.job(with("shop", Ingress{Hosts: []string{"Shop.example.com"}, Path: "/api"}))

@@ -70,6 +70,7 @@ func (v validation) networks(networks []Network) {
 		n := &networks[i]
 		v.oneOf("network.mode", n.Mode, "", NetworkHost, NetworkBridge, NetworkNone)
 		v.dns(n)
+		v.subdomain(n)
 		v.allowFrom(n)
 		ports := len(n.ReservedPorts) + len(n.DynamicPorts)
 		if n.Mode == NetworkNone && ports > 0 {

@@ -3,6 +3,7 @@ package state
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // NetCatalog describes the instances of a service to templates, beyond what is needed to send traffic to them.
@@ -10,6 +11,9 @@ type NetCatalog struct {
 	Details []InstanceDetails // without duplicates
 	Unready []Endpoint        `json:",omitempty"` // the instances that are registered, but not ready
 	Digest  uint64            // hash of the other fields, and of the endpoints' Details and HostPort
+
+	// Headless is set if the service's name resolves to its endpoints. Level 4 agents ignore it.
+	Headless bool `json:",omitempty"`
 }
 
 // InstanceDetails is the part of a service instance that the allocations of a group usually have in common.
@@ -23,6 +27,7 @@ type InstanceDetails struct {
 	Checks         []InstanceCheck `json:",omitempty"`
 	Weight, Warned int             `json:",omitempty"` // the service's weights; 0 means 1
 	Ordered        bool            `json:",omitempty"` // its index resolves in DNS even if it is not ready
+	InSubdomain    bool            `json:",omitempty"` // the service is the Network.Subdomain of its group
 }
 
 // InstanceCheck is the status of a health check of a service instance.
@@ -52,6 +57,7 @@ type catalogBuilder struct {
 	known   map[uint64]int // index into catalog.Details by hash
 	sum     *hasher
 
+	headless   bool
 	noLocality bool
 }
 
@@ -81,7 +87,11 @@ func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
 		b.noLocality = true
 		b.sum.texts("no locality")
 	}
-	if o.Why != "" {
+	if b.headless {
+		e.Hostname = b.snap.hostname(o)
+		b.sum.texts("hostname", e.Hostname)
+	}
+	if !b.snap.published(o) {
 		b.catalog.Unready = append(b.catalog.Unready, *e)
 	}
 }
@@ -91,6 +101,7 @@ func (b *catalogBuilder) details(o *Offer, e *Endpoint) InstanceDetails {
 	v := o.Service
 	d := InstanceDetails{JobID: o.JobID, Group: o.TaskGroup, Task: v.TaskName, PortLabel: v.PortLabel}
 	d.Ordered = b.snap.Ordered(o.Alloc)
+	d.InSubdomain = strings.EqualFold(o.Group.network().Subdomain, v.Name)
 	if v.Weights != nil {
 		d.Weight, d.Warned = v.Weights.Passing, v.Weights.Warning
 	}
@@ -129,6 +140,9 @@ func (d *InstanceDetails) hash() uint64 {
 	if d.Ordered {
 		h.texts("ordered")
 	}
+	if d.InSubdomain {
+		h.texts("subdomain")
+	}
 	for _, key := range slices.Sorted(maps.Keys(d.Meta)) {
 		h.texts(key, d.Meta[key])
 	}
@@ -138,12 +152,17 @@ func (d *InstanceDetails) hash() uint64 {
 	return h.Sum64()
 }
 
-// finish returns the catalog, or nil if it has no instances.
+// finish returns the catalog, or nil if it has no instances and the service is not headless.
 func (b *catalogBuilder) finish(k ServiceKey) *NetCatalog {
 	if b.sum == nil {
-		return nil
+		if !b.headless {
+			return nil
+		}
+		b.sum = newHasher()
 	}
+
 	c := b.catalog
+	c.Headless = b.headless
 	c.Digest = b.sum.Sum64() + (&NetService{Namespace: k.Namespace, Name: k.Name, Endpoints: c.Unready}).Digest()
 	return &c
 }

@@ -91,8 +91,8 @@ type NetService struct {
 	WithRestarting []Endpoint `json:",omitempty"`
 	// Aliases are not part of Digest either.
 	Aliases []NetAliases `json:",omitempty"`
-	// Catalog is what only templates need. It is nil without instances or from a level 3 server, and not part of
-	// Digest.
+	// Catalog is what only templates and DNS need. It is nil from a level 3 server, and without instances unless the
+	// service is headless. It is not part of Digest.
 	Catalog *NetCatalog `json:",omitempty"`
 	// OnDemand is set if a group that scales to zero provides the service, whether or not it is sleeping. The ingress
 	// then holds the requests that no endpoint accepts. It is not part of Digest.
@@ -101,7 +101,8 @@ type NetService struct {
 	NoLocality bool `json:",omitempty"`
 }
 
-// Endpoint is a ready allocation: it is running, its checks pass, and it is not about to stop.
+// Endpoint is a ready allocation: it is running, its checks pass, and it is not about to stop. With
+// Service.PublishNotReady, it only has to be placed and not about to stop.
 type Endpoint struct {
 	AllocID string
 	Index   int    // of the allocation in its group
@@ -120,6 +121,7 @@ type Endpoint struct {
 	Routes      string `json:",omitempty"` // the routes of ingress blocks that it serves; "" means all, see Serves
 	NoUpstreams bool   `json:",omitempty"` // Connect upstreams use other endpoints
 	Exports     string `json:",omitempty"` // the regions in its block's export, separated by newlines
+	Hostname    string `json:",omitempty"` // in lower case; only in a headless service
 }
 
 // PodPrefix returns the subnet of a node. Node numbers start at 1.
@@ -255,7 +257,8 @@ func (t *NetTable) Without(nodes []int) *NetTable {
 		}
 		if c := v.Catalog; c != nil && slices.ContainsFunc(c.Unready, dead) {
 			unready := slices.DeleteFunc(slices.Clone(c.Unready), dead)
-			v.Catalog = &NetCatalog{Details: c.Details, Unready: unready, Digest: c.Digest - uint64(len(unready)) - 1}
+			v.Catalog = new(*c)
+			v.Catalog.Unready, v.Catalog.Digest = unready, c.Digest-uint64(len(unready))-1
 		}
 	}
 	return &out
@@ -392,11 +395,11 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	s := r.snap
 	v = NetService{Namespace: row.Namespace, Name: row.Name, Number: row.Number}
 	offers := s.Offers(row.Namespace, row.Name)
-	catalog, selectors := catalogBuilder{snap: s}, s.selectors(row, offers)
+	catalog, selectors := catalogBuilder{snap: s, headless: s.isHeadless(row, offers)}, s.selectors(row, offers)
 	for i := range offers {
 		o := &offers[i]
 		v.Sticky = v.Sticky || o.Service.Sticky
-		ready := o.Why == ""
+		ready := s.published(o)
 		listed := ready || s.restarting(o)
 		if !listed && !s.registered(o) {
 			continue

@@ -53,6 +53,9 @@ func (c CollectGarbage) apply(t *tx) (any, error) {
 }
 
 func (s *Snapshot) jobCollectable(j *Job) bool {
+	if s.meta.Level >= 5 && j.KeptByStack() { // it may have joined the stack since the leader checked
+		return false
+	}
 	return !j.Stays() && !s.jobAlive(j) && s.JobStatus(j) == JobStatusDead
 }
 

@@ -25,6 +25,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Steps = c.steps
 	cfg.Plugins = c.csi
 	cfg.Complete = c.complete
+	cfg.Address = c.podAddr
 	cfg.Services = c.ServiceTable
 	cfg.Linger = c.propagationDelay
 	cfg.Called = c.hasPendingConns

@@ -52,7 +52,15 @@ func candidateNames(s *state.NetService, namespace string) []string {
 	for _, index := range slices.Compact(indexes) {
 		out = append(out, strconv.Itoa(index)+"."+short)
 	}
-	return out
+
+	var hosts []string
+	for _, e := range s.Endpoints {
+		if e.Hostname != "" {
+			hosts = append(hosts, e.Hostname+"."+short)
+		}
+	}
+	slices.Sort(hosts)
+	return append(out, slices.Compact(hosts)...)
 }
 
 func (z *Zone) describe(name string, t target) state.NameMeaning {

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -171,6 +172,10 @@ func cutCompatDomain(name string) (inner string, found bool) {
 type target struct {
 	service *state.NetService
 	pods    []state.Endpoint // if not nil, used instead of the service's address
+
+	absent     bool // the name does not exist at the moment
+	kubernetes bool // the name is in the domain of Kubernetes
+	onePort    bool // service is a copy with only the endpoints of one port
 }
 
 // lookup resolves a name for a client in the given namespace.
@@ -203,6 +208,9 @@ func (z *Zone) lookupOutsideDomain(name, namespace string) (target, bool) {
 	if t, found := z.find(name, namespace); found {
 		return t, true
 	}
+	if t, found := z.lookupKubernetes(name); found {
+		return t, true
+	}
 	inner, ns := cutLastLabel(name)
 	return z.find(inner, ns)
 }
@@ -228,42 +236,45 @@ func (z *Zone) findTagged(name, namespace string) (target, bool) {
 			pods = append(pods, e)
 		}
 	}
-	return target{s, pods}, true
+	return target{service: s, pods: pods}, true
 }
 
-// find resolves names of the forms web, pods.web, 0.web, 10-64-2-1.web and _web._tcp in a namespace.
+// find resolves names of the forms web, pods.web, 0.web, 10-64-2-1.web, HOSTNAME.web, _web._tcp and _http._tcp.web in a
+// namespace.
 func (z *Zone) find(name, namespace string) (target, bool) {
 	if strings.HasPrefix(name, "_") { // RFC 2782
+		if t, found := z.findPort(name, namespace); found {
+			return t, true
+		}
 		for _, proto := range []string{"._tcp", "._udp"} {
 			name = strings.TrimSuffix(name, proto)
 		}
 		name = name[1:]
 	}
 	if s := z.service(name, namespace); s != nil {
-		return target{service: s}, true
+		return serviceTarget(s), true
 	}
+	if t, found := z.findMember(name, namespace); found {
+		return t, true
+	}
+
 	label, name, _ := strings.Cut(name, ".")
 	s := z.service(name, namespace)
 	if s == nil {
 		return target{}, false
 	}
 	if label == "pods" {
-		return target{s, append([]state.Endpoint{}, s.Endpoints...)}, true
+		return target{service: s, pods: append([]state.Endpoint{}, s.Endpoints...)}, true
 	}
-	var pods []state.Endpoint
 	addr := labelToAddr(label)
 	named := func(e state.Endpoint) bool {
 		return addr.IsValid() && z.addr(e) == addr || label == strconv.Itoa(e.Index)
 	}
-	for _, e := range s.Endpoints {
-		if named(e) {
-			pods = append(pods, e)
-		}
-	}
+	pods := selectEndpoints(s, named)
 	if pods == nil {
 		pods = unreadyMembers(s, named)
 	}
-	return target{s, pods}, pods != nil
+	return target{service: s, pods: pods}, pods != nil
 }
 
 // unreadyMembers returns the matching allocations of ordered groups that are not ready. Their names resolve all the
@@ -273,7 +284,7 @@ func unreadyMembers(s *state.NetService, match func(state.Endpoint) bool) (pods 
 		return nil
 	}
 	for _, e := range s.Catalog.Unready {
-		if e.Details >= 0 && e.Details < len(s.Catalog.Details) && s.Catalog.Details[e.Details].Ordered && match(e) {
+		if detailsOf(s, e).Ordered && match(e) {
 			pods = append(pods, e)
 		}
 	}
@@ -282,6 +293,10 @@ func unreadyMembers(s *state.NetService, match func(state.Endpoint) bool) (pods 
 
 // records returns the records of a target that have the queried type.
 func (z *Zone) records(q dns.Question, t target) Answer {
+	if t.absent {
+		return Answer{Rcode: dns.RcodeNameError}
+	}
+
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeAAAA, dns.TypeANY:
 		return Answer{Records: z.addresses(q.Name, q.Qtype, t)}
@@ -311,7 +326,7 @@ func (z *Zone) addresses(name string, qtype uint16, t target) (rrs []dns.RR) {
 
 // srvRecords returns the SRV records of a service or of its pods.
 func (z *Zone) srvRecords(name string, t target) (a Answer) {
-	host := t.service.Name + "." + t.service.Namespace + "." + Domain + "."
+	host := t.host()
 	add := func(host string, port, weight int, addr netip.Addr, ttl uint32) {
 		a.Records = append(a.Records, &dns.SRV{Hdr: header(name, dns.TypeSRV, ttl), Port: uint16(port),
 			Priority: 1, Weight: uint16(weight), Target: host})
@@ -329,7 +344,7 @@ func (z *Zone) srvRecords(name string, t target) (a Answer) {
 			addPort(e.Listen)
 		}
 		for _, f := range z.table.Regions.FailoversOf(t.service.Key()) {
-			if len(f.Regions) > 0 {
+			if len(f.Regions) > 0 && !t.onePort {
 				addPort(f.Port)
 			}
 		}
@@ -338,9 +353,12 @@ func (z *Zone) srvRecords(name string, t target) (a Answer) {
 	if t.pods == nil {
 		t.pods = t.service.Endpoints
 	}
+	seen := map[netip.AddrPort]bool{} // several blocks may have the same port
 	for _, e := range z.table.Reachable(t.pods, nil) {
-		if addr := z.addr(e); addr.IsValid() {
-			add(addrToLabel(addr)+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
+		addr := z.addr(e)
+		if at := netip.AddrPortFrom(addr, uint16(e.Port)); at.IsValid() && !seen[at] {
+			seen[at] = true
+			add(cmp.Or(e.Hostname, addrToLabel(addr))+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
 		}
 	}
 	return a
@@ -374,7 +392,7 @@ func (z *Zone) reverseLookup(q dns.Question, addr netip.Addr) Answer {
 			if j < 0 {
 				continue
 			}
-			name = strconv.Itoa(pods[j].Index) + "." + name
+			name = cmp.Or(z.fullHostname(addr), strconv.Itoa(pods[j].Index)+"."+name)
 		}
 		if q.Qtype != dns.TypePTR && q.Qtype != dns.TypeANY {
 			return Answer{}

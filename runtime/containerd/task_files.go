@@ -33,7 +33,7 @@ func (d *Driver) filesDir(id string) string { return filepath.Join(d.cfg.dir(), 
 func (d *Driver) etcFiles(id string, spec runtime.TaskSpec, o taskconfig.Options) ([]specs.Mount, error) {
 	generated := map[string]string{}
 	if len(o.ExtraHosts) > 0 || o.Hostname != "" || spec.Address != "" {
-		generated[hostsFile] = hostsText(readText(hostsFile), spec.Address, o)
+		generated[hostsFile] = hostsText(readText(hostsFile), spec.Address, spec.Domain, o)
 	}
 	switch {
 	case spec.ResolvConf != "" && o.DNS.Servers == nil:
@@ -80,10 +80,13 @@ func readText(path string) string {
 
 // hostsText returns the node's /etc/hosts with the task's entries added. For a task with its own IP address, the node's
 // loopback entries are replaced.
-func hostsText(host, address string, o taskconfig.Options) string {
+func hostsText(host, address, domain string, o taskconfig.Options) string {
 	var b strings.Builder
 	if address != "" {
 		b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n")
+	}
+	if o.Hostname != "" && domain != "" { // the first name of the first matching line is the full host name
+		fmt.Fprintf(&b, "%s\t%s.%s %[2]s\n", address, o.Hostname, domain)
 	}
 	for line := range strings.Lines(host) {
 		entry, _, _ := strings.Cut(strings.TrimSpace(line), "#")
@@ -96,7 +99,7 @@ func hostsText(host, address string, o taskconfig.Options) string {
 	for _, h := range o.ExtraHosts {
 		fmt.Fprintf(&b, "%s\t%s\n", h.Address, h.Name)
 	}
-	if o.Hostname != "" { // programs resolve their own host name
+	if o.Hostname != "" && domain == "" { // programs resolve their own host name
 		fmt.Fprintf(&b, "%s\t%s\n", cmp.Or(address, "127.0.1.1"), o.Hostname)
 	}
 	return b.String()

@@ -303,6 +303,9 @@ func (c variableCheck) services(services []state.Service) {
 		lookup := c.job.ServiceVariables(c.group, s.TaskName, c.alloc, &state.Node{})
 		c.onServers(at+"name", "the service is not registered", s.Name, lookup)
 		c.onServers(at+"port", "the service has no port", s.PortLabel, lookup)
+		if s.Headless && len(c.group.Networks) > 0 {
+			c.onServers(at+"headless", "network.hostname does not resolve in DNS", c.group.Networks[0].Hostname, lookup)
+		}
 		c.onServers(at+"address", leftAsText, s.Address, lookup)
 		if s.Address != "" && !strings.Contains(s.Address, "${") {
 			c.warn(at+"address", "DNS and routes use the allocation's address instead of %q; so do checks, unless "+

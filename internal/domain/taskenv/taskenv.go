@@ -1,6 +1,7 @@
 package taskenv
 
 import (
+	"cmp"
 	"maps"
 	"net"
 	"path"
@@ -21,6 +22,7 @@ type Task struct {
 
 	AllocDir, TaskDir, SecretsDir string
 
+	Address     string // the allocation's own IP address; "" if the task does not use one
 	APISocket   string // "" if the task has none
 	Cgroup      string // "" if the task has none
 	MemoryMaxMB *int64 // the hard limit; nil unless the task may exceed its reservation
@@ -35,6 +37,7 @@ func (t Task) Variables() map[string]string {
 		"JOB_NAME":     t.Job.Name,
 		"CPU_LIMIT":    strconv.Itoa(t.Task.Resources.CPUOn(&t.Node.Resources)),
 		"MEMORY_LIMIT": strconv.Itoa(t.Task.Resources.MemoryMB),
+		"ALLOC_IP":     t.ip(),
 		"ALLOC_DIR":    t.AllocDir,
 		"TASK_DIR":     t.TaskDir,
 		"SECRETS_DIR":  t.SecretsDir,
@@ -64,6 +67,15 @@ func (t Task) Variables() map[string]string {
 		env["UPSTREAM_ADDR_"+name] = net.JoinHostPort(u.Address(), port)
 	}
 	return env
+}
+
+// ip returns the address of the task in its network.
+func (t Task) ip() string {
+	loopbackOnly := t.Group.Shares(t.Task) && !t.Group.HasAddress()
+	if loopbackOnly || t.Task.Config["network_mode"] == state.NetworkNone {
+		return "127.0.0.1"
+	}
+	return cmp.Or(t.Address, t.Node.HostIP)
 }
 
 // Names returns the sorted names of the built-in variables that a task can get in an allocation, with the prefix

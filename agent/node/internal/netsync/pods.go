@@ -470,9 +470,12 @@ func (p *Pods) HostIP() netip.Addr { return p.cfg.HostIP }
 // NetNS returns the path of an allocation's network namespace.
 func (p *Pods) NetNS(allocID string) string { return filepath.Join(p.cfg.Dir, allocID) }
 
-// Addr returns the IP address of an allocation.
+// Addr returns the IP address of an allocation, or "" until the node has a subnet.
 func (p *Pods) Addr(a *state.Alloc) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if !p.subnet.Range.IsValid() {
+		return ""
+	}
 	return state.PodAddr(p.subnet.Range, p.subnet.Node, int(a.Slot)).String()
 }

@@ -19,7 +19,7 @@ func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if hasNetwork(in) && in.Group.Shares(t) {
 		spec.NetNS, name = p.NetNS(in.Alloc.ID), in.Alloc.ID[:8]
 		if in.Alloc.Slot > 0 {
-			spec.Address = p.Addr(in.Alloc)
+			spec.Address, spec.Domain = p.Addr(in.Alloc), domainOf(in.Group, in.Alloc.Namespace)
 		}
 	}
 	if state.DriverOf(t) != "containerd" {
@@ -35,6 +35,14 @@ func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 		config["extra_hosts"] = configList(withHostGateway(hosts, p.HostIP().String()))
 	}
 	spec.Config = config
+}
+
+// domainOf returns the domain of a group's host names, or "" if it has no subdomain.
+func domainOf(g *state.TaskGroup, namespace string) string {
+	if len(g.Networks) == 0 || g.Networks[0].Subdomain == "" {
+		return ""
+	}
+	return g.Networks[0].Subdomain + "." + namespace + "." + state.KubernetesDomain
 }
 
 // networkDefaults returns the container options that the group's network block sets, interpolated for a task. An
