@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/internal/varitem"
 	"github.com/drover-io/drover/state"
 )
 
@@ -39,6 +40,10 @@ func (c *collector) secretFiles(task, job, group *node) {
 		if path.invalid || !s.has("path") {
 			continue
 		}
+		if slices.ContainsFunc(secretOptions(), s.has) {
+			c.secretWithOptions(task, s)
+			continue
+		}
 		read := fmt.Sprintf("nomadVar %q", path.value)
 		c.secretFile(task, s, s.label+".json", fmt.Sprintf("{{ %s | toJSON }}", read), false)
 		var env strings.Builder
@@ -56,7 +61,7 @@ func (c *collector) secretFiles(task, job, group *node) {
 	task.drop("secret")
 }
 
-func (c *collector) secretFile(task, s *node, name, text string, env bool) {
+func (c *collector) secretFile(task, s *node, name, text string, env bool) *node {
 	t := newNode(task.schema.blocks["template"], "", s.at)
 	for key, value := range map[string]any{
 		"data": text, "destination": "secrets/" + name, "perms": "0400", "env": env,
@@ -64,6 +69,7 @@ func (c *collector) secretFile(task, s *node, name, text string, env bool) {
 		t.attrs[key] = attr{value: value, at: s.at}
 	}
 	c.adopt(task, t)
+	return t
 }
 
 // RequiredVariable is a cluster variable that a task waits for before it starts.
@@ -173,6 +179,6 @@ func (v RequiredVariable) Missing(lookup func(path string) (names []string, exis
 		}
 	}
 	return !exists, slices.DeleteFunc(slices.Clone(v.Items), func(item string) bool {
-		return slices.Contains(names, item)
+		return slices.Contains(names, item) || slices.Contains(names, item+varitem.BinarySuffix)
 	})
 }

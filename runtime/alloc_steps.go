@@ -57,7 +57,7 @@ func (a *alloc) stepInput(rec *record) StepInput {
 			if err != nil {
 				return nil, err
 			}
-			return newScope(a.r.cfg.Node(), spec.Env).expandAll(value, "value")
+			return newScope(a.r.cfg.Node(), spec.Env).forTask(rec.task(task)).expandAll(value, "value")
 		},
 		Checks: func(task string) []state.CheckState { return rec.Tasks[task].State.Checks },
 		Event:  a.emitEvent,

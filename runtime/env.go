@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/domain/taskenv"
+	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -52,10 +53,13 @@ func (in envInput) environment() (map[string]string, error) {
 	if p := in.task.CSIPlugin; p != nil {
 		env["CSI_ENDPOINT"] = "unix://" + filepath.Join(p.MountDir, "csi.sock")
 	}
-	first := newScope(in.node, env)
+	first := newScope(in.node, env).forTask(in.task)
 	for name, v := range in.rendered {
 		if strings.HasPrefix(name, state.SecretPrefix) {
 			first["env."+name] = v
+		}
+		if name, ok := strings.CutPrefix(name, templates.SecretEnvAll); ok {
+			env[name] = v
 		}
 	}
 	own := make(map[string]string, len(in.task.Env))
@@ -82,7 +86,7 @@ func (in envInput) buildSpec() (TaskSpec, error) {
 	if err != nil {
 		return spec, err
 	}
-	scope := newScope(in.node, env)
+	scope := newScope(in.node, env).forTask(in.task)
 	if spec.Config, err = scope.expandConfig(in.task.Config); err != nil {
 		return spec, err
 	}
@@ -93,6 +97,9 @@ func (in envInput) buildSpec() (TaskSpec, error) {
 	for i := range spec.Volumes {
 		if spec.Volumes[i].Destination, err = x.replace(spec.Volumes[i].Destination, false); err != nil {
 			return spec, fmt.Errorf("volume_mount.destination: %w", err)
+		}
+		if spec.Volumes[i].SubPath, err = x.replace(spec.Volumes[i].SubPath, false); err != nil {
+			return spec, fmt.Errorf("volume_mount.sub_path: %w", err)
 		}
 	}
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, state.SecretPrefix) })

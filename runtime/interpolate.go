@@ -9,7 +9,9 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/internal/varitem"
 	"github.com/drover-io/drover/state"
 )
 
@@ -45,6 +47,23 @@ func newScope(node *state.Node, env map[string]string) scope {
 		}
 	}
 	return s
+}
+
+// literalEnvKey is in the scope of a task with expand_env = false. No expression can refer to it.
+const literalEnvKey = "\x00expand_env"
+
+// forTask adds a task's interpolation settings to the scope, and returns it.
+func (s scope) forTask(t *state.Task) scope {
+	if t.ExpandEnv != nil && !*t.ExpandEnv {
+		s[literalEnvKey] = ""
+	}
+	return s
+}
+
+// expandsEnv reports whether a bare ${NAME} refers to an environment variable.
+func (s scope) expandsEnv() bool {
+	_, literal := s[literalEnvKey]
+	return !literal
 }
 
 // isBuiltinEnv reports whether name has the prefix of a built-in environment variable.
@@ -97,7 +116,7 @@ func (x *expansion) replace(in string, script bool) (string, error) {
 	for _, at := range expression.FindAllStringIndex(in, -1) {
 		before, m := in[end:at[0]], in[at[0]:at[1]]
 		quote, end = openQuote(quote, before), at[1]
-		hidden := script && quote == '\''
+		hidden := script && quote == '\'' && x.expandsEnv()
 		v, err := x.value(m, script && !hidden)
 		if x.left -= len(v); err == nil && x.left < 0 {
 			err = fmt.Errorf("interpolation produces more than %d MiB: %w", maxExpanded>>20, ErrNotRetryable)
@@ -142,14 +161,12 @@ func (x *expansion) value(m string, script bool) (string, error) {
 		name += "." + parts[2]
 	}
 	escaped := strings.HasPrefix(m, "$$")
+	if strings.HasPrefix(name, state.SecretPrefix) {
+		return x.secret(m, name, escaped)
+	}
 	if !mustResolve(name) {
-		v, ok := x.scope["env."+name]
-		secret := strings.HasPrefix(name, state.SecretPrefix)
-		if ok && !escaped && (secret || !script) {
+		if v, ok := x.scope["env."+name]; ok && !escaped && !script && x.expandsEnv() {
 			return v, nil
-		}
-		if secret && !escaped && x.hasSecrets() {
-			return m, x.missingSecret(name)
 		}
 		return m, nil
 	}
@@ -163,6 +180,29 @@ func (x *expansion) value(m string, script bool) (string, error) {
 		return m, nil
 	}
 	return m, x.unresolved(name)
+}
+
+// secret returns the replacement for the expression m, which has the form ${secret.LABEL.ITEM}.
+func (x *expansion) secret(m, name string, escaped bool) (string, error) {
+	if escaped && !x.expandsEnv() {
+		return m[1:], nil
+	}
+	if escaped || !x.hasSecrets() {
+		return m, nil
+	}
+
+	label, _, _ := strings.Cut(strings.TrimPrefix(name, state.SecretPrefix), ".")
+	block := "env." + state.SecretPrefix + label
+	if v, ok := x.scope["env."+name]; ok {
+		return v, nil
+	}
+	if _, binary := x.scope["env."+name+varitem.BinarySuffix]; binary {
+		return m, fmt.Errorf("${%s}: %w: %w", name, templates.ErrBinary, ErrNotRetryable)
+	}
+	if x.scope[block] == templates.SecretOptional {
+		return "", nil
+	}
+	return m, x.missingSecret(name)
 }
 
 // hasSecrets reports whether the scope contains the items of the task's secrets, which it does once they are rendered.

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/varitem"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,7 +31,15 @@ type secretValues struct {
 func (a *alloc) addSecrets(variables []templates.Variable) {
 	grown := false
 	for _, v := range variables {
-		for _, value := range v.Items {
+		values := slices.Collect(maps.Values(v.Items))
+		decoded, _ := varitem.Decode(v.Items) // a task gets no decoded value of a variable with an invalid item
+		for key, value := range decoded {
+			if _, isText := v.Items[key]; !isText {
+				values = append(values, string(value))
+			}
+		}
+
+		for _, value := range values {
 			// Checks replace control characters in their output before it is redacted.
 			grown = a.secrets.set.Add(value, state.PlainText(value, 3*len(value))) || grown
 		}

@@ -170,6 +170,10 @@ func (s scope) missingSecret(name string) error {
 			items = append(items, after)
 		}
 	}
+	if _, declared := s["env."+state.SecretPrefix+label]; declared && len(items) == 0 {
+		return fmt.Errorf("${%s}: the variable of secret %q is empty; add the item with `drover var set`: %w", name,
+			label, ErrNotRetryable)
+	}
 	if len(items) == 0 {
 		return fmt.Errorf("${%s}: the task has no secret block %q: %w", name, label, ErrNotRetryable)
 	}

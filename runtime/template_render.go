@@ -56,7 +56,7 @@ func (t *task) renderer() (*renderer, error) {
 	if r.env, err = in.environment(); err != nil {
 		return nil, err
 	}
-	r.scope = newScope(in.node, r.env)
+	r.scope = newScope(in.node, r.env).forTask(in.task)
 	r.files, err = in.templateFiles(t.a.dir, r.scope)
 	return r, err
 }
@@ -173,6 +173,9 @@ func (r *renderer) write(i int, text []byte) error {
 	if err != nil {
 		return err
 	}
+	if r.task.Templates[i].Directory {
+		return r.replaceFileList(i, text)
+	}
 	if mayBeBindMounted(r.rec.group(), r.scope, r.files[i]) {
 		return r.files[i].overwrite(text, mode)
 	}
@@ -211,6 +214,9 @@ func (t *task) prepareFiles(ctx context.Context) error {
 		if wrote {
 			written = append(written, r.task.Templates[i].DestPath)
 		}
+	}
+	if failure == nil {
+		failure = r.writeSecretDirectories()
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -273,6 +279,9 @@ func (r *renderer) readable(i int) bool {
 	text, err := r.files[i].read()
 	if err == nil && r.task.Templates[i].Envvars {
 		_, err = readEnv(text, r.files[i].Path)
+	}
+	if err == nil && r.task.Templates[i].Directory {
+		_, err = templates.ParseFileList(text)
 	}
 	return err == nil
 }

@@ -86,18 +86,19 @@ func (in *envInput) readTemplates(root string) error {
 	if err != nil {
 		return err
 	}
-	files, err := in.templateFiles(root, newScope(in.node, env))
+	files, err := in.templateFiles(root, newScope(in.node, env).forTask(in.task))
 	if err != nil {
 		return err
 	}
 	in.spec.Files, in.rendered = files, map[string]string{}
-	size := 0
+	size, secretsPending := 0, false
 	for i := range in.task.Templates {
 		if !in.task.Templates[i].Envvars {
 			continue
 		}
 		text, err := files[i].read()
 		if errors.Is(err, fs.ErrNotExist) {
+			secretsPending = secretsPending || secretEnvFile.MatchString(files[i].Path)
 			continue // not rendered yet
 		}
 		if err != nil {
@@ -113,11 +114,19 @@ func (in *envInput) readTemplates(root string) error {
 		}
 		maps.Copy(in.rendered, own)
 	}
+
+	if secretsPending { // otherwise the items of the pending blocks would count as missing
+		maps.DeleteFunc(in.rendered, func(name, _ string) bool { return strings.HasPrefix(name, state.SecretPrefix) })
+	}
 	return nil
 }
 
 // readEnv parses lines of NAME=value.
 func readEnv(text []byte, name string) (map[string]string, error) {
+	if env, ok := readSecretEnv(text, name); ok {
+		return env, nil
+	}
+
 	env, err := envparse.Parse(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: lines must have the form NAME=value (use toJSON to quote a value): %w: %w", name,
@@ -149,11 +158,8 @@ func (f TaskFile) hasContent(text []byte) bool {
 // write replaces the file atomically, without following symbolic links. Unless the template sets an owner, the file
 // keeps its current one, which is the task's user.
 func (f TaskFile) write(text []byte, mode uint32) error {
-	parts := strings.Split(path.Dir(f.Path), "/")
-	for i := range parts {
-		if err := safefs.Mkdir(f.Root, path.Join(parts[:i+1]...), 0o755); err != nil {
-			return fmt.Errorf("create directory for %s: %w", f.Path, err)
-		}
+	if err := mkdirsBelow(f.Root, path.Dir(f.Path)); err != nil {
+		return fmt.Errorf("create directory for %s: %w", f.Path, err)
 	}
 	parent, base, err := safefs.OpenParent(f.Root, f.Path)
 	if err != nil {

@@ -21,6 +21,8 @@ type VolumeMount struct {
 	Destination string // path in the task; a relative path is below the task's directory
 	ReadOnly    bool
 	Propagation string // a state.Propagation constant
+	// SubPath is the path below Source to mount instead of it. Tasks can change it, so drivers must not follow links.
+	SubPath string `json:",omitempty"`
 }
 
 // FindVolumes splits the configured volumes into existing and missing ones, and marks those on network file systems as
@@ -94,7 +96,7 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 				"configuration", name, suggest.Inline("volume status", rec.Job.Namespace, name))
 		}
 		out = append(out, VolumeMount{
-			Name: name, Source: volume.Path, Destination: m.Destination,
+			Name: name, Source: volume.Path, Destination: m.Destination, SubPath: m.SubPath,
 			ReadOnly: m.ReadOnly || requested.ReadOnly || volume.ReadOnly, Propagation: m.PropagationMode,
 		})
 	}
@@ -120,8 +122,13 @@ func (a *alloc) writablePoolVolumes(rec *record, t *state.Task) (paths []string)
 	return paths
 }
 
-// giveNewVolume changes the owner of a volume's root directory, if it is empty and has the default owner and mode.
+// giveNewVolume changes the owner of a new volume's root directory.
 func giveNewVolume(root string, uid, gid int) error {
+	return changeNewVolume(root, func(dir *os.File) error { return dir.Chown(uid, gid) })
+}
+
+// changeNewVolume calls change with a volume's root directory, if it is empty and has the default owner and mode.
+func changeNewVolume(root string, change func(*os.File) error) error {
 	dir, err := os.Open(root)
 	if err != nil {
 		return err
@@ -134,7 +141,7 @@ func giveNewVolume(root string, uid, gid int) error {
 	if _, err := dir.Readdirnames(1); !errors.Is(err, io.EOF) {
 		return err
 	}
-	return dir.Chown(uid, gid)
+	return change(dir)
 }
 
 // VolumeNames maps the names of Docker volumes in a task's config to the keys that identify them on the node.

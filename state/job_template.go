@@ -36,8 +36,8 @@ type Template struct {
 	ErrMissingKey bool                `json:",omitempty" diff:"error_on_missing_key"`
 	Wait          *TemplateQuiescence `json:",omitempty"`
 
-	// Directory is set if the template renders a JSON object, whose members become the files in DestPath. From level 5
-	// on.
+	// Directory is set if the template renders a list of files, which the node writes to the task's secrets directory
+	// before each start. From level 5 on.
 	Directory bool `json:",omitempty"`
 }
 
@@ -167,6 +167,9 @@ func (v validation) template(t *Template, at string) {
 	if w := t.Wait; w != nil && (w.Min < 0 || w.Max < 0 || w.Max > 0 && w.Max < w.Min) {
 		v.errorf(at+".wait", "max must be at least min and neither may be negative, got max %s and min %s", w.Max,
 			w.Min)
+	}
+	if t.Directory && (t.Envvars || t.ChangeMode != ChangeRestart) {
+		v.errorf(at, "the template of a secret's directory must restart the task, and cannot set env")
 	}
 	v.change(t, at)
 }

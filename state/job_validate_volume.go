@@ -120,6 +120,7 @@ func (v validation) volumeMounts(mounts []VolumeMount, g *TaskGroup) {
 			v.errorf(field+".destination", "%s is already used by another volume_mount", truncate(at, maxNameBytes))
 		}
 		seen[at] = true
+		v.subPath(field+".sub_path", m.SubPath)
 		switch m.PropagationMode {
 		case "", PropagationPrivate, PropagationToTask, PropagationBoth:
 		default:
@@ -178,4 +179,13 @@ func (j *Job) volumeCount() (n int) {
 		}
 	}
 	return n
+}
+
+func (v validation) subPath(field, p string) {
+	switch {
+	case len(p) > maxPathBytes || strings.Contains(p, "\x00"):
+		v.errorf(field, "must be a path of at most %d bytes", maxPathBytes)
+	case path.IsAbs(p) || strings.Contains("/"+p+"/", "/../"):
+		v.errorf(field, `must be a relative path without "..", such as data/db, got %q`, truncate(p, maxNameBytes))
+	}
 }

@@ -118,5 +118,5 @@ func (t *Task) growsBeyondResources() bool {
 		return false
 	}
 	mb, err := strconv.ParseFloat(fmt.Sprint(limit), 64)
-	return err != nil || mb > float64(t.Resources.MemoryMB)
+	return err != nil || mb < 0 || mb > float64(t.Resources.MemoryMB)
 }

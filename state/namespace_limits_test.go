@@ -39,7 +39,7 @@ func TestRestrictedContainerOptions(t *testing.T) {
 		},
 		"mount":             {[]any{bind("local/a"), map[string]any{"type": "tmpfs"}}, []any{bind("/"), "${meta.x}"}},
 		"mounts":            {nil, []any{[]any{bind("local/../../..")}}},
-		"memory_hard_limit": {[]any{256}, []any{257, "${meta.x}"}},
+		"memory_hard_limit": {[]any{256}, []any{257, -1, "${meta.x}"}},
 	} {
 		for _, v := range c.allowed {
 			if got := n.Refuses(containerJob(map[string]any{key: v})); len(got) > 0 {

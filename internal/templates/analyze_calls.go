@@ -61,6 +61,8 @@ func (a *analysis) call(id *parse.IdentifierNode, args []value) value {
 	switch name {
 	case "nomadVar", "secret", "key":
 		return a.readVariable(id, args)
+	case "droverSecretEnv", "droverSecretFiles":
+		a.readSecretBlock(args)
 	case "nomadVarExists", "keyExists":
 		a.existence++
 		return value{typ: reflect.TypeFor[existence]()}

@@ -73,6 +73,10 @@ func (r *rendering) variableFuncs() map[string]any {
 		"nomadVarList":     func(prefix ...string) ([]variableMeta, error) { return r.nomadVarList(prefix, false) },
 		"nomadVarListSafe": func(prefix ...string) ([]variableMeta, error) { return r.nomadVarList(prefix, true) },
 
+		"droverSecretEnv":    r.secretEnv,
+		"droverSecretEnvAll": r.secretEnvAll,
+		"droverSecretFiles":  r.secretFiles,
+
 		"secret":  r.secret,
 		"secrets": r.secrets,
 

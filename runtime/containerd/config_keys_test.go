@@ -411,6 +411,27 @@ func testHostileSources(t *testing.T, h *host) {
 			t.Errorf("%s: files are left: %v", config, err)
 		}
 	}
+
+	volume := filepath.Join(h.dir, "sub-paths")
+	writeTestFile(t, filepath.Join(volume, "dir", "file"), "in the volume")
+	if err := os.Symlink(victim, filepath.Join(volume, "link")); err != nil {
+		t.Fatal(err)
+	}
+	for _, subPath := range []string{"link", "link/secret", "../victim"} {
+		spec := h.task(t, d, "ls", "/x")
+		spec.Volumes = []runtime.VolumeMount{{Source: volume, SubPath: subPath, Destination: "/x"}}
+		if _, err := d.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "sub_path "+subPath) {
+			t.Errorf("sub_path %s: %v", subPath, err)
+		}
+	}
+
+	nested := h.task(t, d, "cat", "/secrets/a/b")
+	nested.Volumes = []runtime.VolumeMount{{Source: volume, SubPath: "dir/file", Destination: "/secrets/a/b"}}
+	nested.Config["mount"] = map[string]any{"type": "bind", "source": "local/d", "target": "/secrets", "readonly": true}
+	if _, out := run(t, d, nested); !strings.Contains(out, "in the volume") {
+		t.Errorf("a file of a volume in a read-only mount: %q", out)
+	}
+
 	if entries, err := os.ReadDir(victim); err != nil || len(entries) != 1 {
 		t.Errorf("the victim holds %v, %v", entries, err)
 	}

@@ -46,7 +46,8 @@ func bind(source, target string, opts ...string) specs.Mount {
 	return specs.Mount{Type: "bind", Source: source, Destination: target, Options: append([]string{"rbind"}, opts...)}
 }
 
-// jobMounts returns the mounts that the job requests, after resolving or creating their sources.
+// jobMounts returns the mounts that the job requests, after resolving or creating their sources. Those of
+// spec.Volumes come first.
 func (d *Driver) jobMounts(s *session, id string, spec runtime.TaskSpec,
 	o taskconfig.Options) ([]specs.Mount, error) {
 	list, err := volumeMounts(spec.Volumes)
@@ -70,8 +71,10 @@ func (d *Driver) jobMount(s *session, id string, i int, spec runtime.TaskSpec,
 		access = "ro"
 	}
 	switch {
-	case m.Type == taskconfig.MountTmpfs:
+	case m.Type == taskconfig.MountTmpfs && m.ReadOnly:
 		return tmpfs(m, access), nil
+	case m.Type == taskconfig.MountTmpfs:
+		return d.stageTmpfs(s, id, i, m)
 	case m.Type == taskconfig.MountVolume:
 		return bind(cmp.Or(m.Mounted, d.volumeDir(m.Source)), m.Target, access, "nodev", "rprivate"), nil
 	case m.IsHostPath():
@@ -144,7 +147,7 @@ func (d *Driver) stage(s *session, id string, i int, dirs runtime.TaskDirs, m ta
 		return "", err
 	}
 	target := filepath.Join(d.filesDir(id), "m"+strconv.Itoa(i))
-	err = inMountNS(pid, func() error { return stageBeneath(filepath.Dir(taskDir), rel, target, !m.MustExist) })
+	err = inMountNS(pid, func() error { return stageBeneath(filepath.Dir(taskDir), rel, target, m.CreatesSource()) })
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("source %s does not exist: %w: %w", m.Source, runtime.ErrNotRetryable, err)

@@ -181,6 +181,9 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.S
 	if hard := o.MemoryHardMiB; hard > 0 {
 		opts = append(opts, oci.WithMemoryLimit(uint64(hard)<<20), withReservation(spec.Limits.MemoryMB<<20))
 	}
+	if o.MemoryHardMiB < 0 {
+		opts = append(opts, withReservation(spec.Limits.MemoryMB<<20), withoutMemoryLimit)
+	}
 	if env.swap {
 		opts = append(opts, withoutSwap)
 	}
@@ -235,6 +238,14 @@ func withWeight(shares int64) oci.SpecOpts {
 		s.Linux.Resources.Unified = map[string]string{"cpu.weight": strconv.FormatInt(runtime.CPUWeight(shares), 10)}
 		return nil
 	}
+}
+
+// withoutMemoryLimit removes the hard limit and keeps the soft limit.
+func withoutMemoryLimit(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
+	if m := s.Linux.Resources.Memory; m != nil {
+		m.Limit = nil
+	}
+	return nil
 }
 
 // withoutSwap applies the memory limit to memory and swap together, so that a task cannot grow into the node's disk.

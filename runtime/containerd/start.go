@@ -239,6 +239,12 @@ func (d *Driver) prepareEnv(ctx context.Context, s *session, id string, spec run
 		return env, err
 	}
 	err = checkMountedVolumes(pid, env.jobMounts, slices.Collect(maps.Values(spec.VolumeNames.Mounted)))
+	if err == nil {
+		err = d.stageSubPaths(pid, id, spec.Volumes, env.jobMounts)
+	}
+	if err == nil {
+		err = createNestedMountPoints(spec.Dirs, o, env.jobMounts)
+	}
 	if err != nil || !o.Init {
 		return env, err
 	}

@@ -32,6 +32,8 @@ func (d *Driver) prepareVolume(m *runtime.VolumeMount, taskDir, allocDir string)
 			"the volume's path on the node, or a container")
 	case m.Propagation == state.PropagationBoth:
 		return errors.New("propagation_mode bidirectional is supported only for containers")
+	case m.SubPath != "":
+		return errors.New("sub_path is supported only for containers")
 	case !filepath.IsAbs(m.Destination):
 		m.Destination = filepath.Join(taskDir, m.Destination)
 	}

@@ -46,6 +46,7 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 			case "containerd":
 				f.checkContainer()
 			case "exec":
+				f.rejectSubPaths()
 				for _, p := range execconfig.Check(f.task.Config) {
 					f.reject("config."+p.Key, "%s", p.Text)
 				}
@@ -110,6 +111,14 @@ func (f *findings) checkContainer() {
 	}
 }
 
+func (f *findings) rejectSubPaths() {
+	for _, m := range f.task.VolumeMounts {
+		if m.SubPath != "" {
+			f.reject("volume_mount."+m.Volume+".sub_path", "is supported only for containers; mount the whole volume")
+		}
+	}
+}
+
 // readsSecret matches the template functions that read secrets.
 var readsSecret = regexp.MustCompile(`\{\{[^}]*\b(nomadVar|secret)\s+["($]`)
 
@@ -140,6 +149,10 @@ func keysWith(m map[string]string, parts ...string) (keys []string) {
 
 // checkEnvironment warns about references to other environment variables, which are not expanded for a container.
 func (f *findings) checkEnvironment() {
+	if expand := f.task.ExpandEnv; expand != nil && !*expand {
+		return
+	}
+
 	for _, name := range keysWith(f.task.Env, "${") {
 		for _, m := range shellVariable.FindAllStringSubmatch(f.task.Env[name], -1) {
 			if other := m[1]; !strings.HasPrefix(other, "NOMAD_") && !strings.HasPrefix(other, "DROVER_") {

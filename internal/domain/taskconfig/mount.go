@@ -57,6 +57,21 @@ func (m MountOption) IsHostPath() bool {
 	return m.Type == MountBind && strings.HasPrefix(m.Source, "/")
 }
 
+// CreatesSource reports whether a missing source in the allocation directory is created as a directory. Mount blocks do
+// so for shared data, and for read-only directories that templates or secrets may leave empty. A name such as
+// local/app.conf is more likely a misspelled file.
+func (m MountOption) CreatesSource() bool {
+	source := path.Clean(m.Source)
+	if !m.MustExist || IsBelow(source, "../alloc/data") {
+		return true
+	}
+
+	dir, rest, _ := strings.Cut(source, "/")
+	name, _, _ := strings.Cut(rest, "/")
+	rendered := dir == "local" || dir == "secrets"
+	return rendered && m.ReadOnly && !strings.Contains(name, ".")
+}
+
 // AllMounts returns the entries of volumes, mount and mounts.
 func (o *Options) AllMounts() []MountOption { return slices.Concat(o.Volumes, o.Mounts) }
 
@@ -277,7 +292,7 @@ func (m *MountOption) CheckTarget() error {
 	if m.Target == "/proc" && m.IsHostPath() && path.Clean(m.Source) == "/proc" {
 		return nil // the host's /proc replaces the container's
 	}
-	for _, reserved := range []string{"/", "/proc", "/alloc", "/alloc/logs", "/local", "/secrets"} {
+	for _, reserved := range []string{"/", "/proc", "/alloc/logs"} {
 		if m.Target == reserved {
 			return fmt.Errorf("target %s is reserved", reserved)
 		}

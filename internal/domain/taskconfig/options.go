@@ -63,7 +63,7 @@ type Options struct {
 	PidsLimit     int64
 	CPUHardLimit  bool
 	CPUPeriod     int64 // microseconds; 0 means 100 ms
-	MemoryHardMiB int64 // 0 means that resources.memory is the hard limit
+	MemoryHardMiB int64 // 0 means that resources.memory is the hard limit, and -1 that there is none
 
 	TTY         bool
 	Interactive bool

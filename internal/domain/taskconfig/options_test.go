@@ -119,7 +119,7 @@ func TestDecodeErrors(t *testing.T) {
 		`"volumes": ["local:/x:wr"]`:                  `unknown option "wr"`,
 		`"volumes": ["local:/proc/sys"]`:              "nothing can be mounted below /proc",
 		`"volumes": ["local:/alloc/logs/x"]`:          "nothing can be mounted below /alloc/logs",
-		`"volumes": ["local:/secrets"]`:               "target /secrets is reserved",
+		`"volumes": ["local:/alloc/logs"]`:            "target /alloc/logs is reserved",
 		`"volumes": ["local:/"]`:                      "target / is reserved",
 		`"volumes": ["dev:/dev"]`:                     "target /dev is reserved for host paths",
 		`"volumes": ["/srv:/proc"]`:                   "target /proc is reserved",

@@ -1,0 +1,178 @@
+package safefs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	groupFileMode = 0o660
+	groupDirMode  = 0o770 | unix.S_ISGID
+	maxGroupDepth = 1000 // each level holds two descriptors
+)
+
+// SetGroup makes a tree readable and writable by a group, which new files inherit. It skips symbolic links, special
+// files and other file systems. It does nothing if root has these settings, and changes root last, so that the next
+// call completes an interrupted one.
+func SetGroup(ctx context.Context, root string, gid int) error {
+	dir, err := os.Open(root)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	var st unix.Stat_t
+	if err := unix.Fstat(int(dir.Fd()), &st); err != nil {
+		return err
+	}
+	if int(st.Gid) == gid && st.Mode&groupDirMode == groupDirMode {
+		return nil
+	}
+
+	change := groupChange{gid: gid, device: st.Dev}
+	if err := change.apply(ctx, int(dir.Fd()), ".", 0); err != nil {
+		return err
+	}
+	return dir.Sync()
+}
+
+type groupChange struct {
+	gid    int
+	device uint64
+}
+
+// apply changes the entry of parent whose path in the tree is rel, after everything below it.
+func (c groupChange) apply(ctx context.Context, parent int, rel string, depth int) error {
+	fd, err := Openat(parent, filepath.Base(rel), unix.O_PATH|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: rel, Err: err}
+	}
+	defer unix.Close(fd)
+
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || st.Dev != c.device {
+		return err
+	}
+
+	var mode uint32
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFREG:
+		mode = st.Mode&0o777 | groupFileMode // without setuid and setgid, as after any chown
+	case unix.S_IFDIR:
+		mode = st.Mode&0o7777 | groupDirMode
+		if err := c.applyBelow(ctx, fd, rel, depth+1); err != nil {
+			return err
+		}
+	default:
+		return nil
+	}
+	if int(st.Gid) == c.gid && st.Mode&0o7777 == mode {
+		return nil
+	}
+
+	if err = unix.Fchownat(fd, "", -1, c.gid, unix.AT_EMPTY_PATH); err == nil {
+		err = unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), mode) // fchmod rejects an O_PATH descriptor
+	}
+	if err != nil {
+		return &fs.PathError{Op: "change", Path: rel, Err: err}
+	}
+	return nil
+}
+
+func (c groupChange) applyBelow(ctx context.Context, at int, rel string, depth int) error {
+	if depth > maxGroupDepth {
+		return fmt.Errorf("%.80s has more than %d levels of directories", rel, maxGroupDepth)
+	}
+	fd, err := Openat(at, ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: rel, Err: err}
+	}
+	dir := os.NewFile(uintptr(fd), rel)
+	defer dir.Close()
+
+	for ctx.Err() == nil {
+		names, err := dir.Readdirnames(256)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+
+		for _, name := range names {
+			err := c.apply(ctx, fd, filepath.Join(rel, name), depth)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) { // a running task may remove files
+				return err
+			}
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// MkdirLikeRoot creates the missing parts of rel as directories with the mode, owner and group of root. An existing
+// last part may be of any type.
+func MkdirLikeRoot(root, rel string) error {
+	var like unix.Stat_t
+	if err := unix.Stat(root, &like); err != nil || filepath.Clean(rel) == "." {
+		return err
+	}
+
+	parts := strings.Split(filepath.Clean(rel), "/")
+	for i := range parts {
+		parent, base, err := OpenParent(root, strings.Join(parts[:i+1], "/"))
+		if errors.Is(err, unix.ENOTDIR) {
+			return fmt.Errorf("%s is a file or a symbolic link, which is not followed", filepath.Join(parts[:i]...))
+		}
+		if err != nil {
+			return err
+		}
+
+		if err = unix.Fstatat(parent, base, new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW); errors.Is(err, unix.ENOENT) {
+			err = mkdirLike(parent, base, &like)
+		}
+		unix.Close(parent)
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// mkdirLike prepares the directory under another name, so that a crash cannot leave it with the wrong permissions.
+func mkdirLike(parent int, name string, like *unix.Stat_t) error {
+	tmp := fmt.Sprintf(".drover-%x", rand.Uint64())
+	if err := unix.Mkdirat(parent, tmp, 0o700); err != nil {
+		return err
+	}
+	defer func() { _ = unix.Unlinkat(parent, tmp, unix.AT_REMOVEDIR) }() // it is gone after the rename
+
+	fd, err := Openat(parent, tmp, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+
+	// A file server may map root to a user who cannot change owners.
+	if err := unix.Fchown(fd, int(like.Uid), int(like.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if err := unix.Fchmod(fd, like.Mode&0o7777); err != nil {
+		return err
+	}
+
+	err = unix.Renameat2(parent, tmp, parent, name, unix.RENAME_NOREPLACE)
+	if errors.Is(err, unix.EINVAL) { // NFS has no flags
+		err = unix.Renameat(parent, tmp, parent, name)
+	}
+	return err
+}
