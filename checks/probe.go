@@ -34,6 +34,7 @@ type Check struct {
 	Addr               string // host:port; empty for script checks
 	Problem            string // why the check cannot run, if it cannot
 	Was                string // status before the agent restarted; "" if there is none
+	Strict             bool   // as in a Kubernetes probe, warnings and redirect loops are failures
 }
 
 // Dial connects to host:port.
@@ -122,6 +123,9 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 		return critical("cannot build the request: %v", err)
 	}
 	req.Header.Set("User-Agent", "drover-check")
+	if c.Strict {
+		req.Header.Set("Accept", "*/*")
+	}
 	for name, values := range c.Header {
 		if strings.EqualFold(name, "Host") && len(values) > 0 {
 			req.Host = values[0]
@@ -133,12 +137,7 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 		DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return h.Dial(ctx, c.Addr) },
 		TLSClientConfig: c.tls(), DisableKeepAlives: true,
 	}
-	client := &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
-		if next.URL.Host != via[0].URL.Host || next.URL.Scheme != via[0].URL.Scheme || len(via) > 5 {
-			return http.ErrUseLastResponse
-		}
-		return nil
-	}}
+	client := &http.Client{Transport: transport, CheckRedirect: c.checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
 		return failed(ctx, c, err)
@@ -149,10 +148,21 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 	switch {
 	case resp.StatusCode >= 200 && resp.StatusCode < 400:
 		r.Status = state.CheckPassing
-	case resp.StatusCode == http.StatusTooManyRequests:
+	case resp.StatusCode == http.StatusTooManyRequests && !c.Strict:
 		r.Status = state.CheckWarning
 	}
 	return r
+}
+
+func (c *Check) checkRedirect(next *http.Request, via []*http.Request) error {
+	sameServer := next.URL.Host == via[0].URL.Host && next.URL.Scheme == via[0].URL.Scheme
+	switch {
+	case !sameServer, !c.Strict && len(via) > 5:
+		return http.ErrUseLastResponse
+	case len(via) >= 10:
+		return fmt.Errorf("stopped after %d redirects", len(via))
+	}
+	return nil
 }
 
 func (c *Check) tls() *tls.Config {
@@ -200,7 +210,7 @@ func (h *Host) script(ctx context.Context, c *Check) Result {
 		return critical("cannot run %s: %v", c.Command, err)
 	case code == 0:
 		return Result{Status: state.CheckPassing, Output: text}
-	case code == 1:
+	case code == 1 && !c.Strict:
 		return Result{Status: state.CheckWarning, Output: text}
 	}
 	return critical("%s", strings.TrimSpace(fmt.Sprintf("exit code %d\n%s", code, text)))

@@ -34,6 +34,9 @@ func (c *collector) services(job *node, groups []*node) {
 			for _, s := range t.all("service") {
 				c.service(s, job, g.label, t.label)
 			}
+			for _, p := range t.all("probe") {
+				c.headers(p)
+			}
 		}
 	}
 }

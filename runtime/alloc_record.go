@@ -74,6 +74,8 @@ type taskRecord struct {
 
 	OOMKills int `json:",omitempty"` // runs in which the kernel killed a process for lack of memory
 
+	PreStopRun int `json:",omitempty"` // the latest run whose pre_stop has finished
+
 	APISocket bool `json:",omitempty"` // the current run was started with an API socket
 	Outdated  bool `json:",omitempty"` // the current run was set up incorrectly, see restartOutdated
 

@@ -13,7 +13,7 @@ import (
 )
 
 // Probe runs one check once and returns state.CheckPassing, CheckWarning or CheckCritical with the output. It must
-// return when ctx is canceled.
+// return when ctx is canceled. For a state.Probe, CheckPending means that the attempt does not count.
 type Probe func(ctx context.Context) (status, output string)
 
 // CheckStatus is the current status of one check, with the output of its latest probe.
@@ -84,6 +84,7 @@ func (m *checkMonitor) sync() {
 	}
 	for _, def := range m.checks {
 		run, running := rec.currentRun(m.a.r.cfg.BootID, def.Task)
+		running = running && (def.Probe == nil || m.shouldProbe(rec, &def))
 		if c := m.active[def.ID]; c != nil && (!running || c.run != run) {
 			m.deactivate(def.ID)
 		}
@@ -105,7 +106,7 @@ func (m *checkMonitor) reconfigure(rec *record) {
 		c.GroupCheck = m.checks[i]
 		c.tracker.Configure(c.ServiceCheck)
 		c.probe = m.a.newProbe(rec, c.GroupCheck)
-		if latest := time.Now().Add(c.tracker.Next()); c.next.After(latest) {
+		if latest := time.Now().Add(c.tracker.Next()); c.next.After(latest) && c.Probe == nil {
 			c.next = latest
 		}
 	}
@@ -114,10 +115,14 @@ func (m *checkMonitor) reconfigure(rec *record) {
 func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
 	c := &activeCheck{GroupCheck: def, run: run, startedAt: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
 	c.tracker.SetGroup(rec.group())
+	c.tracker.SetProbe(def.Probe)
 	c.restarts = rec.voluntaryRestarts(def.Task)
 	c.probe = m.a.newProbe(rec, def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
 		c.tracker.Restore(result.Status, result.Output)
+	} else if def.Probe != nil {
+		c.startedAt = c.startedAt.Add(rec.remainingInitialDelay(&def))
+		c.next = c.startedAt
 	}
 	m.active[def.ID] = c
 }
@@ -176,6 +181,9 @@ func (m *checkMonitor) observe(r probeResult) {
 	held := c.tracker.Held()
 	restart := c.tracker.Observe(r.status, r.output, time.Since(c.startedAt))
 	c.last, c.next = r, time.Now().Add(c.tracker.Next())
+	if due := r.started.Add(c.Interval); c.Probe != nil && due.Before(c.next) {
+		c.next = due // the interval of a probe includes the time that it takes
+	}
 	r.output = c.tracker.Output()
 	diagnosed := c.failure.diagnosis
 	failureChanged := c.updateFailure(time.Now())

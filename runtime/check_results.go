@@ -122,14 +122,16 @@ func (r *record) checkStates(boot string) map[string][]state.CheckState {
 }
 
 // failingCheck describes a check that keeps a task from being healthy, or returns "". An empty name means all checks.
-// An initial_status is not enough: a probe must have confirmed it.
+// An initial_status is not enough: a probe must have confirmed it. The tasks that wait for a named task do not wait for
+// its readiness probe, which may depend on them.
 func (r *record) failingCheck(boot, task string) string {
 	for _, c := range r.group().Checks() {
 		result, ok := r.resultOf(boot, &c)
 		if !ok {
 			result.Status = state.CheckPending
 		}
-		if (task == "" || c.Task == task) && !checkstatus.Acceptable(c.ServiceCheck, result.Status) {
+		counts := task == "" || c.Task == task && !c.IsProbe(state.ProbeReadiness)
+		if counts && !checkstatus.Acceptable(c.ServiceCheck, result.Status) {
 			return describeCheck(c.Name, result.Status, firstLine(result.Output))
 		}
 	}

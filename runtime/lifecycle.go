@@ -75,10 +75,17 @@ func stopRank(t *state.Task) int {
 	return 1
 }
 
+// stopsBefore reports whether a stops before b. Within a rank, tasks stop in the reverse order of lifecycle.after.
+func (r *record) stopsBefore(a, b *state.Task) bool {
+	if stopRank(a) != stopRank(b) {
+		return stopRank(a) < stopRank(b)
+	}
+	return slices.ContainsFunc(r.group().TasksBefore(a), func(o *state.Task) bool { return o.Name == b.Name })
+}
+
 // taskStopReason returns why a task must stop now, or nil.
 func (r *record) taskStopReason(t *state.Task, reason *killReason) *killReason {
-	rank := stopRank(t)
-	ended := func(o state.Task) bool { return stopRank(&o) >= rank || r.Tasks[o.Name].Phase == phaseDead }
+	ended := func(o state.Task) bool { return !r.stopsBefore(&o, t) || r.Tasks[o.Name].Phase == phaseDead }
 	switch {
 	case reason == nil || firstNot(r.group().Tasks, ended) >= 0:
 		return nil
@@ -110,7 +117,11 @@ func (r *record) startBlocker(t *state.Task, reason *killReason, healthy func(ta
 	tasks := r.group().Tasks
 	switch t.Hook() {
 	case state.HookPrestart:
-		return ""
+		var before []state.Task
+		for _, o := range r.group().TasksBefore(t) {
+			before = append(before, *o)
+		}
+		return r.prestartBlocker(t, before, healthy)
 	case state.HookPoststart:
 		runs := func(o state.Task) bool {
 			return o.Hook() != "" || r.Tasks[o.Name].Phase == phaseRunning || r.succeeded(&o)
@@ -126,14 +137,13 @@ func (r *record) startBlocker(t *state.Task, reason *killReason, healthy func(ta
 			return "waiting for all other tasks to exit"
 		}
 	default:
-		return r.prestartBlocker(t, healthy)
+		return r.prestartBlocker(t, tasks, healthy)
 	}
 	return ""
 }
 
-// prestartBlocker describes the prestart task that a main task is waiting for, or returns "".
-func (r *record) prestartBlocker(main *state.Task, healthy func(task string) bool) string {
-	tasks := r.group().Tasks
+// prestartBlocker describes the prestart task among tasks that t is waiting for, or returns "".
+func (r *record) prestartBlocker(t *state.Task, tasks []state.Task, healthy func(task string) bool) string {
 	completed := func(o state.Task) bool { return o.Hook() != state.HookPrestart || o.Sidecar() || r.succeeded(&o) }
 	if i := firstNot(tasks, completed); i >= 0 {
 		return fmt.Sprintf("waiting for prestart task %q", tasks[i].Name)
@@ -143,7 +153,7 @@ func (r *record) prestartBlocker(main *state.Task, healthy func(task string) boo
 			return true
 		}
 		tr := r.Tasks[o.Name]
-		mayRestartToo := r.Tasks[main.Name].Restart != "" && r.appliedIndex(&o) != r.Alloc.VariablesIndex
+		mayRestartToo := r.Tasks[t.Name].Restart != "" && r.appliedIndex(&o) != r.Alloc.VariablesIndex
 		return tr.Phase == phaseRunning && tr.Restart == "" && !mayRestartToo && healthy(o.Name)
 	}
 	if i := firstNot(tasks, ready); i >= 0 {

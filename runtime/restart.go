@@ -206,10 +206,9 @@ func (t *task) awaitStopOrder() bool {
 // stopsAfterOthers reports whether a running task that stops before the named one is restarting or, with undecided,
 // still applying a grant that may restart it.
 func (r *record) stopsAfterOthers(name string, undecided bool) bool {
-	rank := stopRank(r.task(name))
 	return slices.ContainsFunc(r.group().Tasks, func(o state.Task) bool {
 		tr := r.Tasks[o.Name]
-		if stopRank(&o) >= rank || tr.Phase != phaseRunning {
+		if !r.stopsBefore(&o, r.task(name)) || tr.Phase != phaseRunning {
 			return false
 		}
 		return tr.Restart != "" || undecided && r.appliedIndex(&o) != r.Alloc.VariablesIndex

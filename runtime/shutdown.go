@@ -195,7 +195,7 @@ func (a *alloc) possiblyRunningTasks() (names []string) {
 // starting. It returns false if the task was killed or the agent is stopping.
 func (t *task) awaitShutdownOrder() bool {
 	rec := t.a.record()
-	stopsFirst := func(name string) bool { return stopRank(rec.task(name)) < stopRank(rec.task(t.name)) }
+	stopsFirst := func(name string) bool { return rec.stopsBefore(rec.task(name), rec.task(t.name)) }
 	for t.a.r.shuttingDown.Load() && slices.ContainsFunc(t.a.possiblyRunningTasks(), stopsFirst) {
 		if pause.For(t.killCtx, shutdownPoll) != nil {
 			return false

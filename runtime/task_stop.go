@@ -186,6 +186,12 @@ func (t *task) watch(ctx context.Context) {
 			t.handleRestart(ctx, result)
 			return
 		}
+		if reason := t.failedProbe(); reason != "" && t.killCtx.Err() == nil {
+			stopWatchers()
+			t.handleStopRequest(ctx, result, stopRequest{reason: reason, cause: cause.CheckFailing})
+			t.markStateKnown() // the task may have exited while no agent was running
+			return
+		}
 		select {
 		case <-changed:
 			continue
@@ -235,11 +241,11 @@ func (w waitResult) exitAfterKill() Exit {
 	return x
 }
 
-// terminate sends the task its kill signal, then SIGKILL after the kill timeout, and finally removes the task if it is
-// still running. It returns false if ctx is canceled first, in which case the next agent process continues.
-func (t *task) terminate(ctx context.Context, result <-chan waitResult, reason string, events ...state.TaskEvent) (Exit,
-	bool) {
-	sig, timeout := t.killSettings()
+// kill sends the task its kill signal, then SIGKILL after the timeout, and finally removes the task if it is still
+// running. It returns false if ctx is canceled first.
+func (t *task) kill(ctx context.Context, result <-chan waitResult, timeout time.Duration, reason string,
+	events ...state.TaskEvent) (Exit, bool) {
+	sig, _ := t.killSettings()
 	if sig == 0 {
 		query := func() (err error) {
 			sig, err = t.driver.stopSignal(ctx, t.id)

@@ -112,7 +112,22 @@ func meetsCondition(snap *state.Snapshot, a *state.Alloc, condition string) bool
 	case status != state.ClientRunning || condition == state.DependsCompleted:
 		return false
 	}
-	return condition == state.DependsStarted || a.Serves()
+	return condition == state.DependsStarted || a.Serves() && !awaitsProbes(snap, a)
+}
+
+// awaitsProbes reports whether an allocation has probes and is not ready, although its health is not measured.
+func awaitsProbes(snap *state.Snapshot, a *state.Alloc) bool {
+	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if a.Health != state.HealthUnsaid || j == nil || j.Group(a.TaskGroup) == nil {
+		return false
+	}
+
+	for _, t := range j.Group(a.TaskGroup).Tasks {
+		if len(t.Probes) > 0 {
+			return !snap.Ready(a)
+		}
+	}
+	return false
 }
 
 // markStarted records whether an allocation shows that the group has started since its job was last started. g may be

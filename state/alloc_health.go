@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -138,6 +139,13 @@ func (s *Snapshot) NotReady(a *Alloc) string {
 	if reason := tasksNotReady(a, offer.group, ""); reason != "" {
 		return reason
 	}
+	for i := range offer.checks {
+		if c := &offer.checks[i]; c.gatesGroup() {
+			if reason, _ := c.notReady(a); reason != "" {
+				return reason
+			}
+		}
+	}
 	for i := range offer.services {
 		if reason, _ := serviceNotReady(a, offer.group, &offer.services[i], offer.checks); reason != "" {
 			return reason
@@ -177,9 +185,9 @@ func (s *Snapshot) notRunning(a *Alloc) (string, cause.Code) {
 	case a.TerminalDesired():
 		return "it is about to stop", cause.Other
 	case a.ClientStatus != ClientRunning && a.TaskStates.Restarts() > 0:
-		return "it is restarting", cause.Other
+		return cmp.Or(s.awaitedStartup(a), "it is restarting"), cause.Other
 	case a.ClientStatus != ClientRunning:
-		return "it has not started yet", cause.Other
+		return cmp.Or(s.awaitedStartup(a), "it has not started yet"), cause.Other
 	case !n.Reaches(a):
 		return "its network on node " + a.NodeName + " is down", cause.NodeDown
 	}
@@ -196,19 +204,27 @@ func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupChe
 		if !c.belongsTo(service) {
 			continue
 		}
-		switch status, output := c.statusIn(a); status {
-		case CheckPassing, CheckWarning:
-		case CheckPending:
-			if output != "" {
-				return fmt.Sprintf("its check %q has not passed yet: %s", c.Name, output), cause.CheckPending
-			}
-			return fmt.Sprintf("its check %q has no result yet", c.Name), cause.CheckPending
-		default:
-			reason := fmt.Sprintf("its check %q is %s: %s", c.Name, status, output)
-			return strings.TrimSuffix(reason, ": "), cause.CheckFailing
+		if reason, code := c.notReady(a); reason != "" {
+			return reason, code
 		}
 	}
 	return "", ""
+}
+
+// notReady returns the reason why the check keeps an allocation from being ready, or "".
+func (c *GroupCheck) notReady(a *Alloc) (string, cause.Code) {
+	switch status, output := c.statusIn(a); status {
+	case CheckPassing, CheckWarning:
+		return "", ""
+	case CheckPending:
+		if output != "" {
+			return fmt.Sprintf("its check %q has not passed yet: %s", c.Name, output), cause.CheckPending
+		}
+		return fmt.Sprintf("its check %q has no result yet", c.Name), cause.CheckPending
+	default:
+		reason := fmt.Sprintf("its check %q is %s: %s", c.Name, status, output)
+		return strings.TrimSuffix(reason, ": "), cause.CheckFailing
+	}
 }
 
 // tasksNotReady returns the reason why the named task cannot take traffic, or "". An empty name means the group: its

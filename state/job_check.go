@@ -15,16 +15,17 @@ type GroupCheck struct {
 	// ID is a hash of what the check probes, and is unique within the group. Timings and thresholds are not part of
 	// it, so a check keeps its status when they change.
 	ID      string
-	Service string // name of the service
+	Service string // name of the service; "" for a probe
 	Port    string // label or number of the port that is probed
 	Address string // the service's address, if the check inherits it; not part of ID
 	Task    string // the task that is checked; "" for the group's main tasks
 	Home    string // the task whose TaskState carries the status
+	Probe   *Probe // set if the check runs a probe of Task
 
 	position int // among the checks with the same Home
 }
 
-// Checks returns the checks of all services of the group, in the order of the job file.
+// Checks returns the checks of all services of the group, in the order of the job file, and then its probes.
 func (g *TaskGroup) Checks() []GroupCheck {
 	var out []GroupCheck
 	for _, s := range g.sharedServices() {
@@ -47,7 +48,7 @@ func (g *TaskGroup) Checks() []GroupCheck {
 			out = append(out, c)
 		}
 	}
-	return out
+	return append(out, g.probeChecks()...)
 }
 
 // hash identifies the check's definition. Nodes store it and servers compare it, so it must never change.
@@ -63,8 +64,13 @@ func (c *GroupCheck) hash() string {
 	return strconv.FormatUint(xxhash.Sum64(b), 36)
 }
 
-// belongsTo reports whether the check belongs to s, which must be an element of its group's AllServices.
+// belongsTo reports whether the check belongs to s, which must be an element of its group's AllServices. Readiness
+// and startup probes belong to every service.
 func (c *GroupCheck) belongsTo(s *Service) bool {
+	if c.Probe != nil {
+		return c.gatesGroup()
+	}
+
 	for i := range s.Checks {
 		if &s.Checks[i] == c.ServiceCheck {
 			return true
@@ -72,6 +78,9 @@ func (c *GroupCheck) belongsTo(s *Service) bool {
 	}
 	return false
 }
+
+// gatesGroup reports whether the check must pass before the allocation is ready for anything.
+func (c *GroupCheck) gatesGroup() bool { return c.IsProbe(ProbeReadiness) || c.IsProbe(ProbeStartup) }
 
 // StateIn returns the check's entry among those that a node reports for its Home task, or nil if there is none.
 func (c *GroupCheck) StateIn(reported []CheckState) *CheckState {

@@ -41,6 +41,17 @@ func (g *TaskGroup) MainTask() *Task {
 	return nil
 }
 
+// TasksBefore returns the tasks that t follows through lifecycle.after, nearest first.
+func (g *TaskGroup) TasksBefore(t *Task) (before []*Task) {
+	for t.Lifecycle != nil && t.Lifecycle.After != "" && len(before) < maxTasks { // an invalid job may have a cycle
+		if t = g.Task(t.Lifecycle.After); t == nil {
+			break
+		}
+		before = append(before, t)
+	}
+	return before
+}
+
 // runsOnce reports whether a task runs once, before or after the main tasks.
 func (g *TaskGroup) runsOnce(task string) bool {
 	return g != nil && slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.Name == task && t.OneShot() })
@@ -76,6 +87,25 @@ func (v validation) lifecycle(t *Task) {
 	}
 	if t.OneShot() && slices.ContainsFunc(t.Services, func(s Service) bool { return len(s.Checks) > 0 }) {
 		v.errorf("service", "a task that runs once cannot have health checks; set sidecar = true, or remove the checks")
+	}
+}
+
+func (v validation) startOrder(t *Task, g *TaskGroup) {
+	const at = "lifecycle.after"
+	if t.Lifecycle == nil || t.Lifecycle.After == "" {
+		return
+	}
+
+	after := truncate(t.Lifecycle.After, maxNameBytes)
+	switch before := g.TasksBefore(t); {
+	case t.Hook() != HookPrestart:
+		v.errorf(at, "applies only to %s tasks; remove it", HookPrestart)
+	case len(before) == 0:
+		v.taskOf(at, t.Lifecycle.After, g)
+	case before[0].Hook() != HookPrestart:
+		v.errorf(at, "must name a %s task, and %q is not one", HookPrestart, after)
+	case slices.Contains(before, t):
+		v.errorf(at, "waiting for %q forms a cycle; remove after from the task that should start first", after)
 	}
 }
 

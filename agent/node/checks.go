@@ -40,10 +40,12 @@ func newProber(c *Client) *prober {
 
 // probe returns the function that probes a check. The check is resolved at its first probe, and again after an error.
 func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe {
+	var execErr error
 	host := &checks.Host{
 		Enter: p.acquire,
-		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (int, error) {
-			return p.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
+		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (code int, _ error) {
+			code, execErr = p.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
+			return code, execErr
 		},
 	}
 	var check *checks.Check
@@ -53,6 +55,9 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 			host.Dial = notifyRefused(host.Dial, in.Refused)
 		}
 		result, _ := host.Probe(ctx, check)
+		if def.Probe != nil && errors.Is(execErr, runtime.ErrUnavailable) {
+			return state.CheckPending, result.Output // the driver's failure says nothing about the task
+		}
 		return result.Status, result.Output
 	}
 }
@@ -73,6 +78,7 @@ func notifyRefused(dial checks.Dial, refused func(netip.AddrPort)) checks.Dial {
 // resolve completes a check with the values that only its node knows, and returns the function that connects for it.
 func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) (*checks.Check, checks.Dial) {
 	c, dial := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}, p.c.cfg.Dial
+	c.Strict = def.Probe != nil
 	if def.Type == state.CheckScript || !isLoopback(def.Address) || isForwarded(in.Alloc.Ports, def.Port) {
 		def.Address = ""
 	}

@@ -16,6 +16,7 @@ const minEagerInterval = 50 * time.Millisecond
 // Tracker is the state of one check during one run of its task. Times are measured from the start of that run.
 type Tracker struct {
 	check *state.ServiceCheck
+	probe *state.Probe // nil for the check of a service
 
 	status    string // after flap damping
 	rawStatus string // before flap damping
@@ -70,6 +71,11 @@ func (t *Tracker) Held() bool { return t.held }
 // Observe records a probe result and reports whether check_restart calls for a restart of the task.
 func (t *Tracker) Observe(status, output string, age time.Duration) (restart bool) {
 	t.output, t.age = output, age
+	if t.probe != nil {
+		t.observeProbe(status, age)
+		return false
+	}
+
 	prev, startup := t.rawStatus, !t.passed
 	if status != state.CheckCritical {
 		t.succeed(status)
@@ -143,6 +149,9 @@ func (t *Tracker) SetGroup(g *state.TaskGroup) {
 
 // Next returns the time until the next probe.
 func (t *Tracker) Next() time.Duration {
+	if t.probe != nil && !t.awaitsStart() {
+		return t.check.Interval
+	}
 	if t.eager && !t.responded {
 		return min(startupInterval, t.check.Interval, max(minEagerInterval, t.age/4))
 	}

@@ -88,9 +88,10 @@ func (c *classifier) starting(a *state.Alloc) bool {
 		return false
 	}
 	since := max(a.CreateTime, a.DesiredTime, a.RestartTime)
-	grace := startGrace
+	startup := c.startupTime(a)
+	grace := startGrace + startup
 	if state.RunsToEnd(a.JobType) {
-		grace = batchStartGrace
+		grace = batchStartGrace + startup
 	}
 	restarting := false
 	for _, t := range a.TaskStates.Map() {
@@ -106,9 +107,19 @@ func (c *classifier) starting(a *state.Alloc) bool {
 		restarting = restarting || t.Restarting || h.Signaled
 	}
 	if restarting {
-		return c.within(max(since, a.ClientModifyTime), c.stopTime(a)+stopGrace)
+		return c.within(max(since, a.ClientModifyTime), c.stopTime(a)+stopGrace+startup)
 	}
 	return c.within(since, grace)
+}
+
+// startupTime returns how long the probes of an allocation allow its tasks to take, one after another.
+func (c *classifier) startupTime(a *state.Alloc) (total time.Duration) {
+	if j := c.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil && j.Group(a.TaskGroup) != nil {
+		for _, t := range j.Group(a.TaskGroup).Tasks {
+			total += t.StartupTime()
+		}
+	}
+	return total
 }
 
 // replacesFailure reports whether an allocation is starting in place of one that failed or was lost with its node.

@@ -109,7 +109,32 @@ func lastFailure(a *state.Alloc, j *state.Job, crashLoop bool) (reason string, t
 			return t.State == state.TaskPending && isPoststop(j.Group(a.TaskGroup), name)
 		})
 	}
-	return cmp.Or(reason, stalledTask(a, tasks)), tail
+	return cmp.Or(reason, failingProbe(a, j, crashLoop), stalledTask(a, tasks)), tail
+}
+
+// failingProbe describes a probe that has restarted its task, or that fails and is still pending, or returns "".
+func failingProbe(a *state.Alloc, j *state.Job, crashLoop bool) string {
+	if j == nil || j.Group(a.TaskGroup) == nil {
+		return ""
+	}
+
+	tasks := a.TaskStates.Map()
+	for _, c := range j.Group(a.TaskGroup).Checks() {
+		if c.Probe == nil {
+			continue
+		}
+
+		t := tasks[c.Task]
+		for _, e := range slices.Backward(t.Events) {
+			if e.CheckRestart() && (crashLoop || t.State != state.TaskRunning) {
+				return fmt.Sprintf("Task %q on %s: %s", c.Task, a.NodeName, sentence.From(e.Message))
+			}
+		}
+		if s := c.StateIn(t.Checks); s != nil && s.Output != "" {
+			return fmt.Sprintf("Check %q is failing on %s: %s", c.Name, a.NodeName, sentence.From(s.Output))
+		}
+	}
+	return ""
 }
 
 // stalledTask returns the last event of a task that has failed or has not started, or "" if there is no such task.

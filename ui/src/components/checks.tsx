@@ -14,7 +14,7 @@ function CheckName({ alloc, check }: { alloc: AllocView; check: CheckStatus }) {
   const services = [group, ...(group?.Tasks ?? [])].flatMap((owner) => owner?.Services ?? []);
   const spec = services.flatMap((s) => s.Checks ?? []).find((c) => c.Name === check.Check);
   const name = checkDisplayName(check.Check, spec?.Type);
-  if (name !== check.Check) return <b>{name}</b>;
+  if (name !== check.Check || !check.Service) return <b>{name}</b>;
   return (
     <span>
       <b>{name}</b> of service {check.Service}
@@ -23,7 +23,9 @@ function CheckName({ alloc, check }: { alloc: AllocView; check: CheckStatus }) {
 }
 
 export function Checks({ alloc: a }: { alloc: AllocView }) {
-  const running = a.ClientStatus === "running";
+  // A sidecar is probed while the allocation is still pending.
+  const started = Object.values(a.TaskStates ?? {}).some((t) => t.State === "running");
+  const running = a.ClientStatus === "running" || (a.ClientStatus === "pending" && started);
   const { data } = useQuery<Record<string, CheckStatus>>(
     running ? query(`v1/client/allocation/${a.ID}/checks`, {}) : null,
     5_000,

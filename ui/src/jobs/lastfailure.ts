@@ -32,7 +32,7 @@ function failuresOf(task: TaskState): TaskEvent[] {
   const atStartup = (e: TaskEvent) => e.Type === "Check Failing" && e.Time >= started && e.Time < started + startupPeriod;
   let stopping = false;
   for (const e of task.Events ?? []) {
-    if (e.Type === "Killing" || e.Type === "Restart Signaled") stopping = true;
+    if (["Killing", "Pre-Stop", "Restart Signaled"].includes(e.Type)) stopping = true;
     if (e.Type === "Started") [stopping, started] = [false, e.Time];
     if (e.Type === "Check Passing" && passing) failures = failures.filter((f) => !atStartup(f));
     const crashed = e.Type === "Terminated" && !stopping && Boolean(e.ExitCode || e.Signal || e.OOM);

@@ -162,14 +162,24 @@ function portItems(allocs: AllocListItem[]): ComponentChildren[] {
   );
 }
 
+/** Returns the checks and probes of a group that decide whether it is ready for a service. */
+function checksOf(g: TaskGroup, service: string): ServiceCheck[] {
+  const tasks = g.Tasks ?? [];
+  const specs = [g, ...tasks].flatMap((owner) => owner.Services ?? []).filter((spec) => spec.Name === service);
+  if (specs.length === 0) return [];
+
+  const probes = tasks.flatMap((t) =>
+    (t.Probes ?? []).filter((p) => p.Kind !== "liveness").map((p) => ({ ...p, Name: `${p.Kind} probe of ${t.Name}` })),
+  );
+  return [...specs.flatMap((spec) => spec.Checks ?? []), ...probes];
+}
+
 function Service(p: { service: ServiceListItem; groups: TaskGroup[]; allocs: AllocListItem[] }) {
   const s = p.service;
   const checks = p.groups.flatMap((g) =>
-    [g, ...(g.Tasks ?? [])]
-      .flatMap((owner) => owner.Services ?? [])
-      .filter((spec) => spec.Name === s.ServiceName)
-      .flatMap((spec) => spec.Checks ?? [])
-      .map((check) => <Check check={check} allocs={p.allocs.filter((a) => a.TaskGroup === g.Name)} />),
+    checksOf(g, s.ServiceName).map((check) => (
+      <Check check={check} allocs={p.allocs.filter((a) => a.TaskGroup === g.Name)} />
+    )),
   );
   return (
     <>

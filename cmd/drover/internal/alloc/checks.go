@@ -64,7 +64,8 @@ func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, ref string) 
 		var rows [][]string
 		for _, k := range list {
 			rows = append(rows, []string{
-				checkDisplayName(k.Check), k.Service, k.Status, humanize.Time(k.Since), outputCell(k.Status, k.Output),
+				checkDisplayName(k.Check), humanize.OrDash(k.Service), k.Status, humanize.Time(k.Since),
+				outputCell(k.Status, k.Output),
 			})
 		}
 		return cli.WriteTable(w, "Check|Service|Status|Since|Output", rows)
