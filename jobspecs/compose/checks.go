@@ -26,19 +26,19 @@ func (c *converter) service(g *group, s *service, b *body) {
 	if s.hook == prestart || len(names) == 0 && len(s.ports) == 0 && check == nil && len(tags) == 0 && len(meta) == 0 {
 		return
 	}
-	v := b.block("service")
-	v.set("name", dnsName(s.Name))
+	v := b.Block("service")
+	v.Set("name", dnsName(s.Name))
 	if len(s.ports) > 0 {
-		v.set("port", s.ports[0].label)
+		v.Set("port", s.ports[0].label)
 	}
 	if len(g.services) > 1 {
-		v.set("task", s.Name)
+		v.Set("task", s.Name)
 	}
-	v.setNonEmpty("aliases", names)
-	v.setNonEmpty("tags", tags)
-	v.setMap("meta", meta)
+	v.SetNonEmpty("aliases", names)
+	v.SetNonEmpty("tags", tags)
+	v.SetMap("meta", meta)
 	if check != nil {
-		s.check(check, v.block("check"))
+		s.check(check, v.Block("check"))
 	}
 }
 
@@ -61,23 +61,23 @@ func (s *service) check(h *types.HealthCheckConfig, b *body) {
 	args := []string(h.Test[1:])
 	shell := h.Test[0] == "CMD-SHELL"
 	if label, path, ok := s.httpProbe(args, shell); ok {
-		b.set("type", "http")
-		b.set("path", path)
+		b.Set("type", "http")
+		b.Set("path", path)
 		if label != s.ports[0].label {
-			b.set("port", label)
+			b.Set("port", label)
 		}
 	} else {
-		b.set("type", "script")
+		b.Set("type", "script")
 		if shell {
 			args = []string{"/bin/sh", "-c", strings.Join(args, " ")}
 		}
-		b.set("command", args[0])
-		b.setNonEmpty("args", args[1:])
+		b.Set("command", args[0])
+		b.SetNonEmpty("args", args[1:])
 	}
-	b.set("interval", atLeastSecond(h.Interval))
-	b.set("timeout", atLeastSecond(h.Timeout))
+	b.Set("interval", atLeastSecond(h.Interval))
+	b.Set("timeout", atLeastSecond(h.Timeout))
 	if h.Retries != nil && *h.Retries > 1 {
-		b.set("failures_before_critical", int(min(*h.Retries, 1000))) //nolint:gosec // capped by min
+		b.Set("failures_before_critical", int(min(*h.Retries, 1000))) //nolint:gosec // capped by min
 	}
 }
 

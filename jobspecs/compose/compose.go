@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/hashicorp/hcl/v2/hclwrite"
+
+	"github.com/drover-io/drover/internal/hclgen"
 )
 
 // Source is the content of a Compose file and its name for errors.
@@ -54,7 +55,9 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &converter{in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: newPrerequisites()}
+	c := &converter{
+		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
+	}
 	names := in.order(p)
 	if len(names) == 0 {
 		return nil, c.noServicesError()
@@ -71,13 +74,19 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	c.findLinks(names)
 	c.assignGroups(names)
-	f, top := newFile("Converted from " + c.sources() + " by `drover convert`.")
+	top := &body{Rewrite: withVariables}
+	top.Comment("Converted from " + c.sources() + " by `drover convert`.")
 	c.declare(top)
-	c.job(top.block("job", p.Name))
+	c.job(top.Block("job", p.Name))
 	c.noteProject()
+
+	var notes []Note
+	for _, n := range c.notes.List() {
+		notes = append(notes, Note(n))
+	}
 	return &Result{
-		Name: p.Name, Vars: v.secrets, Job: hclwrite.Format(f.Bytes()),
-		Notes: c.notes, Agent: c.prereqs.config(in.DefaultCaps),
+		Name: p.Name, Vars: v.secrets, Job: top.Bytes(),
+		Notes: notes, Agent: c.prereqs.Config(in.DefaultCaps),
 	}, nil
 }
 
@@ -89,22 +98,12 @@ type converter struct {
 	groups    []*group
 	files     map[string][]embeddedFile // by service
 	links     []link
-	notes     []Note
-	prereqs   *prerequisites
+	notes     hclgen.Notes
+	prereqs   *hclgen.Prerequisites
 }
 
 // note adds a note. Identical notes for several keys are merged.
-func (c *converter) note(at, text string, run ...string) {
-	for i := range c.notes {
-		if n := &c.notes[i]; n.Text == text && slices.Equal(n.Run, run) {
-			if !slices.Contains(strings.Split(n.At, ", "), at) {
-				n.At += ", " + at
-			}
-			return
-		}
-	}
-	c.notes = append(c.notes, Note{At: at, Text: text, Run: run})
-}
+func (c *converter) note(at, text string, run ...string) { c.notes.Add(at, text, run...) }
 
 // noServicesError explains why the project has no service to convert.
 func (c *converter) noServicesError() error {

@@ -172,33 +172,26 @@ func relative(dir, name string) string {
 func (f *embeddedFile) template(task *body) {
 	b := task
 	if f.dir {
-		each := task.block("dynamic", "template")
-		each.setExpr("for_each", fmt.Sprintf("fileset(%s, \"**\")", quoted(f.path)))
-		b = each.block("content")
-		b.setExpr("data", fmt.Sprintf("file(\"%s/${template.value}\")", unquoted(f.path)))
-		b.setExpr("destination", fmt.Sprintf("\"%s/${template.value}\"", unquoted(f.dest)))
+		each := task.Block("dynamic", "template")
+		each.SetExpr("for_each", fmt.Sprintf("fileset(%s, \"**\")", quoted(f.path)))
+		b = each.Block("content")
+		b.SetExpr("data", fmt.Sprintf("file(\"%s/${template.value}\")", unquoted(f.path)))
+		b.SetExpr("destination", fmt.Sprintf("\"%s/${template.value}\"", unquoted(f.dest)))
 	} else {
-		b = task.block("template")
-		b.set("destination", f.dest)
+		b = task.Block("template")
+		b.Set("destination", f.dest)
 		if f.path != "" {
-			b.setExpr("data", "file("+quoted(f.path)+")")
+			b.SetExpr("data", "file("+quoted(f.path)+")")
 		} else {
-			b.set("data", f.texts[0])
+			b.Set("data", f.texts[0])
 		}
 	}
-	b.setNonEmpty("perms", f.perms)
+	b.SetNonEmpty("perms", f.perms)
 	owner := map[string]string{"uid": f.uid, "gid": f.gid}
 	for _, name := range sorted(owner) {
 		if n, err := strconv.Atoi(owner[name]); err == nil {
-			b.set(name, n)
+			b.Set(name, n)
 		}
 	}
-	if all := strings.Join(f.texts, "\n"); strings.Contains(all, "{{") {
-		left, right := "[[", "]]"
-		for strings.Contains(all, left) {
-			left, right = left+"[", right+"]"
-		}
-		b.set("left_delimiter", left, "the file contains {{")
-		b.set("right_delimiter", right)
-	}
+	b.SetDelimiters(strings.Join(f.texts, "\n"))
 }

@@ -14,14 +14,14 @@ func (c *converter) job(b *body) {
 		}
 	}
 	if global == len(c.groups) {
-		b.set("type", "system", "one allocation on every node")
+		b.Set("type", "system", "one allocation on every node")
 	}
 	for _, g := range c.groups {
 		if g.global() && global < len(c.groups) {
 			c.note(g.name+".deploy.mode", "only a whole job can run on every node: move the group to a "+
 				`separate job file with type = "system"`)
 		}
-		c.group(g, b.block("group", g.name))
+		c.group(g, b.Block("group", g.name))
 	}
 }
 
@@ -44,7 +44,7 @@ func deployOf(s *service) types.DeployConfig {
 
 func (c *converter) group(g *group, b *body) {
 	if n := c.count(g); n != 1 {
-		b.set("count", n)
+		b.Set("count", n)
 	}
 	c.dependsOn(g, b)
 	for _, s := range g.services {
@@ -52,15 +52,15 @@ func (c *converter) group(g *group, b *body) {
 	}
 	for _, s := range g.services {
 		if u := deployOf(s).UpdateConfig; u != nil {
-			update(u, b.block("update"))
+			update(u, b.Block("update"))
 			break
 		}
 	}
 	for _, s := range g.services {
 		if s.hook == "" && neverRestarts(s) && !g.global() {
-			reschedule := b.block("reschedule")
-			reschedule.set("attempts", 0)
-			reschedule.set("unlimited", false)
+			reschedule := b.Block("reschedule")
+			reschedule.Set("attempts", 0)
+			reschedule.Set("unlimited", false)
 			break
 		}
 	}
@@ -71,7 +71,7 @@ func (c *converter) group(g *group, b *body) {
 		c.service(g, s, b)
 	}
 	for _, s := range g.services {
-		c.task(g, s, b.block("task", s.Name))
+		c.task(g, s, b.Block("task", s.Name))
 		c.noteUnsupported(s)
 	}
 }
@@ -112,24 +112,24 @@ func (c *converter) dependsOn(g *group, b *body) {
 		}
 	}
 	for _, name := range sorted(conditions) {
-		d := b.block("depends_on")
-		d.set("group", name)
-		d.set("condition", conditions[name])
+		d := b.Block("depends_on")
+		d.Set("group", name)
+		d.Set("condition", conditions[name])
 	}
 }
 
 func update(u *types.UpdateConfig, b *body) {
 	if u.Parallelism != nil {
-		b.set("max_parallel", int(min(*u.Parallelism, 10_000))) //nolint:gosec // capped by min
+		b.Set("max_parallel", int(min(*u.Parallelism, 10_000))) //nolint:gosec // capped by min
 	}
-	b.setNonEmpty("min_healthy_time", time.Duration(max(u.Delay, u.Monitor)))
+	b.SetNonEmpty("min_healthy_time", time.Duration(max(u.Delay, u.Monitor)))
 	if u.FailureAction == "rollback" {
-		b.set("auto_revert", true)
+		b.Set("auto_revert", true)
 	}
 	switch u.Order {
 	case "start-first":
-		b.set("max_surge", 1)
+		b.Set("max_surge", 1)
 	case "stop-first":
-		b.set("max_surge", 0)
+		b.Set("max_surge", 0)
 	}
 }

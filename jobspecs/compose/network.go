@@ -6,6 +6,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/drover-io/drover/internal/hclgen"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,26 +38,26 @@ func (g *group) mode() string {
 
 // network writes the group's mode and the ports that it publishes.
 func (g *group) network(b *body) {
-	network := b.block("network")
-	network.set("mode", g.mode())
+	network := b.Block("network")
+	network.Set("mode", g.mode())
 	for _, s := range g.services {
 		for _, p := range s.ports {
 			if !p.published {
 				continue
 			}
-			inner := network.block("port", p.label)
-			inner.setNonEmpty("static", p.number)
+			inner := network.Block("port", p.label)
+			inner.SetNonEmpty("static", p.number)
 			if p.to != p.number {
-				inner.set("to", p.to)
+				inner.Set("to", p.to)
 			}
-			inner.setNonEmpty("host_network", p.hostNetwork)
+			inner.SetNonEmpty("host_network", p.hostNetwork)
 		}
 	}
 }
 
 // networkOptions writes the network options of a container.
 func (c *converter) networkOptions(g *group, s *service, b *body) {
-	b.setNonEmpty("hostname", s.Hostname)
+	b.SetNonEmpty("hostname", s.Hostname)
 	hosts := c.resolveLinks(g, s)
 	for _, name := range sorted(s.ExtraHosts) {
 		for _, ip := range s.ExtraHosts[name] {
@@ -67,10 +68,10 @@ func (c *converter) networkOptions(g *group, s *service, b *body) {
 		}
 	}
 	if len(hosts) > 0 {
-		b.setExpr("extra_hosts", strings.ReplaceAll(list(hosts), "$"+nodeAddress, nodeAddress))
+		b.SetExpr("extra_hosts", strings.ReplaceAll(hclgen.List(hosts), "$"+nodeAddress, nodeAddress))
 	}
 	if s.mode != g.mode() || s.mode == state.NetworkNone && len(g.services) == 1 {
-		b.set("network_mode", s.mode)
+		b.Set("network_mode", s.mode)
 	}
 	if strings.HasPrefix(s.NetworkMode, types.ContainerPrefix) {
 		c.note(s.Name+".network_mode", "a task cannot join a container outside its group: it has its own network")
@@ -81,9 +82,9 @@ func (c *converter) networkOptions(g *group, s *service, b *body) {
 		c.note(s.Name+".dns", "the node's DNS server "+state.ResolverAddr+" comes first, because only it resolves "+
 			"the other services; it forwards other names to the node's resolvers, not to these")
 	}
-	b.setNonEmpty("dns_servers", servers)
-	b.setNonEmpty("dns_search_domains", []string(s.DNSSearch))
-	b.setNonEmpty("dns_options", s.DNSOpts)
+	b.SetNonEmpty("dns_servers", servers)
+	b.SetNonEmpty("dns_search_domains", []string(s.DNSSearch))
+	b.SetNonEmpty("dns_options", s.DNSOpts)
 }
 
 // noteNetworks reports the isolation between Compose networks that the job does not have.

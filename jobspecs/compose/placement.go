@@ -20,12 +20,12 @@ func (c *converter) placement(s *service, b *body) {
 				"${meta.KEY}")
 			continue
 		}
-		constraint := b.block("constraint")
-		constraint.setExpr("attribute", `"`+attribute(m[1])+`"`)
+		constraint := b.Block("constraint")
+		constraint.SetExpr("attribute", `"`+attribute(m[1])+`"`)
 		if m[2] == "!=" {
-			constraint.set("operator", "!=")
+			constraint.Set("operator", "!=")
 		}
-		constraint.set("value", m[3])
+		constraint.Set("value", m[3])
 		if strings.Contains(m[1], "labels.") {
 			c.note(at, "node labels correspond to the meta of agents",
 				suggest.Command("agent --meta", "",
@@ -33,21 +33,21 @@ func (c *converter) placement(s *service, b *body) {
 		}
 	}
 	if os, arch, _ := strings.Cut(s.Platform, "/"); arch != "" && os == "linux" {
-		constraint := b.block("constraint")
-		constraint.setExpr("attribute", `"${attr.cpu.arch}"`)
-		constraint.set("value", strings.Split(arch, "/")[0])
+		constraint := b.Block("constraint")
+		constraint.SetExpr("attribute", `"${attr.cpu.arch}"`)
+		constraint.Set("value", strings.Split(arch, "/")[0])
 	}
 	switch n := int(min(p.MaxReplicas, 10_000)); { //nolint:gosec // capped by min
 	case n == 1:
-		b.block("constraint").set("distinct_hosts", true)
+		b.Block("constraint").Set("distinct_hosts", true)
 	case n > 1:
-		constraint := b.block("constraint")
-		constraint.setExpr("distinct_property", `"${node.unique.id}"`)
-		constraint.set("value", strconv.Itoa(n))
+		constraint := b.Block("constraint")
+		constraint.SetExpr("distinct_property", `"${node.unique.id}"`)
+		constraint.Set("value", strconv.Itoa(n))
 	}
 	for _, preference := range p.Preferences {
 		if a := attribute(preference.Spread); a != "" {
-			b.block("spread").setExpr("attribute", `"`+a+`"`)
+			b.Block("spread").SetExpr("attribute", `"`+a+`"`)
 		}
 	}
 }

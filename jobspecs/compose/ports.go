@@ -123,7 +123,7 @@ func (c *converter) published(s *service, p types.ServicePortConfig) port {
 		c.note(at, "the job file uses 127.0.0.1 instead of "+p.HostIP)
 	default:
 		out.hostNetwork = "ip-" + dnsName(ip.String())
-		c.prereqs.networks[out.hostNetwork] = ip.String() + "/32"
+		c.prereqs.Networks[out.hostNetwork] = ip.String() + "/32"
 	}
 	return out
 }

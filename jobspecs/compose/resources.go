@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/internal/hclgen"
 )
 
 // defaultMemory is the memory of a task that has no limit in Compose. Drover requires one for scheduling.
@@ -37,17 +39,17 @@ func (c *converter) resources(s *service, b *body) {
 	limits, reserved := resourcesOf(s)
 	cores := cmp.Or(float64(reserved.NanoCPUs), float64(limits.NanoCPUs), float64(s.CPUS))
 	if cores > 0 {
-		b.set("cpu", fmt.Sprintf("%dm", max(1, int(math.Round(cores*1000)))))
+		b.Set("cpu", fmt.Sprintf("%dm", max(1, int(math.Round(cores*1000)))))
 	}
 	limit, reservation := memory(s)
 	switch {
 	case limit == 0:
-		b.set("memory", mebibytes(cmp.Or(reservation, defaultMemory)), "a default, because Compose sets no limit")
+		b.Set("memory", hclgen.Mebibytes(cmp.Or(reservation, defaultMemory)), "a default, because Compose sets no limit")
 		c.note(s.Name,
 			"Compose sets no memory limit, but a task needs one: check the task's usage and set resources.memory",
 			"drover alloc stats "+c.project.Name)
 	default:
-		b.set("memory", mebibytes(max(cmp.Or(reservation, limit), 10<<20)))
+		b.Set("memory", hclgen.Mebibytes(max(cmp.Or(reservation, limit), 10<<20)))
 	}
 	for _, d := range reserved.Devices {
 		if d.Driver == "nvidia" || slices.Contains(d.Capabilities, "gpu") {
@@ -64,12 +66,12 @@ func (c *converter) resources(s *service, b *body) {
 
 func (c *converter) gpu(s *service, d types.DeviceRequest, b *body) {
 	kind := cmp.Or(d.Driver, "nvidia") + "/gpu"
-	device := b.block("device", kind)
+	device := b.Block("device", kind)
 	switch n := max(int(d.Count), len(d.IDs)); {
 	case d.Count < 0:
 		c.note(s.Name+".gpus", "a task cannot request all GPUs: the job file requests one")
 	case n > 1:
-		device.set("count", n)
+		device.Set("count", n)
 	}
 }
 
@@ -87,12 +89,12 @@ func restart(s *service, b *body) {
 	_, times, limited := strings.Cut(s.Restart, "on-failure:")
 	switch {
 	case neverRestarts(s):
-		b.block("restart").set("attempts", 0)
+		b.Block("restart").Set("attempts", 0)
 	case p != nil:
 		restartPolicy(p, b)
 	case limited:
-		r := b.block("restart")
-		r.setExpr("attempts", times)
+		r := b.Block("restart")
+		r.SetExpr("attempts", times)
 	}
 }
 
@@ -101,22 +103,22 @@ func restartPolicy(p *types.RestartPolicy, b *body) {
 		return
 	}
 	const interval = 30 * time.Minute // the default of restart.interval
-	r := b.block("restart")
+	r := b.Block("restart")
 	attempts := 2
 	delay := 15 * time.Second
 	window := interval
 	if p.MaxAttempts != nil {
 		attempts = int(min(*p.MaxAttempts, 10_000)) //nolint:gosec // capped by min
-		r.set("attempts", attempts)
+		r.Set("attempts", attempts)
 	}
 	if p.Delay != nil {
 		delay = time.Duration(*p.Delay)
-		r.set("delay", delay)
+		r.Set("delay", delay)
 	}
 	if p.Window != nil {
 		window = max(time.Duration(*p.Window), 5*time.Second)
 	}
 	if window = max(window, time.Duration(attempts)*delay); window != interval {
-		r.set("interval", window)
+		r.Set("interval", window)
 	}
 }

@@ -11,36 +11,37 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 
+	"github.com/drover-io/drover/internal/hclgen"
 	"github.com/drover-io/drover/state"
 )
 
 func (c *converter) task(g *group, s *service, b *body) {
-	b.set("driver", "docker")
-	b.setNonEmpty("user", s.User)
-	b.setNonEmpty("kill_signal", signalName(s.StopSignal))
+	b.Set("driver", "docker")
+	b.SetNonEmpty("user", s.User)
+	b.SetNonEmpty("kill_signal", signalName(s.StopSignal))
 	if s.StopGracePeriod != nil {
-		b.set("kill_timeout", time.Duration(*s.StopGracePeriod))
+		b.Set("kill_timeout", time.Duration(*s.StopGracePeriod))
 	}
 	if s.hook != "" {
-		hook := b.block("lifecycle")
-		hook.set("hook", prestart, hookComment(s))
+		hook := b.Block("lifecycle")
+		hook.Set("hook", prestart, hookComment(s))
 		if s.hook == sidecar {
-			hook.set("sidecar", true)
+			hook.Set("sidecar", true)
 		}
 	}
-	c.config(g, s, b.block("config"))
-	b.setMap("env", c.env(s))
+	c.config(g, s, b.Block("config"))
+	b.SetMap("env", c.env(s))
 	for _, f := range c.files[s.Name] {
 		f.template(b)
 	}
 	for _, m := range s.mounts.shared {
-		v := b.block("volume_mount")
-		v.set("volume", m.source)
-		v.set("destination", m.target)
-		v.setNonEmpty("read_only", m.readOnly)
+		v := b.Block("volume_mount")
+		v.Set("volume", m.source)
+		v.Set("destination", m.target)
+		v.SetNonEmpty("read_only", m.readOnly)
 	}
 	restart(s, b)
-	c.resources(s, b.block("resources"))
+	c.resources(s, b.Block("resources"))
 	c.logs(s, b)
 }
 
@@ -77,16 +78,16 @@ func (c *converter) env(s *service) map[string]string {
 
 // config writes the options of the container.
 func (c *converter) config(g *group, s *service, b *body) {
-	b.set("image", c.image(s))
+	b.Set("image", c.image(s))
 	c.command(s, b)
-	b.setNonEmpty("work_dir", s.WorkingDir)
-	b.setNonEmpty("volumes", s.mounts.entries)
+	b.SetNonEmpty("work_dir", s.WorkingDir)
+	b.SetNonEmpty("volumes", s.mounts.entries)
 	c.networkOptions(g, s, b)
-	b.setNonEmpty("init", s.Init != nil && *s.Init)
-	b.setNonEmpty("tty", s.Tty)
-	b.setNonEmpty("interactive", s.StdinOpen)
-	b.setNonEmpty("readonly_rootfs", s.ReadOnly)
-	b.setNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
+	b.SetNonEmpty("init", s.Init != nil && *s.Init)
+	b.SetNonEmpty("tty", s.Tty)
+	b.SetNonEmpty("interactive", s.StdinOpen)
+	b.SetNonEmpty("readonly_rootfs", s.ReadOnly)
+	b.SetNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
 	c.privileges(s, b)
 	c.limits(s, b)
 	for _, m := range s.mounts.named {
@@ -129,48 +130,48 @@ func (c *converter) image(s *service) string {
 func (c *converter) command(s *service, b *body) {
 	switch {
 	case len(s.Entrypoint) > 0:
-		b.set("entrypoint", []string(s.Entrypoint))
-		b.setNonEmpty("args", []string(s.Command))
+		b.Set("entrypoint", []string(s.Entrypoint))
+		b.SetNonEmpty("args", []string(s.Command))
 	case s.Entrypoint != nil: // clears the image's entrypoint
-		b.set("entrypoint", []string{""})
-		b.setNonEmpty("args", []string(s.Command))
+		b.Set("entrypoint", []string{""})
+		b.SetNonEmpty("args", []string(s.Command))
 	case len(s.Command) > 0:
-		b.set("command", s.Command[0])
-		b.setNonEmpty("args", []string(s.Command[1:]))
+		b.Set("command", s.Command[0])
+		b.SetNonEmpty("args", []string(s.Command[1:]))
 	}
 }
 
 // privileges writes the container's security options and devices, and records those that nodes must allow.
 func (c *converter) privileges(s *service, b *body) {
-	b.setNonEmpty("privileged", s.Privileged)
-	b.setNonEmpty("cap_add", lower(s.CapAdd))
-	b.setNonEmpty("cap_drop", lower(s.CapDrop))
-	b.setNonEmpty("security_opt", securityOptions(s.SecurityOpt))
-	b.setNonEmpty("group_add", s.GroupAdd)
+	b.SetNonEmpty("privileged", s.Privileged)
+	b.SetNonEmpty("cap_add", lower(s.CapAdd))
+	b.SetNonEmpty("cap_drop", lower(s.CapDrop))
+	b.SetNonEmpty("security_opt", securityOptions(s.SecurityOpt))
+	b.SetNonEmpty("group_add", s.GroupAdd)
 	modes := map[string]string{"pid_mode": s.Pid, "ipc_mode": s.Ipc, "uts_mode": s.Uts}
 	for _, key := range sorted(modes) {
 		if modes[key] == "host" {
-			b.set(key, "host")
-			c.prereqs.privileged = true
+			b.Set(key, "host")
+			c.prereqs.Privileged = true
 		}
 	}
-	c.prereqs.privileged = c.prereqs.privileged || s.Privileged
+	c.prereqs.Privileged = c.prereqs.Privileged || s.Privileged
 	for _, name := range lower(s.CapAdd) {
-		if !slices.Contains(c.in.DefaultCaps, name) && !slices.Contains(c.prereqs.caps, name) {
-			c.prereqs.caps = append(c.prereqs.caps, name)
+		if !slices.Contains(c.in.DefaultCaps, name) && !slices.Contains(c.prereqs.Caps, name) {
+			c.prereqs.Caps = append(c.prereqs.Caps, name)
 		}
 	}
 	for _, option := range s.SecurityOpt {
-		c.prereqs.unconfined = c.prereqs.unconfined || strings.Contains(option, "unconfined")
+		c.prereqs.Unconfined = c.prereqs.Unconfined || strings.Contains(option, "unconfined")
 	}
 	for _, d := range s.Devices {
-		if !slices.Contains(c.prereqs.devices, d.Source) {
-			c.prereqs.devices = append(c.prereqs.devices, d.Source)
+		if !slices.Contains(c.prereqs.Devices, d.Source) {
+			c.prereqs.Devices = append(c.prereqs.Devices, d.Source)
 		}
-		device := b.block("devices")
-		device.set("host_path", d.Source)
-		device.set("container_path", d.Target)
-		device.setNonEmpty("cgroup_permissions", d.Permissions)
+		device := b.Block("devices")
+		device.Set("host_path", d.Source)
+		device.Set("container_path", d.Target)
+		device.SetNonEmpty("cgroup_permissions", d.Permissions)
 	}
 }
 
@@ -193,20 +194,20 @@ func securityOptions(list []string) []string {
 // limits writes the container's kernel limits, other than those in the resources block.
 func (c *converter) limits(s *service, b *body) {
 	if limit, reservation := memory(s); reservation > 0 && limit > reservation {
-		b.set("memory_hard_limit", int(limit>>20))
+		b.Set("memory_hard_limit", int(limit>>20))
 	}
 	if s.ShmSize > 0 {
-		b.set("shm_size", mebibytes(int64(s.ShmSize)))
+		b.Set("shm_size", hclgen.Mebibytes(int64(s.ShmSize)))
 	}
 	pids := s.PidsLimit
 	if l := deployOf(s).Resources.Limits; l != nil && l.Pids > 0 {
 		pids = l.Pids
 	}
 	if pids > 0 {
-		b.set("pids_limit", int(pids))
+		b.Set("pids_limit", int(pids))
 	}
 	if s.OomScoreAdj > 0 {
-		b.set("oom_score_adj", int(min(s.OomScoreAdj, 1000)))
+		b.Set("oom_score_adj", int(min(s.OomScoreAdj, 1000)))
 	}
 	ulimits := map[string]string{}
 	for name, l := range s.Ulimits {
@@ -216,7 +217,7 @@ func (c *converter) limits(s *service, b *body) {
 		}
 	}
 	if len(ulimits) > 0 {
-		b.set("ulimit", ulimits)
+		b.Set("ulimit", ulimits)
 	}
 	c.sysctls(s, b)
 }
@@ -234,7 +235,7 @@ func (c *converter) sysctls(s *service, b *body) {
 		sysctls[name] = value
 	}
 	if len(sysctls) > 0 {
-		b.set("sysctl", sysctls)
+		b.Set("sysctl", sysctls)
 	}
 }
 
@@ -245,12 +246,12 @@ func (c *converter) logs(s *service, b *body) {
 	}
 	switch s.Logging.Driver {
 	case "none":
-		b.block("logs").set("disabled", true)
+		b.Block("logs").Set("disabled", true)
 	case "", "json-file", "local":
 		if size, files := s.logSize(); size+files > 0 {
-			logs := b.block("logs")
-			logs.setNonEmpty("max_files", files)
-			logs.setNonEmpty("max_file_size", size)
+			logs := b.Block("logs")
+			logs.SetNonEmpty("max_files", files)
+			logs.SetNonEmpty("max_file_size", size)
 		}
 	default:
 		c.note(s.Name+".logging", "logging driver "+
@@ -282,6 +283,6 @@ func (g *group) disk(b *body) {
 		output += 2 * cmp.Or(size, logDefault) * cmp.Or(files, logDefault) // stdout and stderr
 	}
 	if output > defaultDisk*len(g.services) {
-		b.block("ephemeral_disk").set("size", defaultDisk+output)
+		b.Block("ephemeral_disk").Set("size", defaultDisk+output)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/internal/hclgen"
 )
 
 // convertedKeys lists the service keys that are converted, and those that are irrelevant in a cluster.
@@ -50,7 +52,7 @@ func (c *converter) noteUnsupportedFields(at, prefix string, v reflect.Value, kn
 		switch {
 		case f.Anonymous:
 			c.noteUnsupportedFields(at, prefix, v.Field(i), known)
-		case key == "" || key == "-" || key[0] == '#' || empty(v.Field(i)) || contains(known, key):
+		case key == "" || key == "-" || key[0] == '#' || hclgen.IsEmpty(v.Field(i)) || contains(known, key):
 		case alternatives()[prefix+key] == "":
 			c.note(at+prefix+key, "is ignored: job files have no equivalent")
 		default:
@@ -61,10 +63,6 @@ func (c *converter) noteUnsupportedFields(at, prefix string, v reflect.Value, kn
 
 func contains(args, word string) bool {
 	return strings.Contains(" "+strings.Join(strings.Fields(args), " ")+" ", " "+word+" ")
-}
-
-func empty(v reflect.Value) bool {
-	return v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0
 }
 
 // keysOf returns the YAML keys of a struct type.

@@ -69,9 +69,9 @@ func (c *converter) declare(top *body) {
 	}
 	run := "drover job run"
 	for _, name := range names {
-		v := top.block("variable", name)
-		v.setExpr("type", "string")
-		v.set("sensitive", true)
+		v := top.Block("variable", name)
+		v.SetExpr("type", "string")
+		v.Set("sensitive", true)
 		run += " --var " + name + "=…"
 	}
 	c.note("environment",

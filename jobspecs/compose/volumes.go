@@ -10,6 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 
+	"github.com/drover-io/drover/internal/hclgen"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
@@ -149,7 +150,7 @@ func (c *converter) bind(s *service, m mount, ms *mountSet) {
 		return
 	}
 	ms.entries = append(ms.entries, m.entry())
-	c.prereqs.hostPaths = true
+	c.prereqs.HostPaths = true
 	if !strings.HasPrefix(m.source, "/etc/") && !strings.HasPrefix(m.source, "/dev/") {
 		c.note(at, m.source+" is a path on the node: it must exist on every node that may run the task")
 	}
@@ -165,15 +166,15 @@ func (c *converter) sharedVolumes(g *group, b *body) {
 			}
 			seen[m.source] = true
 			volume := c.project.Volumes[m.source]
-			v := b.block("volume", m.source)
+			v := b.Block("volume", m.source)
 			shareType := c.noteShare(s.Name+".volumes", volume)
-			v.set("type", cmp.Or(shareType, "host"))
-			v.set("source", volume.Name)
+			v.Set("type", cmp.Or(shareType, "host"))
+			v.Set("source", volume.Name)
 			if shareType != "" {
 				continue
 			}
 			if isExternalMount(volume) {
-				c.prereqs.volumes[volume.Name] = true
+				c.prereqs.Volumes[volume.Name] = true
 				c.note(s.Name+".volumes",
 					m.source+" is mounted by Docker: mount it on the nodes and configure it as a host_volume")
 				continue
@@ -186,12 +187,12 @@ func (c *converter) sharedVolumes(g *group, b *body) {
 }
 
 func (m mount) write(kind string, config *body) {
-	b := config.block("mount")
-	b.set("type", kind)
-	b.setNonEmpty("source", m.source)
-	b.set("target", m.target)
-	b.setNonEmpty("readonly", m.readOnly)
+	b := config.Block("mount")
+	b.Set("type", kind)
+	b.SetNonEmpty("source", m.source)
+	b.Set("target", m.target)
+	b.SetNonEmpty("readonly", m.readOnly)
 	if m.size > 0 {
-		b.block("tmpfs_options").set("size", mebibytes(m.size))
+		b.Block("tmpfs_options").Set("size", hclgen.Mebibytes(m.size))
 	}
 }

@@ -1,0 +1,3 @@
+// Package hclgen writes HCL as a person would, for the converters of Compose files and Kubernetes manifests. It also
+// holds what they print alongside a job: notes, and the settings that nodes need.
+package hclgen
