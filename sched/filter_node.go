@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
@@ -59,12 +60,15 @@ func (ineligible) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "enable scheduling on nodes: drover node eligibility --enable ID", len(nodes)
 }
 
-// agentFilter excludes nodes whose agent would ignore workload identities, or the amounts that vertical scaling has
+// agentFilter excludes nodes whose agent would ignore settings of the group, or the amounts that vertical scaling has
 // set.
 type agentFilter struct{}
 
 func (agentFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	switch {
+	case n.node.Level >= feature.Pods:
+	case spec.group.PodFeature() != "":
+		return []reason{oldAgent{spec.group.PodFeature()}}
 	case n.node.Level >= 4:
 	case spec.scaled:
 		return []reason{oldAgent{"vertical scaling"}}
