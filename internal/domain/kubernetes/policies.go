@@ -1,0 +1,221 @@
+package kubernetes
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+)
+
+// Special entries of allow_from.
+const allowIngress, allowNone = "ingress", "none"
+
+// ingressController matches the usual names of the namespaces and pods of ingress controllers.
+var ingressController = regexp.MustCompile(`^(ingress|(rke2-)?ingress-nginx|(nginx|haproxy|istio|openshift)-ingress|` +
+	`traefik(-system)?|envoy-gateway(-system)?|projectcontour)$`)
+
+// admission is the union of the rules that apply to a workload.
+type admission struct {
+	clients map[*workload]bool
+	ingress bool
+
+	open       []networkPolicyIngressRule // those that admit every pod
+	restricted []networkPolicyIngressRule // those that admit some pods, other than the workload's own
+}
+
+func (c *converter) attachPolicies() {
+	admissions := map[*workload]*admission{}
+	for o, policy := range each[networkPolicySpec](c, "NetworkPolicy") {
+		c.checkEgress(policy)
+		if len(policy.PolicyTypes) > 0 && !slices.Contains(policy.PolicyTypes, "Ingress") {
+			continue
+		}
+		if len(policy.Ingress) == 0 {
+			c.fail(policy.field("ingress"), "a policy that denies all traffic is not supported",
+				"list the allowed clients, or use `drover namespace apply --isolated` and "+o.skipHint())
+		}
+
+		workloads := c.selected(o.namespace, &policy.PodSelector)
+		if len(workloads) == 0 {
+			c.note(o.root, "omitted, because it selects no workload in the input; it protects no other jobs")
+		}
+
+		for _, w := range workloads {
+			admissions[w] = cmp.Or(admissions[w], &admission{clients: map[*workload]bool{}})
+		}
+		for _, rule := range policy.Ingress {
+			c.admit(rule, workloads, admissions)
+		}
+	}
+
+	for _, w := range c.workloads {
+		if a := admissions[w]; a != nil {
+			c.applyAdmission(w, a)
+		}
+	}
+}
+
+func (c *converter) checkEgress(policy *networkPolicySpec) {
+	applies := slices.Contains(policy.PolicyTypes, "Egress") || len(policy.PolicyTypes) == 0 && len(policy.Egress) > 0
+	allowsAll := func(r networkPolicyEgressRule) bool { return len(r.To)+len(r.Ports) == 0 }
+
+	if at := policy.field("egress"); applies && !slices.ContainsFunc(policy.Egress, allowsAll) && !c.skips(at) {
+		c.refuse(at, "outgoing connections cannot be restricted", "protect the destinations instead")
+	}
+}
+
+// admit adds a rule to the admissions of some workloads.
+func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload, admissions map[*workload]*admission) {
+	if len(rule.Ports) > 0 {
+		c.note(rule.field("ports"), "omitted: a client that any rule admits can connect to all ports")
+	}
+
+	// A rule whose peers were all skipped admits nobody.
+	isOpen := isEmpty(rule.field("from").node) || slices.ContainsFunc(rule.From, networkPolicyPeer.matchesAll)
+
+	var clients []*workload
+	ingress, hasOutsiders := false, false
+	for _, peer := range rule.From {
+		matched := c.peers(peer)
+		clients = append(clients, matched...)
+		hasOutsiders = hasOutsiders || len(matched) == 0
+
+		if len(matched) == 0 && peer.isIngressController() {
+			ingress = true
+		} else if !isOpen {
+			c.note(peer.position, "admits only the matching workloads in this input")
+		}
+	}
+
+	if !c.spend(rule.position, 8*len(workloads)*(nodeCost+len(clients))) {
+		return
+	}
+	for _, w := range workloads {
+		a := admissions[w]
+		a.ingress = a.ingress || ingress
+		for _, client := range clients {
+			a.clients[client] = true
+		}
+
+		if isOpen {
+			a.open = append(a.open, rule)
+		} else if hasOutsiders || !slices.Contains(clients, w) {
+			a.restricted = append(a.restricted, rule)
+		}
+	}
+}
+
+func (p networkPolicyPeer) matchesAll() bool {
+	allPods := p.PodSelector == nil || p.PodSelector.matchesAll()
+	return allPods && p.NamespaceSelector != nil && p.NamespaceSelector.matchesAll()
+}
+
+func (p networkPolicyPeer) isIngressController() bool {
+	var values []string
+	for _, s := range []labelSelector{valueOr(p.NamespaceSelector, labelSelector{}), valueOr(p.PodSelector, labelSelector{})} {
+		values = slices.AppendSeq(values, maps.Values(s.MatchLabels))
+		for _, e := range s.MatchExpressions {
+			if e.Operator == "In" {
+				values = append(values, e.Values...)
+			}
+		}
+	}
+	return p.NamespaceSelector != nil && slices.ContainsFunc(values, ingressController.MatchString)
+}
+
+// peers returns the workloads that a peer selects.
+func (c *converter) peers(p networkPolicyPeer) (all []*workload) {
+	if p.NamespaceSelector == nil {
+		return c.selected(p.object.namespace, p.PodSelector)
+	}
+
+	pods := cmp.Or(p.PodSelector, &labelSelector{})
+	for _, w := range c.workloads {
+		labels := map[string]string{}
+		if ns := find[namespace](c, "Namespace", "", dnsName(w.namespace)); ns != nil {
+			maps.Copy(labels, ns.Metadata.Labels)
+		}
+		labels["kubernetes.io/metadata.name"] = w.namespace
+
+		if !c.spend(p.position, 4*(len(labels)+p.NamespaceSelector.size()+pods.size())) {
+			return nil
+		}
+		if p.NamespaceSelector.matches(labels) && pods.matches(w.podMeta.Labels) {
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+func (c *converter) applyAdmission(w *workload, a *admission) {
+	if len(a.open) > 0 {
+		c.checkOpenPorts(w, a)
+		return
+	}
+	if w.pod.HostNetwork {
+		c.note(w.pod.field("hostNetwork"), "network policies do not apply to the host network")
+		return
+	}
+
+	if a.ingress {
+		w.allowFrom = []string{allowIngress}
+	}
+	for _, client := range c.workloads {
+		if !a.clients[client] {
+			continue
+		}
+
+		name := c.identity(client)
+		if client.namespace != w.namespace || name == allowIngress || name == allowNone {
+			name = client.namespace + "/" + name
+		}
+		w.allowFrom = append(w.allowFrom, name)
+	}
+
+	if w.allowFrom == nil {
+		w.allowFrom = []string{allowNone}
+	}
+}
+
+// checkOpenPorts refuses the rules that would protect nothing, because another rule opens a different port to everyone.
+func (c *converter) checkOpenPorts(w *workload, a *admission) {
+	open := map[string]bool{}
+	for _, rule := range a.open {
+		if len(rule.Ports) == 0 {
+			return
+		}
+		for _, p := range rule.Ports {
+			open[p.String()] = true
+		}
+	}
+
+	isClosed := func(p networkPolicyPort) bool { return !open[p.String()] }
+	for _, rule := range a.restricted {
+		if len(rule.Ports) == 0 || slices.ContainsFunc(rule.Ports, isClosed) {
+			c.fail(rule.position, "policies apply to all ports, and another rule opens a port of "+w.String()+
+				" to everyone", "list the clients in every rule, or "+rule.object.skipHint())
+		}
+	}
+}
+
+// String returns the range and its protocol.
+func (p networkPolicyPort) String() string {
+	return fmt.Sprintf("%s-%d/%s", p.Port, p.EndPort, cmp.Or(p.Protocol, "TCP"))
+}
+
+// identity returns the name of a service that only the workload provides, and adds one if there is none.
+func (c *converter) identity(w *workload) string {
+	for _, s := range w.services {
+		if !slices.ContainsFunc(s.spec.blocks, func(b *serviceBlock) bool { return b.workload != w }) {
+			return s.name
+		}
+	}
+
+	name := dnsLabel(w.name, 48) + "-pods"
+	if name != w.name+"-pods" || c.objects[objectKey{"Service", w.namespace, name}] != nil {
+		name += fmt.Sprintf("-%08x", checksum(w.name))
+	}
+	w.services = append(w.services, &serviceBlock{name: name, spec: &serviceSpec{}, workload: w})
+	return name
+}
