@@ -127,6 +127,7 @@ func (in envInput) builtin() (map[string]string, error) {
 	task := taskenv.Task{
 		Job: in.job, Group: in.group, Task: in.task, Alloc: in.alloc, Node: in.node, Cgroup: in.spec.Cgroup,
 		AllocDir: in.spec.Dirs.Alloc, TaskDir: in.spec.Dirs.Local, SecretsDir: in.spec.Dirs.Secrets,
+		Address: in.spec.Address,
 	}
 	if in.inContainer {
 		task.AllocDir, task.TaskDir, task.SecretsDir = "/alloc", "/local", "/secrets"
