@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -41,7 +42,7 @@ func (t *Task) podFeature() string {
 	case slices.ContainsFunc(t.Templates, func(t Template) bool { return t.Directory }):
 		return "secret.directory"
 	}
-	return serviceFeature(t.Services)
+	return cmp.Or(t.fileFeature(), serviceFeature(t.Services))
 }
 
 func serviceFeature(services []Service) string {

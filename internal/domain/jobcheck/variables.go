@@ -265,6 +265,7 @@ func (c variableCheck) checkTask(t *state.Task) {
 	}
 	for _, m := range t.VolumeMounts {
 		check("volume_mount."+m.Volume+".destination", failsTask, m.Destination)
+		check("volume_mount."+m.Volume+".sub_path", failsTask, m.SubPath)
 	}
 }
 
