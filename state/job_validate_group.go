@@ -233,6 +233,9 @@ func (v validation) checkTask(t *Task, g *TaskGroup) {
 	v.volumeMounts(t.VolumeMounts, g)
 	v.services(t.Services, g)
 	v.lifecycle(t)
+	v.startOrder(t, g)
+	v.probes(t, g)
+	v.preStop(t)
 	v.actions(t.Actions)
 	v.csiPlugin(t)
 	v.identities(t.Identities)
@@ -255,12 +258,7 @@ func (v validation) actions(all []Action) {
 			v.errorf(at, "is defined more than once")
 		}
 		seen[a.Name] = true
-		if a.Command == "" {
-			v.errorf(at+".command", "is required; set it to the program to run")
-		}
-		if strings.Contains(a.Command+strings.Join(a.Args, ""), "\x00") {
-			v.errorf(at, "command and args must not contain a NUL byte")
-		}
+		v.commandLine(at, a.Command, a.Args)
 	}
 }
 

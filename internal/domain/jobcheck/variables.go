@@ -267,6 +267,14 @@ func (c variableCheck) checkTask(t *state.Task) {
 		check("volume_mount."+m.Volume+".destination", failsTask, m.Destination)
 		check("volume_mount."+m.Volume+".sub_path", failsTask, m.SubPath)
 	}
+
+	for _, p := range t.Probes {
+		check("probe."+p.Kind, "the probe will fail",
+			[]any{p.PortLabel, p.Path, p.Header, p.GRPCService, p.Command, p.Args})
+	}
+	if p := t.PreStop; p != nil {
+		check("pre_stop", "the command will not run", []any{p.Command, p.Args})
+	}
 }
 
 // bridgeAddressIn warns about a value that expects to reach the node at the address of Docker's or Nomad's bridge.
