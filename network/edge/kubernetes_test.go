@@ -49,7 +49,8 @@ func TestKubernetesNames(t *testing.T) {
 			"AAAA peers":          "NOERROR",
 			"AAAA db-0.peers":     "NOERROR",
 			"SRV _sql._tcp.peers": first + " A:10.64.2.20",
-			"SRV peers":           first + " SRV:1,1,9000,db.v2.peers.prod.svc.cluster.local. A:10.64.2.20 A:10.64.2.21",
+			"SRV peers": first + " SRV:1,1,9000,db.v2.peers.prod.svc.cluster.local." +
+				" A:10.64.2.20 A:10.64.2.21",
 		} {
 			check(query+suffix, "prod", want)
 		}
