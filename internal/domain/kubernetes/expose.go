@@ -144,6 +144,7 @@ func (e *exposure) routerName() string {
 
 func (c *converter) expose(e *exposure) {
 	if e.needsStaticPort() {
+		c.checkPrivateTCP(e)
 		e.addStaticPort("")
 		return
 	}
@@ -163,6 +164,25 @@ func (c *converter) expose(e *exposure) {
 		default:
 			b.ingress = new(hclgen.Body)
 			b.ingress.Set("port", e.number)
+		}
+	}
+}
+
+// checkPrivateTCP refuses a static port for UDP that would also publish a container's TCP port.
+func (c *converter) checkPrivateTCP(e *exposure) {
+	if slices.ContainsFunc(e.service.Ports, func(p servicePort) bool { return p.Port == e.Port && p.Protocol != "UDP" }) {
+		return
+	}
+
+	for _, b := range e.service.blocksOf(e.Port) {
+		servesTCP := func(ct *container) bool {
+			return slices.ContainsFunc(ct.Ports, func(p containerPort) bool {
+				return p.ContainerPort == b.target && p.Protocol != "UDP"
+			})
+		}
+		if !b.workload.pod.HostNetwork && slices.ContainsFunc(b.workload.containers(), servesTCP) {
+			c.fail(e.position, fmt.Sprintf("publishing it would also publish TCP port %d of %s", b.target, b.workload),
+				"add that port to this Service if it may be public, or use different numbers")
 		}
 	}
 }

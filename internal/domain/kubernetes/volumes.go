@@ -85,7 +85,7 @@ func (c *converter) resolveVolume(w *workload, spec *volume, v *podVolume) {
 		v.hostPath = spec.HostPath
 	case spec.NFS != nil:
 		address := spec.NFS.address()
-		name := fmt.Sprintf("%s-%08x", dnsLabel("nfs-"+spec.NFS.Path, 50), checksum(address))
+		name := fmt.Sprintf("%s-%08x", dnsLabel("nfs/"+spec.NFS.Path, 50), checksum(address))
 		v.block, v.readOnly = c.share(w, spec.NFS.position, name, "nfs", address), spec.NFS.ReadOnly
 	case spec.PersistentVolumeClaim != nil:
 		c.resolveClaim(w, spec.PersistentVolumeClaim, v)
