@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -33,16 +34,24 @@ var (
 	// objectKeys matches an object whose apiVersion was forgotten.
 	objectKeys = regexp.MustCompile(`(?ms)^kind:.*^metadata:`)
 	// otherFormat matches the top level of job files and Compose files, which may embed manifests.
-	otherFormat = regexp.MustCompile(`(?m)^(job\s+("|[\w-]+\s*\{)|services:)|\A\s*\{\s*"(?i:job|id)"`)
+	otherFormat = regexp.MustCompile(`(?m)^(job\s+("|[\w-]+\s*\{)|services:)|\A\s*\{\s*"(?i:job|id)"|` +
+		`\A(\s|#.*\n)*(/[/*]|(job|variables?|locals)\s*["{])`)
 
 	syntaxError    = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 	quotedInput    = regexp.MustCompile(` '[^']{2,}'`)
 	templateAction = regexp.MustCompile(`\{\{-?\s*(\.Values|\.Release|\.Chart|include |template |if |range )`)
 )
 
-// IsManifest reports whether a file looks like Kubernetes objects in YAML or JSON. It does not parse the file.
+// IsManifest reports whether a file looks like Kubernetes objects in YAML or JSON. The file may have errors.
 func IsManifest(text []byte) bool {
 	text = hcltext.ToUTF8(text)
+
+	// Jobs and exported variables in JSON may have these keys at a lower level.
+	var top struct{ APIVersion, Kind any }
+	if json.NewDecoder(bytes.NewReader(text)).Decode(&top) == nil && top.APIVersion == nil && top.Kind == nil {
+		return false
+	}
+
 	return versionKey.Match(text) && kindKey.Match(text) && !otherFormat.Match(text)
 }
 
