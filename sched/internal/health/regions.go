@@ -89,8 +89,9 @@ func (o *overview) checkMismatchedExports(jobs []*state.Job) {
 				Kind:    state.ProblemRegion,
 				Subject: state.Subject{Type: "service", ID: f.Name, Name: f.Name, Namespace: f.Namespace},
 				What:    "failover to " + joinNames(names) + " is disabled",
-				Why: fmt.Sprintf("A different service block exports port %d there, and this region's routes would make "+
-					"it public. Use the same job, group and port label in both regions, or the same routes.", f.Port),
+				Why: fmt.Sprintf("A different service block exports port %d there, and this region's routes would "+
+					"make it public. Use the same job, group and port label in both regions, or the same routes.",
+					f.Port),
 			})
 		}
 	}
