@@ -103,7 +103,7 @@ func (p fieldPath) child(k *node, i int) fieldPath {
 	case "service", "template", "artifact", "volume.snapshot", "service.check", "multiregion.region",
 		"service.connect.sidecar_service.proxy.upstreams":
 		return p.join(fmt.Sprintf("%s[%d]", k.Name(), i))
-	case "network.port", "volume", "action", "task.scaling":
+	case "network.port", "volume", "action", "task.scaling", "probe":
 		return p.join(k.Name()).join(k.label)
 	case "volume_mount":
 		return p.join(k.Name()).join(k.str("volume"))

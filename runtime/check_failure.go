@@ -48,6 +48,9 @@ func (a *alloc) newProbe(rec *record, def state.GroupCheck) *diagnosingProbe {
 	p := &diagnosingProbe{a: a, task: def.Task}
 	in := a.stepInput(rec)
 	in.Refused = func(addr netip.AddrPort) { p.refused.Store(&addr) }
+	if def.Probe != nil {
+		in.Expand = a.expandWithSecrets
+	}
 	p.probe = a.r.cfg.Probe(in, def)
 	return p
 }

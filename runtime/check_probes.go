@@ -54,3 +54,20 @@ func (t *task) failedProbe() string {
 	}
 	return ""
 }
+
+// expandWithSecrets is like StepInput.Expand, but also interpolates the items of the task's secrets.
+func (a *alloc) expandWithSecrets(task string, value any) (any, error) {
+	in, err := a.envInput(a.record(), task)
+	if err == nil {
+		err = in.readTemplates(a.dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	env, err := in.environment()
+	if err != nil {
+		return nil, err
+	}
+	return newScope(in.node, env).forTask(in.task).expandAll(value, "value")
+}

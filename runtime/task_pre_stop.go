@@ -87,7 +87,7 @@ func (t *task) runPreStop(ctx context.Context, hook *state.PreStop) error {
 		return pause.For(ctx, hook.Sleep)
 	}
 
-	command, err := t.a.stepInput(t.a.record()).Expand(t.name, append([]string{hook.Command}, hook.Args...))
+	command, err := t.a.expandWithSecrets(t.name, append([]string{hook.Command}, hook.Args...))
 	if err != nil {
 		return withoutErrorClass(err)
 	}

@@ -20,6 +20,7 @@ func TestPreStop(t *testing.T) {
 	}{
 		"sleep":        {state.PreStop{Sleep: time.Second}, time.Second, 5 * time.Second, ""},
 		"interpolated": {run("sleep", "${env.WAIT}"), 2 * time.Second, 5 * time.Second, ""},
+		"secret":       {run("exit", "${secret.s.code}"), 0, 5 * time.Second, "exit code 7"},
 		"fails":        {run("exit", "1"), 0, 5 * time.Second, "exit code 1"},
 		"hangs": {run("sleep", "1h"), 5 * time.Second, 7 * time.Second,
 			"not finished within the kill timeout of 5s"},
@@ -28,6 +29,8 @@ func TestPreStop(t *testing.T) {
 			withHarness(t, func(t *testing.T, h *harness) {
 				a := task("a", conf{"ignore_term": true})
 				a.PreStop, a.Env = &c.hook, map[string]string{"WAIT": "2s"}
+				a.Templates = []state.Template{{EmbeddedTmpl: "secret.s.code=7", DestPath: "secrets/.s.env",
+					Envvars: true, Perms: "0400", ChangeMode: state.ChangeRestart}}
 				h.run(service(a))
 				start := time.Now().UnixNano()
 				h.stop(allocID)
