@@ -56,10 +56,20 @@ func (p *Proxy) failoverOf(r *route) *state.NetFailover {
 		f := &all[i]
 		samePort := r.Port == 0 || r.Port == f.Block.Port // a tunnel reaches only the block's own port
 		if len(f.Regions) > 0 && samePort && f.Block.Serves(&r.Route) {
-			return f
+			return routed(f)
 		}
 	}
 	return nil
+}
+
+// routed returns a failover as a route may use it. A block without routes of its own can be the backend of another
+// service's router, which must then reach only the same block in another region.
+func routed(f *state.NetFailover) *state.NetFailover {
+	if f.Backend.Routes == "" {
+		f = new(*f)
+		f.Backend.Routes = "foreign" // equals no digest
+	}
+	return f
 }
 
 // tunnelTransport sends a request to another region.

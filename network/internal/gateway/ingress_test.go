@@ -83,6 +83,19 @@ func fetch(t *testing.T, url, body, want string) {
 	}
 }
 
+// TestForeignRouterReachesOnlyTheSameBlock routes to a block that declares no route itself.
+func TestForeignRouterReachesOnlyTheSameBlock(t *testing.T) {
+	t.Parallel()
+	for exported, want := range map[string]string{"shop": "us", "private": "503"} {
+		eu, us := pair(t)
+		us.setEndpoints(webServer(t, "us", ""))
+		us.change(func(n *state.NetRegions, _ *state.NetService) { n.Exports[0].Backend.Blocks = exported })
+		eu.change(func(n *state.NetRegions, _ *state.NetService) { n.Failovers[0].Backend.Blocks = "shop" })
+
+		fetch(t, "http://"+eu.startIngress(webRoute()), "", want)
+	}
+}
+
 func TestIngressFailsOverAndBack(t *testing.T) {
 	t.Parallel()
 	for scheme, proto := range map[string]string{"": "HTTP/1.1", "h2c": "HTTP/2.0", "https": "HTTP/1.1"} {
