@@ -406,7 +406,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 		}
 		e := o.endpoint(s.Node(o.NodeID))
 		e.Tags, e.Routes, e.NoUpstreams = selectors[i].Tags, selectors[i].Routes, selectors[i].NoUpstreams
-		e.Canary, e.Exports = o.Canary, strings.Join(o.Service.Export, "\n")
+		e.Canary, e.Exports = o.Canary, s.exportsOf(o)
 		catalog.add(o, &e)
 		if !listed {
 			continue

@@ -41,20 +41,62 @@ func (s *Snapshot) routesByBlock(jobs []*Job, regions func(*Service) []string) m
 
 			o := Offer{Group: g, Service: def}
 			b := regionBlock{ServicePort{j.Namespace, def.Name, o.Listen()}, j.ID, g.Name, def.PortLabel}
-			tags := slices.DeleteFunc(j.interpolateTags(g, def, def.Tags), func(tag string) bool {
-				return !mayDeclareRoute(tag)
-			})
-			routes[b] = sortedSet(slices.Concat(routes[b], def.Ingress.routeIDs(), tags))
+			routes[b] = sortedSet(append(routes[b], j.blockRoutes(g, def)...))
 		})
 	}
 	return routes
 }
 
+// blockRoutes returns the sorted route IDs and routing tags of a service block.
+func (j *Job) blockRoutes(g *TaskGroup, def *Service) []string {
+	tags := slices.DeleteFunc(j.interpolateTags(g, def, def.Tags), func(tag string) bool {
+		return !mayDeclareRoute(tag)
+	})
+	return sortedSet(append(tags, def.Ingress.routeIDs()...))
+}
+
+// exportsOf returns the Endpoint.Exports of an instance. A PortBackend describes only current job versions, so an older
+// instance stays exported only while its job exports the same block, or one with the same routes.
+func (s *Snapshot) exportsOf(o *Offer) string {
+	if len(o.Service.Export) == 0 {
+		return ""
+	}
+
+	current := s.Job(o.Namespace, o.JobID)
+	switch {
+	case current == nil || current.Stop:
+		return ""
+	case current.Version == o.JobVersion:
+		return strings.Join(o.Service.Export, "\n")
+	}
+
+	var routes, allowed []string
+	if own := s.JobVersion(o.Namespace, o.JobID, o.JobVersion); own != nil {
+		routes = own.blockRoutes(o.Group, o.Service)
+	}
+	current.eachService(func(g *TaskGroup, def *Service) {
+		next := Offer{Group: g, Service: def}
+		if def.Name != o.Service.Name || next.Listen() != o.Listen() {
+			return
+		}
+
+		sameBlock := g.Name == o.TaskGroup && def.PortLabel == o.Service.PortLabel
+		sameRoutes := len(routes) > 0 && slices.Equal(routes, current.blockRoutes(g, def))
+		if sameBlock || sameRoutes {
+			allowed = append(allowed, def.Export...)
+		}
+	})
+
+	removed := func(region string) bool { return !slices.Contains(allowed, region) }
+	return strings.Join(slices.DeleteFunc(slices.Clone(o.Service.Export), removed), "\n")
+}
+
 // mayDeclareRoute reports whether a tag is part of a route, whatever the prefix of Traefik's tags is. An enabled
 // service without routers has the default rule.
 func mayDeclareRoute(tag string) bool {
-	lower := strings.ToLower(tag)
-	return strings.Contains(lower, ".routers.") || strings.HasSuffix(lower, ".enable=true") || fabio.IsTag(tag)
+	key, value, _ := strings.Cut(strings.ToLower(tag), "=")
+	enables := strings.HasSuffix(strings.TrimSpace(key), ".enable") && strings.TrimSpace(value) == "true"
+	return enables || strings.Contains(key, ".routers.") || fabio.IsTag(tag)
 }
 
 // AmbiguousPorts returns the sorted service ports that carry no traffic between regions, because the jobs provide them

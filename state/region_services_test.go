@@ -29,6 +29,48 @@ func TestRegionsReachOnlyExportedBlocks(t *testing.T) {
 	}
 }
 
+func TestExportsOfOlderInstances(t *testing.T) {
+	exported := func(s Service) Service {
+		s.Export = []string{"eu"}
+		return s
+	}
+	private, public := exported(Service{PortLabel: "da"}), exported(hostBlock("da", "a.test"))
+
+	for name, tc := range map[string]struct {
+		before, after Service
+		want          bool
+	}{
+		"route added":      {private, public, true},
+		"route changed":    {public, exported(hostBlock("da", "b.test")), true},
+		"label changed":    {public, exported(hostBlock("db", "a.test")), true},
+		"private replaced": {private, exported(hostBlock("db", "a.test")), false},
+		"standby replaced": {private, exported(Service{PortLabel: "db"}), false},
+		"export removed":   {public, hostBlock("da", "a.test"), false},
+	} {
+		h := newTestStore(t).raise()
+		h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
+		h.node("n1")
+		h.reportCheck(h.place(h.job(shopJob("one", "v1", tc.before)), 0, "n1", 20001, 20002), 1, TaskRunning, "")
+		h.job(shopJob("one", "v2", tc.after))
+
+		v, _ := h.snap().NetService(h.snap().ServiceName("default", "shop"), nil)
+		if got := v.Endpoints[0].ServesRegion("eu", 80); got != tc.want {
+			t.Errorf("%s: exported is %t, want %t", name, got, tc.want)
+		}
+	}
+}
+
+func TestMayDeclareRoute(t *testing.T) {
+	for tag, want := range map[string]bool{
+		"traefik.enable = True ": true, "edge.http.routers.a.rule=Path(`/`)": true, "urlprefix-/": true,
+		"traefik.enable=false": false, "primary": false,
+	} {
+		if got := mayDeclareRoute(tag); got != want {
+			t.Errorf("%q: got %t, want %t", tag, got, want)
+		}
+	}
+}
+
 func TestExportedBlocksMustBeDistinct(t *testing.T) {
 	eu := []string{"eu"}
 	public := Service{PortLabel: "da", Export: eu, Ingress: &Ingress{Hosts: []string{"shop.example.com"}}}
