@@ -32,7 +32,9 @@ func ForeignCommands() map[string]string {
 		"network": network, "networks": network,
 
 		"swarm": bootstrap, "bootstrap": bootstrap,
-		"compose": "`drover convert compose.yml -o job.nomad.hcl` converts a Compose file to a job file",
+		"compose":   "`drover convert compose.yml -o job.nomad.hcl` converts a Compose file to a job file",
+		"helm":      "`helm template <name> <chart> | drover apply -f - --stack <name>` runs a Helm chart",
+		"kustomize": "`kubectl kustomize <directory> | drover apply -f - --stack <name>` runs a kustomization",
 
 		"deployments": rollout, "rollout": rollout, "rollback": rollout, "undo": rollout,
 		"promote": "`drover job promote <job>` promotes the canaries of a deployment",

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -30,6 +31,8 @@ type FileOptions struct {
 	// SharedVariables lists the input variables of all files that are parsed with these options. A file need not
 	// declare those that it does not use.
 	SharedVariables []string
+
+	Piped map[string][]byte // the contents of pipes that have already been read, by path
 
 	reported    []string             // warnings already printed, which the server may repeat
 	Diagnostics jobspecs.Diagnostics // of the most recently parsed file
@@ -54,7 +57,7 @@ func (f *FileOptions) AddFlags(cmd *cobra.Command) {
 
 // Parse reads a job file, or standard input if path is "-", and prints its warnings and errors.
 func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
-	src, dir, err := readSource(a, path)
+	src, dir, err := f.readSource(a, path)
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +74,11 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 		in.VarFiles = append(in.VarFiles, jobspecs.Source{Name: name, Data: data})
 	}
 	job, diags := jobspecs.Parse(src, in)
+	if diags.HasErrors() && kubernetes.IsManifest(src.Data) {
+		for i := range diags {
+			diags[i].Source = "" // the line may hold the value of a Secret
+		}
+	}
 	f.Diagnostics = diags
 	if len(diags) > 0 {
 		if err := a.PrintDiagnostics(diags); err != nil {
@@ -129,12 +137,16 @@ func (f *FileOptions) arguments() []string {
 	return out
 }
 
-func readSource(a *cli.App, path string) (src jobspecs.Source, dir string, err error) {
+func (f *FileOptions) readSource(a *cli.App, path string) (src jobspecs.Source, dir string, err error) {
 	if strings.HasPrefix(path, "http://") || strings.HasPrefix(path, "https://") {
 		return src, "", fmt.Errorf("cannot read a job file from a URL; pipe it instead: curl %s | drover job run -",
 			path)
 	}
-	data, err := a.ReadInput(path, jobspecs.MaxSource)
+
+	data, piped := f.Piped[path]
+	if !piped {
+		data, err = a.ReadInput(path, jobspecs.MaxSource)
+	}
 	switch {
 	case os.IsNotExist(err):
 		return src, "", fmt.Errorf("%w\n  Run `drover job init` to create an example job file", err)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -43,24 +45,76 @@ func (p *PinOptions) arguments() []string {
 func (p *PinOptions) Apply(
 	ctx context.Context, a *cli.App, c *api.Client, job *state.Job,
 ) (mode string, pins []api.ImagePin, err error) {
-	mode = p.mode
+	results, err := p.Resolve(ctx, c, []api.ApplyJob{{Job: job}})
+	if err != nil {
+		return p.effectiveMode(), nil, err
+	}
+	return p.Pin(a, job, results[0])
+}
+
+func (p *PinOptions) effectiveMode() string {
 	if p.off {
-		mode = api.PinOff
+		return api.PinOff
 	}
-	queries := api.ImageQuestions(job)
-	if len(queries) == 0 {
-		return mode, nil, nil
+	return p.mode
+}
+
+// An agent resolves resolveBatch images at a time, and has one timeout for all images of a request.
+const (
+	resolveBatch    = 8
+	resolveRequests = 4 // concurrent ones
+)
+
+// Resolve returns the digests of each job's images, for Pin. An image that several jobs use is resolved once.
+func (p *PinOptions) Resolve(ctx context.Context, c *api.Client, jobs []api.ApplyJob) ([][]api.ImageAnswer, error) {
+	out := make([][]api.ImageAnswer, len(jobs))
+	if p.effectiveMode() == api.PinOff {
+		return out, nil
 	}
+
+	key := func(namespace string, q api.ImageQuestion) string { return fmt.Sprintf("%s %#v", namespace, q) }
+	targets := map[string][]*api.ImageAnswer{}
+	byNamespace := map[string][]api.ImageQuestion{}
+	for i, j := range jobs {
+		queries := api.ImageQuestions(j.Job)
+		out[i] = make([]api.ImageAnswer, len(queries))
+		for n, q := range queries {
+			k := key(j.Job.Namespace, q)
+			if targets[k] == nil {
+				byNamespace[j.Job.Namespace] = append(byNamespace[j.Job.Namespace], q)
+			}
+			targets[k] = append(targets[k], &out[i][n])
+		}
+	}
+
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(resolveRequests)
+	for namespace, queries := range byNamespace {
+		for batch := range slices.Chunk(queries, resolveBatch) {
+			g.Go(func() error {
+				results, err := c.ResolveImagesIn(ctx, namespace, batch)
+				for n, result := range results {
+					for _, target := range targets[key(namespace, batch[n])] {
+						*target = result
+					}
+				}
+				return err
+			})
+		}
+	}
+	return out, g.Wait()
+}
+
+// Pin is like Apply for a job whose images have been resolved.
+func (p *PinOptions) Pin(a *cli.App, job *state.Job, results []api.ImageAnswer) (string, []api.ImagePin, error) {
+	mode := p.effectiveMode()
 	if mode == api.PinOff {
-		for _, q := range queries {
+		for _, q := range api.ImageQuestions(job) {
 			fmt.Fprintf(a.Err, "Image %s is not pinned: each node resolves the tag when a task starts.\n", q.Image)
 		}
 		return mode, nil, nil
 	}
-	results, err := c.ResolveImagesIn(ctx, job.Namespace, queries)
-	if err != nil {
-		return mode, nil, err
-	}
+
 	for _, x := range results {
 		if x.Digest == "" && mode != api.PinRequired {
 			fmt.Fprintf(a.Err, "Warning: image %s is not pinned because its digest cannot be resolved: %s\n  If the "+

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
 )
 
 // applyOptions holds the flags of `apply`.
@@ -24,6 +25,10 @@ type applyOptions struct {
 	yes       bool
 	timeout   time.Duration
 	stack     string
+
+	skip          []string
+	updateSecrets bool
+	converted     *kubernetes.Result // nil if the input has no manifests
 }
 
 // NewApplyCommand returns the `apply` command.
@@ -35,6 +40,11 @@ func NewApplyCommand(a *cli.App) *cobra.Command {
 		Long: `Register the jobs in the given files, or in all job files (*.hcl, *.nomad, *.json)
 of a directory. The change is atomic: either all jobs are registered or none are.
 Files in a directory that define no job, such as variable files, are skipped.
+
+Kubernetes manifests (*.yaml, *.yml, *.json) run as the jobs that "drover convert"
+writes for them. In a directory, they are read only if it has no job files. Each
+Secret is stored as the variable secrets/NAME. Later applies add new items, but
+change or remove stored ones only with --update-secrets.
 
 With --dry-run, the command checks every file, shows the plan, and ends with a
 checklist of what the jobs need and the cluster lacks: variables, volumes,
@@ -55,7 +65,8 @@ Exit codes:
   drover apply -f jobs/ --recursive --dry-run
   drover apply -f jobs/ --prune
   drover apply -f web.hcl -f db.hcl --wait
-  drover apply -f shop/ --stack shop --prune`,
+  drover apply -f shop/ --stack shop --prune
+  helm template shop ./chart | drover apply -f - --stack shop`,
 		Args: cli.RangeArgs(0, 100),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = append(o.paths, args...)
@@ -77,6 +88,8 @@ Exit codes:
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
 	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
+	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
+	addSkipFlag(cmd, &o.skip)
 	return cmd
 }
 
@@ -84,6 +97,9 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	files, err := o.loadFiles(a)
 	if err != nil {
 		return err
+	}
+	if len(files.valid)+len(files.invalid) == 0 {
+		return o.applyOnlySecrets(ctx, a)
 	}
 	if o.dryRun {
 		return o.check(ctx, a, files)
@@ -99,7 +115,12 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if err := o.planManifests(ctx, c, s); err != nil {
+		return err
+	}
+
 	if len(s.Stops) > 0 && !o.yes {
+		s.secrets.print(a, true)
 		if _, err := s.printPlan(ctx, a, c); err != nil {
 			return err
 		}

@@ -52,6 +52,12 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	if err != nil {
 		return err
 	}
+	secrets, err := o.planSecrets(ctx, c)
+	if err != nil {
+		return err
+	}
+	secrets.print(a, true)
+
 	req, err := o.checkRequest(ctx, a, c, files)
 	if err != nil {
 		return err
@@ -63,9 +69,15 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	case err != nil:
 		return err
 	default:
-		list.prerequisites = resp.Prerequisites
+		list.prerequisites = o.remainingPrerequisites(resp.Prerequisites, secrets)
 		files.reject(resp.Errors)
 	}
+	return o.checkPlan(ctx, a, c, files, req.Stops, list)
+}
+
+// checkPlan prints the plan for the files that the checklist does not block, and adds the groups that do not fit.
+func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client, files *jobFiles, stops []state.JobAt,
+	list *checklist) error {
 	var planned []jobFile
 	var positions []int // in files.valid
 	for i, f := range files.valid {
@@ -82,7 +94,7 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	if err != nil {
 		return err
 	}
-	s.Stops = req.Stops
+	s.Stops = stops
 	plan, err := s.printPlan(ctx, a, c)
 	if err != nil {
 		return err

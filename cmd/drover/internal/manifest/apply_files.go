@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
 	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -37,6 +38,20 @@ type invalidFile struct {
 type jobFiles struct {
 	valid   []jobFile
 	invalid []invalidFile
+	paths   map[state.JobKey]string // the file that defines each job
+}
+
+// add records a parsed file, which is invalid if another file defines its job.
+func (f *jobFiles) add(file jobFile) {
+	key := state.JobKey{Namespace: file.job.Namespace, ID: file.job.ID}
+	if first := f.paths[key]; first != "" {
+		problem := fmt.Sprintf("job %q is defined in both %s and %s", key.ID, first, file.path)
+		f.invalid = append(f.invalid, invalidFile{path: file.path, problem: problem})
+		return
+	}
+
+	f.paths[key] = file.path
+	f.valid = append(f.valid, file)
 }
 
 // err returns an error that covers all invalid files, or nil if there are none.
@@ -61,7 +76,13 @@ func (f *jobFiles) err() error {
 
 // loadFiles parses every job file. It continues after an invalid file so that all errors are reported together.
 func (o *applyOptions) loadFiles(a *cli.App) (*jobFiles, error) {
-	paths, err := o.findFiles(a)
+	in, err := findInputs(a, o.paths, o.recursive, true)
+	if err != nil {
+		return nil, err
+	}
+	o.file.Piped = in.piped
+
+	paths, err := o.findFiles(a, in.others)
 	if err != nil {
 		return nil, err
 	}
@@ -71,24 +92,16 @@ func (o *applyOptions) loadFiles(a *cli.App) (*jobFiles, error) {
 			o.file.SharedVariables = append(o.file.SharedVariables, names...)
 		}
 	}
-	files := &jobFiles{}
-	pathByJob := map[state.JobKey]string{}
+	files := &jobFiles{paths: map[state.JobKey]string{}}
 	for _, path := range paths {
 		job, err := o.parseFile(a, path)
 		if err != nil {
 			files.invalid = append(files.invalid, newInvalidFile(path, err, o.file.Diagnostics))
 			continue
 		}
-		key := state.JobKey{Namespace: job.Namespace, ID: job.ID}
-		if first := pathByJob[key]; first != "" {
-			problem := fmt.Sprintf("job %q is defined in both %s and %s", job.ID, first, path)
-			files.invalid = append(files.invalid, invalidFile{path: path, problem: problem})
-			continue
-		}
-		pathByJob[key] = path
-		files.valid = append(files.valid, jobFile{path, job, o.file.Submission, len(o.file.Diagnostics)})
+		files.add(jobFile{path, job, o.file.Submission, len(o.file.Diagnostics)})
 	}
-	return files, nil
+	return files, o.loadManifests(a, in, files)
 }
 
 // parseFile returns the job that a file defines for the selected region.
@@ -124,9 +137,9 @@ func newInvalidFile(path string, err error, diags jobspecs.Diagnostics) invalidF
 }
 
 // findFiles returns the job files to apply, with directories expanded. It reports the files that it skips.
-func (o *applyOptions) findFiles(a *cli.App) ([]string, error) {
+func (o *applyOptions) findFiles(a *cli.App, paths []string) ([]string, error) {
 	var out []string
-	for _, path := range o.paths {
+	for _, path := range paths {
 		info, err := os.Stat(path)
 		if path == "-" || err == nil && !info.IsDir() {
 			out = append(out, path)
@@ -170,12 +183,22 @@ func (o *applyOptions) jobFilesIn(a *cli.App, dir string) ([]string, error) {
 	}
 	if len(found) == 0 {
 		return nil, errors.New(strings.TrimSpace(
-			fmt.Sprintf("%s contains no job files (*.hcl, *.nomad, *.json)\n  %s", dir, hint)))
+			fmt.Sprintf("%s contains no job files (*.hcl, *.nomad, *.json) or Kubernetes manifests\n  %s", dir, hint)))
 	}
 	if hint != "" {
 		fmt.Fprintln(a.Err, hint+".")
 	}
+	reportManifests(a, dir, o.recursive)
 	return found, nil
+}
+
+// reportManifests tells that the manifests in a directory of job files are not read.
+func reportManifests(a *cli.App, dir string, recursive bool) {
+	paths, _ := filesIn(dir, recursive, ".yaml", ".yml") // candidatesIn reports the error
+	if slices.ContainsFunc(paths, func(path string) bool { return kubernetes.IsManifest(peek(path)) }) {
+		fmt.Fprintf(a.Err, "Skipped the Kubernetes manifests in %s, which has job files; to include them, name them "+
+			"with -f.\n", dir)
+	}
 }
 
 // reportOtherExtensions names the files in dir that look like jobs, but are not read because of their extension.

@@ -21,6 +21,10 @@ type jobSet struct {
 	api.ApplyRequest
 	pins  [][]api.ImagePin // image pins of each job
 	prune bool
+
+	// Only for manifests.
+	secrets   secretChanges
+	checklist checklist
 }
 
 // buildSet is like readSet, but also pins the jobs' images.
@@ -30,8 +34,13 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		return nil, err
 	}
 
-	for _, f := range files {
-		mode, pins, err := o.pin.Apply(ctx, a, c, f.job)
+	images, err := o.pin.Resolve(ctx, c, s.Jobs)
+	if err != nil {
+		return nil, fmt.Errorf("resolve the images of the jobs: %w", err)
+	}
+
+	for i, f := range files {
+		mode, pins, err := o.pin.Pin(a, f.job, images[i])
 		if err != nil {
 			return nil, fmt.Errorf("apply job %q: %w", f.job.ID, err)
 		}
@@ -64,7 +73,7 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 		case !cli.IsNotFound(err):
 			return nil, err
 		}
-	} else if ns := a.CurrentNamespace(); ns != "" && o.prune {
+	} else if ns := a.CurrentNamespace(); ns != "" && o.prune && o.converted == nil { // manifests may not use it
 		namespaces[ns] = true
 	}
 	stored := map[state.JobKey]api.JobListItem{}
@@ -173,14 +182,20 @@ func (s *jobSet) printPruned(w io.Writer) {
 
 // commit applies the set and, with --wait, monitors its jobs.
 func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if err := s.secrets.write(ctx, c); err != nil {
+		return err
+	}
+
 	started := time.Now()
 	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
 	if cli.IsUpgradePending(err) && s.Stack == "" {
 		resp, err = applyEach(ctx, c, &s.ApplyRequest)
 	}
 	if err != nil {
-		return err
+		return s.abandon(ctx, c, err)
 	}
+
+	s.secrets.print(a, false)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)
@@ -189,6 +204,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		}
 	}
 	if o.wait {
+		s.checklist.write(a.Out) // before the wait, which it may explain
 		err = monitorAll(ctx, a, c, &job.MonitorOptions{Timeout: o.timeout, Pruned: resp.Stopped}, resp.Jobs, started)
 	} else {
 		for i := range resp.Jobs {
@@ -198,7 +214,13 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if o.yes || len(s.Stops) == 0 { // otherwise the plan already listed them
 		s.printPruned(a.Out)
 	}
-	return errors.Join(printStopped(a.Out, resp.Stopped), err)
+	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
+
+	if o.converted != nil && !o.wait {
+		s.printOtherNamespaces(a)
+		s.checklist.write(a.Out)
+	}
+	return err
 }
 
 func printStopped(w io.Writer, jobs []state.JobKey) (err error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,10 +22,11 @@ import (
 
 // convertOptions holds the flags of `convert`.
 type convertOptions struct {
-	files, envFiles, profiles []string
+	files, envFiles, profiles, skip []string
 
-	output   string
-	oneGroup bool
+	output    string
+	oneGroup  bool
+	recursive bool
 }
 
 // NewConvertCommand returns the `convert` command.
@@ -32,14 +34,24 @@ func NewConvertCommand(a *cli.App) *cobra.Command {
 	var o convertOptions
 	cmd := &cobra.Command{
 		Use:   "convert [file]...",
-		Short: "Convert Docker Compose files to a job file",
-		Long: `Convert Docker Compose files to an equivalent job file. Differences in behavior,
-and the steps needed to resolve them, are printed to standard error.
+		Short: "Convert Compose files or Kubernetes manifests to job files",
+		Long: `Convert Docker Compose files or Kubernetes manifests to equivalent job files,
+without contacting a cluster. Differences in behavior, and the steps needed to
+resolve them, are printed to standard error. Existing files are never replaced.
+
+Compose files become one job; later files override earlier ones.
+
+Manifests become one NAME.nomad.hcl per workload, in the directory that -o names.
+Objects without a namespace get that of --namespace, the environment or the
+context. The values of Secrets are left out: store them with "drover var import".
+If anything cannot be converted, all errors are listed and nothing is written.
 
 If no file is given, the command reads the same files as Docker Compose:
 compose.yml and compose.override.yml, or their alternative names.`,
 		Example: `  drover convert compose.yml -o shop.nomad.hcl
-  drover convert compose.yml compose.prod.yml --profile mail > shop.nomad.hcl`,
+  drover convert compose.yml compose.prod.yml --profile mail > shop.nomad.hcl
+  drover convert -R -f k8s/ -o jobs/
+  helm template shop ./chart | drover convert -f - -o jobs/`,
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 100),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -51,9 +63,11 @@ compose.yml and compose.override.yml, or their alternative names.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVarP(&o.output, "output", "o", "", "`file` to write, which must not exist (default standard output)")
+	fs.StringVarP(&o.output, "output", "o", "", "`path` of the file or directory to write (default standard output)")
 	fs.StringArrayVarP(&o.files, "file", "f", nil,
-		"Compose `file` to read; later files override earlier ones (repeatable)")
+		"`file` or directory of manifests to read, or - for standard input (repeatable)")
+	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include the manifests in subdirectories")
+	addSkipFlag(cmd, &o.skip)
 	fs.StringArrayVar(&o.envFiles, "env-file", nil,
 		"read environment variables from this `file` instead of .env (repeatable)")
 	fs.StringArrayVar(&o.profiles, "profile", nil, "include the services of a `profile` (repeatable)")
@@ -63,7 +77,18 @@ compose.yml and compose.override.yml, or their alternative names.`,
 }
 
 func (o *convertOptions) run(ctx context.Context, a *cli.App) error {
-	in, err := o.input(a)
+	found, err := findInputs(a, o.files, o.recursive, false)
+	if err != nil {
+		return err
+	}
+	if len(found.manifests) > 0 {
+		return o.runManifests(a, found)
+	}
+	if len(o.skip) > 0 {
+		return errors.New("--skip applies only to Kubernetes manifests, and none were read")
+	}
+
+	in, err := o.input(a, found)
 	if err != nil {
 		return err
 	}
@@ -78,7 +103,7 @@ func (o *convertOptions) run(ctx context.Context, a *cli.App) error {
 	return o.validate(a, in.JobDir, r)
 }
 
-func (o *convertOptions) input(a *cli.App) (in compose.Input, err error) {
+func (o *convertOptions) input(a *cli.App, found *inputs) (in compose.Input, err error) {
 	if len(o.files) == 0 {
 		if o.files = defaultComposeFiles(); len(o.files) == 0 {
 			return in, errors.New("no compose.yml found in the current directory; specify the file: drover convert " +
@@ -86,14 +111,16 @@ func (o *convertOptions) input(a *cli.App) (in compose.Input, err error) {
 		}
 	}
 	for _, path := range o.files {
-		text, err := a.ReadInput(path, jobspecs.MaxSource)
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return in, fmt.Errorf("%s contains no Kubernetes manifests (*.yaml, *.yml, *.json); to convert a Compose "+
+				"project, name its file", path)
+		}
+
+		text, err := found.read(a, path, jobspecs.MaxSource)
 		if err != nil {
 			return in, err
 		}
-		if path == "-" {
-			path = "<stdin>"
-		}
-		in.Files = append(in.Files, compose.Source{Name: path, Text: text})
+		in.Files = append(in.Files, compose.Source{Name: sourceName(path), Text: text})
 	}
 	in.Dir, in.JobDir = ".", filepath.Dir(o.output)
 	if o.files[0] != "-" {
@@ -134,15 +161,24 @@ func (o *convertOptions) write(a *cli.App, r *compose.Result) error {
 		_, err := a.Out.Write(r.Job)
 		return err
 	}
-	f, err := os.OpenFile(o.output, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	return createFile(o.output, r.Job)
+}
+
+// createFile writes a file that must not exist. It leaves no partial file.
+func createFile(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if os.IsExist(err) {
-		return fmt.Errorf("%s already exists; remove it or choose another name with -o", o.output)
+		return fmt.Errorf("%s already exists; remove it or choose another name with -o", path)
 	}
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(r.Job)
-	return errors.Join(err, f.Close())
+
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 // explainConversion prints how the job differs from the Compose project, and the agent configuration that it requires.
@@ -151,14 +187,22 @@ func explainConversion(a *cli.App, r *compose.Result) {
 		fmt.Fprintf(a.Err, "Differences from Compose in job %q:\n", r.Name)
 	}
 	for _, n := range r.Notes {
-		fmt.Fprintf(a.Err, "\n  %s\n    %s\n", n.At, n.Text)
-		for _, run := range n.Run {
-			fmt.Fprintf(a.Err, "      %s\n", run)
-		}
+		printNote(a.Err, n.At, n.Text, n.Run)
 	}
-	if len(r.Agent) > 0 {
-		fmt.Fprintf(a.Err, "\n  Nodes that run this job require the following agent configuration:\n\n    %s\n",
-			strings.ReplaceAll(strings.TrimSpace(string(r.Agent)), "\n", "\n    "))
+	printAgentConfig(a.Err, "this job", r.Agent)
+}
+
+func printNote(w io.Writer, at, text string, commands []string) {
+	fmt.Fprintf(w, "\n  %s\n    %s\n", at, text)
+	for _, command := range commands {
+		fmt.Fprintf(w, "      %s\n", command)
+	}
+}
+
+func printAgentConfig(w io.Writer, jobs string, config []byte) {
+	if len(config) > 0 {
+		fmt.Fprintf(w, "\n  Nodes that run %s require the following agent configuration:\n\n    %s\n", jobs,
+			strings.ReplaceAll(strings.TrimSpace(string(config)), "\n", "\n    "))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
 	"github.com/drover-io/drover/internal/hcltext"
 )
 
@@ -25,20 +26,23 @@ const maxVarImport = 256 << 20
 func newVarImport(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "import <file> [path]",
-		Short: "Import variables from a Nomad, Vault or Consul export",
+		Short: "Import variables from a Nomad, Vault, Consul or Kubernetes export",
 		Long: `Import variables from a file, or from standard input (-). The supported formats are:
 
   nomad var get -out json app/db      one variable, or several one after another
   vault kv get -format=json kv/app    one variable, at the path that you specify
   consul kv export                    one variable per key, with the item "value"
+  kubectl get secret db -o yaml       secrets/NAME per Secret, configmaps/NAME per ConfigMap
   {"app/db": {"user": "bob"}, …}      one variable per path
 
-A variable from Nomad keeps its namespace, unless you pass --namespace.
+Existing variables are replaced.
+A variable from Nomad or Kubernetes keeps its namespace, unless you pass --namespace.
 Templates that read secret "kv/data/app" or key "app/port" work without changes.
 Items are text, so the command warns about each boolean, number, list, object and null.`,
 		Example: `  nomad var get -out json nomad/jobs/shop | drover var import -
   vault kv get -format=json kv/app | drover var import - kv/app
   consul kv export | drover var import -
+  kubectl get secret db -o yaml | drover var import -
   drover var import variables.json`,
 		Args: cli.RangeArgs(1, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -46,6 +50,10 @@ Items are text, so the command warns about each boolean, number, list, object an
 			if err != nil {
 				return err
 			}
+			if kubernetes.IsManifest(text) {
+				return importManifests(ctx, a, c, text, args)
+			}
+
 			all, err := parseImport(text, strings.Join(args[1:], ""))
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
@@ -55,7 +63,7 @@ Items are text, so the command warns about each boolean, number, list, object an
 	}
 }
 
-// importedVariable is a variable of an export. Only Nomad's exports have a namespace.
+// importedVariable is a variable of an export. Only those of Nomad and Kubernetes have a namespace.
 type importedVariable struct {
 	Namespace string
 	Path      string
@@ -92,6 +100,40 @@ func importVariables(ctx context.Context, a *cli.App, c *api.Client, all []impor
 		fmt.Fprintf(a.Out, "List those in namespace %[1]s with: drover var list --namespace %[1]s\n", namespace)
 	}
 	return nil
+}
+
+// importManifests imports the Secrets and ConfigMaps of Kubernetes manifests. args are those of the command.
+func importManifests(ctx context.Context, a *cli.App, c *api.Client, text []byte, args []string) error {
+	name := args[0]
+	if name == "-" {
+		name = "<stdin>"
+	}
+	if len(args) > 1 {
+		return fmt.Errorf("%s: the names of Secrets and ConfigMaps determine their paths; omit the path argument", name)
+	}
+
+	found, err := kubernetes.Variables(kubernetes.Input{
+		Files:     []kubernetes.Source{{Name: name, Text: text}},
+		Namespace: cmp.Or(a.CurrentNamespace(), api.DefaultNamespace),
+	})
+	if err != nil {
+		return fmt.Errorf("nothing was imported because the manifests have errors:\n%w", err)
+	}
+	if len(found) == 0 {
+		return fmt.Errorf("%s contains no ConfigMap or unencrypted Secret", name)
+	}
+
+	var all []importedVariable
+	seen := map[string]bool{}
+	for _, v := range found {
+		if a.Namespace != "" && seen[v.Path] {
+			return fmt.Errorf("%s has %s in several namespaces; omit --namespace to keep them apart", name, v.Path)
+		}
+
+		all = append(all, importedVariable{Namespace: v.Namespace, Path: v.Path, Items: v.Items})
+		seen[v.Path] = true
+	}
+	return importVariables(ctx, a, c, all)
 }
 
 // parseImport returns the variables of an export in any supported format.

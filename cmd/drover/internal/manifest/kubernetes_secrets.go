@@ -1,0 +1,289 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/internal/varitem"
+	"github.com/drover-io/drover/state"
+)
+
+// undoTimeout limits the time for restoring variables after a failed apply.
+const undoTimeout = 30 * time.Second
+
+// secretChange is what an apply does to the variable of a Secret.
+type secretChange struct {
+	namespace, path string
+	before, after   map[string]string
+	kept            []string // items that the manifest would change or remove
+	unreadable      bool     // the variable exists, and the token may only list it
+	readIndex       uint64   // ModifyIndex of before; 0 if the variable does not exist
+	writtenIndex    uint64   // ModifyIndex of after; 0 until it is written
+}
+
+// secretChanges has one entry for each Secret of an apply.
+type secretChanges []*secretChange
+
+func (s *secretChange) String() string { return describeVariable(s.namespace, s.path) }
+
+func (s *secretChange) needsWrite() bool { return !maps.Equal(s.before, s.after) }
+
+func (all secretChanges) hasWrites() bool {
+	return slices.ContainsFunc(all, (*secretChange).needsWrite)
+}
+
+// planSecrets compares the Secrets of the manifests with the stored variables. It writes nothing.
+func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretChanges, error) {
+	if o.converted == nil {
+		return nil, nil
+	}
+
+	var all secretChanges
+	for _, v := range o.converted.Variables {
+		s, err := planSecret(ctx, c, v, o.updateSecrets)
+		if err != nil {
+			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+func planSecret(ctx context.Context, c *api.Client, v kubernetes.Variable, update bool) (*secretChange, error) {
+	s := &secretChange{namespace: v.Namespace, path: v.Path, after: maps.Clone(v.Items)}
+	info, _, err := c.VariableInfo(ctx, v.Path, api.QueryOptions{Namespace: v.Namespace})
+	if err == nil {
+		err = s.read(ctx, c, slices.Contains(info.Capabilities, state.VariableRead))
+	}
+
+	switch {
+	case errors.Is(err, api.ErrForbidden), s.unreadable && update:
+		return nil, s.denied(state.VariableRead)
+	case err != nil:
+		return nil, err
+	case s.unreadable:
+		s.after = nil
+	case !update:
+		s.keepStored()
+	}
+
+	if s.needsWrite() && !slices.Contains(info.Capabilities, state.VariableWrite) {
+		return nil, s.denied(state.VariableWrite)
+	}
+	return s, nil
+}
+
+// keepStored reduces the change to adding keys.
+func (s *secretChange) keepStored() {
+	_, changed, removed := s.differences()
+	s.kept = slices.DeleteFunc(append(changed, removed...), func(name string) bool {
+		return name == varitem.Placeholder
+	})
+
+	maps.DeleteFunc(s.after, func(name, _ string) bool { return hasKey(s.before, name) })
+	maps.Copy(s.after, s.before)
+	if len(s.after) > 1 {
+		delete(s.after, varitem.Placeholder)
+	}
+}
+
+// hasKey reports whether items has the key of the named item, with a text or a binary value.
+func hasKey(items map[string]string, name string) bool {
+	key := strings.TrimSuffix(name, varitem.BinarySuffix)
+	_, text := items[key]
+	_, binary := items[key+varitem.BinarySuffix]
+	return text || binary
+}
+
+// read fetches the stored variable. Without the permission for that, it determines only whether one exists.
+func (s *secretChange) read(ctx context.Context, c *api.Client, mayRead bool) (err error) {
+	q := api.QueryOptions{Namespace: s.namespace}
+	if mayRead {
+		var stored *api.Variable
+		if stored, _, err = c.Variable(ctx, s.path, nil, q); err == nil {
+			s.before, s.readIndex = stored.Items, stored.ModifyIndex
+		}
+	} else {
+		_, _, err = c.VariableHistory(ctx, s.path, q)
+		s.unreadable = err == nil
+	}
+
+	if cli.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+func (s *secretChange) denied(action string) error {
+	return fmt.Errorf("permission denied: the token may not %s %s\n  Use a token that may read and write it, or add "+
+		"--skip Secret/%s", action, s, strings.TrimPrefix(s.path, "secrets/"))
+}
+
+// differences returns the sorted names of the items that differ.
+func (s *secretChange) differences() (added, changed, removed []string) {
+	for _, name := range cli.SortedKeys(s.after) {
+		if old, ok := s.before[name]; !ok {
+			added = append(added, name)
+		} else if old != s.after[name] {
+			changed = append(changed, name)
+		}
+	}
+
+	for _, name := range cli.SortedKeys(s.before) {
+		if _, ok := s.after[name]; !ok {
+			removed = append(removed, name)
+		}
+	}
+	return added, changed, removed
+}
+
+// write stores the variables, unless they have changed since they were read. If one fails, it restores the others.
+func (all secretChanges) write(ctx context.Context, c *api.Client) error {
+	for _, s := range all {
+		if !s.needsWrite() {
+			continue
+		}
+
+		v, err := c.PutVariable(ctx, s.path, s.after, &s.readIndex, api.WriteOptions{Namespace: s.namespace})
+		if err != nil {
+			return errors.Join(fmt.Errorf("no job was applied: write %s: %w", s, err), all.undo(ctx, c))
+		}
+		s.writtenIndex = v.ModifyIndex
+	}
+	return nil
+}
+
+// undo restores the variables that write has stored, unless they have changed again.
+func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+
+	var errs []error
+	for _, s := range all {
+		var err error
+		w := api.WriteOptions{Namespace: s.namespace}
+		switch {
+		case s.writtenIndex == 0:
+		case s.readIndex == 0:
+			_, err = c.DeleteVariable(ctx, s.path, &s.writtenIndex, w)
+		default:
+			_, err = c.PutVariable(ctx, s.path, s.before, &s.writtenIndex, w)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s was written, and undoing that failed: %w", s, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// abandon handles the failure to register a set whose Secrets have been written. It restores the variables unless jobs
+// may depend on them: those of a request whose outcome is unknown, or those of a concurrent apply.
+func (s *jobSet) abandon(ctx context.Context, c *api.Client, cause error) error {
+	if !s.secrets.hasWrites() {
+		return cause
+	}
+
+	refusals := []string{api.CodeInvalid, api.CodeForbidden, api.CodeNotFound, api.CodeConflict, api.CodeTooLarge,
+		api.CodeBusy}
+	var e *api.Error
+	if errors.As(cause, &e) && slices.Contains(refusals, e.Code) && s.isUntouched(ctx, c) {
+		return errors.Join(cause, s.secrets.undo(ctx, c))
+	}
+	return fmt.Errorf("the Secrets were stored and are kept, because jobs may use them: %w", cause)
+}
+
+// isUntouched reports whether the jobs certainly are as they were when the set was built.
+func (s *jobSet) isUntouched(ctx context.Context, c *api.Client) bool {
+	return !slices.ContainsFunc(s.Jobs, func(j api.ApplyJob) bool {
+		stored, _, err := c.Job(ctx, j.Job.ID, api.QueryOptions{Namespace: j.Job.Namespace})
+		if err != nil {
+			return !cli.IsNotFound(err)
+		}
+		return stored.JobModifyIndex != j.JobModifyIndex
+	})
+}
+
+// print reports the changes by the names of their items.
+func (all secretChanges) print(a *cli.App, dryRun bool) {
+	verb := "was"
+	if dryRun {
+		verb = "would be"
+	}
+
+	for _, s := range all {
+		name := humanize.UpperFirst(s.String())
+		switch {
+		case s.unreadable:
+			fmt.Fprintf(a.Out, "%s is kept without comparing or adding items: the token may not read it.\n", name)
+		case !s.needsWrite():
+			fmt.Fprintf(a.Out, "%s is unchanged.\n", name)
+		case s.readIndex == 0:
+			fmt.Fprintf(a.Out, "%s %s created.\n", name, verb)
+		default:
+			fmt.Fprintf(a.Out, "%s %s updated: %s.\n", name, verb, s.summary())
+		}
+
+		if len(s.kept) > 0 {
+			fmt.Fprintf(a.Err, "%s differs from its Secret, and keeps the stored value of %s. To replace it, add "+
+				"--update-secrets.\n", name, strings.Join(s.kept, ", "))
+		}
+	}
+}
+
+func (s *secretChange) summary() string {
+	added, changed, removed := s.differences()
+	byVerb := map[string][]string{"added": added, "changed": changed, "removed": removed}
+
+	var parts []string
+	for _, verb := range cli.SortedKeys(byVerb) {
+		if names := byVerb[verb]; len(names) > 0 {
+			parts = append(parts, strings.Join(names, ", ")+" "+verb)
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+// remainingPrerequisites returns what the cluster lacks once the Secrets are written.
+func (o *applyOptions) remainingPrerequisites(list []state.Prerequisite, secrets secretChanges) []state.Prerequisite {
+	if o.converted == nil {
+		return list
+	}
+
+	var out []state.Prerequisite
+	for _, p := range list {
+		i := slices.IndexFunc(secrets, func(s *secretChange) bool {
+			return s.namespace == p.Namespace && s.path == p.Path
+		})
+		if i < 0 {
+			out = append(out, withImportCommand(p))
+			continue
+		}
+
+		p.Items = slices.DeleteFunc(p.Items, func(name string) bool { return hasKey(secrets[i].after, name) })
+		if len(p.Items) > 0 {
+			p.Summary = fmt.Sprintf("Add %s to the Secret for %s.", strings.Join(p.Items, ", "), secrets[i])
+			p.Command = ""
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// withImportCommand adds how to copy an absent Secret or ConfigMap from a Kubernetes cluster.
+func withImportCommand(p state.Prerequisite) state.Prerequisite {
+	folder, name, _ := strings.Cut(p.Path, "/")
+	if folder == "secrets" || folder == "configmaps" {
+		p.Command += fmt.Sprintf("\n# or: kubectl get %s %s -o yaml | drover var import - --namespace %s",
+			strings.TrimSuffix(folder, "s"), humanize.ShellQuote(name), humanize.ShellQuote(p.Namespace))
+	}
+	return p
+}
