@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -27,20 +28,23 @@ var (
 
 func (c *converter) ingressOptions(o *object, spec *ingressSpec) (options routeOptions) {
 	annotations := o.meta.field("annotations")
-	for _, key := range sorted(o.meta.Annotations) {
+
+	var restrictions []string
+	for _, key := range c.annotationKeys(o) {
 		at, value := annotations.field(key), strings.TrimSpace(o.meta.Annotations[key])
 
 		switch {
 		case value == "" || bookkeeping.MatchString(key) || options.set(c, at, key, value):
 		case changesRequests.MatchString(key) && value != "false":
-			c.refuse(at, "snippets, rewrites, redirects and canary rules are not converted",
+			c.refuse(at, "snippets, rewrites, redirects and canary rules are not converted, and may restrict access",
 				"add Traefik middlewares to the converted job")
 		case isRestriction(key, value):
-			options.restrict(c, at)
+			restrictions = append(restrictions, key)
 		default:
 			c.note(at, "omitted: the ingress uses its defaults")
 		}
 	}
+	options.restrict(c.restriction(o, restrictions))
 
 	// The entry points of another controller are not those of the public one, even if their names are the same.
 	for _, class := range []string{spec.IngressClassName, o.meta.Annotations["kubernetes.io/ingress.class"]} {
@@ -55,6 +59,15 @@ func (c *converter) ingressOptions(o *object, spec *ingressSpec) (options routeO
 		}
 	}
 	return options
+}
+
+// annotationKeys returns the sorted keys of an object's annotations, and accounts for matching them with patterns.
+func (c *converter) annotationKeys(o *object) []string {
+	keys := sorted(o.meta.Annotations)
+	if !c.spend(o.root, 2*nodeCost*len(strings.Join(keys, ""))) {
+		return nil
+	}
+	return keys
 }
 
 func isRestriction(key, value string) bool {
@@ -123,28 +136,34 @@ func (c *converter) storedName(at position, kind, name string) string {
 	return name + "@file"
 }
 
-// restrict closes the routes until an operator has reproduced an annotation's restriction. Names have no underscores, so
-// no two objects share a middleware.
-func (r *routeOptions) restrict(c *converter, at position) {
-	o := at.object
-	name := strings.ReplaceAll(o.namespace+"_"+o.name, ".", "_") + "_" + strings.ToLower(o.kind)
-	if stored := c.storedName(at, "middleware", name); !slices.Contains(r.middlewares, stored) {
-		r.middlewares = slices.Concat([]string{stored}, r.middlewares)
+// restriction returns the stored middleware with which an operator reproduces some annotations, or "" without any. Its
+// name depends on their values, so that a definition for earlier ones cannot open the route. Names of objects have no
+// underscores, so no two share a middleware.
+func (c *converter) restriction(o *object, keys []string) (stored string) {
+	var values []string
+	for _, key := range keys {
+		values = append(values, key, o.meta.Annotations[key])
 	}
+	name := fmt.Sprintf("%s_%s_%08x", strings.ReplaceAll(o.namespace+"_"+o.name, ".", "_"), strings.ToLower(o.kind),
+		checksum(strings.Join(values, "\n")))
+
+	for _, key := range keys {
+		stored = c.storedName(o.meta.field("annotations").child(key, nil, nil), "middleware", name)
+	}
+	return stored
 }
 
-// restrictAll applies the restrictions among an object's annotations.
-func (r *routeOptions) restrictAll(c *converter, o *object) {
-	annotations := o.meta.field("annotations")
-	if !c.spend(annotations, 4*nodeCost*len(o.meta.Annotations)) {
-		return
-	}
-
-	for _, key := range sorted(o.meta.Annotations) {
+// restrictionOf calls restriction for a Service or an HTTPRoute.
+func (c *converter) restrictionOf(o *object) string {
+	return c.restriction(o, slices.DeleteFunc(c.annotationKeys(o), func(key string) bool {
 		ofBalancer := strings.Contains(strings.ReplaceAll(strings.ToLower(key), "-", ""), "loadbalancer")
-		if !ofBalancer && isRestriction(key, o.meta.Annotations[key]) {
-			r.restrict(c, annotations.child(key, nil, nil))
-		}
+		return ofBalancer || !isRestriction(key, o.meta.Annotations[key])
+	}))
+}
+
+func (r *routeOptions) restrict(middleware string) {
+	if middleware != "" {
+		r.middlewares = slices.Concat([]string{middleware}, r.middlewares)
 	}
 }
 
@@ -154,5 +173,9 @@ func (r *routeOptions) addServiceOptions(c *converter, backend *serviceBlock) {
 	annotated := service.meta.Annotations[traefikPrefix+"service.serversscheme"]
 
 	r.scheme = cmp.Or(r.scheme, schemeOf(annotated), schemeOf(backend.port.AppProtocol))
-	r.restrictAll(c, service)
+
+	if backend.spec.restriction == nil {
+		backend.spec.restriction = new(c.restrictionOf(service))
+	}
+	r.restrict(*backend.spec.restriction)
 }

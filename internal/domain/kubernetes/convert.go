@@ -60,9 +60,12 @@ type converter struct {
 	omitted   map[objectKey]bool
 	workloads []*workload
 
-	namespaces    map[string]bool // as the objects write them, including ""
-	staticClasses map[string]bool
-	routers       map[objectKey]int // the number with each name
+	namespaces     map[string]bool // as the objects write them, including ""
+	staticClasses  map[string]bool
+	routers        map[objectKey]int        // the number with each name
+	servesAllHosts map[string]bool          // the namespaces with a load balancer on port 80
+	routes         []*route                 // for HTTP
+	admissions     map[*workload]*admission // of those that a NetworkPolicy protects
 
 	errors    Errors
 	notes     hclgen.Notes
@@ -76,7 +79,7 @@ func newConverter(in Input) *converter {
 	return &converter{
 		in: in, objects: map[objectKey]*object{}, byKind: map[string][]*object{}, omitted: map[objectKey]bool{},
 		namespaces: map[string]bool{}, staticClasses: map[string]bool{}, routers: map[objectKey]int{},
-		prereqs: hclgen.NewPrerequisites(), usedSkips: map[string]bool{},
+		prereqs: hclgen.NewPrerequisites(), usedSkips: map[string]bool{}, servesAllHosts: map[string]bool{},
 	}
 }
 
@@ -103,6 +106,7 @@ func (c *converter) convert() (*Result, error) {
 	c.exposeServices()
 	c.attachIngresses()
 	c.attachHTTPRoutes()
+	c.writeRoutes()
 	c.attachAutoscalers()
 	c.attachBudgets()
 

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // maxElements limits a list or a mapping.
@@ -30,6 +31,8 @@ type (
 )
 
 var (
+	scalarTags = []string{"!!str", "!!int", "!!float", "!!bool", "!!timestamp", binaryTag}
+
 	// The exponent is limited, because the library would compute the power.
 	quantityPattern = regexp.MustCompile(`^\+?[0-9.]{1,30}([eE][+-]?\d\d?|[a-zA-Z]{0,2})$`)
 	percentPattern  = regexp.MustCompile(`^\d{1,6}%?$`)
@@ -66,6 +69,8 @@ func (c *converter) decode(at position, v reflect.Value) {
 		c.decodeMap(at, v)
 	case at.node.Kind != yaml.ScalarNode:
 		c.fail(at, "must be a single value, not a list or a mapping", "quote it, or check its indentation")
+	case at.node.Style&yaml.TaggedStyle != 0 && !slices.Contains(scalarTags, at.node.Tag):
+		c.fail(at, "starts with !, which YAML reads as a tag", "quote the value, or run the tool that resolves the tag")
 	default:
 		if expected := setScalar(v, at.node); expected != "" {
 			c.fail(at, "invalid value", "write "+expected)
@@ -152,12 +157,12 @@ func (c *converter) decodeStruct(at position, v reflect.Value) {
 // classify reports a field as its row demands.
 func (c *converter) classify(at position, name string, table *section) {
 	f := table.fields[name]
+	isExtended := strings.Contains(name, "/") || strings.HasPrefix(name, "hugepages-")
+	if f == nil && isExtended && table.name == "ResourceList" {
+		f = table.fields["amd.com/gpu"]
+	}
 	if f == nil {
-		alternative := "check its spelling and indentation"
-		if near := nearest.Name(shorten(name), sorted(table.fields)); near != "" {
-			alternative = "write " + near
-		}
-		c.refuse(at, "unknown field", alternative)
+		c.refuseUnknown(at, name, table)
 		return
 	}
 
@@ -170,6 +175,25 @@ func (c *converter) classify(at position, name string, table *section) {
 	case f.values != nil:
 		c.fail(at, "invalid or unsupported value", "write one of "+strings.Join(f.values, ", "))
 	}
+}
+
+func (c *converter) refuseUnknown(at position, name string, table *section) {
+	if len(c.errors) > maxErrors { // suggestions are expensive
+		at.object.failed = true
+		return
+	}
+
+	alternative := "check its spelling and indentation"
+	if near := nearest.Name(shorten(name), sorted(table.fields)); near != "" {
+		alternative = "write " + near
+	}
+
+	// Skipping a misplaced field by its name would also omit the valid ones, such as the annotations that protect a route.
+	skip := at.shortPath()
+	if slices.ContainsFunc(sections(), func(s *section) bool { return s.fields[name] != nil }) {
+		skip = at.address()
+	}
+	c.fail(at, "unknown field", alternative+", or omit it with --skip "+suggest.Quote(skip))
 }
 
 // isHarmless reports whether a value is empty, or among those that the row lists.

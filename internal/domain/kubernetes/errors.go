@@ -91,16 +91,19 @@ func (p position) shortPath() string {
 	return path
 }
 
+// address returns the value of --skip that omits only this field.
+func (p position) address() string { return p.object.String() + ":" + p.path }
+
 // skips reports whether the user omits the field.
 func (c *converter) skips(at position) bool {
 	if len(c.in.Skip) == 0 {
 		return false
 	}
 
-	path := "." + at.path
+	path, address := "."+at.path, at.address()
 	plain := listIndex.ReplaceAllString(path, "")
 	for _, skip := range c.in.Skip {
-		if strings.HasSuffix(path, "."+skip) || strings.HasSuffix(plain, "."+skip) {
+		if skip == address || strings.HasSuffix(path, "."+skip) || strings.HasSuffix(plain, "."+skip) {
 			c.usedSkips[skip] = true
 			c.note(at, "omitted by --skip")
 			return true

@@ -33,14 +33,16 @@ var (
 // exposure is a port of a Service that is reachable from outside the cluster.
 type exposure struct {
 	servicePort
-	service *serviceSpec
-	number  portNumber // on the nodes
+	service    *serviceSpec
+	number     portNumber // on the nodes
+	restricted bool       // see isRestricted
 }
 
 // exposeServices publishes the ports of NodePort and LoadBalancer Services.
 func (c *converter) exposeServices() {
 	var all []*exposure
 	for _, s := range each[serviceSpec](c, "Service") {
+		c.checkType(s)
 		if s.Type != "NodePort" && s.Type != "LoadBalancer" || len(s.blocks) == 0 {
 			continue
 		}
@@ -49,20 +51,57 @@ func (c *converter) exposeServices() {
 			continue
 		}
 
+		restricted := c.isRestricted(s)
 		for _, p := range s.Ports {
-			all = append(all, &exposure{servicePort: p, service: s})
+			if c.isOpen(s, p) {
+				all = append(all, &exposure{servicePort: p, service: s, restricted: restricted})
+			} else {
+				c.note(p.position, fmt.Sprintf("port %d is not published, because a NetworkPolicy closes it to external "+
+					"clients", p.Port))
+			}
 		}
 		c.noteBalancer(s)
 	}
 
 	c.assignPorts(all)
 	for _, e := range all {
-		if e.service.isRestricted() {
+		if e.restricted {
 			c.exposeRestricted(e)
 		} else {
 			c.expose(e)
 		}
 	}
+}
+
+// checkType reports the fields that have no effect with the Service's type.
+func (c *converter) checkType(s *serviceSpec) {
+	if s.Type == "LoadBalancer" {
+		return
+	}
+
+	for _, name := range []string{"loadBalancerSourceRanges", "loadBalancerIP", "loadBalancerClass"} {
+		switch at := s.field(name); {
+		case isEmpty(at.node):
+		case name == "loadBalancerSourceRanges" && s.Type == "NodePort" && s.hasRanges():
+			c.fail(at, "does not restrict a NodePort Service", "set type: LoadBalancer, or remove it")
+		default:
+			c.note(at, "omitted, because the type is not LoadBalancer")
+		}
+	}
+
+	for _, p := range s.Ports {
+		if p.NodePort != 0 && s.Type != "NodePort" {
+			c.note(p.field("nodePort"), "omitted, because the type is not NodePort")
+		}
+	}
+}
+
+// isOpen reports whether the policies of all backends admit external clients to a port.
+func (c *converter) isOpen(s *serviceSpec, p servicePort) bool {
+	return !slices.ContainsFunc(s.blocksOf(p.Port), func(b *serviceBlock) bool {
+		a := c.admissions[b.workload]
+		return a != nil && !c.admits(a.external, b.workload, b.target, p.Protocol)
+	})
 }
 
 func (c *converter) noteBalancer(s *serviceSpec) {
@@ -90,7 +129,10 @@ func (c *converter) assignPorts(all []*exposure) {
 	for _, e := range all {
 		const sshPort = 22
 		usedByNodes := e.Port == sshPort || e.Port >= ports.HTTP && e.Port <= ports.Gateway
-		if e.service.Type == "LoadBalancer" && !usedByNodes {
+
+		// A restricted entry point is tried first, and would take its clients' requests for all other routes.
+		usedByRoutes := e.restricted && (e.Port == httpPort || e.Port == httpsPort)
+		if e.service.Type == "LoadBalancer" && !usedByNodes && !usedByRoutes {
 			take(e, e.Port)
 		}
 	}
@@ -160,6 +202,7 @@ func (c *converter) expose(e *exposure) {
 		case e.number == httpPort:
 			b.ingress = new(hclgen.Body)
 			b.ingress.Set("tls", "off")
+			c.servesAllHosts[e.object.namespace] = true
 			c.note(e.position, "port 80 receives the HTTP requests for which no other route exists")
 		default:
 			b.ingress = new(hclgen.Body)
@@ -188,7 +231,7 @@ func (c *converter) checkPrivateTCP(e *exposure) {
 }
 
 // isRestricted reports whether a load balancer may be meant for only some clients.
-func (s *serviceSpec) isRestricted() bool {
+func (c *converter) isRestricted(s *serviceSpec) bool {
 	isPrivate := func(addresses string) bool {
 		first, _, _ := strings.Cut(addresses, ",")
 		ip, err := netip.ParseAddr(strings.TrimSpace(first))
@@ -198,15 +241,27 @@ func (s *serviceSpec) isRestricted() bool {
 	if s.Type != "LoadBalancer" {
 		return false
 	}
-	for key, value := range s.object.meta.Annotations {
+	for _, key := range c.annotationKeys(s.object) {
+		value := shorten(s.object.meta.Annotations[key])
 		restricts := value != "false" && !bookkeeping.MatchString(key) && restrictedBalancer.MatchString(key+"="+value)
 		if restricts || balancerAddress.MatchString(key) && isPrivate(value) {
 			return true
 		}
 	}
 
-	hasRanges := len(s.LoadBalancerSourceRanges) > 0 && !slices.Contains(s.LoadBalancerSourceRanges, "0.0.0.0/0")
-	return hasRanges || isPrivate(s.LoadBalancerIP) || s.LoadBalancerClass != ""
+	return s.hasRanges() || isPrivate(s.LoadBalancerIP) || s.LoadBalancerClass != "" || s.isInternalByDefault()
+}
+
+func (s *serviceSpec) hasRanges() bool {
+	return len(s.LoadBalancerSourceRanges) > 0 && !slices.Contains(s.LoadBalancerSourceRanges, "0.0.0.0/0")
+}
+
+// isInternalByDefault reports whether the AWS Load Balancer Controller would use its default scheme, which is internal.
+func (s *serviceSpec) isInternalByDefault() bool {
+	aws := func(name string) string {
+		return s.object.meta.Annotations["service.beta.kubernetes.io/aws-load-balancer-"+name]
+	}
+	return slices.Contains([]string{"external", "nlb-ip"}, aws("type")) && aws("scheme")+aws("internal") == ""
 }
 
 // exposeRestricted routes a port from its own entry point, which is closed until an operator defines it.
@@ -225,13 +280,8 @@ func (c *converter) exposeRestricted(e *exposure) {
 	name := e.routerName()
 	entryPoint := fmt.Sprintf("%s.%s", name, e.object.namespace)
 	protocol, options := "tcp", []string{anyConnection}
-	switch {
-	case e.Protocol == "UDP":
+	if e.Protocol == "UDP" {
 		protocol, options = "udp", nil
-	case e.number == httpPort:
-		protocol, options = "http", []string{"rule=PathPrefix(`/`)", "priority=1"}
-	case e.number == httpsPort:
-		options = append(options, "tls.passthrough=true")
 	}
 
 	// The job has its own allow list, so that changing the manifest's ranges takes effect.
@@ -240,6 +290,8 @@ func (c *converter) exposeRestricted(e *exposure) {
 	if allowed != "" && protocol != "udp" {
 		tags = append(tags, routerTags(protocol, name, "middlewares="+name)...)
 		tags = append(tags, fmt.Sprintf("traefik.%s.middlewares.%s.ipallowlist.sourcerange=%s", protocol, name, allowed))
+	} else if allowed != "" {
+		c.note(e.position, "only the entry point restricts UDP, so set it again whenever the source ranges change")
 	}
 	c.addTags(e.position, e.service.blocksOf(e.Port), tags)
 

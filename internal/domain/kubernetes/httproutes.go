@@ -35,7 +35,7 @@ func (c *converter) attachHTTPRoutes() {
 		options.tls = !slices.ContainsFunc(spec.ParentRefs, func(p parentReference) bool {
 			return entrypoint.Class(string(p.SectionName)) != entrypoint.HTTPS
 		})
-		options.restrictAll(c, o)
+		options.restrict(c.restrictionOf(o))
 
 		if len(spec.Hostnames) == 0 {
 			c.note(spec.field("hostnames"), "without them, the route matches every host of its entry point")

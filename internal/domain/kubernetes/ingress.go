@@ -2,17 +2,24 @@ package kubernetes
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
 
 func (c *converter) attachIngresses() {
+	ignoresCase := c.regexpHosts()
 	for o, spec := range each[ingressSpec](c, "Ingress") {
-		options := c.ingressOptions(o, spec)
+		options, usesTLS := c.ingressOptions(o, spec), spec.tlsMatcher()
 		add := func(r route, to ingressBackend) {
 			r.routeOptions = options
-			r.tls = r.tls || spec.usesTLS(r.host)
+			r.tls = r.tls || usesTLS(r.host)
 			c.checkRewrite(o, r)
+
+			isPrefix := r.pathType == pathElements || r.pathType == pathPrefix
+			if ignoresCase[r.host] && r.isProtected() && isPrefix && r.prefix() != "" {
+				r.pathType, r.pattern = pathRegexp, "(?i)^"+regexp.QuoteMeta(r.prefix())
+			}
 			c.addRoute(r, c.backend(to.Service.position, to.Service.Name, to.Service.Port.Name, to.Service.Port.Number))
 		}
 
@@ -45,22 +52,43 @@ func (c *converter) attachIngresses() {
 
 func (p httpIngressPath) isRoot() bool { return cmp.Or(p.Path, "/") == "/" && p.PathType != "Exact" }
 
-func (s *ingressSpec) usesTLS(host string) bool {
-	_, parent, _ := strings.Cut(host, ".")
-	return slices.ContainsFunc(s.TLS, func(t ingressTLS) bool {
-		return len(t.Hosts) == 0 || slices.Contains(t.Hosts, host) || slices.Contains(t.Hosts, "*."+parent)
-	})
+// regexpHosts returns the hosts for which an Ingress sets use-regex. ingress-nginx then ignores case in all their paths.
+func (c *converter) regexpHosts() map[string]bool {
+	hosts := map[string]bool{}
+	for o, spec := range each[ingressSpec](c, "Ingress") {
+		for _, rule := range spec.Rules {
+			hosts[rule.Host] = hosts[rule.Host] || usesRegexp(o)
+		}
+	}
+	return hosts
+}
+
+func usesRegexp(o *object) bool { return o.meta.Annotations[nginxPrefix+"use-regex"] == "true" }
+
+// tlsMatcher returns a function that reports whether a host uses TLS.
+func (s *ingressSpec) tlsMatcher() func(host string) bool {
+	all, hosts := false, map[string]bool{}
+	for _, t := range s.TLS {
+		all = all || len(t.Hosts) == 0
+		for _, host := range t.Hosts {
+			hosts[host] = true
+		}
+	}
+
+	return func(host string) bool {
+		_, parent, _ := strings.Cut(host, ".")
+		return all || hosts[host] || hosts["*."+parent]
+	}
 }
 
 func (c *converter) ingressRoute(host string, p httpIngressPath) route {
 	r := route{at: p.position, host: host, path: cmp.Or(p.Path, "/")}
-	usesRegexp := p.object.meta.Annotations[nginxPrefix+"use-regex"] == "true"
 
 	switch {
 	case p.PathType == "Exact":
 		r.pathType = pathExact
 	case p.isRoot():
-	case usesRegexp:
+	case usesRegexp(p.object):
 		r.pathType = pathRegexp
 		r.pattern = "(?i)^" + r.path
 	case strings.ContainsAny(strings.TrimSuffix(r.path, "/*"), `*()[]|^$?\`):

@@ -18,14 +18,15 @@ var ingressController = regexp.MustCompile(`^(ingress|(rke2-)?ingress-nginx|(ngi
 // admission is the union of the rules that apply to a workload.
 type admission struct {
 	clients map[*workload]bool
-	ingress bool
 
 	open       []networkPolicyIngressRule // those that admit every pod
 	restricted []networkPolicyIngressRule // those that admit some pods, other than the workload's own
+	proxied    []networkPolicyIngressRule // those that admit an ingress controller
+	external   []networkPolicyIngressRule // those that admit clients outside the cluster
 }
 
 func (c *converter) attachPolicies() {
-	admissions := map[*workload]*admission{}
+	c.admissions = map[*workload]*admission{}
 	for o, policy := range each[networkPolicySpec](c, "NetworkPolicy") {
 		c.checkEgress(policy)
 		if len(policy.PolicyTypes) > 0 && !slices.Contains(policy.PolicyTypes, "Ingress") {
@@ -42,16 +43,17 @@ func (c *converter) attachPolicies() {
 		}
 
 		for _, w := range workloads {
-			admissions[w] = cmp.Or(admissions[w], &admission{clients: map[*workload]bool{}})
+			c.admissions[w] = cmp.Or(c.admissions[w], &admission{clients: map[*workload]bool{}})
 		}
 		for _, rule := range policy.Ingress {
-			c.admit(rule, workloads, admissions)
+			c.admit(rule, workloads)
 		}
 	}
 
 	for _, w := range c.workloads {
-		if a := admissions[w]; a != nil {
+		if a := c.admissions[w]; a != nil {
 			c.applyAdmission(w, a)
+			c.checkHostPorts(w, a)
 		}
 	}
 }
@@ -66,20 +68,45 @@ func (c *converter) checkEgress(policy *networkPolicySpec) {
 }
 
 // admit adds a rule to the admissions of some workloads.
-func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload, admissions map[*workload]*admission) {
+func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload) {
 	if len(rule.Ports) > 0 {
 		c.note(rule.field("ports"), "omitted: a client that any rule admits can connect to all ports")
 	}
 
 	// A rule whose peers were all skipped admits nobody.
-	isOpen := isEmpty(rule.field("from").node) || slices.ContainsFunc(rule.From, networkPolicyPeer.matchesAll)
+	isExternal := isEmpty(rule.field("from").node)
+	isOpen := isExternal || slices.ContainsFunc(rule.From, networkPolicyPeer.matchesAll)
 
-	var clients []*workload
-	ingress, hasOutsiders := false, false
+	clients, ingress, hasOutsiders := c.clientsOf(rule, isOpen)
+	if !c.spend(rule.position, 8*len(workloads)*(nodeCost+len(clients))) {
+		return
+	}
+	for _, w := range workloads {
+		a := c.admissions[w]
+		for _, client := range clients {
+			a.clients[client] = true
+		}
+
+		if isExternal {
+			a.external = append(a.external, rule)
+		}
+		if isOpen || ingress {
+			a.proxied = append(a.proxied, rule)
+		}
+		if isOpen {
+			a.open = append(a.open, rule)
+		} else if hasOutsiders || !slices.Contains(clients, w) {
+			a.restricted = append(a.restricted, rule)
+		}
+	}
+}
+
+// clientsOf returns the workloads that a rule admits, and whether it names an ingress controller or other absent pods.
+func (c *converter) clientsOf(rule networkPolicyIngressRule, isOpen bool) (clients []*workload, ingress, absent bool) {
 	for _, peer := range rule.From {
 		matched := c.peers(peer)
 		clients = append(clients, matched...)
-		hasOutsiders = hasOutsiders || len(matched) == 0
+		absent = absent || len(matched) == 0
 
 		if len(matched) == 0 && peer.isIngressController() {
 			ingress = true
@@ -87,21 +114,32 @@ func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload, 
 			c.note(peer.position, "admits only the matching workloads in this input")
 		}
 	}
+	return clients, ingress, absent
+}
 
-	if !c.spend(rule.position, 8*len(workloads)*(nodeCost+len(clients))) {
-		return
+// admits reports whether one of the rules applies to a port of a workload. allow_from applies to all ports, so the
+// others must not be published.
+func (c *converter) admits(rules []networkPolicyIngressRule, w *workload, port portNumber, protocol string) bool {
+	containers := w.containers()
+	covers := func(p networkPolicyPort) bool {
+		first := findPort(p.Port, containers...)
+		inRange := p.Port == "" || port >= first && port <= max(first, p.EndPort)
+		return inRange && cmp.Or(p.Protocol, "TCP") == cmp.Or(protocol, "TCP")
 	}
-	for _, w := range workloads {
-		a := admissions[w]
-		a.ingress = a.ingress || ingress
-		for _, client := range clients {
-			a.clients[client] = true
-		}
 
-		if isOpen {
-			a.open = append(a.open, rule)
-		} else if hasOutsiders || !slices.Contains(clients, w) {
-			a.restricted = append(a.restricted, rule)
+	return w.pod.HostNetwork || slices.ContainsFunc(rules, func(rule networkPolicyIngressRule) bool {
+		affordable := c.spend(rule.position, nodeCost*len(rule.Ports))
+		return !affordable || len(rule.Ports) == 0 || slices.ContainsFunc(rule.Ports, covers)
+	})
+}
+
+// checkHostPorts refuses the host ports that a policy closes, and that allow_from would open along with the ingress.
+func (c *converter) checkHostPorts(w *workload, a *admission) {
+	for _, ct := range w.containers() {
+		for _, p := range ct.Ports {
+			if p.HostPort != 0 && len(a.proxied) > 0 && !c.admits(a.external, w, p.ContainerPort, p.Protocol) {
+				c.refuse(p.field("hostPort"), "would publish a port that a NetworkPolicy closes to external clients", "")
+			}
 		}
 	}
 }
@@ -158,7 +196,7 @@ func (c *converter) applyAdmission(w *workload, a *admission) {
 		return
 	}
 
-	if a.ingress {
+	if len(a.proxied) > 0 {
 		w.allowFrom = []string{allowIngress}
 	}
 	for _, client := range c.workloads {

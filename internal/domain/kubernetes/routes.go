@@ -33,6 +33,10 @@ type route struct {
 	fallback bool     // it is a default backend
 
 	routeOptions
+
+	// Set by addRoute.
+	name, rule string
+	blocks     []*serviceBlock
 }
 
 const rankLimit = 100
@@ -77,7 +81,8 @@ func entryPointName(name string) string {
 }
 
 func (c *converter) noteEntryPoint(o *object, name string) {
-	c.note(o.root, "its routes are closed until you add the entry point "+name+"; omit --allow to make them public",
+	c.note(o.root, "its routes are closed until you add the entry point "+name+", which all namespaces share; "+
+		"omit --allow to make them public",
 		"drover ingress entrypoint set "+name+" --port 80,443 --allow private")
 }
 
@@ -107,38 +112,71 @@ func (c *converter) backend(at position, service, name dnsName, number portNumbe
 		if from := b.workload.allowFrom; from != nil && !slices.Contains(from, allowIngress) {
 			c.note(at.object.root, "the NetworkPolicy of "+b.workload.String()+" admits no ingress controller, so "+
 				"its routes are closed; allow the namespace ingress-nginx or traefik")
+		} else if a := c.admissions[b.workload]; a != nil && !c.admits(a.proxied, b.workload, b.target, "TCP") {
+			c.fail(at.field("port"), fmt.Sprintf("the route would publish port %d of %s, which its NetworkPolicy closes",
+				b.target, b.workload), "add the port to the policy, or "+at.object.skipHint())
 		}
 	}
 	return blocks
 }
 
-// addRoute gives the blocks of a backend a router.
+// addRoute records a route to the blocks of a backend.
 func (c *converter) addRoute(r route, blocks []*serviceBlock) {
 	if len(blocks) == 0 || !c.spend(r.at, 16*nodeCost) {
 		return
 	}
 
-	name := c.routerName(r.at.object, blocks[0])
+	r.name, r.blocks = c.routerName(r.at.object, blocks[0]), blocks
 	r.addServiceOptions(c, blocks[0])
 	if r.entryPoints == nil && (r.tls || r.passthrough) {
 		r.entryPoints = []string{"websecure"}
 	}
 
-	protocol, options := "http", []string{"rule=" + c.rule(r)}
 	if r.passthrough {
-		protocol, options = "tcp", []string{"rule=" + c.matcher(r.at, "HostSNI", cmp.Or(r.host, "*"))}
-	} else if priority := cmp.Or(r.priority, r.precedence()); priority != 0 {
-		options = append(options, fmt.Sprint("priority=", priority))
+		c.addTags(r.at, blocks, r.tags("tcp", "rule="+c.matcher(r.at, "HostSNI", cmp.Or(r.host, "*"))))
+		return
 	}
 
-	options = append(options, "entrypoints="+strings.Join(r.entryPoints, ","),
-		"middlewares="+strings.Join(r.middlewares, ","), r.tlsTag(), "tls.options="+r.tlsOptions)
-	tags := routerTags(protocol, name, options...)
-	if r.scheme != "" && !r.passthrough {
-		tags = append(tags, routerTags(protocol, name, "service="+name)...)
-		tags = append(tags, "traefik.http.services."+name+".loadbalancer.server.scheme="+r.scheme)
+	r.rule = c.rule(r)
+	if c.spend(r.at, 8*len(r.rule)) {
+		c.routes = append(c.routes, &r)
 	}
-	c.addTags(r.at, blocks, tags)
+}
+
+// writeRoutes adds the tags of the HTTP routes, which depend on each other.
+func (c *converter) writeRoutes() {
+	for _, r := range c.routes {
+		others := c.overlapping(r)
+		match := []string{"rule=" + c.exclusiveRule(r, others)}
+		if priority := cmp.Or(r.priority, r.precedence()); priority != 0 {
+			match = append(match, fmt.Sprint("priority=", priority))
+		}
+
+		tags := r.tags("http", match...)
+		if r.scheme != "" {
+			tags = append(tags, routerTags("http", r.name, "service="+r.name)...)
+			tags = append(tags, "traefik.http.services."+r.name+".loadbalancer.server.scheme="+r.scheme)
+		}
+		if c.needsRedirect(r, others) {
+			tags = append(tags, r.redirectTags(match)...)
+		}
+		c.addTags(r.at, r.blocks, tags)
+	}
+}
+
+func (r *route) tags(protocol string, match ...string) []string {
+	return routerTags(protocol, r.name, slices.Concat(match, []string{
+		"entrypoints=" + strings.Join(r.entryPoints, ","), "middlewares=" + strings.Join(r.middlewares, ","),
+		r.tlsTag(), "tls.options=" + r.tlsOptions,
+	})...)
+}
+
+// redirectTags returns a router that redirects the route's HTTP requests to HTTPS.
+func (r *route) redirectTags(match []string) []string {
+	name := r.name + "_redirect"
+	plain := route{name: name, routeOptions: routeOptions{entryPoints: r.audiences(), middlewares: []string{name}}}
+	return append(plain.tags("http", match...), "traefik.http.middlewares."+name+".redirectscheme.scheme=https",
+		"traefik.http.middlewares."+name+".redirectscheme.permanent=true")
 }
 
 // routerName returns a name that is unique among the routers of a Service.
@@ -156,7 +194,7 @@ func (c *converter) routerName(o *object, backend *serviceBlock) string {
 	return name
 }
 
-func (r route) tlsTag() string {
+func (r *route) tlsTag() string {
 	switch {
 	case r.passthrough:
 		return "tls.passthrough=true"
@@ -166,29 +204,6 @@ func (r route) tlsTag() string {
 		return "tls=true"
 	}
 	return "tls.certresolver=default"
-}
-
-// precedence returns the router's priority, or 0 for the default, which is the length of its rule. That also decides
-// between equal priorities. Routers without an exact host must stay below the shortest rule of any other job.
-func (r route) precedence() int {
-	const abovePlainHosts, aboveAllPrefixes = 1000, 1_000_000
-
-	specific := countTrue(r.pathType == pathExact || r.pathType == pathRegexp)
-	length := len(strings.TrimRight(r.path, "/"))
-
-	switch {
-	case r.fallback:
-		return -1
-	case r.host == "":
-		return 1 + specific
-	case r.host[0] == '*':
-		return 3 + specific
-	case r.pathType == pathExact:
-		return aboveAllPrefixes + r.rank
-	case length+r.rank == 0:
-		return 0
-	}
-	return abovePlainHosts + length*rankLimit + r.rank
 }
 
 func (c *converter) rule(r route) string {

@@ -13,7 +13,8 @@ type serviceSpec struct {
 	LoadBalancerIP           string
 	LoadBalancerClass        string
 
-	blocks []*serviceBlock // in the workloads that it selects
+	blocks      []*serviceBlock // in the workloads that it selects
+	restriction *string         // see restrictionOf; nil until a route needs it
 }
 
 type servicePort struct {
