@@ -277,3 +277,11 @@ func TestRolloutOfBatchJob(t *testing.T) {
 	r.want("job run --detach "+file, 0, `region "eu", which is not paired`, "--region us")
 	r.us.must("job", "status", "one")
 }
+
+func TestRolloutTimeoutIsNotAFailedDeployment(t *testing.T) {
+	t.Parallel()
+	r := newRolloutRegions(t)
+
+	r.want("job run --timeout 1ms "+r.file(shopFile{release: "1"}), 1, "version 0: not healthy yet when --timeout")
+	r.wantReleases("1", "")
+}

@@ -332,3 +332,14 @@ func TestRegionSelection(t *testing.T) {
 		admin.prints("region unpair us", "still include it.*context set c1 --group ''")
 	})
 }
+
+func TestListNamesRegionWithoutLeader(t *testing.T) {
+	withRemote(t, func(t *testing.T, r *remote) {
+		r.Nodes[1].Die()
+		r.Nodes[2].Die()
+		time.Sleep(10 * time.Second)
+
+		r.admin.expect("--region * job list", 1, "region global: its servers have no leader")
+		time.Sleep(time.Minute) // for the probes of dead servers
+	})
+}

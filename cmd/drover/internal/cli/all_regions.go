@@ -109,18 +109,22 @@ func (r *RegionResult[T]) run(
 		defer stop()
 	}
 
+	leaderless := false
 	c, err := a.Client()
 	if err == nil {
 		defer func() { go c.Close() }() // ends when the probes of silent servers have timed out
 
 		var wg sync.WaitGroup
-		wg.Go(func() { r.peers = peersOf(ctx, c) })
+		wg.Go(func() { r.peers, leaderless = peersOf(ctx, c) })
 		r.Value, err = do(ctx, a)
 		wg.Wait()
 	}
 
 	if err != nil && !isExitCode(err) && ctx.Err() != nil {
 		err = context.Cause(ctx)
+		if leaderless && !errors.Is(err, context.Canceled) {
+			err = errors.New("its servers have no leader")
+		}
 	}
 	r.Err = err
 	if err != nil && !isExitCode(err) {
@@ -143,13 +147,16 @@ func (a *App) limitSilence(ctx context.Context, silence time.Duration) (_ contex
 	}
 }
 
-// peersOf returns the peers that a region reports. It returns none if the region does not tell this user.
-func peersOf(ctx context.Context, c *api.Client) []string {
-	v, _, err := c.Region(ctx, api.QueryOptions{Stale: true})
+// peersOf returns the peers that a region reports, and whether the responding server knows no leader. It returns
+// neither if the region does not tell this user.
+func peersOf(ctx context.Context, c *api.Client) (names []string, leaderless bool) {
+	v, meta, err := c.Region(ctx, api.QueryOptions{Stale: true})
 	if err != nil || v == nil {
-		return nil
+		return nil, false
 	}
-	return Names(v.Peers[:min(len(v.Peers), maxReportedPeers)], func(p api.PeerView) string { return p.Name })
+
+	names = Names(v.Peers[:min(len(v.Peers), maxReportedPeers)], func(p api.PeerView) string { return p.Name })
+	return names, !meta.KnownLeader
 }
 
 func isExitCode(err error) bool { return errors.As(err, new(ExitCode)) }

@@ -144,6 +144,8 @@ func (r *regionRollout) await(ctx context.Context, m *versionMonitor) (status st
 		return "cannot be placed", r.report(err)
 	case err != nil && m.revertReason != "":
 		return fmt.Sprintf("failed; replaced by version %d", m.version), r.report(err)
+	case m.timedOut:
+		return "not healthy yet when --timeout expired", r.report(err)
 	case err != nil:
 		return "failed", r.report(err)
 	}

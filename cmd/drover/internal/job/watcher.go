@@ -52,6 +52,7 @@ type jobWatcher struct {
 	failingSince    time.Time                  // when the cluster became unreachable; zero while it is reachable
 	progressText    string                     // most recent progress text
 	progressShownAt time.Time
+	timedOut        bool // the deadline has ended the monitoring
 }
 
 func newJobWatcher(a *cli.App, c *api.Client, namespace, id string) *jobWatcher {
@@ -166,6 +167,7 @@ func (w *jobWatcher) abort(ctx context.Context, err error, jobState string) erro
 	case ctx.Err() != nil:
 		return w.printf("Detached. %s\n", hint)
 	case errors.Is(err, errTimeout):
+		w.timedOut = true
 		err := w.printf("Timed out after %.1f s%s. %s\n", w.elapsed(), w.progressSuffix(), hint)
 		w.writeNotReady()
 		return errors.Join(err, cli.ExitCode(cli.ExitFailure))
