@@ -3,9 +3,13 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -50,8 +54,12 @@ func generateJob(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.J
 	return result, err
 }
 
-// convertCompose converts a Compose file submitted through the API.
+// convertCompose converts a Compose file or manifests submitted through the API.
 func convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+	if req.Manifests != "" {
+		return convertManifests(ctx, req)
+	}
+
 	c, err := apart.Convert(ctx,
 		apart.ComposeRequest{Source: req.Compose, Name: req.Name, DefaultCaps: containerd.DefaultCaps()})
 	if errors.Is(err, apart.ErrTooMuch) {
@@ -69,4 +77,48 @@ func convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobCo
 		out.Notes = append(out.Notes, api.ConversionNote{At: n.At, Text: n.Text, Commands: n.Run})
 	}
 	return out, nil
+}
+
+// convertManifests converts Kubernetes manifests submitted through the API.
+func convertManifests(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+	c, err := apart.ConvertManifests(ctx, apart.ManifestRequest{Source: req.Manifests, Namespace: req.Namespace,
+		Skip: strings.Fields(req.Skip), DefaultCaps: containerd.DefaultCaps()})
+	if errors.Is(err, apart.ErrTooMuch) {
+		return nil, api.NewError(api.CodeInvalid, "run the manifests with `drover apply`",
+			"the agent cannot convert the input: %v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.Result == nil {
+		return nil, manifestError(c.Errors)
+	}
+
+	out := &api.JobConvertResponse{AgentConfig: string(c.Result.Agent)}
+	for _, j := range c.Result.Jobs {
+		out.Jobs = append(out.Jobs, api.ConvertedJob{Namespace: j.Namespace, Name: j.Name, JobHCL: string(j.HCL)})
+	}
+	for _, v := range c.Result.Variables {
+		out.Secrets = append(out.Secrets,
+			api.ConvertedSecret{Namespace: v.Namespace, Path: v.Path, Items: slices.Sorted(maps.Keys(v.Items))})
+	}
+	for _, n := range c.Result.Notes {
+		out.Notes = append(out.Notes, api.ConversionNote{At: n.At, Text: n.Text, Commands: n.Run})
+	}
+	return out, nil
+}
+
+// manifestError returns an API error with one note for each problem.
+func manifestError(problems kubernetes.Errors) error {
+	var notes []api.TextNote
+	for _, p := range problems {
+		parts := slices.DeleteFunc([]string{p.Object, p.Field, p.Problem}, func(s string) bool { return s == "" })
+		notes = append(notes, api.TextNote{Text: api.ManifestsText, Line: max(1, p.Line), Column: 1, Width: 1,
+			Message: strings.Join(parts, ": "), Detail: p.Remedy})
+	}
+
+	first := notes[0]
+	err := api.NewError(api.CodeInvalid, first.Detail, "%s:%d: %s", first.Text, first.Line, first.Message)
+	err.Notes = notes
+	return err
 }

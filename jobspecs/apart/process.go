@@ -55,11 +55,12 @@ const (
 	VariablesName = "variables"
 )
 
-// request is the input of the child process: a job file to parse or to generate, or a Compose file to convert.
+// request is the input of the child process: a job file to parse or to generate, or another format to convert.
 type request struct {
 	Order
-	Compose  *ComposeRequest            `json:",omitempty"`
-	Generate *deploy.JobGenerateRequest `json:",omitempty"`
+	Compose   *ComposeRequest            `json:",omitempty"`
+	Manifests *ManifestRequest           `json:",omitempty"`
+	Generate  *deploy.JobGenerateRequest `json:",omitempty"`
 }
 
 // Parse parses a job file in a child process.
@@ -125,6 +126,8 @@ func Main(check jobspecs.Check) int {
 	switch {
 	case o.Compose != nil:
 		result = o.Compose.convert()
+	case o.Manifests != nil:
+		result = o.Manifests.convert(check)
 	case o.Generate != nil:
 		result = generate(o.Generate, check)
 	default:

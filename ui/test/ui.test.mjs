@@ -27,6 +27,7 @@ import "./manage.mjs";
 import "./invitation.mjs";
 import "./details.mjs";
 import "./deploy.mjs";
+import "./kubernetes.mjs";
 import "./open.mjs";
 import "./volumes.mjs";
 import "./backups.mjs";

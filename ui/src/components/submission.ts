@@ -1,5 +1,6 @@
 // Loads and stores the editable text of a job: the submitted source, or the job as JSON if no source is stored.
 import { query, read } from "../api";
+import { isManifest } from "../deploy/detect";
 import { perRegion } from "../region";
 import type { Job, JobSubmission, JobView } from "../types";
 
@@ -67,6 +68,8 @@ export function loadSavedDraft(jobID: string): Draft | undefined {
 }
 
 export function saveDraft(jobID: string, draft: Draft | null) {
+  if (draft && isManifest(draft.source)) return; // it may contain Secrets
+
   try {
     if (draft) sessionStorage.setItem(storageKey(jobID), JSON.stringify(draft));
     else sessionStorage.removeItem(storageKey(jobID));

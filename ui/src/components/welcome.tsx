@@ -8,7 +8,7 @@ export function Welcome() {
     <section class="panel empty" aria-label="Get started">
       <b>Nothing runs here yet</b>
       {mayDeploy
-        ? "Go from a container image or a Compose file to a running site, with HTTPS, secrets and a volume."
+        ? "Go from an image, a Compose file or manifests to a running site, with HTTPS, secrets and a volume."
         : "Jobs appear here once someone deploys them."}
       <div class="buttons">
         {mayDeploy && (

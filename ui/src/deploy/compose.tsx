@@ -4,6 +4,7 @@ import { Panel } from "../components/common";
 import { ErrorLine, TextField, useForm, useTask } from "../manage/form";
 import type { JobConvertAnswer } from "../types";
 import { nameProblem } from "./container";
+import { isManifest } from "./detect";
 import type { Proposal } from "./proposal";
 
 const example = `services:
@@ -11,7 +12,12 @@ const example = `services:
     image: nginx:1.29
     ports: ["8080:80"]`;
 
-export function ComposeForm({ namespace, propose }: { namespace: string; propose: (p: Proposal) => void }) {
+export function ComposeForm(props: {
+  namespace: string;
+  propose: (p: Proposal) => void;
+  onManifest: (text: string) => void;
+}) {
+  const { namespace, propose, onManifest } = props;
   const { values: v, bind } = useForm({ name: "app", text: "" });
   const { busy, error, start } = useTask();
   const submit = (e: Event) => {
@@ -32,7 +38,13 @@ export function ComposeForm({ namespace, propose }: { namespace: string; propose
             problem={nameProblem(v.name)}
             {...bind("name")}
           />
-          <TextField label="Contents of compose.yml" rows={18} placeholder={example} {...bind("text")} />
+          <TextField
+            label="Contents of compose.yml"
+            rows={18}
+            placeholder={example}
+            value={v.text}
+            set={(text) => (isManifest(text) ? onManifest(text) : bind("text").set(text))}
+          />
           <ErrorLine error={error} />
           <div class="buttons">
             <button class="btn primary" disabled={busy || !v.text.trim() || Boolean(nameProblem(v.name))}>
@@ -55,10 +67,10 @@ export function ComposeForm({ namespace, propose }: { namespace: string; propose
   );
 }
 
-export function ConversionNotes({ conversion: c }: { conversion: JobConvertAnswer }) {
+export function ConversionNotes({ conversion: c, from }: { conversion: JobConvertAnswer; from: string }) {
   if (!c.Notes && !c.AgentConfig) return null;
   return (
-    <Panel title="Differences from Compose">
+    <Panel title={`Differences from ${from}`}>
       <ul class="conversion">
         {c.Notes?.map((n) => (
           <li key={n.At + n.Text}>
@@ -69,7 +81,7 @@ export function ConversionNotes({ conversion: c }: { conversion: JobConvertAnswe
         ))}
         {c.AgentConfig && (
           <li>
-            <b>Nodes that run this job require this agent configuration</b>
+            <b>Nodes that run {c.Jobs ? "these jobs" : "this job"} require this agent configuration</b>
             <pre class="output">{c.AgentConfig}</pre>
           </li>
         )}

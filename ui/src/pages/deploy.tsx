@@ -1,9 +1,11 @@
 // Deploys an image or a Compose file: a form generates a job file, which the editor then plans and runs.
+// Kubernetes manifests become several jobs, and have their own review.
 import "../deploy/deploy.css";
 import { useState } from "preact/hooks";
 import { useMissingPermission, useSelf } from "../auth";
 import { ComposeForm, ConversionNotes } from "../deploy/compose";
 import { ContainerForm } from "../deploy/container";
+import { ManifestForm } from "../deploy/kubernetes";
 import type { Proposal } from "../deploy/proposal";
 import { useTargetNamespace } from "../manage/form";
 import { getParam, setParam } from "../router";
@@ -15,6 +17,13 @@ export function DeployPage() {
   const denied = useMissingPermission("submit-job", namespace);
   const [proposal, setProposal] = useState<Proposal>();
   const compose = getParam("from") === "compose";
+  const kubernetes = getParam("from") === "kubernetes";
+  const image = !compose && !kubernetes;
+  const [pasted, setPasted] = useState("");
+  const showManifests = (text: string) => {
+    setPasted(text);
+    setParam("from", "kubernetes");
+  };
   const propose = (p: Proposal) => {
     setProposal(p);
     document.querySelector("main")?.scrollTo(0, 0);
@@ -37,21 +46,22 @@ export function DeployPage() {
         {self && !denied && (
           <>
             <div class="deploy-sources">
-              <button class="btn" aria-pressed={!compose} onClick={() => setParam("from", "")}>
+              <button class="btn" aria-pressed={image} onClick={() => setParam("from", "")}>
                 An image
               </button>
               <button class="btn" aria-pressed={compose} onClick={() => setParam("from", "compose")}>
                 A Compose file
               </button>
+              <button class="btn" aria-pressed={kubernetes} onClick={() => showManifests("")}>
+                Kubernetes manifests
+              </button>
               <a class="btn" href="jobs/run">
                 A job file
               </a>
             </div>
-            {compose ? (
-              <ComposeForm namespace={namespace} propose={propose} />
-            ) : (
-              <ContainerForm namespace={namespace} propose={propose} />
-            )}
+            {image && <ContainerForm namespace={namespace} propose={propose} />}
+            {compose && <ComposeForm namespace={namespace} propose={propose} onManifest={showManifests} />}
+            {kubernetes && <ManifestForm namespace={namespace} pasted={pasted} />}
           </>
         )}
       </div>
@@ -60,7 +70,7 @@ export function DeployPage() {
           initial={{ source: proposal.source, variables: "" }}
           discard={() => setProposal(undefined)}
           generated={{
-            notes: proposal.conversion && <ConversionNotes conversion={proposal.conversion} />,
+            notes: proposal.conversion && <ConversionNotes conversion={proposal.conversion} from="Compose" />,
             secrets: proposal.secrets,
           }}
         />

@@ -12,6 +12,7 @@ import { Editor } from "../components/editor";
 import { Plan, fetchPlan } from "../components/plan";
 import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
+import { isManifest } from "../deploy/detect";
 import type { Proposal } from "../deploy/proposal";
 import { toApiError, useTargetNamespace } from "../manage/form";
 import { examples } from "./examples";
@@ -229,6 +230,12 @@ export function JobEditor(p: {
         </div>
         <div class="stack">
           {empty && <Examples onSelect={(source) => set({ source })} />}
+          {isManifest(draft.source) && (
+            <p class="panel empty">
+              <b>This is not a job file</b>
+              <a href="deploy?from=kubernetes">Deploy Kubernetes manifests</a>
+            </p>
+          )}
           {error && <ErrorPanel error={error} />}
           {conflict && (
             <EditConflict
@@ -350,7 +357,7 @@ function EditConflict(p: {
 
 function Examples({ onSelect }: { onSelect: (source: string) => void }) {
   return (
-    <Panel title="Start from an example" end={<a href="deploy">From an image or Compose</a>}>
+    <Panel title="Start from an example" end={<a href="deploy">From an image, Compose or Kubernetes</a>}>
       <ul class="examples">
         {examples.map((e) => (
           <li key={e.name}>

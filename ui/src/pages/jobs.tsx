@@ -208,7 +208,7 @@ function Empty({ unfiltered }: { unfiltered: boolean }) {
     <div class="empty">
       <b>{unfiltered ? "No jobs yet" : "No matching jobs"}</b>
       {unfiltered ? (
-        "Deploy an image or a Compose file, or run a job file."
+        "Deploy an image, a Compose file or Kubernetes manifests, or run a job file."
       ) : (
         <div class="buttons">
           <button

@@ -1,0 +1,57 @@
+package apart
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+// ManifestRequest is a request to convert Kubernetes manifests.
+type ManifestRequest struct {
+	Source      string
+	Namespace   string   // of the objects that have none
+	Skip        []string // objects and fields to omit
+	DefaultCaps []string // Linux capabilities that nodes allow by default
+}
+
+// ManifestConversion is the result of converting manifests. Result is nil if and only if there are Errors. The items of
+// its variables are empty, so that the values of Secrets never leave the child process.
+type ManifestConversion struct {
+	Result *kubernetes.Result
+	Errors kubernetes.Errors
+}
+
+// ConvertManifests converts Kubernetes manifests to job files in a child process.
+func ConvertManifests(ctx context.Context, r ManifestRequest) (*ManifestConversion, error) {
+	return runChild[ManifestConversion](ctx, request{Manifests: &r})
+}
+
+func (r *ManifestRequest) convert(check jobspecs.Check) (c ManifestConversion) {
+	result, err := kubernetes.Convert(kubernetes.Input{
+		Files:     []kubernetes.Source{{Name: "manifests", Text: []byte(r.Source)}},
+		Namespace: r.Namespace, Skip: r.Skip, DefaultCaps: r.DefaultCaps,
+		Check: func(j kubernetes.Job) error {
+			if _, err := jobspecs.SubmissionParser(check)(&state.Submission{Source: string(j.HCL)}); err != nil {
+				return errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
+			}
+			return nil
+		},
+	})
+	if errors.As(err, &c.Errors) {
+		return c
+	}
+	if err != nil {
+		return ManifestConversion{Errors: kubernetes.Errors{{Problem: err.Error()}}}
+	}
+
+	for _, v := range result.Variables {
+		for name := range v.Items {
+			v.Items[name] = ""
+		}
+	}
+	return ManifestConversion{Result: result}
+}
