@@ -23,6 +23,8 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v wireguard-go >/dev/null || missing+=(wireguard-go) # encrypts the pod network if the kernel lacks WireGuard
   command -v pebble >/dev/null || missing+=(pebble) # Let's Encrypt's ACME server for tests
   command -v musl-gcc >/dev/null || missing+=(musl-tools) # tests DNS lookups with Alpine's resolver
+  command -v busybox >/dev/null || missing+=(busybox-static) # for the images of the Kubernetes tests
+  command -v redis-server >/dev/null || missing+=(redis-server)
   command -v gcc >/dev/null || missing+=(gcc libc6-dev) # the race detector needs cgo
 fi
 if [ "${WITH_UI:-}" = 1 ]; then

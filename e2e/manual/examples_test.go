@@ -30,6 +30,7 @@ var exampleResults = []exampleResult{
 	{"database", "alloc logs", 0, "started 2 times"},
 	{"failures", "alloc status", 0, "exit code 1"},
 	{"ingress", "curl", 0, `"Version":"1"`},
+	{"kubernetes/guestbook", "curl", 0, "- Ann was here"},
 	{"language", "job plan", 1, "worker-large"},
 	{"placement", "job plan", 1, "web"},
 	{"postgres", "TABLE notes'", 0, "hello"},
@@ -58,7 +59,8 @@ func examples(l *lab, _ section) {
 	}
 	saveImage(n1)
 	n1.sh("drover image import app.tar --name hello:1")
-	n1.importStandIn("busybox:1.36", image.Config{Entrypoint: []string{}}, "/bin/sh", "/bin/sleep")
+	n1.importStandIn("busybox:1.36", image.Config{Entrypoint: []string{}}, "/bin/sh", "/bin/sleep", "/bin/busybox")
+	n1.importStandIn("redis:7", image.Config{Entrypoint: []string{}}, "/bin/redis-server")
 	n1.sh("cd /var/lib/home && rm -r ./*") // the files of testdata/home
 	home := filepath.Join(n1.Dir, "home")
 	l.check(os.CopyFS(home, os.DirFS("../../examples")))
@@ -72,8 +74,10 @@ func examples(l *lab, _ section) {
 
 	files, err := filepath.Glob("../../examples/*.nomad.hcl")
 	l.check(err)
+	files = append(files, "../../examples/stack/web.nomad.hcl", "../../examples/compose.yml",
+		"../../examples/kubernetes/guestbook.yaml")
 	t := l.t
-	for _, file := range append(files, "../../examples/stack/web.nomad.hcl", "../../examples/compose.yml") {
+	for _, file := range files {
 		name, _, _ := strings.Cut(strings.TrimPrefix(file, "../../examples/"), ".")
 		t.Run(name, func(sub *testing.T) {
 			l.t = sub
