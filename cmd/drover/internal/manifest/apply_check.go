@@ -69,7 +69,7 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	case err != nil:
 		return err
 	default:
-		list.prerequisites = o.remainingPrerequisites(resp.Prerequisites, secrets)
+		list.prerequisites = secrets.remainingPrerequisites(resp.Prerequisites)
 		files.reject(resp.Errors)
 	}
 	return o.checkPlan(ctx, a, c, files, req.Stops, list)

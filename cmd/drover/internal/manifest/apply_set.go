@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,8 +40,15 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		return nil, fmt.Errorf("resolve the images of the jobs: %w", err)
 	}
 
+	reported := map[api.ImageAnswer]bool{}
+	isRepeatedFailure := func(x api.ImageAnswer) bool {
+		repeated := reported[x]
+		reported[x] = x.Digest == ""
+		return repeated
+	}
+
 	for i, f := range files {
-		mode, pins, err := o.pin.Pin(a, f.job, images[i])
+		mode, pins, err := o.pin.Pin(a, f.job, slices.DeleteFunc(images[i], isRepeatedFailure))
 		if err != nil {
 			return nil, fmt.Errorf("apply job %q: %w", f.job.ID, err)
 		}

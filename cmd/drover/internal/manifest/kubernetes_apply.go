@@ -97,7 +97,7 @@ func (o *applyOptions) planManifests(ctx context.Context, c *api.Client, s *jobS
 	case err != nil:
 		return err
 	default:
-		s.checklist.prerequisites = o.remainingPrerequisites(resp.Prerequisites, s.secrets)
+		s.checklist.prerequisites = s.secrets.remainingPrerequisites(resp.Prerequisites)
 	}
 	return nil
 }

@@ -253,37 +253,21 @@ func (s *secretChange) summary() string {
 }
 
 // remainingPrerequisites returns what the cluster lacks once the Secrets are written.
-func (o *applyOptions) remainingPrerequisites(list []state.Prerequisite, secrets secretChanges) []state.Prerequisite {
-	if o.converted == nil {
-		return list
-	}
-
+func (all secretChanges) remainingPrerequisites(list []state.Prerequisite) []state.Prerequisite {
 	var out []state.Prerequisite
 	for _, p := range list {
-		i := slices.IndexFunc(secrets, func(s *secretChange) bool {
-			return s.namespace == p.Namespace && s.path == p.Path
-		})
+		i := slices.IndexFunc(all, func(s *secretChange) bool { return s.namespace == p.Namespace && s.path == p.Path })
 		if i < 0 {
-			out = append(out, withImportCommand(p))
+			out = append(out, p)
 			continue
 		}
 
-		p.Items = slices.DeleteFunc(p.Items, func(name string) bool { return hasKey(secrets[i].after, name) })
+		p.Items = slices.DeleteFunc(p.Items, func(name string) bool { return hasKey(all[i].after, name) })
 		if len(p.Items) > 0 {
-			p.Summary = fmt.Sprintf("Add %s to the Secret for %s.", strings.Join(p.Items, ", "), secrets[i])
+			p.Summary = fmt.Sprintf("Add %s to the Secret for %s.", strings.Join(p.Items, ", "), all[i])
 			p.Command = ""
 			out = append(out, p)
 		}
 	}
 	return out
-}
-
-// withImportCommand adds how to copy an absent Secret or ConfigMap from a Kubernetes cluster.
-func withImportCommand(p state.Prerequisite) state.Prerequisite {
-	folder, name, _ := strings.Cut(p.Path, "/")
-	if folder == "secrets" || folder == "configmaps" {
-		p.Command += fmt.Sprintf("\n# or: kubectl get %s %s -o yaml | drover var import - --namespace %s",
-			strings.TrimSuffix(folder, "s"), humanize.ShellQuote(name), humanize.ShellQuote(p.Namespace))
-	}
-	return p
 }

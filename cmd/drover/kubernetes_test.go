@@ -1,0 +1,310 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/internal/testing/tier"
+)
+
+// kubeImage has a digest, so that no apply contacts a registry.
+const kubeImage = "app@sha256:4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b4b"
+
+// kubeSecret returns the Secret "login". In these tests, every secret value contains "sesame".
+func kubeSecret(items string) string {
+	return "---\napiVersion: v1\nkind: Secret\nmetadata: {name: login}\nstringData: {" + items + "}\n"
+}
+
+func kubeConfigMap(mode string) string {
+	return "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\ndata: {mode: " + mode + "}\n"
+}
+
+// kubeWorkload returns a Deployment or Job that reads kubeSecret and kubeConfigMap.
+func kubeWorkload(kind, name string) string {
+	group, selector, restart := "apps", "selector: {matchLabels: {app: "+name+"}}", "Always"
+	if kind == "Job" {
+		group, selector, restart = "batch", "", "Never"
+	}
+
+	return fmt.Sprintf(`---
+apiVersion: %s/v1
+kind: %s
+metadata: {name: %s}
+spec:
+  %s
+  template:
+    metadata: {labels: {app: %[3]s}}
+    spec:
+      restartPolicy: %[5]s
+      containers:
+        - name: main
+          image: %s
+          env:
+            - {name: PASSWORD, valueFrom: {secretKeyRef: {name: login, key: password}}}
+            - {name: MODE, valueFrom: {configMapKeyRef: {name: settings, key: mode}}}
+`, group, kind, name, selector, restart, kubeImage)
+}
+
+func kubeShop(secret, mode string) string {
+	return kubeSecret(secret) + kubeConfigMap(mode) + kubeWorkload("Deployment", "web") + kubeWorkload("Job", "migrate")
+}
+
+// pipe runs a command line with input, and checks its exit code and that its output contains want. No output may
+// contain a secret value or a control sequence.
+func (h *storyCluster) pipe(input, line string, code int, want string) cmdResult {
+	h.t.Helper()
+	args, _ := h.words(line)
+	x := h.runIn(h.t.Context(), input, args...)
+
+	leaks := strings.Contains(x.all(), "sesame") || strings.Contains(x.all(), "\x1b")
+	if x.code != code || !strings.Contains(x.all(), want) || leaks {
+		h.t.Errorf("%s: want exit code %d and %q, got %d:\n%s", line, code, want, x.code, x.all())
+	}
+	return x
+}
+
+// wantLogin checks the items of the variable for kubeSecret. nil means that it does not exist.
+func (h *storyCluster) wantLogin(want map[string]string) {
+	h.t.Helper()
+	var got map[string]string
+	v, _, err := h.api.Variable(h.t.Context(), "secrets/login", nil, api.QueryOptions{})
+	if err == nil {
+		got = v.Items
+	}
+	if !maps.Equal(got, want) {
+		h.t.Errorf("got items %q (%v), want %q", got, err, want)
+	}
+}
+
+// wantJobs checks the jobs that are not stopped, given as "namespace/name:version".
+func (h *storyCluster) wantJobs(want string) {
+	h.t.Helper()
+	jobs, _, err := h.api.Jobs(h.t.Context(), api.QueryOptions{Namespace: api.AllNamespaces})
+
+	var got []string
+	for _, j := range jobs {
+		if !j.Stop {
+			got = append(got, fmt.Sprintf("%s/%s:%d", j.Namespace, j.ID, j.Version))
+		}
+	}
+	if err != nil || strings.Join(got, " ") != want {
+		h.t.Errorf("got jobs %q (%v), want %q", got, err, want)
+	}
+}
+
+// intercept returns the URL of a proxy to the agent, which lets handle see the requests for a path first. If handle
+// returns an error, that is the response.
+func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var refusal *api.Error
+		if r.URL.Path == path {
+			refusal = handle()
+		}
+		if refusal == nil {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(refusal)
+	}))
+	h.t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestManifestsSecondApply(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	const apply = "apply -f - --stack shop --prune"
+
+	h.pipe(kubeShop("password: sesame1, old: sesame", "a"), apply, 0, `"secrets/login" was created`)
+	h.pipe(kubeShop("password: sesame2, new: sesame", "a"), apply, 0, "keeps the stored value of password, old")
+	h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets --dry-run", 0, "would be updated")
+	h.wantLogin(map[string]string{"password": "sesame1", "old": "sesame", "new": "sesame"})
+
+	h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets", 0, "password changed; new, old removed")
+	h.wantLogin(map[string]string{"password": "sesame3"})
+	h.wantJobs("default/migrate:0 default/web:0")
+
+	h.pipe(kubeShop("password: sesame4", "a"), "convert -f - -o $TMP/jobs", 0, "| drover var import -")
+	h.pipe("", "apply -f $TMP/jobs --stack shop", 0, `"web" is unchanged`)
+	file, _ := os.ReadFile(filepath.Join(h.tmp, "jobs", "web.nomad.hcl"))
+	stored, _, err := h.api.JobSubmission(t.Context(), "web", 0, api.QueryOptions{})
+	if err != nil || stored.Source != string(file) || strings.Contains(stored.Source, "sesame") {
+		t.Errorf("apply stored %+v (%v), and convert wrote\n%s", stored, err, file)
+	}
+}
+
+// TestManifestsBinarySecret checks that a text value does not hide the stored binary value of its key.
+func TestManifestsBinarySecret(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+
+	h.pipe(kubeSecret(""), "apply -f -", 0, "was created")
+	h.pipe(kubeSecret("")+"data: {key: /w==}\n", "apply -f -", 0, "was updated")
+	h.pipe(kubeSecret("key: sesame"), "apply -f -", 0, "keeps the stored value of key")
+	h.wantLogin(map[string]string{"key:base64": "/w=="})
+}
+
+func TestManifestsRevert(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+
+	h.pipe(kubeShop("password: sesame1", "blue"), "apply -f - --stack shop", 0, "")
+	h.pipe(kubeShop("password: sesame2", "green"), "apply -f - --stack shop --update-secrets", 0, "to version 1")
+	h.pipe("", "job inspect web", 0, `"green"`)
+
+	h.must("stack", "revert", "shop", "--detach")
+	h.pipe("", "job inspect web", 0, `"blue"`)
+	h.wantLogin(map[string]string{"password": "sesame2"})
+}
+
+func TestManifestsRefused(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	shop := kubeShop("password: sesame", "a")
+	custom := shop + "---\napiVersion: example.com/v1\nkind: \"Widget\\e[2J\"\nmetadata: {name: a}\n"
+
+	h.pipe(custom, "apply -f -", 1, "Widget")
+	h.pipe(custom, "convert -f - -o $TMP/out", 1, "Widget")
+	h.pipe(shop, "convert -f - -o $TMP/out.hcl", 1, "name a directory")
+	h.pipe(shop, "apply -f - --stack 'no name'", 1, "no name")
+	h.pipe(shop, "apply -f - -f testdata/broken.hcl", 1, "nothing was applied")
+	h.pipe(shop, "apply -f - --dry-run", 0, `"secrets/login" would be created`)
+	h.pipe(`{"kind":"Secret","stringData":{"a":"sesame"},"apiVersion":"v1"}`, "job run -", 1, "drover apply -f -")
+	h.wantJobs("")
+	h.wantLogin(nil)
+
+	h.file("web.nomad.hcl", "mine")
+	h.pipe(shop, "convert -f - -o $TMP", 1, "web.nomad.hcl already exists")
+	if files, _ := filepath.Glob(filepath.Join(h.tmp, "*")); len(files) != 1 {
+		t.Errorf("got files %q, want only the existing one", files)
+	}
+
+	if err := os.Truncate(h.file("huge.yaml", shop), kubernetes.MaxInputBytes+1); err != nil {
+		t.Fatal(err)
+	}
+	h.pipe("", "apply -f $TMP/huge.yaml", 1, "exceeds the limit of 16 MiB")
+}
+
+// TestManifestsInterrupted checks the variables after an apply that fails although its plan has succeeded.
+func TestManifestsInterrupted(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	const apply = "apply -f - --update-secrets --address "
+	shop := kubeShop("password: sesame", "a")
+	theirs := map[string]string{"password": "theirs"}
+
+	refusing := h.intercept("/v1/jobs/apply", func() *api.Error { return api.NewError(api.CodeConflict, "", "full") })
+	h.pipe(shop, apply+refusing, 1, "full")
+	h.wantLogin(nil)
+
+	overtaken := h.intercept("/v1/jobs/apply/plan", func() *api.Error {
+		h.pipe("", "var put secrets/login password=theirs", 0, "")
+		return nil
+	})
+	h.pipe(shop, apply+overtaken, 1, "no job was applied")
+	h.pipe(shop, apply+refusing, 1, "full")
+	h.wantLogin(theirs)
+	h.wantJobs("")
+
+	concurrent := h.intercept("/v1/jobs/apply", func() *api.Error {
+		h.pipe(shop, "apply -f -", 0, "")
+		return nil
+	})
+	h.pipe(shop, apply+concurrent, 1, "are kept")
+	h.wantLogin(map[string]string{"password": "sesame"})
+}
+
+func TestManifestsPrune(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	const prune = "apply --prune --yes -f "
+	web := kubeConfigMap("a") + kubeWorkload("Deployment", "web")
+	h.pipe(kubeShop("password: sesame", "a"), "apply -f -", 0, "")
+
+	h.pipe("", prune+"-", 1, "is empty")
+	h.pipe("---\n# Source: shop/templates/web.yaml\n", prune+"-", 1, "is empty")
+	h.pipe("apiVersion: v1\nkind: List\nitems: []\n", prune+"-", 1, "nothing was applied")
+	h.pipe(kubeSecret("password: sesame"), prune+"-", 1, "would stop every job")
+	h.pipe(web+kubeSecret("password: sesame2"), "apply --prune --update-secrets -f -", 1, "use --yes")
+	h.file("web.yaml", web)
+	h.file("migrate.yaml", "")
+	h.pipe("", prune+"$TMP", 1, "migrate.yaml is empty")
+
+	// The selected namespace is not pruned if the manifests name another.
+	elsewhere := strings.ReplaceAll(web, "\nmetadata: {", "\nmetadata: {namespace: other, ")
+	h.pipe(elsewhere, prune+"- --namespace default", 0, "drover job list --namespace other")
+	h.wantJobs("default/migrate:0 default/web:0 other/web:0")
+
+	h.pipe(web, prune+"-", 0, `Stopping job "migrate"`)
+	h.wantLogin(map[string]string{"password": "sesame"})
+}
+
+func TestManifestsPermissions(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	shop := kubeShop("password: sesame", "a")
+	applyAs := func(name, jobs, variables string) string {
+		h.must("acl", "policy", "apply", name, h.file(name, fmt.Sprintf(
+			"namespace \"default\" {\ncapabilities = [%s]\nvariables {\npath \"*\" { capabilities = [%s] }\n}\n}\n",
+			`"list-jobs", "read-job"`+jobs, variables)))
+		return "apply -f - --token " + h.must("acl", "token", "create", "--policy", name, "-t", "{{.SecretID}}")
+	}
+
+	h.pipe(shop, applyAs("no-jobs", "", `"read", "write"`), 1, "submit-job")
+	h.pipe(shop, applyAs("no-write", `, "submit-job"`, `"read"`), 1, "--skip Secret/login")
+	h.wantJobs("")
+	h.wantLogin(nil)
+
+	noRead := applyAs("no-read", `, "submit-job"`, `"list", "write"`)
+	h.pipe(shop, noRead, 0, "was created")
+	h.pipe(kubeShop("password: sesame2", "a"), noRead, 0, "may not read it")
+	h.pipe(shop, noRead+" --update-secrets", 1, "may not read")
+	h.wantLogin(map[string]string{"password": "sesame"})
+}
+
+// TestManifestsManyJobs checks that the jobs of an apply share the requests that resolve their images.
+func TestManifestsManyJobs(t *testing.T) {
+	tier.Slow(t, "applies 300 jobs")
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	registry := httptest.NewServer(http.NotFoundHandler())
+	defer registry.Close()
+
+	var requests atomic.Int32
+	address := h.intercept("/v1/images/resolve", func() *api.Error {
+		requests.Add(1)
+		return nil
+	})
+
+	input := kubeSecret("password: sesame") + kubeConfigMap("a")
+	for i := range 300 {
+		image := fmt.Sprintf("%s/app:%d", registry.Listener.Addr(), i%16)
+		input += strings.Replace(kubeWorkload("Deployment", fmt.Sprint("web", i)), kubeImage, image, 1)
+	}
+
+	x := h.pipe(input, "apply -f - --stack big --address "+address, 0, "")
+	if n := strings.Count(x.out, "Registered job"); n != 300 || requests.Load() != 2 {
+		t.Errorf("registered %d jobs with %d requests for images, want 300 and 2", n, requests.Load())
+	}
+	if n := strings.Count(x.err, "is not pinned"); n != 16 {
+		t.Errorf("got %d warnings, want one for each of the 16 images", n)
+	}
+}
