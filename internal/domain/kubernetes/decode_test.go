@@ -31,3 +31,14 @@ func TestUnusualValues(t *testing.T) {
 		}
 	}
 }
+
+// The errors of other formats would quote the line with the Secret's value.
+func TestIncompleteObjectIsManifest(t *testing.T) {
+	for _, text := range []string{
+		"apiVersion: v1\nmetadata: {name: s}", "kind: Secret\nmetadata: {name: s}", `{"kind": "Secret", "metadata": {}}`,
+	} {
+		if _, err := convertText(text); !IsManifest([]byte(text)) || !strings.Contains(fmt.Sprint(err), "is required") {
+			t.Errorf("%s: not read as a manifest; error %v", text, err)
+		}
+	}
+}

@@ -278,7 +278,9 @@ func (c *converter) exposeRestricted(e *exposure) {
 	}
 
 	name := e.routerName()
-	entryPoint := fmt.Sprintf("%s.%s", name, e.object.namespace)
+
+	// Servers suggest the port with which the name ends.
+	entryPoint := fmt.Sprintf("%s.%s-%d", e.object.name, e.object.namespace, e.number)
 	protocol, options := "tcp", []string{anyConnection}
 	if e.Protocol == "UDP" {
 		protocol, options = "udp", nil
@@ -295,7 +297,8 @@ func (c *converter) exposeRestricted(e *exposure) {
 	}
 	c.addTags(e.position, e.service.blocksOf(e.Port), tags)
 
-	c.note(e.position, "the load balancer is private or restricted, so the port is closed until you add its entry point",
+	c.note(e.position, "the load balancer is private or restricted, so the port is closed until you add its entry "+
+		"point; unlike later suggestions, this command has the networks of the manifest",
 		fmt.Sprintf("drover ingress entrypoint set %s --port %d --allow %s", entryPointName(entryPoint), e.number,
 			cmp.Or(allowed, "private")))
 }

@@ -30,9 +30,9 @@ const (
 
 var (
 	versionKey = regexp.MustCompile(`(?mi)(^|[\r{,])[ \t-]*["']?apiVersion["']?\s*:`)
-	kindKey    = regexp.MustCompile(`(?m)(^|[\r{,])[ \t-]*["']?kind["']?\s*:`)
+	kindKey    = regexp.MustCompile(`(?m)(^|[\r{,])[ \t-]*["']?(kind|metadata)["']?\s*:`)
 	// objectKeys matches an object whose apiVersion was forgotten.
-	objectKeys = regexp.MustCompile(`(?ms)^kind:.*^metadata:`)
+	objectKeys = regexp.MustCompile(`(?ms)^kind:.*^metadata:|\A\s*\{\s*"kind"\s*:.*"metadata"\s*:`)
 	// otherFormat matches the top level of job files and Compose files, which may embed manifests.
 	otherFormat = regexp.MustCompile(`(?m)^(job\s+("|[\w-]+\s*\{)|services:)|\A\s*\{\s*"(?i:job|id)"|` +
 		`\A(\s|#.*\n)*(/[/*]|(job|variables?|locals)\s*["{])`)
@@ -52,7 +52,8 @@ func IsManifest(text []byte) bool {
 		return false
 	}
 
-	return versionKey.Match(text) && kindKey.Match(text) && !otherFormat.Match(text)
+	hasType := versionKey.Match(text) && kindKey.Match(text)
+	return (hasType || objectKeys.Match(text)) && !otherFormat.Match(text)
 }
 
 // read parses the files. complete is false if some objects are missing because of an error.

@@ -19,7 +19,7 @@ spec: {rules: [{host: web.test, http: {paths: [{backend: {service: {name: web, p
 
 func TestPrivateRoutesStayClosed(t *testing.T) {
 	const stored = `middlewares=default_web_ingress_\w{8}@file`
-	const balancer, ownEntryPoint = "type: LoadBalancer, ", "=web-8080.default"
+	const balancer, ownEntryPoint = "type: LoadBalancer, ", "=web.default-8080"
 	plain := service("", "")
 
 	for _, tt := range []struct{ objects, want string }{
@@ -87,7 +87,7 @@ func TestOnlyOpenPortsArePublished(t *testing.T) {
 		{web + service("", "type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]"), "does not restrict a NodePort"},
 		{web + service("", "loadBalancerIP: 10.0.0.1"), "the type is not LoadBalancer"},
 		{web + strings.Replace(service("", "type: LoadBalancer, loadBalancerIP: 10.0.0.1"), "8080", "80", 1),
-			"web-80.default --port 32"},
+			"set web.default-32"},
 	} {
 		got := output(convertText(tt.input))
 		if !strings.Contains(got, tt.want) || strings.Contains(got, "ingress {") != (tt.want == "ingress {") {
