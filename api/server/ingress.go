@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -52,10 +53,23 @@ func ingressHandlers() handlers {
 	}
 }
 
+// distinctRoutes keeps one entry for a route that several jobs share.
+func distinctRoutes(all []state.IngressRoute) []state.IngressRoute {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(all, func(r state.IngressRoute) bool {
+		r.Route.Since, r.Ignored = 0, nil
+		key, _ := json.Marshal(r) // never fails
+
+		repeated := seen[string(key)]
+		seen[string(key)] = true
+		return repeated
+	})
+}
+
 func listIngress(c *call, snap *state.Snapshot) ([]state.IngressRoute, error) {
 	var rows []*state.IngressRoute
 	keys := map[*state.IngressRoute]string{}
-	all := snap.Routing(snap.Lent(), c.canSee).List()
+	all := distinctRoutes(snap.Routing(snap.Lent(), c.canSee).List())
 	for i := range all {
 		r := &all[i]
 		visible := (c.opts.namespace == "*" || c.opts.namespace == r.Namespace) && c.canSee(r.Namespace)

@@ -54,8 +54,13 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 	if pods := snap.PodRange(); s.Number != 0 && pods.IsValid() {
 		item.Address = state.ServiceAddr(pods, s.Number).String()
 	}
+
+	allocs, unready := map[string]bool{}, map[string]bool{} // an allocation has an offer for each block
 	for _, o := range snap.Offers(s.Namespace, s.Name) {
-		item.Allocations++
+		allocs[o.ID] = true
+		if o.Service.Headless {
+			item.Address = ""
+		}
 		item.AllowFrom = append(item.AllowFrom, o.Group.AllowFrom()...)
 		if snap.IsIsolated(s.Namespace) && len(o.Group.AllowFrom()) == 0 {
 			n := snap.Node(o.NodeID)
@@ -63,14 +68,16 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 			item.Unisolated = item.Unisolated || oldAgent || o.Group.UsesHostNetwork()
 			item.Isolated = !item.Unisolated
 		}
-		if o.Why == "" {
-			item.Serving++
+		if o.Why != "" {
+			unready[o.ID] = true
 		}
 		item.Tags = append(item.Tags, snap.Registration(&o).Tags...)
 		if port := o.Listen(); port != 0 {
 			item.Ports = append(item.Ports, port)
 		}
 	}
+
+	item.Allocations, item.Serving = len(allocs), len(allocs)-len(unready)
 	item.Sleeping = item.Serving == 0 && snap.ServiceSleeps(state.ServiceKey{Namespace: s.Namespace, Name: s.Name})
 	for _, f := range regions.ActiveFailovers(snap, state.ServiceKey{Namespace: s.Namespace, Name: s.Name}) {
 		item.Failovers = append(item.Failovers, api.ServiceFailover(f))
@@ -134,9 +141,15 @@ func readName(c *call, snap *state.Snapshot) ([]state.NameMeaning, error) {
 
 // registrations returns the registrations of the ready offers, or of all offers if all is set, sorted by ID.
 func registrations(snap *state.Snapshot, offers iter.Seq[state.Offer], all bool) (out []*state.ServiceRegistration) {
+	seen := map[string]bool{}
 	for o := range offers {
+		r := snap.Registration(&o)
+		if seen[r.ID] { // several ports of a service may have the same target
+			r.ID += "-" + strconv.Itoa(o.Listen())
+		}
+		seen[r.ID] = true
+
 		if all || o.Why == "" {
-			r := snap.Registration(&o)
 			out = append(out, &r)
 		}
 	}

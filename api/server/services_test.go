@@ -32,7 +32,7 @@ func (fixtureSets) Services() map[string]fixture {
 }
 
 // placeShop places three allocations of a service: one is ready, one has a failing check and one has not started.
-func placeShop(h *testCluster) (serving *state.Alloc) {
+func placeShop(h *testCluster, more ...state.Service) (serving *state.Alloc) {
 	h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 	job := testJob("shop", 3)
 	job.TaskGroups[0].Networks = []state.Network{{Mode: "host", DynamicPorts: []state.Port{{Label: "http"}}}}
@@ -42,6 +42,7 @@ func placeShop(h *testCluster) (serving *state.Alloc) {
 			"${UNKNOWN}"},
 		Checks: []state.ServiceCheck{{Name: "up", Type: state.CheckTCP, Interval: time.Minute, Timeout: time.Second}},
 	}}
+	job.TaskGroups[0].Services = append(job.TaskGroups[0].Services, more...)
 	h.must(state.RegisterJob{Job: job})
 	stored := h.agents["s1"].store.Snapshot().Job("default", "shop")
 	plan := state.ApplyPlan{Term: testTerm, Seed: [16]byte{7}, Records: []state.PlanRecord{{
@@ -59,6 +60,33 @@ func placeShop(h *testCluster) (serving *state.Alloc) {
 	h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "n1", Boot: 1, Seq: 1, Allocs: []state.AllocReport{
 		report(0, state.CheckPassing), report(1, state.CheckCritical)}}}})
 	return h.agents["s1"].store.Snapshot().Alloc(state.AllocID(plan.Seed, 0))
+}
+
+func TestHeadlessServiceWithTwoPorts(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		block := func(listen int) state.Service {
+			return state.Service{Name: "db", Provider: "nomad", PortLabel: "http", Listen: listen, Headless: true}
+		}
+		placeShop(h, block(80), block(81))
+		c := h.client("s1")
+
+		if s, err := c.FindService(t.Context(), "db", api.QueryOptions{}); s.Allocations != 3 || s.Address != "" {
+			t.Errorf("got %+v, %v; want 3 allocations and no address", s, err)
+		}
+		if all, _, err := c.Service(t.Context(), "db", true, api.QueryOptions{}); len(all) != 6 || all[0].ID == all[1].ID {
+			t.Errorf("got %+v, %v; want 6 different IDs", all, err)
+		}
+	})
+}
+
+func TestSharedRouteIsListedOnce(t *testing.T) {
+	route := func(rule string, since uint64) state.IngressRoute {
+		return state.IngressRoute{ServiceName: "web", Route: state.Route{Rule: rule, Since: since}}
+	}
+	got := distinctRoutes([]state.IngressRoute{route("a", 1), route("b", 1), route("a", 2)})
+	if len(got) != 2 || got[1].Route.Rule != "b" {
+		t.Errorf("got %+v, want a and b", got)
+	}
 }
 
 // TestServiceDiscovery queries like Prometheus (nomad_sd_configs) and Traefik (its nomad provider): it lists the names,
