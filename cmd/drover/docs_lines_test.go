@@ -186,6 +186,7 @@ func TestDocsFiles(t *testing.T) {
 			strings.Replace(task, "x", "y", 1) + "%s}\n}\n}",
 		"count":   "job \"x\" {\ntype = \"batch\"\ngroup \"x\" {\n%s" + task + "}\n}\n}",
 		"network": "job \"x\" {\ngroup \"x\" {\n%s" + task + "}\n}\n}",
+		"group":   "job \"x\" {\n%s}",
 		"task":    "job \"x\" {\ngroup \"x\" {\n%s}\n}",
 		"service": "job \"x\" {\ngroup \"x\" {\nnetwork {\nport \"http\" {}\n}\n" + task + "}\n%s}\n}",
 		"update":  "job \"x\" {\n%sgroup \"x\" {\n" + task + "}\n}\n}",
