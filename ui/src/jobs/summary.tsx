@@ -162,8 +162,10 @@ function portItems(allocs: AllocListItem[]): ComponentChildren[] {
   );
 }
 
+type NamedCheck = Pick<ServiceCheck, "Name" | "Type" | "Path">;
+
 /** Returns the checks and probes of a group that decide whether it is ready for a service. */
-function checksOf(g: TaskGroup, service: string): ServiceCheck[] {
+function checksOf(g: TaskGroup, service: string): NamedCheck[] {
   const tasks = g.Tasks ?? [];
   const specs = [g, ...tasks].flatMap((owner) => owner.Services ?? []).filter((spec) => spec.Name === service);
   if (specs.length === 0) return [];
@@ -193,7 +195,7 @@ function Service(p: { service: ServiceListItem; groups: TaskGroup[]; allocs: All
 }
 
 /** Shows the worst result of a check among the allocations of its group. */
-function Check({ check, allocs }: { check: ServiceCheck; allocs: AllocListItem[] }) {
+function Check({ check, allocs }: { check: NamedCheck; allocs: AllocListItem[] }) {
   const countWith = (status: string) =>
     allocs.filter((a) =>
       Object.values(a.TaskStates ?? {}).some((t) =>
