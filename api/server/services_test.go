@@ -73,7 +73,8 @@ func TestHeadlessServiceWithTwoPorts(t *testing.T) {
 		if s, err := c.FindService(t.Context(), "db", api.QueryOptions{}); s.Allocations != 3 || s.Address != "" {
 			t.Errorf("got %+v, %v; want 3 allocations and no address", s, err)
 		}
-		if all, _, err := c.Service(t.Context(), "db", true, api.QueryOptions{}); len(all) != 6 || all[0].ID == all[1].ID {
+		all, _, err := c.Service(t.Context(), "db", true, api.QueryOptions{})
+		if len(all) != 6 || all[0].ID == all[1].ID {
 			t.Errorf("got %+v, %v; want 6 different IDs", all, err)
 		}
 	})

@@ -188,7 +188,7 @@ func (c *converter) refuseUnknown(at position, name string, table *section) {
 		alternative = "write " + near
 	}
 
-	// Skipping a misplaced field by its name would also omit the valid ones, such as the annotations that protect a route.
+	// Skipping a misplaced field by its name would also omit valid ones, such as the annotations of a route.
 	skip := at.shortPath()
 	if slices.ContainsFunc(sections(), func(s *section) bool { return s.fields[name] != nil }) {
 		skip = at.address()

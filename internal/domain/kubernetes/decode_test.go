@@ -11,7 +11,8 @@ func TestSkippingMisplacedFieldKeepsValidOnes(t *testing.T) {
 	_, err := convertText(text)
 	_, skip, _ := strings.Cut(fmt.Sprint(err), "--skip ")
 
-	if job := string(mustConvert(t, text, strings.Trim(skip, "'")).Jobs[0].HCL); !strings.Contains(job, "middlewares=") {
+	job := string(mustConvert(t, text, strings.Trim(skip, "'")).Jobs[0].HCL)
+	if !strings.Contains(job, "middlewares=") {
 		t.Errorf("--skip %s makes the route public:\n%s", skip, job)
 	}
 }
@@ -35,7 +36,8 @@ func TestUnusualValues(t *testing.T) {
 // The errors of other formats would quote the line with the Secret's value.
 func TestIncompleteObjectIsManifest(t *testing.T) {
 	for _, text := range []string{
-		"apiVersion: v1\nmetadata: {name: s}", "kind: Secret\nmetadata: {name: s}", `{"kind": "Secret", "metadata": {}}`,
+		"apiVersion: v1\nmetadata: {name: s}", "kind: Secret\nmetadata: {name: s}",
+		`{"kind": "Secret", "metadata": {}}`,
 	} {
 		if _, err := convertText(text); !IsManifest([]byte(text)) || !strings.Contains(fmt.Sprint(err), "is required") {
 			t.Errorf("%s: not read as a manifest; error %v", text, err)

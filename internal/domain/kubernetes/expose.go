@@ -56,8 +56,8 @@ func (c *converter) exposeServices() {
 			if c.isOpen(s, p) {
 				all = append(all, &exposure{servicePort: p, service: s, restricted: restricted})
 			} else {
-				c.note(p.position, fmt.Sprintf("port %d is not published, because a NetworkPolicy closes it to external "+
-					"clients", p.Port))
+				c.note(p.position, fmt.Sprintf("port %d is not published, because a NetworkPolicy closes it to "+
+					"external clients", p.Port))
 			}
 		}
 		c.noteBalancer(s)

@@ -52,7 +52,7 @@ func (c *converter) attachIngresses() {
 
 func (p httpIngressPath) isRoot() bool { return cmp.Or(p.Path, "/") == "/" && p.PathType != "Exact" }
 
-// regexpHosts returns the hosts for which an Ingress sets use-regex. ingress-nginx then ignores case in all their paths.
+// regexpHosts returns the hosts for which an Ingress sets use-regex. ingress-nginx then ignores case in their paths.
 func (c *converter) regexpHosts() map[string]bool {
 	hosts := map[string]bool{}
 	for o, spec := range each[ingressSpec](c, "Ingress") {

@@ -138,7 +138,8 @@ func (c *converter) checkHostPorts(w *workload, a *admission) {
 	for _, ct := range w.containers() {
 		for _, p := range ct.Ports {
 			if p.HostPort != 0 && len(a.proxied) > 0 && !c.admits(a.external, w, p.ContainerPort, p.Protocol) {
-				c.refuse(p.field("hostPort"), "would publish a port that a NetworkPolicy closes to external clients", "")
+				c.refuse(p.field("hostPort"),
+					"would publish a port that a NetworkPolicy closes to external clients", "")
 			}
 		}
 	}

@@ -42,7 +42,8 @@ func (r *routeOptions) isProtected() bool { return len(r.middlewares) > 0 || r.t
 
 // audiences returns the route's entry points, with web in place of both built-in ones.
 func (r *route) audiences() []string {
-	names := slices.DeleteFunc(slices.Clone(r.entryPoints), func(name string) bool { return entrypoint.Class(name) != "" })
+	isBuiltIn := func(name string) bool { return entrypoint.Class(name) != "" }
+	names := slices.DeleteFunc(slices.Clone(r.entryPoints), isBuiltIn)
 	if len(names) < max(len(r.entryPoints), 1) {
 		names = append(names, "web")
 	}
@@ -56,6 +57,7 @@ func (c *converter) overlapping(r *route) (all []*route) {
 	}
 
 	own := r.audiences()
+	isOwn := func(name string) bool { return slices.Contains(own, name) }
 	for _, o := range c.routes {
 		sharesHost := coversHost(r.host, o.host) || coversHost(o.host, r.host)
 		if o == r || !sharesHost || o.at.object.namespace != r.at.object.namespace {
@@ -67,7 +69,7 @@ func (c *converter) overlapping(r *route) (all []*route) {
 
 		sharesPath := r.pathType == pathRegexp || o.pathType == pathRegexp ||
 			strings.HasPrefix(r.path, o.prefix()) || strings.HasPrefix(o.path, r.prefix())
-		if sharesPath && slices.ContainsFunc(o.audiences(), func(name string) bool { return slices.Contains(own, name) }) {
+		if sharesPath && slices.ContainsFunc(o.audiences(), isOwn) {
 			all = append(all, o)
 		}
 	}

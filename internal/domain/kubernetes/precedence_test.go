@@ -33,7 +33,8 @@ func routerFor(t *testing.T, job Job, url string) string {
 			t.Fatal(err)
 		}
 		priority, _ := strconv.Atoi(tags[name+".priority"])
-		entries = append(entries, rule.Entry[string]{Rule: parsed, Priority: cmp.Or(priority, len(tags[key])), Value: name})
+		priority = cmp.Or(priority, len(tags[key]))
+		entries = append(entries, rule.Entry[string]{Rule: parsed, Priority: priority, Value: name})
 	}
 	slices.SortStableFunc(entries, func(a, b rule.Entry[string]) int {
 		return len(tags[b.Value+".rule"]) - len(tags[a.Value+".rule"])

@@ -113,7 +113,7 @@ func (c *converter) backend(at position, service, name dnsName, number portNumbe
 			c.note(at.object.root, "the NetworkPolicy of "+b.workload.String()+" admits no ingress controller, so "+
 				"its routes are closed; allow the namespace ingress-nginx or traefik")
 		} else if a := c.admissions[b.workload]; a != nil && !c.admits(a.proxied, b.workload, b.target, "TCP") {
-			c.fail(at.field("port"), fmt.Sprintf("the route would publish port %d of %s, which its NetworkPolicy closes",
+			c.fail(at.field("port"), fmt.Sprintf("the route would publish port %d of %s, which a NetworkPolicy closes",
 				b.target, b.workload), "add the port to the policy, or "+at.object.skipHint())
 		}
 	}

@@ -10,10 +10,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkRemoved reports the policies and services that the jobs would lose. kubectl keeps the objects that an apply
-// leaves out, so their absence does not show that the user wants to delete them.
+// checkRemoved reports the policies, services and routes that the jobs would lose.
 func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	if o.converted == nil || o.prune {
+	if o.converted == nil {
 		return nil
 	}
 
@@ -26,6 +25,15 @@ func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Clie
 			return err
 		}
 
+		if changesRoutes(stored.TaskGroups, j.Job.TaskGroups) {
+			fmt.Fprintf(a.Err, "Warning: allocations of job %q keep their old routes, without any new restriction, "+
+				"until they are updated. Check with `drover ingress list`.\n", j.Job.ID)
+		}
+
+		// kubectl keeps the objects that an apply leaves out, so only --prune shows that the user wants to delete them.
+		if o.prune {
+			continue
+		}
 		if hasPolicy(stored.TaskGroups) && !hasPolicy(j.Job.TaskGroups) {
 			return fmt.Errorf("nothing was applied because job %q would lose its network policy\n  Include its "+
 				"NetworkPolicy. To admit all clients, apply the whole application with --stack NAME --prune", j.Job.ID)
@@ -40,6 +48,24 @@ func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Clie
 		}
 	}
 	return nil
+}
+
+// changesRoutes reports whether an update changes how a job that has routes is reached.
+func changesRoutes(before, after []state.TaskGroup) bool {
+	routes := func(groups []state.TaskGroup) (all []string) {
+		for i := range groups {
+			for _, s := range groups[i].AllServices() {
+				all = append(all, s.Tags...)
+				if s.Ingress != nil {
+					all = append(all, fmt.Sprint(s.Name, ":", s.Ingress.Port))
+				}
+			}
+		}
+		return all
+	}
+
+	old := routes(before)
+	return len(old) > 0 && !slices.Equal(old, routes(after))
 }
 
 func hasPolicy(groups []state.TaskGroup) bool {
