@@ -115,6 +115,9 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if err := o.checkRemoved(ctx, a, c, s); err != nil {
+		return err
+	}
 	if err := o.planManifests(ctx, c, s); err != nil {
 		return err
 	}

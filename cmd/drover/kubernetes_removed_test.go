@@ -1,0 +1,24 @@
+package main
+
+import "testing"
+
+func TestManifestsLeftOut(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+
+	const apply = "apply -f - --stack shop"
+	const service = "---\n{apiVersion: v1, kind: Service, metadata: {name: www}, " +
+		"spec: {type: NodePort, selector: {app: web}, ports: [{port: 80}]}}\n"
+	const policy = "---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: web}, " +
+		"spec: {ingress: [{from: [{podSelector: {}}]}]}}\n"
+	web := kubeSecret("password: sesame") + kubeConfigMap("a") + kubeWorkload("Deployment", "web")
+
+	h.pipe(web+service+policy, apply, 0, "")
+	h.pipe(web+service, apply, 1, "would lose its network policy")
+	h.wantJobs("default/web:0")
+
+	h.pipe(web+policy, apply, 0, `loses the service "www"`)
+	h.pipe(web+service, apply+" --prune", 0, "")
+	h.pipe(web, apply+" --prune", 0, "keep their old routes")
+	h.wantJobs("default/web:3")
+}
