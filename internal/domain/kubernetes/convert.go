@@ -142,7 +142,8 @@ func (c *converter) jobs() (jobs []Job) {
 			continue
 		}
 		if err := c.in.Check(job); err != nil {
-			c.fail(w.root.field("spec"), "the job would be invalid: "+err.Error(), "change the manifest, or "+w.skipHint())
+			c.fail(w.root.field("spec"), "the job would be invalid: "+err.Error(),
+				"change the manifest, or "+w.skipHint())
 		}
 	}
 	return jobs

@@ -90,7 +90,8 @@ func (c *converter) children(at position) map[string]position {
 
 	all, count := map[string]position{}, 0
 	for key, value := range entries(at.node) {
-		if count++; count > maxElements {
+		count++
+		if count > maxElements {
 			c.fail(at, fmt.Sprintf("has more than %d entries", maxElements), "split the object")
 			return nil
 		}

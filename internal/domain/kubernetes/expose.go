@@ -213,7 +213,8 @@ func (c *converter) expose(e *exposure) {
 
 // checkPrivateTCP refuses a static port for UDP that would also publish a container's TCP port.
 func (c *converter) checkPrivateTCP(e *exposure) {
-	if slices.ContainsFunc(e.service.Ports, func(p servicePort) bool { return p.Port == e.Port && p.Protocol != "UDP" }) {
+	isTCP := func(p servicePort) bool { return p.Port == e.Port && p.Protocol != "UDP" }
+	if slices.ContainsFunc(e.service.Ports, isTCP) {
 		return
 	}
 
@@ -291,7 +292,8 @@ func (c *converter) exposeRestricted(e *exposure) {
 	tags := routerTags(protocol, name, append(options, "entrypoints="+entryPointName(entryPoint))...)
 	if allowed != "" && protocol != "udp" {
 		tags = append(tags, routerTags(protocol, name, "middlewares="+name)...)
-		tags = append(tags, fmt.Sprintf("traefik.%s.middlewares.%s.ipallowlist.sourcerange=%s", protocol, name, allowed))
+		tags = append(tags,
+			fmt.Sprintf("traefik.%s.middlewares.%s.ipallowlist.sourcerange=%s", protocol, name, allowed))
 	} else if allowed != "" {
 		c.note(e.position, "only the entry point restricts UDP, so set it again whenever the source ranges change")
 	}

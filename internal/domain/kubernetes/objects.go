@@ -44,7 +44,8 @@ func decoders() map[string]decoder {
 		"Service": withSpec[serviceSpec], "Ingress": withSpec[ingressSpec], "HTTPRoute": withSpec[httpRouteSpec],
 		"NetworkPolicy": withSpec[networkPolicySpec],
 
-		"PersistentVolumeClaim": withSpec[persistentVolumeClaimSpec], "PersistentVolume": withSpec[persistentVolumeSpec],
+		"PersistentVolumeClaim":   withSpec[persistentVolumeClaimSpec],
+		"PersistentVolume":        withSpec[persistentVolumeSpec],
 		"PodDisruptionBudget":     withSpec[podDisruptionBudgetSpec],
 		"HorizontalPodAutoscaler": withSpec[horizontalPodAutoscalerSpec],
 

@@ -152,7 +152,8 @@ func (p networkPolicyPeer) matchesAll() bool {
 
 func (p networkPolicyPeer) isIngressController() bool {
 	var values []string
-	for _, s := range []labelSelector{valueOr(p.NamespaceSelector, labelSelector{}), valueOr(p.PodSelector, labelSelector{})} {
+	for _, s := range []*labelSelector{p.NamespaceSelector, p.PodSelector} {
+		s = cmp.Or(s, &labelSelector{})
 		values = slices.AppendSeq(values, maps.Values(s.MatchLabels))
 		for _, e := range s.MatchExpressions {
 			if e.Operator == "In" {

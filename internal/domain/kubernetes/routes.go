@@ -221,7 +221,8 @@ func (c *converter) rule(r route) string {
 		parts = append(parts, c.matcher(r.at, "Path", r.path))
 	case trimmed == "":
 	case r.pathType == pathElements:
-		parts = append(parts, "("+c.matcher(r.at, "Path", trimmed)+" || "+c.matcher(r.at, "PathPrefix", trimmed+"/")+")")
+		parts = append(parts,
+			"("+c.matcher(r.at, "Path", trimmed)+" || "+c.matcher(r.at, "PathPrefix", trimmed+"/")+")")
 	case r.host == "" || r.host[0] == '*': // the length of the rule decides, so it must be comparable to the above
 		parts = append(parts, "("+c.matcher(r.at, "Path", r.path)+" || "+c.matcher(r.at, "PathPrefix", r.path)+")")
 	default:
@@ -238,7 +239,8 @@ func (c *converter) rule(r route) string {
 // matcher returns a part of a rule. Its arguments cannot end it or become runtime variables.
 func (c *converter) matcher(at position, name string, arguments ...string) string {
 	for _, argument := range arguments {
-		if len(argument) > rule.MaxLength || strings.ContainsAny(argument, "`\r\n") || strings.Contains(argument, "${") {
+		escapes := strings.ContainsAny(argument, "`\r\n") || strings.Contains(argument, "${")
+		if escapes || len(argument) > rule.MaxLength {
 			c.fail(at, "a route is too long, or contains a backquote, a line break or ${", "replace any placeholder")
 			return ""
 		}
