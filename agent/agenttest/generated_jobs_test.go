@@ -13,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/upper/soak"
 	"github.com/drover-io/drover/internal/upper/soak/jobgen"
+	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,6 +62,9 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:3,type,volume-backup,run", // a system job waited for the nodes without its pool volume
 		"nodes:3,add-pool-volumes,run,max-loss,volume-backup",
 		"nodes:1,add-route,run,scale,deploy",
+		"nodes:3,count,subdomain,add-probe,pre-stop,init-tasks:01,secret,expand-env,run,release",
+		"nodes:1,publish-not-ready,sub-path,volume-group,memory-limit,run,headless",
+		"nodes:1,add-probe:001,add-probe:002,secret:001,run,break:001",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {
@@ -103,14 +109,19 @@ func (s *soakCluster) Workload() (image, command string) {
 
 func (s *soakCluster) IP(node int) string { return s.c.Nodes[node].Host.IP() }
 
-// Resolve reads the table from which a real node configures its DNS server.
-func (s *soakCluster) Resolve(_ context.Context, node int, of soak.Service) (string, error) {
-	if table := s.c.Nodes[node].agent.NetTable(); table != nil {
-		if service := table.Service(state.ServiceKey{Namespace: of.Namespace, Name: of.Name}); service != nil {
-			return state.ServiceAddr(table.Range, service.Number).String(), nil
-		}
+// Resolve queries the zone that the DNS server of a real node would have.
+func (s *soakCluster) Resolve(_ context.Context, node int, name string) (addrs []string, err error) {
+	table := s.c.Nodes[node].agent.NetTable()
+	if table == nil {
+		return nil, nil
 	}
-	return "", nil
+
+	question := dns.Question{Name: name, Qtype: dns.TypeA, Qclass: dns.ClassINET}
+	answer, _ := edge.NewZone(table, false).Answer(question, "default")
+	for _, record := range answer.Records {
+		addrs = append(addrs, record.(*dns.A).A.String())
+	}
+	return addrs, nil
 }
 
 func (s *soakCluster) FromNode(node int, addr string) http.RoundTripper {

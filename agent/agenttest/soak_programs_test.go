@@ -1,7 +1,6 @@
 package agenttest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,9 +62,9 @@ func (path appendTo) Write(p []byte) (int, error) {
 }
 
 func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
-	mounts := map[string]string{"/alloc": spec.Dirs.Alloc, "/local": spec.Dirs.Local}
+	mounts := map[string]string{"/alloc": spec.Dirs.Alloc, "/local": spec.Dirs.Local, "/secrets": spec.Dirs.Secrets}
 	for _, v := range spec.Volumes {
-		mounts[filepath.Join("/", v.Destination)] = v.Source
+		mounts[filepath.Join("/", v.Destination)] = filepath.Join(v.Source, v.SubPath)
 	}
 	run, err := workload.Start(spec.Env, func(path string) string { return mounts[path] })
 	if run == nil {
@@ -88,9 +87,7 @@ func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 		p.csiVolume = mounts["/data"]
 	}
 	p.process = soak.Process{Node: r.node.index, ID: fmt.Sprint(r.node.Name, "/", r.started), Env: spec.Env,
-		Transport: p, IP: func() string { return ip }, Path: func(name string) string {
-			return filepath.Join(cmp.Or(mounts[filepath.Dir(name)], os.DevNull), filepath.Base(name))
-		}}
+		Transport: p, IP: func() string { return ip }, Path: func(name string) string { return hostPath(mounts, name) }}
 	// A task can start while its agent is being killed. Its host is down then, so the task listens once the host is
 	// back. A task whose pod address is in use runs too, as it would in its own network namespace.
 	if err := p.listen(); errors.Is(err, syscall.EADDRINUSE) && p.host == r.node.Host {
@@ -99,6 +96,16 @@ func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	}
 	r.running = append(r.running, p)
 	return p, nil
+}
+
+// hostPath translates a path of a task with the innermost mount that contains it.
+func hostPath(mounts map[string]string, name string) string {
+	for dir := name; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if source, ok := mounts[dir]; ok {
+			return source + name[len(dir):]
+		}
+	}
+	return filepath.Join(os.DevNull, name)
 }
 
 func (r *programRunner) list() (processes []soak.Process) {

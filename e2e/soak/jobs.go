@@ -51,12 +51,8 @@ func (c *cluster) Workload() (image, command string) { return "file://" + c.imag
 
 func (c *cluster) IP(node int) string { return c.bed.Nodes[node].IP.String() }
 
-func (c *cluster) Resolve(ctx context.Context, node int, s soak.Service) (string, error) {
-	addrs, err := testbed.Resolve(ctx, c.bed.Nodes[node].NetNS(), s.Name+"."+s.Namespace+".drover.internal.", 0)
-	if len(addrs) == 0 {
-		return "", err
-	}
-	return addrs[0], nil
+func (c *cluster) Resolve(ctx context.Context, node int, name string) ([]string, error) {
+	return testbed.Resolve(ctx, c.bed.Nodes[node].NetNS(), name, 0)
 }
 
 func (c *cluster) FromNode(node int, addr string) http.RoundTripper {

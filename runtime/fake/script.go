@@ -52,6 +52,9 @@ var setters = map[string]func(s *script, v any) error{
 	// The node, not the driver, acts on these options of a container.
 	"network_mode": func(*script, any) error { return nil },
 	"ports":        func(*script, any) error { return nil },
+
+	// A simulated task has no limits.
+	"memory_hard_limit": func(*script, any) error { return nil },
 }
 
 func readScript(config map[string]any) (script, error) {

@@ -39,8 +39,8 @@ type Cluster interface {
 	Backends(ctx context.Context, node int, s Service, expected int) (map[string][]string, error)
 	// IP returns the address of a node.
 	IP(node int) string
-	// Resolve returns the service IP that a node's DNS server has for a service, or "" if it has none.
-	Resolve(ctx context.Context, node int, s Service) (string, error)
+	// Resolve returns the addresses that a node's DNS server has for a fully qualified name.
+	Resolve(ctx context.Context, node int, name string) ([]string, error)
 	// FromNode returns a transport that connects from a node to the address of a node, an allocation or a service.
 	FromNode(node int, addr string) http.RoundTripper
 	// Ingress returns a transport that sends requests to port 80 of a node from outside the cluster.

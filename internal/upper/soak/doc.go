@@ -57,5 +57,5 @@
 //
 // [RunScenarios] runs many jobs of package jobgen with their edits, and without faults (`make soak-jobs`). Its oracle
 // derives what to expect from the generator's description of a job, never from the parsed or stored job. The rules
-// for a finished edit are in oracle.go and oracle_network.go, and those that hold during one in oracle_updates.go.
+// for a finished edit are listed in oracle.go, and those that hold during one in oracle_updates.go.
 package soak

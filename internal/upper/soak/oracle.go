@@ -39,7 +39,9 @@ func rules(want *jobgen.Job) []rule {
 		{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake}, {progressRule, findTasks},
 		{"replicas", replicasRun}, {"replicas", batchCompletes}, {"reruns", batchRunsOnce},
 		{"addresses", addressesAreUnique}, {"addresses", portsRespond},
-		{"templates", templatesAreRendered}, {"volumes", volumesKeepData},
+		{"templates", templatesAreRendered}, {"volumes", volumesKeepData}, {"volumes", eachTask(volumeSettingsApply)},
+		{"environment", eachTask(environmentIsSet)}, {"secrets", eachTask(secretIsDelivered)},
+		{"order", eachTask(initTasksRanInOrder)}, {"container", eachTask(containerSettingsApply)},
 		{"services", servicesReachTheirPorts}, {"routes", routesReachTheirPorts}, {"routes", otherRoutesAreClosed},
 		{"upstreams", upstreamsReachTheirPorts}, {"exposure", onlyPublishedPortsAreOpen}, {"policy", policyApplies},
 		{"isolation", isolationApplies}, {"health", healthAgrees}, {"condition", conditionIsTrue},
@@ -53,6 +55,7 @@ type outcome struct {
 	allocs  []api.AllocListItem
 	running []Process
 	tasks   []runningTask // the processes that belong to a task of want
+	unready string        // the allocation whose readiness probe fails
 }
 
 // runningTask is a process with its part of the job file.
@@ -333,11 +336,7 @@ func templatesAreRendered(_ context.Context, o *outcome) error {
 func volumesKeepData(_ context.Context, o *outcome) error {
 	for _, t := range o.tasks {
 		for _, name := range t.group.Volumes {
-			dir := t.spec.MountPoint(name)
-			if !path.IsAbs(dir) {
-				dir = path.Join(t.Env["NOMAD_TASK_DIR"], "..", dir)
-			}
-			file, want := t.Path(path.Join(dir, "marker")), o.site.Namespace+"/"+name
+			file, want := t.volumePath(name+"/marker"), o.site.Namespace+"/"+name
 
 			if !slices.Contains(o.marked, name) {
 				if err := os.WriteFile(file, []byte(want), 0o644); err != nil {

@@ -52,7 +52,7 @@ func (o *outcome) listeners() (all []listener) {
 func (o *outcome) backends(match func(*jobgen.Service) bool) []listener {
 	return slices.DeleteFunc(o.listeners(), func(l listener) bool {
 		return !slices.ContainsFunc(l.group.Services, func(s *jobgen.Service) bool {
-			return s.Port == l.port.Label && match(s)
+			return s.Port == l.port.Label && match(s) && o.publishes(s, l.runningTask)
 		})
 	})
 }
@@ -226,12 +226,16 @@ func servicesReachTheirPorts(ctx context.Context, o *outcome) error {
 }
 
 func (o *outcome) checkService(ctx context.Context, node int, name string, ports map[int]bool) error {
+	if o.want.Headless(name) {
+		return o.checkHeadless(ctx, node, name)
+	}
+
 	backends := o.backends(named(name))
-	ip, err := o.cluster.Resolve(ctx, node, Service{Namespace: o.site.Namespace, Name: name})
-	if ip == "" && len(backends) > 0 {
+	ips, err := o.resolve(ctx, node, name)
+	if len(ips) == 0 && len(backends) > 0 {
 		err = errors.Join(errors.New("the name does not resolve"), err)
 	}
-	if ip == "" {
+	if len(ips) == 0 {
 		return err
 	}
 
@@ -239,7 +243,7 @@ func (o *outcome) checkService(ctx context.Context, node int, name string, ports
 		want := slices.DeleteFunc(slices.Clone(backends), func(l listener) bool {
 			return o.servicePort(l.port) != port
 		})
-		t := target{transport: o.cluster.FromNode(node, hostPort(ip, port))}
+		t := target{transport: o.cluster.FromNode(node, hostPort(ips[0], port))}
 		if err := o.reaches(ctx, t, o.near(node, name, want)...); err != nil {
 			return fmt.Errorf("port %d: %w", port, err)
 		}

@@ -17,7 +17,10 @@ type updateRule struct {
 }
 
 func updateRules() []updateRule {
-	return []updateRule{{"restarts", oldTasksSurvive}, {"availability", replicasRemain}, {"outage", routesKeepServing}}
+	return []updateRule{
+		{"restarts", oldTasksSurvive}, {"availability", replicasRemain}, {"outage", routesKeepServing},
+		{"pre_stop", preStopDelaysExit},
+	}
 }
 
 // update is a group that exists before and after the current step, possibly under different names.
@@ -58,7 +61,8 @@ func (u update) maySleep() bool {
 // sameAllocations reports whether two groups differ only in what is updated in place.
 func sameAllocations(a, b *jobgen.Group) bool {
 	parts := func(g *jobgen.Group) []any {
-		return []any{g.Name, g.Mode, g.AllowFrom, g.Tasks, g.Ports, g.Volumes, g.Upstreams()}
+		return []any{g.Name, g.Mode, g.AllowFrom, g.Tasks, g.Ports, g.Volumes, g.Upstreams(), g.GroupOwned,
+			g.Subdomain, g.Inits}
 	}
 	return reflect.DeepEqual(parts(a), parts(b))
 }
@@ -77,7 +81,7 @@ func oldTasksSurvive(_ context.Context, t *trial) error {
 
 		for _, p := range inGroup(t.before, u.old) {
 			isNeeded := atoiOrZero(p.Env["NOMAD_ALLOC_INDEX"]) < u.replicas
-			if isNeeded && !slices.ContainsFunc(running, func(o Process) bool { return o.ID == p.ID }) {
+			if isNeeded && !p.isIn(running) {
 				return fmt.Errorf("task %s of %s was stopped", p.task(), t.describe(p))
 			}
 		}

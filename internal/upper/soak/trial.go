@@ -26,6 +26,7 @@ type trial struct {
 	steps    []jobgen.Step
 
 	taken      int          // number of steps that have been taken
+	started    time.Time    // of the current step
 	submitted  uint64       // the job's version after the current step's request
 	versions   []uint64     // the job's version when each step had finished
 	promoted   bool         // the current step has promoted canaries
@@ -40,6 +41,7 @@ type trial struct {
 func (m *model) newTrial(s jobgen.Scenario, id, slot int) *trial {
 	site := jobgen.Site{Namespace: fmt.Sprint("gen", id), FirstPort: firstStaticPort + slot*jobgen.PortsPerSite}
 	site.Image, site.Command = m.cluster.Workload()
+	site.VolumeGroup = volumeGroup()
 	steps := s.Steps()
 	return &trial{model: m, scenario: s, site: site, steps: steps, versions: make([]uint64, len(steps)),
 		ports: map[int]bool{}}
@@ -74,6 +76,10 @@ func (t *trial) run(ctx context.Context) *violation {
 		if err := t.eventually(ctx, t.idleGroupsSleep); err != nil {
 			return &violation{"sleep", err}
 		}
+	}
+
+	if err := t.probesAct(ctx); err != nil {
+		return &violation{"probes", err}
 	}
 	return nil
 }
@@ -110,6 +116,7 @@ func (t *trial) settle(ctx context.Context) *violation {
 // takeStep makes the request of the next step.
 func (t *trial) takeStep(ctx context.Context) error {
 	t.taken++
+	t.started = time.Now()
 	t.before, t.promoted, t.thorough = t.processes(), false, false
 	if t.taken == 1 {
 		if err := t.prepare(ctx); err != nil {
@@ -188,7 +195,8 @@ func (t *trial) request(
 // prepare creates the variable, whose value is the namespace's name, and the volumes.
 func (t *trial) prepare(ctx context.Context) error {
 	errs := []error{t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
-		return errOf(c.PutVariable(ctx, jobgen.VariablePath, map[string]string{"value": t.site.Namespace}, nil, w))
+		items := map[string]string{"value": t.site.Namespace, "empty": ""}
+		return errOf(c.PutVariable(ctx, jobgen.VariablePath, items, nil, w))
 	})}
 	errs = append(errs, t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.PutNamespace(ctx, &state.Namespace{Name: t.site.Namespace, Isolated: t.isIsolated()}, w))

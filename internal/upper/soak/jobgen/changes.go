@@ -57,6 +57,20 @@ func changes() []change {
 		{"rename-route", 0, 2, func(e *editor) { some(e, e.group.Routes()).ID = e.job.newID() }},
 		{"add-upstream", 3, 1, addUpstream},
 		{"remove-upstream", 0, 3, func(e *editor) { remove(e, &some(e, e.group.Services).Upstreams) }},
+
+		{"add-probe", 6, 2, addProbe},
+		{"remove-probes", 0, 4, func(e *editor) { e.task().Probes = nil }},
+		{"pre-stop", 2, 1, func(e *editor) { toggle(&e.task().PreStop) }},
+		{"init-tasks", 2, 1, func(e *editor) { e.group.Inits = oneOf(e, 2, 3, 0) }},
+		{"secret", 3, 1, func(e *editor) { e.task().Secret = oneOf(e, AllFiles, RenamedFile, AllEnv, MissingSecret) }},
+		{"remove-secret", 0, 4, func(e *editor) { e.task().Secret = NoSecret }},
+		{"expand-env", 1, 1, func(e *editor) { toggle(&e.task().Literal) }},
+		{"memory-limit", 1, 1, func(e *editor) { toggle(&e.task().Unlimited) }},
+		{"volume-group", 1, 1, func(e *editor) { e.toggleOnVolumes(&e.group.GroupOwned) }},
+		{"sub-path", 1, 1, func(e *editor) { e.toggleOnVolumes(&e.task().SubPath) }},
+		{"headless", 2, 1, toggleHeadless},
+		{"publish-not-ready", 2, 1, togglePublishNotReady},
+		{"subdomain", 2, 1, setSubdomain},
 	}
 }
 

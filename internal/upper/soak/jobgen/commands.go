@@ -55,7 +55,8 @@ func breakTask(e *editor, earlier []Step) []Step {
 
 	t := e.task()
 	t.Release, t.Broken = e.job.newID(), "crash"
-	isChecked := slices.ContainsFunc(g.Services, func(s *Service) bool {
+	isProbed := t.Probes[Readiness] == "http" || t.Probes[Startup] == "http"
+	isChecked := isProbed || slices.ContainsFunc(g.Services, func(s *Service) bool {
 		return slices.Contains(s.Checks, "http") && g.Tasks[g.Port(s.Port).Task] == t
 	})
 	if oneOf(e, false, true, true) && isChecked {
@@ -80,7 +81,7 @@ func misbind(e *editor, earlier []Step) []Step {
 		return o.Port == s.Port && (len(o.Checks) > 0 || o.Connect)
 	})
 	keepsRunning := !e.job.Batch() && g.Scaling != ToZero && min(g.Count, g.Replicas) > 0
-	if len(s.Routes) == 0 || isNoticed || !keepsRunning {
+	if len(s.Routes) == 0 || isNoticed || !keepsRunning || g.Provider(s).Probes != nil {
 		return nil
 	}
 

@@ -33,6 +33,9 @@ type Group struct {
 	Volumes    []string // mounted by every task
 	MaxLoss    string   // of its pool volumes; "" for the default
 	Backup     string   // likewise
+	GroupOwned bool     // its volumes belong to Site.VolumeGroup
+	Subdomain  string   // if set, the host name is "m-" and the short allocation ID
+	Inits      int      // number of InitTasks
 }
 
 const poolPrefix = "pool"
@@ -79,6 +82,12 @@ type Task struct {
 	Release   int
 	Broken    string // the workload's BROKEN variable
 	Templates []*Template
+	Probes    map[string]string // the type of each kind
+	Secret    Secret
+	PreStop   bool
+	SubPath   bool // also mounts sub/path of each volume, at the volume's mount point plus "-sub"
+	Literal   bool // expand_env = false
+	Unlimited bool // memory_hard_limit = -1
 }
 
 // Template is a template block. It renders the allocation's ID, unless it reads the variable or a service.
@@ -125,6 +134,9 @@ type Service struct {
 	Locality  string
 	Failover  bool // to a region that is not paired, which must change nothing
 	Export    bool // likewise
+
+	Headless        bool
+	PublishNotReady bool
 }
 
 // Route is an ingress route.

@@ -16,6 +16,7 @@ const PortsPerSite = 100
 type Site struct {
 	Namespace      string
 	FirstPort      int
+	VolumeGroup    int
 	Image, Command string // of the workload
 }
 
@@ -79,6 +80,7 @@ func (f *file) group(g *Group) {
 		f.line("volume %q {\ntype = \"host\"\nsource = %q", name, name)
 		f.lineIf(InPool(name) && g.MaxLoss != "", "max_loss = %q", g.MaxLoss)
 		f.lineIf(InPool(name) && g.Backup != "", "backup = %s", g.Backup)
+		f.lineIf(g.GroupOwned, "group = %d", f.VolumeGroup)
 		f.line("}")
 	}
 	for _, s := range g.Services {
@@ -89,6 +91,7 @@ func (f *file) group(g *Group) {
 	for _, t := range g.Tasks {
 		f.task(g, t)
 	}
+	f.initTasks(g)
 	f.line("}")
 }
 
@@ -126,6 +129,7 @@ func (f *file) network(g *Group) {
 	f.line("network {")
 	f.lineIf(g.Mode != "", "mode = %q", g.Mode)
 	f.lineIf(g.AllowFrom != "", "allow_from = %s", g.AllowFrom)
+	f.lineIf(g.Subdomain != "", "hostname = \"m-${NOMAD_SHORT_ALLOC_ID}\"\nsubdomain = %q", g.Subdomain)
 	for _, p := range published {
 		f.line("port %q {", p.Label)
 		f.lineIf(p.Static != 0, "static = %d", f.FirstPort+p.Static)
@@ -139,9 +143,10 @@ func (f *file) network(g *Group) {
 func (f *file) service(g *Group, s *Service) {
 	f.line("service {\nname = %q", s.Name)
 	if p := g.Port(s.Port); p != nil {
-		f.lineIf(p.Published, "port = %q", p.Label)
-		f.lineIf(!p.Published, `port = "%d"`, p.Number)
+		f.port(p)
 	}
+	f.lineIf(s.Headless, "headless = true")
+	f.lineIf(s.PublishNotReady, "publish_not_ready = true")
 	f.lineIf(s.Locality != "", "locality = %q", s.Locality)
 	f.lineIf(s.Failover, `failover = ["global", "other"]`)
 	f.lineIf(s.Export, `export = ["other"]`)
@@ -161,6 +166,11 @@ func (f *file) service(g *Group, s *Service) {
 	f.lineIf(len(s.Upstreams) > 0, "}")
 	f.lineIf(s.Connect, "}\n}")
 	f.line("}")
+}
+
+func (f *file) port(p *Port) {
+	f.lineIf(p.Published, "port = %q", p.Label)
+	f.lineIf(!p.Published, `port = "%d"`, p.Number)
 }
 
 func (f *file) routes(s *Service) {
@@ -190,9 +200,15 @@ func (f *file) task(g *Group, t *Task) {
 	f.env(g, t)
 	f.line("resources {\ncpu = 10\nmemory = 64\n}")
 	f.lineIf(t.Sidecar != "", "lifecycle {\nhook = %q\nsidecar = true\n}", t.Sidecar)
+	f.lineIf(t.Literal, "expand_env = false")
+	f.lineIf(t.PreStop, "pre_stop { sleep = %q }", PreStopSleep)
+	f.probes(g, t)
+	f.secret(t.Secret)
 
 	for _, name := range g.Volumes {
 		f.line("volume_mount {\nvolume = %q\ndestination = %q\n}", name, t.MountPoint(name))
+		f.lineIf(t.SubPath, "volume_mount {\nvolume = %q\ndestination = %q\nsub_path = \"sub/path\"\n}", name,
+			t.MountPoint(name+"-sub"))
 	}
 	for _, template := range t.Templates {
 		f.template(template)
@@ -228,6 +244,7 @@ func (f *file) config(g *Group, t *Task) {
 	isMixed := slices.ContainsFunc(g.Tasks, func(o *Task) bool { return g.Network(o) != g.Network(t) })
 
 	f.line("config {\nimage = %q", f.Image)
+	f.lineIf(t.Unlimited, "memory_hard_limit = -1")
 	f.lineIf(isMixed && len(labels) > 0, "ports = [%s]", strings.Join(labels, ", "))
 	f.line("}")
 }
@@ -243,6 +260,8 @@ func (f *file) env(g *Group, t *Task) {
 	f.line("env {\nRELEASE = \"%d\"", t.Release)
 	f.lineIf(len(listen) > 0, "LISTEN = %q", strings.Join(listen, " "))
 	f.lineIf(t.Broken != "", "BROKEN = %q", t.Broken)
+	f.lineIf(t.PreStop, `PRE_STOP = "sleep"`)
+	f.lineIf(t.Literal, `LITERAL = "$${RELEASE} ${NOMAD_ALLOC_ID}"`)
 	f.lineIf(f.job.Exits && t.Sidecar == "", `ROLE = "exit"`)
 	f.line("}")
 }

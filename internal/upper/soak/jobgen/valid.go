@@ -26,6 +26,7 @@ func (j *Job) adjust() {
 			inMesh := slices.ContainsFunc(g.Services, func(s *Service) bool { return s.Connect && s.Port == p.Label })
 			p.Loopback = p.Loopback && inMesh && !p.Published
 		}
+		g.adjustPod(j)
 	}
 }
 
@@ -35,7 +36,7 @@ func (j *Job) valid(nodes int) bool {
 		if !g.validBlocks() || !g.validNetwork() || !g.validUpdate(j) || !g.validScaling(j) || !g.fits(nodes) {
 			return false
 		}
-		if slices.ContainsFunc(g.Services, func(s *Service) bool { return !s.valid(g) }) {
+		if !g.validHeadless(j) || slices.ContainsFunc(g.Services, func(s *Service) bool { return !s.valid(g) }) {
 			return false
 		}
 	}

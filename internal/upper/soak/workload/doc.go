@@ -5,7 +5,7 @@
 // a task of the fake driver. It is configured by environment variables:
 //
 //	ROLE     "server" serves requests; "sidecar" only runs; "once" writes alloc/data/prepared and exits;
-//	         "exit" only exits
+//	         "init" appends the task's name to alloc/data/order and exits; "exit" only exits
 //	LISTEN   further ports on which to serve requests, such as "web=:8080 admin=127.0.0.1:8081"
 //	RELEASE  reported in the Status
 //	BROKEN   "crash" exits with 1 at startup; "check" never passes its health check

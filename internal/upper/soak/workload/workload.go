@@ -50,6 +50,9 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 	if env["ROLE"] == "once" {
 		return nil, os.WriteFile(prepared, nil, 0o644)
 	}
+	if env["ROLE"] == "init" {
+		return nil, appendLine(filepath.Join(filepath.Dir(prepared), "order"), env["NOMAD_TASK_NAME"], false)
+	}
 	if env["ROLE"] == "exit" {
 		return nil, nil
 	}
@@ -184,13 +187,17 @@ func (p *Program) store(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *Program) appendRecord(variable, record string) error {
-	f, err := os.OpenFile(p.recordFile(variable), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	return appendLine(p.recordFile(variable), record, p.env["SYNC"] != "")
+}
+
+func appendLine(file, line string, durable bool) error {
+	f, err := os.OpenFile(file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
 
-	_, err = f.WriteString("\n" + record + "\n") // a full disk may have cut off the last record
-	if err == nil && p.env["SYNC"] != "" {
+	_, err = f.WriteString("\n" + line + "\n") // a full disk may have cut off the last line
+	if err == nil && durable {
 		err = errors.Join(f.Sync(), syncDir(filepath.Dir(f.Name())))
 	}
 	return errors.Join(err, f.Close())
