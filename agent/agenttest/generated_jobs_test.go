@@ -62,6 +62,7 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:3,type,volume-backup,run", // a system job waited for the nodes without its pool volume
 		"nodes:3,add-pool-volumes,run,max-loss,volume-backup",
 		"nodes:1,add-route,run,scale,deploy",
+		"nodes:1,type:011,count:05,run,scale,scale:03",
 		"nodes:3,count,subdomain,add-probe,pre-stop,init-tasks:01,secret,expand-env,run,release",
 		"nodes:1,publish-not-ready,sub-path,volume-group,memory-limit,run,headless",
 		"nodes:1,add-probe:001,add-probe:002,secret:001,run,break:001",

@@ -372,7 +372,7 @@ func conditionIsTrue(ctx context.Context, o *outcome) error {
 	switch step := o.step(); {
 	case step.Action == jobgen.Stop:
 		want = state.JobIsStopped
-	case o.want.Exits:
+	case o.want.Exits, o.want.Batch() && len(o.tasks) == 0:
 		want = state.JobIsComplete
 	case step.Failed:
 		want = state.JobDeploymentFailed
