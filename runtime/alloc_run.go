@@ -159,6 +159,8 @@ func (a *alloc) recordFinalStatus(ctx context.Context) bool {
 		case rec.Stop != "":
 		case rec.Fault.Text != "":
 			rec.Final, rec.Reason = state.ClientFailed, rec.Fault.Text
+		case rec.Late != "" && rec.group().FailOnTimeout:
+			rec.Final, rec.Reason = state.ClientFailed, rec.Late
 		case rec.Late != "":
 			rec.Final, rec.Reason = state.ClientComplete, rec.Late // a retry would time out too
 		}

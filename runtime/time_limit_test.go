@@ -140,3 +140,16 @@ func TestMaxRunDurationChanges(t *testing.T) {
 		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
+
+func TestFailOnTimeout(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		as := withTimeLimit(quickRestartTask("main", nil))
+		as.Job.TaskGroups[1].FailOnTimeout = true
+		h.run(as)
+		h.sleep(time.Hour + time.Minute)
+
+		if a := h.wantStatus(allocID, state.ClientFailed); a.Description != timedOutMessage {
+			t.Errorf("description = %q", a.Description)
+		}
+	})
+}

@@ -89,7 +89,7 @@ func unpooledReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) r
 	}
 	switch {
 	case !has && !v.Named(): // a named volume is created on demand
-		return noVolume{name}
+		return noVolume{name, v.Type}
 	case volume.ReadOnly && spec.group.Writes(v.Name):
 		return readOnlyVolume{name, v.Name}
 	}
@@ -214,12 +214,16 @@ func (r volumeConflict) remedy(_ *groupSpec, nodes []*candidateNode) (string, in
 	return r.Remedy, len(nodes)
 }
 
-type noVolume struct{ name string }
+type noVolume struct{ name, kind string }
 
 func (noVolume) filter() string           { return filterVolume }
 func (r noVolume) text(*groupSpec) string { return fmt.Sprintf("volume %q is not on the node", r.name) }
 func (r noVolume) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
-	return fmt.Sprintf("run %s, or add a host_volume block to a node's configuration",
+	if r.kind == state.VolumeTypeNFS || r.kind == state.VolumeTypeSMB {
+		return fmt.Sprintf("run `%s --type %s --source SOURCE` with the address of the share",
+			suggest.Command("volume create", spec.job.Namespace, r.name), r.kind), len(nodes)
+	}
+	return fmt.Sprintf("run %s for an empty volume, or add a host_volume block to a node's configuration",
 		suggest.Inline("volume create", spec.job.Namespace, r.name)), len(nodes)
 }
 

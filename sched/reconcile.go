@@ -152,6 +152,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 		return false
 	}
 	p.startStable(g)
+	p.holdRecreated(out, g)
 	p.holdSingletons(out, g)
 	p.holdCounterparts(out, g)
 	g.holdForPruned(out.diff)

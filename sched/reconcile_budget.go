@@ -141,6 +141,8 @@ func (g *groupDiff) mayAdvance(available bool) bool {
 	if g.waits {
 		return false
 	}
+
 	limit := g.spec.group.Update.MaxParallel
-	return limit == 0 || g.inFlight < limit || !available && (!g.hasNewVersion() || g.rollout.Best > 0)
+	unlimited := limit == 0 || g.spec.group.Update.Recreate
+	return unlimited || g.inFlight < limit || !available && (!g.hasNewVersion() || g.rollout.Best > 0)
 }

@@ -354,6 +354,8 @@ func (g *groupDiff) describeStrategy() string {
 	switch {
 	case g.system != nil:
 		return g.describeSystemStrategy()
+	case u.Recreate:
+		return "Stops all old allocations, then starts the new ones. Minimum available: 0."
 	case u.MaxParallel == 0:
 		return "Replaces all allocations at the same time."
 	case g.rollout.Canarying():

@@ -98,6 +98,9 @@ func (g *groupDiff) replaceImmediately(d *jobDiff) {
 
 // isImmediate reports whether a replacement is exempt from the disruption budget.
 func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
+	if m.outdated && g.spec.group.Update.Recreate {
+		return !g.waits
+	}
 	return state.RunsToEnd(d.job.Type) || m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive
 }
 

@@ -29,6 +29,8 @@ func (s *story) updateOf(g *state.TaskGroup, v string) {
 			u.AutoPromote = true
 		case "auto_revert":
 			u.AutoRevert = true
+		case "recreate":
+			u.Recreate = true
 		case "surge":
 			n := number(s.t, v)
 			u.MaxSurge = &n

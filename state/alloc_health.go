@@ -112,6 +112,7 @@ type measuredUpdate struct {
 	AutoRevert       bool          `json:",omitempty"`
 	Stagger          time.Duration `json:",omitempty"`
 	MaxSurge         *int          `json:",omitempty"`
+	Recreate         bool          `json:",omitempty"`
 }
 
 // measuredMigrate is a MigrateStrategy whose zero durations are encoded.

@@ -249,13 +249,13 @@ Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
 SpreadTarget: Value Percent
-TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered
+TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered FailOnTimeout
 Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom Subdomain
 Port: Label Value To HostNetwork
 DNSConfig: Servers Searches Options
 RestartPolicy: Attempts Interval Delay Mode RenderTemplates
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited
-UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge
+UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate
 EphemeralDisk: SizeMB Sticky Migrate
 Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities Probes PreStop ExpandEnv
 Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices Resize

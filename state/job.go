@@ -135,6 +135,9 @@ type TaskGroup struct {
 	Singleton bool `json:",omitempty"`
 	// Ordered starts allocations by ascending index, and stops and updates them in reverse. From level 4 on.
 	Ordered bool `json:",omitempty"`
+
+	// FailOnTimeout makes an allocation that exceeds MaxRunDuration fail. From level 5 on.
+	FailOnTimeout bool `json:",omitempty"`
 }
 
 // Task is one container or process.
@@ -301,6 +304,8 @@ type UpdateStrategy struct {
 	// MaxSurge is the guaranteed number of extra allocations that may start before old ones stop. nil means as many as
 	// capacity allows.
 	MaxSurge *int `json:",omitempty"`
+	// Recreate stops all outdated allocations before any replacement starts. From level 5 on.
+	Recreate bool `json:",omitempty"`
 }
 
 // MigrateStrategy controls how allocations are moved off a draining node. If HealthCheck is "", they are moved one at a

@@ -10,6 +10,9 @@ func (g *TaskGroup) PodFeature() string {
 	if g.network().Subdomain != "" {
 		return "network.subdomain"
 	}
+	if g.FailOnTimeout {
+		return "fail_on_timeout"
+	}
 	if name := serviceFeature(g.Services); name != "" {
 		return name
 	}

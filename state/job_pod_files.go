@@ -17,10 +17,30 @@ func (t *Task) fileFeature() string {
 		return "a secret block with optional, env_all or directory"
 	case limit != nil && fmt.Sprint(limit) == "-1":
 		return "memory_hard_limit = -1"
+	case t.Config["mount_task_dirs"] != nil:
+		return "mount_task_dirs"
+	case slices.ContainsFunc(slices.Concat(configList(t.Config["mount"]), configList(t.Config["mounts"])), setsExec):
+		return "tmpfs_options.exec"
 	case slices.ContainsFunc(t.mountTargets(), isTaskDirectory) && DriverOf(t) == "containerd":
 		return "a mount over /alloc, /local or /secrets"
 	}
 	return ""
+}
+
+func setsExec(mount any) bool {
+	block, _ := mount.(map[string]any)
+	return slices.ContainsFunc(configList(block["tmpfs_options"]), func(entry any) bool {
+		options, _ := entry.(map[string]any)
+		return options["exec"] != nil
+	})
+}
+
+// isScratchMount reports whether a mount block only gives a container without /alloc a part of that directory. In other
+// tasks such a mount counts as data, because jobs below level 5 may rely on the resulting order of updates.
+func (t *Task) isScratchMount(mount any) bool {
+	block, _ := mount.(map[string]any)
+	source, _ := block["source"].(string)
+	return t.Config["mount_task_dirs"] == false && strings.HasPrefix(path.Clean(source), "../alloc/")
 }
 
 func isTaskDirectory(target string) bool {

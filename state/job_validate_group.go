@@ -305,6 +305,9 @@ func (v validation) updates(jobType string, g *TaskGroup) {
 	if u.MaxSurge != nil {
 		v.between("update.max_surge", *u.MaxSurge, 0, maxCount, "")
 	}
+	if u.Recreate {
+		v.recreate(jobType, g)
+	}
 	if u.Stagger < 0 {
 		v.errorf("update.stagger", "must not be negative, got %s", u.Stagger)
 	}
@@ -323,6 +326,15 @@ func (v validation) updates(jobType string, g *TaskGroup) {
 		v.errorf("migrate.health_check", "must be %q or %q; manual health is not supported during a drain",
 			HealthChecks,
 			HealthTaskStates)
+	}
+}
+
+func (v validation) recreate(jobType string, g *TaskGroup) {
+	switch surge, _ := g.Surge(); {
+	case jobType != JobTypeService:
+		v.errorf("update.recreate", "is valid only for service jobs; remove it")
+	case surge > 0 || g.Update.Canary > 0 || g.Ordered:
+		v.errorf("update.recreate", "cannot be combined with canary, max_surge or ordered; remove one of them")
 	}
 }
 

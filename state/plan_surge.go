@@ -9,7 +9,7 @@ func (g *TaskGroup) Surge() (limit int, guaranteed bool) {
 	switch u := &g.Update; {
 	case u.MaxSurge != nil:
 		return *u.MaxSurge, *u.MaxSurge > 0
-	case g.KeepsData(), g.MaxParallel > 0, g.Singleton, g.Ordered:
+	case g.KeepsData(), g.MaxParallel > 0, g.Singleton, g.Ordered, u.Recreate:
 		return 0, false
 	default:
 		return u.MaxParallel, false
@@ -21,7 +21,7 @@ func (g *TaskGroup) Alone() bool {
 	if limit := g.Update.MaxSurge; limit != nil {
 		return *limit == 0
 	}
-	return g.KeepsData() || g.MaxParallel > 0 || g.Singleton || g.Ordered
+	return g.KeepsData() || g.MaxParallel > 0 || g.Singleton || g.Ordered || g.Update.Recreate
 }
 
 // KeepsData reports whether the group's allocations write persistent data to their node.
@@ -37,7 +37,7 @@ func (g *TaskGroup) KeepsData() bool {
 	for i := range g.Tasks {
 		for _, key := range []string{"volumes", "mounts", "mount"} {
 			for _, m := range configList(g.Tasks[i].Config[key]) {
-				if isWritableMount(m) {
+				if isWritableMount(m) && !g.Tasks[i].isScratchMount(m) {
 					return true
 				}
 			}

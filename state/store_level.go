@@ -65,7 +65,7 @@ func groupNeedsLevel5(g TaskGroup) bool {
 			return true
 		}
 	}
-	return g.setsLocality() || g.crossesRegions() || g.PodFeature() != ""
+	return g.setsLocality() || g.crossesRegions() || g.PodFeature() != "" || g.Update.Recreate
 }
 
 func groupNeedsLevel4(g TaskGroup) bool {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -62,20 +63,36 @@ func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) ap
 		out.Error = err.Error()
 		return out
 	}
-	out.Error = "this agent has no driver that can query the image's registry"
+	return r.queryRegistry(ctx, q)
+}
+
+// queryRegistry does not send credentials that refer to a task's secrets: registries lock accounts after wrong logins.
+func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+	interpolated := false
+	for _, value := range q.Auth {
+		text, _ := value.(string)
+		interpolated = interpolated || strings.Contains(text, "${secret.")
+	}
+
+	var err error
+	out := api.ImageAnswer{Image: q.Image, Error: "this agent has no driver that can query the image's registry"}
 	for _, d := range r.Drivers {
 		resolver, ok := d.(runtime.ImageResolver)
 		if !ok {
 			continue
 		}
 		config := map[string]any{"image": q.Image}
-		if len(q.Auth) > 0 {
+		if len(q.Auth) > 0 && !interpolated {
 			config["auth"] = []any{q.Auth}
 		}
 		out.Error = ""
 		if out.Digest, err = resolver.ResolveImage(ctx, config); err != nil {
 			out.Error = err.Error()
 		}
+	}
+
+	if err != nil && interpolated {
+		out.Error = "its credentials are in a secret, which only the task's node reads; without them: " + out.Error
 	}
 	return out
 }

@@ -58,7 +58,7 @@ func (d *Driver) stageTmpfs(s *session, id string, i int, m taskconfig.MountOpti
 		}
 		return memory.Mount(target)
 	})
-	return bind(target, m.Target, "rw", "nosuid", "nodev", "noexec", "rprivate"), err
+	return bind(target, m.Target, "rw", "nosuid", "nodev", execOption(m), "rprivate"), err
 }
 
 // createNestedMountPoints creates the mount points that lie in read-only mounts of the allocation's directories, where

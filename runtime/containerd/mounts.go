@@ -18,7 +18,11 @@ import (
 )
 
 // taskMounts returns the mounts of the task's directories and of its cgroup.
-func taskMounts(dirs runtime.TaskDirs) []specs.Mount {
+func taskMounts(dirs runtime.TaskDirs, o taskconfig.Options) []specs.Mount {
+	if o.NoTaskDirs {
+		dirs = runtime.TaskDirs{}
+	}
+
 	var list []specs.Mount
 	for _, m := range []struct{ source, target string }{
 		{dirs.Alloc, "/alloc"}, {dirs.Local, "/local"}, {dirs.Secrets, "/secrets"},
@@ -125,9 +129,15 @@ func createHostDir(dir string) error {
 	return os.Chmod(dir, 0o755)
 }
 
+func execOption(m taskconfig.MountOption) string {
+	if m.Exec {
+		return "exec"
+	}
+	return "noexec"
+}
+
 func tmpfs(m taskconfig.MountOption, access string) specs.Mount {
-	opts := []string{access, "nosuid", "nodev", "noexec", "mode=" + strconv.FormatUint(uint64(cmp.Or(m.Mode, 0o1777)),
-		8)}
+	opts := []string{access, "nosuid", "nodev", execOption(m), fmt.Sprintf("mode=%o", cmp.Or(m.Mode, 0o1777))}
 	if m.Size > 0 {
 		opts = append(opts, "size="+strconv.FormatInt(m.Size, 10))
 	}

@@ -234,7 +234,7 @@ func (d *Driver) prepareEnv(ctx context.Context, s *session, id string, spec run
 	if err != nil {
 		return env, err
 	}
-	env.mounts = append(taskMounts(spec.Dirs), etc...)
+	env.mounts = append(taskMounts(spec.Dirs, o), etc...)
 	if env.jobMounts, err = d.jobMounts(s, id, spec, o); err != nil {
 		return env, err
 	}

@@ -111,7 +111,8 @@ func (c *checker) provideVolume(u volumeUser, name string, node *state.Node) {
 		return
 	}
 	if node != nil && !c.volumeExists(namespace, name) {
-		summary := fmt.Sprintf("Volume %q does not exist%s.", name, inNamespace(namespace))
+		summary := fmt.Sprintf("Volume %q does not exist%s. The command creates it empty; to import data, stop the "+
+			"job first.", name, inNamespace(namespace))
 		if u.choosesNodes() {
 			summary += " Create it on a node that gets the settings above:"
 		}

@@ -123,7 +123,8 @@ func (c *converter) memberVolume(user *workload, claim string) string {
 
 	for _, w := range c.workloads {
 		creates := func(t manifest[persistentVolumeClaimSpec]) bool { return t.Metadata.Name+"-"+w.name == claim[:cut] }
-		if w.stateful != nil && w.namespace == user.namespace && slices.ContainsFunc(w.stateful.VolumeClaimTemplates, creates) {
+		if w.stateful != nil && w.namespace == user.namespace &&
+			slices.ContainsFunc(w.stateful.VolumeClaimTemplates, creates) {
 			return fmt.Sprintf("%s[%d]", claim[:cut], index)
 		}
 	}
@@ -158,7 +159,8 @@ func (c *converter) memberVolumes(w *workload, name string, template *persistent
 	for o, pv := range each[persistentVolumeSpec](c, "PersistentVolume") {
 		ref := valueOr(pv.ClaimRef, objectReference{})
 		index, hasPrefix := strings.CutPrefix(ref.Name, name+"-")
-		isMember := hasPrefix && strings.Trim(index, "0123456789") == "" && cmp.Or(ref.Namespace, w.namespace) == w.namespace
+		isMember := hasPrefix && strings.Trim(index, "0123456789") == "" &&
+			cmp.Or(ref.Namespace, w.namespace) == w.namespace
 
 		if isMember || string(template.VolumeName) == o.name || !o.used && template.fits(pv) {
 			all = append(all, pv)
@@ -168,7 +170,9 @@ func (c *converter) memberVolumes(w *workload, name string, template *persistent
 }
 
 func (c *converter) awaitedVolume(at position, name, reason string) *volumeBlock {
-	c.note(at, reason+": the job waits for the volume "+name+"; create it with its data, or as a share or a host volume")
+	c.note(at, reason+": the job waits for the volume "+name+", and starts as soon as it exists, even if it is empty; "+
+		"use a share or a host volume, or run `drover volume create` and `drover volume import` while the "+
+		"job is stopped")
 	return &volumeBlock{source: name}
 }
 

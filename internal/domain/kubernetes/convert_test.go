@@ -188,7 +188,8 @@ func TestBadInput(t *testing.T) {
 		{secret + "{{- if .Values.x }}\n", "helm template"},
 		{"kind: Secret\nmetadata: {name: s}", "apiVersion: is required"},
 		{deployment("", "ports: [{containerPort: 8080}]") +
-			strings.Replace(service("", "type: NodePort"), "8080", "8080, protocol: UDP", 1), "also publish TCP port 8080"},
+			strings.Replace(service("", "type: NodePort"), "8080", "8080, protocol: UDP", 1),
+			"also publish TCP port 8080"},
 		{deployment("", "") + deployment("", ""), "already defined at app.yaml:2"},
 	} {
 		_, err := convertText(tt.input)

@@ -69,7 +69,9 @@ func (t *task) resourceField(ref *resourceFieldSelector) text {
 	const one = 1000
 
 	containers := t.w.containers()
-	i := slices.IndexFunc(containers, func(ct *container) bool { return ct.Name == cmp.Or(ref.ContainerName, t.ct.Name) })
+	i := slices.IndexFunc(containers, func(ct *container) bool {
+		return ct.Name == cmp.Or(ref.ContainerName, t.ct.Name)
+	})
 	if i < 0 {
 		t.fail(ref.field("containerName"), "the pod has no such container", "correct the name")
 		return ""

@@ -67,7 +67,8 @@ func (t *task) addServiceVariables() {
 	}
 
 	scan := func(s string) {
-		if !t.spend(t.ct.position, 1+len(s)/16) || !strings.Contains(s, "_SERVICE_") || !t.spend(t.ct.position, len(s)) {
+		if !t.spend(t.ct.position, 1+len(s)/16) || !strings.Contains(s, "_SERVICE_") ||
+			!t.spend(t.ct.position, len(s)) {
 			return
 		}
 		for _, m := range serviceVariable.FindAllStringSubmatch(s, -1) {
@@ -131,7 +132,8 @@ func (t *task) addEnvFrom(from envFromSource) {
 	if source.values == nil {
 		t.opaque = append(t.opaque, block)
 		if from.path != t.ct.EnvFrom[0].path {
-			t.note(from.position, "the keys of "+source.path+" are unknown; make sure that no earlier source has the same")
+			t.note(from.position,
+				"the keys of "+source.path+" are unknown; make sure that no earlier source has the same")
 		}
 	}
 

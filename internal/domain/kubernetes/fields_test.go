@@ -113,7 +113,8 @@ The values in parentheses are the supported ones. Neither they nor empty values 
 		for _, r := range s.rows {
 			var names []string
 			for _, f := range r.fields {
-				names = append(names, strings.TrimSuffix(fmt.Sprintf("`%s` (%s)", f.name, strings.Join(f.values, ", ")), " ()"))
+				names = append(names,
+					strings.TrimSuffix(fmt.Sprintf("`%s` (%s)", f.name, strings.Join(f.values, ", ")), " ()"))
 			}
 			fmt.Fprintf(&page, "| %s | %s | %s |\n", strings.Join(names, ", "), r.treatment,
 				strings.TrimSuffix(r.text+"; "+r.remedy, "; "))

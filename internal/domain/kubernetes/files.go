@@ -84,7 +84,8 @@ func (t *task) projections(v *projectedVolumeSource) (all []projection) {
 		add("Secret", s.Secret)
 		add("", s.DownwardAPI)
 		if token := s.ServiceAccountToken; token != nil {
-			t.refuse(token.position, "Drover issues no Kubernetes tokens", "add an `identity` block to the converted job")
+			t.refuse(token.position, "Drover issues no Kubernetes tokens",
+				"add an `identity` block to the converted job")
 		}
 	}
 	return all

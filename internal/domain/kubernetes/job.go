@@ -65,7 +65,7 @@ func (c *converter) writeGroup(w *workload, b *hclgen.Body) {
 	c.writeDeadline(w, b)
 
 	if w.jobType == state.JobTypeBatch {
-		writeBatch(w, b)
+		c.writeBatch(w, b)
 	} else {
 		writeRestartAlways(b.Block("restart"))
 		c.writeUpdate(w, b.Block("update"))
@@ -114,12 +114,13 @@ func (c *converter) writeDeadline(w *workload, b *hclgen.Body) {
 		c.refuse(at, "only batch jobs have a time limit", "use a Job")
 	default:
 		b.Set("max_run_duration", seconds(limit))
-		c.note(at, "applies to each allocation, and one that exceeds it counts as complete, not as failed")
+		b.Set("fail_on_timeout", true)
+		c.note(at, "applies to each allocation, from the time that it is placed")
 	}
 }
 
-// writeBatch writes how a batch job runs and is retried: in place for OnFailure, and in a new allocation for Never.
-func writeBatch(w *workload, b *hclgen.Body) {
+// writeBatch writes how a batch job runs and is retried.
+func (c *converter) writeBatch(w *workload, b *hclgen.Body) {
 	const defaultRetries, maxRetries, delay = 6, 10_000, 10 * time.Second
 
 	retries := 0
@@ -131,7 +132,8 @@ func writeBatch(w *workload, b *hclgen.Body) {
 	}
 
 	used, unused := b.Block("restart"), b.Block("reschedule")
-	if w.pod.RestartPolicy == "Never" {
+	reschedules := c.reschedules(w, retries)
+	if reschedules {
 		used, unused = unused, used
 	}
 	unused.Set("attempts", 0)
@@ -146,6 +148,24 @@ func writeBatch(w *workload, b *hclgen.Body) {
 		used.Set("delay", delay)
 		used.Set("interval", 30*24*time.Hour) // so that slow failures also use up the attempts
 	}
+	if retries > 1 && reschedules {
+		used.Set("delay_function", state.DelayExponential)
+		used.Set("max_delay", 6*time.Minute)
+	}
+}
+
+// reschedules reports whether a batch job is retried in a new allocation instead of in place.
+func (c *converter) reschedules(w *workload, retries int) bool {
+	const maxReschedules = 8 // the scheduler counts no further
+
+	never := w.pod.RestartPolicy == "Never"
+	hasDeadline := w.batch != nil && w.batch.ActiveDeadlineSeconds > 0 // which a new allocation would start again
+	needsRestarts := retries > maxReschedules || retries > 0 && hasDeadline
+	if never && needsRestarts {
+		c.note(w.pod.field("restartPolicy"), fmt.Sprintf("with activeDeadlineSeconds or a backoffLimit above %d, a "+
+			"failed container is restarted in place, as with OnFailure", maxReschedules))
+	}
+	return never && !needsRestarts
 }
 
 // addHostPorts reserves the ports of the node that containers use.

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -143,9 +144,13 @@ func (t *task) mountEmptyDir(m mount, config *hclgen.Body) {
 		b.Set("type", "tmpfs")
 		b.Set("target", m.target)
 		b.SetNonEmpty("readonly", m.ReadOnly)
+
+		options := b.Block("tmpfs_options")
+		options.Set("exec", true)
 		if dir.SizeLimit > 0 {
-			b.Block("tmpfs_options").Set("size", hclgen.Mebibytes(dir.SizeLimit.units()))
+			options.Set("size", hclgen.Mebibytes(dir.SizeLimit.units()))
 		}
+		t.note(dir.field("medium"), "an emptyDir in memory is emptied when its container restarts")
 		return
 	}
 
@@ -155,5 +160,22 @@ func (t *task) mountEmptyDir(m mount, config *hclgen.Body) {
 	if dir.SizeLimit > 0 {
 		t.note(dir.field("sizeLimit"), "omitted: to limit the whole allocation, set `ephemeral_disk.size`")
 	}
+	if pod := t.w.pod.SecurityContext; pod.FSGroup != nil && t.sharesWithOtherUser(m) {
+		t.note(pod.field("fsGroup"), "new files in an emptyDir get the group of their creator; to share them by "+
+			"group, give the containers the same runAsGroup")
+	}
 	t.writeBind(m, "../alloc/data/"+m.volume.name, config)
+}
+
+// sharesWithOtherUser reports whether a container with another runAsUser mounts the same volume.
+func (t *task) sharesWithOtherUser(m mount) bool {
+	user := func(ct *container) int {
+		return valueOr(cmp.Or(ct.SecurityContext.RunAsUser, t.w.pod.SecurityContext.RunAsUser), -1)
+	}
+	sameVolume := func(other volumeMount) bool { return other.Name == m.Name }
+
+	return slices.ContainsFunc(t.w.containers(), func(ct *container) bool {
+		return user(ct) != user(t.ct) && t.spend(m.position, len(ct.VolumeMounts)) &&
+			slices.ContainsFunc(ct.VolumeMounts, sameVolume)
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/drover-io/drover/internal/hclgen"
@@ -119,10 +118,7 @@ func (c *converter) nodeAttribute(at position, key string) string {
 		c.fail(at, "invalid label key", "use letters, digits, and the characters - _ . /")
 	}
 	c.note(at, "the node label "+shorten(key)+" is read from the meta of nodes; set it in their agent's configuration")
-	if traversal.MatchString(key) {
-		return reference("meta." + key)
-	}
-	return hclgen.Interpolate("meta[" + strconv.Quote(key) + "]")
+	return reference("meta." + key)
 }
 
 func (c *converter) topologyAttribute(at position, key string) string {

@@ -24,7 +24,8 @@ func (t *task) user() string {
 	uid, gid := t.ids()
 	switch {
 	case uid == nil && nonRoot:
-		t.note(own.field("runAsNonRoot"), "is not enforced: the task runs as the image's user; set runAsUser to be sure")
+		t.note(own.field("runAsNonRoot"),
+			"is not enforced: the task runs as the image's user; set runAsUser to be sure")
 		return ""
 	case uid == nil:
 		return ""

@@ -76,7 +76,8 @@ func (t *task) writeLifecycle(index int, b *hclgen.Body) {
 	isBatch, always := t.w.jobType == state.JobTypeBatch, t.ct.RestartPolicy == "Always"
 	if index >= len(t.w.pod.InitContainers) {
 		if isBatch && always {
-			t.refuse(t.ct.field("restartPolicy"), "only sidecars have their own restart policy", "use an init container")
+			t.refuse(t.ct.field("restartPolicy"), "only sidecars have their own restart policy",
+				"use an init container")
 		}
 		return
 	}
@@ -113,6 +114,7 @@ func (t *task) writeConfig(b *hclgen.Body) {
 	b.SetNonEmpty("work_dir", t.value(ct.field("workingDir"), literal(ct.WorkingDir)))
 	b.SetNonEmpty("interactive", ct.Stdin)
 	b.SetNonEmpty("tty", ct.TTY)
+	b.Set("mount_task_dirs", false) // they hold whole Secrets, pull credentials and the volumes of other containers
 
 	var hosts []string
 	for _, alias := range t.w.pod.HostAliases {

@@ -24,7 +24,8 @@ func TestTextSurvivesTheJobFile(t *testing.T) {
 
 		data, _ := json.Marshal(want)
 		quoted := strings.ReplaceAll(string(data), "\ufeff", `\ufeff`)
-		container := fmt.Sprintf("args: [%s], volumeMounts: [{name: v, mountPath: /v}]", strings.ReplaceAll(quoted, "$", "$$"))
+		container := fmt.Sprintf("args: [%s], volumeMounts: [{name: v, mountPath: /v}]",
+			strings.ReplaceAll(quoted, "$", "$$"))
 		r, err := convertText(deployment("volumes: [{name: v, configMap: {name: c}}]", container) +
 			"---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {f: " + quoted + "}}")
 		if err != nil {
@@ -35,7 +36,8 @@ func TestTextSurvivesTheJobFile(t *testing.T) {
 		task := job.TaskGroups[0].Tasks[0]
 		arg, file := task.Config["args"].([]any)[0], task.Templates[0]
 		if arg != want || file.EmbeddedTmpl != want || strings.Contains(want, file.LeftDelim) {
-			t.Fatalf("%q became the argument %q and the template %q with %s", want, arg, file.EmbeddedTmpl, file.LeftDelim)
+			t.Fatalf("%q became the argument %q and the template %q with %s", want, arg, file.EmbeddedTmpl,
+				file.LeftDelim)
 		}
 	}
 }

@@ -19,6 +19,7 @@ func (c *converter) writeUpdate(w *workload, b *hclgen.Body) {
 	if surge != nil {
 		b.Set("max_surge", *surge)
 	}
+	b.SetNonEmpty("recreate", w.strategy.Type == "Recreate")
 	b.Set("min_healthy_time", seconds(w.minReady))
 
 	// Kubernetes has only a progress deadline, so the deadline for health must leave time for the slowest start.
@@ -49,7 +50,7 @@ func (c *converter) pace(w *workload) (parallel int, surge *int) {
 		}
 		return max(1, rolling.MaxUnavailable.of(1, math.Ceil)), nil
 	case w.strategy.Type == "Recreate":
-		return max(1, w.count, w.maxCount), new(0)
+		return 1, nil
 	case w.stateful != nil || w.kind == "Pod":
 		return max(1, rolling.MaxUnavailable.of(w.count, math.Ceil)), new(0)
 	}

@@ -98,7 +98,8 @@ func (c *converter) addValues(to map[string]string, at position, values map[stri
 
 		data, err := base64.StdEncoding.DecodeString(values[key])
 		if err != nil {
-			c.fail(at.field(key), "is not valid base64", "encode the value; a Secret also accepts plain text in stringData")
+			c.fail(at.field(key), "is not valid base64",
+				"encode the value; a Secret also accepts plain text in stringData")
 		}
 		to[key] = string(data)
 	}

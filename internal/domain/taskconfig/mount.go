@@ -37,6 +37,7 @@ type MountOption struct {
 	Labels      bool   // volume: the job specified labels
 	Size        int64  // tmpfs, bytes; 0 means half of the node's memory
 	Mode        uint32 // tmpfs; 0 means 1777
+	Exec        bool   // tmpfs: programs in it can be executed
 	Ignored     string // options of a volumes entry that have no effect, each after a space
 
 	// Share is set for a volume that is a network share. Source is then only a label.
@@ -147,6 +148,12 @@ func (m *MountOption) set(opt string) error {
 	return nil
 }
 
+func (o *Options) readMountTaskDirs(v any) error {
+	mounted, err := values.Bool(v)
+	o.NoTaskDirs = !mounted
+	return err
+}
+
 // readMounts decodes the mount blocks or the mounts list.
 func (o *Options) readMounts(key string) reader {
 	return func(v any) error {
@@ -187,6 +194,7 @@ func readMount(key string, block map[string]any) (MountOption, error) {
 		"tmpfs_options": oneBlock(map[string]reader{
 			"size": into(&m.Size, size),
 			"mode": into(&mode, text),
+			"exec": into(&m.Exec, values.Bool),
 		}),
 		"volume_options": oneBlock(map[string]reader{
 			"no_copy":       into(&m.NoCopy, values.Bool),
@@ -272,7 +280,7 @@ func (m *MountOption) check() error {
 	switch {
 	case m.Propagation != "" && m.Type != MountBind:
 		return errors.New("bind_options requires type = \"bind\"")
-	case (m.Size != 0 || m.Mode != 0) && m.Type != MountTmpfs:
+	case (m.Size != 0 || m.Mode != 0 || m.Exec) && m.Type != MountTmpfs:
 		return errors.New("tmpfs_options requires type = \"tmpfs\"")
 	case (m.NoCopy || m.Share != nil) && m.Type != MountVolume:
 		return errors.New("volume_options requires type = \"volume\"")

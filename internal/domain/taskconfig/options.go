@@ -44,6 +44,8 @@ type Options struct {
 	ShmSize  int64 // bytes; 0 means 64 MiB
 	ReadOnly bool  // read-only root file system
 
+	NoTaskDirs bool // /alloc, /local and /secrets are not mounted
+
 	ExtraHosts []hostEntry
 	DNS        DNSOption
 

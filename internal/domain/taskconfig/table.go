@@ -108,6 +108,10 @@ func fileOptions() []optionEntry {
 			"Make the root file system read-only, except for /alloc, /local, /secrets, mounts and the image's volumes",
 			`readonly_rootfs = true`,
 			func(o *Options) reader { return into(&o.ReadOnly, values.Bool) }},
+		{"mount_task_dirs", "true or false", "true", "",
+			"Mount /alloc, /local and /secrets. With false, the container sees only the parts that it mounts itself",
+			`mount_task_dirs = false`,
+			func(o *Options) reader { return o.readMountTaskDirs }},
 	}
 }
 
