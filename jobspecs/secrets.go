@@ -153,9 +153,9 @@ var (
 	secretItem = regexp.MustCompile(`\$?\$\{\s*secret\.([^.}]+)\.([^}\s]+)\s*}`)
 )
 
-// referencedItems returns the items of a secret block that a task's env and config refer to.
+// referencedItems returns the items of a secret block that a task's env, config and commands refer to.
 func referencedItems(t *state.Task, label string) (items []string) {
-	for _, m := range secretItem.FindAllStringSubmatch(fmt.Sprint(t.Env, t.Config), -1) {
+	for _, m := range secretItem.FindAllStringSubmatch(fmt.Sprint(t.Env, t.Config, t.Probes, t.PreStop), -1) {
 		if m[1] == label && !strings.HasPrefix(m[0], "$$") {
 			items = append(items, m[2])
 		}

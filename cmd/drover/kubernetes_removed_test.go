@@ -19,6 +19,43 @@ func TestManifestsLeftOut(t *testing.T) {
 
 	h.pipe(web+policy, apply, 0, `loses the service "www"`)
 	h.pipe(web+service, apply+" --prune", 0, "")
-	h.pipe(web, apply+" --prune", 0, "keep their old routes")
+	h.pipe(web, apply+" --prune", 0, "")
 	h.wantJobs("default/web:3")
+}
+
+// routedJob runs the job web with service tags. The nodes cannot run the containers that would replace it.
+func (h *storyCluster) routedJob(tags string) {
+	h.must("job", "run", h.webJobFile("service {\nname = \"www\"\nport = \"80\"\ntags = ["+tags+"]\n}", ""))
+}
+
+func TestManifestsAwaitNewRoutes(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	h.routedJob(`"traefik.http.routers.www.rule=Host(` + "`www.test`" + `)"`)
+
+	web := kubeSecret("password: sesame") + kubeConfigMap("a") + kubeWorkload("Deployment", "web")
+	h.pipe(web, "apply -f - --timeout 500ms", 1, "still have their old routes")
+}
+
+func TestGatewaysWithOneName(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	h.routedJob(`"gateway=outside/main"`)
+
+	admin := func(gatewayNamespace string) string {
+		return kubeWorkload("Deployment", "admin") + `---
+{apiVersion: v1, kind: Service, metadata: {name: admin}, spec: {selector: {app: admin}, ports: [{port: 80}]}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: admin}
+spec:
+  parentRefs: [{name: main, namespace: ` + gatewayNamespace + `}]
+  rules: [{backendRefs: [{name: admin, port: 80}]}]
+`
+	}
+
+	h.pipe(admin("inside"), "apply -f -", 1, `stands for a Gateway in namespace "outside"`)
+	h.wantJobs("default/web:0")
+	h.pipe(admin("outside"), "apply -f -", 0, "Registered job")
 }

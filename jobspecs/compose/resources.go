@@ -44,7 +44,8 @@ func (c *converter) resources(s *service, b *body) {
 	limit, reservation := memory(s)
 	switch {
 	case limit == 0:
-		b.Set("memory", hclgen.Mebibytes(cmp.Or(reservation, defaultMemory)), "a default, because Compose sets no limit")
+		b.Set("memory", hclgen.Mebibytes(cmp.Or(reservation, defaultMemory)),
+			"a default, because Compose sets no limit")
 		c.note(s.Name,
 			"Compose sets no memory limit, but a task needs one: check the task's usage and set resources.memory",
 			"drover alloc stats "+c.project.Name)

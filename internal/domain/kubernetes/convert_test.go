@@ -190,6 +190,8 @@ func TestBadInput(t *testing.T) {
 		{deployment("", "ports: [{containerPort: 8080}]") +
 			strings.Replace(service("", "type: NodePort"), "8080", "8080, protocol: UDP", 1),
 			"also publish TCP port 8080"},
+		{deployment("", "") + strings.Replace(service("", "type: LoadBalancer, loadBalancerSourceRanges: [10.0.0.0/8]"),
+			"8080", "8080, protocol: UDP", 1), "cannot be enforced for UDP"},
 		{deployment("", "") + deployment("", ""), "already defined at app.yaml:2"},
 	} {
 		_, err := convertText(tt.input)
@@ -224,6 +226,19 @@ func TestSkippedVolumeIsNotAnEmptyDirectory(t *testing.T) {
 	text := deployment("volumes: [{name: v, iscsi: {lun: 1}}]", "volumeMounts: [{name: v, mountPath: /data}]")
 	if job := string(mustConvert(t, text, "iscsi").Jobs[0].HCL); strings.Contains(job, "/data") {
 		t.Errorf("the volume is mounted:\n%s", job)
+	}
+}
+
+func TestOtherFormatsAreNotManifests(t *testing.T) {
+	const embedded = "\n  apiVersion: v1\n  kind: Pod\n"
+	for _, text := range []string{
+		"  job \"a\" {\n  data = <<EOT" + embedded + "EOT\n}",
+		"services: {}\nx-pod:" + embedded,
+		`{"Path": "a", "Items": {"apiVersion": "v1", "kind": "Pod"}}`,
+	} {
+		if IsManifest([]byte(text)) {
+			t.Errorf("%q is taken for a manifest", text)
+		}
 	}
 }
 

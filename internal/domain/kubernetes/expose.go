@@ -267,12 +267,13 @@ func (s *serviceSpec) isInternalByDefault() bool {
 
 // exposeRestricted routes a port from its own entry point, which is closed until an operator defines it.
 func (c *converter) exposeRestricted(e *exposure) {
-	ranges := e.service.LoadBalancerSourceRanges
+	allowed := c.sourceRanges(e.service)
+	if allowed != "" && (e.number == dnsPort || e.Protocol == "UDP") {
+		c.fail(e.position, "source ranges cannot be enforced for UDP or port 53",
+			"replace them with loadBalancerClass: private, which keeps the port closed until you configure it")
+	}
+
 	if e.number == dnsPort {
-		if len(ranges) > 0 {
-			c.refuse(e.service.field("loadBalancerSourceRanges"), "the clients of port 53 cannot be restricted",
-				"use a firewall")
-		}
 		e.addStaticPort(privateNetwork)
 		c.note(e.position, "port 53 of a private load balancer needs nodes with a host_network named "+privateNetwork)
 		return
@@ -288,14 +289,11 @@ func (c *converter) exposeRestricted(e *exposure) {
 	}
 
 	// The job has its own allow list, so that changing the manifest's ranges takes effect.
-	allowed := c.sourceRanges(e.service)
 	tags := routerTags(protocol, name, append(options, "entrypoints="+entryPointName(entryPoint))...)
-	if allowed != "" && protocol != "udp" {
+	if allowed != "" {
 		tags = append(tags, routerTags(protocol, name, "middlewares="+name)...)
 		tags = append(tags,
 			fmt.Sprintf("traefik.%s.middlewares.%s.ipallowlist.sourcerange=%s", protocol, name, allowed))
-	} else if allowed != "" {
-		c.note(e.position, "only the entry point restricts UDP, so set it again whenever the source ranges change")
 	}
 	c.addTags(e.position, e.service.blocksOf(e.Port), tags)
 

@@ -2,11 +2,29 @@ package kubernetes
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/entrypoint"
 )
+
+// gatewayTag starts the service tag gateway=NAMESPACE/ENTRYPOINT, which records the Gateway behind an entry point.
+const gatewayTag = "gateway="
+
+// Gateways yields the entry points that the tags of a converted service use for Gateways, with the namespace of each
+// Gateway.
+func Gateways(tags []string) iter.Seq2[string, string] {
+	return func(yield func(entryPoint, namespace string) bool) {
+		for _, tag := range tags {
+			value, isGateway := strings.CutPrefix(tag, gatewayTag)
+			namespace, entryPoint, _ := strings.Cut(value, "/")
+			if isGateway && !yield(entryPoint, namespace) {
+				return
+			}
+		}
+	}
+}
 
 func (c *converter) attachHTTPRoutes() {
 	namespaces := map[dnsName]map[string]bool{} // of the Gateways with each name
@@ -29,6 +47,7 @@ func (c *converter) attachHTTPRoutes() {
 		for _, parent := range spec.ParentRefs {
 			name := parent.entryPoint(len(namespaces[parent.Name]) > 1)
 			options.entryPoints = append(options.entryPoints, name)
+			options.gateways = append(options.gateways, gatewayTag+parent.namespace()+"/"+name)
 			c.noteEntryPoint(o, name)
 		}
 		options.entryPoints = unique(options.entryPoints)
@@ -64,6 +83,12 @@ func (p parentReference) entryPoint(ambiguous bool) string {
 
 func (c *converter) attachHTTPRule(rule httpRouteRule, hosts []string, options routeOptions) {
 	blocks := c.httpBackend(rule)
+	for _, tag := range options.gateways {
+		if len(blocks) > 0 && c.spend(rule.position, len(blocks[0].tags)) && !slices.Contains(blocks[0].tags, tag) {
+			c.addTags(rule.position, blocks, []string{tag})
+		}
+	}
+
 	if len(rule.Matches) == 0 {
 		rule.Matches = []httpRouteMatch{{position: rule.position}}
 	}

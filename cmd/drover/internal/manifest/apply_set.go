@@ -24,8 +24,9 @@ type jobSet struct {
 	prune bool
 
 	// Only for manifests.
-	secrets   secretChanges
-	checklist checklist
+	secrets       secretChanges
+	checklist     checklist
+	accessChanges []state.JobKey // the jobs whose routes or policies change
 }
 
 // buildSet is like readSet, but also pins the jobs' images.
@@ -227,6 +228,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if o.converted != nil && !o.wait {
 		s.printOtherNamespaces(a)
 		s.checklist.write(a.Out)
+		err = errors.Join(err, o.awaitAccess(ctx, a, c, s, resp.Jobs))
 	}
 	return err
 }

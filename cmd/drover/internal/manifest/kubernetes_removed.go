@@ -25,9 +25,8 @@ func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Clie
 			return err
 		}
 
-		if changesRoutes(stored.TaskGroups, j.Job.TaskGroups) {
-			fmt.Fprintf(a.Err, "Warning: allocations of job %q keep their old routes, without any new restriction, "+
-				"until they are updated. Check with `drover ingress list`.\n", j.Job.ID)
+		if changesAccess(stored.TaskGroups, j.Job.TaskGroups) {
+			s.accessChanges = append(s.accessChanges, state.JobKey{Namespace: j.Job.Namespace, ID: j.Job.ID})
 		}
 
 		// kubectl keeps the objects that an apply leaves out, so only --prune shows that the user wants to delete them.
@@ -47,30 +46,43 @@ func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Clie
 			}
 		}
 	}
-	return nil
+	return s.checkGateways(ctx, c)
 }
 
-// changesRoutes reports whether an update changes how a job that has routes is reached.
-func changesRoutes(before, after []state.TaskGroup) bool {
-	routes := func(groups []state.TaskGroup) (all []string) {
-		for i := range groups {
-			for _, s := range groups[i].AllServices() {
-				all = append(all, s.Tags...)
-				if s.Ingress != nil {
-					all = append(all, fmt.Sprint(s.Name, ":", s.Ingress.Port))
-				}
+// changesAccess reports whether an update may take access away from some clients.
+func changesAccess(before, after []state.TaskGroup) bool {
+	old := routesOf(before)
+	changesRoutes := len(old) > 0 && !slices.Equal(old, routesOf(after))
+	changesPolicy := hasPolicy(after) && !slices.Equal(clientsOf(before), clientsOf(after))
+	return changesRoutes || changesPolicy
+}
+
+// routesOf returns the service tags and the published ports of a job.
+func routesOf(groups []state.TaskGroup) (all []string) {
+	for i := range groups {
+		for _, s := range groups[i].AllServices() {
+			all = append(all, s.Tags...)
+			if s.Ingress != nil {
+				all = append(all, fmt.Sprint(s.Name, ":", s.Ingress.Port))
 			}
 		}
-		return all
+		for _, network := range groups[i].Networks {
+			for _, p := range network.ReservedPorts {
+				all = append(all, fmt.Sprint(p.HostNetwork, ":", p.Value))
+			}
+		}
 	}
-
-	old := routes(before)
-	return len(old) > 0 && !slices.Equal(old, routes(after))
+	return all
 }
 
-func hasPolicy(groups []state.TaskGroup) bool {
-	return slices.ContainsFunc(groups, func(g state.TaskGroup) bool { return len(g.AllowFrom()) > 0 })
+func clientsOf(groups []state.TaskGroup) (all []string) {
+	for i := range groups {
+		all = append(all, groups[i].AllowFrom()...)
+	}
+	return all
 }
+
+func hasPolicy(groups []state.TaskGroup) bool { return len(clientsOf(groups)) > 0 }
 
 func providedServices(groups []state.TaskGroup) map[string]bool {
 	names := map[string]bool{}
