@@ -28,7 +28,8 @@ func (o *applyOptions) awaitAccess(ctx context.Context, a *cli.App, c *api.Clien
 		}
 
 		outdated := api.QueryOptions{Namespace: j.Namespace, PerPage: 1, Filter: fmt.Sprintf(
-			`JobVersion != %d and DesiredStatus == "run" and ClientStatus == "running"`, j.Version)}
+			`JobVersion != %d and DesiredStatus == "run" and ClientStatus matches "pending|running|unknown"`,
+			j.Version)}
 		for poll := 0; ; poll++ {
 			allocs, _, err := c.JobAllocations(ctx, j.ID, outdated)
 			if err != nil {
@@ -66,20 +67,20 @@ func (s *jobSet) checkGateways(ctx context.Context, c *api.Client) error {
 		maps.Insert(own, kubernetes.Gateways(routesOf(j.Job.TaskGroups)))
 	}
 
-	q := api.QueryOptions{Namespace: api.AllNamespaces}
-	for more := len(own) > 0; more; more = q.NextToken != "" {
-		page, meta, err := c.Services(ctx, q)
-		if err != nil {
-			return err
-		}
-		q.NextToken = meta.NextToken
+	if len(own) == 0 {
+		return nil
+	}
 
-		for _, namespace := range page {
-			for _, service := range namespace.Services {
-				stays := func(id string) bool { return !replaced[state.JobKey{Namespace: service.Namespace, ID: id}] }
-				if err := gatewayConflict(own, service); err != nil && slices.ContainsFunc(service.Jobs, stays) {
-					return err
-				}
+	all, err := api.All(ctx, api.QueryOptions{Namespace: api.AllNamespaces}, c.Services)
+	if err != nil {
+		return err
+	}
+
+	for _, namespace := range all {
+		for _, service := range namespace.Services {
+			stays := func(id string) bool { return !replaced[state.JobKey{Namespace: service.Namespace, ID: id}] }
+			if err := gatewayConflict(own, service); err != nil && slices.ContainsFunc(service.Jobs, stays) {
+				return err
 			}
 		}
 	}
