@@ -71,7 +71,7 @@ func (s *jobSet) checkGateways(ctx context.Context, c *api.Client) error {
 		return nil
 	}
 
-	all, err := api.All(ctx, api.QueryOptions{Namespace: api.AllNamespaces}, c.Services)
+	all, _, err := api.All(ctx, c.Services, api.QueryOptions{Namespace: api.AllNamespaces})
 	if err != nil {
 		return err
 	}
