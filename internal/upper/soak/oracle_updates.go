@@ -19,7 +19,7 @@ type updateRule struct {
 func updateRules() []updateRule {
 	return []updateRule{
 		{"restarts", oldTasksSurvive}, {"availability", replicasRemain}, {"outage", routesKeepServing},
-		{"pre_stop", preStopDelaysExit},
+		{"pre_stop", preStopDelaysExit}, {"recreate", versionsDoNotOverlap},
 	}
 }
 
@@ -47,8 +47,7 @@ func (t *trial) updates() (all []update) {
 			continue
 		}
 		isExclusive := len(old.Volumes)+len(g.Volumes) > 0 || g.HasStaticPort()
-		stopsFirst := isExclusive || next.Type != "service" || g.Update == jobgen.StopFirst ||
-			g.Update == jobgen.AllAtOnce
+		stopsFirst := isExclusive || next.Type != "service" || g.Update == jobgen.StopFirst || g.Update.StopsAll()
 		all = append(all, update{old, g, min(len(t.instances(next, old)), len(t.instances(next, g))), !stopsFirst})
 	}
 	return all
@@ -89,10 +88,37 @@ func oldTasksSurvive(_ context.Context, t *trial) error {
 	return nil
 }
 
+// versionsDoNotOverlap checks that a recreated group starts no new allocation while an old one runs.
+func versionsDoNotOverlap(_ context.Context, t *trial) error {
+	for _, u := range t.updates() {
+		isReplaced := u.old.Name == u.new.Name && !sameAllocations(u.old, u.new)
+		if u.new.Update != jobgen.Recreate || !isReplaced || u.maySleep() {
+			continue
+		}
+
+		old := map[string]bool{}
+		for _, p := range inGroup(t.before, u.old) {
+			old[p.allocID()] = true
+		}
+
+		// Sampling is not atomic, so only an old process that is seen after a new one proves an overlap.
+		started := false
+		for _, p := range inGroup(t.processes(), u.new) {
+			started = started || !old[p.allocID()]
+		}
+		for _, p := range inGroup(t.processes(), u.old) {
+			if started && old[p.allocID()] {
+				return fmt.Errorf("task %s of %s still runs alongside the new version", p.task(), t.describe(p))
+			}
+		}
+	}
+	return nil
+}
+
 // replicasRemain checks that a rolling update keeps all replicas running, or all but one if it has to stop one first.
 func replicasRemain(_ context.Context, t *trial) error {
 	for _, u := range t.updates() {
-		if u.maySleep() || u.new.Update == jobgen.AllAtOnce || t.step().Want.Batch() {
+		if u.maySleep() || u.new.Update.StopsAll() || t.step().Want.Batch() {
 			continue
 		}
 		want := u.replicas

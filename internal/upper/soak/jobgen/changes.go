@@ -17,6 +17,7 @@ func changes() []change {
 		{"rename-group", 0, 3, renameGroup},
 		{"count", 8, 2, func(e *editor) { e.group.Count = oneOf(e, 2, 3, 2, 3, 1, 0) }},
 		{"update", 5, 1, func(e *editor) { e.group.Update = Update(e.choose(int(NoUpdateBlock) + 1)) }},
+		{"recreate", 2, 0, func(e *editor) { e.group.Update = Recreate }},
 		{"canary", 2, 0, func(e *editor) { e.group.Update = Canary }},
 		{"auto-revert", 2, 0, func(e *editor) { e.group.AutoRevert = true }},
 		{"add-scaling", 3, 1, addScaling},

@@ -49,7 +49,7 @@ func last(steps []Step) Step { return steps[len(steps)-1] }
 func breakTask(e *editor, earlier []Step) []Step {
 	g := e.group
 	isScaled := slices.ContainsFunc(e.job.Groups, func(g *Group) bool { return g.Replicas != g.Count })
-	if e.job.Batch() || g.Update == AllAtOnce || g.Replicas == 0 || isScaled {
+	if e.job.Batch() || g.Update.StopsAll() || g.Replicas == 0 || isScaled {
 		return nil
 	}
 

@@ -61,7 +61,11 @@ const (
 	StopFirst        // max_surge = 0
 	AllAtOnce        // max_parallel = 0
 	NoUpdateBlock
+	Recreate
 )
+
+// StopsAll reports whether an update may leave no allocation running.
+func (u Update) StopsAll() bool { return u == AllAtOnce || u == Recreate }
 
 // Scaling is a kind of scaling block.
 type Scaling int

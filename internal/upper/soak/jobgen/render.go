@@ -110,6 +110,7 @@ func (f *file) update(g *Group) {
 	f.lineIf(g.Update == BlueGreen, "canary = %d\nauto_promote = true", max(g.Count, 1))
 	f.lineIf(g.Update == StopFirst, "max_surge = 0")
 	f.lineIf(g.Update == AllAtOnce, "max_parallel = 0")
+	f.lineIf(g.Update == Recreate, "recreate = true")
 	f.lineIf(g.AutoRevert, "auto_revert = true")
 	f.line("}")
 }

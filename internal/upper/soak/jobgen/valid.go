@@ -66,7 +66,7 @@ func (g *Group) validUpdate(j *Job) bool {
 	switch g.Update {
 	case Canary, BlueGreen:
 		return j.PerNode() || !g.HasStaticPort() // a canary runs beside the old allocations
-	case StopFirst:
+	case StopFirst, Recreate:
 		return j.Type == "service"
 	case AllAtOnce, NoUpdateBlock:
 		return !g.AutoRevert
