@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -153,6 +154,9 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 		return because("its node was removed from the cluster")
 	case n.Status == state.NodeStatusDown && d.now >= n.StatusUpdatedAt+int64(garbageNodeAfter):
 		return because("its node has been down for %s", garbageNodeAfter)
+	case g.finishedOnExcludedNode(d, a, n):
+		text := fmt.Sprintf("its node does not match job version %d", d.job.Version)
+		return stopReason{text, state.StopCause{Code: cause.NodeExcluded}}
 	case a.TerminalClient() || n.Status != state.NodeStatusReady: // keep it until the node returns
 		if n.Status == state.NodeStatusDown {
 			d.due = earlier(d.due, n.StatusUpdatedAt+int64(garbageNodeAfter))
@@ -167,6 +171,16 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 		return because("its node does not match job version %d", d.job.Version)
 	}
 	return stopReason{}
+}
+
+// finishedOnExcludedNode reports whether a sysbatch allocation has finished outdated tasks on a node that cannot run
+// the current ones. The job must not wait for that node.
+func (g *groupDiff) finishedOnExcludedNode(d *jobDiff, a *state.Alloc, n *state.Node) bool {
+	finished := state.RunsToEnd(a.JobType) && a.TerminalClient()
+	if !finished || n.Status != state.NodeStatusReady || d.sameTasks(a, g.spec.job) {
+		return false
+	}
+	return !g.spec.admits(n) || g.leftBehind(d, a)
 }
 
 // leftBehind reports whether an allocation has outdated tasks, and its node lacks a volume or a device for the version

@@ -3,6 +3,8 @@ package state
 import (
 	"iter"
 	"slices"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Job types that run one allocation of each group on every eligible node. From level 3 on.
@@ -77,7 +79,8 @@ func (s *Snapshot) slotCount(j *Job, g *TaskGroup) int {
 }
 
 // statusIndexes yields the allocation indexes that determine a group's status. For a system job these belong to the
-// nodes that have run it, except for stopped allocations on nodes that accept no new allocations.
+// nodes that have run it, except for stopped allocations on nodes that accept no new allocations or that the job
+// now excludes.
 func (s *Snapshot) statusIndexes(j *Job, g *TaskGroup, last map[slot]*Alloc) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if !OnEveryNode(j.Type) {
@@ -93,6 +96,10 @@ func (s *Snapshot) statusIndexes(j *Job, g *TaskGroup, last map[slot]*Alloc) ite
 			if k.group != g.Name || !s.WantsSlot(j, a) || a.TerminalDesired() && !s.Node(a.NodeID).TakesWork() {
 				continue
 			}
+			if a.StopCause().Code == cause.NodeExcluded { // only from level 5 on
+				continue
+			}
+
 			found = true
 			if !yield(k.index) {
 				return

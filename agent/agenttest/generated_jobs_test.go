@@ -61,6 +61,8 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-route,run,misbind",  // health did not report a route whose connections all failed
 		"nodes:3,type,volume-backup,run", // a system job waited for the nodes without its pool volume
 		"nodes:3,add-pool-volumes,run,max-loss,volume-backup",
+		"nodes:3,count,recreate,run,add-volume",
+		"nodes:3,type:222250,run,add-volume", // a sysbatch job waited for the nodes without the volume
 		"nodes:1,add-route,run,scale,deploy",
 		"nodes:1,type:011,count:05,run,scale,scale:03",
 		"nodes:3,count,subdomain,add-probe,pre-stop,init-tasks:01,secret,expand-env,run,release",

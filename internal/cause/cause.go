@@ -29,8 +29,9 @@ const (
 const (
 	JobStopped   Code = "job_stopped"
 	CountLowered Code = "count_lowered"
-	Replaced     Code = "replaced" // by another version of its job
-	Fenced       Code = "fenced"   // while it should run
+	Replaced     Code = "replaced"      // by another version of its job
+	Fenced       Code = "fenced"        // while it should run
+	NodeExcluded Code = "node_excluded" // its sysbatch job no longer runs on that node
 )
 
 // Why a version of a job was created.
