@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // metaVariable returns what MetaVariables has for META_name, without building all the others.
@@ -27,7 +28,7 @@ func (j *Job) metaVariable(g *TaskGroup, t *Task, name string) (value string, se
 
 // metaRank returns the last of the four passes in which MetaVariables derives name from key, or 0.
 func metaRank(key, name string) int {
-	if len(key) < len(name) {
+	if utf8.RuneCountInString(key) != len(name) { // each character becomes one byte
 		return 0
 	}
 	last := len(name) - 1

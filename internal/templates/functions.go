@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"text/template"
+	"unicode"
 
 	"github.com/Masterminds/sprig/v3"
 	"github.com/davecgh/go-spew/spew"
@@ -53,18 +54,24 @@ func (r *rendering) functions() template.FuncMap {
 	return funcs
 }
 
-// functionsOf wraps and returns the functions whose names occur in text. Wrapping all functions would take longer than
-// rendering most templates.
-func (r *rendering) functionsOf(text string) template.FuncMap {
+// functionsOf wraps and returns the functions whose names occur in a template. Wrapping all functions would take longer
+// than rendering most templates.
+func (r *rendering) functionsOf(t Template) template.FuncMap {
 	all := r.available
 	if all == nil {
 		all = r.functions()
 	}
 
+	inName := func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }
+	names := strings.FieldsFuncSeq(t.Text, func(r rune) bool { return !inName(r) })
+	if strings.ContainsFunc(t.Left, inName) { // the delimiter and a name may form one word
+		names = maps.Keys(all)
+	}
+
 	used := template.FuncMap{}
-	for name, f := range all {
-		switch {
-		case !strings.Contains(text, name):
+	for name := range names {
+		switch f := all[name]; {
+		case f == nil, used[name] != nil, !strings.Contains(t.Text, name):
 		case name == "sprig_set", name == "set", name == "scratch": // these check each value as it is added
 			used[name] = convertArguments(f)
 		default:

@@ -159,7 +159,7 @@ func (r *rendering) parse(t Template) (*template.Template, error) {
 	if t.Strict {
 		missing = "missingkey=error"
 	}
-	r.funcs = r.functionsOf(t.Text)
+	r.funcs = r.functionsOf(t)
 	return template.New("template").Delims(t.Left, t.Right).Option(missing).Funcs(r.funcs).Parse(t.Text)
 }
 
