@@ -38,8 +38,8 @@ const teamNamespace = "team"
 
 func limitDrills() []drill {
 	return []drill{{
-		name: "limits", driver: testbed.DriverContainerd, servers: 1, lane: 2, runTime: 6 * time.Minute, once: true,
-		memoryMB: 512, limit: maxRequestCPU, minAcked: 1, run: sendInputs,
+		name: "limits", driver: testbed.DriverContainerd, servers: 1, lane: exclusiveLane, runTime: 6 * time.Minute,
+		once: true, memoryMB: 512, limit: maxRequestCPU, minAcked: 1, run: sendInputs,
 		prepare: func(ctx context.Context, r *rig) error {
 			n := r.bed.Nodes[0]
 			if _, err := n.Drover(ctx, "namespace", "apply", "--restricted", teamNamespace); err != nil {
@@ -118,6 +118,9 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 
 			status, cpu, err := c.measure(ctx, &rt, in)
 			r.progress("%5.2f s  %d  %s", cpu.Seconds(), status, name)
+			if cpu > maxRequestCPU/4 {
+				err = errors.Join(err, c.awaitIdle(ctx))
+			}
 			if in.files > 0 {
 				err = errors.Join(err, r.checkStoring(rt.Name, in, cpu))
 			} else {
@@ -226,6 +229,19 @@ func (c *rawClient) measure(ctx context.Context, rt *api.Route, in input) (statu
 	}
 	wg.Wait()
 	return slices.Min(statuses), (c.cpuTime() - before) / time.Duration(copies), cmp.Or(failures...)
+}
+
+// awaitIdle waits for the work that follows a response, such as scheduling, which would count for the next input.
+func (c *rawClient) awaitIdle(ctx context.Context) error {
+	const interval, timeout = 200 * time.Millisecond, 30 * time.Second
+
+	for range timeout / interval {
+		before := c.cpuTime()
+		if err := pause.For(ctx, interval); err != nil || c.cpuTime()-before < interval/2 {
+			return err
+		}
+	}
+	return fmt.Errorf("the server is still busy %s after its response", timeout)
 }
 
 func (c *rawClient) cpuTime() (sum time.Duration) {
