@@ -105,11 +105,13 @@ func usersShareClaim(t *testing.T, a *kubeApp) {
 func bytesArriveUnchanged(t *testing.T, a *kubeApp) {
 	const text = "  {{ .x }} [[ y ]] ${HOSTNAME} ${NOMAD_ALLOC_ID} ${node.unique.name} ${A:-b} %{z}\r\n" +
 		"EOF\nEOT\n\t\\n \"'`# \u00e9 "
+	const denormal = "e\u0301 a\u0316\u0301 \u212b \u1112\u1161\u11ab $\u0301 ${U+0041}" + text
 	var binary []byte
 	for b := range 256 {
 		binary = append(binary, byte(b))
 	}
-	a.apply(a.manifest("bytes", "TEXT", strconv.Quote(text), "BINARY", base64.StdEncoding.EncodeToString(binary)))
+	a.apply(a.manifest("bytes", "TEXT", strconv.Quote(text), "BINARY", base64.StdEncoding.EncodeToString(binary),
+		"UNICODE", strconv.Quote(denormal)))
 	pod := a.pod("app", 0)
 
 	for path, want := range map[string]string{
@@ -123,7 +125,11 @@ func bytesArriveUnchanged(t *testing.T, a *kubeApp) {
 	}
 
 	process := taskProcess(t, a.via, pod.ID)
-	if want := []string{"hello", text, "", text, text, "$(PLAIN)", "$(UNDEFINED)"}; !slices.Equal(process.Args, want) {
+	if got := process.Getenv("DENORMAL"); got != denormal {
+		t.Errorf("DENORMAL is %+q, want %+q", got, denormal)
+	}
+	want := []string{"hello", text, "", text, text, "$(PLAIN)", "$(UNDEFINED)", "$" + text, denormal}
+	if !slices.Equal(process.Args, want) {
 		t.Errorf("the arguments are %+q, want %+q", process.Args, want)
 	}
 	for _, name := range []string{"PLAIN", "FROM_CONFIG", "FROM_SECRET"} {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -18,6 +19,21 @@ import (
 // expression matches ${name}, ${root.name} and ${root["name"]}. A doubled dollar sign escapes an expression. Other
 // forms, such as the shell's ${NAME:-default}, are not interpolated.
 var expression = regexp.MustCompile(`\$?\$\{\s*([A-Za-z_][A-Za-z0-9_.\-]*)\s*(?:\[\s*"([^"\]]*)"\s*\])?\s*\}`)
+
+// codePoint matches ${U+0301}, which stands for a character in a task with expand_env = false. It preserves text that
+// HCL would convert to Unicode normalization form C.
+var codePoint = regexp.MustCompile(`\$\{U\+(10|[0-9A-F])?[0-9A-F]{4}\}`)
+
+// literal returns the text between expressions.
+func (s scope) literal(text string) string {
+	if s.expandsEnv() {
+		return text
+	}
+	return codePoint.ReplaceAllStringFunc(text, func(m string) string {
+		r, _ := strconv.ParseInt(strings.Trim(m, "${U+}"), 16, 32) // the pattern allows only valid numbers
+		return string(rune(r))
+	})
+}
 
 // scope maps full names, such as "attr.cpu.arch", "node.unique.name", "meta.rack", "env.PATH" or "NOMAD_PORT_http", to
 // the values that expressions can use.
@@ -127,9 +143,9 @@ func (x *expansion) replace(in string, script bool) (string, error) {
 		if hidden {
 			v = strings.ReplaceAll(v, "'", `'\''`)
 		}
-		out.WriteString(before + v)
+		out.WriteString(x.literal(before) + v)
 	}
-	return out.String() + in[end:], nil
+	return out.String() + x.literal(in[end:]), nil
 }
 
 // openQuote returns the quote that is open after a part of a shell script, given the one that is open before it. 0

@@ -23,9 +23,10 @@ spec:
         - name: main
           image: app:1
           command: [hello]
-          args: [TEXT, "", $(PLAIN), $(FROM_SECRET), $$(PLAIN), $(UNDEFINED)]
+          args: [TEXT, "", $(PLAIN), $(FROM_SECRET), $$(PLAIN), $(UNDEFINED), $$$(FROM_SECRET), $(DENORMAL)]
           env:
             - {name: PLAIN, value: TEXT}
+            - {name: DENORMAL, value: UNICODE}
             - {name: FROM_CONFIG, valueFrom: {configMapKeyRef: {name: files, key: text}}}
             - {name: FROM_SECRET, valueFrom: {secretKeyRef: {name: files, key: text}}}
           volumeMounts:

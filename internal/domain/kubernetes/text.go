@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/zclconf/go-cty/cty"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/drover-io/drover/internal/hclgen"
 )
@@ -57,19 +58,37 @@ func (c *converter) value(at position, t text) string {
 
 	parts := t.parts()
 	for i, part := range parts {
+		escapesNext := i < len(parts)-1 && strings.HasSuffix(part, "$")
 		switch {
 		case i%2 == 1:
 			parts[i] = reference(part)
-		case !survivesHCL(part):
-			c.fail(at, "a job file cannot contain NUL, or text that is not in Unicode normalization form C",
-				"normalize the text, or move it to a Secret or a file")
-		case i < len(parts)-1 && strings.HasSuffix(part, "$"):
-			c.fail(at, "a dollar sign cannot precede a value that is known only at run time", "move it into that value")
+		case strings.Contains(part, "\x00"):
+			c.fail(at, "cannot contain NUL", "move the value to a file")
+		case escapesNext || !survivesHCL(part) || strings.Contains(part, codePointPrefix):
+			parts[i] = withCodePoints(part)
+			c.spend(at, len(parts[i]))
 		case strings.Contains(part, "${"):
 			parts[i] = interpolated.ReplaceAllString(part, "$$$0")
 		}
 	}
 	return strings.Join(parts, "")
+}
+
+// codePointPrefix starts ${U+0301}, which a node replaces with that character.
+const codePointPrefix = "${U+"
+
+// withCodePoints escapes the dollar signs of a literal, and the characters that normalization may change.
+func withCodePoints(s string) string {
+	var out strings.Builder
+	for _, r := range s {
+		isStable := survivesHCL(string(r)) && norm.NFC.PropertiesString(string(r)).BoundaryBefore()
+		if isStable && r != '$' {
+			out.WriteRune(r)
+		} else {
+			fmt.Fprintf(&out, "%s%04X}", codePointPrefix, r)
+		}
+	}
+	return out.String()
 }
 
 // expand replaces $(NAME) and $$ as Kubernetes does. A name that lookup does not know stays as it is.
