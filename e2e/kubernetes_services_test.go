@@ -157,6 +157,30 @@ func privateRoutesStayClosed(_ *testing.T, a *kubeApp) {
 	a.wantStatus("http://login.test", http.StatusInternalServerError)
 }
 
+func accessChangesDespiteBrokenPods(_ *testing.T, a *kubeApp) {
+	version := func(probe, host, service, ports string) string {
+		return a.manifest("access", "PROBE", probe, "HOST", host, "TYPE", service, "PORTS", ports)
+	}
+	clients := []string{a.manifest("track", "TRACK", "blue"), a.manifest("track", "TRACK", "green")}
+	a.apply(append(clients, version("8080", "old.test", "NodePort", "{containerPort: 8080, hostPort: 8099}"), "--wait")...)
+	old, blue, green := a.pod("app", 0), a.pod("web-blue", 0), a.pod("web-green", 0)
+	published := fmt.Sprintf("version %[1]s:32081 %[1]s:8099 %s:8099 | sort", a.bed.Nodes[0].IP, a.bed.Nodes[1].IP)
+	a.wantStatus("http://old.test", http.StatusOK)
+	a.wantShell(blue, published, "app app closed")
+
+	// The new pod never becomes ready.
+	broken := append(clients, version("1", "new.test", "ClusterIP", ""))
+	a.apply(broken...)
+	a.wantStatus("http://old.test", http.StatusNotFound)
+	a.wantStatus("http://new.test", http.StatusOK)
+	a.wantShell(blue, published, "closed closed closed")
+
+	a.apply(append(broken, a.manifest("access-policy"))...)
+	a.wantStatus("http://new.test", http.StatusNotFound)
+	a.wantShell(blue, "version app:80 "+old.Address+":8080", "closed closed")
+	a.wantShell(green, "version app:80 "+old.Address+":8080", "app app")
+}
+
 // membersKeepNamesAndData runs members that report their host name and their files, of which each release adds one.
 func membersKeepNamesAndData(t *testing.T, a *kubeApp) {
 	const members = "version db-0.db:8080 db-1.db.stateful.svc.cluster.local:8080"

@@ -37,6 +37,7 @@ func TestKubernetesServices(t *testing.T) {
 		{"ports", portsReachOnlyTheirTargets},
 		{"tracks", serviceSpansDeployments},
 		{"routes", privateRoutesStayClosed},
+		{"access", accessChangesDespiteBrokenPods},
 		{"stateful", membersKeepNamesAndData}, // last, because it reboots the nodes
 	})
 }

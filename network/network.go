@@ -57,6 +57,10 @@ type Pod struct {
 	Callers   *state.Callers // the network policy, which never blocks nodes; nil allows all callers
 	Loopback  []LoopbackPort
 	Namespace string // of the job
+
+	// These select the pod's element of state.NetTable.Access.
+	JobID, Group string
+	JobVersion   uint64
 }
 
 // Network is the pod network of one node. It is safe for concurrent use.
@@ -299,7 +303,7 @@ func (n *Network) sync() (err error) {
 func (n *Network) localPods() []Pod {
 	pods := make([]Pod, 0, len(n.pods))
 	for _, p := range n.pods {
-		pods = append(pods, p)
+		pods = append(pods, p.withAccess(n.table.Access))
 	}
 	slices.SortFunc(pods, func(a, b Pod) int { return strings.Compare(a.AllocID, b.AllocID) })
 	return pods

@@ -113,6 +113,7 @@ type measuredUpdate struct {
 	Stagger          time.Duration `json:",omitempty"`
 	MaxSurge         *int          `json:",omitempty"`
 	Recreate         bool          `json:",omitempty"`
+	ImmediateAccess  bool          `json:",omitempty"`
 }
 
 // measuredMigrate is a MigrateStrategy whose zero durations are encoded.

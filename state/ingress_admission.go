@@ -92,6 +92,9 @@ func (s *Snapshot) checkIngress(j *Job, incoming map[JobKey]*Job, routes map[str
 	if reason == "" && s.meta.Level >= 4 {
 		reason = s.ownershipConflict(j)
 	}
+	if reason == "" {
+		_, reason = s.scopesWith(j, incoming)
+	}
 	if reason != "" {
 		return fmt.Errorf("register job %q: %s: %w", j.ID, reason, ErrConflict)
 	}

@@ -67,6 +67,7 @@ func (t *tx) updateJobClaim(j *Job) {
 	old := t.next.ingressClaim(j.Namespace, j.ID)
 	if registers := j.JobModifyIndex == t.index; registers && (old != nil || j.hasServices()) {
 		t.claim(j, nil, true)
+		t.recordScopes(j)
 	} else if old != nil && old.Version != j.Version {
 		t.claim(j, nil, false)
 	}

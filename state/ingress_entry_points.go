@@ -59,6 +59,9 @@ func (c ConfigureIngress) apply(t *tx) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.EntryPoint != nil {
+		t.releaseScope(strings.ToLower(c.EntryPoint.Name))
+	}
 	if !sameJSON(next, t.next.meta.Ingress) {
 		t.next.meta.Ingress = next
 		t.reviewClaims()

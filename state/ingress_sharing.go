@@ -33,7 +33,7 @@ func (j *Job) routedBlocks() map[string]routedBlock {
 }
 
 // routeSharing decides whether a job may use the routes and ingress ports of other jobs in its namespace. From level 5
-// on it may if they lead to the same service in the same way.
+// on it may if they reach the same service in the same way.
 type routeSharing struct {
 	job     *Job
 	enabled bool

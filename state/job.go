@@ -306,6 +306,8 @@ type UpdateStrategy struct {
 	MaxSurge *int `json:",omitempty"`
 	// Recreate stops all outdated allocations before any replacement starts. From level 5 on.
 	Recreate bool `json:",omitempty"`
+	// ImmediateAccess applies the group's routes and network policy to outdated allocations too. From level 5 on.
+	ImmediateAccess bool `json:",omitempty"`
 }
 
 // MigrateStrategy controls how allocations are moved off a draining node. If HealthCheck is "", they are moved one at a

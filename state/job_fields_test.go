@@ -73,7 +73,7 @@ var jobFields = []struct {
 	{"ReschedulePolicy", 1, likeParent, "Attempts Interval Delay DelayFunction MaxDelay Unlimited"},
 	{"UpdateStrategy", 1, leaderOnly, "MaxParallel"},
 	{"UpdateStrategy", 3, leaderOnly, "ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge"},
-	{"UpdateStrategy", 5, leaderOnly, "Recreate"},
+	{"UpdateStrategy", 5, leaderOnly, "Recreate ImmediateAccess"},
 	{"UpdateStrategy", 3, updatesInPlace, "HealthCheck MinHealthyTime HealthyDeadline"},
 	{"MigrateStrategy", 3, likeParent, "MaxParallel HealthCheck MinHealthyTime HealthyDeadline"},
 	{"EphemeralDisk", 1, likeParent, "SizeMB"},

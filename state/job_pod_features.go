@@ -13,6 +13,9 @@ func (g *TaskGroup) PodFeature() string {
 	if g.FailOnTimeout {
 		return "fail_on_timeout"
 	}
+	if g.Update.ImmediateAccess {
+		return "update.immediate_access"
+	}
 	if name := serviceFeature(g.Services); name != "" {
 		return name
 	}

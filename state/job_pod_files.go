@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// fileFeature is the part of podFeature that has no field of its own: options of secret blocks and of containers.
+// fileFeature is the part of podFeature that has no dedicated field: options of secret blocks and of containers.
 func (t *Task) fileFeature() string {
 	hasOptions := func(t Template) bool { return strings.HasPrefix(t.EmbeddedTmpl, "{{ droverSecretEnv ") }
 	limit := t.Config["memory_hard_limit"]

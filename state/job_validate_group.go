@@ -350,7 +350,7 @@ func (v validation) batchUpdates(jobType string, g *TaskGroup) {
 		{"canary", u.Canary > 0}, {"auto_promote", u.AutoPromote}, {"auto_revert", u.AutoRevert},
 		{"health_check", u.HealthCheck != ""}, {"min_healthy_time", u.MinHealthyTime != 0},
 		{"healthy_deadline", u.HealthyDeadline != 0}, {"progress_deadline", u.ProgressDeadline != 0},
-		{"stagger", u.Stagger != 0}, {"max_surge", u.MaxSurge != nil},
+		{"stagger", u.Stagger != 0}, {"max_surge", u.MaxSurge != nil}, {"immediate_access", u.ImmediateAccess},
 	} {
 		if f.set {
 			v.errorf("update."+f.name, advice, jobType, longRunningType)

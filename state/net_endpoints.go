@@ -53,7 +53,7 @@ func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 	for a := range s.AllocsByJob(namespace, job) {
 		defs, seen := known[a.AllocGroup]
 		if !seen {
-			defs = s.servicesOf(a)
+			defs = s.offeredServices(a)
 			defs.services = slices.DeleteFunc(defs.services, func(s Service) bool {
 				return s.Name != name && !isInterpolated(s.Name)
 			})
@@ -73,7 +73,7 @@ func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 
 // OffersOf yields an allocation's Offer for each service of its group.
 func (s *Snapshot) OffersOf(a *Alloc) iter.Seq[Offer] {
-	return slices.Values(s.offers(a, s.servicesOf(a)))
+	return slices.Values(s.offers(a, s.offeredServices(a)))
 }
 
 // groupServices holds the services and checks of one version of a group.

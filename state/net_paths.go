@@ -26,8 +26,8 @@ func (n *Node) Impairment() Impairment {
 	return ""
 }
 
-// ImpairedDigest returns a hash of Impaired, Isolation, Regions, Relays and the nodes' locations. The other digests
-// omit them, because level 4 agents do.
+// ImpairedDigest returns a hash of Impaired, Isolation, Regions, Relays, Access and the nodes' locations. The other
+// digests omit them, because level 4 agents do.
 func (t *NetTable) ImpairedDigest() (sum uint64) {
 	if t.Isolation != nil {
 		sum = t.Isolation.Digest
@@ -41,7 +41,7 @@ func (t *NetTable) ImpairedDigest() (sum uint64) {
 		s.texts(string(impairment))
 		sum += s.Sum64()
 	}
-	return sum + t.sitesDigest()
+	return sum + t.sitesDigest() + accessDigest(t.Access)
 }
 
 // Avoids reports whether an endpoint is behind a dead path. Endpoints in the host network of this site never are.

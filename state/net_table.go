@@ -56,6 +56,8 @@ type NetTable struct {
 	Unroutable bool `json:",omitempty"`
 	// Regions may be nil. Level 4 agents ignore it.
 	Regions *NetRegions `json:",omitempty"`
+	// Access is sorted by job. Level 4 agents ignore it.
+	Access []NetAccess `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.
@@ -185,6 +187,7 @@ type NetUpdate struct {
 	ImpairedDigest uint64 `json:",omitempty"` // NetTable.ImpairedDigest after the update
 
 	Regions *NetRegions `json:",omitempty"` // nil means unchanged
+	Access  []NetAccess `json:",omitempty"` // set in every update
 }
 
 // ServiceKey identifies a service.
@@ -207,7 +210,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Settings, next.Ingress, next.Impaired = u.Settings, u.Ingress, u.Impaired
 	next.Isolation, next.Relays = cmp.Or(u.Isolation, t.Isolation), u.Relays
-	next.Regions = cmp.Or(u.Regions, t.Regions)
+	next.Regions, next.Access = cmp.Or(u.Regions, t.Regions), u.Access
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,

@@ -26,6 +26,7 @@ type metaRow struct {
 	Ingress            *IngressConfig   `json:",omitempty"` // from level 4 on
 	LostNodesDeclared  bool             `json:",omitempty"` // from level 5 on
 	Relays             *[]Relay         `json:",omitempty"` // a pointer keeps the row comparable; from level 5 on
+	Scopes             *entryScopes     `json:",omitempty"` // likewise
 }
 
 func (m *metaRow) info() tableInfo {

@@ -23,24 +23,9 @@ func TestManifestsLeftOut(t *testing.T) {
 	h.wantJobs("default/web:3")
 }
 
-// routedJob runs the job web with service tags. The nodes cannot run the containers that would replace it.
-func (h *storyCluster) routedJob(tags string) {
-	h.must("job", "run", h.webJobFile("service {\nname = \"www\"\nport = \"80\"\ntags = ["+tags+"]\n}", ""))
-}
-
-func TestManifestsAwaitNewRoutes(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.routedJob(`"traefik.http.routers.www.rule=Host(` + "`www.test`" + `)"`)
-
-	web := kubeSecret("password: sesame") + kubeConfigMap("a") + kubeWorkload("Deployment", "web")
-	h.pipe(web, "apply -f - --timeout 500ms", 1, "still have their old routes")
-}
-
 func TestGatewaysWithOneName(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.routedJob(`"gateway=outside/main"`)
 
 	admin := func(gatewayNamespace string) string {
 		return kubeWorkload("Deployment", "admin") + `---
@@ -55,7 +40,9 @@ spec:
 `
 	}
 
-	h.pipe(admin("inside"), "apply -f -", 1, `stands for a Gateway in namespace "outside"`)
-	h.wantJobs("default/web:0")
+	h.must("namespace", "apply", "team")
 	h.pipe(admin("outside"), "apply -f -", 0, "Registered job")
+	h.pipe(admin("inside"), "apply -f - --namespace team", 1, `"outside", not "inside"`)
+	h.wantJobs("default/admin:0")
+	h.pipe(admin("outside"), "apply -f - --namespace team", 0, "Registered job")
 }

@@ -94,7 +94,7 @@ func diff(prev, next View) update {
 		return u
 	}
 	rest := netdiff.WithoutServices(next.Table)
-	rest.Isolation, rest.Relays = nil, nil // the edge does not use them
+	rest.Isolation, rest.Relays, rest.Access = nil, nil, nil // the edge does not use them
 	u.Rest = rest
 	var old []state.NetService
 	if prev.Table != nil {

@@ -62,7 +62,7 @@ func (p *Proxy) failoverOf(r *route) *state.NetFailover {
 	return nil
 }
 
-// routed returns a failover as a route may use it. A block without routes of its own can be the backend of another
+// routed returns a failover as a route may use it. A block without routes can be the backend of another
 // service's router, which must then reach only the same block in another region.
 func routed(f *state.NetFailover) *state.NetFailover {
 	if f.Backend.Routes == "" {

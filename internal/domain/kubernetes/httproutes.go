@@ -2,29 +2,11 @@ package kubernetes
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/entrypoint"
 )
-
-// gatewayTag starts the service tag gateway=NAMESPACE/ENTRYPOINT, which records the Gateway behind an entry point.
-const gatewayTag = "gateway="
-
-// Gateways yields the entry points that the tags of a converted service use for Gateways, with the namespace of each
-// Gateway.
-func Gateways(tags []string) iter.Seq2[string, string] {
-	return func(yield func(entryPoint, namespace string) bool) {
-		for _, tag := range tags {
-			value, isGateway := strings.CutPrefix(tag, gatewayTag)
-			namespace, entryPoint, _ := strings.Cut(value, "/")
-			if isGateway && !yield(entryPoint, namespace) {
-				return
-			}
-		}
-	}
-}
 
 func (c *converter) attachHTTPRoutes() {
 	namespaces := map[dnsName]map[string]bool{} // of the Gateways with each name
@@ -47,7 +29,7 @@ func (c *converter) attachHTTPRoutes() {
 		for _, parent := range spec.ParentRefs {
 			name := parent.entryPoint(len(namespaces[parent.Name]) > 1)
 			options.entryPoints = append(options.entryPoints, name)
-			options.gateways = append(options.gateways, gatewayTag+parent.namespace()+"/"+name)
+			options.gateways = append(options.gateways, entrypoint.ScopeTag(name, parent.namespace()))
 			c.noteEntryPoint(o, name)
 		}
 		options.entryPoints = unique(options.entryPoints)

@@ -38,6 +38,9 @@ func (c *converter) jobFile(w *workload) *hclgen.Body {
 	}
 	if w.cron != nil {
 		writePeriodic(w.cron, job.Block("periodic"))
+		if w.allowFrom != nil || len(w.services) > 0 {
+			c.note(w.cron.position, "a change of Services, routes or policies applies from the next run on")
+		}
 	}
 
 	c.writeGroup(w, job.Block("group", w.name))

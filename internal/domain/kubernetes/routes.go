@@ -44,7 +44,7 @@ const rankLimit = 100
 // routeOptions holds what all routes of an object share.
 type routeOptions struct {
 	entryPoints []string // nil for the public ones
-	gateways    []string // see gatewayTag
+	gateways    []string // the tags that record the namespaces of Gateways
 	middlewares []string
 	tls         bool
 	tlsOptions  string

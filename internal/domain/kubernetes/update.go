@@ -21,6 +21,7 @@ func (c *converter) writeUpdate(w *workload, b *hclgen.Body) {
 	}
 	b.SetNonEmpty("recreate", w.strategy.Type == "Recreate")
 	b.Set("min_healthy_time", seconds(w.minReady))
+	b.Set("immediate_access", true) // routes and policies are separate objects, and do not wait for a rollout
 
 	// Kubernetes has only a progress deadline, so the deadline for health must leave time for the slowest start.
 	const defaultHealthy, defaultProgress = 5 * time.Minute, 10 * time.Minute

@@ -1,6 +1,7 @@
 package nettable
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -67,4 +68,23 @@ func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
 		}
 	}
 	return false
+}
+
+// updateAccess sets the overrides for outdated allocations. It derives the existing ones again, because pruning a job
+// version may change them without making the job dirty.
+func (t *Table) updateAccess(snap *state.Snapshot, u *state.NetUpdate) {
+	jobs := map[state.JobKey]bool{}
+	for _, x := range t.table.Access {
+		jobs[x.Job] = true
+	}
+	for job := range snap.JobsDirtySince(t.table.Index) {
+		jobs[job] = true
+	}
+
+	for job := range jobs {
+		u.Access = append(u.Access, snap.NetAccess(job)...)
+	}
+	slices.SortStableFunc(u.Access, func(a, b state.NetAccess) int {
+		return cmp.Or(cmp.Compare(a.Job.Namespace, b.Job.Namespace), cmp.Compare(a.Job.ID, b.Job.ID))
+	})
 }

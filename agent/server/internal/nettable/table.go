@@ -99,6 +99,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 		t.updateOwners(snap, u)
 		t.updateIsolation(snap, u)
 		t.updateRegions(snap, u)
+		t.updateAccess(snap, u)
 	}
 	t.table, _ = t.table.With(u)
 	t.size = snap.NodeCount()
@@ -261,6 +262,7 @@ func (t *Table) since(index, generation uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
 	u.RestartDigest, u.Settings, u.Ingress = t.restartDigest, t.table.Settings, t.table.Ingress
 	u.Impaired, u.Relays, u.ImpairedDigest = t.table.Impaired, t.table.Relays, t.impairedDigest
+	u.Access = t.table.Access
 	if t.isolationAt > index {
 		u.Isolation = t.table.Isolation
 	}

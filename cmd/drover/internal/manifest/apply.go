@@ -44,8 +44,7 @@ Files in a directory that define no job, such as variable files, are skipped.
 Kubernetes manifests (*.yaml, *.yml, *.json) run as the jobs that "drover convert"
 writes for them. In a directory, they are read only if it has no job files. Each
 Secret is stored as the variable secrets/NAME. Later applies add new items, but
-change or remove stored ones only with --update-secrets. If routes or network
-policies change, the command waits up to --timeout for them to take effect.
+change or remove stored ones only with --update-secrets.
 
 With --dry-run, the command checks every file, shows the plan, and ends with a
 checklist of what the jobs need and the cluster lacks: variables, volumes,

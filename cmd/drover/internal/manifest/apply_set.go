@@ -24,9 +24,8 @@ type jobSet struct {
 	prune bool
 
 	// Only for manifests.
-	secrets       secretChanges
-	checklist     checklist
-	accessChanges []state.JobKey // the jobs whose routes or policies change
+	secrets   secretChanges
+	checklist checklist
 }
 
 // buildSet is like readSet, but also pins the jobs' images.
@@ -228,7 +227,6 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if o.converted != nil && !o.wait {
 		s.printOtherNamespaces(a)
 		s.checklist.write(a.Out)
-		err = errors.Join(err, o.awaitAccess(ctx, a, c, s, resp.Jobs))
 	}
 	return err
 }

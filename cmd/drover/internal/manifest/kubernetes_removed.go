@@ -12,7 +12,8 @@ import (
 
 // checkRemoved reports the policies, services and routes that the jobs would lose.
 func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	if o.converted == nil {
+	// kubectl keeps the objects that an apply leaves out, so only --prune shows that the user wants to delete them.
+	if o.converted == nil || o.prune {
 		return nil
 	}
 
@@ -25,14 +26,6 @@ func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Clie
 			return err
 		}
 
-		if changesAccess(stored.TaskGroups, j.Job.TaskGroups) {
-			s.accessChanges = append(s.accessChanges, state.JobKey{Namespace: j.Job.Namespace, ID: j.Job.ID})
-		}
-
-		// kubectl keeps the objects that an apply leaves out, so only --prune shows that the user wants to delete them.
-		if o.prune {
-			continue
-		}
 		if hasPolicy(stored.TaskGroups) && !hasPolicy(j.Job.TaskGroups) {
 			return fmt.Errorf("nothing was applied because job %q would lose its network policy\n  Include its "+
 				"NetworkPolicy. To admit all clients, apply the whole application with --stack NAME --prune", j.Job.ID)
@@ -46,43 +39,12 @@ func (o *applyOptions) checkRemoved(ctx context.Context, a *cli.App, c *api.Clie
 			}
 		}
 	}
-	return s.checkGateways(ctx, c)
+	return nil
 }
 
-// changesAccess reports whether an update may take access away from some clients.
-func changesAccess(before, after []state.TaskGroup) bool {
-	old := routesOf(before)
-	changesRoutes := len(old) > 0 && !slices.Equal(old, routesOf(after))
-	changesPolicy := hasPolicy(after) && !slices.Equal(clientsOf(before), clientsOf(after))
-	return changesRoutes || changesPolicy
+func hasPolicy(groups []state.TaskGroup) bool {
+	return slices.ContainsFunc(groups, func(g state.TaskGroup) bool { return len(g.AllowFrom()) > 0 })
 }
-
-// routesOf returns the service tags and the published ports of a job.
-func routesOf(groups []state.TaskGroup) (all []string) {
-	for i := range groups {
-		for _, s := range groups[i].AllServices() {
-			all = append(all, s.Tags...)
-			if s.Ingress != nil {
-				all = append(all, fmt.Sprint(s.Name, ":", s.Ingress.Port))
-			}
-		}
-		for _, network := range groups[i].Networks {
-			for _, p := range network.ReservedPorts {
-				all = append(all, fmt.Sprint(p.HostNetwork, ":", p.Value))
-			}
-		}
-	}
-	return all
-}
-
-func clientsOf(groups []state.TaskGroup) (all []string) {
-	for i := range groups {
-		all = append(all, groups[i].AllowFrom()...)
-	}
-	return all
-}
-
-func hasPolicy(groups []state.TaskGroup) bool { return len(clientsOf(groups)) > 0 }
 
 func providedServices(groups []state.TaskGroup) map[string]bool {
 	names := map[string]bool{}

@@ -1,0 +1,160 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+)
+
+// With UpdateStrategy.ImmediateAccess, the current version of a group decides who reaches its outdated allocations.
+// Servers apply its routes to their offers, and nodes apply its network policy and ports from NetTable.Access.
+
+// NetAccess overrides the network policy and the ports of a group's outdated allocations.
+type NetAccess struct {
+	Job     JobKey
+	Group   string
+	Version uint64   // it applies to this job version and all earlier ones
+	Callers *Callers `json:",omitempty"` // nil allows all callers
+	Closed  []Port   `json:",omitempty"` // static ports that are no longer published
+}
+
+func accessDigest(all []NetAccess) uint64 {
+	if len(all) == 0 {
+		return 0
+	}
+	sum := newHasher()
+	_ = json.NewEncoder(sum).Encode(all) // never fails
+	return sum.Sum64()
+}
+
+// accessGroup returns the group of j that controls access to a group of an older version, or nil. Either job may be
+// nil.
+func (j *Job) accessGroup(old *Job, group string) *TaskGroup {
+	if j == nil || old == nil || old.Version == j.Version {
+		return nil
+	}
+
+	g := j.Group(group)
+	if len(j.TaskGroups) == 1 && len(old.TaskGroups) == 1 { // it may have been renamed
+		g = &j.TaskGroups[0]
+	}
+	if g == nil || !g.Update.ImmediateAccess {
+		return nil
+	}
+	return g
+}
+
+// NetAccess returns the overrides that a job's allocations need, at most one for each group.
+func (s *Snapshot) NetAccess(k JobKey) (all []NetAccess) {
+	j := s.Job(k.Namespace, k.ID)
+	if j == nil || !slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.Update.ImmediateAccess }) {
+		return nil
+	}
+
+	for _, old := range s.JobVersions(k.Namespace, k.ID) { // newest first
+		for i := range old.TaskGroups {
+			if g := j.accessGroup(old, old.TaskGroups[i].Name); g != nil {
+				all = addAccess(all, old, &old.TaskGroups[i], g)
+			}
+		}
+	}
+
+	// After a failed deployment, replacements run an old version, and must be restricted from their start.
+	if j.Rollout != nil && j.Rollout.Failed() {
+		return all
+	}
+	return slices.DeleteFunc(all, func(x NetAccess) bool { return !s.needsAccess(x) })
+}
+
+// addAccess adds the differences between a group of an old job version and the current one to the overrides.
+func addAccess(all []NetAccess, old *Job, before, current *TaskGroup) []NetAccess {
+	closed := slices.DeleteFunc(slices.Clone(before.network().ReservedPorts), func(p Port) bool {
+		return slices.ContainsFunc(current.network().ReservedPorts, func(kept Port) bool {
+			return kept.Value == p.Value && kept.HostNetwork == p.HostNetwork
+		})
+	})
+	if len(closed) == 0 && slices.Equal(before.AllowFrom(), current.AllowFrom()) {
+		return all
+	}
+
+	if i := slices.IndexFunc(all, func(x NetAccess) bool { return x.Group == before.Name }); i >= 0 {
+		all[i].Closed = append(all[i].Closed, closed...)
+		return all
+	}
+	return append(all, NetAccess{Job: JobKey{old.Namespace, old.ID}, Group: before.Name, Version: old.Version,
+		Callers: current.Callers(old.Namespace), Closed: closed})
+}
+
+// needsAccess reports whether an override applies to an allocation that has not exited.
+func (s *Snapshot) needsAccess(x NetAccess) bool {
+	for a := range s.AllocsByJob(x.Job.Namespace, x.Job.ID) {
+		if a.TaskGroup == x.Group && a.JobVersion <= x.Version && !a.TerminalClient() {
+			return true
+		}
+	}
+	return false
+}
+
+// offeredServices is like servicesOf, with the routes and the network policy that are in effect.
+func (s *Snapshot) offeredServices(a *Alloc) groupServices {
+	defs := s.servicesOf(a)
+	if len(defs.services) == 0 {
+		return defs
+	}
+	current := s.Job(a.Namespace, a.JobID).accessGroup(s.JobVersion(a.Namespace, a.JobID, a.JobVersion), a.TaskGroup)
+	if current == nil {
+		return defs
+	}
+
+	for i, next := range successorBlocks(defs.services, current.AllServices()) {
+		block, next := &defs.services[i], cmp.Or(next, &Service{})
+		block.Tags, block.CanaryTags, block.Ingress = next.Tags, next.CanaryTags, next.Ingress
+	}
+
+	if !slices.Equal(defs.group.AllowFrom(), current.AllowFrom()) {
+		network := *defs.group.network()
+		network.AllowFrom = current.AllowFrom()
+		defs.group = new(*defs.group)
+		defs.group.Networks = []Network{network}
+	}
+	return defs
+}
+
+// successorBlocks returns, for each old service block, the current one whose routes it serves, or nil. A port gets a
+// new route only if the current version routes to the same port.
+func successorBlocks(old, current []Service) []*Service {
+	type identity struct {
+		name, port, routes string
+		listen             int
+	}
+	bestFirst := []func(*Service) identity{
+		func(s *Service) identity { return identity{name: s.Name, port: s.PortLabel, listen: s.Listen} },
+		func(s *Service) identity { return identity{name: s.Name, port: s.PortLabel} },
+		func(s *Service) identity {
+			return identity{name: s.Name, routes: string(marshal(Service{Tags: s.Tags, Ingress: s.Ingress}))}
+		},
+		func(s *Service) identity { return identity{port: s.PortLabel} },
+	}
+
+	successors, taken := make([]*Service, len(old)), map[*Service]bool{}
+	for _, identify := range bestFirst {
+		free := map[identity][]*Service{}
+		for i := range current {
+			if block := &current[i]; !taken[block] {
+				k := identify(block)
+				free[k] = append(free[k], block)
+			}
+		}
+
+		for i := range old {
+			if successors[i] != nil {
+				continue
+			}
+			if k := identify(&old[i]); len(free[k]) > 0 {
+				successors[i], free[k] = free[k][0], free[k][1:]
+				taken[successors[i]] = true
+			}
+		}
+	}
+	return successors
+}
