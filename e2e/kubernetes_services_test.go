@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -162,7 +164,8 @@ func accessChangesDespiteBrokenPods(_ *testing.T, a *kubeApp) {
 		return a.manifest("access", "PROBE", probe, "HOST", host, "TYPE", service, "PORTS", ports)
 	}
 	clients := []string{a.manifest("track", "TRACK", "blue"), a.manifest("track", "TRACK", "green")}
-	a.apply(append(clients, version("8080", "old.test", "NodePort", "{containerPort: 8080, hostPort: 8099}"), "--wait")...)
+	public := version("8080", "old.test", "NodePort", "{containerPort: 8080, hostPort: 8099}")
+	a.apply(append(clients, public, "--wait")...)
 	old, blue, green := a.pod("app", 0), a.pod("web-blue", 0), a.pod("web-green", 0)
 	published := fmt.Sprintf("version %[1]s:32081 %[1]s:8099 %s:8099 | sort", a.bed.Nodes[0].IP, a.bed.Nodes[1].IP)
 	a.wantStatus("http://old.test", http.StatusOK)
@@ -176,7 +179,10 @@ func accessChangesDespiteBrokenPods(_ *testing.T, a *kubeApp) {
 	a.wantShell(blue, published, "closed closed closed")
 
 	a.apply(append(broken, a.manifest("access-policy"))...)
-	a.wantStatus("http://new.test", http.StatusNotFound)
+	a.want("the route is closed", "true", func(ctx context.Context) (string, error) {
+		status, _, err := postToIngress(ctx, a.via, "http://new.test", "")
+		return fmt.Sprint(status == http.StatusNotFound || errors.Is(err, syscall.ECONNREFUSED)), nil
+	})
 	a.wantShell(blue, "version app:80 "+old.Address+":8080", "closed closed")
 	a.wantShell(green, "version app:80 "+old.Address+":8080", "app app")
 }

@@ -5,11 +5,11 @@ import "slices"
 // While an update renames a service, the old and the new name define the same routes. Only the service with the better
 // instances gets them, so that a version that does not work receives no requests.
 
-// instanceRank rates the best instance that a job has among the offers.
+// instanceRank rates the best instance that a job has among the offers. "" means any job.
 func instanceRank(job string, offers []Offer) (rank int) {
 	for i := range offers {
 		switch o := &offers[i]; {
-		case o.JobID != job || o.Why != "":
+		case job != "" && o.JobID != job, o.Why != "":
 		case o.Canary:
 			rank = max(rank, 1)
 		case !o.Serves():
@@ -86,7 +86,12 @@ func (r *Routing) effectivePorts(row *ServiceName, offers []Offer) []NetPort {
 
 	for _, id := range row.Jobs {
 		for _, name := range r.preferredServices(r.snap.Job(row.Namespace, id), row.Name, offers) {
-			for _, taken := range r.snap.nodePorts(r.offersOf(row.Namespace, name)) {
+			others := r.offersOf(row.Namespace, name)
+			if instanceRank("", others) <= instanceRank("", offers) {
+				continue // another job may prefer this name
+			}
+
+			for _, taken := range r.snap.nodePorts(others) {
 				ports = slices.DeleteFunc(ports, func(p NetPort) bool { return p.Port == taken.Port })
 			}
 		}

@@ -154,6 +154,7 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 	var variants []tagVariant
 	add := func(tags []string, o *Offer) {
 		routes, ignored := c.routes(service, tags)
+		r.snap.closeOutOfScope(routes, tags)
 		out.ignored = append(out.ignored, ignored...)
 		isReady := ready[strings.Join(tags, "\n")]
 		for i := range routes {

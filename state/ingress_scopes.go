@@ -75,8 +75,8 @@ func (s *Snapshot) scopesWith(j *Job, incoming map[JobKey]*Job) (next entryScope
 				"point %q first", maxScopes, name)
 		case known != "" && known != wanted[name] && !isFree(name, known):
 			return nil, fmt.Sprintf("ingress: entry point %q has the scope (the namespace of its Gateway) %q, not %q; "+
-				"use another name, or the same scope if the routes have the same clients. An operator releases an "+
-				"unused scope by setting the entry point again", name, known, wanted[name])
+				"use another name, or the same scope if the routes have the same clients. To change the scope, stop "+
+				"the jobs that have it, and then set the entry point again", name, known, wanted[name])
 		}
 		next[name] = wanted[name]
 	}
@@ -96,5 +96,22 @@ func (t *tx) releaseScope(name string) {
 	if next[name] != "" && t.next.usedScopes(JobKey{}, nil)[name] == "" {
 		delete(next, name)
 		t.next.meta.Scopes = &next
+	}
+}
+
+// closeOutOfScope makes the routes of a set of tags reject all requests if it has another scope than the recorded one.
+// An automatic rollback can restore such tags.
+func (s *Snapshot) closeOutOfScope(routes []serviceRoute, tags []string) {
+	for _, tag := range tags {
+		name, scope, ok := entrypoint.ParseScopeTag(tag)
+		if !ok || cmp.Or(s.entryScopes()[name], scope) == scope {
+			continue
+		}
+
+		reason := fmt.Sprintf("entry point %q now has the scope %q; use another name", name, s.entryScopes()[name])
+		for i := range routes {
+			routes[i].Middlewares = []Middleware{{Missing: reason}}
+		}
+		return
 	}
 }

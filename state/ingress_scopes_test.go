@@ -55,3 +55,19 @@ func TestScopesNeedLevel5(t *testing.T) {
 		t.Errorf("got %v, want none", got)
 	}
 }
+
+func TestRouteWithOutdatedScopeIsClosed(t *testing.T) {
+	h := newTestStore(t).raise()
+	h.node("n1")
+	private := tagBlock("da", "traefik.http.routers.r.rule=Host(`a`)", entrypoint.ScopeTag("main", "private"))
+	h.place(h.job(shopJob("admin", "v0", private)), 0, "n1", 20001, 20002)
+	if reason := h.snap().IngressRoutes()[0].Route.Closed(); reason != "" {
+		t.Errorf("the route is closed: %s", reason)
+	}
+
+	h.must(scopedJob("admin", "other", "private"))
+	h.must(scopedJob("site", "main", "public"))
+	if h.snap().IngressRoutes()[0].Route.Closed() == "" {
+		t.Error("the old allocation's route is open")
+	}
+}

@@ -49,3 +49,23 @@ func TestRoutesThatCannotBeShared(t *testing.T) {
 	h.mustFail(RegisterJob{Job: job("two")}, ErrConflict)
 	h.job(job("one"))
 }
+
+func TestSharedPortStaysOpenWhileItsServiceIsRenamed(t *testing.T) {
+	h := newTestStore(t).raise()
+	var rename ApplyJobs
+	for id, command := range map[string]string{"same": "v1", "changed": "v2"} {
+		h.node(id)
+		j := h.job(shopJob(id, "v1", tcpBlock("db")))
+		h.reportCheck(h.place(j, 0, id, 20001, 20002), 1, TaskRunning, "")
+
+		next := shopJob(id, command, tcpBlock("db"))
+		group(next).Services[0].Name = "store"
+		rename.Jobs = append(rename.Jobs, AppliedJob{Job: next, JobModifyIndex: j.JobModifyIndex})
+	}
+	h.must(rename)
+
+	v, _ := h.snap().NetService(h.snap().ServiceName("default", "store"), nil)
+	if len(v.TCP) != 1 || len(v.Endpoints) != 1 {
+		t.Errorf("got ports %v and endpoints %v, want one of each", v.TCP, v.Endpoints)
+	}
+}

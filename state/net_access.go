@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 )
 
 // With UpdateStrategy.ImmediateAccess, the current version of a group decides who reaches its outdated allocations.
@@ -27,6 +28,10 @@ func accessDigest(all []NetAccess) uint64 {
 	return sum.Sum64()
 }
 
+func (j *Job) hasImmediateAccess() bool {
+	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.Update.ImmediateAccess })
+}
+
 // accessGroup returns the group of j that controls access to a group of an older version, or nil. Either job may be
 // nil.
 func (j *Job) accessGroup(old *Job, group string) *TaskGroup {
@@ -47,7 +52,7 @@ func (j *Job) accessGroup(old *Job, group string) *TaskGroup {
 // NetAccess returns the overrides that a job's allocations need, at most one for each group.
 func (s *Snapshot) NetAccess(k JobKey) (all []NetAccess) {
 	j := s.Job(k.Namespace, k.ID)
-	if j == nil || !slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.Update.ImmediateAccess }) {
+	if !j.hasImmediateAccess() {
 		return nil
 	}
 
@@ -120,41 +125,89 @@ func (s *Snapshot) offeredServices(a *Alloc) groupServices {
 	return defs
 }
 
-// successorBlocks returns, for each old service block, the current one whose routes it serves, or nil. A port gets a
-// new route only if the current version routes to the same port.
+// blockID identifies a port of a service across job versions.
+type blockID struct {
+	name, port string
+	listen     int
+}
+
+func (s *Service) blockID() blockID { return blockID{s.Name, s.PortLabel, s.Listen} }
+
+func blocksByID(all []Service) map[blockID]*Service {
+	byID := map[blockID]*Service{}
+	for i := range all {
+		byID[all[i].blockID()] = &all[i]
+	}
+	return byID
+}
+
+// successorBlocks returns, for each old service block, the current one whose routes it serves, or nil. If the ports of
+// a service change, a number may get another purpose, so a block is then recognized only by its routes.
 func successorBlocks(old, current []Service) []*Service {
-	type identity struct {
-		name, port, routes string
-		listen             int
-	}
-	bestFirst := []func(*Service) identity{
-		func(s *Service) identity { return identity{name: s.Name, port: s.PortLabel, listen: s.Listen} },
-		func(s *Service) identity { return identity{name: s.Name, port: s.PortLabel} },
-		func(s *Service) identity {
-			return identity{name: s.Name, routes: string(marshal(Service{Tags: s.Tags, Ingress: s.Ingress}))}
-		},
-		func(s *Service) identity { return identity{port: s.PortLabel} },
+	before, after := blocksByID(old), blocksByID(current)
+	changed := map[string]bool{}
+	for id := range before {
+		changed[id.name] = changed[id.name] || after[id] == nil
 	}
 
-	successors, taken := make([]*Service, len(old)), map[*Service]bool{}
-	for _, identify := range bestFirst {
-		free := map[identity][]*Service{}
-		for i := range current {
-			if block := &current[i]; !taken[block] {
-				k := identify(block)
-				free[k] = append(free[k], block)
+	successors, taken := make([]*Service, len(old)), make([]bool, len(current))
+	for i := range old {
+		own := old[i].blockID()
+		for k := range current {
+			id := current[k].blockID()
+			matches := id == own
+			if changed[own.name] {
+				moved := (id.name == own.name || id.port == own.port) && before[id] == nil
+				matches = (matches || moved) && current[k].keepsRoutesOf(&old[i])
 			}
-		}
 
-		for i := range old {
-			if successors[i] != nil {
-				continue
-			}
-			if k := identify(&old[i]); len(free[k]) > 0 {
-				successors[i], free[k] = free[k][0], free[k][1:]
-				taken[successors[i]] = true
+			if matches && !taken[k] {
+				successors[i], taken[k] = &current[k], true
+				break
 			}
 		}
 	}
 	return successors
+}
+
+// keepsRoutesOf reports whether an old block has routes, and s has its ingress block and all of its tags, in order.
+func (s *Service) keepsRoutesOf(old *Service) bool {
+	missing := old.Tags
+	for _, tag := range s.Tags {
+		if len(missing) > 0 && tag == missing[0] {
+			missing = missing[1:]
+		}
+	}
+	if len(missing) > 0 {
+		return false
+	}
+
+	if old.Ingress != nil {
+		return s.Ingress != nil && s.Ingress.equal(*old.Ingress)
+	}
+	return slices.ContainsFunc(old.Tags, func(tag string) bool { return strings.Contains(tag, ".routers.") })
+}
+
+// clientsOf returns the allocations that a network policy admits by listing a service. These include the outdated ones
+// of a group that gains the service, because the policy may take effect before they are replaced.
+func (s *Snapshot) clientsOf(k ServiceKey) (all []*Alloc) {
+	for _, o := range s.Offers(k.Namespace, k.Name) {
+		all = append(all, o.Alloc)
+	}
+
+	isListed := func(def Service) bool { return def.Name == k.Name }
+	for _, id := range cmp.Or(s.ServiceName(k.Namespace, k.Name), &ServiceName{}).Jobs {
+		j := s.Job(k.Namespace, id)
+		if !j.hasImmediateAccess() {
+			continue
+		}
+
+		for a := range s.AllocsByJob(k.Namespace, id) {
+			g := j.accessGroup(s.JobVersion(k.Namespace, id, a.JobVersion), a.TaskGroup)
+			if g != nil && !s.isGone(a) && slices.ContainsFunc(g.AllServices(), isListed) {
+				all = append(all, a)
+			}
+		}
+	}
+	return all
 }

@@ -90,9 +90,14 @@ func (s *Snapshot) servicesOf(a *Alloc) (defs groupServices) {
 	return defs
 }
 
+// isGone reports whether an allocation has stopped or will never be ready again.
+func (s *Snapshot) isGone(a *Alloc) bool {
+	return a.TerminalClient() || a.TerminalDesired() && !s.nodeMayBeUp(a.NodeID)
+}
+
 func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
-	if a.TerminalClient() || a.TerminalDesired() && !s.nodeMayBeUp(a.NodeID) {
-		return nil // the allocation has stopped or will never be ready again
+	if s.isGone(a) {
+		return nil
 	}
 	for i := range defs.services {
 		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i], written: defs.services[i].Name}

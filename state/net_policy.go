@@ -95,7 +95,7 @@ func (s *Snapshot) Others(v *NetService) (out []NetPod) {
 	for _, e := range v.Endpoints {
 		seen[NetPod{e.Node, e.Slot}] = true
 	}
-	for _, o := range s.Offers(v.Namespace, v.Name) {
+	for _, o := range s.clientsOf(v.Key()) {
 		n := s.Node(o.NodeID)
 		if n == nil || n.Number == 0 || o.Slot == 0 {
 			continue

@@ -76,6 +76,10 @@ func TestRender(t *testing.T) {
 	if want := "80 {{ x }}"; err != nil || string(got.Text) != want {
 		t.Errorf("got %q, %v, want %q", got.Text, err, want)
 	}
+	got, err = Template{Text: `__env "PORT" __`, Left: "__", Right: "__"}.Render(t.Context(), env)
+	if err != nil || string(got.Text) != "80" {
+		t.Errorf("got %q, %v, want 80", got.Text, err)
+	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	if a, b, c := timestamp(at), timestamp(at, "unix"), timestamp(at, "2006"); a != "2026-01-02T03:04:05Z" ||
 		b != "1767323045" || c != "2026" {

@@ -104,6 +104,10 @@ func (t *task) items(p projection) (all []keyToPath) {
 	}
 
 	for _, item := range p.Items {
+		if isVariable := p.kind != "" && p.inline == nil; isVariable && !survivesHCL(item.Path) {
+			t.fail(item.field("path"), "is not in Unicode normalization form C", "normalize the name")
+		}
+
 		hasValue := p.kind == "" || t.checkKey(item.field("key"), p.source, item.Key)
 		if t.checkRelative(item.field("path"), item.Path) && hasValue {
 			item.Path = path.Clean(item.Path)

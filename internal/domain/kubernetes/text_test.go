@@ -53,3 +53,11 @@ func TestExpand(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretPathIsNotNormalized(t *testing.T) {
+	const volume = `volumes: [{name: v, secret: {secretName: s, items: [{key: k, path: "f\u0307"}]}}]`
+	_, err := convertText(deployment(volume, "volumeMounts: [{name: v, mountPath: /v}]"))
+	if !strings.Contains(fmt.Sprint(err), "normalization form C") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
