@@ -68,6 +68,8 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:3,count,subdomain,add-probe,pre-stop,init-tasks:01,secret,expand-env,run,release",
 		"nodes:1,publish-not-ready,sub-path,volume-group,memory-limit,run,headless",
 		"nodes:1,add-probe:001,add-probe:002,secret:001,run,break:001",
+		"nodes:1,count,add-service,grpc-probe,pre-stop-command,task-dirs,tmpfs,run,multiregion,deploy",
+		"nodes:1,time-limit,script-probe,run",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

@@ -143,7 +143,7 @@ func (p *program) listen() error {
 		}
 		p.listeners = append(p.listeners, ln)
 		p.runner.servers.Go(func() {
-			server := &http.Server{Handler: handler}
+			server := &http.Server{Handler: handler, Protocols: p.Protocols()}
 			_ = server.Serve(ln) // returns when the listener is closed
 			server.Close()
 		})

@@ -62,7 +62,8 @@ func fields(dir, name string) []string {
 func (c *cluster) Processes() (all []soak.Process) {
 	for i, n := range c.bed.Nodes {
 		for _, p := range processesOn(n) {
-			if filepath.Base(p.args[0]) != filepath.Base(c.workload) {
+			isProbeOrPreStop := len(p.args) > 1 && strings.HasPrefix(p.args[1], "--")
+			if isProbeOrPreStop || filepath.Base(p.args[0]) != filepath.Base(c.workload) {
 				continue
 			}
 			env := map[string]string{}

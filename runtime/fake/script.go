@@ -53,8 +53,10 @@ var setters = map[string]func(s *script, v any) error{
 	"network_mode": func(*script, any) error { return nil },
 	"ports":        func(*script, any) error { return nil },
 
-	// A simulated task has no limits.
+	// A simulated task has no limits and no mounts.
 	"memory_hard_limit": func(*script, any) error { return nil },
+	"mount":             func(*script, any) error { return nil },
+	"mount_task_dirs":   func(*script, any) error { return nil },
 }
 
 func readScript(config map[string]any) (script, error) {

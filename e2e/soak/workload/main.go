@@ -15,8 +15,10 @@ import (
 )
 
 func main() {
-	if len(os.Args) > 1 { // a job's action
-		fmt.Println(strings.Join(os.Args[1:], " "))
+	if len(os.Args) > 1 {
+		if err := runCommand(os.Args[1:]); err != nil {
+			log.Fatal(err)
+		}
 		return
 	}
 	signals := make(chan os.Signal, 4)
@@ -38,10 +40,32 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
+		server := &http.Server{Handler: handler, Protocols: p.Protocols(), ReadHeaderTimeout: time.Minute}
 		go func() { log.Fatal(server.Serve(ln)) }() // exits with the process
 	}
 	for <-signals == syscall.SIGHUP {
 		p.Reload()
 	}
+}
+
+// runCommand runs inside a task, as its pre_stop (--sleep DURATION), its script probe (--probe :PORT) or an action.
+func runCommand(args []string) error {
+	switch value := args[len(args)-1]; args[0] {
+	case "--sleep":
+		d, err := time.ParseDuration(value)
+		time.Sleep(d)
+		return err
+	case "--probe":
+		resp, err := http.Get("http://127.0.0.1" + value + "/health")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			return fmt.Errorf("the task responds with %s", resp.Status)
+		}
+	default:
+		fmt.Println(strings.Join(args, " "))
+	}
+	return nil
 }

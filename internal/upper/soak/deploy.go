@@ -34,7 +34,7 @@ func (t *trial) deploy(ctx context.Context, c *api.Client, w api.WriteOptions) (
 	if err != nil {
 		return nil, err
 	}
-	if req.Submission != nil && next.Submission == nil {
+	if req.Submission != nil && next.Submission == nil && !step.Want.Multiregion {
 		return nil, fmt.Errorf("the job file was not edited: %q", next.Warnings)
 	}
 	return c.RegisterJob(ctx, &api.JobRegisterRequest{Job: next.Job, Submission: next.Submission, Pin: api.PinOff}, w)

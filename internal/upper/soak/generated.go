@@ -39,7 +39,7 @@ func (m *model) editGeneratedJobs(ctx context.Context) error {
 
 func soakScenario(r *rand.Rand) jobgen.Scenario {
 	for {
-		if s := jobgen.Generate(r.Uint64()); !slices.ContainsFunc(s.Steps(), conflictsWithOperations) {
+		if s := jobgen.GenerateForFaults(r.Uint64()); !slices.ContainsFunc(s.Steps(), conflictsWithOperations) {
 			return s
 		}
 	}

@@ -42,6 +42,7 @@ func rules(want *jobgen.Job) []rule {
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData}, {"volumes", eachTask(volumeSettingsApply)},
 		{"environment", eachTask(environmentIsSet)}, {"secrets", eachTask(secretIsDelivered)},
 		{"order", eachTask(initTasksRanInOrder)}, {"container", eachTask(containerSettingsApply)},
+		{"mounts", eachTask(containerMountsApply)},
 		{"services", servicesReachTheirPorts}, {"routes", routesReachTheirPorts}, {"routes", otherRoutesAreClosed},
 		{"upstreams", upstreamsReachTheirPorts}, {"exposure", onlyPublishedPortsAreOpen}, {"policy", policyApplies},
 		{"isolation", isolationApplies}, {"health", healthAgrees}, {"condition", conditionIsTrue},

@@ -13,7 +13,11 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/upper/soak/jobgen"
+	"github.com/drover-io/drover/state"
 )
 
 // eachTask returns a rule's check that applies to every running task.
@@ -152,6 +156,30 @@ func containerSettingsApply(o *outcome, t runningTask) error {
 	return nil
 }
 
+// containerMountsApply checks mount_task_dirs and tmpfs_options.exec in a real container.
+func containerMountsApply(o *outcome, t runningTask) error {
+	if o.kernel == nil {
+		return nil
+	}
+
+	for _, dir := range []string{"/alloc", "/local", "/secrets"} {
+		if _, err := os.Stat(t.Path(dir)); t.spec.NoTaskDirs && !errors.Is(err, fs.ErrNotExist) {
+			return errors.Join(fmt.Errorf("%s exists despite mount_task_dirs = false", dir), err)
+		}
+	}
+	if t.spec.Tmpfs == "" {
+		return nil
+	}
+
+	var mount unix.Statfs_t
+	err := unix.Statfs(t.Path(jobgen.TmpfsPath), &mount)
+	allowsExec := mount.Flags&unix.ST_NOEXEC == 0
+	if mount.Type != unix.TMPFS_MAGIC || allowsExec != (t.spec.Tmpfs == "exec") {
+		return errors.Join(fmt.Errorf("the tmpfs has type %#x and flags %#x", mount.Type, mount.Flags), err)
+	}
+	return nil
+}
+
 // resolve returns the addresses of a name in the trial's namespace, and checks that its Kubernetes forms agree.
 func (t *trial) resolve(ctx context.Context, node int, name string) ([]string, error) {
 	name += "." + t.site.Namespace
@@ -222,7 +250,7 @@ func (p Process) isIn(all []Process) bool {
 	return slices.ContainsFunc(all, func(o Process) bool { return o.ID == p.ID })
 }
 
-// probesAct makes the HTTP probes of one task fail after the last step. A liveness probe must restart the task in its
+// probesAct makes the probes of one task fail after the last step. A liveness probe must restart the task in its
 // allocation. A readiness probe must only take the allocation out of its services, until it passes again.
 func (t *trial) probesAct(ctx context.Context) error {
 	o := &outcome{trial: t, want: t.step().Want}
@@ -232,7 +260,7 @@ func (t *trial) probesAct(ctx context.Context) error {
 
 	all := o.listeners()
 	i := slices.IndexFunc(all, func(l listener) bool {
-		isProbed := l.spec.Probes[jobgen.Readiness] == "http" || l.spec.Probes[jobgen.Liveness] == "http"
+		isProbed := t.canFail(l.spec, jobgen.Readiness) || t.canFail(l.spec, jobgen.Liveness)
 		return isProbed && l.group.Scaling != jobgen.ToZero
 	})
 	if i < 0 {
@@ -243,7 +271,7 @@ func (t *trial) probesAct(ctx context.Context) error {
 	if err := t.setFailing(ctx, l, true); err != nil {
 		return err
 	}
-	if l.spec.Probes[jobgen.Liveness] == "http" {
+	if t.canFail(l.spec, jobgen.Liveness) {
 		return t.eventually(ctx, func() error { return t.hasRestarted(l.Process) })
 	}
 
@@ -260,6 +288,11 @@ func (t *trial) probesAct(ctx context.Context) error {
 
 	o.unready = ""
 	return errors.Join(t.setFailing(ctx, l, false), t.eventually(ctx, servicesAgree))
+}
+
+// canFail reports whether setFailing affects a task's probe. A simulated script has a fixed result.
+func (t *trial) canFail(task *jobgen.Task, kind string) bool {
+	return task.ProbesHealth(kind) && (task.Probes[kind] != "script" || !t.site.Simulated)
 }
 
 func (t *trial) hasRestarted(old Process) error {
@@ -284,4 +317,53 @@ func (t *trial) setFailing(ctx context.Context, l listener, failing bool) error 
 		return err
 	}
 	return resp.Body.Close()
+}
+
+// timeLimitActs gives a running batch job a short max_run_duration after the last step, which applies in place.
+func (t *trial) timeLimitActs(ctx context.Context) error {
+	o := &outcome{trial: t, want: t.step().Want}
+	if err := findTasks(ctx, o); err != nil || !o.want.Batch() || len(o.tasks) == 0 {
+		return err
+	}
+
+	if err := t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		job, _, err := c.Job(ctx, o.want.Name, t.query())
+		if err != nil {
+			return err
+		}
+		for i := range job.TaskGroups {
+			job.TaskGroups[i].MaxRunDuration = 5 * time.Second
+		}
+		return errOf(c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.Job, Pin: api.PinOff}, w))
+	}); err != nil {
+		return err
+	}
+
+	return t.eventually(ctx, func() error {
+		err := t.try(ctx, func(ctx context.Context, c *api.Client) (err error) {
+			o.allocs, _, err = c.Allocations(ctx, t.query())
+			return err
+		})
+		return errors.Join(err, eachTask(hasTimedOut)(ctx, o))
+	})
+}
+
+// hasTimedOut checks that a task's allocation has completed or, with fail_on_timeout, failed and been rescheduled.
+func hasTimedOut(o *outcome, t runningTask) error {
+	i := slices.IndexFunc(o.allocs, func(a api.AllocListItem) bool { return a.ID == t.allocID() })
+	if i < 0 || t.isIn(o.processes()) {
+		return errors.New("it is still running, or its allocation is not listed")
+	}
+
+	a, want := o.allocs[i], state.ClientComplete
+	if t.group.FailOnTimeout {
+		want = state.ClientFailed
+	}
+	if a.ClientStatus != want {
+		return fmt.Errorf("its allocation is %s (%s), want %s", a.ClientStatus, a.ClientDescription, want)
+	}
+	if isReplaced := a.NextAllocation != ""; !o.want.PerNode() && isReplaced != t.group.FailOnTimeout {
+		return fmt.Errorf("its allocation is %s, and has the replacement %q", want, a.NextAllocation)
+	}
+	return nil
 }

@@ -41,7 +41,7 @@ type trial struct {
 func (m *model) newTrial(s jobgen.Scenario, id, slot int) *trial {
 	site := jobgen.Site{Namespace: fmt.Sprint("gen", id), FirstPort: firstStaticPort + slot*jobgen.PortsPerSite}
 	site.Image, site.Command = m.cluster.Workload()
-	site.VolumeGroup = volumeGroup()
+	site.VolumeGroup, site.Simulated = volumeGroup(), m.kernel == nil
 	steps := s.Steps()
 	return &trial{model: m, scenario: s, site: site, steps: steps, versions: make([]uint64, len(steps)),
 		ports: map[int]bool{}}
@@ -80,6 +80,9 @@ func (t *trial) run(ctx context.Context) *violation {
 
 	if err := t.probesAct(ctx); err != nil {
 		return &violation{"probes", err}
+	}
+	if err := t.timeLimitActs(ctx); err != nil {
+		return &violation{"timeout", err}
 	}
 	return nil
 }
@@ -152,7 +155,12 @@ func (t *trial) parse(j *jobgen.Job) (file *state.Job, warnings string, err erro
 	if diags.HasErrors() {
 		return nil, "", diags
 	}
-	return file, fmt.Sprint([]jobspecs.Diagnostic(diags)), nil
+
+	copies, err := file.ExpandRegions() // as the CLI does
+	if len(copies) > 0 {
+		file = copies[0]
+	}
+	return file, fmt.Sprint([]jobspecs.Diagnostic(diags)), err
 }
 
 func (t *trial) request(

@@ -10,6 +10,20 @@ type change struct {
 }
 
 func changes() []change {
+	return append(changesUnderFaults(), []change{
+		{"script-probe", 2, 1, func(e *editor) { e.setProbe("script") }},
+		{"grpc-probe", 2, 1, func(e *editor) { e.setProbe("grpc") }},
+		{"pre-stop-command", 2, 1, func(e *editor) { t := e.task(); t.PreStop, t.PreStopCommand = true, true }},
+		{"task-dirs", 2, 1, func(e *editor) { toggle(&e.task().NoTaskDirs) }},
+		{"tmpfs", 2, 1, func(e *editor) { e.task().Tmpfs = oneOf(e, "exec", "noexec", "") }},
+		{"time-limit", 1, 0, setTimeLimit},
+		{"fail-on-timeout", 0, 8, func(e *editor) { toggle(&e.group.FailOnTimeout) }},
+		{"multiregion", 2, 1, func(e *editor) { toggle(&e.job.Multiregion) }},
+	}...)
+}
+
+// changesUnderFaults returns the changes that GenerateForFaults draws from.
+func changesUnderFaults() []change {
 	return []change{
 		{"type", 3, 0, setType},
 		{"add-group", 3, 2, func(e *editor) { e.job.addGroup() }},
@@ -59,7 +73,7 @@ func changes() []change {
 		{"add-upstream", 3, 1, addUpstream},
 		{"remove-upstream", 0, 3, func(e *editor) { remove(e, &some(e, e.group.Services).Upstreams) }},
 
-		{"add-probe", 6, 2, addProbe},
+		{"add-probe", 6, 2, func(e *editor) { e.setProbe("http", "http", "tcp") }},
 		{"remove-probes", 0, 4, func(e *editor) { e.task().Probes = nil }},
 		{"pre-stop", 2, 1, func(e *editor) { toggle(&e.task().PreStop) }},
 		{"init-tasks", 2, 1, func(e *editor) { e.group.Inits = oneOf(e, 2, 3, 0) }},

@@ -55,7 +55,7 @@ func breakTask(e *editor, earlier []Step) []Step {
 
 	t := e.task()
 	t.Release, t.Broken = e.job.newID(), "crash"
-	isProbed := t.Probes[Readiness] == "http" || t.Probes[Startup] == "http"
+	isProbed := t.ProbesHealth(Readiness) || t.ProbesHealth(Startup)
 	isChecked := isProbed || slices.ContainsFunc(g.Services, func(s *Service) bool {
 		return slices.Contains(s.Checks, "http") && g.Tasks[g.Port(s.Port).Task] == t
 	})

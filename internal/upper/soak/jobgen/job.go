@@ -14,6 +14,8 @@ type Job struct {
 	Exits  bool   // the tasks of a batch job exit at once, instead of running until they are stopped
 	Groups []*Group
 	LastID int // of the names and numbers that have been handed out
+
+	Multiregion bool // the only region is the cluster's own, and sets the lowest count
 }
 
 // Group is a task group.
@@ -36,6 +38,8 @@ type Group struct {
 	GroupOwned bool     // its volumes belong to Site.VolumeGroup
 	Subdomain  string   // if set, the host name is "m-" and the short allocation ID
 	Inits      int      // number of InitTasks
+
+	FailOnTimeout bool // with a max_run_duration that is never reached
 }
 
 const poolPrefix = "pool"
@@ -92,6 +96,10 @@ type Task struct {
 	SubPath   bool // also mounts sub/path of each volume, at the volume's mount point plus "-sub"
 	Literal   bool // expand_env = false
 	Unlimited bool // memory_hard_limit = -1
+
+	PreStopCommand bool   // PreStop runs a command that sleeps
+	NoTaskDirs     bool   // mount_task_dirs = false
+	Tmpfs          string // "exec" or "noexec" if a tmpfs is mounted at TmpfsPath
 }
 
 // Template is a template block. It renders the allocation's ID, unless it reads the variable or a service.

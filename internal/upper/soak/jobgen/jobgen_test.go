@@ -68,7 +68,7 @@ func TestEverythingIsGenerated(t *testing.T) {
 		}
 	}
 
-	_, edits := weights()
+	_, edits := weights(changes())
 	for name, weight := range edits {
 		if weight > 0 && !seen[name] {
 			t.Errorf("the edit %s never occurs", name)

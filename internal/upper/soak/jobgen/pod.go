@@ -3,6 +3,7 @@ package jobgen
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
 	"time"
 )
@@ -18,6 +19,9 @@ const (
 
 // PreStopSleep is how long a task with Task.PreStop keeps running once it is to stop.
 const PreStopSleep = 4 * time.Second
+
+// TmpfsPath is the target of Task.Tmpfs.
+const TmpfsPath = "/scratch"
 
 // Secret is a kind of secret block.
 type Secret int
@@ -40,6 +44,9 @@ func (g *Group) ProbedPort(t *Task) *Port {
 	return find(g.Ports, func(p *Port) bool { return g.Tasks[p.Task] == t && !p.Loopback })
 }
 
+// ProbesHealth reports whether a task has a probe of a kind that fails while the workload is not healthy.
+func (t *Task) ProbesHealth(kind string) bool { return t.Probes[kind] != "" && t.Probes[kind] != "tcp" }
+
 // Provider returns a task whose address a service block publishes.
 func (g *Group) Provider(s *Service) *Task {
 	if p := g.Port(s.Port); p != nil {
@@ -60,14 +67,19 @@ func (j *Job) blocksOf(service string) (all []*Service) {
 	return slices.DeleteFunc(all, func(s *Service) bool { return s.Name != service })
 }
 
-func addProbe(e *editor) {
+func (e *editor) setProbe(types ...string) {
 	t := e.task()
 	if t.Probes == nil {
 		t.Probes = map[string]string{}
 	}
 
 	kind := oneOf(e, Readiness, Liveness, Startup, Readiness)
-	t.Probes[kind] = oneOf(e, "http", "http", "tcp")
+	t.Probes[kind] = oneOf(e, types...)
+}
+
+func setTimeLimit(e *editor) {
+	e.job.Type, e.job.Exits = oneOf(e, "batch", "sysbatch", "batch"), false
+	e.group.FailOnTimeout = true
 }
 
 func toggleHeadless(e *editor) {
@@ -108,6 +120,7 @@ func (g *Group) adjustPod(j *Job) {
 		g.Subdomain = ""
 	}
 	g.GroupOwned = g.GroupOwned && len(g.Volumes) > 0
+	g.FailOnTimeout = g.FailOnTimeout && j.Batch()
 
 	for _, t := range g.Tasks {
 		t.SubPath = t.SubPath && len(g.Volumes) > 0 && t.Driver == "docker"
@@ -115,6 +128,16 @@ func (g *Group) adjustPod(j *Job) {
 		if j.Exits || g.Mode == "none" || g.ProbedPort(t) == nil {
 			t.Probes = nil
 		}
+		t.PreStopCommand = t.PreStopCommand && t.PreStop
+		g.adjustMounts(t)
+	}
+}
+
+func (g *Group) adjustMounts(t *Task) {
+	readsTaskDirs := g.Inits > 0 || len(t.Templates) > 0 || t.Secret == AllFiles || t.Secret == RenamedFile
+	t.NoTaskDirs = t.NoTaskDirs && !readsTaskDirs
+	if t.Driver != "docker" {
+		t.NoTaskDirs, t.Tmpfs = false, ""
 	}
 }
 
@@ -153,11 +176,47 @@ func (f *file) initTasks(g *Group) {
 func (f *file) probes(g *Group, t *Task) {
 	for _, kind := range slices.Sorted(maps.Keys(t.Probes)) {
 		f.line("probe %q {\ntype = %q", kind, t.Probes[kind])
-		f.port(g.ProbedPort(t))
+		switch {
+		case t.Probes[kind] != "script":
+			f.port(g.ProbedPort(t))
+		case !f.Simulated:
+			f.command(t, "probe", g.ProbedPort(t).listenAddr())
+		case t.Broken != "":
+			f.command(t, "exit", "1")
+		default:
+			f.command(t, "exit", "0")
+		}
+
+		f.lineIf(t.Probes[kind] == "grpc", "grpc_service = %q", t.Name)
 		f.lineIf(t.Probes[kind] == "http", `path = "/health"`)
 		f.lineIf(kind == Startup, "failure_threshold = 100")
 		f.line("interval = \"3s\"\ntimeout = \"10s\"\n}")
 	}
+}
+
+func (f *file) preStop(t *Task) {
+	if !t.PreStopCommand {
+		f.lineIf(t.PreStop, "pre_stop { sleep = %q }", PreStopSleep)
+		return
+	}
+
+	f.line("pre_stop {")
+	f.command(t, "sleep", PreStopSleep.String())
+	f.line("}")
+}
+
+// command writes a command of the fake driver, or the workload's option of that name.
+func (f *file) command(t *Task, name, arg string) {
+	if f.Simulated {
+		f.line("command = %q\nargs = [%q]", name, arg)
+		return
+	}
+
+	program := f.Command
+	if t.Driver == "docker" {
+		program = path.Base(program)
+	}
+	f.line("command = %q\nargs = [%q, %q]", program, "--"+name, arg)
 }
 
 func (f *file) secret(s Secret) {

@@ -2,6 +2,7 @@ package jobgen
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ type Site struct {
 	FirstPort      int
 	VolumeGroup    int
 	Image, Command string // of the workload
+	Simulated      bool   // the fake driver runs the tasks
 }
 
 // Host returns the host name of an HTTP route.
@@ -62,6 +64,7 @@ func (j *Job) text(site Site) string {
 	f := &file{Site: site, job: j}
 	f.line("job %q {\nnamespace = %q", j.Name, site.Namespace)
 	f.lineIf(j.Type != "service", "type = %q", j.Type)
+	f.lineIf(j.Multiregion, "multiregion {\nregion \"global\" { count = %d }\n}", j.lowestCount())
 	for _, g := range j.Groups {
 		f.group(g)
 	}
@@ -69,9 +72,18 @@ func (j *Job) text(site Site) string {
 	return f.String()
 }
 
+func (j *Job) lowestCount() int {
+	return slices.MinFunc(j.Groups, func(a, b *Group) int { return a.Count - b.Count }).Count
+}
+
 func (f *file) group(g *Group) {
 	f.line("group %q {", g.Name)
-	f.lineIf(g.Count != 1 || g.Scaling != NoScaling, "count = %d", g.Count)
+	if f.job.Multiregion && g.Count == f.job.lowestCount() {
+		f.line("count = 0")
+	} else {
+		f.lineIf(g.Count != 1 || g.Scaling != NoScaling, "count = %d", g.Count)
+	}
+	f.lineIf(g.FailOnTimeout, "max_run_duration = \"24h\"\nfail_on_timeout = true")
 	f.update(g)
 	f.scaling(g)
 	f.network(g)
@@ -202,7 +214,7 @@ func (f *file) task(g *Group, t *Task) {
 	f.line("resources {\ncpu = 10\nmemory = 64\n}")
 	f.lineIf(t.Sidecar != "", "lifecycle {\nhook = %q\nsidecar = true\n}", t.Sidecar)
 	f.lineIf(t.Literal, "expand_env = false")
-	f.lineIf(t.PreStop, "pre_stop { sleep = %q }", PreStopSleep)
+	f.preStop(t)
 	f.probes(g, t)
 	f.secret(t.Secret)
 
@@ -246,7 +258,13 @@ func (f *file) config(g *Group, t *Task) {
 
 	f.line("config {\nimage = %q", f.Image)
 	f.lineIf(t.Unlimited, "memory_hard_limit = -1")
+	f.lineIf(t.NoTaskDirs, "mount_task_dirs = false")
 	f.lineIf(isMixed && len(labels) > 0, "ports = [%s]", strings.Join(labels, ", "))
+	if t.Tmpfs != "" {
+		f.line("mount {\ntype = \"tmpfs\"\ntarget = %q", TmpfsPath)
+		f.lineIf(t.Tmpfs == "exec", "tmpfs_options { exec = true }")
+		f.line("}")
+	}
 	f.line("}")
 }
 
@@ -261,6 +279,7 @@ func (f *file) env(g *Group, t *Task) {
 	f.line("env {\nRELEASE = \"%d\"", t.Release)
 	f.lineIf(len(listen) > 0, "LISTEN = %q", strings.Join(listen, " "))
 	f.lineIf(t.Broken != "", "BROKEN = %q", t.Broken)
+	f.lineIf(slices.Contains(slices.Collect(maps.Values(t.Probes)), "grpc"), "GRPC = %q", t.Name)
 	f.lineIf(t.PreStop, `PRE_STOP = "sleep"`)
 	f.lineIf(t.Literal, `LITERAL = "$${RELEASE} ${NOMAD_ALLOC_ID}"`)
 	f.lineIf(f.job.Exits && t.Sidecar == "", `ROLE = "exit"`)

@@ -24,10 +24,17 @@ type Scenario struct {
 }
 
 // Generate returns the scenario of a seed.
-func Generate(seed uint64) Scenario { return rapid.Custom(drawScenario).Example(int(seed)) }
+func Generate(seed uint64) Scenario { return generate(seed, changes()) }
 
-func drawScenario(t *rapid.T) Scenario {
-	first, edits := weights()
+// GenerateForFaults is like Generate for the rounds with faults, whose jobs have fewer settings.
+func GenerateForFaults(seed uint64) Scenario { return generate(seed, changesUnderFaults()) }
+
+func generate(seed uint64, from []change) Scenario {
+	return rapid.Custom(func(t *rapid.T) Scenario { return drawScenario(t, from) }).Example(int(seed))
+}
+
+func drawScenario(t *rapid.T, from []change) Scenario {
+	first, edits := weights(from)
 	s := Scenario{Nodes: draw(t, 1, 3)}
 	size := draw(t, 0, 1, 1, 2, 2, 2, 3, 3, 3, 4, 4, 5, 6, 7, 8, 10, 12, 16)
 	length := draw(t, 1, 1, 2, 2, 3, 4)
@@ -49,9 +56,9 @@ func drawScenario(t *rapid.T) Scenario {
 }
 
 // weights returns how often each name is drawn for the first file, and as an edit.
-func weights() (first, edits map[string]int) {
+func weights(from []change) (first, edits map[string]int) {
 	first, edits = map[string]int{}, map[string]int{}
-	for _, c := range changes() {
+	for _, c := range from {
 		first[c.name], edits[c.name] = c.first, c.edit
 	}
 	for _, c := range commands() {
@@ -146,7 +153,7 @@ func Parse(text string) (Scenario, error) {
 		return Scenario{}, fmt.Errorf("scenario %q: want a list such as nodes:3,count:01,run,release", text)
 	}
 
-	first, edits := weights()
+	first, edits := weights(changes())
 	for i, word := range words {
 		name, _, _ := strings.Cut(word, ":")
 		_, isChange := first[name]

@@ -7,6 +7,7 @@
 //	ROLE     "server" serves requests; "sidecar" only runs; "once" writes alloc/data/prepared and exits;
 //	         "init" appends the task's name to alloc/data/order and exits; "exit" only exits
 //	LISTEN   further ports on which to serve requests, such as "web=:8080 admin=127.0.0.1:8081"
+//	GRPC     if set, the service for which its ports also answer the gRPC health protocol
 //	RELEASE  reported in the Status
 //	BROKEN   "crash" exits with 1 at startup; "check" never passes its health check
 //	WARM_UP  how long the health check fails after startup

@@ -70,6 +70,7 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 		warmUp: warmUp}
 	p.HandleFunc("GET /", p.status)
 	p.HandleFunc("GET /health", p.health)
+	p.HandleFunc("POST /grpc.health.v1.Health/Check", p.grpcHealth)
 	p.HandleFunc("PUT /failing/{value}", p.setFailing)
 	p.HandleFunc("GET /records", p.records)
 	p.HandleFunc("PUT /records/{record}", p.store)
@@ -98,6 +99,14 @@ func (p *Program) Handlers() map[string]http.Handler {
 		})
 	}
 	return all
+}
+
+// Protocols returns the protocols with which to serve the Handlers.
+func (p *Program) Protocols() *http.Protocols {
+	var all http.Protocols
+	all.SetHTTP1(true)
+	all.SetUnencryptedHTTP2(p.env["GRPC"] != "")
+	return &all
 }
 
 // Reload rereads the configuration files. It handles SIGHUP.
@@ -149,6 +158,21 @@ func (p *Program) health(w http.ResponseWriter, _ *http.Request) {
 	if !p.ready() {
 		http.Error(w, "not ready", http.StatusServiceUnavailable)
 	}
+}
+
+// grpcHealth encodes its response itself, because the gRPC library would add megabytes to every task.
+func (p *Program) grpcHealth(w http.ResponseWriter, r *http.Request) {
+	const serving, notServing, serviceUnknown = 1, 2, 3
+	status := byte(serving)
+	if request, err := io.ReadAll(r.Body); err != nil || !strings.HasSuffix(string(request), p.env["GRPC"]) {
+		status = serviceUnknown
+	} else if !p.ready() {
+		status = notServing
+	}
+
+	w.Header().Set("Content-Type", "application/grpc")
+	_, _ = w.Write([]byte{0, 0, 0, 0, 2, 1 << 3, status}) // uncompressed, 2 bytes long, field 1
+	w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 }
 
 func (p *Program) setFailing(_ http.ResponseWriter, r *http.Request) {
