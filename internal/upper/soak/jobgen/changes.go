@@ -18,6 +18,7 @@ func changes() []change {
 		{"tmpfs", 2, 1, func(e *editor) { e.task().Tmpfs = oneOf(e, "exec", "noexec", "") }},
 		{"time-limit", 1, 0, setTimeLimit},
 		{"fail-on-timeout", 0, 8, func(e *editor) { toggle(&e.group.FailOnTimeout) }},
+		{"immediate-access", 5, 1, func(e *editor) { toggle(&e.group.ImmediateAccess) }},
 		{"multiregion", 2, 1, func(e *editor) { toggle(&e.job.Multiregion) }},
 	}...)
 }

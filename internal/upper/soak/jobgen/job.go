@@ -39,7 +39,8 @@ type Group struct {
 	Subdomain  string   // if set, the host name is "m-" and the short allocation ID
 	Inits      int      // number of InitTasks
 
-	FailOnTimeout bool // with a max_run_duration that is never reached
+	FailOnTimeout   bool // with a max_run_duration that is never reached
+	ImmediateAccess bool
 }
 
 const poolPrefix = "pool"

@@ -121,6 +121,7 @@ func (g *Group) adjustPod(j *Job) {
 	}
 	g.GroupOwned = g.GroupOwned && len(g.Volumes) > 0
 	g.FailOnTimeout = g.FailOnTimeout && j.Batch()
+	g.ImmediateAccess = g.ImmediateAccess && !j.Batch() && g.Update != NoUpdateBlock
 
 	for _, t := range g.Tasks {
 		t.SubPath = t.SubPath && len(g.Volumes) > 0 && t.Driver == "docker"

@@ -123,6 +123,7 @@ func (f *file) update(g *Group) {
 	f.lineIf(g.Update == StopFirst, "max_surge = 0")
 	f.lineIf(g.Update == AllAtOnce, "max_parallel = 0")
 	f.lineIf(g.Update == Recreate, "recreate = true")
+	f.lineIf(g.ImmediateAccess, "immediate_access = true")
 	f.lineIf(g.AutoRevert, "auto_revert = true")
 	f.line("}")
 }
