@@ -26,6 +26,9 @@ var (
 		`/config-(backend|frontend)|/(permanent|temporal)-redirect$|/canary$|/(actions|conditions)\.|pathmatcher|rule-type`)
 )
 
+// classScope is the scope of an ingress class's entry point. No Gateway has such a namespace.
+const classScope = "ingress_class"
+
 func (c *converter) ingressOptions(o *object, spec *ingressSpec) (options routeOptions) {
 	annotations := o.meta.field("annotations")
 
@@ -50,6 +53,8 @@ func (c *converter) ingressOptions(o *object, spec *ingressSpec) (options routeO
 	for _, class := range []string{spec.IngressClassName, o.meta.Annotations["kubernetes.io/ingress.class"]} {
 		if class != "" && class != "nginx" && class != "traefik" {
 			options.entryPoints = []string{entryPointName(class)}
+			options.scopes = []string{entrypoint.ScopeTag(entryPointName(class), classScope)}
+			c.classes[entryPointName(class)] = true
 		}
 	}
 

@@ -62,6 +62,7 @@ type converter struct {
 
 	namespaces     map[string]bool // as the objects write them, including ""
 	staticClasses  map[string]bool
+	classes        map[string]bool          // the entry points of ingress classes
 	routers        map[objectKey]int        // the number with each name
 	servesAllHosts map[string]bool          // the namespaces with a load balancer on port 80
 	routes         []*route                 // for HTTP

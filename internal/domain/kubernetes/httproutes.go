@@ -27,9 +27,9 @@ func (c *converter) attachHTTPRoutes() {
 
 		var options routeOptions
 		for _, parent := range spec.ParentRefs {
-			name := parent.entryPoint(len(namespaces[parent.Name]) > 1)
+			name := parent.entryPoint(len(namespaces[parent.Name]) > 1 || c.classes[parent.entryPoint(false)])
 			options.entryPoints = append(options.entryPoints, name)
-			options.gateways = append(options.gateways, entrypoint.ScopeTag(name, parent.namespace()))
+			options.scopes = append(options.scopes, entrypoint.ScopeTag(name, parent.namespace()))
 			c.noteEntryPoint(o, name)
 		}
 		options.entryPoints = unique(options.entryPoints)
@@ -65,12 +65,6 @@ func (p parentReference) entryPoint(ambiguous bool) string {
 
 func (c *converter) attachHTTPRule(rule httpRouteRule, hosts []string, options routeOptions) {
 	blocks := c.httpBackend(rule)
-	for _, tag := range options.gateways {
-		if len(blocks) > 0 && c.spend(rule.position, len(blocks[0].tags)) && !slices.Contains(blocks[0].tags, tag) {
-			c.addTags(rule.position, blocks, []string{tag})
-		}
-	}
-
 	if len(rule.Matches) == 0 {
 		rule.Matches = []httpRouteMatch{{position: rule.position}}
 	}

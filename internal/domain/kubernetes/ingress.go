@@ -8,6 +8,7 @@ import (
 )
 
 func (c *converter) attachIngresses() {
+	c.classes = map[string]bool{}
 	ignoresCase := c.regexpHosts()
 	for o, spec := range each[ingressSpec](c, "Ingress") {
 		options, usesTLS := c.ingressOptions(o, spec), spec.tlsMatcher()

@@ -44,7 +44,7 @@ const rankLimit = 100
 // routeOptions holds what all routes of an object share.
 type routeOptions struct {
 	entryPoints []string // nil for the public ones
-	gateways    []string // the tags that record the namespaces of Gateways
+	scopes      []string // see entrypoint.ScopeTag
 	middlewares []string
 	tls         bool
 	tlsOptions  string
@@ -125,6 +125,12 @@ func (c *converter) backend(at position, service, name dnsName, number portNumbe
 func (c *converter) addRoute(r route, blocks []*serviceBlock) {
 	if len(blocks) == 0 || !c.spend(r.at, 16*nodeCost) {
 		return
+	}
+
+	for _, tag := range r.scopes {
+		if c.spend(r.at, len(blocks[0].tags)) && !slices.Contains(blocks[0].tags, tag) {
+			c.addTags(r.at, blocks, []string{tag})
+		}
 	}
 
 	r.name, r.blocks = c.routerName(r.at.object, blocks[0]), blocks

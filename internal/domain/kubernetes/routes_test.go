@@ -20,10 +20,14 @@ spec: {rules: [{host: web.test, http: {paths: [{backend: {service: {name: web, p
 func TestPrivateRoutesStayClosed(t *testing.T) {
 	const stored = `middlewares=default_web_ingress_\w{8}@file`
 	const balancer, ownEntryPoint = "type: LoadBalancer, ", "=web.default-8080"
+	const gateway = "---\n{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: r}, " +
+		"spec: {parentRefs: [{name: lan}], rules: [{backendRefs: [{name: web, port: 8080}]}]}}"
 	plain := service("", "")
 
 	for _, tt := range []struct{ objects, want string }{
 		{plain + ingress("", "ingressClassName: nginx-internal"), "entrypoints=nginx-internal"},
+		{plain + ingress("", "ingressClassName: lan"), "entrypoint-scope=ingress_class/lan"},
+		{plain + ingress("", "ingressClassName: lan") + gateway, "entrypoints=lan.default"},
 		{plain + ingress("", "ingressClassName: web"), "entrypoints=gateway-web"},
 		{plain + ingress("kubernetes.io/ingress.class: lan", "ingressClassName: nginx"), "entrypoints=lan"},
 		{plain + ingress(traefikPrefix+"router.entrypoints: web", "ingressClassName: lan"), "entrypoints=lan"},
