@@ -59,22 +59,38 @@ func makeTaskDirs(dir string, tasks []state.Task) error {
 	return nil
 }
 
-// makeLogs creates the files that a task's output is appended to.
-func makeLogs(dir string, spec TaskSpec) error {
-	for _, path := range []string{spec.Stdout, spec.Stderr} {
-		rel, err := filepath.Rel(dir, path)
-		if err != nil || path == os.DevNull || !filepath.IsLocal(rel) {
+// makeLogs creates the files that a task's output is appended to, and replaces their paths in spec with paths that no
+// task can influence. Drivers and containerd's shims open the files by name as root, and by then another task may have
+// replaced any part of alloc/logs with a symbolic link.
+func makeLogs(dir string, spec *TaskSpec) error {
+	for _, path := range []*string{&spec.Stdout, &spec.Stderr} {
+		rel, err := filepath.Rel(dir, *path)
+		if err != nil || *path == os.DevNull || !filepath.IsLocal(rel) {
 			continue
 		}
-		f, err := safefs.Open(dir, rel, unix.O_CREAT|unix.O_WRONLY|unix.O_APPEND, 0o640)
-		if err != nil {
+
+		private := filepath.Join(dir, "."+filepath.Base(rel))
+		if err := linkLog(dir, rel, private); err != nil {
 			return fmt.Errorf("create log file %s: %w", rel, wrapDiskFull(err))
 		}
-		if err := f.Close(); err != nil {
-			return err
-		}
+		*path = private
 	}
 	return nil
+}
+
+// linkLog creates the file rel below dir if it is missing, and makes link a hard link to it.
+func linkLog(dir, rel, link string) error {
+	f, err := safefs.Open(dir, rel, unix.O_CREAT|unix.O_WRONLY|unix.O_APPEND, 0o640)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // nothing is written
+
+	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	opened := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
+	return os.NewSyscallError("link", unix.Linkat(unix.AT_FDCWD, opened, unix.AT_FDCWD, link, unix.AT_SYMLINK_FOLLOW))
 }
 
 // removeSecrets removes the secrets and temporary files, which must not outlive the tasks.

@@ -326,7 +326,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if err != nil {
 		return Started{}, EventSetupFailure, withoutErrorClass(err)
 	}
-	if err := errs.First(makeLogs(t.a.dir, spec), t.prepareVolumes(ctx, spec), t.preparePlugin(&spec)); err != nil {
+	if err := errs.First(makeLogs(t.a.dir, &spec), t.prepareVolumes(ctx, spec), t.preparePlugin(&spec)); err != nil {
 		return Started{}, EventSetupFailure, err
 	}
 	if p, ok := t.driver.driver.(ImagePuller); ok {

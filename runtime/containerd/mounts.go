@@ -31,8 +31,7 @@ func taskMounts(dirs runtime.TaskDirs, o taskconfig.Options) []specs.Mount {
 			list = append(list, bind(m.source, m.target, "rw", "nosuid", "nodev"))
 		}
 	}
-	// The shim opens the log files by name as the host's root, so a task that could replace one with a symlink could
-	// write anywhere.
+	// This keeps tasks from deleting logs by accident. It is no security boundary: links in an image can displace it.
 	if logs := filepath.Join(dirs.Alloc, "logs"); dirs.Alloc != "" && isDir(logs) {
 		list = append(list, bind(logs, "/alloc/logs", "ro", "nosuid", "nodev", "noexec"))
 	}
