@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/internal/fsfreeze"
 )
 
-// maxPause limits how long writes wait for a snapshot of several volumes.
+// maxPause limits how long writes wait for a backup, or for a snapshot of several volumes.
 const maxPause = 10 * time.Second
 
 // part is one of several volumes that are captured at one instant.
@@ -154,14 +154,25 @@ func (p *Pool) withParts(ctx context.Context, ids []string, like Snapshot, do fu
 		}
 	}
 
-	// If no volume has changed since it was cloned, the clones are of one instant already. Freezing writes to a file
-	// system, so it would also make idle volumes look busy.
-	if len(parts) > 1 && slices.ContainsFunc(parts, p.partChanged) {
+	if p.needsFreeze(parts, like.Kind) {
 		if err := p.cloneFrozen(ctx, parts); err != nil {
 			return err
 		}
 	}
 	return do(parts)
+}
+
+// needsFreeze reports whether the clones that preparePart made must be updated while writes are paused.
+func (p *Pool) needsFreeze(parts []*part, kind Kind) bool {
+	// Without a freeze, a clone can have a file's new modification time and its old contents. That is a valid state
+	// after a crash, but later backups would skip the file as unchanged.
+	if kind == transient {
+		return slices.ContainsFunc(parts, func(t *part) bool { return t.Mounted })
+	}
+
+	// If no volume has changed since it was cloned, the clones are of one instant already. Freezing writes to a file
+	// system, so it would also make idle volumes look busy.
+	return len(parts) > 1 && slices.ContainsFunc(parts, p.partChanged)
 }
 
 func (t *part) close() {

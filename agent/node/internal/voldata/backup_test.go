@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/ownnet"
 	"github.com/drover-io/drover/internal/testing/tier"
@@ -29,7 +30,12 @@ import (
 )
 
 // TestMain gives the tests their own mount namespace.
-func TestMain(m *testing.M) { os.Exit(ownnet.Run(m)) }
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == fsfreeze.Command {
+		os.Exit(fsfreeze.Main(os.Args[2:]))
+	}
+	os.Exit(ownnet.Run(m))
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()
