@@ -10,7 +10,7 @@ import (
 // serial number in creation order, so the allocations of a plan are adjacent. The indexes hold serials instead of rows,
 // so an update touches only one tree. Serials are not saved; snapshot files store the rows in serial order.
 type allocTable struct {
-	rows   orderedMap[uint64, entry[Alloc]]
+	rows   orderedMap[uint64, allocEntry]
 	hashes uint64 // sum of the row hashes
 	last   uint64 // last serial assigned
 
@@ -18,6 +18,12 @@ type allocTable struct {
 	byJob  allocIndexes[jobAllocStats]  // by rowKey
 	byNode allocIndexes[nodeAllocStats] // a node's entry outlives its allocations
 	leased orderedMap[uint64, struct{}] // see Alloc.Leased
+}
+
+// allocEntry is like entry, but a third smaller.
+type allocEntry struct {
+	row  *Alloc
+	hash uint64
 }
 
 // jobAllocStats holds running counts of a job's allocations.
@@ -37,7 +43,7 @@ type nodeAllocStats struct {
 
 func newAllocTable() *allocTable {
 	return &allocTable{
-		rows: newOrderedMap[uint64, entry[Alloc]](), ids: newIDRuns(),
+		rows: newOrderedMap[uint64, allocEntry](), ids: newIDRuns(),
 		byJob: newAllocIndexes[jobAllocStats](), byNode: newAllocIndexes[nodeAllocStats](),
 		leased: newOrderedMap[uint64, struct{}](),
 	}
@@ -111,7 +117,7 @@ func (t *allocTable) add(id idKey, a *Alloc, job *allocIndex[jobAllocStats],
 // put stores a row under serial. A row that it replaces must have the same ID, job and node.
 func (t *allocTable) put(serial uint64, a *Alloc) {
 	h := a.hash()
-	old, _ := t.rows.Set(serial, entry[Alloc]{row: a, hash: h})
+	old, _ := t.rows.Set(serial, allocEntry{row: a, hash: h})
 	t.hashes += h - old.hash
 	t.indexLease(serial, a)
 }
@@ -159,7 +165,7 @@ func (t *allocTable) all() iter.Seq[*Alloc] { return t.prefixed("") }
 // inCreationOrder yields every row, oldest first.
 func (t *allocTable) inCreationOrder() iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
-		t.rows.Scan(func(_ uint64, e entry[Alloc]) bool { return yield(e.row) })
+		t.rows.Scan(func(_ uint64, e allocEntry) bool { return yield(e.row) })
 	}
 }
 
@@ -201,7 +207,7 @@ func (t *allocTable) ascend(prefix uint32) iter.Seq[*Alloc] {
 		}
 		t.ids.byPrefix.Ascend(begin, func(at uint32, run idRun) (more bool) {
 			more = true
-			t.rows.Ascend(run.serial+uint64(max(prefix, at)-at), func(serial uint64, e entry[Alloc]) bool {
+			t.rows.Ascend(run.serial+uint64(max(prefix, at)-at), func(serial uint64, e allocEntry) bool {
 				if serial >= run.serial+uint64(run.count) {
 					return false
 				}

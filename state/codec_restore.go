@@ -339,7 +339,7 @@ func (l *allocLoader) put(a *Alloc) bool {
 	t := l.s.allocs
 	t.last++
 	h := a.hash()
-	t.rows.Load(t.last, entry[Alloc]{row: a, hash: h})
+	t.rows.Load(t.last, allocEntry{row: a, hash: h})
 	t.hashes += h
 	t.indexLease(t.last, a)
 	l.addID(id, t.last)

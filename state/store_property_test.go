@@ -294,7 +294,7 @@ func allocsOf(s *Snapshot) map[string]*Alloc {
 
 func rowsByKey[R any](t *table[R]) map[string]*R {
 	out := map[string]*R{}
-	t.rows.Scan(func(key string, e entry[R]) bool { out[key] = e.row; return true })
+	t.rows.Scan(func(key string, e entry) bool { out[key] = rowOf[R](e); return true })
 	return out
 }
 

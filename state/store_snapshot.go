@@ -101,11 +101,11 @@ func (s *Snapshot) JobVersion(namespace, id string, version uint64) *Job {
 func (s *Snapshot) JobVersions(namespace, id string) []*Job {
 	var out []*Job
 	prefix := rowKey(namespace, id) + "\x00"
-	s.versions.rows.Descend(prefix+"g", func(key string, e entry[Job]) bool { // "g" sorts after every hexadecimal digit
+	s.versions.rows.Descend(prefix+"g", func(key string, e entry) bool { // "g" sorts after every hexadecimal digit
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
-		out = append(out, e.row)
+		out = append(out, rowOf[Job](e))
 		return true
 	})
 	return out

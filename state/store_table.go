@@ -65,7 +65,7 @@ type tableInfo struct {
 // table is a copy-on-write tree of immutable rows.
 type table[R any] struct {
 	*tableSpec[R]
-	rows        orderedMap[string, entry[R]]
+	rows        orderedMap[string, entry]
 	hashes      uint64      // sum of the row hashes
 	modifyIndex uint64      // Raft index at which a row last changed
 	byLabel     *labelIndex // unused without tableSpec.labels
@@ -73,13 +73,20 @@ type table[R any] struct {
 	shared      bool        // another table may have the same rows and index
 }
 
-type entry[R any] struct {
-	row  *R
+// entry is a row with its hash. It is not generic, because the compiler would generate a B-tree for every table.
+type entry struct {
+	row  any // a *R of the owning table
 	hash uint64
 }
 
+// rowOf returns the row of an entry, or nil for the zero entry of a missing key.
+func rowOf[R any](e entry) *R {
+	row, _ := e.row.(*R)
+	return row
+}
+
 func newTable[R any](k tableSpec[R]) *table[R] {
-	t := &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry[R]](), byLabel: new(labelIndex)}
+	t := &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry](), byLabel: new(labelIndex)}
 	if k.newIndex != nil {
 		t.index = k.newIndex()
 	}
@@ -126,7 +133,7 @@ func (t *table[R]) unshare() {
 
 func (t *table[R]) get(key string) *R {
 	e, _ := t.rows.Get(key)
-	return e.row
+	return rowOf[R](e)
 }
 
 // put sets the Raft indexes of a row and stores it. The row must not be modified afterwards.
@@ -161,7 +168,7 @@ func (t *table[R]) remove(x *tx, key string) {
 	old, _ := t.rows.Delete(key)
 	t.hashes -= old.hash
 	if t.index != nil {
-		t.index.update(key, old.row, nil)
+		t.index.update(key, rowOf[R](old), nil)
 	}
 	t.changed(x, key)
 }
@@ -186,10 +193,10 @@ func (t *table[R]) putFrom(x *tx, from *table[R], row *R) {
 func (t *table[R]) insertHashed(row *R, hash uint64) {
 	t.unshare()
 	key := t.key(row)
-	old, _ := t.rows.Set(key, entry[R]{row: row, hash: hash})
+	old, _ := t.rows.Set(key, entry{row: row, hash: hash})
 	t.hashes += hash - old.hash
 	if t.index != nil {
-		t.index.update(key, old.row, row)
+		t.index.update(key, rowOf[R](old), row)
 	}
 	if t.byLabel.built() {
 		t.byLabel.add(key, t.labels(row))
@@ -207,8 +214,8 @@ func (t *table[R]) all() iter.Seq[*R] { return t.prefixed("") }
 
 func (t *table[R]) prefixed(prefix string) iter.Seq[*R] {
 	return func(yield func(*R) bool) {
-		t.rows.Ascend(prefix, func(key string, e entry[R]) bool {
-			return strings.HasPrefix(key, prefix) && yield(e.row)
+		t.rows.Ascend(prefix, func(key string, e entry) bool {
+			return strings.HasPrefix(key, prefix) && yield(rowOf[R](e))
 		})
 	}
 }

@@ -84,8 +84,8 @@ func (s *Snapshot) VariableAt(namespace, path string, index uint64) (at *Variabl
 func (s *Snapshot) VariableVersions(namespace, path string) iter.Seq[*Variable] {
 	return func(yield func(*Variable) bool) {
 		prefix := rowKey(namespace, path) + "\x00"
-		tableOf[Variable](s).rows.Descend(prefix+"g", func(key string, e entry[Variable]) bool {
-			return strings.HasPrefix(key, prefix) && yield(e.row)
+		tableOf[Variable](s).rows.Descend(prefix+"g", func(key string, e entry) bool {
+			return strings.HasPrefix(key, prefix) && yield(rowOf[Variable](e))
 		})
 	}
 }
