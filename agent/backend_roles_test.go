@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 )

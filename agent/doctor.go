@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/preflight"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/upper/preflight"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/site"
-	"github.com/drover-io/drover/internal/upper/preflight"
+	"github.com/drover-io/drover/internal/health/preflight"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 )
 

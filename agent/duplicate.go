@@ -14,9 +14,9 @@ import (
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/machineid"
+	"github.com/drover-io/drover/internal/host/machineid"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/domain/condition"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 )
 

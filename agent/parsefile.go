@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/deploy"
-	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime/containerd"

@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/callback"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/network/multiplex"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

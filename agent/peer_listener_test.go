@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/internal/multiplex"
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/trust"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/network/multiplex"
 	"github.com/drover-io/drover/trust"
 )
 

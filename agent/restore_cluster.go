@@ -15,7 +15,7 @@ import (
 
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/server"
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

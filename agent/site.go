@@ -23,8 +23,8 @@ import (
 	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/internal/callback"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/mountsafe"
+	"github.com/drover-io/drover/internal/host/mountsafe"
 	"github.com/hashicorp/go-hclog"
 	"github.com/moby/sys/mountinfo"
 

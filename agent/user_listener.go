@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/network/pinned"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/pinned"
 	"github.com/drover-io/drover/trust"
 )
 

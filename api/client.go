@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/pinned"
+	"github.com/drover-io/drover/internal/network/pinned"
 )
 
 // Config holds the agent address and the credentials of a Client.

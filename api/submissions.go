@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/state"
 )
 

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 )
 
 // EnrolRequest enrolls an invited node as a member of the cluster.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/checkstatus"
+	"github.com/drover-io/drover/internal/health/checkstatus"
 	"github.com/drover-io/drover/state"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/simnet"
 )
 
 // journal is an FSM that records every command in order.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 

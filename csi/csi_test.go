@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/e2e/csiplugin"
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/internal/upper/csiplugin"
 )
 
 func start(cfg csiplugin.Config) (*csiplugin.Storage, csi.Transport) {

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/drover-io/drover/internal/redact"
+	"github.com/drover-io/drover/internal/logs/redact"
 )
 
 // maxMessage limits a plugin's error message, which may include the whole output of a command.

@@ -11,7 +11,7 @@ import (
 )
 
 // TestInitProcessStartsEarly checks that `drover exec-init` runs before the binary's large packages are initialized.
-// One more import in internal/execinit can change that order, and multiply the memory of every exec task.
+// One more import in internal/task/execinit can change that order, and multiply the memory of every exec task.
 func TestInitProcessStartsEarly(t *testing.T) {
 	tier.Slow(t, "needs the binary")
 	if env.skipReason != "" {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/drover-io/drover/internal/thread"
+	"github.com/drover-io/drover/internal/host/thread"
 )
 
 // DialFrom opens a TCP connection from the network namespace at path. A host name is resolved by the node, to an IPv4

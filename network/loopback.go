@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/thread"
+	"github.com/drover-io/drover/internal/host/thread"
 	"github.com/drover-io/drover/network/nft"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/thread"
+	"github.com/drover-io/drover/internal/host/thread"
 )
 
 // pin creates a network namespace and bind-mounts it at path, so that it exists without a process. It does nothing if a

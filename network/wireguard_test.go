@@ -16,7 +16,7 @@ import (
 	"golang.zx2c4.com/wireguard/ipc"
 	"golang.zx2c4.com/wireguard/tun"
 
-	"github.com/drover-io/drover/internal/thread"
+	"github.com/drover-io/drover/internal/host/thread"
 )
 
 // startUserspaceWireguard creates a WireGuard link in this process, because not every test machine has kernel support.

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/cpulist"
+	"github.com/drover-io/drover/internal/task/cpulist"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/domain/checkstatus"
+	"github.com/drover-io/drover/internal/health/checkstatus"
 	"github.com/drover-io/drover/state"
 )
 

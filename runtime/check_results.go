@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/checkstatus"
+	"github.com/drover-io/drover/internal/health/checkstatus"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/domain/taskenv"
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/taskenv"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
 )
 

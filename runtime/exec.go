@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/drover-io/drover/internal/proctree"
+	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/state"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/logs/redact"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/state"
 )
 

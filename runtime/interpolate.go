@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/nearest"
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/internal/values"
-	"github.com/drover-io/drover/internal/varitem"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/internal/truncation"
 )

@@ -16,8 +16,8 @@ import (
 
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/logcopy"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/logcopy"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime/internal/logindex"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 )

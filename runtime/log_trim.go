@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )

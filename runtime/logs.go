@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )

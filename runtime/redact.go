@@ -12,9 +12,9 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/redact"
-	"github.com/drover-io/drover/internal/templates"
-	"github.com/drover-io/drover/internal/varitem"
+	"github.com/drover-io/drover/internal/logs/redact"
+	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/runtime/internal/taskapi"
 	"github.com/drover-io/drover/state"

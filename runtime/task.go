@@ -11,7 +11,7 @@ import (
 
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/taskapi"
 	"github.com/drover-io/drover/state"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
 )
 

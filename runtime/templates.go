@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-envparse"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/domain/sitestatus"
+	"github.com/drover-io/drover/internal/health/sitestatus"
 	"github.com/drover-io/drover/state"
 )
 

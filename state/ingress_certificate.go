@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/rule"
 )
 
 // Certificate is a host name for which the cluster orders certificates through ACME. Its times are wall-clock times in

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/rule"
 )
 
 // ingressClaim lists the host names and ingress ports that a job holds for its namespace. A name is granted only if it

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
 )
 
 type (

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state/internal/fabio"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/suggest"
 )
 

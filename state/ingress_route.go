@@ -10,7 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state/internal/fabio"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
@@ -19,7 +19,7 @@ import (
 // Traefik tags, and are never stored.
 type Route struct {
 	Name        string        // router name from the tags; "" for an ingress block
-	Rule        string        // request matcher in Traefik's syntax, see package internal/rule
+	Rule        string        // request matcher in Traefik's syntax, see package internal/ingress/rule
 	Priority    int           // the matching route with the highest priority wins
 	Entry       string        `json:",omitempty"` // EntryHTTP, EntryHTTPS, "" for both, or see EntryPoint
 	Tags        string        `json:",omitempty"` // use only endpoints with these tags; "" means all

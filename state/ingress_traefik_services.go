@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
 )
 
 // noBackend is the Route.Tags value of a router that only redirects. No endpoint has this tag.

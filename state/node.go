@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 )
 
 // Node statuses. Only the leader sets them.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/aclrule"
 	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/varref"
+	"github.com/drover-io/drover/internal/task/varref"
 )
 
 // AddVariableRules adds the policy's rules for variables to a set.

@@ -11,7 +11,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/network/multiplex"
 )
 
 // FirstByte is the first byte of every TLS connection.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/machineid"
+	"github.com/drover-io/drover/internal/host/machineid"
 	"github.com/drover-io/drover/state"
 )
 

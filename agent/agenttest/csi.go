@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/drover-io/drover/internal/upper/csiplugin"
+	"github.com/drover-io/drover/e2e/csiplugin"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 )

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/csiplugin"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/internal/upper/csiplugin"
 	"github.com/drover-io/drover/state"
 )
 

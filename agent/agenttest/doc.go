@@ -1,5 +1,5 @@
 // Package agenttest runs a cluster of complete agents inside a test. The agents use the real Raft library with BoltDB,
-// memberlist, API server and task runner. Only the network (internal/simnet) and the task driver are simulated.
+// memberlist, API server and task runner. Only the network (internal/testing/simnet) and the task driver are simulated.
 // The cluster runs in a testing/synctest bubble, so minutes of virtual time pass in milliseconds and the production
 // timeouts apply.
 //

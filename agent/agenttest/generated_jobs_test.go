@@ -15,9 +15,9 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/e2e/model/soak"
+	"github.com/drover-io/drover/e2e/model/soak/jobgen"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/internal/upper/soak"
-	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/state"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"

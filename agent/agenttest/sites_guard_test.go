@@ -11,8 +11,8 @@ import (
 
 	"github.com/drover-io/drover/agent/internal/callback"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"

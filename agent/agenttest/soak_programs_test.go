@@ -14,10 +14,10 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/upper/soak"
-	"github.com/drover-io/drover/internal/upper/soak/jobgen"
-	"github.com/drover-io/drover/internal/upper/soak/workload"
+	"github.com/drover-io/drover/e2e/model/soak"
+	"github.com/drover-io/drover/e2e/model/soak/jobgen"
+	"github.com/drover-io/drover/e2e/model/soak/workload"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 )

@@ -16,10 +16,10 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/csiplugin"
+	"github.com/drover-io/drover/e2e/model/soak"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/internal/upper/csiplugin"
-	"github.com/drover-io/drover/internal/upper/soak"
 	"github.com/drover-io/drover/state"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/domain/versionmix"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/state"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 )
 
 // Containers holds the drivers.containerd settings that control what containers may do on this node and where images

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/drover-io/drover/internal/cpulist"
+	"github.com/drover-io/drover/internal/task/cpulist"
 	"github.com/drover-io/drover/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/drover-io/drover/internal/mountsafe"
+	"github.com/drover-io/drover/internal/host/mountsafe"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 )

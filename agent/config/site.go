@@ -3,7 +3,7 @@ package config
 import (
 	"cmp"
 
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 )
 
 // noPublicAddress is the value of public_address that makes an agent forget the previous one.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"

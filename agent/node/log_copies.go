@@ -11,10 +11,10 @@ import (
 	"github.com/drover-io/drover/agent/node/internal/logsend"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

@@ -22,7 +22,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/domain/netdiff"
+	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"

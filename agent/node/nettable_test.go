@@ -17,7 +17,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )

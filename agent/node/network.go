@@ -9,8 +9,8 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"

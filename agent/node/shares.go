@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/node/internal/shares"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/sharemount"

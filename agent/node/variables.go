@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/network/multiplex"
 )
 
 // sharedPaths returns the paths whose requests share a connection. A stream would delay the renewal of leases on a slow

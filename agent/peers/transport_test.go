@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/multiplex"
-	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/trust"
 )

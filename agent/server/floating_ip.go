@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/site"
 	"github.com/drover-io/drover/state"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

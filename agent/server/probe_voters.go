@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/sched"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/drover-io/drover/agent/server/internal/peering"
 	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/domain/regions"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

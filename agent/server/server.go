@@ -30,7 +30,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"

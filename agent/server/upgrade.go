@@ -10,9 +10,9 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/upgrades"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/versionmix"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
 )
 

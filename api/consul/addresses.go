@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/podaddr"
+	"github.com/drover-io/drover/internal/network/podaddr"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/state"
 )
 

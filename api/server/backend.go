@@ -13,10 +13,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/deploy"
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/drover-io/drover/internal/nodeattr"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/imagebackup"
+	"github.com/drover-io/drover/internal/backup/imagebackup"
 	"github.com/drover-io/drover/state"
 )
 

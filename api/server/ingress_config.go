@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/traefikfile"
+	"github.com/drover-io/drover/internal/ingress/traefikfile"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/memsize"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"

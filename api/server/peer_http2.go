@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/network/multiplex"
 )
 
 const (

@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 )
 
 func peerSiteHandlers() handlers {

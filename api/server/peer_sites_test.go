@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 )
 
 // fakeSites has no calls and reaches nothing. Tests in agent/agenttest use the real implementation.

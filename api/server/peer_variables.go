@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/varref"
+	"github.com/drover-io/drover/internal/task/varref"
 	"github.com/drover-io/drover/state"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/regions"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

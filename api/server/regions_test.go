@@ -8,7 +8,7 @@ import (
 	"crypto/x509/pkix"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/state"
 )
 

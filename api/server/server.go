@@ -23,7 +23,7 @@ import (
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/internal/network/multiplex"
 	"github.com/drover-io/drover/internal/panics"
 )
 

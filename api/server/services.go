@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/regions"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/sitestatus"
+	"github.com/drover-io/drover/internal/health/sitestatus"
 	"github.com/drover-io/drover/state"
 )
 

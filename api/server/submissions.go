@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/state"
 )
 

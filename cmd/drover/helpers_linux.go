@@ -4,8 +4,8 @@ import (
 	"os"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/internal/domain/selfupgrade"
-	"github.com/drover-io/drover/internal/fsfreeze"
+	"github.com/drover-io/drover/internal/host/fsfreeze"
+	"github.com/drover-io/drover/internal/upgrade/selfupgrade"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"

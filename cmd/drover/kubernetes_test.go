@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/internal/testing/tier"
 )
 

@@ -13,14 +13,14 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
+	"github.com/drover-io/drover/internal/health/preflight"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/s3test"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/internal/upper/preflight"
 	"github.com/drover-io/drover/state"
 )
 

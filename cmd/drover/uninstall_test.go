@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/health/preflight"
 	"github.com/drover-io/drover/internal/testing/need"
-	"github.com/drover-io/drover/internal/upper/preflight"
 )
 
 func noTraces(context.Context, config.Config) ([]agent.Trace, func() error, error) {

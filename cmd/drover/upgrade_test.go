@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

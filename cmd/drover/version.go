@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/domain/versionmix"
+	"github.com/drover-io/drover/internal/upgrade/versionmix"
 )
 
 // clusterVersionsTimeout limits how long `version` waits for the cluster.

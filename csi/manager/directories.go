@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/csi"
-	"github.com/drover-io/drover/internal/mountsafe"
+	"github.com/drover-io/drover/internal/host/mountsafe"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

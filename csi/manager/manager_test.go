@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/drover-io/drover/csi"
-	"github.com/drover-io/drover/internal/upper/csiplugin"
+	"github.com/drover-io/drover/e2e/csiplugin"
 	"github.com/drover-io/drover/runtime"
 )
 

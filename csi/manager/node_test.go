@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/csi"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/e2e/csiplugin"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/internal/upper/csiplugin"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 

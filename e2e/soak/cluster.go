@@ -18,9 +18,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/csiplugin"
+	"github.com/drover-io/drover/e2e/model/soak"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/upper/csiplugin"
-	"github.com/drover-io/drover/internal/upper/soak"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )

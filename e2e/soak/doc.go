@@ -1,4 +1,4 @@
-// Command soak runs the model of package internal/upper/soak against four real agents, each on a machine made of
+// Command soak runs the model of package e2e/model/soak against four real agents, each on a machine made of
 // namespaces. The first starts a secure cluster with `drover up`, the others run `drover join`. It needs root.
 //
 //	make soak SEED=7 ROUNDS=30

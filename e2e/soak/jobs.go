@@ -14,9 +14,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/drover-io/drover/e2e/model/soak"
+	"github.com/drover-io/drover/e2e/model/soak/jobgen"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/upper/soak"
-	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 )
 
 // runJobs runs generated jobs, first those for one node and then those for three.

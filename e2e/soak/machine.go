@@ -18,9 +18,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/drover-io/drover/e2e/model/soak"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/internal/upper/soak"
 )
 
 // process is an entry of a machine's /proc.

@@ -11,8 +11,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/drover-io/drover/e2e/model/soak"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/upper/soak"
 )
 
 // options holds the command-line settings.

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/e2e/model/soak"
+	"github.com/drover-io/drover/e2e/model/soak/workload"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/upper/soak"
-	"github.com/drover-io/drover/internal/upper/soak/workload"
 )
 
 // transportIn returns a transport that connects to one address from a network namespace.

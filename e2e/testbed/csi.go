@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/upper/csiplugin"
+	"github.com/drover-io/drover/e2e/csiplugin"
 )
 
 // CSIConfig is the agent configuration that a CSIPlugin needs.
@@ -30,7 +30,7 @@ func NewCSIPlugin(dir string) (*CSIPlugin, error) {
 		return nil, err
 	}
 	program := filepath.Join(dir, "csiplugin")
-	if err := Build("github.com/drover-io/drover/internal/upper/csiplugin/cmd", program); err != nil {
+	if err := Build("github.com/drover-io/drover/e2e/csiplugin/cmd", program); err != nil {
 		return nil, err
 	}
 	_, err := WriteImage(program, dir, "csiplugin")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/drover-io/drover/internal/thread"
+	"github.com/drover-io/drover/internal/host/thread"
 )
 
 // InNetNS runs fn in the network namespace at path. Sockets that fn creates belong to that namespace.

@@ -15,16 +15,16 @@ import (
 
 const module = "github.com/drover-io/drover"
 
-// allowedImports lists what each package above the layer of internal/domain may import, besides that layer and the
-// leaves. TestLayers covers the lower layers.
+// allowedImports lists what each package may import, besides the shared packages below internal.
 var allowedImports = map[string][]string{
+	"state":     {},
 	"gossip":    {},
 	"jobspecs":  {"state"},
 	"sched":     {"state", "sched/csivolumes", "sched/autoscale"},
 	"runtime":   {"state"},
 	"identity":  {"state"},
 	"checks":    {"state"},
-	"consensus": {"state"},
+	"consensus": {},
 	"api":       {"state"},
 
 	"sched/autoscale":  {"state"},
@@ -87,7 +87,7 @@ var allowedImports = map[string][]string{
 	},
 	"agent": {
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",
-		"jobspecs", "sched", "internal/upper/preflight",
+		"jobspecs", "sched", "internal/health/preflight",
 		"jobspecs/apart", "runtime",
 		"runtime/containerd", "runtime/exec", "consensus", "api", "api/server", "api/nomad", "network/edge",
 		"network/proxy", "trust", "ui", "csi", "api/acl", "api/consul",
@@ -95,38 +95,32 @@ var allowedImports = map[string][]string{
 	"agent/agenttest": {
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api", "api/acl", "usage",
-		"api/server", "internal/simnet", "trust", "internal/upper/soak", "internal/upper/soak/workload",
+		"api/server", "internal/testing/simnet", "trust", "e2e/model/soak", "e2e/model/soak/workload",
 		"network/edge", "network/proxy",
-		"csi", "internal/upper/csiplugin", "internal/upper/soak/jobgen", "internal/testing/alertsink",
+		"csi", "e2e/csiplugin", "e2e/model/soak/jobgen", "internal/testing/alertsink",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "api/acl", "jobspecs", "jobspecs/compose", "jobspecs/apart",
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
-		"runtime/containerd/embedded", "internal/upper/preflight", "volumes", "volumes/pool", "volumes/sharemount",
+		"runtime/containerd/embedded", "internal/health/preflight", "volumes", "volumes/pool", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
 		"runtime/containerd/companion", "internal/testing/alertsink", "ui",
 	},
 
-	"internal/upper/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
-	"internal/upper/csiplugin":     {"csi"},
-	"internal/upper/csiplugin/cmd": {"internal/upper/csiplugin"},
-	"internal/upper/soak/jobgen":   {},
-	"internal/upper/soak/workload": {},
-	"internal/upper/soak": {"api", "state", "jobspecs", "trust", "internal/upper/csiplugin",
-		"internal/upper/soak/jobgen", "internal/upper/soak/workload"},
+	"internal/health/preflight": {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
 
 	"examples/hello":   {},
 	"examples/mkimage": {"internal/testing/image"},
 }
 
 // testImports may be imported by the tests of every package.
-var testImports = []string{"runtime/fake", "internal/upper/csiplugin", "runtime/containerd/embedded", "state",
+var testImports = []string{"runtime/fake", "e2e/csiplugin", "runtime/containerd/embedded", "state",
 	"agent/agenttest", "network/proxy", "jobspecs", "runtime", "trust",
 	"agent", "jobspecs/apart"} // for a TestMain that serves as the job parser of its agents
 
 // isTestHelper reports whether a package is only for tests, unless allowedImports lists it.
 func isTestHelper(path string) bool {
-	return path == "internal/simnet" || strings.HasPrefix(path, "internal/testing/")
+	return strings.HasPrefix(path, "internal/testing/")
 }
 
 type pkg struct {
@@ -178,7 +172,7 @@ func TestImports(t *testing.T) {
 			continue
 		}
 		allowed, ok := allowedImports[owner(path)]
-		if layerOf(path) <= layerDomain {
+		if isShared(path) {
 			allowed = []string{"state"}
 		} else if !ok {
 			t.Errorf("%s: unknown package; add it to allowedImports", path)
@@ -186,9 +180,7 @@ func TestImports(t *testing.T) {
 		}
 
 		permitted := func(to string) bool {
-			leaf := layerOf(to) == layerLeaf && !isTestHelper(to)
-			domain := layerOf(to) == layerDomain && slices.Contains(allowed, "state")
-			return leaf || domain || owner(to) == owner(path) || slices.Contains(allowed, owner(to))
+			return isShared(to) || owner(to) == owner(path) || slices.Contains(allowed, owner(to))
 		}
 		for _, to := range ours(p.Imports) {
 			if !permitted(to) {

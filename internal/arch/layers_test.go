@@ -1,48 +1,47 @@
 package arch
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
 
-// The layers of the diagram in ARCHITECTURE.md, from the bottom.
-const (
-	layerLeaf = iota
-	layerState
-	layerDomain
-	layerSubsystem
-	layerUpper
-	layerAgent
-	layerProgram
-)
+// preflight checks a machine against the agent's configuration, so it imports several subsystems.
+const preflight = "internal/health/preflight"
 
-func layerOf(path string) int {
-	in := func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
-	switch {
-	case in("internal/upper"):
-		return layerUpper
-	case in("internal/domain"):
-		return layerDomain
-	case in("internal"):
-		return layerLeaf
-	case in("state"):
-		return layerState
-	case in("agent") && !in("agent/config"):
-		return layerAgent
-	case in("cmd"), in("e2e"), in("examples"):
-		return layerProgram
-	}
-	return layerSubsystem
+func topFolder(path string) string {
+	top, _, _ := strings.Cut(path, "/")
+	return top
 }
 
-// TestLayers checks that no package imports one from a higher layer.
-func TestLayers(t *testing.T) {
+// isShared reports whether every subsystem may import a package.
+func isShared(path string) bool {
+	return topFolder(path) == "internal" && path != preflight && !isTestHelper(path)
+}
+
+func TestInternalImportsOnlyState(t *testing.T) {
 	for _, p := range list(t) {
 		path := strings.TrimPrefix(p.ImportPath, module+"/")
-		for _, to := range ours(p.Imports) {
-			if layerOf(to) > layerOf(path) {
-				t.Errorf("%s imports %s from a higher layer; move it next to its users, or to that layer", path, to)
+		if topFolder(path) != "internal" || path == preflight {
+			continue
+		}
+
+		for _, to := range ours(p.Deps) {
+			if top := topFolder(to); top != "internal" && top != "state" {
+				t.Errorf("%s depends on %s; move it to the internal folder next to its users", path, to)
 			}
+		}
+	}
+}
+
+// TestSubsystemsStayFreeOfState checks indirect imports too, because many packages below internal import state.
+func TestSubsystemsStayFreeOfState(t *testing.T) {
+	for _, p := range list(t) {
+		path := strings.TrimPrefix(p.ImportPath, module+"/")
+		allowed, listed := allowedImports[owner(path)]
+		mayUseState := !listed || slices.Contains(allowed, "state") || slices.Contains(allowed, "api")
+		if !mayUseState && slices.Contains(ours(p.Deps), "state") {
+			t.Errorf("%s depends on state; pass it the values that it needs", path)
 		}
 	}
 }

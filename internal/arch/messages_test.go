@@ -19,7 +19,7 @@ var textReaders = []string{
 	"agent/config.ExplainBind", "gossip.join", "api/nomad.decodeBody", "api/server.badBody",
 	"api/server/internal/listing.badFilter", "cmd/drover/internal/cli.executeTemplate",
 	"cmd/drover/internal/migrate.checkToken", "cmd/drover/internal/migrate.planNamespace",
-	"cmd/drover/internal/migrate.unreachable", "internal/hcltext.addHint", "internal/templates.toProblem",
+	"cmd/drover/internal/migrate.unreachable", "internal/hcltext.addHint", "internal/task/templates.toProblem",
 	"runtime/artifacts.entryError", "runtime/containerd.startError", "runtime/containerd.isCorrupt",
 	"runtime/containerd.explainStart", "trust/acme.newError",
 

@@ -3,8 +3,8 @@ package apart
 import (
 	"context"
 
-	"github.com/drover-io/drover/internal/domain/deploy"
-	"github.com/drover-io/drover/internal/domain/deploy/jobfile"
+	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
 	"github.com/drover-io/drover/jobspecs"
 )
 

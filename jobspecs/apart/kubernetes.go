@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/hclgen"
+	"github.com/drover-io/drover/internal/convert/hclgen"
 )
 
 // defaultMemory is the memory of a task that has no limit in Compose. Drover requires one for scheduling.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/hclgen"
+	"github.com/drover-io/drover/internal/convert/hclgen"
 )
 
 // convertedKeys lists the service keys that are converted, and those that are irrelevant in a cluster.

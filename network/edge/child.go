@@ -19,9 +19,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/regioncert"
 	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/domain/regions"
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/network/internal/gateway"
 	"github.com/drover-io/drover/state"
 )

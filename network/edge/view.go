@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/netdiff"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/netdiff"
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )

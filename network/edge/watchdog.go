@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/internal/host/procstate"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/procstate"
 )
 
 // The watchdog counts ticks instead of reading a clock, so that time during which the agent itself did not run does not

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/procstate"
+	"github.com/drover-io/drover/internal/host/procstate"
 )
 
 func TestWatchdogLimits(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/drover-io/drover/internal/domain/netdiff"
+	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

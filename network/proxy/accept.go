@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/pause"
 )
 

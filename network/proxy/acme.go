@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/rule"
 )
 
 // Ordered holds the cluster's ACME certificates and the data for pending challenges, both by host.

@@ -15,7 +15,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/drover-io/drover/internal/domain/inbound"
+	"github.com/drover-io/drover/internal/ingress/inbound"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/state"
 )

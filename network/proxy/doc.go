@@ -13,5 +13,5 @@
 // services; its caller wakes them. Other routes without a backend may fail over to another region (failover.go).
 //
 // The package does not contact the cluster, and opens only the temporary files of spool.go.
-// Rules are matched by internal/rule.
+// Rules are matched by internal/ingress/rule.
 package proxy

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/drover-io/drover/internal/domain/inbound"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/ingress/inbound"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/inbound"
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/inbound"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/inbound"
+	"github.com/drover-io/drover/internal/ingress/inbound"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )

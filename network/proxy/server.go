@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"

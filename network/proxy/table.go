@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/drover-io/drover/internal/domain/netdiff"
-	"github.com/drover-io/drover/internal/entrypoint"
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

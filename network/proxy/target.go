@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/netdiff"
-	"github.com/drover-io/drover/internal/domain/podaddr"
+	"github.com/drover-io/drover/internal/network/netdiff"
+	"github.com/drover-io/drover/internal/network/podaddr"
 	"github.com/drover-io/drover/state"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"github.com/drover-io/drover/internal/entrypoint"
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state"
 )
 

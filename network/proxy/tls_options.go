@@ -12,8 +12,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/drover-io/drover/internal/entrypoint"
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state"
 )
 

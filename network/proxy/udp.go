@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/ingress/rule"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/sources"
+	"github.com/drover-io/drover/internal/task/sources"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/netguard"
-	"github.com/drover-io/drover/internal/subprocess"
+	"github.com/drover-io/drover/internal/host/subprocess"
+	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/runtime"
 )
 

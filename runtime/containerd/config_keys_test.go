@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
 )

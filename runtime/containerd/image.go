@@ -22,8 +22,8 @@ import (
 	"github.com/google/uuid"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
-	"github.com/drover-io/drover/internal/sources"
+	"github.com/drover-io/drover/internal/task/sources"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"

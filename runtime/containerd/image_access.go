@@ -15,7 +15,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/labels"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/domain/taskconfig"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

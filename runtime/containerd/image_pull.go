@@ -23,9 +23,9 @@ import (
 	"github.com/distribution/reference"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
-	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"

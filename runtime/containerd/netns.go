@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
-	"github.com/drover-io/drover/internal/thread"
+	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
-	"github.com/drover-io/drover/internal/subprocess"
+	"github.com/drover-io/drover/internal/host/subprocess"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 )
 
 const (

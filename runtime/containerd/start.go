@@ -20,8 +20,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/domain/taskconfig"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 )
 
 func TestFullHostNamePrecedesTheNodesEntries(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/host/procstate"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/procstate"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 

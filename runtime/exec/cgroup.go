@@ -17,8 +17,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/execinit"
-	"github.com/drover-io/drover/internal/proctree"
+	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/domain/execconfig"
-	"github.com/drover-io/drover/internal/domain/taskconfig"
+	"github.com/drover-io/drover/internal/task/execconfig"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -1,8 +1,8 @@
 // Package exec is the task driver that runs native processes. It needs no image, daemon or other software.
 //
-// The driver re-executes its own binary as `drover exec-init` (internal/execinit). This small init is the first process
-// in the task's namespaces or, if the kernel allows none, a session leader and subreaper. It waits for one byte on a
-// pipe before it starts anything, so a task never runs if the agent died before recording it. It then starts the
+// The driver re-executes its own binary as `drover exec-init` (internal/task/execinit). This small init is the first
+// process in the task's namespaces or, if the kernel allows none, a session leader and subreaper. It waits for one byte
+// on a pipe before it starts anything, so a task never runs if the agent died before recording it. It then starts the
 // command, reaps children, and writes the command's exit status to a file. The program writes its output directly to
 // the log files. None of this depends on the agent, which can restart and find the task by its state file.
 //

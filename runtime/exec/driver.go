@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/internal/keylock"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

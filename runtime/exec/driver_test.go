@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 

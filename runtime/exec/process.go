@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/proctree"
+	"github.com/drover-io/drover/internal/host/proctree"
 )
 
 // process is a handle on a process that remains valid if the PID is reused.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/execinit"
-	"github.com/drover-io/drover/internal/proctree"
+	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/task/execinit"
 )
 
 // Environment variables of an init process, in addition to execinit.Marker. They let the driver find a running task

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/domain/execconfig"
+	"github.com/drover-io/drover/internal/task/execconfig"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"

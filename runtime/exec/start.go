@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/execconfig"
-	"github.com/drover-io/drover/internal/execinit"
-	"github.com/drover-io/drover/internal/proctree"
+	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/task/execconfig"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 

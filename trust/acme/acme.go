@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"github.com/drover-io/drover/internal/hostname"
+	"github.com/drover-io/drover/internal/ingress/hostname"
 )
 
 // LetsEncrypt is the directory URL of the default CA.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/fsfreeze"
+	"github.com/drover-io/drover/internal/host/fsfreeze"
 )
 
 // maxPause limits how long writes wait for a backup, or for a snapshot of several volumes.

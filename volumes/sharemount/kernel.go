@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 )
 
 func fsType(shareType string) string {

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/internal/pause"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api/acl"
-	"github.com/drover-io/drover/internal/nodeattr"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
 )
 

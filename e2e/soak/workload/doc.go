@@ -1,2 +1,2 @@
-// Command workload runs package internal/upper/soak/workload as a process: the task of every job in `make soak`.
+// Command workload runs package e2e/model/soak/workload as a process: the task of every job in `make soak`.
 package main

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/upper/soak/workload"
+	"github.com/drover-io/drover/e2e/model/soak/workload"
 )
 
 func main() {

@@ -36,7 +36,7 @@ func testOrder(packages []string) []string {
 
 // onlySlow reports whether a package has only slow tests, so that the first tier need not link it.
 func onlySlow(pkg string) bool {
-	return slices.Contains([]string{"./e2e", "./e2e/peers", "./internal/upper/csiplugin"}, pkg)
+	return slices.Contains([]string{"./e2e", "./e2e/peers", "./e2e/csiplugin"}, pkg)
 }
 
 // mostlyWaits reports whether a package tests real processes. Such packages run beside those that need the CPU.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/regioncert"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/cpulist"
+	"github.com/drover-io/drover/internal/task/cpulist"
 )
 
 // Cpusets pins cgroups to CPU cores with the kernel's cpuset controller.

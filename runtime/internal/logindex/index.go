@@ -13,7 +13,7 @@ import (
 
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime/internal/truncation"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/domain/jobcondition"
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/domain/sitestatus"
+	"github.com/drover-io/drover/internal/health/sitestatus"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/sched/csivolumes"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
 

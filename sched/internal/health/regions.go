@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/regions"
 	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"

@@ -1,7 +1,7 @@
 package health
 
 import (
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 )
 

@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/podaddr"
-	"github.com/drover-io/drover/internal/redact"
+	"github.com/drover-io/drover/internal/logs/redact"
+	"github.com/drover-io/drover/internal/network/podaddr"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/state"
 )

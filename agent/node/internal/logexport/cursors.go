@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 )
 
 // maxRemoved limits the removed tasks whose gaps are waiting to be marked. The others are only counted.

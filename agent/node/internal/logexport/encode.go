@@ -10,7 +10,7 @@ import (
 	logs "go.opentelemetry.io/proto/slim/otlp/logs/v1"
 	resource "go.opentelemetry.io/proto/slim/otlp/resource/v1"
 
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 )
 
 // encode returns the request for records, with one resource for each task.

@@ -15,10 +15,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/tasklog"
 	"github.com/drover-io/drover/state"
 )
 

@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/condition"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )

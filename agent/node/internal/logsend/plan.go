@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/logcopy"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/logcopy"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 )
 
 // transfer is what a round sends of one task: its output from an offset on.

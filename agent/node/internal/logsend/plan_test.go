@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/logcopy"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/logcopy"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 )
 
 func TestNoisyTasksStarveNobody(t *testing.T) {

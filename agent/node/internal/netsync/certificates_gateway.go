@@ -14,9 +14,9 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/regioncert"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/volumes/pool"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/domain/netdiff"
+	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

@@ -16,7 +16,7 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/volumes/sharemount"
 )

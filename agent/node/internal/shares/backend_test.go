@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/volumes/sharemount"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/host/netshare"
 )
 
 // Simulated is the Mounter of a simulated node, whose tasks have no files. It only keeps a mount table.

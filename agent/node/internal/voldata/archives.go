@@ -15,8 +15,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/archive"
-	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"

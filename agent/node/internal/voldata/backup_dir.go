@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/mountsafe"
+	"github.com/drover-io/drover/internal/host/mountsafe"
 )
 
 // stNoSymFollow is ST_NOSYMFOLLOW.

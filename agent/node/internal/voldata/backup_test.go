@@ -21,7 +21,7 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/fsfreeze"
+	"github.com/drover-io/drover/internal/host/fsfreeze"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/ownnet"
 	"github.com/drover-io/drover/internal/testing/tier"

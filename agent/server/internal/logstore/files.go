@@ -17,7 +17,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/logcopy"
+	"github.com/drover-io/drover/internal/logs/logcopy"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/logcopy"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/logcopy"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/logcopy"
+	"github.com/drover-io/drover/internal/logs/logcopy"
 	"github.com/drover-io/drover/state"
 )
 

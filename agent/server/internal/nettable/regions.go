@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/domain/regions"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/netdiff"
+	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/state"
 )
 

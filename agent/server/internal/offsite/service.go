@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/condition"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
 

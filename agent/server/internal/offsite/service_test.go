@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/internal/testing/s3test"
 	"github.com/drover-io/drover/state"
 )

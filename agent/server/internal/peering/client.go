@@ -12,8 +12,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/regions"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

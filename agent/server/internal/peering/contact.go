@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/regions"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

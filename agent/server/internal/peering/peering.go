@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/state"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/domain/regions"
-	"github.com/drover-io/drover/internal/regioncert"
+	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/state"
 )
 

@@ -3,7 +3,7 @@ package upgrades
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

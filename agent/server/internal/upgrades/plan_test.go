@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

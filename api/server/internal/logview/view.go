@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/logcopy"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/logcopy"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 )
 
 // Query selects lines. Its Tail and Offset apply to each stream.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/logcopy"
-	"github.com/drover-io/drover/internal/tasklog"
+	"github.com/drover-io/drover/internal/logs/logcopy"
+	"github.com/drover-io/drover/internal/logs/tasklog"
 )
 
 func TestSelect(t *testing.T) {

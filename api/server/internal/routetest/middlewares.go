@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/domain/inbound"
+	"github.com/drover-io/drover/internal/ingress/inbound"
 	"github.com/drover-io/drover/state"
 )
 

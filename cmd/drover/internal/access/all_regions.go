@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

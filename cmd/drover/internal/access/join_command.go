@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
 )
 
 // JoinCommandLine returns the command to run on a machine to join the cluster.

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/ports"
+	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/trust"
 )
 

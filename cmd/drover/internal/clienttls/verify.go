@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/pinned"
+	"github.com/drover-io/drover/internal/network/pinned"
 	"github.com/drover-io/drover/trust"
 )
 

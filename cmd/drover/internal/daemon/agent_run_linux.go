@@ -18,7 +18,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/domain/upgrade"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/upper/preflight"
+	"github.com/drover-io/drover/internal/health/preflight"
 )
 
 // This file replaces the _linux.go files on systems that cannot run an agent.

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/upper/preflight"
+	"github.com/drover-io/drover/internal/health/preflight"
 )
 
 // doctorReport is the result of `drover doctor`.

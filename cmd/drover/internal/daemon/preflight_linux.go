@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/upper/preflight"
+	"github.com/drover-io/drover/internal/health/preflight"
 	"github.com/drover-io/drover/trust"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/domain/backupmanifest"
 	"github.com/drover-io/drover/state"
 )
 

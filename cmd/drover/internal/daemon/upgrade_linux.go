@@ -16,8 +16,8 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/domain/selfupgrade"
-	"github.com/drover-io/drover/internal/subprocess"
+	"github.com/drover-io/drover/internal/host/subprocess"
+	"github.com/drover-io/drover/internal/upgrade/selfupgrade"
 	"github.com/drover-io/drover/state"
 )
 

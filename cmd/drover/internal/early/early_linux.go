@@ -3,7 +3,7 @@ package early
 import (
 	"os"
 
-	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/task/execinit"
 )
 
 func init() {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/domain/deploy"
-	"github.com/drover-io/drover/internal/domain/deploy/jobfile"
+	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/domain/deploy"
+	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/state"
 )

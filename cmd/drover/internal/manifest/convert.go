@@ -14,8 +14,8 @@ import (
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/domain/jobcheck"
-	"github.com/drover-io/drover/internal/domain/taskconfig"
+	"github.com/drover-io/drover/internal/task/jobcheck"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
 )

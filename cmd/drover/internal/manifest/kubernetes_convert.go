@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/domain/kubernetes"
+	"github.com/drover-io/drover/internal/convert/kubernetes"
 )
 
 // runManifests implements `convert` for Kubernetes manifests.

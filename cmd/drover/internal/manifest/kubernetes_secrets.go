@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/domain/kubernetes"
-	"github.com/drover-io/drover/internal/varitem"
+	"github.com/drover-io/drover/internal/convert/kubernetes"
+	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
 )
 

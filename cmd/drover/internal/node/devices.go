@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/cpulist"
+	"github.com/drover-io/drover/internal/task/cpulist"
 )
 
 // resourceRows returns a table row with the allocated and total amount of each resource of a node.

@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/site"
+	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 )
 

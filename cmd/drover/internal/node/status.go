@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/nodeattr"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
 )
 

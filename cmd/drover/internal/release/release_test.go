@@ -17,8 +17,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/domain/upgrade"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/rule"
 )
 
 func newIngressCertificates(a *cli.App) *cobra.Command {

@@ -18,8 +18,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/domain/traefikfile"
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/ingress/traefikfile"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/domain/traefikfile"
+	"github.com/drover-io/drover/internal/ingress/traefikfile"
 )
 
 func TestConfigFromWindows(t *testing.T) {

@@ -1,0 +1,35 @@
+package logcopy
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/drover-io/drover/internal/logs/tasklog"
+)
+
+func line(stream tasklog.Stream, start, end int64, text string) Line {
+	return NewLine(tasklog.Line{Time: -end, Stream: stream, Text: []byte(text), End: end, Approximate: end > 9}, start)
+}
+
+func TestNewestDropsRepeatedAndOldLines(t *testing.T) {
+	all := []Line{line(0, 0, 2, "a"), line(1, 0, 4, "\xff"), line(0, 2, 3, ""), line(0, 50, 54, "last")}
+	sent := [][]byte{Encode(all[:3]), Encode(all[1:])}
+	for limit, want := range map[int64][]Line{11: all, 10: all[1:], 4: all[3:], 3: nil} {
+		if diff := cmp.Diff(want, slices.Collect(Decode(Newest(sent, limit)))); diff != "" {
+			t.Errorf("limit %d: %s", limit, diff)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(Encode([]Line{line(0, 0, 2, "a"), line(1, 7, 10, "b")}))
+	f.Add(make([]byte, 9))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		lines := slices.Collect(Decode(data))
+		if diff := cmp.Diff(lines, slices.Collect(Decode(Encode(lines)))); diff != "" {
+			t.Error(diff)
+		}
+	})
+}

@@ -1,0 +1,41 @@
+package regions
+
+import (
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/state"
+)
+
+// Limits of what a region stores about a peer.
+const (
+	MaxServers          = 16
+	MaxGateways         = 8
+	MaxCertificateBytes = 4 << 10
+)
+
+// CheckLevel returns an error if the cluster cannot be paired yet.
+func CheckLevel(snap *state.Snapshot) error {
+	if snap.Level() < feature.Regions {
+		return fmt.Errorf("pairing requires feature level %d, but the cluster is at %d; finish its upgrade: %w",
+			feature.Regions, snap.Level(), state.ErrLevel)
+	}
+	return nil
+}
+
+// Issuer returns the CA of a secure cluster.
+func Issuer(snap *state.Snapshot) regioncert.Issuer {
+	ring := snap.Keyring()
+	return regioncert.Issuer{Certificate: ring.Certificate, Key: ring.Key, Links: ring.Links}
+}
+
+// CA returns the value of state.NetRegions.CA, or 0 in an open cluster.
+func CA(snap *state.Snapshot) uint64 {
+	if ring := snap.Keyring(); ring != nil {
+		return xxhash.Sum64(ring.Certificate)
+	}
+	return 0
+}
