@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"time"
 
-	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
@@ -163,7 +162,7 @@ func IsTerminal(stream any) bool {
 		stream = RawWriter(w)
 	}
 	f, ok := stream.(*os.File)
-	return ok && isatty.IsTerminal(f.Fd())
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // TerminalWidth returns the width of the terminal, or 80 if it is unknown.
