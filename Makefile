@@ -4,10 +4,14 @@ GO          ?= go
 BIN         := bin
 VERSION     ?= $(shell bash dist/version.sh)
 LDFLAGS     := -s -w -X main.version=$(VERSION)
-# -trimpath lets checkouts share the build cache. All targets use the same flags, so each package is compiled once. Only
-# the race detector needs cgo.
-export GOFLAGS := -buildvcs=false -trimpath
+# -trimpath lets checkouts share the build cache, and the linker would discard DWARF anyway. All targets use the same
+# flags, so each package is compiled once. Only the race detector needs cgo.
+export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
+# The compiler, the linker and the analyzers run faster with fewer garbage collections. This is not exported, because it
+# would also apply to the agents that tests start.
+LESS_GC     := GOGC=400 GOMEMLIMIT=2GiB
+BUILD       := $(LESS_GC) $(GO) build -ldflags '-s -w'
 # Debian gives only root these directories, but tests also run nft and iptables in user namespaces.
 export PATH := $(PATH):/usr/sbin:/sbin
 
@@ -19,10 +23,10 @@ help: ## list the targets
 
 build: ## build bin/drover, one static binary, with the web UI if Node.js is installed
 	@bash dist/ui.sh
-	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/drover ./cmd/drover
+	$(LESS_GC) $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/drover ./cmd/drover
 
 $(BIN)/hello: $(wildcard examples/hello/*.go)
-	$(GO) build -ldflags '-s -w' -o $@ ./examples/hello
+	$(BUILD) -o $@ ./examples/hello
 
 hello-image: $(BIN)/hello ## build the examples' web server as bin/hello, and as the image hello:1 in bin/hello.tar
 	$(GO) run ./examples/mkimage $(BIN)/hello hello:1 $(BIN)/hello.tar
@@ -37,7 +41,7 @@ deps: ## install missing Debian packages that the demo and the tests need
 	@bash dist/deps.sh
 
 demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a database's node, reboot it, scale under load (KEEP=1, DRIVER=exec)
-	@$(GO) build -o $(BIN)/demo ./e2e/demo
+	@$(BUILD) -o $(BIN)/demo ./e2e/demo
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
 TESTRUN = DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello $(GO) run ./internal/testing/testrun
@@ -56,11 +60,11 @@ test-ui: ## lint the web UI and test it in Chromium against real agents; screens
 	@WITH_UI=1 bash dist/deps.sh
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
 	@cd ui && npm run --silent lint
-	@$(GO) build -o $(BIN)/ui-cluster ./e2e/ui
+	@$(BUILD) -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
 	@$(MAKE) -s build
 	@cd ui && node --test --test-reporter=spec test/regions.mjs
-	@$(GO) build -o $(BIN)/ ./e2e/ui/machine ./e2e/ui/guestbook
+	@$(BUILD) -o $(BIN)/ ./e2e/ui/machine ./e2e/ui/guestbook
 	@$(BIN)/machine --drover $(BIN)/drover --guestbook $(BIN)/guestbook node --test --test-reporter=spec ui/test/journey.mjs
 
 test-vm: ## install the package on Debian machines under qemu (SECTIONS="cluster shares" SUITE=trixie)
@@ -102,14 +106,14 @@ fuzz: ## run every fuzz target for FUZZTIME (default 10s) each (FUZZ=regexp sele
 	@bash dist/fuzz.sh
 
 test-cli: deps-test build $(BIN)/hello ## run the command line in a shell against 3 servers and 2 workers (STORY=name,…)
-	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
+	@$(BUILD) -o $(BIN)/cli-stories ./e2e/cli
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 
 .PHONY: test-windows
 test-windows: build $(BIN)/hello ## run the Windows client under Wine against a secure cluster
 	@WITH_WINE=1 bash dist/deps.sh
-	@GOOS=windows GOARCH=amd64 $(GO) build -o $(BIN)/drover.exe ./cmd/drover
-	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
+	@GOOS=windows GOARCH=amd64 $(BUILD) -o $(BIN)/drover.exe ./cmd/drover
+	@$(BUILD) -o $(BIN)/cli-stories ./e2e/cli
 	@bash e2e/cli/windows/run.sh $(BIN) $(CLI)
 
 PEERS ?= $(BIN)/peers
@@ -146,21 +150,21 @@ package: build ## write only the Debian packages for amd64 and arm64 into bin (A
 
 drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres, DRILL=backup)
 ifneq ($(DRILL),backup)
-	@$(GO) build -o $(BIN)/drills ./e2e/drills
+	@$(BUILD) -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(filter-out backup,$(DRILL))
 endif
 	$(if $(filter backup,$(DRILL)),CI=true $(MAKE) test-manual RUN=Procedures/^backup V=1)
 	$(if $(DRILL),,$(MAKE) test-manual RUN=Procedures)
 	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestConcurrentBootstrapCreatesOneCA -foundings 50)
 	$(if $(DRILL),,$(GO) test -count=1 -timeout 30m ./volumes/pool -run TestStalls -stalls)
-	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
+	$(if $(DRILL),,GOARCH=arm64 $(BUILD) -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
 
 soak: deps-test build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15 SITES=1, or FAULTS=)
-	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
+	@$(BUILD) -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
 	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),15) --faults '$(FAULTS)' $(if $(SITES),--sites)
 
 soak-jobs: deps build ## run generated jobs and edits on one and three real nodes, and reduce failures (SEED=1 JOBS=200, or SCENARIO=)
-	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
+	@$(BUILD) -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
 	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --jobs $(or $(JOBS),200) --scenario '$(SCENARIO)'
 
 # Benchmarks also measure Nomad and Traefik if `make peers` has installed them.
@@ -168,7 +172,7 @@ NOMAD_FLAG = $(addprefix --nomad ,$(wildcard $(abspath $(PEERS))/bin/nomad))
 TRAEFIK_FLAG = $(addprefix --traefik ,$(wildcard $(abspath $(PEERS))/bin/traefik))
 
 bench-binary: build
-	@$(GO) build -o $(BIN)/bench ./e2e/bench
+	@$(BUILD) -o $(BIN)/bench ./e2e/bench
 
 bench: deps-postgres bench-binary $(BIN)/hello ## benchmark one agent, the pod network, ingress, autoscaling and storage (BENCH="--runs 1"; bin/bench --help)
 	@WITH_NGINX=1 bash dist/deps.sh

@@ -2,6 +2,7 @@ package dist
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,6 +30,15 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
+// usesInternalType returns the files of a function whose signature has a type from the package in dir.
+func usesInternalType(dir, result string) map[string]string {
+	return map[string]string{
+		dir + "/y.go": "package y\ntype T int\n",
+		"user/a.go": "package user\nimport \"github.com/drover-io/drover/" + dir + "\"\n" +
+			"func F(string, []y.T) (*y.T, " + result + ") { return nil, 0 }\n",
+	}
+}
+
 // releasedModule creates a small Git repository with one commit, this module's go.mod and the script under test.
 func releasedModule(t *testing.T) string {
 	t.Helper()
@@ -41,7 +51,9 @@ func releasedModule(t *testing.T) string {
 		"e2e/lab/a.go":    "package lab\nfunc A() {}\n",
 		"internal/x/a.go": "package x\nfunc A() {}\n",
 	}
-	for _, name := range []string{"go.mod", "go.sum", "dist/apidiff.sh"} {
+	maps.Copy(files, usesInternalType("internal/y", "int"))
+	for _, name := range []string{"go.mod", "go.sum", "dist/apidiff.sh", "internal/testing/typecheck/main.go",
+		"internal/testing/typecheck/load.go"} {
 		text, err := os.ReadFile(filepath.Join("..", name))
 		if err != nil {
 			t.Fatal(err)
@@ -75,6 +87,8 @@ func TestAPIDiff(t *testing.T) {
 		{"higher level and new name", "HEAD", state("const MaxLevel, Port, New = 10, 1, 2\nfunc Open() {}"), 0, ""},
 		{"changes outside the API", "HEAD", map[string]string{"cmd/drover/a.go": "package main\nfunc main() {}",
 			"e2e/a.go": "package e2e", "e2e/lab/a.go": "", "internal/x/a.go": "package x"}, 0, ""},
+		{"moved internal type", "HEAD", usesInternalType("internal/subject/y", "int"), 0, ""},
+		{"moved type and other result", "HEAD", usesInternalType("internal/subject/y", "uint"), 1, "user.F: changed"},
 		{"lower level", "HEAD", state("const MaxLevel, Port = 2, 1\nfunc Open() {}"), 1, "MaxLevel: value changed"},
 		{"other constant", "HEAD", state("const MaxLevel, Port = 3, 2\nfunc Open() {}"), 1, "Port: value changed"},
 		{"removed function", "HEAD", state("const MaxLevel, Port = 3, 1"), 1, "./state.Open: removed"},

@@ -5,9 +5,15 @@ set -u
 cd "$(dirname "$0")/.."
 fail=0
 step() {
-  local name=$1 out
+  local name=$1 start=$SECONDS out
   shift
-  if out=$("$@" 2>&1); then echo "ok    $name"; else echo "FAIL  $name"; printf '%s\n' "$out" | sed 's/^/      /'; fail=1; fi
+  if out=$("$@" 2>&1); then
+    echo "ok    $name ($((SECONDS - start)) s)"
+  else
+    echo "FAIL  $name"
+    printf '%s\n' "$out" | sed 's/^/      /'
+    fail=1
+  fi
 }
 formatted() {
   local bad
@@ -19,8 +25,8 @@ step vet go vet ./...
 step staticcheck go tool staticcheck ./...
 step "size limits, import rules, documented names" go test -count=1 ./internal/arch
 step "API compatibility" bash dist/apidiff.sh
-client() { # optimization and debug information would only make a cold build slower
-  GOOS=$1 GOARCH=$2 CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/drover
+client() { # make release builds them
+  go run -exec "env GOOS=$1 GOARCH=$2" ./internal/testing/typecheck package ./cmd/drover
 }
 step "client for darwin/arm64" client darwin arm64
 step "client for windows/amd64" client windows amd64

@@ -12,7 +12,8 @@
 #   DROVER     generates the manual pages and shell completions
 #   NOTICES    is a file with the output of notices.sh
 set -eu -o pipefail
-export LC_ALL=C TZ=UTC GOFLAGS='-buildvcs=false -trimpath' CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0
+export LC_ALL=C TZ=UTC CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0
+export GOFLAGS='-buildvcs=false -trimpath -gcflags=all=-dwarf=false'
 umask 022
 out=$(realpath -m "${1:?usage: release.sh DIRECTORY}")
 cd "$(dirname "$0")/.."
