@@ -166,7 +166,7 @@ func (c *Check) checkRedirect(next *http.Request, via []*http.Request) error {
 }
 
 func (c *Check) tls() *tls.Config {
-	//nolint:gosec // the job sets tls_skip_verify
+	// the job sets tls_skip_verify
 	return &tls.Config{ServerName: c.TLSServerName, InsecureSkipVerify: c.TLSSkipVerify}
 }
 

@@ -22,7 +22,7 @@ import (
 // loopbackHost returns a Host that connects only to this test's servers.
 func loopbackHost(t *testing.T) *Host {
 	return &Host{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		if host, _, _ := net.SplitHostPort(addr); host != "127.0.0.1" { //nolint:errcheck // host is "" on error
+		if host, _, _ := net.SplitHostPort(addr); host != "127.0.0.1" { // host is "" on error
 			t.Errorf("a check connects to %s", addr)
 			return nil, net.UnknownNetworkError(addr)
 		}
@@ -49,12 +49,12 @@ func probeOnce(t *testing.T, h *Host, c Check) string {
 func TestHTTP(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/ok", func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) //nolint:errcheck // the caller compares the body
+		body, _ := io.ReadAll(r.Body) // the caller compares the body
 		fmt.Fprintf(w, "%s %s %s %s %s\n", r.Method, r.URL, r.Host, r.Header["X-A"], body)
 	})
 	mux.HandleFunc("/status/{code}", func(w http.ResponseWriter, r *http.Request) {
 		code := 0
-		fmt.Sscan(r.PathValue("code"), &code) //nolint:errcheck // the test controls the path
+		fmt.Sscan(r.PathValue("code"), &code) // the test controls the path
 		w.WriteHeader(code)
 	})
 	mux.Handle("/near", http.RedirectHandler("/ok", http.StatusFound))
@@ -127,13 +127,13 @@ func TestGRPC(t *testing.T) {
 	healthy.SetServingStatus("busy", grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	server := grpc.NewServer()
 	grpc_health_v1.RegisterHealthServer(server, healthy)
-	go server.Serve(ln) //nolint:errcheck // returns after Stop
+	go server.Serve(ln) // returns after Stop
 	defer server.Stop()
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	go bare.Serve(other) //nolint:errcheck // returns after Stop
+	go bare.Serve(other) // returns after Stop
 	defer bare.Stop()
 	for _, test := range []struct{ addr, service, want string }{
 		{ln.Addr().String(), "", "passing: SERVING"}, {ln.Addr().String(), "busy", "critical: NOT_SERVING"},

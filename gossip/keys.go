@@ -33,7 +33,7 @@ func (k Keys) validate() error {
 // ring returns the keys as a memberlist keyring, or nil if there are none.
 func (k Keys) ring() (*memberlist.Keyring, error) {
 	if len(k.List) == 0 {
-		return nil, nil //nolint:nilnil // plaintext gossip has no keyring
+		return nil, nil // plaintext gossip has no keyring
 	}
 	return memberlist.NewKeyring(k.List, k.List[0])
 }

@@ -149,7 +149,7 @@ func TestSecretFunctions(t *testing.T) {
 	if err := bcrypt.CompareHashAndPassword([]byte(hash), []byte("secret")); err != nil {
 		t.Errorf("bcrypt made %q: %v %v", hash, err, ds)
 	}
-	key, err := rsa.GenerateKey(rand.Reader, 1024) //nolint:gosec // a test key
+	key, err := rsa.GenerateKey(rand.Reader, 1024) // a test key
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -132,7 +132,7 @@ func render(t *testing.T, src Source, in Inputs) string {
 		delete(plain, k)
 	}
 	dropDefaults(plain)
-	text, _ = json.MarshalIndent(plain, "", "  ") //nolint:errcheck // decoded from JSON
+	text, _ = json.MarshalIndent(plain, "", "  ") // decoded from JSON
 	fmt.Fprintf(&b, "%s\n", strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(string(text)))
 	return b.String()
 }
@@ -140,9 +140,9 @@ func render(t *testing.T, src Source, in Inputs) string {
 // dropDefaults removes the values that equal those of a minimal job.
 func dropDefaults(m map[string]any) {
 	j, _ := Parse(Source{Name: "x", Data: []byte("job \"x\" {\ntask \"x\" {\ndriver = \"exec\"\n}\n}")}, Inputs{})
-	text, _ := json.Marshal(j) //nolint:errcheck // a job always encodes
+	text, _ := json.Marshal(j) // a job always encodes
 	var base map[string]any
-	json.Unmarshal(text, &base) //nolint:errcheck // encoded above
+	json.Unmarshal(text, &base) // encoded above
 	group := base["TaskGroups"].([]any)[0].(map[string]any)
 	task := group["Tasks"].([]any)[0].(map[string]any)
 	drop := func(m, base map[string]any) {

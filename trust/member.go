@@ -139,7 +139,7 @@ func Load(dataDir string) (*Member, error) {
 	path := filepath.Join(dataDir, File)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil //nolint:nilnil // not being a member is not an error
+		return nil, nil // not being a member is not an error
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the node's keys: %w", err)

@@ -72,7 +72,7 @@ type (
 		Shared allocatedShared
 	}
 	allocatedTask struct {
-		Cpu struct { //nolint:revive // Nomad's name
+		Cpu struct { // Nomad's name
 			CpuShares     int
 			ReservedCores []int
 		}

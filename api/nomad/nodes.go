@@ -53,7 +53,7 @@ func drainOf(d *state.Drain) *drainStrategy {
 
 type (
 	nodeResources struct {
-		Cpu struct { //nolint:revive // Nomad's name
+		Cpu struct { // Nomad's name
 			CpuShares          int
 			TotalCpuCores      int
 			ReservableCpuCores []int

@@ -339,7 +339,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, slots
 	rw.call = c
 	defer func() {
 		if p := recover(); p != nil {
-			if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it the same way
+			if p == http.ErrAbortHandler { // net/http compares it the same way
 				s.metrics.observe(rt, "aborted", start)
 				panic(p)
 			}

@@ -24,7 +24,7 @@ func FollowCgroup() {
 func adaptTarget(limit int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	debug.SetMemoryLimit(target(limit, int64(live[0].Value.Uint64()))) //nolint:gosec // less than the address space
+	debug.SetMemoryLimit(target(limit, int64(live[0].Value.Uint64()))) // less than the address space
 	runtime.AddCleanup(new(*byte), adaptTarget, limit)
 }
 

@@ -23,7 +23,7 @@ func LimitMemory(extra int) error {
 	if err := unix.Getrlimit(unix.RLIMIT_DATA, &old); err != nil {
 		return fmt.Errorf("limit memory: %w", err)
 	}
-	limit := min(uint64(dataPages*os.Getpagesize()+extra), old.Max) //nolint:gosec // sizes are not negative
+	limit := min(uint64(dataPages*os.Getpagesize()+extra), old.Max) // sizes are not negative
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
 		return fmt.Errorf("limit memory: %w", err)
 	}

@@ -85,7 +85,7 @@ func (r *Recorder) Handler(handler string, next http.Handler) http.Handler {
 			if p == nil {
 				return
 			}
-			if p != http.ErrAbortHandler { //nolint:errorlint // net/http also compares by identity
+			if p != http.ErrAbortHandler { // net/http also compares by identity
 				r.Record(handler, p)
 			}
 			panic(http.ErrAbortHandler)

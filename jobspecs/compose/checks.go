@@ -77,7 +77,7 @@ func (s *service) check(h *types.HealthCheckConfig, b *body) {
 	b.Set("interval", atLeastSecond(h.Interval))
 	b.Set("timeout", atLeastSecond(h.Timeout))
 	if h.Retries != nil && *h.Retries > 1 {
-		b.Set("failures_before_critical", int(min(*h.Retries, 1000))) //nolint:gosec // capped by min
+		b.Set("failures_before_critical", int(min(*h.Retries, 1000))) // capped by min
 	}
 }
 

@@ -120,7 +120,7 @@ func (c *converter) dependsOn(g *group, b *body) {
 
 func update(u *types.UpdateConfig, b *body) {
 	if u.Parallelism != nil {
-		b.Set("max_parallel", int(min(*u.Parallelism, 10_000))) //nolint:gosec // capped by min
+		b.Set("max_parallel", int(min(*u.Parallelism, 10_000))) // capped by min
 	}
 	b.SetNonEmpty("min_healthy_time", time.Duration(max(u.Delay, u.Monitor)))
 	if u.FailureAction == "rollback" {

@@ -106,7 +106,7 @@ func mentions(host, key, text string) (port int, found bool) {
 	}
 	name := regexp.QuoteMeta(host)
 	if m := regexp.MustCompile(`(?:^|//|[@\s,="'\[(])` + name + `[:#](\d{2,5})\b`).FindStringSubmatch(text); m != nil {
-		port, _ = strconv.Atoi(m[1]) //nolint:errcheck // the pattern matches only digits
+		port, _ = strconv.Atoi(m[1]) // the pattern matches only digits
 		return port, true
 	}
 	if text == host {

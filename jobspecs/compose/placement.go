@@ -37,7 +37,7 @@ func (c *converter) placement(s *service, b *body) {
 		constraint.SetExpr("attribute", `"${attr.cpu.arch}"`)
 		constraint.Set("value", strings.Split(arch, "/")[0])
 	}
-	switch n := int(min(p.MaxReplicas, 10_000)); { //nolint:gosec // capped by min
+	switch n := int(min(p.MaxReplicas, 10_000)); { // capped by min
 	case n == 1:
 		b.Block("constraint").Set("distinct_hosts", true)
 	case n > 1:

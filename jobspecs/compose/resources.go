@@ -109,7 +109,7 @@ func restartPolicy(p *types.RestartPolicy, b *body) {
 	delay := 15 * time.Second
 	window := interval
 	if p.MaxAttempts != nil {
-		attempts = int(min(*p.MaxAttempts, 10_000)) //nolint:gosec // capped by min
+		attempts = int(min(*p.MaxAttempts, 10_000)) // capped by min
 		r.Set("attempts", attempts)
 	}
 	if p.Delay != nil {

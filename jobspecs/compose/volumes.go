@@ -82,7 +82,7 @@ func (c *converter) volumes(s *service) mountSet {
 		m := mount{target: target}
 		for _, o := range strings.Split(options, ",") {
 			if text, ok := strings.CutPrefix(o, "size="); ok {
-				m.size, _ = units.RAMInBytes(text) //nolint:errcheck // 0 selects the default size
+				m.size, _ = units.RAMInBytes(text) // 0 selects the default size
 			}
 		}
 		ms.tmpfs = append(ms.tmpfs, m)

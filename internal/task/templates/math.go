@@ -59,7 +59,7 @@ func isInteger(v reflect.Value) bool { return v.IsValid() && (v.CanInt() || v.Ca
 
 func toInt64(v reflect.Value) int64 {
 	if v.CanUint() {
-		return int64(v.Uint()) //nolint:gosec // templates do not use values this large
+		return int64(v.Uint()) // templates do not use values this large
 	}
 	return v.Int()
 }

@@ -28,7 +28,7 @@ type process struct {
 }
 
 func startProcess(namespace string) (*process, error) {
-	cmd := exec.Command("/proc/self/exe", Command) //nolint:noctx // the process outlives any one rendering
+	cmd := exec.Command("/proc/self/exe", Command) // the process outlives any one rendering
 	cmd.Args[0] = "drover"
 	cmd.Dir = "/"
 	cmd.Env = []string{"GOMAXPROCS=1", "GOTRACEBACK=none"}

@@ -3,7 +3,7 @@ package templates
 import (
 	"bytes"
 	"crypto/hmac"
-	"crypto/md5" //nolint:gosec // for names and checksums that people have
+	"crypto/md5" // for names and checksums that people have
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -53,7 +53,7 @@ func stringFuncs() map[string]any {
 		},
 		"timestamp": func(layout ...string) string { return timestamp(time.Now().UTC(), layout...) },
 		"sha256Hex": func(s string) string { sum := sha256.Sum256([]byte(s)); return hex.EncodeToString(sum[:]) },
-		"md5sum":    func(s string) string { return fmt.Sprintf("%x", md5.Sum([]byte(s))) }, //nolint:gosec // see above
+		"md5sum":    func(s string) string { return fmt.Sprintf("%x", md5.Sum([]byte(s))) },
 		"hmacSHA256Hex": func(message, key string) string {
 			mac := hmac.New(sha256.New, []byte(key))
 			mac.Write([]byte(message))

@@ -96,7 +96,7 @@ type Rendered struct {
 
 // rendering is one execution of a template.
 type rendering struct {
-	ctx     context.Context //nolint:containedctx // template functions take no context
+	ctx     context.Context // template functions take no context
 	read    Read
 	sum     hash.Hash
 	tmpl    *template.Template

@@ -84,7 +84,7 @@ func (r fileReader) read(p string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() //nolint:errcheck // opened read-only
+	defer f.Close() // opened read-only
 	data, err := io.ReadAll(io.LimitReader(f, MaxSource+1))
 	if err == nil && len(data) > MaxSource {
 		err = fmt.Errorf("%s is larger than %d bytes", path, MaxSource)

@@ -1,9 +1,9 @@
 package hclfuncs
 
 import (
-	"crypto/md5" //nolint:gosec // job files use it for names, not for secrets
+	"crypto/md5" // job files use it for names, not for secrets
 	"crypto/rsa"
-	"crypto/sha1" //nolint:gosec // the same
+	"crypto/sha1" // the same
 	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/x509"
@@ -132,8 +132,8 @@ func hashFunctions() map[string]function.Function {
 		})
 	}
 	return map[string]function.Function{
-		"md5":        sum(func(b []byte) []byte { s := md5.Sum(b); return s[:] }),  //nolint:gosec // see the import
-		"sha1":       sum(func(b []byte) []byte { s := sha1.Sum(b); return s[:] }), //nolint:gosec // see the import
+		"md5":        sum(func(b []byte) []byte { s := md5.Sum(b); return s[:] }),
+		"sha1":       sum(func(b []byte) []byte { s := sha1.Sum(b); return s[:] }),
 		"sha256":     sum(func(b []byte) []byte { s := sha256.Sum256(b); return s[:] }),
 		"sha512":     sum(func(b []byte) []byte { s := sha512.Sum512(b); return s[:] }),
 		"rsadecrypt": textFunction("ciphertext privatekey", rsaDecrypt),

@@ -103,7 +103,7 @@ func TestSilentServer(t *testing.T) {
 		s := &server{}
 		b := open(t, t.TempDir(), s)
 		shared, exclusive := mount(t, b, "a1", "docs"), mount(t, b, "a1", "db")
-		go b.Run(t.Context()) //nolint:errcheck // it ends with the test
+		go b.Run(t.Context()) // it ends with the test
 		s.fail(sharemount.ErrNoResponse)
 		time.Sleep(probeInterval + time.Second)
 		const want = "SMB server nas: no response"
