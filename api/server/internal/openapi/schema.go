@@ -103,14 +103,8 @@ func (s *schemas) component(t reflect.Type) string {
 	if name, known := s.names[t]; known {
 		return name
 	}
-	name := t.Name()
-	if i := strings.IndexByte(name, '['); i >= 0 {
-		name = name[:i] // strip the type arguments
-	}
-	if base, ok := strings.CutSuffix(name, "Response"); ok {
-		name = base + "Answer" // code generators use the suffix Response for their own types
-	}
-	if other := s.taken[name]; name == "" || other != nil { // qualify a name that another package already uses
+	name := componentName(t)
+	if name == "" || s.taken[name] != nil { // only for a caller's own routes; see TestNamesDoNotDependOnOtherTypes
 		pkg := t.PkgPath()[strings.LastIndexByte(t.PkgPath(), '/')+1:]
 		name = strings.ToUpper(pkg[:1]) + pkg[1:] + name
 	}
@@ -130,6 +124,9 @@ func (s *schemas) component(t reflect.Type) string {
 			required = append(required, field)
 		}
 		properties[field] = schema
+	}
+	for field, f := range formerFields(t) {
+		properties[field] = s.of(f.Type)
 	}
 	component := object{"type": "object", "properties": properties}
 	if !s.requested[t] && len(required) > 0 {
