@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/state"
 )
@@ -26,7 +24,7 @@ type Calendar struct {
 	index      uint64
 	date       int64
 	jobs       map[state.JobKey]parsedSchedule
-	due        *btree.BTreeG[dueJob] // ordered by launch time
+	due        orderedSet[dueJob] // ordered by launch time
 }
 
 // parsedSchedule is the parsed schedule of a job.

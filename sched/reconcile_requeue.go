@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/drover-io/drover/state"
 )
 
@@ -32,15 +30,15 @@ type blockedGroup struct {
 // requeueSet holds the jobs to evaluate again even if they do not change. Jobs are indexed by what they are waiting
 // for, so a pass evaluates only the blocked jobs that may fit now, however many are blocked. Clones are copy-on-write.
 type requeueSet struct {
-	entries    *btree.BTreeG[keyedEntry]
-	pending    *btree.BTreeG[state.JobKey]
-	rolling    *btree.BTreeG[state.JobKey]
-	due        *btree.BTreeG[dueJob]
-	demands    *btree.BTreeG[demand]
-	nodeWaits  *btree.BTreeG[nodeWait]
-	system     *btree.BTreeG[state.JobKey]
-	jobWaits   *btree.BTreeG[jobWait]
-	preempting *btree.BTreeG[state.JobKey]
+	entries    orderedSet[keyedEntry]
+	pending    orderedSet[state.JobKey]
+	rolling    orderedSet[state.JobKey]
+	due        orderedSet[dueJob]
+	demands    orderedSet[demand]
+	nodeWaits  orderedSet[nodeWait]
+	system     orderedSet[state.JobKey]
+	jobWaits   orderedSet[jobWait]
+	preempting orderedSet[state.JobKey]
 }
 
 type keyedEntry struct {
@@ -94,10 +92,6 @@ func newRequeueSet() requeueSet {
 			return cmp.Or(compareKeys(a.on, b.on), compareKeys(a.key, b.key))
 		}),
 	}
-}
-
-func newIndex[T any](compare func(a, b T) int) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(func(a, b T) bool { return compare(a, b) < 0 }, btree.Options{NoLocks: true})
 }
 
 func compareKeys(a, b state.JobKey) int {
@@ -213,7 +207,7 @@ func (q requeueSet) index(key state.JobKey, entry requeueEntry, add bool) {
 	}
 }
 
-func setMember[T any](t *btree.BTreeG[T], item T, add bool) {
+func setMember[T any](t orderedSet[T], item T, add bool) {
 	if add {
 		t.Set(item)
 	} else {

@@ -8,7 +8,7 @@ import (
 
 // nodeMayBeUp reports whether the node exists and is not down, so that its allocations may still be running.
 func (s *Snapshot) nodeMayBeUp(id string) bool {
-	n := s.nodes.get(id)
+	n := nodeRows(s).get(id)
 	return n != nil && n.Status != NodeStatusDown
 }
 
@@ -18,7 +18,7 @@ func (s *Snapshot) ClientStatus(a *Alloc) string {
 	if a.TerminalClient() {
 		return a.ClientStatus
 	}
-	return a.statusOn(s.nodes.get(a.NodeID))
+	return a.statusOn(nodeRows(s).get(a.NodeID))
 }
 
 // statusOn returns Snapshot.ClientStatus for an allocation on node n. n is nil if the node no longer exists.
@@ -41,7 +41,7 @@ func (s *Snapshot) CountByStatus() map[string]int {
 	for a := range s.allocs.inCreationOrder() {
 		n, seen := nodes[a.AllocNode]
 		if !seen {
-			n = s.nodes.get(a.NodeID)
+			n = nodeRows(s).get(a.NodeID)
 			nodes[a.AllocNode] = n
 		}
 		counts[a.statusOn(n)]++

@@ -234,7 +234,7 @@ func (b *snapshotLoader) finish(header Header, rec *inRecord) error {
 	if _, err := b.f.r.ReadByte(); !errors.Is(err, io.EOF) {
 		return b.f.corrupt("unexpected data after the trailer")
 	}
-	for r := range b.s.requests.all() {
+	for r := range requestRows(b.s).all() {
 		b.s.requestsByAge.Set(r)
 	}
 	return nil

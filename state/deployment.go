@@ -261,7 +261,7 @@ func (t *tx) saveRollout(j *Job) {
 	if v := t.next.JobVersion(j.Namespace, j.ID, j.Version); v != nil {
 		c := *v
 		c.Rollout = j.Rollout
-		t.next.versions.put(t, &c)
+		versionRows(t.next).put(t, &c)
 	}
 }
 

@@ -121,7 +121,7 @@ func (s *Snapshot) ImageUsers(img *Image) []JobKey {
 // imageUsers returns the jobs that use the image in a version that counts accepts or that has a live allocation.
 func (s *Snapshot) imageUsers(img *Image, counts func(v, current *Job) bool) []JobKey {
 	var out []JobKey
-	for v := range s.versions.all() {
+	for v := range versionRows(s).all() {
 		if !v.usesImage(img) {
 			continue
 		}

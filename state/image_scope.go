@@ -27,7 +27,7 @@ func inheritedImagesTable() tableSpec[inheritedImages] {
 
 func (t *tx) adoptImages() {
 	named := map[string][]string{}
-	for j := range t.next.versions.all() {
+	for j := range versionRows(t.next).all() {
 		for i := range j.TaskGroups {
 			named[j.Namespace] = append(named[j.Namespace], j.TaskGroups[i].inheritableSources()...)
 		}

@@ -110,7 +110,7 @@ func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
 	}
 
 	sharing := s.routeSharing(j)
-	for other := range s.jobs.candidates(conflictLabels(wanted, static)...) {
+	for other := range jobRows(s).candidates(conflictLabels(wanted, static)...) {
 		if !j.competes(other) {
 			continue
 		}

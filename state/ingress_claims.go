@@ -86,7 +86,7 @@ func (t *tx) updateAllocClaims() {
 		if k := (JobKey{a.Namespace, a.JobID}); k != last {
 			last, key = k, rowKey(k.Namespace, k.ID)
 			c := claims.get(key)
-			if c == nil || !t.next.claimActive(c) || !c.PerAlloc && c.Version == t.next.jobs.get(key).Version {
+			if c == nil || !t.next.claimActive(c) || !c.PerAlloc && c.Version == jobRows(t.next).get(key).Version {
 				key = ""
 			}
 		}
@@ -97,7 +97,7 @@ func (t *tx) updateAllocClaims() {
 		}
 	}
 	for _, key := range sortedKeys(changed) {
-		t.claim(t.next.jobs.get(key), changed[key], false)
+		t.claim(jobRows(t.next).get(key), changed[key], false)
 	}
 }
 

@@ -199,7 +199,7 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 // TakenWebPorts returns a warning for each of the ports 80 and 443 that a job in another namespace uses as a static
 // port without an operator's assignment. Routes receive no traffic on that job's nodes.
 func (s *Snapshot) TakenWebPorts(namespace string) (out []string) {
-	for other := range s.jobs.candidates(staticLabel(portName(httpPort)), staticLabel(portName(httpsPort))) {
+	for other := range jobRows(s).candidates(staticLabel(portName(httpPort)), staticLabel(portName(httpsPort))) {
 		if other.Stop || other.Namespace == namespace {
 			continue
 		}

@@ -217,7 +217,7 @@ func (t *tx) registerStopped(old, spec *Job) RegisterJobResult {
 	j.Runs = t.nextRuns(nil, &j)
 	t.putJob(&j)
 	t.ensureNamespace(j.Namespace)
-	t.next.versions.put(t, &j)
+	versionRows(t.next).put(t, &j)
 	t.registerServices(&j)
 	t.claimDefaultVolumes(&j)
 	t.pruneVersions(j.Namespace, j.ID)
@@ -267,11 +267,11 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	t.putJob(&j)
 	t.ensureNamespace(j.Namespace)
 	if j.Scaled == nil {
-		t.next.versions.putFrom(t, t.next.jobs, &j)
+		versionRows(t.next).putFrom(t, jobRows(t.next), &j)
 	} else {
 		version := j
 		version.TaskGroups, version.Scaled = declared, nil
-		t.next.versions.put(t, &version)
+		versionRows(t.next).put(t, &version)
 	}
 	t.registerServices(&j)
 	t.claimDefaultVolumes(&j)
@@ -373,7 +373,7 @@ func (t *tx) pruneVersions(namespace, id string) {
 		if used[v.Version] || j != nil && (i < maxVersions || v.Version == j.Version) {
 			continue
 		}
-		t.next.versions.remove(t, versionKey(namespace, id, v.Version))
+		versionRows(t.next).remove(t, versionKey(namespace, id, v.Version))
 		t.removeSubmission(v)
 		pruned = append(pruned, v)
 	}

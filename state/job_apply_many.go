@@ -217,7 +217,7 @@ func (t *tx) registerAll(stack string, jobs []AppliedJob) error {
 	t.routes = map[string]int{}
 	for _, a := range jobs {
 		t.incoming[JobKey{a.Job.Namespace, a.Job.ID}] = a.Job
-		t.next.jobs.byLabel.add(rowKey(a.Job.Namespace, a.Job.ID), a.Job.labels())
+		jobRows(t.next).byLabel.add(rowKey(a.Job.Namespace, a.Job.ID), a.Job.labels())
 	}
 	for _, a := range jobs {
 		if err := t.registerIn(stack, a); err != nil {

@@ -115,7 +115,7 @@ func (c UntagVersion) apply(t *tx) (any, error) {
 func (t *tx) setVersionTag(j, version *Job, tag *VersionTag) {
 	v := *version
 	v.VersionTag = tag
-	t.next.versions.put(t, &v)
+	versionRows(t.next).put(t, &v)
 	same := *j
 	t.putJob(&same)
 }

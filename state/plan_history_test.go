@@ -24,12 +24,12 @@ func checkUnplanned(t rapid.TB, old, now *Snapshot, jobs map[JobKey]bool, nodes 
 			t.Fatalf("node %s has an unplanned change but is not dirty", id)
 		}
 	}
-	for key := range rowsDiffer(rowsByKey(old.jobs), rowsByKey(now.jobs)) {
+	for key := range rowsDiffer(rowsByKey(jobRows(old)), rowsByKey(jobRows(now))) {
 		if !newsJobs[splitKey(key)] {
 			t.Fatalf("job %q changed without an unplanned mark", key)
 		}
 	}
-	for id := range rowsDiffer(rowsByKey(old.nodes), rowsByKey(now.nodes)) {
+	for id := range rowsDiffer(rowsByKey(nodeRows(old)), rowsByKey(nodeRows(now))) {
 		if !newsNodes[id] {
 			t.Fatalf("node %s changed without an unplanned mark", id)
 		}

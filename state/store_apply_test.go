@@ -291,10 +291,10 @@ func TestRequestsAreBounded(t *testing.T) {
 			RequestID: fmt.Sprint("r", i)})
 	}
 	s := h.snap()
-	if got := s.requests.rows.Len(); got != maxRequests {
+	if got := requestRows(s).rows.Len(); got != maxRequests {
 		t.Errorf("%d results, want %d", got, maxRequests)
 	}
-	if s.requests.get("r9") != nil || s.requests.get("r10") == nil {
+	if requestRows(s).get("r9") != nil || requestRows(s).get("r10") == nil {
 		t.Error("the oldest request must be deleted first")
 	}
 }

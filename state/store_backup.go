@@ -94,7 +94,7 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 // their node pools.
 func (s *Snapshot) adoptNodes(from *Snapshot, owner string) {
 	at := max(s.meta.LatestTime, from.meta.LatestTime)
-	for _, n := range slices.Collect(s.nodes.all()) {
+	for _, n := range slices.Collect(nodeRows(s).all()) {
 		f := *n
 		f.PeerAddr = ""
 		f.HTTPAddr = ""
@@ -104,14 +104,14 @@ func (s *Snapshot) adoptNodes(from *Snapshot, owner string) {
 			f.Status, f.StatusUpdatedAt = NodeStatusDown, at
 		}
 		f.StatusDescription, f.StatusCause = fmt.Sprintf(foreignNode, owner), ""
-		s.nodes.insert(&f)
+		nodeRows(s).insert(&f)
 	}
-	for n := range from.nodes.all() {
+	for n := range nodeRows(from).all() {
 		if s.meta.Dates != nil || from.meta.Dates != nil { // their timestamps would convert to other dates here
 			m := *n
 			m.StatusUpdatedAt, n = at, &m
 		}
-		s.nodes.insert(n)
+		nodeRows(s).insert(n)
 	}
 	for p := range tableOf[NodePool](from).all() {
 		if s.NodePool(p.Name) == nil {

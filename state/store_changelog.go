@@ -206,8 +206,8 @@ func (l *nodeLog) changed(key string, index uint64) (found bool) {
 // markNode marks a node as dirty.
 func (t *tx) markNode(id string) {
 	s := t.next
-	s.nodesDirty.mark(id, t.index, s.nodes.rows.Len(), func(id string) bool {
-		return s.nodes.get(id) != nil ||
+	s.nodesDirty.mark(id, t.index, nodeRows(s).rows.Len(), func(id string) bool {
+		return nodeRows(s).get(id) != nil ||
 			s.allocs.byNode.get(id) != nil
 	})
 }

@@ -207,20 +207,20 @@ func checkDerivedTables(t rapid.TB, s *Snapshot) {
 			t.Fatalf("job %s is purged and has no live allocations, but still exists", j.ID)
 		}
 	}
-	if s.requests.rows.Len() != s.requestsByAge.Len() {
-		t.Fatalf("%d requests, %d by age", s.requests.rows.Len(), s.requestsByAge.Len())
+	if requestRows(s).rows.Len() != s.requestsByAge.Len() {
+		t.Fatalf("%d requests, %d by age", requestRows(s).rows.Len(), s.requestsByAge.Len())
 	}
 }
 
 func scratchHash(s *Snapshot) Hashes {
 	h := Hashes{TableMeta: hashRow(s.meta)}
-	for j := range s.jobs.all() {
+	for j := range jobRows(s).all() {
 		h[TableJobs] += j.hash()
 	}
-	for j := range s.versions.all() {
+	for j := range versionRows(s).all() {
 		h[TableJobVersions] += j.hash()
 	}
-	for n := range s.nodes.all() {
+	for n := range nodeRows(s).all() {
 		h[TableNodes] += hashRow(n)
 	}
 	for a := range s.allocs.all() {
@@ -229,7 +229,7 @@ func scratchHash(s *Snapshot) Hashes {
 	for i := range s.Images() {
 		h[TableImages] += hashRow(i)
 	}
-	for r := range s.requests.all() {
+	for r := range requestRows(s).all() {
 		h[TableRequests] += r.hash()
 	}
 	addHashes[NodePool](s, &h)
@@ -249,7 +249,7 @@ func addHashes[R any](s *Snapshot, h *Hashes) {
 // only because of rejected allocations, which the caller names.
 func checkDirty(t rapid.TB, old, now *Snapshot, dropped map[JobKey]bool) {
 	jobs, nodes := dropped, map[string]bool{}
-	for id := range rowsDiffer(rowsByKey(old.nodes), rowsByKey(now.nodes)) {
+	for id := range rowsDiffer(rowsByKey(nodeRows(old)), rowsByKey(nodeRows(now))) {
 		nodes[id] = true
 		for _, s := range []*Snapshot{old, now} {
 			for a := range s.AllocsByNode(id) {
@@ -257,7 +257,7 @@ func checkDirty(t rapid.TB, old, now *Snapshot, dropped map[JobKey]bool) {
 			}
 		}
 	}
-	for key := range rowsDiffer(rowsByKey(old.jobs), rowsByKey(now.jobs)) {
+	for key := range rowsDiffer(rowsByKey(jobRows(old)), rowsByKey(jobRows(now))) {
 		jobs[splitKey(key)] = true
 	}
 	for id := range rowsDiffer(allocsOf(old), allocsOf(now)) {

@@ -44,7 +44,7 @@ func (t *tx) lookupResult(info *commandInfo) (result any, known bool, err error)
 		return nil, false, fmt.Errorf("request ID of %d bytes exceeds the maximum of %d: %w", len(info.request),
 			maxNameBytes, ErrLimit)
 	}
-	row := t.next.requests.get(info.request)
+	row := requestRows(t.next).get(info.request)
 	switch {
 	case row == nil:
 		return nil, false, nil
@@ -61,7 +61,7 @@ func (t *tx) lookupResult(info *commandInfo) (result any, known bool, err error)
 
 // Registered returns the stored result of the job registration with the given request ID. ok is false if there is none.
 func (s *Snapshot) Registered(requestID string) (result RegisterJobResult, ok bool) {
-	row := s.requests.get(requestID)
+	row := requestRows(s).get(requestID)
 	if row == nil || row.Register == nil {
 		return RegisterJobResult{}, false
 	}
@@ -79,11 +79,11 @@ func (t *tx) storeResult(info *commandInfo, result any) {
 		r.JobID = strings.Clone(r.JobID)
 		row.Register = &r
 	}
-	t.next.requests.put(t, row)
+	requestRows(t.next).put(t, row)
 	t.next.requestsByAge.Set(row)
 	for t.next.requestsByAge.Len() > maxRequests {
 		oldest, _ := t.next.requestsByAge.PopMin()
-		t.next.requests.remove(t, oldest.ID)
+		requestRows(t.next).remove(t, oldest.ID)
 	}
 }
 
@@ -101,7 +101,7 @@ func (r *requestRow) hash() uint64 {
 
 // Answered returns the Raft index of the command that was applied for a request, if its result is still stored.
 func (s *Snapshot) Answered(requestID string) (index uint64, ok bool) {
-	if row := s.requests.get(requestID); row != nil {
+	if row := requestRows(s).get(requestID); row != nil {
 		return row.Index, true
 	}
 	return 0, false

@@ -14,11 +14,8 @@ type Snapshot struct {
 	tables []anyTable // in the order of the tables function
 
 	// Typed references to the tables that are accessed most.
-	meta           *metaRow
-	jobs, versions *table[Job]
-	nodes          *table[Node]
-	allocs         *allocTable
-	requests       *table[requestRow]
+	meta   *metaRow
+	allocs *allocTable
 
 	// The remaining fields are neither hashed nor saved.
 	restoredAt    uint64 // Raft index of the last restore
@@ -52,12 +49,16 @@ func newSnapshot() *Snapshot {
 // bindTables sets the typed references from s.tables.
 func (s *Snapshot) bindTables() {
 	s.meta = s.tables[TableMeta].(*metaRow)
-	s.jobs = s.tables[TableJobs].(*table[Job])
-	s.versions = s.tables[TableJobVersions].(*table[Job])
-	s.nodes = s.tables[TableNodes].(*table[Node])
 	s.allocs = s.tables[TableAllocs].(*allocTable)
-	s.requests = s.tables[TableRequests].(*table[requestRow])
 }
+
+// These are faster than tableOf. As fields or methods of Snapshot, they would make the compiler generate the tables'
+// methods again in every package that imports this one.
+
+func jobRows(s *Snapshot) *table[Job]            { return s.tables[TableJobs].(*table[Job]) }
+func versionRows(s *Snapshot) *table[Job]        { return s.tables[TableJobVersions].(*table[Job]) }
+func nodeRows(s *Snapshot) *table[Node]          { return s.tables[TableNodes].(*table[Node]) }
+func requestRows(s *Snapshot) *table[requestRow] { return s.tables[TableRequests].(*table[requestRow]) }
 
 // clone returns a copy that a transaction may write. Its cost does not depend on the size of the tables.
 func (s *Snapshot) clone() *Snapshot {
@@ -89,19 +90,19 @@ func (s *Snapshot) startBranch() {
 func (s *Snapshot) Index() uint64 { return s.index }
 
 // Job returns a job's current row.
-func (s *Snapshot) Job(namespace, id string) *Job { return s.jobs.get(rowKey(namespace, id)) }
+func (s *Snapshot) Job(namespace, id string) *Job { return jobRows(s).get(rowKey(namespace, id)) }
 
 // JobVersion returns a job as it was registered at a version. A version is kept while an allocation refers to it, even
 // after the job is deleted.
 func (s *Snapshot) JobVersion(namespace, id string, version uint64) *Job {
-	return s.versions.get(versionKey(namespace, id, version))
+	return versionRows(s).get(versionKey(namespace, id, version))
 }
 
 // JobVersions returns the stored versions of a job, newest first.
 func (s *Snapshot) JobVersions(namespace, id string) []*Job {
 	var out []*Job
 	prefix := rowKey(namespace, id) + "\x00"
-	s.versions.rows.Descend(prefix+"g", func(key string, e entry) bool { // "g" sorts after every hexadecimal digit
+	versionRows(s).rows.Descend(prefix+"g", func(key string, e entry) bool { // "g" sorts after every hexadecimal digit
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
@@ -112,15 +113,15 @@ func (s *Snapshot) JobVersions(namespace, id string) []*Job {
 }
 
 // Jobs yields every job in order of namespace and ID.
-func (s *Snapshot) Jobs() iter.Seq[*Job] { return s.jobs.all() }
+func (s *Snapshot) Jobs() iter.Seq[*Job] { return jobRows(s).all() }
 
 // JobsByPrefix yields the jobs of a namespace ("*" means all) whose ID starts with prefix.
 func (s *Snapshot) JobsByPrefix(namespace, prefix string) iter.Seq[*Job] {
 	if namespace != "*" {
-		return s.jobs.prefixed(rowKey(namespace, prefix))
+		return jobRows(s).prefixed(rowKey(namespace, prefix))
 	}
 	return func(yield func(*Job) bool) {
-		for j := range s.jobs.all() {
+		for j := range jobRows(s).all() {
 			if strings.HasPrefix(j.ID, prefix) && !yield(j) {
 				return
 			}
@@ -129,22 +130,22 @@ func (s *Snapshot) JobsByPrefix(namespace, prefix string) iter.Seq[*Job] {
 }
 
 // JobCount returns the number of jobs.
-func (s *Snapshot) JobCount() int { return s.jobs.rows.Len() }
+func (s *Snapshot) JobCount() int { return jobRows(s).rows.Len() }
 
 // Node returns a node.
-func (s *Snapshot) Node(id string) *Node { return s.nodes.get(id) }
+func (s *Snapshot) Node(id string) *Node { return nodeRows(s).get(id) }
 
 // Nodes yields every node in ID order.
-func (s *Snapshot) Nodes() iter.Seq[*Node] { return s.nodes.all() }
+func (s *Snapshot) Nodes() iter.Seq[*Node] { return nodeRows(s).all() }
 
 // NodesByPrefix yields the nodes whose ID starts with prefix.
-func (s *Snapshot) NodesByPrefix(prefix string) iter.Seq[*Node] { return s.nodes.prefixed(prefix) }
+func (s *Snapshot) NodesByPrefix(prefix string) iter.Seq[*Node] { return nodeRows(s).prefixed(prefix) }
 
 // NodesIndex returns the Raft index at which a node last changed.
 func (s *Snapshot) NodesIndex() uint64 { return changedAt[Node](s) }
 
 // NodeCount returns the number of nodes.
-func (s *Snapshot) NodeCount() int { return s.nodes.rows.Len() }
+func (s *Snapshot) NodeCount() int { return nodeRows(s).rows.Len() }
 
 // Alloc returns an allocation.
 func (s *Snapshot) Alloc(id string) *Alloc { return s.allocs.get(id) }

@@ -83,9 +83,9 @@ func (t *tx) admit(info *commandInfo) error {
 func (t *tx) putJob(j *Job) {
 	j.ModifyIndex = t.index
 	if t.equalsSavedVersion(j) {
-		t.next.jobs.putFrom(t, t.next.versions, j)
+		jobRows(t.next).putFrom(t, versionRows(t.next), j)
 	} else {
-		t.next.jobs.put(t, j)
+		jobRows(t.next).put(t, j)
 	}
 	t.updateJobClaim(j)
 	t.markJob(rowKey(j.Namespace, j.ID))
@@ -102,7 +102,7 @@ func (t *tx) equalsSavedVersion(j *Job) bool {
 }
 
 func (t *tx) removeJob(j *Job) {
-	t.next.jobs.remove(t, rowKey(j.Namespace, j.ID))
+	jobRows(t.next).remove(t, rowKey(j.Namespace, j.ID))
 	t.touchJob(j.Namespace, j.ID)
 	t.leaveStack(j)
 	t.releaseClaims(j)
@@ -139,7 +139,7 @@ func (t *tx) markJob(key string) {
 // markJobDirty is like markJob, but does not record an unplanned change.
 func (t *tx) markJobDirty(key string) {
 	t.next.jobsDirty.mark(key, t.index)
-	if j := t.next.jobs.get(key); j != nil && j.Purge {
+	if j := jobRows(t.next).get(key); j != nil && j.Purge {
 		if t.purging == nil {
 			t.purging = map[string]struct{}{}
 		}
@@ -148,7 +148,7 @@ func (t *tx) markJobDirty(key string) {
 }
 
 func (t *tx) putNode(n *Node) {
-	t.next.nodes.put(t, n)
+	nodeRows(t.next).put(t, n)
 	t.markNode(n.ID)
 	t.next.unplanned.nodes.mark(n.ID, t.index)
 	for a := range t.next.AllocsByNode(n.ID) {
@@ -157,7 +157,7 @@ func (t *tx) putNode(n *Node) {
 }
 
 func (t *tx) removeNode(n *Node) {
-	t.next.nodes.remove(t, n.ID)
+	nodeRows(t.next).remove(t, n.ID)
 	t.setHeldImages(n.ID, nil)
 	t.next.allocs.byNode.byKey.Delete(n.ID)
 	t.next.nodesDirty.retire(n.ID, t.index)
@@ -211,7 +211,7 @@ func (t *tx) removeAlloc(a *Alloc) {
 // finishPurges deletes the purged jobs that this entry touched, if none of their allocations can still run.
 func (t *tx) finishPurges() {
 	for _, key := range sortedKeys(t.purging) {
-		if j := t.next.jobs.get(key); j != nil && j.Purge && !t.next.jobAlive(j) && t.removePurgedAllocs(j) {
+		if j := jobRows(t.next).get(key); j != nil && j.Purge && !t.next.jobAlive(j) && t.removePurgedAllocs(j) {
 			t.removeJob(j)
 		}
 	}

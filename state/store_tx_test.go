@@ -9,13 +9,13 @@ func TestJobIsHashedOnce(t *testing.T) {
 		j := *h.job(testJob("web", 1))
 		x := &tx{next: h.snap().clone(), index: h.index + 1}
 		hashed := 0
-		x.next.jobs.hash = func(j *Job) uint64 { hashed++; return j.hash() }
+		jobRows(x.next).hash = func(j *Job) uint64 { hashed++; return j.hash() }
 
 		j.Rollout, j.Stop = &Rollout{Status: RolloutSuccessful}, stop
 		x.saveRollout(&j)
 		x.putJob(&j)
-		if hashed != want || j.ModifyIndex != x.index || x.next.jobs.sum() != j.hash() {
-			t.Errorf("stop=%t: hashed %d times to %x, want %d times to %x", stop, hashed, x.next.jobs.sum(), want,
+		if hashed != want || j.ModifyIndex != x.index || jobRows(x.next).sum() != j.hash() {
+			t.Errorf("stop=%t: hashed %d times to %x, want %d times to %x", stop, hashed, jobRows(x.next).sum(), want,
 				j.hash())
 		}
 	}

@@ -296,7 +296,7 @@ func (s *Snapshot) CSIPlugins() map[string]*CSIPlugin {
 		}
 	}
 	monoliths := map[*CSIPlugin]bool{} // only a running monolith can tell whether it has a controller service
-	for j := range s.jobs.all() {
+	for j := range jobRows(s).all() {
 		for _, c := range j.CSIPlugins() {
 			p := owned(c.ID, j.Namespace)
 			p.Jobs = append(p.Jobs, j.ID)
@@ -398,7 +398,7 @@ func (s *Snapshot) pluginOwners(j *Job) map[string]string {
 			add(v.CSI.PluginID, v.CSI.PluginNamespace)
 		}
 	}
-	for other := range s.jobs.candidates(j.pluginLabels()...) {
+	for other := range jobRows(s).candidates(j.pluginLabels()...) {
 		for _, c := range other.CSIPlugins() {
 			add(c.ID, other.Namespace)
 		}

@@ -47,7 +47,7 @@ func (s *Snapshot) takeVolumeCensus() *volumeCensus {
 		c.offered = append(c.offered, sortedKeys(n.HostVolumes)...)
 	}
 	c.offered = sortedSet(c.offered)
-	for j := range s.versions.all() {
+	for j := range versionRows(s).all() {
 		now := s.Job(j.Namespace, j.ID)
 		inUse := now != nil && now.Version == j.Version
 		for a := range s.AllocsByJob(j.Namespace, j.ID) {
