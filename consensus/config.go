@@ -184,6 +184,6 @@ func (c Config) raftConfig() *raft.Config {
 	// A removed server keeps running; its agent decides what to do.
 	rc.ShutdownOnRemove = false
 	rc.NoLegacyTelemetry = true
-	rc.Logger = c.Logger
+	rc.Logger = raftLogger{c.Logger}
 	return rc
 }

@@ -56,7 +56,7 @@ func newTransport(cfg Config) *transport {
 	t.heartbeatSem = make(chan struct{}, 1)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: t,
-		Logger:                cfg.Logger.Named("net"),
+		Logger:                transportLogger{cfg.Logger.Named("net"), t.streams.closing},
 		Stream:                t.streams,
 		MaxPool:               maxPooledConns,
 		Timeout:               cfg.RPCTimeout,

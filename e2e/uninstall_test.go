@@ -166,6 +166,12 @@ func TestUninstallWithOtherAgents(t *testing.T) {
 		_, err := m.Run(ctx, "sh", "-c", "nft list table ip drover && grep 169.254.53.53 /proc/net/fib_trie")
 		return err
 	})
+	log, err := os.ReadFile(filepath.Join(m.Dir, "dev.log"))
+	must(t, err)
+	if strings.Contains(string(log), "[WARN]") || strings.Contains(string(log), "[ERROR]") {
+		t.Errorf("the development agent started with a warning:\n%s", log)
+	}
+
 	must(t, m.Signal(pid, syscall.SIGINT))
 	eventually(t, 20*time.Second, "the agent exits", func(context.Context) error {
 		if alive, _, err := m.Status(pid); alive || err != nil {

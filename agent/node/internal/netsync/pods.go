@@ -124,7 +124,11 @@ func OpenPods(cfg PodsConfig) *Pods {
 	}
 	if err != nil {
 		p.problem = err.Error()
-		p.log.Warn("the pod network is unavailable on this node", "reason", err)
+		level := hclog.Warn
+		if ip.IsLoopback() && os.Geteuid() != 0 { // expected of a development agent
+			level = hclog.Info
+		}
+		p.log.Log(level, "the pod network is unavailable on this node", "reason", err)
 	}
 	p.markTable()
 	if p.disabled {
