@@ -24,9 +24,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "the tests need namespaces:", err)
 		os.Exit(1)
 	}
-	if peersDir() != "" {
-		os.Exit(m.Run())
-	}
+	os.Exit(m.Run())
 }
 
 // cluster is a secure cluster of a server and a worker.
@@ -38,6 +36,10 @@ type cluster struct {
 // newCluster starts a cluster whose agents have the given configuration.
 func newCluster(t *testing.T, config string) *cluster {
 	t.Helper()
+	if peersDir() == "" {
+		t.Skip("runs in make test-peers, which installs the programs")
+	}
+
 	dir, err := os.MkdirTemp("", "peers-") // short, because a socket path is limited to 107 bytes
 	if err != nil {
 		t.Fatal(err)
