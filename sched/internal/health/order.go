@@ -7,17 +7,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// sortBySeverity sorts problems by kind, and the newest first within a kind.
-func sortBySeverity(problems []state.Problem) {
-	order := []string{
+// severityOrder returns all kinds of problems, the most severe first.
+func severityOrder() []string {
+	return []string{
 		state.ProblemNoLeader, state.ProblemSite, state.ProblemHeld, state.ProblemNode, state.ProblemServer,
-		state.ProblemVolume, state.ProblemPlugin, state.ProblemUnplaced, state.ProblemFailing, state.ProblemService,
-		state.ProblemRollout, state.ProblemResize, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
-		state.ProblemScaling, state.ProblemCertificate, state.ProblemBackup, state.ProblemRegion,
-		state.ProblemDriver, state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS,
+		state.ProblemVoters, state.ProblemVolume, state.ProblemPlugin, state.ProblemUnplaced, state.ProblemFailing,
+		state.ProblemService, state.ProblemFailover, state.ProblemUpgrade, state.ProblemRollout, state.ProblemResize,
+		state.ProblemStop, state.ProblemVariable, state.ProblemPromote, state.ProblemScaling, state.ProblemQuota,
+		state.ProblemCertificate, state.ProblemBackup, state.ProblemRegion, state.ProblemDriver,
+		state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS,
 	}
+}
+
+// sortBySeverity sorts problems by kind, and the newest first within a kind. Unknown kinds come last.
+func sortBySeverity(problems []state.Problem) {
+	order := severityOrder()
+	rank := func(kind string) int {
+		if i := slices.Index(order, kind); i >= 0 {
+			return i
+		}
+		return len(order)
+	}
+
 	slices.SortStableFunc(problems, func(a, b state.Problem) int {
-		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(b.Since, a.Since))
+		return cmp.Or(rank(a.Kind)-rank(b.Kind), cmp.Compare(b.Since, a.Since))
 	})
 }
 
