@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // fieldEffect is what changing a field of a job does to its running allocations.
@@ -148,6 +150,15 @@ var companionFields = map[string]string{
 	"TaskGroups.EphemeralDisk.Migrate":      "TaskGroups.EphemeralDisk.Sticky",
 }
 
+// agentFeatures has, for each level, the method with which the scheduler's agentFilter keeps a group off the agents
+// below that level.
+var agentFeatures = map[int]func(*TaskGroup) string{
+	feature.Pods: (*TaskGroup).PodFeature,
+}
+
+// networkTableFields reach all nodes through the network table, so it does not matter which agent runs the allocation.
+var networkTableFields = []string{"Services.Locality", "Services.Failover", "Services.Export"}
+
 // jobField is a field of Job at any depth.
 type jobField struct {
 	path   string // Go names, separated by dots
@@ -163,7 +174,7 @@ type fieldRow struct {
 }
 
 // TestJobFields checks every field of Job, so that a new field cannot be forgotten in the job file parser, the diff,
-// the feature level or the comparison of versions.
+// the feature level, the comparison of versions or the filter for older agents.
 func TestJobFields(t *testing.T) {
 	rows := readFieldRows(t)
 	visited := map[string]bool{}
@@ -222,6 +233,39 @@ func checkJobField(t *testing.T, f jobField) {
 	}
 	if got := (RegisterJob{Job: after}).info().level; got != f.level {
 		t.Errorf("%s requires feature level %d, want %d", f.path, got, f.level)
+	}
+	checkExcludesOlderAgents(t, f, &after.TaskGroups[0])
+}
+
+// checkExcludesOlderAgents checks that a group that sets a field is not placed on an agent that would ignore it. The
+// fields below feature.Pods have separate filters.
+func checkExcludesOlderAgents(t *testing.T, f jobField, g *TaskGroup) {
+	t.Helper()
+	inTable := slices.ContainsFunc(networkTableFields, func(end string) bool { return strings.HasSuffix(f.path, end) })
+	if f.level < feature.Pods || f.effect == leaderOnly || inTable {
+		return
+	}
+
+	if setting := agentFeatures[f.level]; setting == nil || setting(g) == "" {
+		t.Errorf("agents below level %d ignore %s, but that level's method in agentFeatures does not report it; "+
+			"see jobspecs/doc.go", f.level, f.path)
+	}
+}
+
+// TestReleasedLevelsGainNoJobFields checks that a new field gets a new level. Update the constants after a release.
+func TestReleasedLevelsGainNoJobFields(t *testing.T) {
+	const releasedLevel, releasedFields = 5, 375
+
+	count := 0
+	for _, entry := range jobFields {
+		if entry.level <= releasedLevel {
+			count += len(strings.Fields(entry.names))
+		}
+	}
+
+	if count != releasedFields {
+		t.Errorf("jobFields has %d fields up to level %d, which was released with %d; a new field needs level %d",
+			count, releasedLevel, releasedFields, releasedLevel+1)
 	}
 }
 
