@@ -8,17 +8,40 @@
 //
 // Parsing has four stages:
 //
-// 1. The text is read into a tree of nodes (reader_hcl.go, reader_json.go). HCL's JSON syntax is first converted to an
-// HCL syntax tree (reader_hcljson.go). 2. Inheritance and defaults are applied (normalize.go). 3. The tree is converted
-// to a state.Job by JSON names (build.go). 4. Job.Validate runs, and its errors are mapped back to source positions.
+//  1. The text is read into a tree of nodes (reader_hcl.go, reader_json.go). HCL's JSON syntax is first converted to an
+//     HCL syntax tree (reader_hcljson.go).
+//  2. Inheritance and defaults are applied (normalize.go).
+//  3. The tree is converted to a state.Job by JSON names (build.go).
+//  4. Job.Validate runs, and its errors are mapped back to source positions.
 //
 // Values that only the node knows are kept as text: "${attr.cpu.arch}", "${meta.rack}", "${NOMAD_PORT_http}". Package
 // hcltext handles file encodings and recognizes the files of other programs.
 //
 // # Adding an attribute
 //
-// 1. Add the field to the struct in package state. 2. Add a row to fields.txt, or change the status of the existing row
-// to works. The JSON name is the name of the field. 3. Run go test ./jobspecs -run DocPage -rewrite.
+//  1. Add the field at the end of its struct in package state, with omitempty, and to the end of the struct's line in
+//     state/codec_pack_test.go. A job that omits the attribute must keep the zero value and its behavior.
+//  2. Add a row to fields.txt, or change the status of the existing row to works. The JSON name is the name of the
+//     field.
+//  3. Require an unreleased feature level (internal/feature/doc.go) for jobs that set it. Each level has a method like
+//     Job.needsLevel5 in state/store_level.go, which the info methods of RegisterJob and ApplyJobs call.
+//  4. Decide in state/job_compare.go what a change does to running allocations. Most fields of groups and tasks replace
+//     them, unless restartFieldsOf clears the field. List the field, its level and its effect in jobFields in
+//     state/job_fields_test.go.
+//  5. If nodes read the field, keep the group off older agents, which would ignore it. Report the setting from a method
+//     like TaskGroup.PodFeature, which covers only level 5. Call a new level's method first in agentFilter
+//     (sched/filter_node.go), and list it in agentFeatures in state/job_fields_test.go.
+//  6. Implement it in package sched or runtime. For drivers, add it to runtime.TaskSpec in runtime/driver.go, set it in
+//     runtime/spec.go, and handle it in runtime/containerd and runtime/exec. If it gives access to the host, restrict
+//     it in state/namespace_host_access.go.
+//  7. Add it to the job generator (e2e/model/soak/jobgen/doc.go). If Compose or Kubernetes has an equivalent, convert
+//     that in package compose or internal/convert/kubernetes.
+//  8. Add a story to testdata, describe the attribute in the manual, and run go test ./jobspecs -rewrite, which also
+//     generates the reference page.
+//
+// An option in a task's config block has no field or row. Add it to internal/task/taskconfig, whose tests generate its
+// reference page with -rewrite, or to internal/task/execconfig. The level and the filter apply to it too (see
+// Task.fileFeature in package state), but TestJobFields cannot check that.
 //
 // The row determines the HCL and JSON forms, conversion, units, range, allowed values, the default (also for batch
 // jobs), "did you mean" suggestions, the reference page and `drover explain`. A new block is also a row, placed before

@@ -25,34 +25,32 @@
 //	jobQuota     enforces the namespace's quota           quota.go
 //	planBuilder  builds the plan within its size limits   reconcile_plan.go
 //
-// A slot is one index of a task group. Reconcile applies these rules to each slot:
-//
-//   - A slot has one allocation, or two during a replacement, plus an optional canary. Allocations are stopped if the
-//     job is stopped, the group is removed, the count is lowered, or they are duplicates. A removed group that has
-//     successors (state.Predecessor) runs until the deployment succeeds.
-//   - An allocation is outdated if its tasks have changed (state.SameWork), or if its node does not satisfy the new
-//     version's constraints. If only its health checks have changed, it is updated in place within the same disruption
-//     budget. Any other change leaves it alone.
-//   - An allocation whose tasks need only other amounts of CPU and memory (state.Resizable) is resized in place if its
-//     node and its quota have the capacity, and replaced otherwise. Only lowering a memory limit uses the budget.
-//   - An outdated allocation stops once its replacement is healthy. If the two do not fit at the same time or share
-//     data, the old allocation stops first, provided that the budget allows it. No voluntary stop (for a rollout, a
-//     drain or a node that lost capacity) makes more slots unavailable than the group's strategy allows. An allocation
-//     that receives no traffic may always be stopped.
-//   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
-//     are replaced with the last stable version (state.StableVersion). A failed rollout does not stop rescheduling.
-//   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
-//     A completed batch allocation is never replaced. An allocation on a disconnected node is kept, because it may
-//     still be running. A group's disconnect block overrides the rules for down and disconnected nodes.
-//   - A singleton is placed only once every other allocation of its slot has stopped or is fenced (state.Excludes).
-//
-// To extend the scheduler, add a file and register its content:
-//
-//   - A filter excludes nodes. List it in classFilters or nodeFilters (filter.go). Placement, explanations and
-//     suggestions all use these lists.
-//   - A scorer ranks nodes. List it in scorers (score.go).
-//   - A decider is listed in the steps of the leader's loop in agent/server. Its voluntary stops must go through
-//     mayStop, and its restarts through restartBudget.
+// [Reconcile] lists the rules that it applies to each allocation.
 //
 // The package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
+//
+// # Adding a filter
+//
+//  1. Compile what it needs from the job into groupSpec (filter_spec.go). Implement filter, and a reason with a remedy.
+//  2. In filter.go, add its name and list it in nodeFilters, or in classFilters if classKey (fleet.go) covers all that
+//     it reads of a node. Placement, explanations and suggestions all use these lists.
+//  3. If it reads more than the rows of the job and the node, retry blocked jobs when that input changes: see
+//     gainedCapacity (fleet.go) and Cursor.advance.
+//  4. If a stale plan must not break the rule, check it in state/plan_verifier.go too, from a new feature level on.
+//
+// # Adding a score
+//
+//  1. Implement scorer and list it in scorers (score.go). Cache what it derives from a node in fleetNode.
+//  2. Rebalancing uses it too. In rebalance.go, give its reason in improvement, or exclude it in balances.
+//  3. Add it to the table in docs/internals/scheduling.md.
+//
+// # Adding a controller
+//
+//  1. Write a decider. Its voluntary stops must go through mayStop, and its restarts through restartBudget. It must
+//     return no command once the state has converged, and none above the cluster's feature level.
+//  2. List it in steps (agent/server/schedule.go) and above. A controller that does I/O or has its own interval gets a
+//     loop like that in agent/server/relays.go instead. Start the loop in agent/server/leader.go, and pass the result
+//     of every attempt to term.observe, which raises a condition.
+//
+// Test each of these with a story in testdata (go test ./sched -run Stories -rewrite), and a loop in agent/agenttest.
 package sched

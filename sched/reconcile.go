@@ -15,6 +15,27 @@ import (
 //
 // next is valid whether or not the commands are applied. wake is the cluster time at which to call Reconcile again even
 // if nothing changes, or 0 for never.
+//
+// A slot is one index of a task group. Reconcile applies these rules to each slot:
+//
+//   - A slot has one allocation, or two during a replacement, plus an optional canary. Allocations are stopped if the
+//     job is stopped, the group is removed, the count is lowered, or they are duplicates. A removed group that has
+//     successors (state.Predecessor) runs until the deployment succeeds.
+//   - An allocation is outdated if its tasks have changed (state.SameWork), or if its node does not satisfy the new
+//     version's constraints. If only its health checks have changed, it is updated in place within the same disruption
+//     budget. Any other change leaves it alone.
+//   - An allocation whose tasks need only other amounts of CPU and memory (state.Resizable) is resized in place if its
+//     node and its quota have the capacity, and replaced otherwise. Only lowering a memory limit uses the budget.
+//   - An outdated allocation stops once its replacement is healthy. If the two do not fit at the same time or share
+//     data, the old allocation stops first, provided that the budget allows it. No voluntary stop (for a rollout, a
+//     drain or a node that lost capacity) makes more slots unavailable than the group's strategy allows. An allocation
+//     that receives no traffic may always be stopped.
+//   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
+//     are replaced with the last stable version (state.StableVersion). A failed rollout does not stop rescheduling.
+//   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
+//     A completed batch allocation is never replaced. An allocation on a disconnected node is kept, because it may
+//     still be running. A group's disconnect block overrides the rules for down and disconnected nodes.
+//   - A singleton is placed only once every other allocation of its slot has stopped or is fenced (state.Excludes).
 func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Command, next Cursor, wake int64) {
 	next, jobs := cur.advance(snap, now)
 	if len(jobs) == 0 {

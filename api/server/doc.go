@@ -16,4 +16,20 @@
 // that sends its node ID and has checked the requests that it forwards.
 //
 // A Server is safe for concurrent use. As in net/http, each request is handled in its own goroutine.
+//
+// # Adding a route
+//
+//  1. Declare the route, its types and its client method as in api/nodepools.go. List a new resource in Routes in
+//     api/route.go. Describe a new query parameter in internal/openapi/parameters.go.
+//  2. Write the handler as in nodepools.go. List a new resource in routes in handler.go.
+//  3. If the route writes, declare in admission.go how the limits of namespaces apply to it.
+//  4. If the handler needs more than the state, extend Backend. Set the new field in agent/backend.go, and to a fake in
+//     cluster_test.go.
+//  5. A route between agents sets Route.Peer. If its body names the sender, add the type to senderOf in peer_rules.go.
+//     Add a request to attacks in agent/agenttest/worker_key_test.go.
+//  6. If the route has an ID or a body, add a fixture as in nodepools_test.go. A user's read with a body also needs an
+//     entry in bodies in agent/agenttest/namespace_isolation_test.go.
+//  7. Run go test ./api/server -run RoutesPage -rewrite.
+//
+// The OpenAPI document and the web UI's types derive from the route table.
 package server

@@ -7,6 +7,10 @@
 //   - early: starts the init process of exec tasks before the other packages are initialized
 //   - humanize: formatting of IDs, times, sizes and lists
 //   - host: installation of the service on a machine
+//   - clienttls: verification of the agents' certificates
+//   - failover: the choice of a server
+//   - nomadacl: how a policy's meaning differs from Nomad's
+//   - uiproxy: the web UI for several regions
 //   - cli: global flags, the API client, contexts, output formats and queries
 //   - access: acl, audit, context, invite, login, region, ui
 //   - alloc: alloc
@@ -23,10 +27,19 @@
 //   - release: reading and verifying the files of a release
 //   - upgrade: upgrade
 //
-// To add a command, write its constructor in a file named after it, such as internal/job/scale.go, and add it to its
-// parent, such as job.NewCommand. Top-level commands are listed in commands.go. Shell completion, the manual pages and
-// the test that requires stories for every command are all derived from the tree. Package cli describes the parts that
-// a command is built from.
+// # Adding a command
+//
+//  1. Write its constructor in a file named after it, such as internal/job/scale.go. Package cli describes the parts
+//     that a command is built from. It needs a short description and an example. Code that imports the agent goes in a
+//     Linux-only file of package daemon.
+//  2. Add it to its parent, such as job.NewCommand. List a top-level command in commands.go and above, and a common one
+//     also in help.go.
+//  3. If internal/cli/foreign_commands.go has a hint for its name, remove the hint.
+//  4. Write stories in which it succeeds, is used incorrectly and, if it has the flag, prints --json.
+//  5. Run go test ./cmd/drover -run TestCLIReference -rewrite, and describe the command on its topic's page of the
+//     manual. Package e2e/manual runs the commands of that page.
+//
+// Shell completion, the reference and the test that requires the stories are all derived from the tree.
 //
 // Stories are scripted command line sessions. Those in testdata run against one agent with a fake driver. Those in
 // e2e/cli/testdata run against a real cluster with `make test-cli`. Tests that need an agent or the whole command tree

@@ -2,4 +2,23 @@
 //
 // A constant is the first level that has a feature, and never changes once released. The comment on each group lists
 // the additions that have no constant, with their files in package state.
+//
+// # Adding a level
+//
+// A released level never gains a command, field or meaning, because its servers would reject the entry or apply it
+// differently. Level 5 is released, so the next addition requires level 6:
+//
+//  1. Raise MaxLevel in state/store_tables.go. All additions until the next release share that level.
+//  2. Add a constant for the feature to levels.go, and mark its fields "from level N on".
+//  3. Return the level from the info method of each command that uses the feature. Apply, and controllers that issue
+//     such commands, compare the constant with Snapshot.Level. Code that needs a node's support compares it with
+//     Node.Level, because workers may be older than the cluster's level.
+//  4. Remove new fields that nodes report in Node.AtLevel or NodeReport.AtLevel, so that upgraded nodes keep working
+//     until the level rises.
+//  5. If stored rows must change when the level rises, extend migrate in state/store_meta.go.
+//  6. List the level in sched/filter_agent_test.go. Name it in docs/operate/upgrading.md, and describe what changes for
+//     operators on a page like docs/operate/upgrading-from-4.md.
+//
+// After a release, update the level above and TestReleasedLevelsGainNoJobFields in package state, and add an archive to
+// e2e/released.
 package feature
