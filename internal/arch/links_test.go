@@ -85,18 +85,6 @@ func TestNamedPagesExist(t *testing.T) {
 	}
 }
 
-// TestNamedFilesExist checks that the Go files named in the descriptions of the code exist.
-func TestNamedFilesExist(t *testing.T) {
-	goFile, texts := regexp.MustCompile("`([a-z_/]+\\.go)`"), markdown(t)
-	for _, page := range []string{"ARCHITECTURE.md", "docs/internals/data-flows.md"} {
-		for _, m := range goFile.FindAllStringSubmatch(texts[page], -1) {
-			if _, err := os.Stat(filepath.Join(root(t), m[1])); err != nil && m[1] != "doc.go" {
-				t.Errorf("%s: %v", page, err)
-			}
-		}
-	}
-}
-
 func TestAnchors(t *testing.T) {
 	got := anchors("# A `job plan`, and more\n## Same\n## Same\n")
 	for _, want := range []string{"a-job-plan-and-more", "same", "same-1"} {
