@@ -11,19 +11,22 @@ export CGO_ENABLED := 0
 # The compiler, the linker and the analyzers run faster with fewer garbage collections. This is not exported, because it
 # would also apply to the agents that tests start.
 LESS_GC     := GOGC=400 GOMEMLIMIT=2GiB
-BUILD       := $(LESS_GC) $(GO) build -ldflags '-s -w'
+# Two compilers keep two cores busy, and need a tenth less time with one thread each.
+CORES       := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+COMPILE     := $(LESS_GC) $(if $(filter 2,$(CORES)),GOMAXPROCS=1) $(GO)
+BUILD       := $(COMPILE) build -p $(CORES) -ldflags '-s -w'
 # Debian gives only root these directories, but tests also run nft and iptables in user namespaces.
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-deploy bench-scaling bench-storage bench-failover bench-mistakes bench-logs bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres deps-nginx demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-sites fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build bin/drover, one static binary, with the web UI if Node.js is installed
 	@bash dist/ui.sh
-	$(LESS_GC) $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/drover ./cmd/drover
+	$(COMPILE) build -p $(CORES) -ldflags '$(LDFLAGS)' -o $(BIN)/drover ./cmd/drover
 
 $(BIN)/hello: $(wildcard examples/hello/*.go)
 	$(BUILD) -o $@ ./examples/hello
@@ -36,6 +39,9 @@ deps-test:
 
 deps-postgres:
 	@WITH_POSTGRES=1 bash dist/deps.sh
+
+deps-nginx:
+	@WITH_NGINX=1 bash dist/deps.sh
 
 deps: ## install missing Debian packages that the demo and the tests need
 	@bash dist/deps.sh
@@ -100,7 +106,7 @@ properties: ## check the scheduler's invariants on CASES (default 10000) random 
 	$(GO) test -timeout 60m ./agent/agenttest -run TestGeneratedJobs -jobs.count $(or $(JOBS),2000)
 
 check: ## format, vet, staticcheck, lint limits, allowed imports, documented names, API compatibility, tidy
-	@bash dist/check.sh
+	@$(LESS_GC) bash dist/check.sh
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s) each (FUZZ=regexp selects some)
 	@bash dist/fuzz.sh
@@ -174,62 +180,40 @@ TRAEFIK_FLAG = $(addprefix --traefik ,$(wildcard $(abspath $(PEERS))/bin/traefik
 bench-binary: build
 	@$(BUILD) -o $(BIN)/bench ./e2e/bench
 
-bench: deps-postgres bench-binary $(BIN)/hello ## benchmark one agent, the pod network, ingress, autoscaling and storage (BENCH="--runs 1"; bin/bench --help)
-	@WITH_NGINX=1 bash dist/deps.sh
-	@missed=0; $(BIN)/bench agent $(NOMAD_FLAG) $(BENCH) || missed=1; $(BIN)/bench network $(NETWORK) || missed=1; \
-	  $(BIN)/bench ingress $(TRAEFIK_FLAG) $(INGRESS) || missed=1; $(BIN)/bench scaling $(SCALING) || missed=1; \
-	  $(BIN)/bench storage $(STORAGE) || missed=1; exit $$missed
+bench: deps-postgres deps-nginx bench-binary $(BIN)/hello ## benchmark one agent, the pod network, ingress, autoscaling and storage (BENCH="--runs 1"; bin/bench --help)
+	@wrong=0; $(BIN)/bench agent $(NOMAD_FLAG) $(BENCH) || wrong=1; $(BIN)/bench network $(NETWORK) || wrong=1; \
+	  $(BIN)/bench ingress $(TRAEFIK_FLAG) $(INGRESS) || wrong=1; $(BIN)/bench scaling $(SCALING) || wrong=1; \
+	  $(BIN)/bench storage $(STORAGE) || wrong=1; exit $$wrong
 
-bench-storage: deps-postgres bench-binary ## measure pool volumes: PostgreSQL, a move, a failover, and a backup beside plain restic (STORAGE="--only backup --runs 1")
-	@$(BIN)/bench storage $(STORAGE)
+bench-storage: deps-postgres ## measure pool volumes: PostgreSQL, a move, a failover, and a backup beside plain restic (STORAGE="--only backup --runs 1")
+bench-scaling: deps $(BIN)/hello ## measure a load step, waking from zero and usage collection (SCALING="--only wake --runs 1")
+bench-failover: deps $(BIN)/hello ## measure how soon the work of a dead node runs elsewhere, beside the last release (FAILOVER="--runs 1")
+bench-mistakes: deps $(BIN)/hello ## measure how soon drover deploy names and rolls back eight mistakes (MISTAKES="--only port --verbose")
+bench-logs: deps ## measure the CPU time of the logs of 100 tasks, and check their copy on a server (LOGS="--for 20s")
+bench-growth: deps ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
+bench-ingress: deps-nginx ## compare ingress with nginx and Traefik (INGRESS="--runs 1")
+bench-deploy: deps-test $(BIN)/hello ## measure a new job's first response and a rolling update, beside plain containerd (DEPLOY="--runs 1")
+bench-network: bench-sites deps $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
+bench-services: ## measure the server load of 5,000 simulated nodes and 10,000 services (SERVICES="--nodes 100 --services 200")
+bench-sched: ## measure the scheduler's CPU time per allocation (SCHED="--nodes 1000 --runs 1")
+bench-c1m: ## run a million allocations on 5,000 simulated nodes, and check them (NODES= JOBS= COUNT= SHAPE= KILL_LEADER=1)
+bench-blocked: ## measure how 10,000 unplaceable jobs slow down scheduling (BLOCKED="--nodes 100 --blocked 1000")
+bench-ui: ## measure the load that the web UI puts on a large cluster (TABS="--nodes 100 --jobs 10")
+bench-api: ## measure registrations and reads per second, with three servers, beside the last release and Nomad (API="--clients 8 --runs 1")
 
-bench-scaling: deps bench-binary $(BIN)/hello ## measure a load step, waking from zero and usage collection (SCALING="--only wake --runs 1")
-	@$(BIN)/bench scaling $(SCALING)
+bench-ingress: BENCH_FLAGS = $(TRAEFIK_FLAG)
+bench-api: BENCH_FLAGS = $(NOMAD_FLAG)
+bench-ui: BENCH_VARIABLE = TABS
+bench-c1m: BENCH_FLAGS = $(if $(NODES),--nodes $(NODES)) $(if $(JOBS),--jobs $(JOBS)) $(if $(COUNT),--count $(COUNT)) \
+  $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(KILL_LEADER)),--kill-leader)
 
-bench-failover: deps bench-binary $(BIN)/hello ## measure how soon the work of a dead node runs elsewhere, beside the last release (FAILOVER="--runs 1")
-	@$(BIN)/bench failover $(FAILOVER)
+# A benchmark takes further flags from the variable with its name in upper case.
+BENCH_VARIABLE = $(shell tr a-z A-Z <<<$*)
+bench-%: bench-binary
+	@$(BIN)/bench $* $(BENCH_FLAGS) $($(BENCH_VARIABLE))
 
-bench-mistakes: deps bench-binary $(BIN)/hello ## measure how soon drover deploy names and rolls back eight mistakes (MISTAKES="--only port --verbose")
-	@$(BIN)/bench mistakes $(MISTAKES)
-
-bench-logs: deps bench-binary ## measure the CPU time of the logs of 100 tasks, and check their copy on a server (LOGS="--for 20s")
-	@$(BIN)/bench logs $(LOGS)
-
-bench-growth: deps bench-binary ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
-	@$(BIN)/bench growth $(GROWTH)
-
-bench-ingress: bench-binary ## compare ingress with nginx and Traefik (INGRESS="--runs 1")
-	@WITH_NGINX=1 bash dist/deps.sh
-	@$(BIN)/bench ingress $(TRAEFIK_FLAG) $(INGRESS)
-
-bench-deploy: deps-test bench-binary $(BIN)/hello ## measure a new job's first response and a rolling update, beside plain containerd (DEPLOY="--runs 1")
-	@$(BIN)/bench deploy $(DEPLOY)
-
-bench-network: deps bench-binary $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
+bench-sites:
 	@$(GO) test ./network -run '^$$' -bench Sites -benchtime 10x >&2
-	@$(BIN)/bench network $(NETWORK)
-
-bench-services: bench-binary ## measure the server load of 5,000 simulated nodes and 10,000 services (SERVICES="--nodes 100 --services 200")
-	@$(BIN)/bench services $(SERVICES)
-
-bench-sched: bench-binary ## measure the scheduler's CPU time per allocation (SCHED="--nodes 1000 --runs 1")
-	@$(BIN)/bench sched $(SCHED)
-
-# Options of bench-c1m: NODES JOBS COUNT SHAPE KILL_LEADER=1, and C1M for further flags.
-C1M_FLAGS = $(if $(NODES),--nodes $(NODES)) $(if $(JOBS),--jobs $(JOBS)) $(if $(COUNT),--count $(COUNT)) \
-  $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(KILL_LEADER)),--kill-leader) $(C1M)
-
-bench-c1m: bench-binary ## run a million allocations on 5,000 simulated nodes, and check them (NODES= JOBS= COUNT= SHAPE= KILL_LEADER=1)
-	@$(BIN)/bench c1m $(C1M_FLAGS)
-
-bench-blocked: bench-binary ## measure how 10,000 unplaceable jobs slow down scheduling (BLOCKED="--nodes 100 --blocked 1000")
-	@$(BIN)/bench blocked $(BLOCKED)
-
-bench-ui: bench-binary ## measure the load that the web UI puts on a large cluster (TABS="--nodes 100 --jobs 10")
-	@$(BIN)/bench ui $(TABS)
-
-bench-api: bench-binary ## measure registrations and reads per second, with three servers, beside the last release and Nomad (API="--clients 8 --runs 1")
-	@$(BIN)/bench api $(NOMAD_FLAG) $(API)
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')
