@@ -56,11 +56,23 @@ TESTRUN = DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello 
 test: deps-test build $(BIN)/hello ## run the fast tests and one real cluster, and list what was skipped
 	@$(TESTRUN) first
 
-test-full: deps-test build $(BIN)/hello ## run all tests, including the slow ones and every real cluster
+test-full: deps-test build $(BIN)/hello ## run both tiers of Go tests, including the slow ones and the real clusters
 	@$(TESTRUN) full
 
 test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make test left out
 	@$(TESTRUN) rest
+
+# One at a time, because the drills need an idle machine.
+SUITES ?= test-cli test-peers test-otlp test-windows properties fuzz soak-jobs soak drills
+.PHONY: test-release vulncheck
+
+test-release: ## run the suites that CI leaves out, except the virtual machines, and list those that fail (SUITES="soak drills")
+	@failed=; for suite in $(SUITES); do $(MAKE) $$suite || failed+=" $$suite"; done; \
+	  [ -z "$$failed" ] || { echo "FAIL: repeat with make test-release SUITES='$${failed# }'" >&2; exit 1; }
+
+vulncheck: ## fail if the binary of any system calls code with a known vulnerability; queries vuln.go.dev
+	@scan=$$($(GO) tool -modfile=dist/tools.mod -n govulncheck) && \
+	  for system in linux darwin windows; do GOOS=$$system "$$scan" ./cmd/drover || exit; done
 
 test-ui: ## lint the web UI and test it in Chromium against real agents; screenshots go to bin/ui
 	@WITH_UI=1 bash dist/deps.sh

@@ -1,4 +1,4 @@
-# Publishes a tag such as v1.2.3 as a GitHub release.
+# Publishes a tag such as v1.2.3 as a GitHub release, if the tests and the vulnerability scan pass.
 name: Release
 
 on:
@@ -6,10 +6,19 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/ci.yml
+
+  vulnerabilities:
+    uses: ./.github/workflows/vulncheck.yml
+
   release:
+    needs: [tests, vulnerabilities]
+    permissions:
+      contents: write
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -25,9 +34,11 @@ jobs:
             exit 1
           fi
 
+      # The newest patch has the standard library's security fixes. go.mod names only the oldest that works.
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26.x"
+          check-latest: true
           cache: false
 
       - uses: actions/setup-node@v4
