@@ -34,13 +34,13 @@ func (m *mirror) take(t rapid.TB, batches []EventBatch) {
 			case EventJobRemoved, EventNodeDeregistration, EventAllocRemoved, EventNodePoolDeleted, EventImageRemoved:
 				delete(m.rows, key)
 			default:
-				m.rows[key] = rowOf(e.Payload)
+				m.rows[key] = eventRow(e.Payload)
 			}
 		}
 	}
 }
 
-func rowOf(p EventPayload) any {
+func eventRow(p EventPayload) any {
 	switch {
 	case p.Allocation != nil:
 		return *p.Allocation
