@@ -16,13 +16,16 @@
 // be the repository. Their time is that of a whole run.
 //
 // The "limits" drill sends the largest inputs of every write route of users to a server with 512 MiB of memory. Its
-// time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. INPUTS
-// selects inputs with a regular expression.
+// time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. Its limit
+// is a multiple of the reference workload of internal/testing/speed. INPUTS selects inputs with a regular expression.
 //
 // The "sites" drill has two clouds and two homes, and a different fault of the network or of a machine in each run.
 //
 // The "regions" drill pairs two clusters that are 80 ms apart. Its time is the longest interruption of a service that
 // fails over, or how long a tunnel outlives the pairing.
+//
+// The limit on the slowest recovery grows with the reference workload, up to twofold; "bound_seconds" is the limit
+// that applied. Limits on medians check Drover's timers and are fixed, as is the limit of the "regions" drill.
 //
 // The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
 //

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/speed"
 )
 
 // drill describes a fault, how to inject it and what results are acceptable.
@@ -21,6 +22,7 @@ type drill struct {
 	lane             int           // drills in one lane run in sequence; lanes run concurrently
 	runTime          time.Duration // approximate duration of one run on two cores
 	limit, limitP50  time.Duration // limits on the longest and the median measured time; 0 means none
+	fixedLimit       bool          // limit is a security property, and does not grow on a slow host
 	counts           []string      // the counters that apply in addition to lost and restarted
 	minAcked         int           // minimum acknowledged operations per ten runs, or in total if once is set
 	once             bool          // run the drill only once
@@ -81,6 +83,7 @@ type tally struct {
 	acked, lost, restarted int
 	extra                  map[string]int
 	seconds                []float64
+	limit                  time.Duration // on the longest time, scaled to this host; 0 means none
 }
 
 // report is the JSON line that is printed for a drill. The optional counters are those in drill.counts.
@@ -126,7 +129,7 @@ func (d drill) open(o options) (*rig, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}}}
+	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}, limit: d.limit}}
 	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
 		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries, Sites: d.sites}
 	if d.released != "" {
@@ -175,6 +178,10 @@ func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err erro
 			return i, fmt.Errorf("run %d: %w", i+1, err)
 		}
 		r.tally.seconds = append(r.tally.seconds, took.Seconds())
+		if took > d.limit && !d.fixedLimit && d.limit > 0 {
+			// Most of a recovery is spent waiting for timers, so a slow host at most doubles the limit.
+			r.tally.limit = max(r.tally.limit, min(speed.Scale(d.limit), 2*d.limit))
+		}
 		r.progress("run %d of %d: %.2f s (the run took %.0f s); %s", i+1, want, took.Seconds(),
 			time.Since(start).Seconds(), r.tally.String())
 	}
@@ -230,8 +237,8 @@ func (d drill) violations(t tally, runs, want int) []string {
 	if t.acked < minimum && runs == want {
 		out = append(out, fmt.Sprintf("only %d writes were acknowledged, want %d", t.acked, minimum))
 	}
-	if d.limit > 0 && t.max() > d.limit.Seconds() {
-		out = append(out, fmt.Sprintf("the slowest run took %.2f s, want ≤ %s", t.max(), d.limit))
+	if t.limit > 0 && t.max() > t.limit.Seconds() {
+		out = append(out, fmt.Sprintf("the slowest run took %.2f s, want ≤ %s", t.max(), t.limit))
 	}
 	if d.limitP50 > 0 && t.p50() > d.limitP50.Seconds() {
 		out = append(out, fmt.Sprintf("the median is %.2f s, want ≤ %s", t.p50(), d.limitP50))
@@ -242,7 +249,7 @@ func (d drill) violations(t tally, runs, want int) []string {
 func (d drill) print(t tally, runs int, violations []string) {
 	l := report{
 		Fault: d.name, Driver: d.driver, Runs: runs, Acked: t.acked, Lost: t.lost, Restarted: t.restarted,
-		P50: round(t.p50()), Max: round(t.max()), BoundP50: d.limitP50.Seconds(), Bound: d.limit.Seconds(),
+		P50: round(t.p50()), Max: round(t.max()), BoundP50: d.limitP50.Seconds(), Bound: t.limit.Seconds(),
 		Breach: strings.Join(violations, "; "),
 	}
 	for name, field := range map[string]**int{

@@ -21,10 +21,16 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/speed"
 )
 
-// maxRequestCPU is the CPU time that the server may spend on one request.
-const maxRequestCPU = 2 * time.Second
+const (
+	// maxRequestCost is the CPU time that the server may spend on one request, in runs of the reference workload. The
+	// slowest input takes about half of it. The inputs are so large that a quadratic cost exceeds it many times.
+	maxRequestCost = 200
+	// minRequestLimit applies to fast hosts, because the job parser gets 1.2 s of CPU time on any host.
+	minRequestLimit = 2 * time.Second
+)
 
 // The additional CPU time for what an image import stores. containerd hashes, writes and commits each file.
 const cpuPerMegabyte, cpuPerFile = 15 * time.Millisecond, 20 * time.Millisecond
@@ -39,7 +45,7 @@ const teamNamespace = "team"
 func limitDrills() []drill {
 	return []drill{{
 		name: "limits", driver: testbed.DriverContainerd, servers: 1, lane: exclusiveLane, runTime: 6 * time.Minute,
-		once: true, memoryMB: 512, limit: maxRequestCPU, minAcked: 1, run: sendInputs,
+		once: true, memoryMB: 512, minAcked: 1, run: sendInputs,
 		prepare: func(ctx context.Context, r *rig) error {
 			n := r.bed.Nodes[0]
 			if _, err := n.Drover(ctx, "namespace", "apply", "--restricted", teamNamespace); err != nil {
@@ -64,6 +70,13 @@ type input struct {
 	files, megabytes int // that an import stores
 }
 
+// calibrate derives the limit of a request from the reference workload. It never lowers the limit.
+func (r *rig) calibrate() {
+	reference := speed.ReferenceCPU().Round(10 * time.Microsecond)
+	r.tally.limit = max(r.tally.limit, maxRequestCost*reference, minRequestLimit)
+	r.progress("the reference workload takes %s of CPU time; a request may take %s", reference, r.tally.limit)
+}
+
 // checkStoring prints the bound of an input that stores files, and returns an error if cpu exceeds it.
 func (r *rig) checkStoring(route string, in input, cpu time.Duration) error {
 	perFile := cpuPerFile
@@ -71,8 +84,9 @@ func (r *rig) checkStoring(route string, in input, cpu time.Duration) error {
 		perFile = cpuPerVolumeFile
 	}
 
-	bound := maxRequestCPU + time.Duration(in.megabytes)*cpuPerMegabyte + time.Duration(in.files)*perFile
-	r.progress("         its bound is %s: %s + %d MB × %s + %d files × %s", bound, maxRequestCPU,
+	storing := time.Duration(in.megabytes)*cpuPerMegabyte + time.Duration(in.files)*perFile
+	bound := r.tally.limit + speed.ScaleCPU(storing)
+	r.progress("         its bound is %s: %s + (%d MB × %s + %d files × %s, scaled to this host)", bound, r.tally.limit,
 		in.megabytes, cpuPerMegabyte, in.files, perFile)
 	if cpu > bound {
 		return fmt.Errorf("took %s of CPU time, want ≤ %s", cpu, bound)
@@ -96,6 +110,7 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 		return 0, err
 	}
 	defer stop()
+	r.calibrate()
 
 	var failures []error
 	routes := api.Routes()
@@ -118,13 +133,16 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 
 			status, cpu, err := c.measure(ctx, &rt, in)
 			r.progress("%5.2f s  %d  %s", cpu.Seconds(), status, name)
-			if cpu > maxRequestCPU/4 {
+			if cpu > minRequestLimit/4 {
 				err = errors.Join(err, c.awaitIdle(ctx))
 			}
 			if in.files > 0 {
 				err = errors.Join(err, r.checkStoring(rt.Name, in, cpu))
 			} else {
 				slowest = max(slowest, cpu)
+				if cpu > r.tally.limit {
+					r.calibrate() // the host may have become slower
+				}
 			}
 			if rt.Name == "volume.import" && status == http.StatusOK {
 				err = errors.Join(err, c.replaceVolume(ctx))

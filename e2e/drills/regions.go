@@ -51,7 +51,7 @@ func regionDrills() []drill {
 	g := new(regionRig)
 	return []drill{{
 		name: "regions", driver: testbed.DriverExec, servers: 1, clients: 1, config: `region = "eu"`,
-		lane: 3, runTime: 10 * time.Second, cases: len(cases), limit: 5 * time.Second, minAcked: 500,
+		lane: 3, runTime: 10 * time.Second, cases: len(cases), limit: 5 * time.Second, fixedLimit: true, minAcked: 500,
 
 		prepare: g.prepare,
 		run: func(ctx context.Context, _ *rig, run int) (time.Duration, error) {

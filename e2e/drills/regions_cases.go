@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -78,7 +79,7 @@ func (g *regionRig) stopEverywhere(ctx context.Context) (time.Duration, error) {
 
 // failsImmediately waits until requests fail on all paths, and checks that the following ones do not take long.
 func (g *regionRig) failsImmediately(ctx context.Context) error {
-	const limit = time.Second
+	const limit, ceiling = time.Second, 2 * time.Second // connecting to a gateway times out after 3 s
 	for _, p := range g.paths() {
 		fails := func(ctx context.Context) error {
 			if got, err := p.call(ctx); err == nil {
@@ -95,8 +96,8 @@ func (g *regionRig) failsImmediately(ctx context.Context) error {
 			if err := fails(ctx); err != nil {
 				return err
 			}
-			if took := time.Since(start); took > limit {
-				return fmt.Errorf("a request through the %s failed only after %s, want ≤ %s", p.name, took, limit)
+			if err := speed.CheckCapped(time.Since(start), limit, ceiling); err != nil {
+				return fmt.Errorf("a failing request through the %s: %w", p.name, err)
 			}
 		}
 	}
