@@ -20,7 +20,8 @@
 //	BENCH {"bench":"agent","figure":"start","value":0.42,"unit":"s","bound":1,"sense":"max","holds":true}
 //
 // and finally a table. In the JSON, "figure" names the result and "bound" is its target. A value is the median of the
-// runs. The exit code is 1 if a target is missed.
+// runs. A missed target is printed as MISSED and does not change the exit code, because it depends on the host. The
+// exit code is 1 only if the benchmark cannot run or a result is wrong, as with lost data or failed requests.
 //
 // The servers are processes of the real binary that sync their logs to a real disk. Large numbers of nodes are
 // simulated (see package fleet).

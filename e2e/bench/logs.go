@@ -173,6 +173,9 @@ func (m *logsBench) checkCopies(
 
 	lines, lag := 0, time.Duration(0)
 	for i, count := range counts {
+		if count == 0 {
+			return fmt.Errorf("the server has no line of allocation %s", allocs[i].ID)
+		}
 		lines += count
 		lag = max(lag, crashed.Sub(time.Unix(0, newest[i])))
 	}

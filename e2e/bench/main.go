@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -89,7 +90,7 @@ type bench struct {
 // newResult adds a result that has no target.
 func (b *bench) newResult(name, unit string) *result { return b.newTarget(name, unit, "", 0) }
 
-// newTarget adds a result that must meet a target.
+// newTarget adds a result with a target. Missing it is not an error; see result.failure.
 func (b *bench) newTarget(name, unit, direction string, target float64) *result {
 	r := &result{name: name, unit: unit, direction: direction, target: target}
 	b.results = append(b.results, r)
@@ -175,20 +176,21 @@ func (s subcommand) run(args []string) error {
 	if err == nil {
 		err = measure(ctx)
 	}
-	return errors.Join(err, b.report(s.name), os.RemoveAll(dir))
+	return errors.Join(err, b.report(os.Stdout, s.name), os.RemoveAll(dir))
 }
 
-// report prints the results. It is also called after a failure, for those measured until then.
-func (b *bench) report(name string) error {
+// report prints the results, and returns an error if any is wrong or was not measured. It is also called after a
+// failure, for those measured until then.
+func (b *bench) report(w io.Writer, name string) error {
+	var failures []error
 	for _, r := range b.results {
-		if err := r.print(os.Stdout, name); err != nil {
+		if err := r.print(w, name); err != nil {
 			return err
 		}
+		if !r.valid() {
+			failures = append(failures, fmt.Errorf("%s: %s", r.name, r.verdict()))
+		}
 	}
-	fmt.Println()
-	missed, err := printTable(os.Stdout, b.results)
-	if missed > 0 {
-		err = errors.Join(err, fmt.Errorf("%d of %d results miss their target", missed, len(b.results)))
-	}
-	return err
+
+	return errors.Join(append(failures, printTable(w, b.results))...)
 }

@@ -143,7 +143,7 @@ func (m *mistakesBench) measure(ctx context.Context, x mistake) error {
 
 // deploy runs `drover deploy`, and records when it names the cause and when it exits.
 func (m *mistakesBench) deploy(ctx context.Context, x mistake, named, exited *result) (output string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*maxTimeToExit*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute) // far above the target, because this fails the benchmark
 	defer cancel()
 	args := append([]string{"deploy", m.repository + ":" + x.tag, "--name", "shop"}, strings.Fields(x.flags)...)
 	cmd := exec.CommandContext(ctx, m.drover, args...)

@@ -23,16 +23,19 @@ type result struct {
 	direction string // atMost or atLeast; "" if there is no target
 	target    float64
 	values    []float64 // one per run; the median is reported
-	failure   string    // if set, why the result fails regardless of its value
+	failure   string    // if set, why the result is wrong, which fails the benchmark
 }
 
 func (r *result) add(value float64) { r.values = append(r.values, value) }
 
 func (r *result) value() float64 { return round(gauge.Median(r.values)) }
 
+// valid reports whether the result was measured and is not wrong.
+func (r *result) valid() bool { return r.failure == "" && len(r.values) > 0 }
+
 func (r *result) meetsTarget() bool {
 	switch {
-	case r.failure != "" || len(r.values) == 0:
+	case !r.valid():
 		return false
 	case r.direction == atMost:
 		return r.value() <= r.target
@@ -92,16 +95,23 @@ func (r *result) verdict() string {
 	return want
 }
 
-// printTable prints the results as a table and returns how many miss their target.
-func printTable(w io.Writer, results []*result) (missed int, err error) {
+// printTable prints the results as a table, and how many miss their target.
+func printTable(w io.Writer, results []*result) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(t)
+
+	missed := 0
 	for _, r := range results {
-		if !r.meetsTarget() {
+		if r.valid() && !r.meetsTarget() {
 			missed++
 		}
 		_, _ = fmt.Fprintf(t, "%s\t%v %s\t%s\n", r.name, r.value(), r.unit, r.verdict()) // Flush returns the error
 	}
-	return missed, t.Flush()
+
+	if missed > 0 {
+		_, _ = fmt.Fprintf(t, "\n%d of %d results miss their target\n", missed, len(results))
+	}
+	return t.Flush()
 }
 
 // round rounds to three decimal places, or to an integer from 1,000 up.

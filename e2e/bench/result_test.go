@@ -24,8 +24,27 @@ func TestTargets(t *testing.T) {
 		if got := c.f.meetsTarget(); got != c.holds {
 			t.Errorf("%s: meetsTarget() = %v", c.name, got)
 		}
-		if missed, err := printTable(new(strings.Builder), []*result{&c.f}); err != nil || (missed == 0) != c.holds {
-			t.Errorf("%s: printTable() = %d, %v", c.name, missed, err)
+	}
+}
+
+func TestOnlyWrongResultsFail(t *testing.T) {
+	for name, c := range map[string]struct {
+		values          []float64
+		failure, prints string
+		fails           bool
+	}{
+		"met":          {values: []float64{1}, prints: "1 s  ≤ 2"},
+		"missed":       {values: []float64{3}, prints: "MISSED: want ≤ 2\n\n1 of 1 results miss their target"},
+		"wrong":        {values: []float64{1}, failure: "1 lost", prints: "WRONG: 1 lost", fails: true},
+		"not measured": {prints: "NOT MEASURED", fails: true},
+	} {
+		var b bench
+		r := b.newTarget("start", "s", atMost, 2)
+		r.values, r.failure = c.values, c.failure
+
+		var out strings.Builder
+		if err := b.report(&out, "x"); (err != nil) != c.fails || !strings.Contains(out.String(), c.prints) {
+			t.Errorf("%s: error %v, output:\n%s", name, err, &out)
 		}
 	}
 }

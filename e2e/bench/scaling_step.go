@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/e2e/caller"
@@ -66,22 +67,35 @@ func (s *scalingBench) measureLoadStep(ctx context.Context) error {
 			return err
 		}
 		logf("raising the load from %d to %d requests per second for %s", baseRate, stepRate, stepLength)
-		slow := slowUntil(s.sendLoad(ctx, host, stepRate, stepLength))
+		start, results := s.sendLoad(ctx, host, stepRate, stepLength)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		recovery.add(slow.Seconds())
+		recordStep(recovery, start, results)
 		allocs.add(float64(s.processes()))
-		if slow == 0 {
-			recovery.failure = "the load did not overload the service"
-		} else if slow > stepLength-minNormalLength {
-			recovery.failure = fmt.Sprintf("latency did not return to normal within %s", stepLength-minNormalLength)
-		}
 		if err := s.purge(ctx, id); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// recordStep adds a run to recovery. A service that stays slow misses the target, and one that keeps failing is wrong.
+func recordStep(recovery *result, start time.Time, results []caller.Result) {
+	const deadline = stepLength - minNormalLength
+	failedLate := func(r caller.Result) bool { return r.Err != nil && r.Sent.Sub(start) >= deadline }
+
+	slow := slowUntil(start, results)
+	recovery.add(slow.Seconds())
+
+	switch {
+	case slow == 0:
+		recovery.failure = "the load did not overload the service"
+	case slow > deadline && slices.ContainsFunc(results, failedLate):
+		recovery.failure = fmt.Sprintf("requests still failed after %s", deadline)
+	case slow > deadline:
+		logf("latency did not return to normal within %s", deadline)
+	}
 }
 
 // sendLoad sends requests for the given time, and returns when it started and their results.

@@ -59,3 +59,23 @@ func TestCollectionCPUExcludesOtherWork(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestSlowRecoveryIsNotWrong(t *testing.T) {
+	start := time.Now()
+	end := start.Add(stepLength - time.Second)
+	for name, c := range map[string]struct {
+		request      caller.Result
+		valid, holds bool
+	}{
+		"recovers":         {caller.Result{Sent: start, Latency: time.Minute}, true, true},
+		"stays slow":       {caller.Result{Sent: end, Latency: time.Minute}, true, false},
+		"keeps failing":    {caller.Result{Sent: end, Err: errors.New("502 Bad Gateway")}, false, false},
+		"never overloaded": {caller.Result{Sent: start}, false, false},
+	} {
+		r := &result{direction: atMost, target: 15}
+		recordStep(r, start, []caller.Result{c.request})
+		if r.valid() != c.valid || r.meetsTarget() != c.holds {
+			t.Errorf("%s: %v s, %s", name, r.value(), r.verdict())
+		}
+	}
+}
