@@ -101,7 +101,7 @@ func startACME(t *testing.T, ca *testbed.ACME, at net.IP) *x509.CertPool {
 			t.Logf("pebble:\n%s", output)
 		}
 	})
-	root, err := ca.Start(t.Context(), at, loadFactor*20*time.Second)
+	root, err := ca.Start(t.Context(), at, 2*time.Minute)
 	must(t, err)
 
 	roots := x509.NewCertPool()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -78,7 +79,7 @@ func misbehavingTasks(t *testing.T, n *testbed.Node) {
 		}
 		start := time.Now()
 		command(t, n, 0, "job", "stop", "stubborn")
-		if took := time.Since(start); took < 1500*time.Millisecond || took > loadFactor*5*time.Second {
+		if took := time.Since(start); took < 1500*time.Millisecond || speed.Check(took, 20*time.Second) != nil {
 			t.Errorf("stopping took %s, want slightly more than 1.5 s", took)
 		}
 		if left := testbed.Named(n.Processes(), "sh"); len(left) > 0 {

@@ -120,7 +120,7 @@ func (a *kubeApp) manifest(name string, oldNew ...string) string {
 }
 
 func (a *kubeApp) try(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, loadFactor*30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	return a.via.Drover(ctx, append([]string{"--namespace", a.namespace}, args...)...)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
@@ -135,17 +136,24 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// loadFactor scales timeouts to allow for other load on the host.
-const loadFactor = 4
-
-// eventually waits until check succeeds and returns how long that took. timeout is the limit for an idle host.
-func eventually(t *testing.T, timeout time.Duration, desc string, check func(context.Context) error) time.Duration {
+// eventually waits until check succeeds and returns how long that took. It allows four times the expected time,
+// because retries and disks vary on any host, and then the time that a slow or busy host adds.
+func eventually(t *testing.T, expected time.Duration, desc string, check func(context.Context) error) time.Duration {
 	t.Helper()
-	took, err := waitfor.Poll(t.Context(), loadFactor*timeout, 25*time.Millisecond, check)
+	const interval = 25 * time.Millisecond
+
+	start := time.Now()
+	_, err := waitfor.Poll(t.Context(), 4*expected, interval, check)
 	if err != nil {
-		t.Fatalf("%s: %v", desc, err)
+		// After a shorter extension, the error might only say that the check was canceled.
+		if extension := speed.Scale(expected) - expected; extension >= time.Second {
+			_, err = waitfor.Poll(t.Context(), min(extension, time.Minute), interval, check)
+		}
 	}
-	return took
+	if err != nil {
+		t.Fatalf("%s, after %s in total: %v", desc, time.Since(start).Round(time.Second), err)
+	}
+	return time.Since(start)
 }
 
 // command runs the CLI against a node, checks the exit code and returns the output.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/speed"
 )
 
 // recoveryScenario is a cluster with dedicated servers, so that faults on the servers do not directly affect any task.
@@ -165,7 +166,7 @@ func (s *recoveryScenario) quorumLost(t *testing.T) {
 	wantOutput(t, out, "web", "the cluster has no leader", "ago")
 	start := time.Now()
 	out = command(t, left, 1, "job", "run", "--detach", helloJob{ID: "late"}.file(t))
-	if took := time.Since(start); took > loadFactor*5*time.Second {
+	if took := time.Since(start); speed.Check(took, 20*time.Second) != nil {
 		t.Errorf("the write was rejected after %s, want slightly more than 5 s", took)
 	}
 	wantOutput(t, out, "leader", "quorum")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/drover-io/drover/internal/testing/speed"
 )
 
 // seeds adds the sections of every story, the example job and the bombs to the corpus.
@@ -42,8 +44,8 @@ func checkInvariants(t *testing.T, text []byte, in Inputs) {
 	t.Helper()
 	start := cpuTime(t)
 	j, ds := Parse(Source{Name: "fuzz", Data: text}, in)
-	if took := cpuTime(t) - start; took > 5*time.Second {
-		t.Fatalf("parsing took %v", took)
+	if err := speed.CheckCPU(cpuTime(t)-start, 5*time.Second); err != nil {
+		t.Fatalf("parsing: %v", err)
 	}
 	if (j == nil) != ds.HasErrors() {
 		t.Fatalf("the job is %v, the diagnostics are %v", j, ds)

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/drover-io/drover/internal/testing/speed"
 )
 
 // jobWith returns a minimal job file with body added to the job block.
@@ -242,7 +244,7 @@ func cpuTime(t *testing.T) time.Duration {
 	return time.Duration(use.Utime.Nano() + use.Stime.Nano())
 }
 
-// TestBombs checks that each bomb is rejected quickly. The time limit is generous because of the race detector.
+// TestBombs checks that each bomb is rejected quickly.
 func TestBombs(t *testing.T) {
 	for name, text := range bombs() {
 		t.Run(name, func(t *testing.T) {
@@ -256,8 +258,8 @@ func TestBombs(t *testing.T) {
 			}
 			took := cpuTime(t) - start
 			t.Logf("%v: %.150s", took.Round(time.Millisecond), ds.Error())
-			if took > 20*time.Second {
-				t.Errorf("parsing took %v", took)
+			if err := speed.CheckCPU(took, 10*time.Second); err != nil {
+				t.Errorf("parsing: %v", err)
 			}
 		})
 	}

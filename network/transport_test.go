@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -97,6 +98,7 @@ func delivered(t *testing.T, all []*machine, from, to int) (arrived, readable bo
 		return err
 	})
 	defer l.Close()
+	timeout := min(speed.Scale(300*time.Millisecond), 2*time.Second) // a dropped packet takes all of it
 	seen := tap(t, text)
 	inNetns(t, all[from].Netns(podOf(from)), func() error {
 		c, err := net.DialUDP("udp4", nil, addr)
@@ -104,7 +106,7 @@ func delivered(t *testing.T, all []*machine, from, to int) (arrived, readable bo
 			return err
 		}
 		_, err = c.Write([]byte(text))
-		return errors.Join(err, c.Close(), l.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
+		return errors.Join(err, c.Close(), l.SetReadDeadline(time.Now().Add(timeout)))
 	})
 	_, err := l.Read(make([]byte, 100))
 	return err == nil, seen()

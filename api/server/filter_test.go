@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/listing"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -138,8 +139,8 @@ func FuzzFilter(f *testing.F) {
 		if err != nil && (!errors.As(err, &e) || e.Code != api.CodeInvalid || e.Message == "") {
 			t.Fatalf("%q: %v is not a valid API error", text, err)
 		}
-		if took := time.Since(start); took > 5*time.Second {
-			t.Fatalf("%q took %s", text, took)
+		if err := speed.Check(time.Since(start), 5*time.Second); err != nil {
+			t.Fatalf("%q: %v", text, err)
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -265,8 +266,8 @@ func TestWithoutALeader(t *testing.T) {
 	if x.code != 1 || !strings.HasPrefix(x.err, "Error: no leader: ") {
 		t.Errorf("a write: exit %d\n%s", x.code, x.all())
 	}
-	if took := time.Since(start); took > 20*time.Second {
-		t.Errorf("a write was refused after %s", took)
+	if err := speed.CheckCapped(time.Since(start), 20*time.Second, time.Minute); err != nil {
+		t.Errorf("refusing a write: %v", err)
 	}
 }
 

@@ -140,7 +140,7 @@ func (d *demo) cleanUp() error {
 		return fmt.Errorf("clean up: %w", err)
 	}
 	// Check before removing the disks, which identify the leftovers. A killed process takes a moment to disappear.
-	if _, err := waitfor.Poll(ctx, 5*time.Second, 20*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(context.Context) error {
 		if left := d.bed.Leftovers(); len(left) > 0 {
 			return fmt.Errorf("left behind:\n  %s", strings.Join(left, "\n  "))
 		}

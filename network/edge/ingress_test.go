@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -297,8 +298,8 @@ func TestRouteAddedWhileTheEdgeIsBusy(t *testing.T) {
 	}
 	start := time.Now()
 	n.waitFor("the ingress serves a page again", n.get("http"))
-	if took := time.Since(start); took > listenRetryInterval/2 {
-		t.Errorf("it took %s", took)
+	if err := speed.CheckCapped(time.Since(start), listenRetryInterval/2, listenRetryInterval*4/5); err != nil {
+		t.Errorf("reopening the port: %v", err)
 	}
 }
 

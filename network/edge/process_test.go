@@ -20,6 +20,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
@@ -159,12 +160,13 @@ func (n *node) resolves(name, want string) func() error {
 // queryContinuously resolves a name repeatedly over UDP and TCP, and reports every failure. The returned function stops
 // it and returns the number of successful queries.
 func (n *node) queryContinuously(name, want string) (stop func() int64) {
+	timeout := min(speed.Scale(5*time.Second), waitTimeout)
 	var stopped atomic.Bool
 	var succeeded atomic.Int64
 	var wg sync.WaitGroup
 	for _, network := range []string{"udp", "udp", "tcp"} {
 		wg.Go(func() {
-			c := &dns.Client{Net: network, Timeout: 5 * time.Second}
+			c := &dns.Client{Net: network, Timeout: timeout}
 			for !stopped.Load() {
 				m, _, err := c.Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), n.cfg.Addr.String())
 				if err != nil {
@@ -284,8 +286,11 @@ func TestHungEdgeIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(start); summarize(m) != "NOERROR 10.127.0.1" || took > 10*time.Second {
-		t.Errorf("got %s after %s", summarize(m), took)
+	if err := speed.Check(time.Since(start), 10*time.Second); err != nil {
+		t.Errorf("the query: %v", err)
+	}
+	if got := summarize(m); got != "NOERROR 10.127.0.1" {
+		t.Errorf("got %s", got)
 	}
 	n.awaitEdge(hung)
 	n.waitFor("the hung edge exits", func() error { return alive(hung, false) })

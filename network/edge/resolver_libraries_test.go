@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -112,7 +113,7 @@ func TestResolverLibraries(t *testing.T) {
 			slices.Sort(got)
 			if err != nil || strings.Join(got, " ") != want {
 				t.Errorf("%s resolved %s to %v, %v, want %s", library, name, got, err, want)
-			} else if took > time.Second {
+			} else if speed.CheckCapped(took, time.Second, 2*time.Second) != nil { // musl retries after 2.5 s
 				t.Errorf("%s resolved %s after %s, which suggests that a query timed out", library, name, took)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
@@ -65,7 +66,8 @@ func TestOnlySafeRequestsAreRetried(t *testing.T) {
 
 func TestErrorResponses(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, state.Route{Rule: "Host(`shop.example.com`)", Timeout: 50 * time.Millisecond})
+	timeout := speed.Scale(100 * time.Millisecond)
+	s := newSite(t, state.Route{Rule: "Host(`shop.example.com`)", Timeout: timeout})
 	slow := s.endpoint("slow", func(w http.ResponseWriter, req *http.Request) {
 		_, _ = io.Copy(io.Discard, req.Body)
 		<-req.Context().Done()
@@ -81,7 +83,7 @@ func TestErrorResponses(t *testing.T) {
 		{[]state.Endpoint{s.closedEndpoint("a")}, "shop.example.com", 502,
 			`bad gateway: no allocation of service "web" is reachable`},
 		{[]state.Endpoint{slow}, "shop.example.com", 504,
-			`gateway timeout: service "web" did not respond within 50ms`},
+			`gateway timeout: service "web" did not respond within ` + timeout.String()},
 	} {
 		s.setEndpoints(c.endpoints...)
 		for _, body := range []string{"", "text"} {
@@ -95,7 +97,8 @@ func TestErrorResponses(t *testing.T) {
 
 func TestTimeoutsDoNotCutStreams(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, state.Route{Timeout: 50 * time.Millisecond})
+	timeout := speed.Scale(100 * time.Millisecond)
+	s := newSite(t, state.Route{Timeout: timeout})
 	next := make(chan string)
 	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -115,7 +118,7 @@ func TestTimeoutsDoNotCutStreams(t *testing.T) {
 		if got, err := in.ReadString('\n'); err != nil || got != "event\n" { // before the stream ends
 			t.Fatalf("got %q, %v", got, err)
 		}
-		<-time.After(40 * time.Millisecond)
+		<-time.After(timeout * 4 / 5)
 		next <- "event"
 	}
 	close(next)

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -67,7 +68,8 @@ func testKey(t *testing.T, h *host, c keyCase) {
 	exit, out := run(t, d, spec)
 	for _, want := range c.want {
 		for pattern := regexp.MustCompile(`(?m)` + want); !pattern.MatchString(out); out = read(t, spec.Stdout) {
-			if time.Since(exit.At) > flushTimeout || pause.For(t.Context(), 10*time.Millisecond) != nil {
+			overdue := speed.Check(time.Since(exit.At), flushTimeout) != nil
+			if overdue || pause.For(t.Context(), 10*time.Millisecond) != nil {
 				t.Errorf("output does not match %q (%+v): %s; stderr %s", want, exit, out, read(t, spec.Stderr))
 				break
 			}

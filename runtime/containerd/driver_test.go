@@ -10,9 +10,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/snapshots"
 
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -233,7 +235,7 @@ func testAttach(t *testing.T, h *host) {
 	if !again.Attached || again.PID != started.PID || started.PID == 0 {
 		t.Errorf("started %+v, again %+v", started, again)
 	}
-	if diff := again.StartedAt.Sub(started.StartedAt).Abs().Seconds(); diff > 5 {
+	if speed.Check(again.StartedAt.Sub(started.StartedAt).Abs(), 5*time.Second) != nil {
 		t.Errorf("started at %s, again %s", started.StartedAt, again.StartedAt)
 	}
 	eventually(t, "the task is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })

@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
@@ -406,12 +407,16 @@ func run(t *testing.T, d *Driver, spec runtime.TaskSpec) (exit runtime.Exit, std
 	t.Helper()
 	start(t, d, spec)
 	exit = wait(t, d, spec.ID)
-	// See flushTimeout.
-	for stdout = read(t, spec.Stdout); stdout == "" && time.Since(exit.At) < time.Second; stdout = read(t,
-		spec.Stdout) {
+	if stdout = read(t, spec.Stdout); stdout != "" {
+		return exit, stdout
+	}
+
+	timeout := min(speed.Scale(time.Second), flushTimeout) // a task without output takes all of it
+	for stdout == "" && time.Since(exit.At) < timeout {
 		if pause.For(t.Context(), 10*time.Millisecond) != nil {
 			break
 		}
+		stdout = read(t, spec.Stdout)
 	}
 	return exit, stdout
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -63,7 +64,7 @@ func TestExec(t *testing.T) {
 		}
 		start := time.Now()
 		if _, out, _, err := fx.execIn(spec, "", "sh", "-c", "sleep 1000 & echo $!"); out == "" || err != nil ||
-			time.Since(start) > 10*time.Second {
+			speed.Check(time.Since(start), 10*time.Second) != nil {
 			t.Errorf("a background process delayed Exec: %q, %v, %s", out, err, time.Since(start))
 		}
 		if _, out, _, err := fx.execIn(spec, "", "sh", "-c", "head -c 1000000 /dev/zero"); len(out) != 1_000_000 ||

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { cluster, newPage, open, page, expectText } from "./fixtures.mjs";
 import { call, runJob, waitUntil } from "./cluster.mjs";
 import { largeTopology } from "./nodes-data.mjs";
+import { scale, scaleCPU } from "./speed.mjs";
 
 test("the capacity search gives the same reason as a job of that size", async () => {
   await runJob(cluster.url, "giant", { memory: 400_000 });
@@ -60,7 +61,7 @@ test("5,000 nodes with 100,000 allocations are drawn within 500 ms, and can be n
     await waitUntil("it is drawn", () => tab.evaluate(() => performance.getEntriesByName("nodes drawn").length >= 3));
     const took = (await cpuTime()) - before;
     t.diagnostic(`drawn in ${took} s`);
-    assert.ok(took < 0.5, `${took} s`);
+    assert.ok(took < scaleCPU(0.5), `${took} s`);
     await tab.locator("canvas").first().focus();
     const name = () => tab.locator(".details h2").innerText();
     const first = await name();
@@ -94,7 +95,8 @@ test("an unreachable node is shown within 10 s", async () => {
     .locator(".head")
     .getByText(/unreachable|down/)
     .waitFor();
-  assert.ok(Date.now() - start < 10_000);
+  const took = Date.now() - start;
+  assert.ok(took < 5_000 + scale(5_000), `${took} ms`); // failure detection takes 5 s on any host
   await cluster.send(`start ${name}`);
   await page
     .locator(".card", { hasText: name })

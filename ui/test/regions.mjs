@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { auditTab } from "./audit.mjs";
 import { call, logIn, runJob, startCluster, tokens, waitUntil } from "./cluster.mjs";
 import { isBug, launch, screenshotDir, viewports } from "./screenshots.mjs";
+import { scale } from "./speed.mjs";
 
 const drover = fileURLToPath(new URL("../../bin/drover", import.meta.url));
 const env = { XDG_CONFIG_HOME: mkdtempSync(join(tmpdir(), "drover-regions-")), DROVER_CONTEXT: "eu" };
@@ -126,7 +127,8 @@ test("a cluster's own UI shows its peers and their problems", async () => {
 });
 
 test("a stalled region is named within 5 seconds, and does not hold up the other", async () => {
-  const soon = { timeout: 5_000 };
+  // A region has 3 s to respond on any host. The limit stays below the page's request timeout.
+  const soon = { timeout: Math.min(3_000 + scale(2_000), 10_000) };
   await selector().selectOption("All regions");
   await row(/^reports us/).waitFor();
 

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/testing/speed"
 )
 
 var measureStalls = flag.Bool("stalls", false, "measure how long snapshots block writes (takes minutes)")
@@ -228,8 +230,8 @@ func TestStalls(t *testing.T) {
 			stalls = append(stalls, stall)
 		}
 		slices.Sort(stalls)
-		if stalls[1] > limit {
-			t.Errorf("median stall %v, want at most %v", stalls[1], limit)
+		if err := speed.Check(stalls[1], limit); err != nil {
+			t.Errorf("the median stall: %v", err)
 		}
 	}
 	t.Run("many files", func(t *testing.T) {

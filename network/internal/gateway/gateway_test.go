@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
@@ -159,11 +160,14 @@ func TestSilentGateway(t *testing.T) {
 	eu.reach("us")
 
 	silent.Store(true)
-	for _, limit := range []time.Duration{6 * time.Second, time.Second} {
+	for _, c := range []struct{ limit, timer time.Duration }{
+		{6 * time.Second, dialTimeout},
+		{time.Second, connectTimeout},
+	} {
 		start := time.Now()
 		eu.reach("ap")
-		if time.Since(start) > limit {
-			t.Errorf("the next region was reached after %s, want at most %s", time.Since(start), limit)
+		if err := speed.CheckCapped(time.Since(start), c.limit, c.timer-time.Second); err != nil {
+			t.Errorf("reaching the next region: %v", err)
 		}
 	}
 	if got := eu.Problems(); len(got) != 1 || got["us"] == "" {
