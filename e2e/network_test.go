@@ -91,7 +91,7 @@ func (s *networkScenario) published(t *testing.T) {
 				t.Errorf("on %s, %s responds with %+v, %v, want allocation %s", n.Name, addr, got, err, p.ID)
 			}
 		}
-		if got, err := testbed.Get(t.Context(), n.IP.String()+":8080", ""); err != nil || got.Alloc != p.ID {
+		if got, err := testbed.GetFrom(t.Context(), outside, n.IP.String()+":8080"); err != nil || got.Alloc != p.ID {
 			t.Errorf("from outside, %s responds with %+v, %v, want allocation %s", n.Name, got, err, p.ID)
 		}
 	}

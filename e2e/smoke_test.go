@@ -37,7 +37,8 @@ func (s *servingScenario) deploy(t *testing.T) {
 		t.Fatalf("%d allocations are running, want 3: %v", len(live), err)
 	}
 	for _, a := range live {
-		got, err := testbed.Get(t.Context(), fmt.Sprintf("%s:%d", a.Ports[0].HostIP, a.Ports[0].HostPort), "")
+		addr := fmt.Sprintf("%s:%d", a.Ports[0].HostIP, a.Ports[0].HostPort)
+		got, err := testbed.GetFrom(t.Context(), outside, addr)
 		if err != nil || got.Version != "2" {
 			t.Errorf("allocation %s responds with version %q, want 2: %v", a.ID, got.Version, err)
 		}
