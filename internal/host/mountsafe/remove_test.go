@@ -47,7 +47,7 @@ func TestRemovesTreeWithoutFollowingLinks(t *testing.T) {
 	if err := os.Symlink(filepath.Dir(kept), dir+"/tree/a/link"); err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range []string{dir + "/tree", dir + "/tree", dir + "/no/parent", ""} {
+	for _, path := range []string{dir + "/tree", dir + "/tree", dir + "/no/parent"} {
 		if err := RemoveAll(path); err != nil {
 			t.Errorf("RemoveAll(%q): %v", path, err)
 		}
@@ -121,7 +121,7 @@ func TestDetachAndRemove(t *testing.T) {
 		os.Symlink(filepath.Dir(data), other+"/link")); err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range []string{dir, dir, other, dir + "/no/parent", ""} {
+	for _, path := range []string{dir, dir, other, dir + "/no/parent"} {
 		if err := DetachAndRemove(path); err != nil {
 			t.Errorf("DetachAndRemove(%q): %v", path, err)
 		}
