@@ -35,3 +35,11 @@ func TestSeal(t *testing.T) {
 		}
 	}
 }
+
+func TestSealRequiresAFullKey(t *testing.T) {
+	for _, size := range []int{0, DataKeySize - 1, DataKeySize} {
+		if _, err := Seal(make([]byte, size), "name", []byte("text")); (err == nil) != (size == DataKeySize) {
+			t.Errorf("a key of %d bytes: got %v", size, err)
+		}
+	}
+}
