@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -217,5 +218,47 @@ func TestPublicAddressOfANodeIsInternal(t *testing.T) {
 	ip := netip.MustParseAddr("192.0.2.1")
 	if !internalAddr(ip, &state.NetTable{Nodes: []state.NetNode{{Public: ip}}}, nil) {
 		t.Error("a confined route may connect to it")
+	}
+}
+
+func TestUnauthenticatedBodyIsNotForwarded(t *testing.T) {
+	s := newSite(t, toHelper(withOptions(t, "forwardauth.address=http://helper", "forwardauth.forwardbody=true",
+		"forwardauth.maxbodysize=4")))
+	unreachable := func(http.ResponseWriter, *http.Request) { t.Error("the request was forwarded") }
+	s.serveWith(unreachable, s.endpoint("auth", unreachable))
+	s.expect(401, "too large", "PUT", "http:///", "123456")
+}
+
+func TestEntryPointRequiresTLS(t *testing.T) {
+	s := newEntrySite(t)
+	s.configure(state.EntryPoint{Name: "admin", Ports: []int{8443}, TLS: true})
+
+	for at, want := range map[arrival]int{
+		{port: 8443, tls: true, secure: true}: 1,
+		{port: 8443}:                          0,
+		{port: 8443, secure: true}:            0,
+	} {
+		if got := len(s.proxy.table.Load().accepting(nil, at)); got != want {
+			t.Errorf("%+v: %d entry points accept it, want %d", at, got, want)
+		}
+	}
+}
+
+func TestHostGetsItsStrictestOptions(t *testing.T) {
+	route := func(rule string, options state.RouteTLS) state.Route {
+		return state.Route{Rule: rule, Priority: len(rule), Middlewares: []state.Middleware{{TLS: &options}}}
+	}
+	s := newSite(t, route("Host(`shop`) && Path(`/old`)", state.RouteTLS{Name: "old"}),
+		route("Host(`shop`)", state.RouteTLS{Name: "modern", MinVersion: tls.VersionTLS13}))
+	s.serveWith(respondWith(""))
+
+	for config, want := range map[*tls.Config]string{
+		{ServerName: "shop"}: " 200 ",
+		{ServerName: "shop", MaxVersion: tls.VersionTLS12}: "failed",
+		{ServerName: "other"}:                              " 421 ",
+	} {
+		if got := s.overTLS(config, "shop", "/"); !strings.Contains(got, want) {
+			t.Errorf("SNI %q, version %x: got %q, want %q", config.ServerName, config.MaxVersion, got, want)
+		}
 	}
 }
