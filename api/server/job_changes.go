@@ -33,6 +33,9 @@ func (c *call) updateJob(
 		if err == nil {
 			err = c.checkMounts(job)
 		}
+		if err == nil && scale == nil { // scaling requires only scale-job
+			err = c.checkCSI(job)
+		}
 		if err != nil {
 			return nil, err
 		}
