@@ -4,6 +4,8 @@
 //	testrun rest    the tests that the last successful run of the first tier left out
 //	testrun full    all tests
 //
+// Unless CI is true, the first tier reuses the results of unchanged packages that start no other program.
+//
 // It lists every skipped test with its reason, and counts the slow ones. It exits with 1 unless every `go test` exits
 // with 0, every test that it selected by name runs, and at least one test passes.
 package main

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 )
 
 const (
@@ -67,17 +66,15 @@ func runTier(name string) error {
 }
 
 func plan(name string) ([]queue, error) {
-	list := exec.Command("go", "list", "-e", "./...")
-	list.Stderr = os.Stderr
-	out, err := list.Output()
+	packages, cacheable, err := listPackages(".")
 	if err != nil {
-		return nil, fmt.Errorf("list packages: %w", err)
+		return nil, err
 	}
-	packages := testOrder(strings.Fields(strings.ReplaceAll(string(out), module, ".")))
+	packages = testOrder(packages)
 
 	switch name {
 	case "first":
-		return firstTier(packages), nil
+		return firstTier(packages, cacheable), nil
 	case "full":
 		return bothTiers(packages), nil
 	}

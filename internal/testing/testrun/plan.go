@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ type command struct {
 	flags    []string
 	packages []string
 	tests    []string // full names of the tests to run; nil means all
+	cached   bool     // Go may report an earlier result instead of running the tests
 }
 
 // queue is a list of commands, of which a limited number run at a time. All queues run concurrently.
@@ -48,13 +50,26 @@ func mostlyWaits(pkg string) bool {
 // defaultGC is a flag that keeps the runner's GC settings from the real agents that tests start and measure.
 const defaultGC = "-exec=env -u GOGC"
 
-func firstTier(packages []string) []queue {
+// firstTier returns the short tests and the smoke test. cacheable holds the packages whose results Go may reuse.
+func firstTier(packages []string, cacheable map[string]bool) []queue {
+	fresh, cached := shortTests(nil), shortTests(nil)
+	cached.cached = os.Getenv("CI") != "true"
+	for _, pkg := range slices.DeleteFunc(packages, onlySlow) {
+		if cacheable[pkg] {
+			cached.packages = append(cached.packages, pkg)
+		} else {
+			fresh.packages = append(fresh.packages, pkg)
+		}
+	}
+
+	// The tests that start programs also wait for them.
+	fresh.flags = append(fresh.flags, "-p=3")
 	smoke := command{flags: []string{defaultGC}, packages: []string{"./e2e"}, tests: []string{smokeTest}}
-	return []queue{{1, []command{shortTests(slices.DeleteFunc(packages, onlySlow)), smoke}}}
+	return []queue{{2, []command{fresh, cached, smoke}}}
 }
 
 func shortTests(packages []string) command {
-	c := command{flags: []string{"-short", "-p=4"}, packages: packages}
+	c := command{flags: []string{"-short"}, packages: packages}
 	if tier.FullRepeats() {
 		// With -short, rapid divides its 100 checks by five and its 30 steps by two.
 		c.env = []string{"RAPID_CHECKS=500", "RAPID_STEPS=60"}

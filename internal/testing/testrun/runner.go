@@ -60,8 +60,11 @@ func (r *runner) run(queues []queue) error {
 }
 
 func (r *runner) goTest(c command) error {
-	// The test cache does not notice when a program that a test runs has changed. `make check` runs vet.
-	args := []string{"test", "-json", "-count=1", "-vet=off", "-timeout=40m", "-run=" + pattern(c.tests)}
+	// `make check` runs vet.
+	args := []string{"test", "-json", "-vet=off", "-timeout=40m", "-run=" + pattern(c.tests)}
+	if !c.cached {
+		args = append(args, "-count=1")
+	}
 	cmd := exec.Command("go", slices.Concat(args, c.flags, c.packages)...)
 	cmd.Dir, cmd.Stderr = c.dir, os.Stderr
 	// A higher GOGC saves a fifth of the time of the linker and the tests. Later values override earlier ones.
