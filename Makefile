@@ -51,7 +51,11 @@ demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a bro
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
 TESTRUN = DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello $(GO) run ./internal/testing/testrun
-.PHONY: test-full test-rest race-build
+.PHONY: test-full test-rest test-build race-build
+
+# Compiles the tests without linking them.
+test-build:
+	@$(COMPILE) list -p $(CORES) -test -export -deps ./... >/dev/null
 
 test: deps-test build $(BIN)/hello ## run the fast tests and one real cluster, and list what was skipped
 	@$(TESTRUN) first
@@ -74,13 +78,15 @@ vulncheck: ## fail if the binary of any system calls code with a known vulnerabi
 	@scan=$$($(GO) tool -modfile=dist/tools.mod -n govulncheck) && \
 	  for system in linux darwin windows; do GOOS=$$system "$$scan" ./cmd/drover || exit; done
 
-test-ui: ## lint the web UI and test it in Chromium against real agents; screenshots go to bin/ui
+.PHONY: deps-ui
+deps-ui:
 	@WITH_UI=1 bash dist/deps.sh
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
+
+test-ui: deps-ui build ## lint the web UI and test it in Chromium against real agents; screenshots go to bin/ui
 	@cd ui && npm run --silent lint
 	@$(BUILD) -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
-	@$(MAKE) -s build
 	@cd ui && node --test --test-reporter=spec test/regions.mjs
 	@$(BUILD) -o $(BIN)/ ./e2e/ui/machine ./e2e/ui/guestbook
 	@$(BIN)/machine --drover $(BIN)/drover --guestbook $(BIN)/guestbook node --test --test-reporter=spec ui/test/journey.mjs
@@ -103,11 +109,11 @@ RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/arti
 
 # Compiles the tests of race-core without linking them.
 race-build:
-	CGO_ENABLED=1 $(GO) list -race -test -export -deps $(RACE_CORE) >/dev/null
+	CGO_ENABLED=1 $(COMPILE) list -p $(CORES) -race -test -export -deps $(RACE_CORE) >/dev/null
 
 # The skipped tests repeat one failure many times and would dominate the run time.
 race-core: deps-test ## the same for the most concurrent packages
-	CGO_ENABLED=1 $(GO) test -race -count=1 -vet=off -timeout 15m \
+	CGO_ENABLED=1 GOGC=200 $(GO) test -race -count=1 -vet=off -timeout 15m \
 	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere)$$' $(RACE_CORE)
 
 properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) and run JOBS (default 2000) generated jobs in virtual time
