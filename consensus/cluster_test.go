@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/simnet"
 )
 
@@ -129,7 +130,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, tune func(*Config)) *cluster {
-	cl := &cluster{t: t, net: simnet.New(simnet.Options{Seed: 1}), dir: t.TempDir(), tune: tune,
+	cl := &cluster{t: t, net: simnet.New(simnet.Options{Seed: 1}), dir: memdir.TempDir(t), tune: tune,
 		servers: map[string]*server{}, addrs: map[string]string{}}
 	t.Cleanup(cl.close)
 	return cl

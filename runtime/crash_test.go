@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
@@ -190,6 +191,7 @@ func longRunningTasks(as runtime.Assigned) (n int) {
 // runWithKills runs a scenario with the given kill points and reports whether the first one was reached.
 func runWithKills(t *testing.T, s scenario, kills []int) bool {
 	h := newHarness(t)
+	h.dir = memdir.TempDir(t)
 	var c crasher
 	h.machine.Hook(func(op string, id runtime.TaskID) error {
 		if violation := orderViolation(h.machine, op, id); violation != "" {

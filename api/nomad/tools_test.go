@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/jobspecs/apart"
 )
 
@@ -15,7 +16,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == apart.Command { // an agent runs this binary to parse a job file
 		os.Exit(apart.Main(agent.CheckJob))
 	}
-	os.Exit(m.Run())
+	os.Exit(memdir.Run(m))
 }
 
 // TestAnsibleTokens sends the requests of the module nomad_token, which reads every field of the response.

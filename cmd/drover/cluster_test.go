@@ -25,6 +25,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/e2e/csiplugin"
+	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
@@ -40,7 +41,7 @@ func TestMain(m *testing.M) {
 		os.Exit(runtime.TemplateMain())
 	}
 	time.Local = time.UTC // makes the output independent of the host's time zone
-	os.Exit(m.Run())
+	os.Exit(memdir.Run(m))
 }
 
 // storyCluster runs commands against a single agent that listens on loopback ports and uses the fake driver.

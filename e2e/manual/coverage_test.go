@@ -37,8 +37,9 @@ var (
 )
 
 func skipReason(c command) string {
+	code := c.code()
 	for prefix, reason := range notRun {
-		if strings.HasPrefix(c.code(), prefix) {
+		if strings.HasPrefix(code, prefix) {
 			return reason
 		}
 	}

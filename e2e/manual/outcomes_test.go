@@ -122,8 +122,9 @@ var outcomes = []outcome{
 }
 
 func outcomeOf(c command) (found outcome) {
+	code := c.code()
 	for _, o := range outcomes {
-		if strings.HasPrefix(c.code(), o.command) && len(o.command) > len(found.command) {
+		if strings.HasPrefix(code, o.command) && len(o.command) > len(found.command) {
 			found = o
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
@@ -214,7 +215,7 @@ func TestManyNodes(t *testing.T) {
 		for n := range nodes {
 			m := fake.NewMachine()
 			cfg := runtime.DefaultConfig()
-			cfg.NodeID, cfg.Dir, cfg.NoSync = fmt.Sprintf("node-%d", n), t.TempDir(), true
+			cfg.NodeID, cfg.Dir, cfg.NoSync = fmt.Sprintf("node-%d", n), memdir.TempDir(t), true
 			cfg.Drivers = map[string]runtime.Driver{"fake": fake.New(m)}
 			r, err := runtime.Open(cfg)
 			if err != nil {
