@@ -62,14 +62,12 @@ func firstTier(packages []string, cacheable map[string]bool) []queue {
 		}
 	}
 
-	// The tests that start programs also wait for them.
-	fresh.flags = append(fresh.flags, "-p=3")
 	smoke := command{flags: []string{defaultGC}, packages: []string{"./e2e"}, tests: []string{smokeTest}}
 	return []queue{{2, []command{fresh, cached, smoke}}}
 }
 
 func shortTests(packages []string) command {
-	c := command{flags: []string{"-short"}, packages: packages}
+	c := command{flags: []string{"-short", "-p=3"}, packages: packages}
 	if tier.FullRepeats() {
 		// With -short, rapid divides its 100 checks by five and its 30 steps by two.
 		c.env = []string{"RAPID_CHECKS=500", "RAPID_STEPS=60"}
