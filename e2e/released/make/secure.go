@@ -39,7 +39,7 @@ func (m *maker) fillSecure() error {
 			return err
 		}
 	}
-	if m.commit == released.Level4 {
+	if m.commit != released.Level3 {
 		if err := m.fillLevel4(); err != nil {
 			return err
 		}
