@@ -38,6 +38,9 @@ func runRules() []rule {
 		{`(?i)(index[ :=]+|modify index is |check-index )\d+`, "${1}N"},
 		{`(?m)^(Level +=) \d+$`, "${1} N"},                          // increases with new releases
 		{`(?s)(\bCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
+		// The size of a directory depends on the file system.
+		{`(?m)^(Mode +Size) +(Modified .*\nd)`, "${1}     ${2}"},
+		{`(?m)^(d[-rwxt]{9,10} +)[\d.]+ (Ki)?B +`, "${1}4.0 KiB  "},
 		{`\d+ bytes`, "N bytes"},
 		{`127\.0\.0\.1:\d+`, "127.0.0.1:PORT_"},
 		{`127\.0\.0\.1  \d+ `, "127.0.0.1  PORT_ "},
