@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -100,28 +99,6 @@ func (p *Pool) editSnapshot(ctx context.Context, id, name string, edit func(*Sna
 	return p.writeFile(snapshotPath(dir, name, metaSuffix), data)
 }
 
-// MountAll is like MountSnapshot for the present state of distinct volumes, at one instant. It returns the mount points
-// in the order of ids. Call UnmountSnapshot for each volume, also after an error.
-func (p *Pool) MountAll(ctx context.Context, ids []string, handle string) (dirs []string, err error) {
-	if err := CheckName(handle); err != nil {
-		return nil, err
-	}
-	err = p.withParts(ctx, ids, Snapshot{Kind: transient}, func(parts []*part) error {
-		for _, t := range parts {
-			if err := p.checkIntact(t.dir); err != nil {
-				return fmt.Errorf("volume %s: %w", t.ID, err)
-			}
-			dir, err := p.mountClone(ctx, t.clone, reader{t.ID, handle})
-			if err != nil {
-				return err
-			}
-			dirs = append(dirs, dir)
-		}
-		return nil
-	})
-	return dirs, err
-}
-
 func (p *Pool) captureAll(ctx context.Context, ids []string, like Snapshot) (all []Snapshot, err error) {
 	like.Time = cmp.Or(like.Time, time.Now())
 	err = p.withParts(ctx, ids, like, func(parts []*part) error {
@@ -154,25 +131,14 @@ func (p *Pool) withParts(ctx context.Context, ids []string, like Snapshot, do fu
 		}
 	}
 
-	if p.needsFreeze(parts, like.Kind) {
+	// If no volume has changed since it was cloned, the clones are of one instant already. Freezing writes to a file
+	// system, so it would also make idle volumes look busy. For transient clones, freezeForBackup decides.
+	if like.Kind != transient && len(parts) > 1 && slices.ContainsFunc(parts, p.partChanged) {
 		if err := p.cloneFrozen(ctx, parts); err != nil {
 			return err
 		}
 	}
 	return do(parts)
-}
-
-// needsFreeze reports whether the clones that preparePart made must be updated while writes are paused.
-func (p *Pool) needsFreeze(parts []*part, kind Kind) bool {
-	// Without a freeze, a clone can have a file's new modification time and its old contents. That is a valid state
-	// after a crash, but later backups would skip the file as unchanged.
-	if kind == transient {
-		return slices.ContainsFunc(parts, func(t *part) bool { return t.Mounted })
-	}
-
-	// If no volume has changed since it was cloned, the clones are of one instant already. Freezing writes to a file
-	// system, so it would also make idle volumes look busy.
-	return len(parts) > 1 && slices.ContainsFunc(parts, p.partChanged)
 }
 
 func (t *part) close() {

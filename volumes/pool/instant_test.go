@@ -83,46 +83,6 @@ func TestBusyVolumesAreCapturedAtOneInstant(t *testing.T) {
 	}
 }
 
-// writeAfterFlush calls write once, after the next flush.
-type writeAfterFlush struct {
-	system
-	write func()
-}
-
-func (w *writeAfterFlush) flush(image, dir string) error {
-	defer w.write()
-	w.write = func() {}
-	return w.system.flush(image, dir)
-}
-
-// Backups skip files by their times, so they must not see the time of a write without its data.
-func TestMountAllHasTheDataOfEveryTimestamp(t *testing.T) {
-	bothKinds(t, func(t *testing.T, newPool func() *testPool) {
-		p := newPool()
-		root := p.create(vol, 32<<20)
-		write(t, root, "file", "old")
-		p.sys = &writeAfterFlush{p.sys, func() {
-			f, err := os.OpenFile(filepath.Join(root, "file"), os.O_WRONLY, 0)
-			check(t, err)
-			_, err = f.WriteString("new")
-			check(t, errors.Join(err, f.Close()))
-
-			// Syncing another file commits the journal, which has the new time but not the data.
-			other, err := os.Create(filepath.Join(root, "other"))
-			check(t, err)
-			check(t, errors.Join(other.Sync(), other.Close()))
-		}}
-
-		dirs, err := p.MountAll(t.Context(), []string{vol}, "test")
-		check(t, err)
-		got, err := os.ReadFile(filepath.Join(dirs[0], "file"))
-		check(t, errors.Join(err, p.UnmountSnapshot(t.Context(), vol, "test")))
-		if string(got) != "new" {
-			t.Errorf("the file has %q, want %q", got, "new")
-		}
-	})
-}
-
 // A write to a file system that stays frozen would hang the test.
 func TestWritesResume(t *testing.T) {
 	const env = "DROVER_TEST_DIE_WHILE_FROZEN"

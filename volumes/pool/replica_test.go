@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"sync"
 	"testing"
 )
 
@@ -116,7 +117,7 @@ func TestUnitIncludesWritesBetweenItsClones(t *testing.T) {
 			p.checkpoint()
 		}
 
-		p.sys = &writeAfterFlush{p.sys, func() { write(t, root, "file", "new") }}
+		p.sys = &observedSystem{system: p.sys, afterFlush: sync.OnceFunc(func() { write(t, root, "file", "new") })}
 		all, err := p.CheckpointAll(t.Context(), []string{vol, "other"})
 		check(t, err)
 		if got := p.read(all[0].Name, "file"); got != "new" {

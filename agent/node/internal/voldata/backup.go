@@ -47,8 +47,9 @@ func (m *Manager) OpenBackups(cfg BackupConfig) *Backups {
 
 // source is a volume that is ready to be read.
 type source struct {
-	dir   string
-	check func() error // fails if reading must stop, or may have returned incomplete data
+	dir    string
+	check  func() error // fails if reading must stop, or may have returned incomplete data
+	frozen bool         // the times of the files match their contents
 }
 
 // Backup saves all volumes of a request, or returns an error.
@@ -75,7 +76,7 @@ func (b *Backups) Backup(ctx context.Context, req *api.NodeBackupRequest,
 		if err == nil {
 			t := &transfer{server: b.cfg.Server(req.Gateway), access: v.Access, progress: progress, check: src.check,
 				live: !inPool, state: api.NodeBackupProgress{Key: v.Volume.Key}}
-			saved[i], err = b.save(ctx, t, &v, src.dir)
+			saved[i], err = b.save(ctx, t, &v, src)
 		}
 		if err != nil {
 			return nil, backupError(err, v)
@@ -123,10 +124,15 @@ func (m *Manager) mountUnit(ctx context.Context,
 		ids = append(ids, id)
 	}
 
-	dirs, err := p.MountAll(ctx, ids, handle)
+	dirs, frozen, err := p.MountForBackup(ctx, ids, handle)
+	if err == nil && !frozen {
+		m.Log.Info("the volume is too busy to be frozen; its next backup will read all files", "volumes", ids)
+	}
+
 	sources = map[string]source{}
 	for i, dir := range dirs {
-		sources[ids[i]] = source{dir, func() error { return m.checkMountedSnapshot(ctx, ids[i], handle) }}
+		check := func() error { return m.checkMountedSnapshot(ctx, ids[i], handle) }
+		sources[ids[i]] = source{dir: dir, check: check, frozen: frozen}
 	}
 	return sources, unmount, err
 }
@@ -158,7 +164,7 @@ func (m *Manager) liveSource(req *api.VolumeDataRequest) (source, error) {
 	}
 
 	// Files may vanish during a live read, so a volume that is being deleted would be saved in part.
-	return source{dir, func() error {
+	return source{dir: dir, check: func() error {
 		current, _ := m.directory(req) // "" after an error
 		if now, err := os.Stat(current); err != nil || !os.SameFile(before, now) {
 			return errors.New("the volume was moved, replaced or deleted during the backup")
@@ -167,7 +173,8 @@ func (m *Manager) liveSource(req *api.VolumeDataRequest) (source, error) {
 	}}, err
 }
 
-func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume, dir string) (api.SavedVolume, error) {
+func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume, src source) (api.SavedVolume, error) {
+	dir := src.dir
 	var top unix.Stat_t
 	empty, err := isEmpty(dir)
 	if err := errs.First(err, unix.Stat(dir, &top)); err != nil {
@@ -182,16 +189,39 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 		}
 	}
 
+	files := restic.Source{Live: t.live, Parent: v.Parent, Progress: t.advance}
+	if src.frozen {
+		files.Tags = []string{frozenTag}
+	}
+
 	var sum restic.Summary
 	err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
+		if !t.live && !wasFrozen(ctx, r, v.Parent) {
+			files.Parent = ""
+		}
 		return b.confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
-			sum, err = r.Backup(ctx, restic.Source{Dir: dir, Live: t.live, Parent: v.Parent, Progress: t.advance})
+			files.Dir = dir
+			sum, err = r.Backup(ctx, files)
 			return err
 		})
 	})
 	saved := api.SavedVolume{Key: v.Volume.Key, Snapshot: sum.Snapshot, Bytes: sum.Bytes, Uploaded: sum.Uploaded,
 		Live: t.live, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid)}
 	return saved, errs.First(t.check(), err)
+}
+
+// frozenTag marks the snapshots of a pool volume that may be the parent of the next one. In any other, a file can have
+// its present times and older contents, which restic would then keep.
+const frozenTag = "frozen"
+
+func wasFrozen(ctx context.Context, r *restic.Repository, snapshot string) bool {
+	if snapshot == "" {
+		return false
+	}
+
+	// After an error, all files are read. The backup itself reports a repository that it cannot use.
+	tagged, err := r.Snapshots(ctx, frozenTag)
+	return err == nil && slices.ContainsFunc(tagged, func(s restic.Snapshot) bool { return s.ID == snapshot })
 }
 
 // isEmpty reports whether a directory has nothing but sockets, which restic skips.
