@@ -26,17 +26,9 @@ for base in "$@"; do
 
   # The changes look like this:
   #   - ./state.MaxLevel: value changed from 3 to 4
-  #   - ./state.Open: changed from func(example.com/m/internal/x.T) to func(example.com/m/internal/y/x.T)
   awk -v growing=" $growing " '
     { name = $2; sub(/:$/, "", name) }
     index(growing, " " name " ") && /: value changed from [0-9]+ to [0-9]+$/ && $NF + 0 > $(NF - 2) + 0 { next }
-    $3 == "changed" { # an internal type may move, because no other module can name it
-      types = $0
-      sub(/^[^:]*: changed from /, "", types)
-      split(types, exact, / to /)
-      gsub(/\/internal\/([a-z0-9]+\/)*/, "/internal/", types)
-      if (split(types, moved, / to /) == 2 && moved[1] == moved[2] && exact[1] != exact[2]) next
-    }
     { print }
   ' "$tmp/changes" | sort >"$tmp/incompatible"
 

@@ -14,6 +14,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 )
 
 // sourcePackage is a package as `go list` describes it.
@@ -27,6 +29,13 @@ type sourcePackage struct {
 	}
 
 	types *types.Package
+}
+
+var privatePath = regexp.MustCompile(`(^/cmd|^/e2e|/internal)(/|$)`)
+
+// private reports whether a package is in the main module, but not part of its API.
+func (p *sourcePackage) private() bool {
+	return p.Module.Main && privatePath.MatchString(strings.TrimPrefix(p.ImportPath, p.Module.Path))
 }
 
 type importerFunc func(path string) (*types.Package, error)
@@ -95,6 +104,12 @@ func (p *sourcePackage) check(fset *token.FileSet, checked map[string]*types.Pac
 			return checked[cmp.Or(p.ImportMap[path], path)], nil
 		}),
 	}
-	p.types, _ = cfg.Check(p.ImportPath, fset, files, nil) // returns the first of the problems
+
+	// Other modules cannot import a private package, so moving it does not change the signatures that use its types.
+	path := p.ImportPath
+	if p.private() && !bodies {
+		path = "internal/" + filepath.Base(p.Dir)
+	}
+	p.types, _ = cfg.Check(path, fset, files, nil) // returns the first of the problems
 	return errors.Join(problems...)
 }

@@ -4,14 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
-	"strings"
 
 	"golang.org/x/exp/apidiff"
 )
-
-// notAPI matches the paths, within the module, of packages that other modules cannot rely on.
-var notAPI = regexp.MustCompile(`(^/cmd|^/e2e|/internal)(/|$)`)
 
 func main() {
 	var err error
@@ -48,7 +43,7 @@ func loadAPI(dir string) (*apidiff.Module, error) {
 
 	api := new(apidiff.Module)
 	for _, p := range packages {
-		if p.Module.Main && !notAPI.MatchString(strings.TrimPrefix(p.ImportPath, p.Module.Path)) {
+		if p.Module.Main && !p.private() {
 			api.Path = p.Module.Path
 			api.Packages = append(api.Packages, p.types)
 		}
