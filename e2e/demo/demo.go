@@ -111,15 +111,16 @@ func (d *demo) createCluster(ctx context.Context) error {
 	if d.opts.driver == testbed.DriverContainerd {
 		opts.HostContainerd = hostContainerd()
 	}
+	start := time.Now()
 	bed, err := testbed.New(opts)
 	if err != nil {
 		return err
 	}
 	d.bed = bed
-	took, err := bed.WaitReady(ctx, time.Minute)
-	if err != nil {
+	if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
 		return fmt.Errorf("create the cluster: %w", err)
 	}
+	took := time.Since(start)
 	d.printStep("The cluster is up after %.1f s: it has a leader, and all three nodes are ready.", took.Seconds())
 	return d.runCommand(ctx, bed.Nodes[0], "server", "members")
 }
