@@ -14,6 +14,7 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
   command -v curl >/dev/null || missing+=(curl) # used by the manual's examples
   for tool in git jq openssl rpm zip unzip; do command -v $tool >/dev/null || missing+=($tool); done
+  command -v pgrep >/dev/null || missing+=(procps)
   for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # for completion tests
   [ -e /usr/share/bash-completion/bash_completion ] || missing+=(bash-completion)
   # The tests list, save and flush the pod network's rules with the standard tools.
