@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// A freeze pauses writes for about as long as a flush takes, so it waits for a flush that is this quick.
-	quickFlush     = time.Second
-	maxFlushPasses = 3
+	// A freeze pauses writes for about as long as it takes to flush and clone, so it waits for a pass this quick.
+	quickPass        = 2 * time.Second
+	maxCatchUpPasses = 3
 )
 
 // MountAll is like MountSnapshot for the present state of distinct volumes, at one instant. It returns the mount points
@@ -67,22 +67,31 @@ func (p *Pool) freezeForBackup(ctx context.Context, parts []*part) (bool, error)
 			return false, nil
 		}
 	}
-	return true, p.cloneFrozen(ctx, mounted)
+
+	start := time.Now()
+	err := p.cloneFrozen(ctx, mounted)
+	if timedOut := err != nil && time.Since(start) >= maxPause; timedOut && len(mounted) == 1 {
+		return false, p.sys.clone(ctx, mounted[0].clone.File, mounted[0].live)
+	}
+	return err == nil, err
 }
 
 // catchUp flushes and clones a volume while writes continue, and reports whether little remains for a freeze to do.
 func (p *Pool) catchUp(ctx context.Context, t *part) (bool, error) {
-	for range maxFlushPasses {
+	for range maxCatchUpPasses {
 		start := time.Now()
-		if err := p.flush(t.ID, t.live.Name()); err != nil {
-			return false, err
-		}
-		if time.Since(start) < quickFlush {
+		if !p.partChanged(t) { // flushes it
 			return true, nil
 		}
-
 		if err := p.sys.clone(ctx, t.clone.File, t.live); err != nil {
 			return false, err
+		}
+
+		switch took := time.Since(start); {
+		case took < quickPass:
+			return true, nil
+		case took > maxPause: // further passes would only delay the backup
+			return false, nil
 		}
 	}
 	return false, nil

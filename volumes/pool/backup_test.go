@@ -16,6 +16,7 @@ type observedSystem struct {
 	system
 	afterFlush func()
 	freezes    int
+	timeOut    bool // makes freezes fail
 }
 
 func (s *observedSystem) flush(image, dir string) error {
@@ -25,6 +26,10 @@ func (s *observedSystem) flush(image, dir string) error {
 
 func (s *observedSystem) whileFrozen(dirs []string, f func() error) error {
 	s.freezes++
+	if s.timeOut {
+		time.Sleep(maxPause)
+		return errors.New("writes resumed")
+	}
 	return s.system.whileFrozen(dirs, f)
 }
 
@@ -57,36 +62,38 @@ func TestFrozenBackupHasTheDataOfEveryTimestamp(t *testing.T) {
 }
 
 func TestBackupAvoidsALongFreeze(t *testing.T) {
+	one := []string{vol}
 	for name, tc := range map[string]struct {
-		ids                  []string
-		slowFlushes, freezes int
+		ids                    []string
+		slowFlushes, freezes   int
+		timeOut, frozen, fails bool
 	}{
-		"idle":                   {[]string{vol}, 0, 1},
-		"burst":                  {[]string{vol}, maxFlushPasses, 1},
-		"always busy":            {[]string{vol}, 100, 0},
-		"always busy, in a unit": {unit, 100, 1},
+		"idle":                   {ids: one, freezes: 1, frozen: true},
+		"burst":                  {ids: one, slowFlushes: maxCatchUpPasses, freezes: 1, frozen: true},
+		"always busy":            {ids: one, slowFlushes: 100},
+		"always busy, in a unit": {ids: unit, slowFlushes: 100, freezes: 1, frozen: true},
+		"timeout":                {ids: one, timeOut: true, freezes: 1},
+		"timeout in a unit":      {ids: unit, timeOut: true, freezes: 1, fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
 				p := simulatedPool(t)
+				var root string
 				for _, id := range tc.ids {
-					write(t, p.create(id, MinCapacity), "file", "data")
+					root = p.create(id, MinCapacity)
 				}
-				sys := &observedSystem{system: p.sys, afterFlush: func() {
+				sys := &observedSystem{system: p.sys, timeOut: tc.timeOut, afterFlush: func() {
 					if tc.slowFlushes > 0 {
 						tc.slowFlushes--
+						write(t, root, fmt.Sprint("file", tc.slowFlushes), "data")
 						time.Sleep(maxPause)
 					}
 				}}
 				p.sys = sys
 
-				dirs, frozen, err := p.MountForBackup(t.Context(), tc.ids, "test")
-				check(t, err)
-				if sys.freezes != tc.freezes || frozen != (tc.freezes > 0) {
-					t.Errorf("got %d freezes and frozen = %t, want %d freezes", sys.freezes, frozen, tc.freezes)
-				}
-				if got, err := os.ReadFile(filepath.Join(dirs[0], "file")); string(got) != "data" {
-					t.Errorf("the file has %q (%v)", got, err)
+				_, frozen, err := p.MountForBackup(t.Context(), tc.ids, "test")
+				if sys.freezes != tc.freezes || frozen != tc.frozen || (err != nil) != tc.fails {
+					t.Errorf("got %d freezes, frozen = %t and error %v, want %+v", sys.freezes, frozen, err, tc)
 				}
 			})
 		})

@@ -126,7 +126,7 @@ func (m *Manager) mountUnit(ctx context.Context,
 
 	dirs, frozen, err := p.MountForBackup(ctx, ids, handle)
 	if err == nil && !frozen {
-		m.Log.Info("the volume is too busy to be frozen; its next backup will read all files", "volumes", ids)
+		m.Log.Info("the volume is too busy to be frozen; this backup and the next one read all files", "volumes", ids)
 	}
 
 	sources = map[string]source{}
@@ -189,16 +189,10 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 		}
 	}
 
-	files := restic.Source{Live: t.live, Parent: v.Parent, Progress: t.advance}
-	if src.frozen {
-		files.Tags = []string{frozenTag}
-	}
-
 	var sum restic.Summary
 	err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
-		if !t.live && !wasFrozen(ctx, r, v.Parent) {
-			files.Parent = ""
-		}
+		files := restic.Source{Live: t.live, Progress: t.advance}
+		files.Parent, files.Tags = parentAndTags(v.Parent, t.live, src.frozen, frozenSnapshots(ctx, r))
 		return b.confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
 			files.Dir = dir
 			sum, err = r.Backup(ctx, files)
@@ -208,20 +202,6 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 	saved := api.SavedVolume{Key: v.Volume.Key, Snapshot: sum.Snapshot, Bytes: sum.Bytes, Uploaded: sum.Uploaded,
 		Live: t.live, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid)}
 	return saved, errs.First(t.check(), err)
-}
-
-// frozenTag marks the snapshots of a pool volume that may be the parent of the next one. In any other, a file can have
-// its present times and older contents, which restic would then keep.
-const frozenTag = "frozen"
-
-func wasFrozen(ctx context.Context, r *restic.Repository, snapshot string) bool {
-	if snapshot == "" {
-		return false
-	}
-
-	// After an error, all files are read. The backup itself reports a repository that it cannot use.
-	tagged, err := r.Snapshots(ctx, frozenTag)
-	return err == nil && slices.ContainsFunc(tagged, func(s restic.Snapshot) bool { return s.ID == snapshot })
 }
 
 // isEmpty reports whether a directory has nothing but sockets, which restic skips.
