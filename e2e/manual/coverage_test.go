@@ -20,6 +20,7 @@ var notRun = map[string]string{
 	"drover alert configure":      "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
 	"drover alert test":           "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
 	"drover agent --dev":          "is no secure cluster; TestAgentCommand of cmd/drover runs it",
+	"bin/drover agent --dev":      "is no secure cluster; TestAgentCommand of cmd/drover runs it",
 	"bin/drover deploy":           "needs the development agent and a registry; the tutorial deploys the same image",
 	"drover job run --var image=": "needs a registry on the internet; the tests in e2e pull from their own",
 	"drover --region '*' ui":      "needs two clusters and a browser; make test-ui runs it",
