@@ -99,7 +99,10 @@ func (s *secureScenario) secrets(t *testing.T) {
 	command(t, s.via, 0, "operator", "snapshot", "save", filepath.Join(s.bed.Dir, "backup.snap"))
 	command(t, s.via, 0, "operator", "debug", "--duration", "1s", "--output", s.bed.Dir)
 	// From here, the machines' disks are visible without their mounts. The task prints the secret as its version.
-	if found := filesWith(t, s.bed.Dir, canary); len(found) != 1 || !strings.Contains(found[0], "t.stdout") {
+	found := filesWith(t, s.bed.Dir, canary)
+	onlyLogAndItsLink := len(found) == 2 && found[1] == filepath.Join(filepath.Dir(found[0]), "alloc/logs/t.stdout") &&
+		filepath.Base(found[0]) == ".t.stdout"
+	if !onlyLogAndItsLink {
 		t.Errorf("the secret is in %q, want it only in the task's output", found)
 	}
 	command(t, s.via, 0, "job", "stop", "--purge", "vault")
