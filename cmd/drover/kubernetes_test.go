@@ -280,10 +280,10 @@ func TestManifestsPermissions(t *testing.T) {
 	h.wantLogin(map[string]string{"password": "sesame"})
 }
 
-// TestManifestsManyJobs checks that the jobs of an apply share the requests that resolve their images.
+// TestManifestsManyJobs checks that the jobs of an apply share the requests that resolve their images. It is not
+// parallel, because the leader has only api.LeaderWait for the write.
 func TestManifestsManyJobs(t *testing.T) {
 	tier.Slow(t, "applies 300 jobs")
-	t.Parallel()
 	h := newStoryCluster(t).ready()
 	registry := httptest.NewServer(http.NotFoundHandler())
 	defer registry.Close()
@@ -300,8 +300,19 @@ func TestManifestsManyJobs(t *testing.T) {
 		input += strings.Replace(kubeWorkload("Deployment", fmt.Sprint("web", i)), kubeImage, image, 1)
 	}
 
-	x := h.pipe(input, "apply -f - --stack big --address "+address, 0, "")
-	if n := strings.Count(x.out, "Registered job"); n != 300 || requests.Load() != 2 {
+	var x cmdResult
+	for range 5 { // on an overloaded host, the write times out
+		requests.Store(0)
+		x = h.runIn(t.Context(), input, "apply", "-f", "-", "--stack", "big", "--address", address)
+		if !strings.Contains(x.err, "the leader did not finish") {
+			break
+		}
+	}
+	if x.code != 0 || strings.Contains(x.all(), "sesame") {
+		t.Fatalf("got exit code %d, want 0 and no secret:\n%s", x.code, x.all())
+	}
+
+	if n := len(strings.Fields(h.must("job", "list", "-o", "name"))); n != 300 || requests.Load() != 2 {
 		t.Errorf("registered %d jobs with %d requests for images, want 300 and 2", n, requests.Load())
 	}
 	if n := strings.Count(x.err, "is not pinned"); n != 16 {
