@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 
@@ -103,4 +104,20 @@ func TestReadRecordsStopsAtAnInvalidRecord(t *testing.T) {
 			t.Errorf("%s: read %d entries, want %d", name, len(got), c.want)
 		}
 	}
+}
+
+// Writes to /dev/null succeed, and syncing it fails.
+func TestWALAcknowledgesOnlySyncedEntries(t *testing.T) {
+	withWAL(t, func(t *testing.T, r *walFixture) {
+		null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+		must(t, err)
+		file := r.wal.file
+
+		r.wal.file = null
+		if err := r.wal.StoreLogs(r.next(1, 10)); err == nil {
+			t.Error("an entry was acknowledged without a sync")
+		}
+		r.wal.file = file
+		must(t, null.Close())
+	})
 }
