@@ -23,7 +23,8 @@ formatted() {
 step format formatted
 step vet go vet ./...
 step staticcheck go tool staticcheck ./...
-step "size limits, import rules, documented names" go test -count=1 ./internal/arch
+# No timeout: CI runs this script at the lowest priority, where it can wait for a core for many minutes.
+step "size limits, import rules, documented names" go test -count=1 -timeout 0 ./internal/arch
 step "API compatibility" bash dist/apidiff.sh
 client() { # make release builds them
   go run -exec "env GOOS=$1 GOARCH=$2" ./internal/testing/typecheck package ./cmd/drover
