@@ -11,7 +11,8 @@ import (
 // level's other settings are detected in the same way.
 func TestAgentFilterCoversEveryLevel(t *testing.T) {
 	groups := map[int]*state.TaskGroup{
-		feature.Pods: {FailOnTimeout: true},
+		feature.Pods:       {FailOnTimeout: true},
+		feature.ShortNames: nil,
 	}
 
 	for level := feature.Pods; level <= state.MaxLevel; level++ {

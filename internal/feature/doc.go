@@ -6,7 +6,8 @@
 // # Adding a level
 //
 // A released level never gains a command, field or meaning, because its servers would reject the entry or apply it
-// differently. Level 5 is released, so the next addition requires level 6:
+// differently. Level 5 is released, and additions go into level 6. Only the first addition after a release needs
+// steps 1 and 6:
 //
 //  1. Raise MaxLevel in state/store_tables.go. All additions until the next release share that level.
 //  2. Add a constant for the feature to levels.go, and mark its fields "from level N on".

@@ -74,3 +74,9 @@ const (
 	VolumeDirChecks  = 5 // the leader has nodes check the directories of volumes
 	VolumeRecovery   = 5 // jobs wait for a volume's data instead of starting without it
 )
+
+// Level 6 adds the fields and behavior marked "from level 6 on".
+const (
+	NodeDisk   = 6 // nodes report the disk space that is free, and low space stops no allocation
+	ShortNames = 6 // an operator decides whether a namespace's short DNS names resolve outside it
+)
