@@ -21,6 +21,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
@@ -30,6 +31,8 @@ const (
 	drainIdleTime = 300 * time.Millisecond
 	// killTimeout limits how long the daemon may take to kill a command.
 	killTimeout = 5 * time.Second
+	// reapTimeout limits how long the processes of a killed command may take to reap their children.
+	reapTimeout = 2 * time.Second
 	// exitNotFound and exitNotRunnable are the shell's exit codes for a missing and a non-executable program.
 	exitNotFound    = 127
 	exitNotRunnable = 126
@@ -55,7 +58,7 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 		return -1, daemonerr.Wrap(err, "look up container %s", name)
 	}
 	c := &command{Command: cmd, ctx: context.WithoutCancel(ctx), name: name, id: "command-" + randomID(),
-		started: make(chan struct{})}
+		allocID: spec.ID.AllocID, started: make(chan struct{})}
 	c.mark = runtime.CommandMark + d.cfg.NodeID + "/" + c.id
 	return d.runCommand(ctx, task, c)
 }
@@ -72,6 +75,7 @@ type command struct {
 	ctx         context.Context // for daemon calls that the streams trigger; outlives the request
 	name        string          // container ID
 	id          string          // exec ID
+	allocID     string
 	mark        string
 	process     client.Process
 	streams     activity
@@ -123,7 +127,10 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 			c.kill(exits)
 			return -1, daemonerr.Wrap(err, "wait for command in container %s", c.name)
 		}
-		c.drain()
+		if !c.drain(ctx) {
+			c.kill(exits)
+			return -1, context.Cause(ctx)
+		}
 		return int(code), nil
 	case <-ctx.Done():
 		c.kill(exits)
@@ -231,8 +238,8 @@ func (a *activity) idleFor(d time.Duration) bool {
 }
 
 // drain waits until all of the command's output has been forwarded. Background processes may keep the streams open, so
-// they are closed after drainIdleTime without output.
-func (c *command) drain() {
+// they are closed after drainIdleTime without output. It returns false if ctx is canceled first.
+func (c *command) drain(ctx context.Context) bool {
 	c.streams.last.Store(time.Now().UnixNano())
 	done := make(chan struct{})
 	var wg sync.WaitGroup
@@ -246,12 +253,12 @@ func (c *command) drain() {
 	for {
 		select {
 		case <-done:
-			return
+			return true
 		case <-tick.C:
-			if c.streams.idleFor(drainIdleTime) {
+			if idle := c.streams.idleFor(drainIdleTime); idle || ctx.Err() != nil {
 				c.process.IO().Cancel()
 				_ = c.process.IO().Close() // stops the copy goroutines
-				return
+				return idle
 			}
 		}
 	}
@@ -277,6 +284,8 @@ func (c *command) forwardResizes(ctx context.Context, done <-chan struct{}) {
 
 // kill kills the command and its descendants, and waits until exits delivers a status or is closed.
 func (c *command) kill(exits <-chan client.ExitStatus) {
+	c.killTree()
+
 	ctx, cancel := context.WithTimeout(c.ctx, killTimeout)
 	defer cancel()
 	_ = c.process.Kill(ctx, syscall.SIGKILL) // it may have exited already
@@ -285,6 +294,20 @@ func (c *command) kill(exits <-chan client.ExitStatus) {
 	case <-exits:
 	case <-ctx.Done():
 	}
+}
+
+// killTree kills the command's process tree without leaving zombies, which the first process of most containers would
+// never reap.
+func (c *command) killTree() {
+	pid := int(c.process.Pid())
+	cgroups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	if err != nil || !strings.Contains(string(cgroups), c.allocID) {
+		return // it has exited, or the daemon has another PID namespace
+	}
+
+	ctx, cancel := context.WithTimeout(c.ctx, reapTimeout)
+	defer cancel()
+	proctree.KillTree(ctx, pid)
 }
 
 // remove deletes the daemon's record of the command.

@@ -102,6 +102,12 @@ func ParsePIDs(fields []string) []int {
 // KillDescendants kills all descendants of a process. It first stops them until no new one appears, so that none can
 // escape by forking.
 func KillDescendants(pid int) {
+	for p := range stopDescendants(pid) {
+		_ = syscall.Kill(p, syscall.SIGKILL)
+	}
+}
+
+func stopDescendants(pid int) map[int]bool {
 	stopped := map[int]bool{}
 	for range 100 {
 		foundNew := false
@@ -115,7 +121,5 @@ func KillDescendants(pid int) {
 			break
 		}
 	}
-	for p := range stopped {
-		_ = syscall.Kill(p, syscall.SIGKILL)
-	}
+	return stopped
 }
