@@ -49,24 +49,38 @@ func defaultRetry() retryPolicy {
 // pullLeasePrefix returns the prefix of this node's pull leases.
 func (d *Driver) pullLeasePrefix() string { return "drover-pull-" + d.cfg.NodeID + "-" }
 
-// pullShared pulls an image from its registry. Concurrent callers with the same credentials share the work.
+// pullOwner returns the tenant whose credentials, timeout or restrictions apply to a pull, or "" if the pull is the
+// same for every tenant.
+func pullOwner(ctx context.Context, o taskconfig.Options) string {
+	if !o.Auth.Empty() || o.PullTimeout != 0 || netguard.FromContext(ctx) != nil {
+		return o.ImageUser.Tenant
+	}
+	return ""
+}
+
+// pullShared pulls an image from its registry. Concurrent callers with the same owner and credentials share the work.
 func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Named,
 	o taskconfig.Options) (client.Image, error) {
-	ref := named.String()
-	key := fmt.Sprintf("%s %x", ref, sha256.Sum256([]byte(o.Auth.Username+"\x00"+o.Auth.Password)))
-	if !o.Auth.Empty() { // each tenant is granted a private image separately
-		key += " " + o.ImageUser.Tenant
-	}
+	ref, owner := named.String(), pullOwner(ctx, o)
+	key := fmt.Sprintf("%s %x", ownedName(ref, owner), sha256.Sum256([]byte(o.Auth.Username+"\x00"+o.Auth.Password)))
 	if netguard.FromContext(ctx) != nil { // its restrictions must not fail the pulls of others
 		key += " confined"
 	}
+	defer d.pulls.await(key)()
+
 	return d.fetchShared(ctx, key, func(ctx context.Context) (client.Image, error) {
 		limit := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
+		go func() { // ends with the pull
+			d.pulls.waitAbandoned(ctx, key, d.cfg.Pulls.timeout())
+			cancel()
+		}()
+
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
-		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(p.ref)))
-		defer d.pulls.add(&p.transfer, p.ref)()
+		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(ownedName(ref, owner))))
+		p.owner = owner
+		defer d.pulls.add(&p.transfer, ref, ownedName(ref, owner))()
 		p.Delivery = d.unfinished.Take(key)
 		img, err := d.pull(ctx, s, p)
 		if err != nil && !errors.Is(err, runtime.ErrNotRetryable) {
@@ -190,6 +204,7 @@ func permanentCause(err error, auth taskconfig.Credentials) string {
 type pullState struct {
 	ref      string
 	registry string // the image's registry
+	owner    string // see pullOwner
 	auth     taskconfig.Credentials
 	softFail bool
 	stall    time.Duration
@@ -207,6 +222,13 @@ type pullState struct {
 func newPullState(ref, registry string, o taskconfig.Options, stall time.Duration) *pullState {
 	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall,
 		user: runtime.ImageUser(o.ImageUser), Delivery: &images.Delivery{}}
+}
+
+// withIngestRef returns the context for downloading a blob. containerd locks a download by its ref, by default the
+// digest alone, so a slow registry could block all other pulls of a common layer.
+func (p *pullState) withIngestRef(ctx context.Context, desc ocispec.Descriptor) context.Context {
+	scope := sha256.Sum256([]byte(ownedName(p.registry, p.owner)))
+	return remotes.WithMediaTypeKeyPrefix(ctx, desc.MediaType, fmt.Sprintf("drover-pull-%x", scope[:16]))
 }
 
 // handle records each blob before it is fetched.

@@ -1,14 +1,17 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -75,8 +78,42 @@ func (t *transfer) progress(ctx context.Context, s *session) (done, total int64)
 
 // transferSet holds the transfers in progress, under each name of their images.
 type transferSet struct {
-	mu     sync.Mutex
-	byName map[string]*transfer
+	mu      sync.Mutex
+	byName  map[string]*transfer
+	waiting map[string]int // number of tasks, by the key of their pull
+}
+
+// ownedName qualifies a name with the result of pullOwner.
+func ownedName(name, owner string) string { return name + " " + owner }
+
+// await records that a task waits for a pull, until done is called.
+func (s *transferSet) await(key string) (done func()) {
+	s.addWaiting(key, 1)
+	return func() { s.addWaiting(key, -1) }
+}
+
+func (s *transferSet) addWaiting(key string, n int) (total int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting == nil {
+		s.waiting = map[string]int{}
+	}
+
+	s.waiting[key] += n
+	if s.waiting[key] == 0 {
+		delete(s.waiting, key)
+	}
+	return s.waiting[key]
+}
+
+// waitAbandoned returns when ctx is done, or no task waits for a pull at the end of an interval. A job chooses its
+// timeout, so the pulls of stopped jobs could otherwise accumulate.
+func (s *transferSet) waitAbandoned(ctx context.Context, key string, interval time.Duration) {
+	for pause.For(ctx, interval) == nil {
+		if s.addWaiting(key, 0) == 0 {
+			return
+		}
+	}
 }
 
 // add registers a transfer until remove is called. A later transfer with the same name replaces it.
@@ -126,7 +163,8 @@ func (d *Driver) transferOf(spec runtime.TaskSpec) *transfer {
 	name = taskconfig.NormalizeImage(name)
 	var t *transfer
 	if named, err := reference.ParseDockerRef(name); err == nil {
-		t = d.pulls.find(named.String()) // from a registry
+		ref := named.String() // from a registry
+		t = cmp.Or(d.pulls.find(ownedName(ref, spec.ImageUser.Tenant)), d.pulls.find(ownedName(ref, "")))
 	}
 	if ref, err := state.ParseImage(name); err == nil && t == nil {
 		if t = d.pulls.find(ref.Digest); t == nil && ref.Digest == "" {

@@ -143,6 +143,7 @@ func (v *pullVerifier) findUsable(ctx context.Context) error {
 // wrap verifies each blob before containerd parses or unpacks it.
 func (v *pullVerifier) wrap(next c8dimages.Handler) c8dimages.Handler {
 	return c8dimages.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+		ctx = v.p.withIngestRef(ctx, desc)
 		if info, err := v.s.ContentStore().Info(ctx, desc.Digest); err == nil {
 			if c8dimages.IsLayerType(desc.MediaType) && v.layers[digest.Digest(info.Labels[labels.LabelUncompressed])] {
 				return next.Handle(ctx, desc)

@@ -47,6 +47,7 @@ func TestRegistries(t *testing.T) {
 			"pull timeout":                  testPullTimeout,
 			"force_pull":                    testForcePull,
 			"two tasks, a pull":             testTwoTasks,
+			"slow pull of another tenant":   testSlowPullOfOtherTenant,
 			"resolve":                       testResolve,
 		})
 	})
