@@ -22,7 +22,7 @@ func (t *task) openSocket() {
 	}
 	var err error
 	t.socket, err = t.a.r.taskAPI.Open(t.a.dir, filepath.Join(t.name, secretsName, apiSocketName),
-		fmt.Sprintf("task %s of allocation %s", t.name, t.a.id))
+		fmt.Sprintf("task %s of allocation %s", t.name, t.a.id), t.a.record().Alloc.Namespace)
 	if err != nil {
 		t.a.saveBestEffort(t.change(nil, newEvent(EventIdentity, "the task API is not available: %v", err)))
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/identity"
-	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/state"
 )
 
@@ -191,9 +190,7 @@ func (s *Server) ServeTasks(ctx context.Context, l net.Listener, layer func(http
 	if s.b.NodeLevel == nil {
 		return errors.New("serve tasks: backend is missing NodeLevel")
 	}
-	limited := &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("http", client) },
-		Limit: func(c net.Conn) (string, int) { return c.RemoteAddr().String(), s.b.Limits.MaxConnsPerClient }}
-	return s.serve(ctx, limited, s.requireToken(s.withReservation(layer(s.tasks))), &s.taskConns)
+	return s.serve(ctx, s.limitTasks(l), s.requireToken(s.withReservation(layer(s.tasks))), &s.taskConns)
 }
 
 // requireToken rejects the requests of tasks that the anonymous policy or an open cluster would otherwise allow.

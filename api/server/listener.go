@@ -45,6 +45,19 @@ func (s *Server) limitLocal(l net.Listener) net.Listener {
 		}}
 }
 
+// limitTasks limits the connections of each task, and those of a namespace to a quarter of the listener's.
+func (s *Server) limitTasks(l net.Listener) net.Listener {
+	rejected := func(client string) { s.b.Rejected("http", client) }
+	l = &limit.Listener{Listener: l, Rejected: rejected, Limit: func(c net.Conn) (string, int) {
+		if task, ok := c.(interface{ Namespace() string }); ok {
+			return "the tasks of namespace " + task.Namespace(), s.b.Limits.MaxConns / 4
+		}
+		return "", 0
+	}}
+	return &limit.Listener{Listener: l, Rejected: rejected,
+		Limit: func(c net.Conn) (string, int) { return c.RemoteAddr().String(), s.b.Limits.MaxConnsPerClient }}
+}
+
 // limitPeers limits the connections of each non-member address and of each worker. A worker needs one connection for
 // every blocking query that it forwards. An open cluster has no such limit.
 func (s *Server) limitPeers(l net.Listener) net.Listener {

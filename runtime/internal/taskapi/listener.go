@@ -55,7 +55,7 @@ type Socket struct {
 
 // Open creates a socket at the path rel below dir, replacing any file. It follows no symbolic links below dir. Every
 // user who can reach the socket's directory may connect.
-func (l *Listener) Open(dir, rel, name string) (*Socket, error) {
+func (l *Listener) Open(dir, rel, name, namespace string) (*Socket, error) {
 	parent, base, err := safefs.OpenParent(dir, rel)
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (l *Listener) Open(dir, rel, name string) (*Socket, error) {
 		return nil, errors.Join(fmt.Errorf("set the permissions of %s: %w", rel, err), ul.Close())
 	}
 	s := &Socket{listener: ul, closed: make(chan struct{})}
-	s.wg.Go(func() { s.forward(l, &net.UnixAddr{Net: "unix", Name: name}) })
+	s.wg.Go(func() { s.forward(l, &net.UnixAddr{Net: "unix", Name: name}, namespace) })
 	return s, nil
 }
 
@@ -97,7 +97,7 @@ func allowAll(parent int, base string) error {
 }
 
 // forward passes the socket's connections to the listener until the socket is closed.
-func (s *Socket) forward(to *Listener, remote net.Addr) {
+func (s *Socket) forward(to *Listener, remote net.Addr, namespace string) {
 	for {
 		c, err := s.listener.Accept()
 		if err != nil {
@@ -109,7 +109,7 @@ func (s *Socket) forward(to *Listener, remote net.Addr) {
 			}
 		}
 		select {
-		case to.conns <- conn{c, remote}:
+		case to.conns <- conn{c, remote, namespace}:
 			continue
 		case <-to.closed:
 		case <-s.closed:
@@ -130,8 +130,12 @@ func (s *Socket) Close() {
 
 type conn struct {
 	net.Conn
-	remote net.Addr
+	remote    net.Addr
+	namespace string
 }
+
+// Namespace returns the namespace of the socket's task.
+func (c conn) Namespace() string { return c.namespace }
 
 // RemoteAddr returns the name of the socket.
 func (c conn) RemoteAddr() net.Addr { return c.remote }

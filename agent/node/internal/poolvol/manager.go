@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -24,7 +25,7 @@ import (
 
 const (
 	measureInterval = 30 * time.Second
-	// maxInitialPulls limits the concurrent transfers of whole volumes to one node.
+	// maxInitialPulls limits the concurrent transfers of whole volumes to one node, for each namespace.
 	maxInitialPulls = 2
 )
 
@@ -63,8 +64,8 @@ type Manager struct {
 	log          hclog.Logger
 	uses         *useStore
 	limiter      *rate.Limiter
-	initialPulls chan struct{} // semaphore
-	news         chan struct{} // signals that a status has changed
+	initialPulls limit.Queue[string] // by namespace
+	news         chan struct{}       // signals that a status has changed
 	counters     counters
 
 	stopCtx context.Context // canceled by Shutdown
@@ -82,8 +83,8 @@ type Manager struct {
 func Open(ctx context.Context, cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, pool: pool.New(cfg.Pool), log: cfg.Logger.Named("pool"), volumes: map[string]*volume{},
-		limiter: rate.NewLimiter(rate.Inf, rateBurst), initialPulls: make(chan struct{}, maxInitialPulls),
-		news: make(chan struct{}, 1), changed: make(chan struct{}),
+		limiter: rate.NewLimiter(rate.Inf, rateBurst),
+		news:    make(chan struct{}, 1), changed: make(chan struct{}),
 	}
 	var err error
 	if m.uses, err = openUses(cfg.UsesFile, !cfg.Pool.Simulated); err != nil {

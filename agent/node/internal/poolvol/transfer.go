@@ -1,6 +1,7 @@
 package poolvol
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -73,14 +74,19 @@ type stagedReplica struct {
 	unit   []string
 }
 
+// admitInitialPull waits until the volume's namespace may start another transfer of a whole volume.
+func (m *Manager) admitInitialPull(ctx context.Context, a *assignment) (release func(), err error) {
+	namespace, _ := state.SplitVolumeKey(a.Key)
+	return m.initialPulls.Acquire(ctx, cmp.Or(a.Namespace, namespace), maxInitialPulls)
+}
+
 func (w *worker) replicate(ctx context.Context) (err error) {
 	if _, incremental := w.disk.Replicated(); !incremental {
-		select {
-		case w.m.initialPulls <- struct{}{}:
-			defer func() { <-w.m.initialPulls }()
-		case <-ctx.Done():
+		release, err := w.m.admitInitialPull(ctx, w.assignment)
+		if err != nil {
 			return ctx.Err()
 		}
+		defer release()
 	}
 
 	t := &transfer{first: w, start: time.Now()}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -142,4 +143,43 @@ func TestMissingClientIsPermanent(t *testing.T) {
 	if _, err := b.Mount(t.Context(), runtime.VolumeUse{AllocID: "a1"}); !errors.Is(err, runtime.ErrNotRetryable) {
 		t.Errorf("got %v, want ErrNotRetryable", err)
 	}
+}
+
+// slowServer is a Mounter whose probes time out, except in one directory.
+type slowServer struct {
+	*server
+	working  string
+	probedAt time.Time
+}
+
+func (s *slowServer) Probe(_ context.Context, dir string) error {
+	if dir == s.working {
+		s.probedAt = time.Now()
+		return nil
+	}
+	<-time.After(probeInterval + time.Second)
+	return sharemount.ErrNoResponse
+}
+
+func TestSilentServersDoNotDelayOtherNamespaces(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		s := &slowServer{server: &server{}}
+		b := open(t, t.TempDir(), s.server)
+		for i := range 4 * maxProbes {
+			mount(t, b, "a1", strconv.Itoa(i))
+		}
+		other := runtime.VolumeUse{AllocID: "a2", Namespace: "bank", Key: "docs"}
+		if _, err := b.Mount(t.Context(), other); err != nil {
+			t.Fatal(err)
+		}
+		s.working, b.cfg.Mounter = b.mountPoint(other), s
+
+		for range 5 { // the order is random
+			start := time.Now()
+			b.probeAll(t.Context())
+			if !s.probedAt.Equal(start) || time.Since(start) > 2*probeInterval {
+				t.Errorf("probed after %s, in a round of %s", s.probedAt.Sub(start), time.Since(start))
+			}
+		}
+	})
 }

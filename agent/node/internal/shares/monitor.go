@@ -10,14 +10,13 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
 )
 
 const (
 	probeInterval = 15 * time.Second
-	maxProbes     = 16 // at a time
+	maxProbes     = 16 // at a time, for each namespace
 	maxProblems   = 3  // that Problem describes
 )
 
@@ -45,25 +44,35 @@ func (b *Backend) Run(ctx context.Context) error {
 	}
 }
 
-// probeAll probes each share and describes the failures.
+// probeAll probes each share and describes the failures. Shares that get no turn within probeInterval are left to
+// later rounds, so that the silent servers of one namespace cannot prolong a round.
 func (b *Backend) probeAll(ctx context.Context) string {
 	records := b.snapshot()
 	b.round++
+	turns, cancel := context.WithTimeout(ctx, probeInterval)
+	defer cancel()
+
 	var mu sync.Mutex
 	var problems []string
-	var g errgroup.Group
-	g.SetLimit(maxProbes)
+	var slots limit.Queue[string]
+	var wg sync.WaitGroup
 	for _, dirs := range b.mounted(records) {
-		g.Go(func() error {
+		wg.Go(func() {
+			release, err := slots.Acquire(turns, records[dirs[0]].Use.Namespace, maxProbes)
+			if err != nil {
+				return
+			}
+			defer release()
+
 			if err := b.probe(ctx, records, dirs); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				problems = append(problems, err.Error())
 			}
-			return nil
 		})
 	}
-	_ = g.Wait() // the functions return nil
+	wg.Wait()
+
 	slices.Sort(problems)
 	if problems = slices.Compact(problems); len(problems) > maxProblems {
 		problems = append(problems[:maxProblems], fmt.Sprintf("and %d more", len(problems)-maxProblems))
