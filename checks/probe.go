@@ -26,6 +26,9 @@ import (
 // MaxOutput limits how many bytes of a probe's output are kept.
 const MaxOutput = 3 << 10
 
+// maxResponseBytes limits the headers and the gRPC message that a task can make the agent hold for one probe.
+const maxResponseBytes = 64 << 10
+
 // Check is a health check that has been resolved for a node.
 type Check struct {
 	state.ServiceCheck        // with its expressions interpolated
@@ -135,8 +138,9 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 	}
 	transport := &http.Transport{
 		DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return h.Dial(ctx, c.Addr) },
-		TLSClientConfig: c.tls(), DisableKeepAlives: true,
+		TLSClientConfig: c.tls(), DisableKeepAlives: true, MaxResponseHeaderBytes: maxResponseBytes,
 	}
+	defer transport.CloseIdleConnections() // also ends a dial or a TLS handshake, which outlive a canceled request
 	client := &http.Client{Transport: transport, CheckRedirect: c.checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
@@ -177,13 +181,14 @@ func (h *Host) grpc(ctx context.Context, c *Check) Result {
 		creds = credentials.NewTLS(c.tls())
 	}
 	conn, err := grpc.NewClient("passthrough:///"+c.Addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(),
+		grpc.WithMaxHeaderListSize(maxResponseBytes),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return h.Dial(ctx, c.Addr) }))
 	if err != nil {
 		return failed(ctx, c, err)
 	}
 	defer conn.Close()
 	resp, err := grpc_health_v1.NewHealthClient(conn).Check(ctx,
-		&grpc_health_v1.HealthCheckRequest{Service: c.GRPCService})
+		&grpc_health_v1.HealthCheckRequest{Service: c.GRPCService}, grpc.MaxCallRecvMsgSize(maxResponseBytes))
 	switch status.Code(err) {
 	case codes.OK:
 	case codes.Unimplemented:

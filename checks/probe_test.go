@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -163,5 +164,31 @@ func TestScript(t *testing.T) {
 		if got := probeOnce(t, h, c); got != want {
 			t.Errorf("exit code %d: got %q, want %q", code, got, want)
 		}
+	}
+}
+
+func TestTimeoutEndsTLSHandshake(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		client, silent := net.Pipe()
+		defer silent.Close()
+		h := &Host{Dial: func(context.Context, string) (net.Conn, error) { return client, nil }}
+		probeOnce(t, h, Check{Addr: "task:443", ServiceCheck: state.ServiceCheck{Type: "http", Protocol: "https"}})
+
+		_ = silent.SetReadDeadline(time.Now().Add(time.Minute)) // fails if the client is closed
+		if _, err := io.Copy(io.Discard, silent); err != nil {
+			t.Errorf("the connection is still open: %v", err)
+		}
+	})
+}
+
+func TestOversizedHeaders(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Padding", strings.Repeat("x", 2*maxResponseBytes))
+	}))
+	defer s.Close()
+
+	c := Check{Addr: s.Listener.Addr().String(), ServiceCheck: state.ServiceCheck{Type: "http"}}
+	if got := probeOnce(t, loopbackHost(t), c); !strings.Contains(got, "headers exceeded 65536 bytes") {
+		t.Errorf("got %s", got)
 	}
 }

@@ -2,8 +2,10 @@ package network
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"syscall"
 
 	"github.com/vishvananda/netns"
 
@@ -26,10 +28,24 @@ func DialFrom(ctx context.Context, path, addr string) (conn net.Conn, err error)
 		return nil, fmt.Errorf("open the network namespace at %s: %w", path, err)
 	}
 	defer ns.Close()
+
+	var socket int
 	thread.RunLocked(func() {
-		if err = netns.Set(ns); err == nil { // for a single address, the socket is created on this thread
-			conn, err = new(net.Dialer).DialContext(ctx, "tcp4", net.JoinHostPort(ips[0].Unmap().String(), port))
+		if err = netns.Set(ns); err == nil {
+			socket, err = syscall.Socket(syscall.AF_INET,
+				syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 		}
 	})
-	return conn, err
+	if err != nil {
+		return nil, fmt.Errorf("create a socket in the network namespace at %s: %w", path, err)
+	}
+	defer syscall.Close(socket)
+
+	// The socket replaces the dialer's own, so that a task that does not accept connections holds no thread.
+	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		var dupErr error
+		err := c.Control(func(fd uintptr) { dupErr = syscall.Dup3(socket, int(fd), syscall.O_CLOEXEC) })
+		return errors.Join(err, dupErr)
+	}}
+	return dialer.DialContext(ctx, "tcp4", net.JoinHostPort(ips[0].Unmap().String(), port))
 }

@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,9 @@ import (
 	"github.com/drover-io/drover/internal/health/checkstatus"
 	"github.com/drover-io/drover/state"
 )
+
+// maxResumeDelay limits resumeDelay for checks with long intervals.
+const maxResumeDelay = 30 * time.Second
 
 // Probe runs one check once and returns state.CheckPassing, CheckWarning or CheckCritical with the output. It must
 // return when ctx is canceled. For a state.Probe, CheckPending means that the attempt does not count.
@@ -120,11 +124,21 @@ func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
 	c.probe = m.a.newProbe(rec, def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
 		c.tracker.Restore(result.Status, result.Output)
+		c.next = c.startedAt.Add(resumeDelay(def.ServiceCheck, result.Status))
 	} else if def.Probe != nil {
 		c.startedAt = c.startedAt.Add(rec.remainingInitialDelay(&def))
 		c.next = c.startedAt
 	}
 	m.active[def.ID] = c
+}
+
+// resumeDelay returns when a restarted agent first probes a check. Passing scripts are spread over their interval,
+// because they could time out if all scripts of the node started together.
+func resumeDelay(c *state.ServiceCheck, status string) time.Duration {
+	if c.Type != state.CheckScript || status != state.CheckPassing {
+		return 0
+	}
+	return rand.N(min(c.Interval, maxResumeDelay) + 1)
 }
 
 func (m *checkMonitor) deactivate(id string) {

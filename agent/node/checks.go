@@ -16,12 +16,14 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
-// Limits on concurrent health checks per node. A script costs more than a network probe.
+// Limits on the concurrent health checks of one allocation, which may define thousands. The node has no limit, because
+// checks that hang would use it up.
 const (
 	maxScriptProbes  = 8
 	maxNetworkProbes = 64
@@ -29,20 +31,23 @@ const (
 
 // prober runs the health checks of this node's allocations.
 type prober struct {
-	c                         *Client
-	scriptSlots, networkSlots chan struct{}
+	c     *Client
+	slots limit.Queue[probeQueue]
 }
 
-func newProber(c *Client) *prober {
-	return &prober{c: c, scriptSlots: make(chan struct{}, maxScriptProbes), networkSlots: make(chan struct{},
-		maxNetworkProbes)}
+// probeQueue identifies the checks that wait for each other.
+type probeQueue struct {
+	allocID string
+	script  bool
 }
+
+func newProber(c *Client) *prober { return &prober{c: c} }
 
 // probe returns the function that probes a check. The check is resolved at its first probe, and again after an error.
 func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe {
 	var execErr error
 	host := &checks.Host{
-		Enter: p.acquire,
+		Enter: func(ctx context.Context, _ *checks.Check) (func(), error) { return p.acquire(ctx, in.Alloc.ID, def) },
 		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (code int, _ error) {
 			code, execErr = p.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
 			return code, execErr
@@ -120,18 +125,15 @@ func (c *Client) probeIP(a *state.Alloc, g *state.TaskGroup, task string) string
 	return "" // a port number would be that of the agent, a host process or another allocation
 }
 
-// acquire waits for a free concurrency slot and returns a function that releases it.
-func (p *prober) acquire(ctx context.Context, c *checks.Check) (release func(), err error) {
-	slots := p.networkSlots
-	if c.Type == state.CheckScript {
-		slots = p.scriptSlots
+// acquire waits for a free slot of the allocation and returns a function that releases it.
+func (p *prober) acquire(ctx context.Context, allocID string, def state.GroupCheck) (release func(), err error) {
+	switch {
+	case def.Probe != nil: // a task has at most three, and its liveness probe must run while its checks hang
+		return func() {}, nil
+	case def.Type == state.CheckScript:
+		return p.slots.Acquire(ctx, probeQueue{allocID: allocID, script: true}, maxScriptProbes)
 	}
-	select {
-	case slots <- struct{}{}:
-		return func() { <-slots }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return p.slots.Acquire(ctx, probeQueue{allocID: allocID}, maxNetworkProbes)
 }
 
 // expandCheck interpolates the expressions in a check and determines its address.

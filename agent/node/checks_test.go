@@ -1,8 +1,11 @@
 package node
 
 import (
+	"context"
 	"testing"
+	"time"
 
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -36,4 +39,33 @@ func TestAddressOfCheck(t *testing.T) {
 			t.Errorf("%+v: got address %q and problem %q", c, got.Addr, got.Problem)
 		}
 	}
+}
+
+func TestHangingChecksDelayOnlyTheirAllocation(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		p := newProber(&Client{})
+		admitted := func(allocID string, def state.GroupCheck) bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := p.acquire(ctx, allocID, def)
+			return err == nil
+		}
+
+		for kind, slots := range map[string]int{state.CheckScript: maxScriptProbes, state.CheckHTTP: maxNetworkProbes} {
+			def := state.GroupCheck{ServiceCheck: &state.ServiceCheck{Type: kind}}
+			for i := range slots + 1 {
+				if got, want := admitted("hanging", def), i < slots; got != want {
+					t.Errorf("%s check %d: admitted = %v, want %v", kind, i, got, want)
+				}
+			}
+			if !admitted("other", def) {
+				t.Errorf("the %s check of another allocation waits", kind)
+			}
+
+			def.Probe = &state.Probe{}
+			if !admitted("hanging", def) {
+				t.Errorf("the allocation's own %s probe waits", kind)
+			}
+		}
+	})
 }
