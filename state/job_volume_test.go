@@ -35,7 +35,8 @@ func TestInlineShareIsHostAccessAndNotAVolume(t *testing.T) {
 	mount := map[string]any{"source": "data", "target": "/a",
 		"volume_options": []any{map[string]any{"driver_config": map[string]any{"options": options}}}}
 	g := &TaskGroup{Tasks: []Task{{Driver: "docker", Config: map[string]any{"mount": []any{mount}}}}}
-	if got, want := g.Tasks[0].hostAccess(), []string{"mount.volume_options.driver_config"}; !slices.Equal(got, want) {
+	uses := g.Tasks[0].hostAccess(MaxLevel)
+	if got, want := uses, []string{"mount.volume_options.driver_config"}; !slices.Equal(got, want) {
 		t.Errorf("host access: got %q, want %q", got, want)
 	}
 	if got := append(new(Job).VolumeRequests(g), g.VolumeRequests()...); len(got) > 0 || !groupNeedsLevel4(*g) {

@@ -29,7 +29,7 @@ func (s *Snapshot) admit(namespace, kind, name string, refuses func(*Namespace) 
 
 // CheckNamespace returns an error if a job uses anything that its namespace does not allow.
 func (s *Snapshot) CheckNamespace(j *Job) error {
-	return s.admit(j.Namespace, "job", j.ID, func(n *Namespace) []string { return n.Refuses(j) })
+	return s.admit(j.Namespace, "job", j.ID, func(n *Namespace) []string { return n.refusesAt(s.meta.Level, j) })
 }
 
 // CheckVolumeNode returns an error if the namespace of a volume may not take space on a node.

@@ -122,3 +122,21 @@ func TestNamespaceWithDataIsNotDeleted(t *testing.T) {
 		},
 	})
 }
+
+func TestImageFileBehindRegistryPrefix(t *testing.T) {
+	confined := state.Namespace{Capabilities: &state.NamespaceCapabilities{DisableHostAccess: true}}
+	file := option("image", "docker://file:///a.tar")
+
+	st.Check(t, network(state.NetworkBridge), admits(confined), st.Cases[bool]{
+		true: {
+			"registry":         option("image", "docker://redis:${meta.tag}"),
+			"entry of level 5": st.All(file, func(c *st.Cluster) { c.Level = 5 }),
+		},
+		false: {
+			"docker":            file,
+			"https":             option("image", "https://file:///a.tar"),
+			"expression":        option("image", "docker://${meta.image}"),
+			"within the prefix": option("image", "ht${meta.rest}"),
+		},
+	})
+}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Expressions such as ${meta.x} are evaluated on the node. The checks here therefore accept only what is safe whatever
@@ -14,17 +16,22 @@ import (
 // maxConfinedPids is the default process limit of a container, which a job without host access cannot raise.
 const maxConfinedPids = 4096
 
+// prefixedFilesLevel is the feature level from which an image file behind a registry's prefix counts as host access.
+const prefixedFilesLevel = feature.ShortNames
+
 var remoteSource = regexp.MustCompile(
 	`^((git|https?)::)?((https?|ssh|git)://|[\w.-]+@[\w.-]+:|[a-zA-Z0-9-]+\.[a-zA-Z0-9.-]+/)`)
 
 // hostAccess lists the options of a task that give access to the host.
-func (t *Task) hostAccess() (uses []string) {
+func (t *Task) hostAccess(level int) (uses []string) {
 	if DriverOf(t) != "containerd" {
 		return []string{fmt.Sprintf("driver %q", t.Driver)}
 	}
 	for _, key := range sortedKeys(t.Config) {
 		for _, v := range configList(t.Config[key]) {
-			if !confined(key, v) {
+			prefixedFile := key == "image" && level >= prefixedFilesLevel &&
+				mayStartWith(v, "docker://file:/", "https://file:/")
+			if prefixedFile || !confined(key, v) {
 				uses = append(uses, describeOption(key, v))
 			}
 		}
@@ -80,10 +87,7 @@ func confined(key string, v any) bool {
 func readsNoHostPath(key string, v any) bool {
 	switch key {
 	case "image":
-		literal, _, variable := strings.Cut(strings.ToLower(strings.TrimSpace(fmt.Sprint(v))), "${")
-		return !slices.ContainsFunc([]string{"file:/", "docker-archive:", "oci-archive:"}, func(scheme string) bool {
-			return strings.HasPrefix(literal, scheme) || variable && strings.HasPrefix(scheme, literal)
-		})
+		return !mayStartWith(v, "file:/", "docker-archive:", "oci-archive:")
 	case "volumes":
 		source, _, _ := strings.Cut(fmt.Sprint(v), ":")
 		return inAllocDir(source)
@@ -93,6 +97,14 @@ func readsNoHostPath(key string, v any) bool {
 		return isBlock && inAllocDir(source) && !isInlineShare(m)
 	}
 	return true
+}
+
+// mayStartWith reports whether a value can have one of the prefixes once its expressions are evaluated.
+func mayStartWith(v any, prefixes ...string) bool {
+	literal, _, variable := strings.Cut(strings.ToLower(strings.TrimSpace(fmt.Sprint(v))), "${")
+	return slices.ContainsFunc(prefixes, func(prefix string) bool {
+		return strings.HasPrefix(literal, prefix) || variable && strings.HasPrefix(prefix, literal)
+	})
 }
 
 // inAllocDir reports whether the source of a mount is a volume's name or a path in the allocation's directory.

@@ -126,7 +126,10 @@ func (t *tx) onlyScalesDown(c RegisterJob, old *Job) bool {
 }
 
 // Refuses lists the features that a job uses and the namespace does not allow.
-func (n *Namespace) Refuses(j *Job) (violations []string) {
+func (n *Namespace) Refuses(j *Job) (violations []string) { return n.refusesAt(MaxLevel, j) }
+
+// refusesAt is like Refuses, with the rules of a feature level.
+func (n *Namespace) refusesAt(level int, j *Job) (violations []string) {
 	if pool := PoolOf(j.NodePool); !n.NodePoolConfiguration.allows(pool) {
 		violations = append(violations, fmt.Sprintf("node pool %q", pool))
 	}
@@ -136,7 +139,7 @@ func (n *Namespace) Refuses(j *Job) (violations []string) {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for k := range g.Tasks {
-			violations = append(violations, n.taskViolations(&g.Tasks[k])...)
+			violations = append(violations, n.taskViolations(level, &g.Tasks[k])...)
 		}
 		violations = append(violations, n.networkViolations(g)...)
 		violations = append(violations, n.mountFlagViolations(g)...)
@@ -144,13 +147,13 @@ func (n *Namespace) Refuses(j *Job) (violations []string) {
 	return violations
 }
 
-func (n *Namespace) taskViolations(t *Task) (violations []string) {
+func (n *Namespace) taskViolations(level int, t *Task) (violations []string) {
 	c := n.Capabilities
 	if !c.allows(t) {
 		return []string{fmt.Sprintf("driver %q of task %q", t.Driver, t.Name)}
 	}
 	if c != nil && c.DisableHostAccess {
-		for _, option := range t.hostAccess() {
+		for _, option := range t.hostAccess(level) {
 			violations = append(violations, fmt.Sprintf("host access by task %q (%s)", t.Name, option))
 		}
 	}
