@@ -87,7 +87,7 @@ func asSentByOldLeader(o *state.Overview) *state.Overview {
 	old := *o
 	old.Problems, old.Omitted = nil, nil
 	for _, p := range o.Problems {
-		if alertName(&p) == p.Kind {
+		if condition.AlertName(&p) == p.Kind {
 			p.Cause = ""
 			old.Problems = append(old.Problems, p)
 		}
@@ -97,7 +97,7 @@ func asSentByOldLeader(o *state.Overview) *state.Overview {
 
 func (o *observation) add(key string, p *state.Problem) *state.Alert {
 	a := &state.Alert{
-		Key: key, Name: alertName(p), Cluster: o.cluster, Subject: p.Subject, StartsAt: p.Since,
+		Key: key, Name: condition.AlertName(p), Cluster: o.cluster, Subject: p.Subject, StartsAt: p.Since,
 		Summary: summary(p), Description: truncate(p.Why, maxDescriptionBytes),
 	}
 	for _, s := range p.Suggestions {
@@ -191,16 +191,8 @@ func truncate(text string, limit int) string {
 // problemKey returns a key that is stable for the lifetime of a problem.
 func problemKey(p *state.Problem) string {
 	s := &p.Subject
-	return strings.Join([]string{alertName(p), s.Type, s.Namespace, cmp.Or(s.ID, stableName(p.Kind, s))}, "/")
-}
-
-// alertName returns the name of a problem's alert. One machine can have several conditions, so each code is an alert.
-// Failures in a node's fingerprint keep the names that older servers send, on which receivers' rules depend.
-func alertName(p *state.Problem) string {
-	if p.Condition == "" || condition.KindOf(p.Condition).InFingerprint {
-		return p.Kind
-	}
-	return string(p.Condition)
+	name := condition.AlertName(p)
+	return strings.Join([]string{name, s.Type, s.Namespace, cmp.Or(s.ID, stableName(p.Kind, s))}, "/")
 }
 
 // stableName returns the name of a problem's subject in alert keys and labels. Receivers use those to match a resolved

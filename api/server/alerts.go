@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -46,18 +48,50 @@ func requireAlerts(next handler) handler {
 }
 
 func listAlerts(c *call) ([]api.Alert, error) {
-	visible := func(namespace string) bool { return namespace == "" || c.canSee(namespace) }
+	alerts := c.s.b.Alerts.List()
+	if len(alerts) > 0 && !c.canSeeAll() {
+		alerts = visibleAlerts(alerts, c.s.overviewOf(c.canSee), c.canSee)
+	}
 
 	out := []api.Alert{}
-	for _, a := range c.s.b.Alerts.List() {
-		if visible(a.Subject.Namespace) {
-			out = append(out, alertView(&a, visible))
-		}
+	for _, a := range alerts {
+		out = append(out, alertView(&a))
 	}
 	return out, nil
 }
 
-func alertView(a *state.Alert, visible func(namespace string) bool) api.Alert {
+// visibleAlerts returns the alerts for a caller who sees only some namespaces. An alert that belongs to no namespace
+// may mention any of them, so it is shown only while the caller's own overview has its problem, and with that text.
+func visibleAlerts(all []state.Alert, own *state.Overview, visible func(namespace string) bool) (out []state.Alert) {
+	problems := slices.Concat(own.Problems, own.Omitted)
+	summary := func(p state.Problem) string { return p.Subject.Name + ": " + p.What }
+	hidden := func(c state.AlertConsequence) bool {
+		if c.Namespace != "" {
+			return !visible(c.Namespace)
+		}
+		return !slices.ContainsFunc(problems, func(p state.Problem) bool { return summary(p) == c.Summary })
+	}
+
+	for _, a := range all {
+		if a.Subject.Namespace == "" {
+			i := slices.IndexFunc(problems, func(p state.Problem) bool {
+				return p.Subject == a.Subject && condition.AlertName(&p) == a.Name
+			})
+			if i < 0 {
+				continue
+			}
+			a.Summary, a.Description = summary(problems[i]), problems[i].Why
+		} else if !visible(a.Subject.Namespace) {
+			continue
+		}
+
+		a.Consequences = slices.DeleteFunc(slices.Clone(a.Consequences), hidden)
+		out = append(out, a)
+	}
+	return out
+}
+
+func alertView(a *state.Alert) api.Alert {
 	v := api.Alert{
 		Key: a.Key, Name: a.Name, Status: "firing", Delivery: "delivered",
 		Subject: a.Subject, Summary: a.Summary, Description: a.Description, StartsAt: a.StartsAt,
@@ -76,9 +110,7 @@ func alertView(a *state.Alert, visible func(namespace string) bool) api.Alert {
 	}
 
 	for _, consequence := range a.Consequences {
-		if visible(consequence.Namespace) {
-			v.Consequences = append(v.Consequences, consequence.Summary)
-		}
+		v.Consequences = append(v.Consequences, consequence.Summary)
 	}
 	return v
 }

@@ -2,9 +2,10 @@ package server
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -45,8 +46,11 @@ func (fixtureSets) Alerts() map[string]fixture {
 func TestAlertsShowOnlyWhatTheCallerMayRead(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		alerts, err := h.as("s1", "elsewhere").Alerts(t.Context())
-		if err != nil || len(alerts) != 1 || !slices.Equal(alerts[0].Consequences, []string{"server"}) {
+		if err != nil || len(alerts) != 0 {
 			t.Errorf("another namespace sees %+v, %v", alerts, err)
+		}
+		if alerts, err := h.as("s1", "viewer").Alerts(t.Context()); err != nil || len(alerts) != 2 {
+			t.Errorf("a viewer sees %+v, %v", alerts, err)
 		}
 
 		for token, want := range map[string]string{"viewer": "", "management": "https://hooks.test"} {
@@ -56,6 +60,36 @@ func TestAlertsShowOnlyWhatTheCallerMayRead(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAlertsNameNoOtherNamespace(t *testing.T) {
+	server, backups := state.Subject{Type: "server", Name: "s1"}, state.Subject{Type: "cluster", Name: "Backups"}
+	own := &state.Overview{
+		Problems: []state.Problem{{Kind: state.ProblemServer, Subject: server, What: "is down"}},
+		Omitted:  []state.Problem{{Kind: state.ProblemBackup, Subject: backups, What: "partial", Why: "shop"}},
+	}
+	consequences := []state.AlertConsequence{
+		{Namespace: "shop"}, {Summary: "Backups: partial"}, {Namespace: "bank"}, {Summary: "bank: is full"},
+	}
+
+	all := []state.Alert{
+		{Subject: state.Subject{Namespace: "shop"}},
+		{Name: state.ProblemServer, Subject: server, Consequences: consequences},
+		{Name: state.ProblemBackup, Subject: backups, Description: "bank and shop"},
+		{Name: string(state.ConditionRequestsLimited), Subject: server, Description: "a token of bank"},
+		{Name: state.ProblemBackup, Subject: state.Subject{Type: "namespace", Name: "bank"}},
+		{Subject: state.Subject{Namespace: "bank"}},
+	}
+	want := []state.Alert{
+		all[0],
+		{Name: state.ProblemServer, Subject: server, Summary: "s1: is down", Consequences: consequences[:2]},
+		{Name: state.ProblemBackup, Subject: backups, Summary: "Backups: partial", Description: "shop"},
+	}
+
+	got := visibleAlerts(all, own, func(namespace string) bool { return namespace == "shop" })
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
 }
 
 func TestAlertURLProblem(t *testing.T) {

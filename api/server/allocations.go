@@ -44,7 +44,7 @@ func readAlloc(c *call, snap *state.Snapshot) (*api.AllocView, error) {
 	if a == nil {
 		return nil, errAllocNotFound(c.id())
 	}
-	v := allocView(snap, a)
+	v := allocView(snap, c.grant.visibleAlloc(a))
 	v.TaskResources = taskResources(snap, a)
 	return v, nil
 }

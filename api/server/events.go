@@ -194,6 +194,7 @@ func (s *eventStream) encode(lines *bytes.Buffer, batches []state.EventBatch) ([
 			} else {
 				events[i].Payload = snap.Dated(events[i].Payload)
 			}
+			events[i].Payload.Allocation = s.filter.grant.visibleAlloc(events[i].Payload.Allocation)
 			events[i].Payload.Volume = s.filter.grant.visibleVolume(events[i].Payload.Volume)
 			if n := events[i].Payload.Node; n != nil {
 				events[i].Payload.Node = s.filter.grant.visibleNode(snap, n)

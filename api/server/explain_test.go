@@ -21,7 +21,14 @@ func fakeExplainNode(snap *state.Snapshot, id string, _ int64) *state.NodeExplan
 }
 
 func fakeOverview(snap *state.Snapshot, cluster state.ClusterHealth, _ func(string) bool, _ int64) *state.Overview {
-	return &state.Overview{Index: snap.Index(), Cluster: cluster}
+	o := &state.Overview{Index: snap.Index(), Cluster: cluster}
+	for a := range snap.Allocs() {
+		if crash := a.TaskStates.Get("server").Crash; crash != nil {
+			p := state.Problem{Subject: state.Subject{Namespace: a.Namespace}, Why: crash.Reason, Tail: crash.Stderr}
+			o.Problems, o.Warnings = append(o.Problems, p), append(o.Warnings, p)
+		}
+	}
+	return o
 }
 
 func fakeTopology(snap *state.Snapshot, _ int64) *state.Topology {

@@ -38,10 +38,13 @@ func readOverview(c *call) (any, error) {
 	if !c.canSeeAll() {
 		out := c.s.overviewOf(c.canSee)
 		c.index = out.Index
-		return out, nil
+		return c.grant.visibleOverview(out), nil
 	}
 	o := c.s.fullOverview(c.opts.stale)
 	c.index = o.value.Index
+	if !c.grant.Everywhere(api.CapReadLogs) {
+		return c.grant.visibleOverview(o.value), nil
+	}
 	if c.acceptsStaleGzip() {
 		return o.gzipped()
 	}

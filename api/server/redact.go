@@ -43,6 +43,44 @@ func (g *grant) visibleVolume(v *state.Volume) *state.Volume {
 	return &shown
 }
 
+// canSeeCrashOutput reports whether the caller may read the last output of failed tasks. A failed deployment shows it
+// to the job's submitter.
+func (g *grant) canSeeCrashOutput(namespace string) bool {
+	return g.Allows(api.CapReadLogs, namespace) || g.Allows(api.CapSubmitJob, namespace)
+}
+
+// visibleAlloc returns an allocation without the crash output that the caller may not see. a may be nil.
+func (g *grant) visibleAlloc(a *state.Alloc) *state.Alloc {
+	if a == nil || g.canSeeCrashOutput(a.Namespace) {
+		return a
+	}
+
+	tasks := a.TaskStates.Map() // also copies the crashes
+	for _, t := range tasks {
+		if t.Crash != nil {
+			t.Crash.Stdout, t.Crash.Stderr = nil, nil
+		}
+	}
+
+	shown := *a
+	shown.TaskStates = state.MakeTaskStates(tasks)
+	return &shown
+}
+
+// visibleOverview returns a copy of an overview without the crash output that the caller may not see.
+func (g *grant) visibleOverview(o *state.Overview) *state.Overview {
+	shown := *o
+	shown.Problems, shown.Warnings = slices.Clone(o.Problems), slices.Clone(o.Warnings)
+	for _, problems := range [][]state.Problem{shown.Problems, shown.Warnings} {
+		for i := range problems {
+			if p := &problems[i]; !g.canSeeCrashOutput(p.Subject.Namespace) {
+				p.Tail = nil
+			}
+		}
+	}
+	return &shown
+}
+
 func (c *call) redactPlan(v *state.PlanView) {
 	for i := range v.Preemptions {
 		if p := &v.Preemptions[i]; !c.canSeeJobs(p.Namespace) && !c.canSee(p.Namespace) {
