@@ -24,7 +24,7 @@ func explainName(snap *state.Snapshot, namespace, name string) []state.NameMeani
 			t.Services = append(t.Services, s)
 		}
 	}
-	t.Nodes = netNodes(snap)
+	t.Nodes, t.Isolation = netNodes(snap), snap.NetIsolation()
 	return edge.NewZone(t, false).Explain(name, namespace)
 }
 

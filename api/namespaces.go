@@ -23,6 +23,8 @@ type NamespaceView struct {
 
 	Quota    string `json:",omitempty"`
 	Isolated bool   `json:",omitempty"`
+	// ShortNames is nil unless an operator has decided; see state.Namespace.
+	ShortNames *bool `json:",omitempty"`
 	// Warnings reports a quota that does not exist, and jobs that violate a limit that was set after they were
 	// registered. It is omitted in lists.
 	Warnings []string `json:",omitempty"`

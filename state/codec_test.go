@@ -28,6 +28,7 @@ func everyCommand() []Command {
 		SetEligibility{RequestID: "r", NodeID: "n", Eligibility: NodeEligible, Time: 10},
 		AllowEvictions{RequestID: "r", Time: 11},
 		ApproveRelay{RequestID: "r", NodeID: "n", Approved: true, Time: 11},
+		TrustNamespace{Name: "shop", CreateIndex: 3, Time: 11},
 		SetRelays{Term: 1, Relays: []Relay{{A: "a", B: "b", NodeID: "n"}}, Time: 11},
 		ApplyPlan{
 			Term: 1, Seed: [16]byte{1, 2, 3}, Nodes: []NodeRef{{ID: "n", Generation: 1}}, Time: 12,

@@ -31,6 +31,12 @@ type Namespace struct {
 	Quota string `json:",omitempty"`
 	// Isolated makes groups without a network policy reject the allocations of other namespaces. From level 5 on.
 	Isolated bool `json:",omitempty"`
+	// ShortNames is an operator's decision on whether its DNS names resolve outside it even if they could be public
+	// ones. PutNamespace keeps the stored value if it is nil. From level 6 on.
+	ShortNames *bool `json:",omitempty"`
+	// Origin is "operator" or "user", depending on who created the namespace, and "" if that was before level 6.
+	// Requests cannot set it.
+	Origin string `json:",omitempty"`
 }
 
 func namespaceTable() tableSpec[Namespace] {
@@ -38,7 +44,7 @@ func namespaceTable() tableSpec[Namespace] {
 		name: "namespaces", key: func(n *Namespace) string { return n.Name },
 		backup:   backupPlain,
 		indexes:  func(n *Namespace) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
-		commands: []commandKind{command[PutNamespace](), command[DeleteNamespace]()},
+		commands: []commandKind{command[PutNamespace](), command[DeleteNamespace](), command[TrustNamespace]()},
 	}
 }
 
@@ -91,6 +97,9 @@ func (c PutNamespace) info() commandInfo {
 		if c.Namespace.Isolated {
 			s.level = feature.Isolation
 		}
+		if c.Namespace.ShortNames != nil || c.Namespace.Origin != "" {
+			s.level = feature.ShortNames
+		}
 	}
 	return s
 }
@@ -112,7 +121,7 @@ func (c PutNamespace) apply(t *tx) (any, error) {
 	t.takeDeleted(c.Namespace.Name)
 	t.changes.dirty = true // jobs that its quota blocked may fit now
 	defer t.updateListedClaims(t.next.listedFor(c.Namespace.Name), c.Namespace.Ingress)
-	return upsert(t, c.Namespace)
+	return upsert(t, t.next.withStoredTrust(*c.Namespace))
 }
 
 // DeleteNamespace deletes a namespace that has no jobs.
@@ -160,6 +169,9 @@ func (t *tx) ensureNamespace(name string) {
 		if deleted := t.takeDeleted(name); deleted != nil {
 			n = deleted.Namespace
 			n.CreateIndex = 0
+		}
+		if t.next.meta.Level >= feature.ShortNames {
+			n.Origin, n.ShortNames = originUser, nil
 		}
 		tableOf[Namespace](t.next).put(t, &n)
 	}

@@ -12,10 +12,13 @@ import (
 	"github.com/drover-io/drover/internal/feature"
 )
 
-// NetIsolation lists the allocations of the isolated namespaces. It is immutable.
+// NetIsolation holds what nodes need to keep namespaces apart. It is immutable.
 type NetIsolation struct {
 	Pods   map[string][]IsolatedPod `json:",omitempty"` // has a key for every isolated namespace
-	Digest uint64                   // 0 if there is none
+	Digest uint64                   // 0 if the other fields are empty
+
+	// Untrusted lists the sorted namespaces that may not shadow public DNS names. Level 5 agents ignore it.
+	Untrusted []string `json:",omitempty"`
 }
 
 // IsolatedPod is an allocation that has its own IP address in an isolated namespace.
@@ -38,13 +41,17 @@ func (s *Snapshot) NetIsolation() *NetIsolation {
 			all[n.Name] = s.isolatedPods(n.Name)
 		}
 	}
-	if len(all) == 0 {
+	untrusted := s.untrustedNamespaces()
+	if len(all)+len(untrusted) == 0 {
 		return &NetIsolation{}
 	}
 
 	digest := newHasher()
 	_ = json.NewEncoder(digest).Encode(all) // never fails
-	return &NetIsolation{Pods: all, Digest: digest.Sum64()}
+	for _, name := range untrusted {
+		digest.texts(name)
+	}
+	return &NetIsolation{Pods: all, Digest: digest.Sum64(), Untrusted: untrusted}
 }
 
 func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {

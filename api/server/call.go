@@ -268,6 +268,7 @@ func propose[T any](c *call, cmd state.Command) (T, error) {
 		return zero, err
 	}
 	c.index = index
+	c.trustCreatedNamespaces(cmd, index)
 	if v, ok := value.(T); ok {
 		return v, nil
 	}

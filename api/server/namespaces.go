@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/network/shortnames"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,7 +24,7 @@ func namespaceHandlers() handlers {
 
 func namespaceView(snap *state.Snapshot, n *state.Namespace) api.NamespaceView {
 	v := api.NamespaceView{Name: n.Name, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
-		CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex, Isolated: n.Isolated,
+		CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex, Isolated: n.Isolated, ShortNames: n.ShortNames,
 		Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}
 	for j := range snap.JobsByPrefix(n.Name, "") {
 		if snap.JobStatus(j) != state.JobStatusDead {
@@ -48,6 +50,10 @@ func readNamespace(c *call, snap *state.Snapshot) (*api.NamespaceView, error) {
 	v := namespaceView(snap, n)
 	oldAgents, hostNetwork := snap.IsolationGaps(n.Name)
 	v.Warnings = slices.Concat(violations(snap, n), oldAgents, hostNetwork)
+	if n.ShortNames == nil && shortnames.Withheld(snap, n) {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("%s; an operator can allow the short names with `%s`",
+			shortnames.Describe(snap, n), shortnames.AllowCommand(n)))
+	}
 	if n.Quota != "" && snap.Quota(n.Quota) == nil {
 		v.Warnings = append(v.Warnings, fmt.Sprintf(
 			"quota %q does not exist and has no effect until you create it with `drover quota apply`", n.Quota))
@@ -88,6 +94,8 @@ func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 		return nil, api.NewError(api.CodeInvalid, "", "namespace %q: %s", n.Name, err)
 	}
 
+	n.Origin = ""
+
 	// Clients that do not know the setting must not turn it off.
 	var sent struct{ Isolated *bool }
 	if err := decodeLenient(bytes.TrimPrefix(c.body, []byte("\ufeff")), &sent); err != nil {
@@ -97,6 +105,27 @@ func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 		n.Isolated = c.s.b.State.Snapshot().IsIsolated(n.Name)
 	}
 	return c.commit(state.PutNamespace{RequestID: c.requestID, Namespace: n, Time: c.s.b.Now()})
+}
+
+// trustCreatedNamespaces records that an operator created the namespaces that a command has added implicitly. A failure
+// does not undo the command. It withholds the short names, which the namespace's warnings report.
+func (c *call) trustCreatedNamespaces(cmd state.Command, index uint64) {
+	snap := c.s.b.State.Snapshot()
+	_, explicit := cmd.(state.PutNamespace)
+	mayHaveCreated := !explicit && snap.Level() >= feature.ShortNames && snap.RoutePolicyIndex() >= index
+	if !mayHaveCreated || c.grant.Rights == nil || !c.grant.Allows(api.CapOperatorWrite, "") {
+		return
+	}
+
+	for n := range snap.Namespaces() {
+		if n.CreateIndex != index {
+			continue
+		}
+		trust := state.TrustNamespace{Name: n.Name, CreateIndex: index, Time: c.s.b.Now()}
+		if _, _, err := c.s.b.Writer.Propose(c.ctx, trust); err != nil {
+			c.s.log.Warn("cannot record that an operator created a namespace", "namespace", n.Name, "error", err)
+		}
+	}
 }
 
 func deleteNamespace(c *call) (*api.WriteResponse, error) {

@@ -73,3 +73,41 @@ func TestNamespaceLimitsAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyOperatorsCreateTrustedNamespaces(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		for _, c := range []struct {
+			token, namespace string
+			want             bool
+		}{{"developer", "com", false}, {"management", "prod", true}, {"management", "com", false}} {
+			job := testJob(c.token, 1)
+			job.Namespace = c.namespace
+			_, err := h.as("c1", c.token).RegisterJob(t.Context(), &api.JobRegisterRequest{Job: job},
+				api.WriteOptions{Namespace: c.namespace})
+			if err != nil || h.current().Namespace(c.namespace).MayShadowPublicNames() != c.want {
+				t.Errorf("%+v: got %+v, %v", c, h.current().Namespace(c.namespace), err)
+			}
+		}
+	})
+}
+
+func TestPrefixedImageFileIsRefusedAtLevel5(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RaiseLevel{Term: testTerm, Level: 5})
+		h.must(state.PutNamespace{Namespace: &state.Namespace{
+			Name: "default", Capabilities: state.RestrictedCapabilities(),
+		}})
+
+		for image, want := range map[string]error{"docker://redis": nil, "docker://file:///a.tar": api.ErrConflict} {
+			job := testJob("web", 1)
+			g := &job.TaskGroups[0]
+			g.Networks = []state.Network{{Mode: state.NetworkBridge}}
+			g.Tasks[0].Driver, g.Tasks[0].Config = "docker", map[string]any{"image": image}
+
+			_, err := h.client("s1").RegisterJob(t.Context(), &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
+			if !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", image, err, want)
+			}
+		}
+	})
+}

@@ -135,7 +135,12 @@ func readName(c *call, snap *state.Snapshot) ([]state.NameMeaning, error) {
 		return nil, api.NewError(api.CodeConflict, "check the server versions with `drover server members`",
 			"services have no DNS names yet: not every server runs a version that supports them")
 	}
-	return nil, api.NewError(api.CodeNotFound, "list services with `drover service list -A`",
+
+	next, long := "list services with `drover service list -A`", strings.TrimSuffix(c.id(), ".")+".drover.internal"
+	if out := c.s.b.ExplainName(snap, c.opts.namespace, long); len(out) > 0 && c.canSee(out[0].Namespace) {
+		next = "the name could be a public one; use " + long
+	}
+	return nil, api.NewError(api.CodeNotFound, next,
 		"allocations in namespace %s cannot resolve the name %s to a service", c.opts.namespace, c.id())
 }
 

@@ -15,13 +15,12 @@ import (
 // that client can find the same service. It returns nil if the name does not belong to a service.
 func (z *Zone) Explain(name, namespace string) []state.NameMeaning {
 	name = strings.TrimSuffix(strings.ToLower(name), ".")
-	namespace = strings.ToLower(namespace)
 	t, found := z.lookup(name, namespace)
 	if !found {
 		return nil
 	}
 	out := []state.NameMeaning{z.describe(name, t)}
-	for _, other := range candidateNames(t.service, namespace) {
+	for _, other := range z.candidateNames(t.service, namespace) {
 		o, found := z.lookup(other, namespace)
 		if found && o.service == t.service && other != name {
 			out = append(out, z.describe(other, o))
@@ -32,12 +31,15 @@ func (z *Zone) Explain(name, namespace string) []state.NameMeaning {
 
 // candidateNames returns the names that a service may have. Which of them resolve to it depends on the client's
 // namespace.
-func candidateNames(s *state.NetService, namespace string) []string {
+func (z *Zone) candidateNames(s *state.NetService, namespace string) []string {
 	name := strings.ToLower(s.Name)
 	ns := strings.ToLower(s.Namespace)
 	short := name
-	if ns != namespace {
+	if !strings.EqualFold(ns, namespace) {
 		short += "." + ns
+	}
+	if !z.permits(short, target{service: s}, namespace) {
+		short += "." + Domain
 	}
 	out := []string{name, name + "." + ns, name + "." + ns + "." + Domain}
 	for _, d := range compatDomains {

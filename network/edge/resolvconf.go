@@ -13,7 +13,12 @@ import (
 // any of them. The service domains come first in the search list. Options are unchanged: with a larger ndots,
 // github.com would be looked up in the node's search domains first, and would match a wildcard record there.
 func ResolvConf(node, namespace string) string {
-	search := []string{namespace + "." + Domain, Domain}
+	search := []string{namespace + "." + Domain, shortDomain}
+	omitted := func(s string) bool {
+		s = strings.TrimSuffix(s, ".")
+		return s == "" || strings.EqualFold(s, Domain) || slices.Contains(search, s)
+	}
+
 	var rest, options []string
 	for line := range strings.Lines(node) {
 		f := strings.Fields(line)
@@ -22,7 +27,7 @@ func ResolvConf(node, namespace string) string {
 		}
 		switch f[0] {
 		case "search", "domain": // the last one wins
-			rest = slices.DeleteFunc(f[1:], func(s string) bool { return s == "." || slices.Contains(search, s) })
+			rest = slices.DeleteFunc(f[1:], omitted)
 		case "options":
 			options = append(options, f[1:]...)
 		}

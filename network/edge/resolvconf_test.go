@@ -3,7 +3,7 @@ package edge
 import "testing"
 
 func TestResolvConf(t *testing.T) {
-	const ours = "nameserver 169.254.53.53\nsearch prod.drover.internal drover.internal"
+	const ours = "nameserver 169.254.53.53\nsearch prod.drover.internal short-names.drover.internal"
 	for node, want := range map[string]string{
 		"": ours + "\n",
 		"# by hand\nnameserver 10.0.0.2\nnameserver 10.0.0.3\n":            ours + "\n",

@@ -95,6 +95,9 @@ func diff(prev, next View) update {
 	}
 	rest := netdiff.WithoutServices(next.Table)
 	rest.Isolation, rest.Relays, rest.Access = nil, nil, nil // the edge does not use them
+	if i := next.Table.Isolation; i != nil && len(i.Untrusted) > 0 {
+		rest.Isolation = &state.NetIsolation{Untrusted: i.Untrusted}
+	}
 	u.Rest = rest
 	var old []state.NetService
 	if prev.Table != nil {

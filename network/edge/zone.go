@@ -50,8 +50,8 @@ func withoutDatacenter(name string) string {
 type Zone struct {
 	table      *state.NetTable
 	direct     bool
-	services   map[string]int  // indexes into table.Services, by lower-case name.namespace
-	namespaces map[string]bool // the namespaces that have services
+	services   map[string]int    // indexes into table.Services, by lower-case name.namespace
+	namespaces map[string]string // the namespaces that have services, by lower-case name
 	aliases    map[aliasKey][]*state.NetAliases
 }
 
@@ -59,11 +59,11 @@ type Zone struct {
 // addresses of the nodes on which allocations use the host network.
 func NewZone(table *state.NetTable, direct bool) *Zone {
 	z := &Zone{table: table, direct: direct, services: make(map[string]int, len(table.Services)),
-		namespaces: map[string]bool{}, aliases: indexAliases(table)}
+		namespaces: map[string]string{}, aliases: indexAliases(table)}
 	for i := range table.Services {
 		s := &table.Services[i]
 		z.services[strings.ToLower(s.Name+"."+s.Namespace)] = i
-		z.namespaces[strings.ToLower(s.Namespace)] = true
+		z.namespaces[strings.ToLower(s.Namespace)] = s.Namespace
 	}
 	return z
 }
@@ -110,10 +110,6 @@ func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative
 	if addr, ok := parseReverseName(name); ok && z.table.Range.Contains(addr) {
 		return z.reverseLookup(q, addr), true
 	}
-	if namespace == "" {
-		namespace = defaultNamespace
-	}
-	namespace = strings.ToLower(namespace)
 	if t, found := z.lookup(name, namespace); found {
 		return z.records(q, t), true
 	}
@@ -122,7 +118,8 @@ func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative
 		return Answer{Rcode: dns.RcodeNameError}, false
 	}
 	inner, ns := cutLastLabel(inner)
-	if inner == "" && (ns == "" || z.namespaces[ns]) { // NXDOMAIN would also deny the names below this one
+	hasNames := ns == "" || z.namespaces[ns] != "" || name == shortDomain
+	if inner == "" && hasNames { // NXDOMAIN would also deny the names below this one
 		return Answer{}, true
 	}
 	return Answer{Rcode: dns.RcodeNameError}, true
@@ -176,43 +173,6 @@ type target struct {
 	absent     bool // the name does not exist at the moment
 	kubernetes bool // the name is in the domain of Kubernetes
 	onePort    bool // service is a copy with only the endpoints of one port
-}
-
-// lookup resolves a name for a client in the given namespace.
-func (z *Zone) lookup(name, namespace string) (target, bool) {
-	inner, inDomain := cutDomain(name)
-	if !inDomain {
-		return z.lookupOutsideDomain(name, namespace)
-	}
-	inner, ns := cutLastLabel(inner)
-	if inner, compat := cutCompatDomain(inner); compat {
-		return z.findTagged(inner, ns)
-	}
-	return z.find(inner, ns)
-}
-
-// lookupOutsideDomain resolves names outside the cluster's domain. Names that it does not find belong to other
-// resolvers.
-//
-// Consul has no namespaces, so its names are looked up in the client's namespace and then in the default namespace.
-// Short names are supported for programs that ignore search domains, and for musl, which applies them only to names
-// without a dot.
-func (z *Zone) lookupOutsideDomain(name, namespace string) (target, bool) {
-	if inner, compat := cutCompatDomain(name); compat {
-		t, found := z.findTagged(inner, namespace)
-		if !found {
-			t, found = z.findTagged(inner, defaultNamespace)
-		}
-		return t, found
-	}
-	if t, found := z.find(name, namespace); found {
-		return t, true
-	}
-	if t, found := z.lookupKubernetes(name); found {
-		return t, true
-	}
-	inner, ns := cutLastLabel(name)
-	return z.find(inner, ns)
 }
 
 // findTagged is like find, but also resolves primary.db and _db._primary to the allocations of db that have the tag

@@ -11,6 +11,8 @@ import (
 
 // checkNamespaceNetworks reports namespaces whose isolation is incomplete or whose share of routes is nearly used.
 func (o *overview) checkNamespaceNetworks() {
+	o.checkShortNames()
+
 	for n := range o.snap.Namespaces() {
 		if !o.visible(n.Name) {
 			continue

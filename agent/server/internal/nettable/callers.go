@@ -47,12 +47,12 @@ func (c callerIndex) update(snap *state.Snapshot, job state.JobKey) (changed []s
 // updateIsolation adds the allocations of the isolated namespaces to u if they may have changed.
 func (t *Table) updateIsolation(snap *state.Snapshot, u *state.NetUpdate) {
 	if t.isolationIsStale(snap) {
-		u.Isolation, t.isolationAt = snap.NetIsolation(), u.Index
+		u.Isolation, t.isolationAt, t.isolationLevel = snap.NetIsolation(), u.Index, snap.Level()
 	}
 }
 
 func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
-	if t.table.Isolation == nil || snap.RoutePolicyIndex() > t.table.Index {
+	if t.table.Isolation == nil || snap.RoutePolicyIndex() > t.table.Index || snap.Level() != t.isolationLevel {
 		return true
 	}
 	if len(t.table.Isolation.Pods) == 0 {

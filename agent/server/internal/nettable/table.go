@@ -47,6 +47,7 @@ type Table struct {
 
 	impairedDigest uint64 // the table's ImpairedDigest
 	isolationAt    uint64 // index of the last possible change to the table's Isolation
+	isolationLevel int    // the feature level at that index
 
 	regions   regionIndex
 	regionsAt uint64 // index of the last possible change to the table's Regions

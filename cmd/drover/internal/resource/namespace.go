@@ -119,6 +119,9 @@ func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 	if n.Isolated {
 		pairs = append(pairs, "Isolated", "yes")
 	}
+	if n.ShortNames != nil {
+		pairs = append(pairs, "Short names", map[bool]string{true: "yes", false: "no"}[*n.ShortNames])
+	}
 	if c := n.Capabilities; c != nil {
 		list("Enabled drivers", c.EnabledTaskDrivers)
 		list("Disabled drivers", c.DisabledTaskDrivers)

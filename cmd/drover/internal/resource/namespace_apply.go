@@ -25,7 +25,12 @@ ports, with a priority of at most 50 and under a quota.
 --isolated, or isolated = true in a file, rejects connections from the allocations of
 other namespaces unless network.allow_from lists them. It also applies to running jobs.
 
-A file replaces all settings, and can set each limit individually:
+--short-names, or short_names = true in a file, lets names such as db.shop resolve in
+other namespaces although they could be public ones. A namespace that is named like a
+top-level domain needs it if it is restricted, or if no operator created it. The setting
+stays until you change it.
+
+A file replaces all other settings, and can set each limit individually:
 
   name  = "shop"
   quota = "shop"
@@ -52,6 +57,7 @@ type namespaceApplyOptions struct {
 	description string
 	quota       *string // nil if the flag is not given
 	isolated    *bool   // likewise
+	shortNames  *bool   // likewise
 	restricted  bool
 	ingress     namespaceIngress
 }
@@ -81,6 +87,12 @@ func newNamespaceApply(a *cli.App) *cobra.Command {
 		f.isolated = &isolated
 		return err
 	})
+	cmd.Flags().BoolFunc("short-names", "resolve SERVICE.NAMESPACE everywhere, even if it could be a public name",
+		func(text string) error {
+			allowed, err := strconv.ParseBool(text)
+			f.shortNames = &allowed
+			return err
+		})
 	f.ingress.addFlags(cmd)
 	return cmd
 }
@@ -91,6 +103,7 @@ func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, 
 		return err
 	}
 	n.Description = cmp.Or(f.description, n.Description)
+	n.ShortNames = cmp.Or(f.shortNames, n.ShortNames)
 	n.Ingress = f.ingress.merge(n.Ingress)
 	if f.quota != nil {
 		n.Quota = *f.quota

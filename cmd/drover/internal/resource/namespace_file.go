@@ -26,6 +26,7 @@ type namespaceFile struct {
 	Description string            `hcl:"description,optional"`
 	Quota       string            `hcl:"quota,optional"`
 	Isolated    bool              `hcl:"isolated,optional"`
+	ShortNames  *bool             `hcl:"short_names,optional"`
 	MetaMap     map[string]string `hcl:"meta,optional"`
 	Meta        *struct {
 		Rest hcl.Body `hcl:",remain"`
@@ -58,10 +59,10 @@ type ignoredBlock struct {
 // with that name. It also returns warnings about ignored settings.
 func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (*state.Namespace, []string, error) {
 	if info, err := os.Stat(arg); arg != "-" && (err != nil || info.IsDir()) {
-		if strings.ContainsAny(arg, "/.") {
+		n, _, err := c.Namespace(ctx, arg, api.QueryOptions{})
+		if err != nil && strings.ContainsAny(arg, "/.") { // a job or a file can create a namespace with dots
 			return nil, nil, fmt.Errorf("file %s does not exist, and it is not a valid namespace name", arg)
 		}
-		n, _, err := c.Namespace(ctx, arg, api.QueryOptions{})
 		if errors.Is(err, api.ErrNotFound) {
 			return &state.Namespace{Name: arg}, nil, nil
 		} else if err != nil {
@@ -119,7 +120,7 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 // namespace converts the file to a namespace, except for a meta block.
 func (f *namespaceFile) namespace() *state.Namespace {
 	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Quota: f.Quota,
-		Ingress: f.Ingress.toState(), Isolated: f.Isolated}
+		Ingress: f.Ingress.toState(), Isolated: f.Isolated, ShortNames: f.ShortNames}
 	if c := f.Capabilities; c != nil {
 		n.Capabilities = &state.NamespaceCapabilities{
 			EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled,

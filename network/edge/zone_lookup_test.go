@@ -1,0 +1,90 @@
+package edge
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/state"
+)
+
+// zoneWith returns the zone that an edge has after it has received one headless service with the member api.
+func zoneWith(namespace, service string, untrusted ...string) *Zone {
+	table := testTable()
+	table.Isolation = &state.NetIsolation{Untrusted: untrusted}
+	table.Services = append(table.Services, state.NetService{
+		Namespace: namespace, Name: service, Number: 9, Catalog: &state.NetCatalog{Headless: true},
+		Endpoints: []state.Endpoint{{Node: 1, Slot: 9, Port: 80, Hostname: "api"}},
+	})
+	return View{}.apply(diff(View{}, View{Table: table})).snapshot(nil).zone
+}
+
+// resolves reports whether a name has an address, as it is or in a search domain of a namespace.
+func resolves(z *Zone, name, client, namespace string) bool {
+	_, domains, _ := strings.Cut(ResolvConf("", namespace), "search ")
+	return slices.ContainsFunc(append(strings.Fields(domains), ""), func(domain string) bool {
+		a, _ := z.Answer(dns.Question{Name: dns.Fqdn(name + "." + domain), Qtype: dns.TypeA}, client)
+		return len(a.Records) > 0
+	})
+}
+
+func TestUntrustedNamespaceCannotTakePublicNames(t *testing.T) {
+	for _, c := range []struct{ namespace, service, names string }{
+		{"shop", "example", "example.shop API.Example.Shop pods.example.shop 0.example.shop _example._tcp.shop"},
+		{"COM", "example", "example.com"},
+		{"com", "www.example", "www.example.com"},
+		{"example.com", "www", "www.example.com"},
+		{"xn--p1ai", "example", "example.xn--p1ai"},
+		{"internal", "cloud", "api.cloud.internal"},
+		{"com.prod", "example", "example.com"},
+		{"PROD", "com", "api.com"},
+	} {
+		trusted, untrusted := zoneWith(c.namespace, c.service), zoneWith(c.namespace, c.service, c.namespace)
+		for name := range strings.FieldsSeq(c.names) {
+			for _, client := range []string{"prod", ""} {
+				if !resolves(trusted, name, client, "prod") || resolves(untrusted, name, client, "prod") {
+					t.Errorf("%s must resolve for %q only if %s is trusted", name, client, c.namespace)
+				}
+			}
+		}
+	}
+}
+
+func TestNamesOfUntrustedNamespace(t *testing.T) {
+	const found = "NOERROR A:10.64.2.9"
+	for _, c := range []struct{ namespace, name, client, want string }{
+		{"shop", "app.shop", "prod", "forwarded"},
+		{"shop", "app.shop", "shop", found},
+		{"Shop", "app.shop." + shortDomain, "Shop", found},
+		{"shop", "api.app.shop.drover.internal", "prod", found},
+		{"shop", "api.app.shop.drover.internal", "", found},
+		{"shop", "app.shop.svc", "prod", found},
+		{"shop", "app.shop.svc.cluster.local", "", found},
+		{"staging", "app.staging", "prod", found},
+		{"staging", "app.staging." + shortDomain, "", found},
+		{"short-names", "api.app." + shortDomain, "prod", "NXDOMAIN"},
+		{"default", "api.app", "", "forwarded"},
+		{"default", "api.app", "default", found},
+		{"default", "app", "", found},
+		{"default", "app.service.consul", "prod", found},
+	} {
+		z := zoneWith(c.namespace, "app", c.namespace)
+		if got := formatAnswer(z.Answer(dns.Question{Name: c.name + ".", Qtype: dns.TypeA}, c.client)); got != c.want {
+			t.Errorf("%s from %q: got %s, want %s", c.name, c.client, got, c.want)
+		}
+	}
+}
+
+func TestExplainSuggestsLongNames(t *testing.T) {
+	var got []string
+	for _, m := range zoneWith("shop", "db", "shop").Explain("db.shop.svc", "prod") {
+		got = append(got, m.Name)
+	}
+
+	const long = "db.shop.drover.internal"
+	if want := []string{"db.shop.svc", long, "pods." + long, "0." + long, "api." + long}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,54 @@
+package health
+
+import (
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/network/shortnames"
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// checkShortNames warns about the namespaces that lose their short DNS names at level 6, until an operator decides.
+func (o *overview) checkShortNames() {
+	enforced, withheld := o.snap.Level() >= feature.ShortNames, false
+	what, allow := "short DNS names no longer resolve outside the namespace", "Allow them"
+	if !enforced {
+		what, allow = "short DNS names will stop resolving outside the namespace", "After finalizing, allow them"
+	}
+
+	for n := range o.snap.Namespaces() {
+		if !o.visible(n.Name) || !shortnames.Withheld(o.snap, n) {
+			continue
+		}
+		withheld = true
+
+		if predatesLevel := n.Origin == ""; predatesLevel && n.ShortNames == nil {
+			o.warn(state.Problem{
+				Kind: state.ProblemNetwork, Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name},
+				What: what, Why: sentence.From(shortnames.Describe(o.snap, n)),
+				Suggestions: []state.Suggested{
+					{Text: allow, Command: shortnames.AllowCommand(n)},
+					{Text: "Or leave them off", Command: suggest.Command("namespace apply --short-names=false", "",
+						n.Name)},
+				},
+			})
+		}
+	}
+
+	if enforced && withheld {
+		o.checkOldDNSServers()
+	}
+}
+
+// checkOldDNSServers warns about one of the nodes that resolve all short names.
+func (o *overview) checkOldDNSServers() {
+	for n := range o.snap.Nodes() {
+		if n.Level < feature.ShortNames && n.Status == state.NodeStatusReady {
+			o.warn(state.Problem{
+				Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "services can take over public DNS names",
+				Why: "Older agents resolve the short names of every namespace. Upgrade this agent.",
+			})
+			return
+		}
+	}
+}
