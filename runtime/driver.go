@@ -45,6 +45,25 @@ type Driver interface {
 	List(ctx context.Context) ([]Found, error)
 }
 
+// RunState is how far a task's current run has progressed.
+type RunState int
+
+// The states of a run.
+const (
+	RunAbsent  RunState = iota // the driver has no trace of it
+	RunCreated                 // its start was interrupted before the program ran
+	RunRunning                 // the program is running or paused
+	RunExited                  // the program was, or may have been, started; Wait returns the result
+)
+
+// StateReader is implemented by drivers that start a task in several steps. With other drivers, a task that is listed
+// and not running has exited.
+type StateReader interface {
+	// State returns the state of a task that this process is not starting. It blocks or fails while the state is
+	// unknown, for example while a start by an earlier agent is still in progress.
+	State(ctx context.Context, id TaskID) (RunState, error)
+}
+
 // ImagePuller is implemented by drivers that pull images. The Runner calls it before Start, so that a long download
 // gets its own task event. Calling it is optional, because Start also pulls a missing image.
 type ImagePuller interface {

@@ -107,50 +107,6 @@ func (t *task) persist(ctx context.Context, f func(*taskRecord), events ...state
 	}
 }
 
-// reattach reconciles the recorded phase with the driver's state. It runs once per agent process.
-func (t *task) reattach(ctx context.Context) {
-	tr := t.record()
-	if tr.Phase == phaseDead || t.driver == nil {
-		t.markStateKnown()
-		return
-	}
-	t.inheritLease()
-	queryCtx := t.killCtx
-	if tr.Phase == phaseStarting {
-		queryCtx = ctx // the task may be running, so query even if it was killed, to stop it gracefully
-	}
-	var f Found
-	var exists bool
-	ok := t.a.retry(queryCtx, "cannot list the driver's tasks", func(ctx context.Context) (err error) {
-		f, exists, err = t.driver.find(ctx, t.id)
-		return err
-	})
-	if !ok {
-		return // the task was killed, or the agent is stopping
-	}
-	// A poststop task cleans up on this node, so it runs even if the allocation was rescheduled.
-	t.needsConfirmation = t.a.restored && !f.Running && t.a.record().task(t.name).Hook() != state.HookPoststop
-	switch {
-	case tr.Phase == phaseStarting && !exists:
-		t.a.updateInMemory(t.change(func(tr *taskRecord) { tr.Phase = phasePending }))
-	case tr.Phase == phasePending && (!exists || tr.Runs > 0):
-		// The task is new or waiting for a restart. prepare removes any old run.
-	case f.Running:
-		t.persist(ctx, func(tr *taskRecord) {
-			tr.Phase = phaseRunning
-			if tr.State.StartedAt == 0 {
-				tr.State.StartedAt = time.Now().UnixNano()
-			}
-			tr.Runs = max(tr.Runs, 1)
-		}, newEvent(EventReattached, "still running after the agent restarted"))
-		t.a.updateCPUWeight() // an older agent may have started the task without a weight
-	default: // the task exited in the meantime; Wait returns the result or reports it as lost
-		t.persist(ctx, func(tr *taskRecord) { tr.Phase, tr.Runs = phaseRunning, max(tr.Runs, 1) })
-		return
-	}
-	t.markStateKnown()
-}
-
 // prepare waits until the task may start, removes its previous run, and records that it is starting.
 func (t *task) prepare(ctx context.Context) {
 	if !t.awaitStart(ctx) {
@@ -385,7 +341,7 @@ func (t *task) applyRestartPolicy(ctx context.Context, reason string, finish fun
 	}
 	decision := decideRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs)
 	if t.isPoststop() {
-		decision = limitPoststop(decision, t.policy(), tr.Runs)
+		decision = limitPoststop(decision, t.policy(), int(tr.State.Restarts)+1) // Runs includes interrupted starts
 	}
 	if !decision.restart {
 		t.persist(ctx, func(tr *taskRecord) {

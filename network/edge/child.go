@@ -114,10 +114,15 @@ type child struct {
 
 var (
 	errReplaced   = errors.New("another edge process has taken over")
+	errOrphaned   = errors.New("the agent exited before it had activated this edge process")
 	errDirRemoved = errors.New("the agent's directory was removed")
 )
 
 func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr string) error {
+	creator, err := unix.GetsockoptUcred(controlFD, unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil {
+		return fmt.Errorf("find the agent's process: %w", err)
+	}
 	// Listen again, so that SO_PEERCRED gives agents the PID of this process.
 	if err := unix.Listen(controlFD, unix.SOMAXCONN); err != nil {
 		return fmt.Errorf("listen for agents: %w", err)
@@ -125,6 +130,9 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	socket, err := findSocketFile(os.NewFile(dirFD, "directory"))
 	if err != nil {
 		return err
+	}
+	if os.Getppid() != int(creator.Pid) {
+		return errOrphaned // the file may be the one that the next agent created for another edge
 	}
 	dnsAddr, err := netip.ParseAddr(addr)
 	if err != nil {
@@ -146,7 +154,7 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
 	c.listeners.gateway = c.gateway
 	g.Go(func() error { return c.closeTunnels(ctx) })
-	g.Go(func() error { return c.watchSocketFile(ctx, socket) })
+	g.Go(func() error { return c.watchSocketFile(ctx, socket, int(creator.Pid)) })
 	g.Go(func() error { return c.reportWaiting(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error {
@@ -185,7 +193,7 @@ func ignoreClosed(err error) error {
 
 // watchSocketFile returns an error, which stops the process, when this edge has been replaced or removed or is not
 // activated in time.
-func (c *child) watchSocketFile(ctx context.Context, socket socketFile) error {
+func (c *child) watchSocketFile(ctx context.Context, socket socketFile, agentPID int) error {
 	t := time.NewTicker(socketCheckInterval)
 	defer t.Stop()
 	wasActive, since := false, time.Now()
@@ -195,7 +203,11 @@ func (c *child) watchSocketFile(ctx context.Context, socket socketFile) error {
 			return nil
 		case <-t.C:
 		}
+		orphaned := os.Getppid() != agentPID // read first, because the agent may activate the edge and then die
 		active := socket.active()
+		if orphaned && !active && !wasActive {
+			return socket.inactiveReason()
+		}
 		c.mu.Lock()
 		if active || len(c.agents) > 0 && !wasActive {
 			since = time.Now()

@@ -15,9 +15,11 @@ import (
 	_ "github.com/containerd/containerd/api/events" // registers the types of the daemon's events
 	introspection "github.com/containerd/containerd/api/services/introspection/v1"
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/pkg/dialer"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/log"
+	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -42,6 +44,13 @@ type session struct {
 	root        string // the snapshotter's directory of unpacked images
 	version     string
 	embedded    bool
+	nodeID      string
+}
+
+// withImportLease adds a lease to ctx unless it has one. If the agent dies before the release, sweepImports deletes it.
+func (s *session) withImportLease(ctx context.Context) (context.Context, func(context.Context) error, error) {
+	id := importRefPrefix + s.nodeID + "-" + uuid.NewString()
+	return s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 }
 
 // connection finds the daemon and holds one client for it. gRPC reconnects automatically, so connection only selects
@@ -97,7 +106,7 @@ func (c *connection) get(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.embedded = embedded
+	s.embedded, s.nodeID = embedded, c.cfg.NodeID
 	c.saveChoice(address, embedded)
 	c.cur = s
 	c.log.Info("connected to containerd", "address", address, "version", s.version, "embedded", embedded, "snapshotter",

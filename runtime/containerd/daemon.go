@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
@@ -111,10 +112,19 @@ func (d *Daemon) PID() int {
 func (d *Daemon) Ensure(ctx context.Context) (waited bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if pid := d.PID(); pid != 0 && (pid == d.readyPID || isListening(d.Address())) {
-		d.readyPID = pid
+
+	pid := d.PID()
+	if pid != 0 && pid == d.readyPID {
 		return false, nil
 	}
+	if pid != 0 && isListening(d.Address()) {
+		if err := d.killDuplicates(ctx); err != nil {
+			d.cfg.Logger.Warn("cannot stop a second built-in containerd", "error", err) // it is idle
+		}
+		d.readyPID = d.PID()
+		return false, nil
+	}
+
 	if err := d.startOnce(ctx); err != nil {
 		return true, fmt.Errorf("start the built-in containerd: %w", err)
 	}
@@ -147,7 +157,49 @@ func (d *Daemon) startOnce(ctx context.Context) error {
 	if d.PID() != 0 {
 		return nil
 	}
+	if running := d.processes(); len(running) > 0 { // an agent died before it wrote the PID file
+		return d.writePID(running[0].pid)
+	}
 	return d.start()
+}
+
+// processes returns the daemons that run for this directory. A task can imitate their command line, but cannot enter
+// their working directory.
+func (d *Daemon) processes() []processID {
+	var found []processID
+	for _, pid := range proctree.All() {
+		cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty if it has exited
+		if !strings.Contains(string(cmdline), "\x00containerd\x00--config\x00") ||
+			!sameFile(fmt.Sprintf("/proc/%d/cwd", pid), d.cfg.Dir) {
+			continue
+		}
+
+		session, _ := unix.Getsid(pid) // a child of the daemon looks like it until the child executes its program
+		if start, _, err := processStart(pid); err == nil && session == pid {
+			found = append(found, processID{pid, start})
+		}
+	}
+	return found
+}
+
+// killDuplicates kills the daemons that older agents started in addition to the one that listens.
+func (d *Daemon) killDuplicates(ctx context.Context) error {
+	running := d.processes()
+	if len(running) < 2 {
+		return nil
+	}
+	listener, err := peerPID(d.Address())
+	if err != nil {
+		return err
+	}
+
+	errs := []error{d.writePID(listener)}
+	for _, p := range running {
+		if p.pid != listener {
+			errs = append(errs, p.kill(ctx))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // waitReady waits until the daemon responds. If the daemon exits instead, the error quotes the last line of its log.
@@ -208,18 +260,18 @@ func (d *Daemon) start() error {
 		return err
 	}
 	pid := cmd.Process.Pid
-	boot, err := readBootID()
-	if err == nil {
-		err = d.writePID(pid, boot)
-	}
-	if err != nil {
+	if err := d.writePID(pid); err != nil {
 		return errors.Join(err, cmd.Process.Kill(), ignoreState(cmd.Process.Wait()))
 	}
 	d.cfg.Logger.Info("started the built-in containerd", "pid", pid, "address", d.Address(), "log", d.LogFile())
 	return cmd.Process.Release() // Daemon.PID reaps it if it exits before the agent
 }
 
-func (d *Daemon) writePID(pid int, boot string) error {
+func (d *Daemon) writePID(pid int) error {
+	boot, err := readBootID()
+	if err != nil {
+		return err
+	}
 	start, _, err := processStart(pid)
 	if err != nil {
 		return err

@@ -8,6 +8,9 @@
 // task, and its ID is derived from the allocation and task. The shim appends output to plain files. Exits are detected
 // by waiting on the task and never from events, because containerd 2.x drops some events.
 //
+// A container has the label drover.unstarted until its start is requested, so that State can tell an interrupted start
+// from an exit. Leases and temporary mounts are named after the container or the node, so that a new agent finds them.
+//
 // Two loops run while a driver is open. The sweep removes shims, sockets and files that belong to no container. The
 // watchdog restarts the built-in daemon when it hangs; it never touches the host's.
 //

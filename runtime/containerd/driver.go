@@ -8,11 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	tasks "github.com/containerd/containerd/api/services/tasks/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/hashicorp/go-hclog"
@@ -81,8 +83,9 @@ type Driver struct {
 
 	appArmor *appArmor
 
-	removed    removedAllocs
-	background sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled
+	removed     removedAllocs
+	sweptDaemon atomic.Int64   // PID, see sweepSnapshots
+	background  sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled
 }
 
 var (
@@ -267,8 +270,14 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 	return d.removeLeftovers(ctx, s, id)
 }
 
-// removeLeftovers deletes the snapshot, files and exit note that are named after a container.
+// removeLeftovers deletes the lease, snapshot, files and exit note that are named after a container.
 func (d *Driver) removeLeftovers(ctx context.Context, s *session, id string) error {
+	if err := d.unmountRootFS(id); err != nil {
+		return err
+	}
+	if err := s.LeasesService().Delete(ctx, leases.Lease{ID: id}); err != nil && !errdefs.IsNotFound(err) {
+		return daemonerr.Wrap(err, "delete lease of container %s", id)
+	}
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "delete snapshot of container %s", id)
 	}

@@ -432,7 +432,9 @@ func snapshotsOf(t *testing.T, ctx context.Context, s *session) []string {
 	t.Helper()
 	var names []string
 	err := s.SnapshotService(s.snapshotter).Walk(ctx, func(_ context.Context, i snapshots.Info) error {
-		names = append(names, i.Name)
+		if i.Name != sweepSnapshotKey { // it exists for a moment
+			names = append(names, i.Name)
+		}
 		return nil
 	})
 	if err != nil {

@@ -19,6 +19,12 @@ import (
 // TestRecovery kills daemons and shims, so its cases run sequentially.
 func TestRecovery(t *testing.T) {
 	withBothDaemons(t, func(t *testing.T, h *host) {
+		if h.builtIn {
+			t.Run("unused snapshot directory", func(t *testing.T) { testUnusedSnapshotDir(t, h) })
+			t.Run("one daemon", func(t *testing.T) { testOneDaemon(t, h) })
+			t.Run("response to a start lost", func(t *testing.T) { testStartResponseLost(t, h) })
+		}
+		t.Run("states", func(t *testing.T) { testStates(t, h) })
 		t.Run("daemon killed while tasks run", func(t *testing.T) { testDaemonKilled(t, h) })
 		t.Run("exits while the daemon is down", func(t *testing.T) { testExitsMissed(t, h) })
 		t.Run("daemon down", func(t *testing.T) { testDaemonDown(t, h) })

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/cgroups/v3"
 	runcopts "github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -75,24 +76,15 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Started, error) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
-	task, err := loadTask(ctx, s, id)
-	if err == nil {
-		st, err := task.Status(ctx)
-		if err != nil && !errdefs.IsNotFound(err) {
-			return runtime.Started{}, daemonerr.Wrap(err, "read status of container %s", id)
-		}
-		if err == nil && isRunning(st.Status) {
-			pid := int(task.Pid())
-			return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true}, nil
-		}
-	} else if !errdefs.IsNotFound(err) {
-		return runtime.Started{}, daemonerr.Wrap(err, "look up container %s", id)
+
+	run, pid, err := d.state(ctx, s, id)
+	if err != nil {
+		return runtime.Started{}, err
+	}
+	if run == runtime.RunRunning {
+		return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true}, nil
 	}
 	return runtime.Started{}, d.remove(ctx, s, id)
-}
-
-func isRunning(st client.ProcessStatus) bool {
-	return st == client.Running || st == client.Paused || st == client.Pausing
 }
 
 // loadTask returns a container's task. The error satisfies errdefs.IsNotFound if the container or its task does not
@@ -129,7 +121,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		so = append(so, d.withholdSecrets(id))
 		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)
 	}
-	cc, err := s.NewContainer(ctx, id,
+	cc, err := createContainer(ctx, s, id,
 		client.WithSnapshotter(s.snapshotter), client.WithImage(img), client.WithNewSnapshot(id, img),
 		client.WithRuntime(runtimeName, runcOptions), client.WithContainerLabels(d.labels(spec, o, ic)),
 		client.WithNewSpec(so...))
@@ -149,14 +141,43 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err := d.unstage(s, id); err != nil { // the container now has its own mounts
 		return runtime.Started{}, err
 	}
-	// The process may run before the response arrives. If a stopping agent canceled the request, the cleanup would kill
-	// the process without a grace period.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
-	defer cancel()
-	if err := task.Start(ctx); err != nil {
+	if err := d.startTask(ctx, spec.ID, cc, task); err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "start container %s", id)
 	}
 	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now()}, nil
+}
+
+// createContainer creates a container under a lease with the same ID, which protects its snapshot in the meantime. The
+// client would choose a random ID, which removeLeftovers could not find after a crash.
+func createContainer(ctx context.Context, s *session, id string,
+	opts ...client.NewContainerOpts) (client.Container, error) {
+	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
+	if err != nil {
+		return nil, err
+	}
+
+	cc, err := s.NewContainer(ctx, id, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return cc, release(ctx)
+}
+
+// startTask starts the program of a created task.
+func (d *Driver) startTask(ctx context.Context, id runtime.TaskID, cc client.Container, task client.Task) error {
+	// The process may run before the response arrives. If a stopping agent canceled the request, the cleanup would kill
+	// the process without a grace period.
+	request, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
+	defer cancel()
+	if _, err := cc.SetLabels(request, map[string]string{labelUnstarted: ""}); err != nil {
+		return err
+	}
+
+	err := task.Start(request)
+	if err != nil && daemonerr.IsUnavailable(err) && d.hasStarted(ctx, id) {
+		return nil // a retry would run the program twice
+	}
+	return err
 }
 
 // newTask creates a container's task. It retries while the daemon is cleaning up after a dead shim, when the daemon
@@ -268,7 +289,7 @@ func (d *Driver) labels(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.
 	if cluster := d.cfg.ClusterID(); cluster != "" {
 		l[runtime.LabelCluster] = cluster
 	}
-	l[labelLayerCounts] = "true"
+	l[labelLayerCounts], l[labelUnstarted] = "true", "true"
 	l[labelBoot], l[labelSpec] = d.bootID, specHash(spec)
 	return l
 }

@@ -91,14 +91,37 @@ func (d *Driver) sweep(ctx context.Context, s *session, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	d.sweepOnce(ctx, s)
 	orphaned, inUse := orphans(shims, containers)
-	errs := []error{d.killOrphans(ctx, s, orphaned), d.sweepSockets(s, now)}
+	errs := []error{d.killOrphans(ctx, s, orphaned), d.sweepSockets(s, now), d.sweepSnapshots(ctx, s)}
 	for _, id := range d.idsWithFiles(s, now) {
 		if !inUse[allocOf(id)] {
 			errs = append(errs, d.sweepFiles(ctx, s, id))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// sweepSnapshotKey names the empty snapshot that sweepSnapshots creates.
+const sweepSnapshotKey = "drover-sweep"
+
+// sweepSnapshots makes each daemon process delete the directories of snapshots that an earlier one had removed, or had
+// not finished creating. The garbage collector looks for them only after its own process has removed a snapshot.
+func (d *Driver) sweepSnapshots(ctx context.Context, s *session) error {
+	pid, err := peerPID(s.address)
+	if err != nil || d.sweptDaemon.Load() == int64(pid) {
+		return err
+	}
+
+	snapshots := s.SnapshotService(s.snapshotter)
+	if _, err := snapshots.View(ctx, sweepSnapshotKey, ""); err != nil && !errdefs.IsAlreadyExists(err) {
+		return daemonerr.Wrap(err, "create snapshot %s", sweepSnapshotKey)
+	}
+	if err := snapshots.Remove(ctx, sweepSnapshotKey); err != nil && !errdefs.IsNotFound(err) {
+		return daemonerr.Wrap(err, "delete snapshot %s", sweepSnapshotKey)
+	}
+	d.sweptDaemon.Store(int64(pid))
+	return nil
 }
 
 func containerIDs(ctx context.Context, s *session) ([]string, error) {
@@ -185,10 +208,7 @@ func (d *Driver) runcStateDir(id string) string {
 // removeRuncState removes the state that runc leaves if it is killed while it creates a container. That state would
 // make runc refuse the ID. The state of a container that has been started is kept.
 func (d *Driver) removeRuncState(id string) error {
-	dir := d.runcStateDir(id)
-	_, stateErr := os.Lstat(filepath.Join(dir, "state.json"))
-	_, fifoErr := os.Lstat(filepath.Join(dir, "exec.fifo")) // exists until the start
-	if errors.Is(stateErr, fs.ErrNotExist) || fifoErr == nil {
+	if dir := d.runcStateDir(id); !runcHasStarted(dir) {
 		return os.RemoveAll(dir)
 	}
 	return nil

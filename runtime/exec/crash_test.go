@@ -81,6 +81,10 @@ func (fx *fixture) crashAt(step string, runs bool) {
 	if err != nil {
 		fx.Fatal(err)
 	}
+	run, err := fx.driver.State(fx.ctx(), spec.ID)
+	if err != nil || run == runtime.RunExited || (run == runtime.RunRunning) != runs {
+		fx.Errorf("state: got %v, %v", run, err)
+	}
 	if runs {
 		if len(found) != 1 || !found[0].Running {
 			fx.Fatalf("list: got %+v", found)
@@ -95,6 +99,30 @@ func (fx *fixture) crashAt(step string, runs bool) {
 	eventually(fx.T, "the task is running", func() bool { data, _ := os.ReadFile(proof); return len(data) > 1 })
 	if data, _ := os.ReadFile(proof); string(data) != "x\n" {
 		fx.Errorf("the task ran more than once: %q", data)
+	}
+}
+
+// TestAgentStopsDuringStart checks that a command that was released is not removed, and then run again.
+func TestAgentStopsDuringStart(t *testing.T) {
+	fx := newFixture(t)
+	ctx, cancel := context.WithCancel(fx.ctx())
+	defer cancel()
+	fx.driver.stepHook = func(step string) {
+		if step == "released" {
+			cancel()
+		}
+	}
+
+	spec := fx.spec(`exit 3`)
+	defer fx.remove(spec.ID)
+	if _, err := fx.driver.Start(ctx, spec); err != nil {
+		t.Fatal(err)
+	}
+	if x := fx.wait(spec.ID); x.Code != 3 {
+		t.Errorf("got %+v", x)
+	}
+	if run, err := fx.driver.State(fx.ctx(), spec.ID); run != runtime.RunExited {
+		t.Errorf("state: got %v, %v", run, err)
 	}
 }
 

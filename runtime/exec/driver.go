@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
@@ -73,7 +74,10 @@ type Driver struct {
 	stepHook func(name string)
 }
 
-var _ runtime.Driver = (*Driver)(nil)
+var (
+	_ runtime.Driver      = (*Driver)(nil)
+	_ runtime.StateReader = (*Driver)(nil)
+)
 
 // Open detects whether namespaces and cgroups work on this node. It removes the state in cfg.Dir that an interrupted
 // Start or an earlier boot left behind, and does not touch running tasks.
@@ -186,6 +190,44 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 		found = append(found, f)
 	}
 	return found, nil
+}
+
+// State returns the state of a task. It waits until an init process whose agent has died starts the command or exits.
+func (d *Driver) State(ctx context.Context, id runtime.TaskID) (runtime.RunState, error) {
+	name, err := taskName(id)
+	if err != nil {
+		return runtime.RunAbsent, err
+	}
+
+	wait, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	_, running, err := d.attach(wait, name)
+	if err != nil && ctx.Err() == nil && d.hasCommand(name) { // init could not write the started file to a full disk
+		return runtime.RunRunning, nil
+	}
+	if err != nil {
+		return runtime.RunAbsent, err
+	}
+
+	t, err := d.load(name)
+	switch {
+	case errors.Is(err, runtime.ErrNotFound):
+		return runtime.RunAbsent, nil
+	case err != nil:
+		return runtime.RunAbsent, err
+	case running:
+		return runtime.RunRunning, nil
+	case t.ran():
+		return runtime.RunExited, nil
+	default:
+		return runtime.RunCreated, nil
+	}
+}
+
+// hasCommand reports whether the task's init process has a child.
+func (d *Driver) hasCommand(name string) bool {
+	t, err := d.load(name)
+	return err == nil && len(proctree.Children(t.rec.PID)) > 0
 }
 
 // Signal sends sig to the task's main process.

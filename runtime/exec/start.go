@@ -282,7 +282,11 @@ func (d *Driver) release(ctx context.Context, t *task, in *initProcess,
 		return runtime.Started{}, err
 	}
 	d.reachStep("released")
-	r, err := in.report(ctx)
+	// The command may be running already. If a stopping agent gave up now, the next one would run it again.
+	reportCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(cleanupTimeout, cancel) })()
+	r, err := in.report(reportCtx)
 	if err != nil {
 		return runtime.Started{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -57,8 +58,8 @@ func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	return nil
 }
 
-// destroy implements Remove. The caller holds the task's lock. The record is removed last, so that a failed removal can
-// be retried.
+// destroy implements Remove. The caller holds the task's lock. The record outlasts the processes and the cgroup, so
+// that a failed removal can be retried.
 func (d *Driver) destroy(ctx context.Context, name string) error {
 	t, err := d.load(name)
 	switch {
@@ -74,6 +75,10 @@ func (d *Driver) destroy(ctx context.Context, name string) error {
 		return err
 	}
 	if err := d.groups.destroy(ctx, t.rec.Cgroup); err != nil {
+		return err
+	}
+	// Before the other files: a record without its exit file would turn an aborted start into a lost exit code.
+	if err := os.RemoveAll(filepath.Join(t.dir, recordFile)); err != nil {
 		return err
 	}
 	return os.RemoveAll(t.dir)

@@ -1,0 +1,102 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/errdefs"
+
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+)
+
+// labelUnstarted is set from a container's creation until just before the request to start it. Without it, a container
+// that has no task yet would look like one whose task the daemon has lost.
+const labelUnstarted = "drover.unstarted"
+
+var _ runtime.StateReader = (*Driver)(nil)
+
+// State returns the state of the task's container. It fails while the shim does not report one, as during a start.
+func (d *Driver) State(ctx context.Context, id runtime.TaskID) (runtime.RunState, error) {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return runtime.RunAbsent, err
+	}
+
+	run, _, err := d.state(ctx, s, containerID(id))
+	return run, err
+}
+
+// state returns the state of a container and, if it is running, its PID.
+func (d *Driver) state(ctx context.Context, s *session, id string) (run runtime.RunState, pid int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+
+	c, err := s.ContainerService().Get(ctx, id)
+	switch {
+	case errdefs.IsNotFound(err):
+		return runtime.RunAbsent, 0, nil
+	case err != nil:
+		return runtime.RunAbsent, 0, daemonerr.Wrap(err, "look up container %s", id)
+	case c.Labels[labelUnstarted] != "":
+		return runtime.RunCreated, 0, nil
+	}
+
+	var status client.Status
+	task, err := loadTask(ctx, s, id)
+	if err == nil {
+		status, err = task.Status(ctx)
+	}
+	if errdefs.IsNotFound(err) {
+		return runtime.RunExited, 0, nil // see exitWithoutTask
+	}
+	if err == nil {
+		run, err = runStateOf(status.Status, runcHasStarted(d.runcStateDir(id)))
+	}
+	if err != nil {
+		return runtime.RunAbsent, 0, daemonerr.Wrap(err, "read status of container %s", id)
+	}
+	return run, int(task.Pid()), nil
+}
+
+// runStateOf converts the status that a shim reports. A shim misses the start if it kills runc after runc has started
+// the program, which happens when the daemon dies during the request.
+func runStateOf(status client.ProcessStatus, startedByRunc bool) (runtime.RunState, error) {
+	switch status {
+	case client.Created:
+		if startedByRunc {
+			return runtime.RunRunning, nil
+		}
+		return runtime.RunCreated, nil
+	case client.Running, client.Paused, client.Pausing:
+		return runtime.RunRunning, nil
+	case client.Stopped:
+		return runtime.RunExited, nil
+	default:
+		return runtime.RunAbsent, fmt.Errorf("containerd reports %q: %w", status, runtime.ErrUnavailable)
+	}
+}
+
+// runcHasStarted reports whether dir holds runc's state of a container that has been started.
+func runcHasStarted(dir string) bool {
+	_, stateErr := os.Lstat(filepath.Join(dir, "state.json"))
+	_, fifoErr := os.Lstat(filepath.Join(dir, "exec.fifo")) // exists until the start
+	return stateErr == nil && errors.Is(fifoErr, fs.ErrNotExist)
+}
+
+// hasStarted finds out whether a start whose response was lost took effect. It returns false if ctx is canceled first.
+func (d *Driver) hasStarted(ctx context.Context, id runtime.TaskID) bool {
+	backoff := pause.Backoff{Initial: reattachInitial, Max: reattachMax}
+	for backoff.Wait(ctx) == nil {
+		if run, err := d.State(ctx, id); err == nil {
+			return run == runtime.RunRunning || run == runtime.RunExited
+		}
+	}
+	return false
+}
