@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -96,7 +98,7 @@ func testTerminal(t *testing.T, h *host) {
 func testAbandonedCommand(t *testing.T, h *host) {
 	d := h.driver(t, "n-abandoned")
 	spec := h.task(t, d, "sleep")
-	start(t, d, spec)
+	checkCanceledCommands(t, d, spec, start(t, d, spec).PID)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -184,4 +186,26 @@ func (s *safeBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.String()
+}
+
+// checkCanceledCommands checks that a canceled command leaves no zombie to the container's first process, and that it
+// returns although a background process keeps writing.
+func checkCanceledCommands(t *testing.T, d *Driver, spec runtime.TaskSpec, firstPID int) {
+	for _, mode := range []string{"run", "detach"} {
+		ctx, cancel := context.WithCancel(t.Context())
+		var out safeBuffer
+		var returned atomic.Bool
+		go func() { // ends with the command
+			defer returned.Store(true)
+			args := []string{"/bin/probe", mode, "babble"}
+			_, _ = d.Exec(ctx, spec, runtime.Command{Args: args, Stdout: &out, Stderr: &out})
+		}()
+
+		eventually(t, "the child writes", func() bool { return len(out.String()) > 200 || returned.Load() })
+		cancel()
+		eventually(t, "the command returns", returned.Load)
+		if left := proctree.Children(firstPID); mode == "run" && len(left) > 0 {
+			t.Errorf("the processes %v are left", left)
+		}
+	}
 }

@@ -39,6 +39,9 @@ func main() {
 		"echo":   echo,
 		"sizes":  func([]string) { sizes() },
 		"hide":   func([]string) { hide() },
+		"run":    func(a []string) { _ = spawn(a).Wait() },
+		"detach": func(a []string) { spawn(a) },
+		"babble": func([]string) { babble() },
 		"stat":   stat,
 		"try":    func(a []string) { try(a[:len(a)-2]) },
 		"mount":  func(a []string) { mount(a[0]) },
@@ -87,6 +90,23 @@ func sizes() {
 			wg.Wait()
 			os.Exit(4)
 		}
+	}
+}
+
+// spawn starts another command as a child with the same output.
+func spawn(args []string) *exec.Cmd {
+	cmd := exec.Command("/proc/self/exe", args...)
+	cmd.Stdout = os.Stdout
+	if err := cmd.Start(); err != nil {
+		fail(err)
+	}
+	return cmd
+}
+
+// babble prints lines until it is killed.
+func babble() {
+	for range time.Tick(10 * time.Millisecond) {
+		fmt.Println("line")
 	}
 }
 
