@@ -163,3 +163,16 @@ fsfreeze --unfreeze /proc/self/fd/3`)
 	}
 	return thaw, nil
 }
+
+// FreeBytes returns the free space of the data directory's own disk.
+func (n *Node) FreeBytes() (int64, error) {
+	dir, err := n.openDisk()
+	if err != nil {
+		return 0, err
+	}
+	defer closeAll(dir)
+
+	var st unix.Statfs_t
+	err = unix.Fstatfs(int(dir.Fd()), &st)
+	return int64(st.Bavail) * st.Bsize, err
+}

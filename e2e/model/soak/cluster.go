@@ -122,6 +122,12 @@ type Kernel interface {
 	// Upgrade runs `drover upgrade` with a new binary, and then finalizes the upgrade or rolls it back. It returns an
 	// error unless every agent then runs the expected binary.
 	Upgrade(ctx context.Context, node int, rollBack bool) error
+	// ImportLinkedImage imports an image of the workload in which /alloc is a symbolic link into /local.
+	ImportLinkedImage(ctx context.Context, name string) error
+	// Path translates an absolute path of a machine to one of this program. Each machine has its own /run.
+	Path(node int, name string) string
+	// FreeBytes returns the free space in a machine's data directory. It fails unless the test created that disk.
+	FreeBytes(node int) (int64, error)
 	// BackupLocation returns a location for off-site backups that no fault affects.
 	BackupLocation() string
 	// Restore boots a powered-off machine with an empty disk, and runs `drover up --restore --lost-nodes` on it.

@@ -43,9 +43,9 @@
 //	I19 two allocations of a singleton's index never run at the same time
 //	I20 the replicated volume never has two writers, and no writer starts without the data that was replicated
 //	I35 once a [PartialFault] has failed a request or write for 30 s, `drover health` exits with 1 and names the node
-//	I36 a round without faults or broken jobs raises no alert
-//	I37 every alert is resolved before a round without faults, and at the end
+//	I36 a round without faults or broken jobs raises no alert; I37: none is open before it, or at the end
 //	I38 the logs of a node that has lost power can be read, up to 5 s before
+//	I44 a restricted team's links, hanging checks, names and files harm neither the nodes nor the other teams
 //
 // Never weaken an invariant or a rule to make a seed pass. To extend the model, add a function to its file's list:
 //

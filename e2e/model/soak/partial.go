@@ -50,14 +50,19 @@ func partialKinds() []partialKind {
 }
 
 // SelectFaults sets o.PartialFaults to those of the seed, at most one for each round. If list is not empty, the run has
-// only the listed faults, and no rounds.
+// only the listed faults, and no rounds. The list "restricted-team" selects only that part of a run.
 func (o *Options) SelectFaults(list string, hasKernel bool) (err error) {
+	if list == "restricted-team" && hasKernel {
+		o.Rounds, o.RestrictedTeam = 0, true
+		return nil
+	}
 	if list != "" {
 		o.Rounds = 0
 		o.PartialFaults, err = parsePartialFaults(list)
 		return err
 	}
 
+	o.RestrictedTeam = hasKernel
 	all := partialFaults(o.Seed, hasKernel)
 	o.PartialFaults = all[:min(len(all), o.Rounds)]
 	return nil

@@ -28,6 +28,7 @@ type Options struct {
 	LongFaults      bool              // some faults last minutes; for virtual time
 	Progress        func(line string) // receives each line of the history; may be nil
 	PartialFaults   []PartialFault    // one follows each round, and the rest follow the last
+	RestrictedTeam  bool              // runRestrictedTeam precedes the rounds; requires a Kernel
 	Webhook         *Webhook          // receives the cluster's alerts; may be nil
 	Logs            *LogReceiver      // required by Run
 	Sites           Sites             // nil in a cluster without sites
@@ -109,9 +110,15 @@ func (m *model) runAll(ctx context.Context) error {
 		return err
 	}
 
+	if m.RestrictedTeam {
+		if err := m.runRestrictedTeam(ctx); err != nil {
+			return fmt.Errorf("I44: %w", err)
+		}
+	}
+
 	planner := newPlanner(m.Options)
 	for i := range max(m.Rounds, len(m.PartialFaults)) {
-		m.round++
+		m.round = i + 1
 		if i < m.Rounds {
 			if err := m.runRound(ctx, planner.next()); err != nil {
 				return err

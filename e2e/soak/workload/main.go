@@ -35,6 +35,9 @@ func main() {
 	if p == nil {
 		return
 	}
+	if canary := env["CANARY"]; canary != "" {
+		addRestrictedRoutes(p.ServeMux, canary)
+	}
 	for addr, handler := range p.Handlers() {
 		ln, err := net.Listen("tcp4", addr)
 		if err != nil {

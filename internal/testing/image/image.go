@@ -29,12 +29,13 @@ type Config struct {
 	StopSignal string
 	Volumes    []string
 	Files      map[string]string // additional files by absolute path, with mode 0644
+	Links      map[string]string // targets of symbolic links, by absolute path
 }
 
 // Build returns an image whose single layer contains the program as /bin/<file name>, a few directories, and an
 // /etc/passwd with root and nobody. The program must be statically linked, because the image has no libraries.
 func Build(program string, c Config) (v1.Image, error) {
-	layer, err := buildLayer(program, c.Files)
+	layer, err := buildLayer(program, c.Files, c.Links)
 	if err != nil {
 		return nil, fmt.Errorf("build image of %s: %w", program, err)
 	}
@@ -79,7 +80,7 @@ func WriteTar(img v1.Image, dst, ref string) error {
 	return writeAtomically(dst, func(w io.Writer) error { return tarball.Write(tag, img, w) })
 }
 
-func buildLayer(program string, files map[string]string) ([]byte, error) {
+func buildLayer(program string, files, links map[string]string) ([]byte, error) {
 	b, err := os.ReadFile(program)
 	if err != nil {
 		return nil, err
@@ -95,6 +96,9 @@ func buildLayer(program string, files map[string]string) ([]byte, error) {
 	w.file("bin/"+filepath.Base(program), 0o755, b)
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		w.file(path[1:], 0o644, []byte(files[path]))
+	}
+	for _, path := range slices.Sorted(maps.Keys(links)) {
+		w.link(path[1:], links[path])
 	}
 	if w.err == nil {
 		w.err = w.tar.Close()
@@ -121,5 +125,11 @@ func (w *layerWriter) file(path string, mode int64, data []byte) {
 	}
 	if w.err == nil {
 		_, w.err = w.tar.Write(data)
+	}
+}
+
+func (w *layerWriter) link(path, target string) {
+	if w.err == nil {
+		w.err = w.tar.WriteHeader(&tar.Header{Name: path, Typeflag: tar.TypeSymlink, Linkname: target, Mode: 0o777})
 	}
 }
