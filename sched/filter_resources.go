@@ -117,8 +117,8 @@ func (insufficientDisk) text(spec *groupSpec) string {
 	return fmt.Sprintf("needs %d MiB, more than is free", spec.res.DiskMB)
 }
 func (insufficientDisk) textOn(spec *groupSpec, n *candidateNode) string {
-	total := n.node.Resources.DiskMB
-	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", spec.res.DiskMB, n.available.DiskMB, total)
+	free, total := max(0, n.available.DiskMB), n.node.Resources.DiskMB
+	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", spec.res.DiskMB, free, total)
 }
 func (insufficientDisk) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	return suggestLower("disk", "MiB", spec, nodes, func(n *candidateNode) int { return n.available.DiskMB })

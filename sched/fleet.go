@@ -189,7 +189,7 @@ func (f *fleet) computeNode(snap *state.Snapshot, n *state.Node, old *fleetNode)
 		ports: held.Ports.With(n.Resources.ReservedPorts...), addrs: freeAddresses(snap, n, &held),
 	}}
 	var overflow []string
-	if held.Named > 0 || !fitsIn(resources{}, v.available) {
+	if held.Named > 0 || overcommitted(v.available) {
 		v.claims, overflow = scanAllocs(snap, n, v.available)
 	}
 	if old != nil && old.node == n && slices.Equal(old.overflow, overflow) {
@@ -205,6 +205,10 @@ func (f *fleet) computeNode(snap *state.Snapshot, n *state.Node, old *fleetNode)
 	v.powers = powersOf(v.available, &n.Resources)
 	return v
 }
+
+// overcommitted reports whether allocations must leave a node. Disk space does not count: any program can use it up,
+// and stopping an allocation frees only what that allocation has written.
+func overcommitted(free resources) bool { return free.CPU < 0 || free.MemoryMB < 0 }
 
 // scanAllocs reads a node's allocations. It returns the cores and devices that they hold, and the allocations that must
 // leave because the node shrank.
@@ -227,7 +231,7 @@ func scanAllocs(snap *state.Snapshot, n *state.Node, free resources) (taken *cla
 		}
 	}
 	taken = taken.with(&n.Resources, held)
-	if n.Status == state.NodeStatusReady && (lost || !fitsIn(resources{}, free)) {
+	if n.Status == state.NodeStatusReady && (lost || overcommitted(free)) {
 		overflow = chooseOverflow(n, live)
 	}
 	return taken, overflow
@@ -248,7 +252,7 @@ func chooseOverflow(n *state.Node, live []*state.Alloc) []string {
 	var out []string
 	for _, a := range live {
 		r := allocResources(&a.Resources)
-		helps := free.CPU < 0 && r.CPU > 0 || free.MemoryMB < 0 && r.MemoryMB > 0 || free.DiskMB < 0 && r.DiskMB > 0
+		helps := free.CPU < 0 && r.CPU > 0 || free.MemoryMB < 0 && r.MemoryMB > 0
 		if helps || holdsMissingHardware(&n.Resources, &a.Resources) {
 			out = append(out, a.ID)
 			free = plus(free, r)

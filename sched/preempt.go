@@ -336,6 +336,10 @@ func (pr *preemptor) costOf(a *state.Alloc) *allocCost {
 
 // preemptible returns the allocations on a node that the group may evict.
 func (pr *preemptor) preemptible(spec *groupSpec, pos int) []nodeAlloc {
+	if pr.lacksDiskSpace(spec, pos) {
+		return nil
+	}
+
 	limit, known := pr.maxPriority[spec.job]
 	if !known { // use the job's current priority, even for an older version
 		limit = spec.job.Priority - state.PreemptionLead
@@ -432,4 +436,13 @@ func (p *pass) suggestPreemption(g *groupOutcome) []state.Suggestion {
 		"set-config %s",
 		job.Type, preemptFlags[job.Type])
 	return []state.Suggestion{{Change: change, Nodes: len(nodes)}}
+}
+
+// lacksDiskSpace reports whether a group does not fit on a node because data has filled its disk. Evictions would only
+// free reservations.
+func (pr *preemptor) lacksDiskSpace(spec *groupSpec, pos int) bool {
+	n := pr.fleet.nodeAt(pos)
+	free := n.available.DiskMB + pr.allocsOn(pos).freeing.DiskMB
+	filled := free < 0 || n.node.HasCondition(state.ConditionDiskSpaceLow)
+	return filled && spec.res.DiskMB > free
 }
