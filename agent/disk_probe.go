@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
+	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -16,11 +17,15 @@ const (
 	diskProbeTimeout = 5 * time.Second
 )
 
-// watchDisk maintains the conditions DiskFailing and DiskNearlyFull until ctx is canceled.
+// watchDisk maintains the conditions of the data directory's disk until ctx is canceled.
 func (a *Agent) watchDisk(ctx context.Context) error {
 	probe := a.opts.ProbeDisk
 	if probe == nil {
 		probe = func() error { return datadir.Probe(a.cfg.DataDir) }
+		if a.client == nil { // a client does this itself, with its allocations
+			// It ends with ctx. Like a probe, it must not block shutdown.
+			go diskspace.DefaultConfig(a.cfg.DataDir).Watch(ctx, func() []diskspace.Alloc { return nil })
+		}
 	}
 
 	for pause.Aligned(ctx, diskProbeInterval) == nil {

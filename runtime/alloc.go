@@ -52,6 +52,8 @@ type alloc struct {
 	pendingUpdate *Assigned // allocation and job that are not applied yet
 	changeSeq     uint64    // outbox sequence number of the latest change
 	changedAt     time.Time // time of the latest change
+	diskState     diskState
+	images        map[string]string // the local name of the image that each task has requested
 
 	disk atomic.Pointer[DiskUsage] // latest measurement
 	// diskRequested is set by a stats request, and cleared by the next scan.
@@ -74,7 +76,7 @@ type alloc struct {
 
 func newAlloc(r *Runner, id string) *alloc {
 	a := &alloc{
-		r: r, id: id, dir: filepath.Join(r.allocsDir(), id),
+		r: r, id: id, dir: filepath.Join(r.allocsDir(), id), images: map[string]string{},
 		stop: make(chan struct{}), confirmed: make(chan struct{}), skipDelay: make(chan struct{}),
 		updated: make(chan struct{}, 1), wakeCh: make(chan struct{}, 1), setupLock: make(chan struct{}, 1),
 	}

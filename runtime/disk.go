@@ -4,29 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
 const (
 	// diskInterval is the minimum time between disk usage scans.
 	diskInterval = 30 * time.Second
-	// diskPauseFactor is the minimum ratio of the pause between scans to the duration of a scan. It limits the cost on
-	// nodes with many files.
+	// diskPauseFactor is the minimum ratio of the pause between an allocation's scans to the duration of one. It limits
+	// the cost of allocations with many files.
 	diskPauseFactor = 20
+	// scanPatience is how long the scan of one allocation may delay the next allocation's.
+	scanPatience = 200 * time.Millisecond
+	// unmeasurableBytes is the assumed size of a finished allocation whose files cannot all be measured.
+	unmeasurableBytes = 1 << 30
 	// idleDiskInterval is the time between scans of an allocation that has no limit and gets no stats requests.
 	idleDiskInterval = 10 * time.Minute
 	// A stats request repeats a measurement that is older than diskMaxAge, if that takes less than diskRefreshTimeout.
 	diskMaxAge         = 5 * time.Second
 	diskRefreshTimeout = 500 * time.Millisecond
-	// layerTimeout keeps a daemon that hangs from delaying the measurement of other allocations indefinitely.
+	// layerTimeout ends a measurement for which the daemon does not respond.
 	layerTimeout = 2 * time.Minute
 )
 
@@ -36,7 +39,23 @@ type DiskUsage struct {
 	Layers    int64 // the writable layers of its containers
 	Limit     int64 // 0 if none is enforced
 
-	at time.Time
+	inodes int64 // of the directory
+	at     time.Time
+}
+
+// diskState is the progress of an allocation's scans, and of the deletion of its files.
+type diskState struct {
+	busy bool // a scan or a deletion is in progress
+
+	// The last scan, which may be incomplete.
+	dir       diskspace.Size
+	layers    int64
+	phase     diskspace.Phase
+	scannedAt time.Time
+	took      time.Duration
+
+	step          reclaimStep // the next one
+	deletingSince time.Time   // zero unless a deletion is in progress
 }
 
 // DiskUsage returns a recent measurement of an allocation's disk. ok is false if there is none, or no task is running.
@@ -62,29 +81,65 @@ func (r *Runner) DiskUsage(ctx context.Context, allocID string) (u DiskUsage, ok
 }
 
 // enforceDiskLimits periodically fails allocations that exceed their disk limit, until ctx is canceled.
-func (r *Runner) enforceDiskLimits(ctx context.Context) {
-	for wait := diskInterval; pause.For(ctx, wait) == nil; {
-		start := time.Now()
-		r.measureDisks(ctx)
-		wait = max(diskInterval, diskPauseFactor*time.Since(start))
+func (r *Runner) enforceDiskLimits(ctx context.Context, wg *sync.WaitGroup) {
+	for pause.For(ctx, diskInterval) == nil {
+		r.scanDisks(ctx, wg, (*alloc).diskScanDue)
 	}
 }
 
-// measureDisks measures the disk usage of each running allocation that is due.
-func (r *Runner) measureDisks(ctx context.Context) {
-	for _, a := range r.nonStoppingAllocs() {
-		if !a.diskScanDue() {
+// scanDisks measures the allocations that are due, one after another. A slow scan continues in the background.
+func (r *Runner) scanDisks(ctx context.Context, wg *sync.WaitGroup, due func(*alloc) bool) {
+	for _, a := range r.recordedAllocs() {
+		if !due(a) || !a.beginScan() {
 			continue
 		}
-		if err := a.measureDisk(ctx); err != nil && ctx.Err() == nil {
-			// No condition: a task can cause this with its own files, and a disk that fills up is reported.
-			a.log.Warn("cannot measure the allocation's disk usage", "error", err)
-		}
+
+		scan, done := context.WithTimeout(ctx, scanPatience)
+		wg.Go(func() {
+			defer done()
+			a.scanDisk(ctx)
+		})
+		<-scan.Done()
 	}
 }
 
-// diskScanDue reports whether the current scan includes the allocation.
+// beginScan reports whether the allocation may be scanned now. If so, the caller must call scanDisk.
+func (a *alloc) beginScan() bool {
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+
+	s := &a.diskState
+	pausing := !a.record().Ended && time.Since(s.scannedAt) < diskPauseFactor*s.took
+	if s.busy || pausing {
+		return false
+	}
+	s.busy = true
+	return true
+}
+
+func (a *alloc) diskPhase() diskspace.Phase {
+	switch rec := a.record(); {
+	case !rec.Ended:
+		return diskspace.Running
+	case a.hasStickyDisk(rec):
+		return diskspace.Sticky
+	}
+	return diskspace.Finished
+}
+
+// finalScanDue reports whether the allocation has finished, or passed its sticky disk on, since its last scan.
+func (a *alloc) finalScanDue() bool {
+	phase := a.diskPhase()
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+	return phase != a.diskState.phase
+}
+
+// diskScanDue reports whether the periodic scan includes the allocation.
 func (a *alloc) diskScanDue() bool {
+	if a.record().Ended {
+		return false
+	}
 	requested, last := a.diskRequested.Swap(false), a.disk.Load()
 	return requested || diskLimit(a.record().group()) > 0 || last == nil || time.Since(last.at) >= idleDiskInterval
 }
@@ -110,15 +165,45 @@ func (r *Runner) nonStoppingAllocs() []*alloc {
 	return out
 }
 
-// measureDisk fails an allocation that exceeds its limit. An incomplete measurement is a lower bound, so it counts.
-func (a *alloc) measureDisk(ctx context.Context) error {
+// scanDisk measures an allocation, and fails it if it exceeds its limit. An incomplete measurement is a lower bound, so
+// it counts.
+func (a *alloc) scanDisk(ctx context.Context) {
+	start, phase := time.Now(), a.diskPhase()
 	u, err := a.readDisk(ctx)
-	if u.Limit > 0 && u.Directory+u.Layers > u.Limit {
-		a.saveBestEffort(func(rec *record) {
-			rec.Fault = fault{EventDiskExceeded, u.exceededMessage(rec.group().Name)}
-		})
+	if err != nil && ctx.Err() == nil {
+		// No condition: a task can cause this with its own files, and a disk that fills up is reported.
+		a.log.Warn("cannot measure the allocation's disk usage", "error", err)
+		if phase == diskspace.Finished {
+			u.Directory = max(u.Directory, unmeasurableBytes)
+		}
 	}
-	return err
+
+	a.enforceDiskLimit(u, err)
+
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+	a.diskState = diskState{
+		dir: diskspace.Size{Bytes: u.Directory, Inodes: u.inodes}, layers: u.Layers, phase: phase,
+		scannedAt: u.at, took: u.at.Sub(start), step: a.diskState.step,
+	}
+}
+
+func (a *alloc) enforceDiskLimit(u DiskUsage, measureErr error) {
+	rec := a.record()
+	if u.Limit == 0 || rec.Final != "" || rec.stopReason() != nil {
+		return
+	}
+
+	var message string
+	switch {
+	case u.Directory+u.Layers > u.Limit:
+		message = u.exceededMessage(rec.group().Name)
+	case errors.Is(measureErr, diskspace.ErrTooDeep):
+		message = "cannot enforce ephemeral_disk.size: " + diskspace.ErrTooDeep.Error()
+	default:
+		return
+	}
+	a.saveBestEffort(func(rec *record) { rec.Fault = fault{EventDiskExceeded, message} })
 }
 
 // exceededMessage returns the failure message for an allocation of the group that is over its limit.
@@ -136,11 +221,13 @@ func (u DiskUsage) exceededMessage(group string) string {
 func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 	g := a.record().group()
 	u.Limit = diskLimit(g)
-	u.Directory, err = diskUsage(ctx, a.dir)
+	dir, err := diskspace.Measure(ctx, a.dir, marksName) // the log index is the agent's data
+	u.Directory, u.inodes = dir.Bytes, dir.Inodes
+
 	ctx, cancel := context.WithTimeout(ctx, layerTimeout)
 	defer cancel()
 	for _, t := range g.Tasks {
-		if sizer, ok := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(LayerSizer); ok {
+		if sizer, ok := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(LayerSizer); ok && !a.record().Ended {
 			size, layerErr := sizer.LayerBytes(ctx, TaskID{AllocID: a.id, Task: t.Name})
 			u.Layers, err = u.Layers+size, errors.Join(err, layerErr)
 		}
@@ -150,55 +237,6 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 		a.disk.Store(&u)
 	}
 	return u, err
-}
-
-// diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points, and the log index,
-// which is the agent's data.
-func diskUsage(ctx context.Context, dir string) (used int64, err error) {
-	isMountPoint, err := safefs.MountPoints(dir)
-	if err != nil {
-		return 0, err
-	}
-	type inode struct{ dev, ino uint64 }
-	linked := map[inode]bool{} // hard-linked files that are already counted
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		mounted := false
-		if err == nil && d.IsDir() {
-			mounted, err = isMountPoint(path)
-		}
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return nil // deleted concurrently
-		case err != nil:
-			return err
-		case mounted, d.IsDir() && path == filepath.Join(dir, marksName):
-			return fs.SkipDir
-		}
-		info, err := d.Info()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		st, ok := info.Sys().(*syscall.Stat_t)
-		if !ok {
-			return nil
-		}
-		id := inode{uint64(st.Dev), st.Ino}
-		if st.Nlink > 1 && !d.IsDir() {
-			if linked[id] {
-				return nil
-			}
-			linked[id] = true
-		}
-		used += st.Blocks * 512 // not the file size, because logs are sparse
-		return nil
-	})
-	return used, err
 }
 
 // hasStickyDisk reports whether a finished allocation's directory holds data for its replacement. Such a directory is

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/host/mountsafe"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/safefs"
@@ -44,8 +45,8 @@ func TestOtherMountsCostNothing(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "t", secretsName, "key"), secret, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if used, err := diskUsage(t.Context(), dir); used >= secretSize || err != nil {
-			t.Errorf("diskUsage = %d, %v, want less than the mounted file", used, err)
+		if used, err := diskspace.Measure(t.Context(), dir); used.Bytes >= secretSize || err != nil {
+			t.Errorf("Measure = %d, %v, want less than the mounted file", used, err)
 		}
 		if err := errors.Join(removeSecrets(dir, tasks), safefs.RemoveTree(dir)); err != nil {
 			t.Fatal(err)

@@ -28,12 +28,13 @@ type HostConfig struct {
 	Cores          []int // cores that tasks can reserve, see Cpusets; nil if pinning is unavailable
 	Reserved       Reserved
 	Overrides      state.NodeResources // non-zero fields replace the detected values
-	DiskCache      *DiskCache          // may be nil
+	DiskCache      *DiskCache          // has no effect
 }
 
-// DiskCache saves repeated calls of FingerprintHost from measuring the allocations' directories while the free disk
-// space hardly changes. The zero value is ready for use.
-type DiskCache host.DiskCache
+// DiskCache has no effect.
+//
+// Deprecated: FingerprintHost reports the free space, and does not measure the allocations' directories.
+type DiskCache struct{}
 
 // Reserved lists the resources that are withheld from allocations.
 type Reserved struct {
@@ -54,7 +55,7 @@ func DefaultHostConfig() HostConfig {
 func FingerprintHost(cfg HostConfig) (map[string]string, state.NodeResources, error) {
 	info, err := host.Fingerprint(host.Config{
 		Root: cfg.Root, DataDir: cfg.DataDir, Version: cfg.Version, NomadVersion: cfg.NomadVersion,
-		HostIP: cfg.HostIP, Hostname: cfg.Hostname, DiskCache: (*host.DiskCache)(cfg.DiskCache),
+		HostIP: cfg.HostIP, Hostname: cfg.Hostname,
 	})
 	if err != nil {
 		return nil, state.NodeResources{}, err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/runtime/internal/taskapi"
@@ -103,6 +104,8 @@ type Config struct {
 
 	// BeforeRemove is called once an allocation's tasks have ended, and delays the removal of its logs. It may be nil.
 	BeforeRemove func(ctx context.Context, allocID string)
+	// Disk enables deleting finished allocations when space is short, and warning about it. It may be nil.
+	Disk *diskspace.Config
 
 	HoldSecrets    bool              // keep secrets directories in memory; requires root
 	HostEnv        map[string]string // environment that tasks outside containers inherit
@@ -172,6 +175,9 @@ type Runner struct {
 	servicesChanged broadcast
 	serviceDigests  serviceDigests
 	acked           broadcast // notified when the leader acknowledges a report
+
+	dispatched broadcast   // notified when allocations may have started or finished
+	diskFreed  atomic.Bool // files were deleted since the last call of Config.Disk.Changed
 
 	shuttingDown atomic.Bool // see Shutdown
 
@@ -249,7 +255,11 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer wg.Wait()
 	wg.Go(func() { r.sampleLogsLoop(ctx) })
 	wg.Go(func() { r.trimLogsLoop(ctx) })
-	wg.Go(func() { r.enforceDiskLimits(ctx) })
+	wg.Go(func() { r.enforceDiskLimits(ctx, &wg) })
+	if r.cfg.Disk != nil {
+		wg.Go(func() { r.reclaimLoop(ctx, &wg) })
+		wg.Go(func() { r.watchDiskSpace(ctx, &wg) })
+	}
 	wg.Go(func() { r.tidyLoop(ctx) })
 	wg.Go(func() { r.leases.run(ctx) })
 	list := time.NewTicker(r.cfg.ListEvery)
@@ -257,6 +267,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	r.pinTasks()
 	for ctx.Err() == nil {
 		r.dispatch(ctx, &wg)
+		r.dispatched.notify()
 		select {
 		case <-ctx.Done():
 			return nil
@@ -396,6 +407,9 @@ func (r *Runner) forget(a *alloc) {
 	defer r.mu.Unlock()
 	delete(r.allocs, a.id)
 	r.outbox.remove(a)
+	if a.diskState.dir.Bytes >= state.DefaultDiskMB<<20 { // enough for another allocation
+		r.diskFreed.Store(true)
+	}
 }
 
 func (r *Runner) wake() {

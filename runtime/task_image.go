@@ -3,12 +3,10 @@ package runtime
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -27,7 +25,12 @@ func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) erro
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		_, err := p.EnsureImage(ctx, spec)
+		name, err := p.EnsureImage(ctx, spec)
+		if err == nil {
+			t.a.r.mu.Lock()
+			t.a.images[t.name] = name
+			t.a.r.mu.Unlock()
+		}
 		done <- err
 	})
 	start := time.Now()
@@ -102,32 +105,5 @@ func updateLastEvent(e state.TaskEvent) func(*taskRecord) {
 			events = events[:n-1]
 		}
 		tr.State.Events = addEvents(events, e)
-	}
-}
-
-// tidyLoop periodically runs the drivers' garbage collection.
-func (r *Runner) tidyLoop(ctx context.Context) {
-	if r.cfg.TidyEvery <= 0 {
-		return
-	}
-	tick := time.NewTicker(r.cfg.TidyEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		for _, name := range slices.Sorted(maps.Keys(r.cfg.Drivers)) {
-			d, ok := r.cfg.Drivers[name].(Tidier)
-			if !ok {
-				continue
-			}
-			err := d.Tidy(ctx)
-			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "clean up after the "+name+" driver", err)
-			if err != nil && ctx.Err() == nil {
-				r.log.Warn("cannot remove unused images; retrying later", "driver", name, "error", err)
-			}
-		}
 	}
 }

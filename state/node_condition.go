@@ -48,6 +48,9 @@ const (
 	ConditionImageRestoreFailing ConditionCode = "ImageRestoreFailing"
 	// ConditionDiskNearlyFull means that a worker's data directory, which is the subject, has little free space.
 	ConditionDiskNearlyFull ConditionCode = "DiskNearlyFull"
+	// ConditionDiskSpaceLow is an early warning that a disk fills up. The first line of the subject is a directory on
+	// that disk. Each further line has the ID and the usage of a large allocation.
+	ConditionDiskSpaceLow ConditionCode = "DiskSpaceLow"
 	// ConditionPeerPortBlocked means that other agents cannot connect to the peer address, which is the subject.
 	ConditionPeerPortBlocked ConditionCode = "PeerPortBlocked"
 	// ConditionServersUnreachable means that an agent cannot connect to the servers that gossip considers alive.

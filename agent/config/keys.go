@@ -235,7 +235,7 @@ func clientKeys() []Key {
 		{"client.gc_interval", "", "", "time between garbage collections",
 			func(c *Config) any { return &c.Client.GCInterval }},
 		{"client.gc_disk_usage_threshold", "", "",
-			"disk usage in percent above which unused images are removed immediately; 0 disables this",
+			"disk usage in percent above which finished allocations and unused images are deleted; 0 disables this",
 			func(c *Config) any { return &c.Client.GCDiskPercent }},
 		{"client.gc_max_allocs", "", "", "number of stopped allocations whose directories are kept",
 			func(c *Config) any { return &c.Client.GCMaxAllocs }},

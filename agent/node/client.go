@@ -116,8 +116,8 @@ type Client struct {
 
 	shares *shares.Backend
 
-	diskCache      runtime.DiskCache
-	missingVolumes string // host volumes that the last fingerprint did not find
+	diskChanged    atomic.Bool // the next fingerprint is registered even if the free space differs only slightly
+	missingVolumes string      // host volumes that the last fingerprint did not find
 
 	mu   sync.Mutex
 	node *state.Node // latest fingerprint
@@ -189,6 +189,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
+	c.describeDisk(c.node)
 	c.volumes.cluster = c.generationAndLevel
 	c.logForwarder = c.newLogForwarder()
 	c.registerGauges(cfg.Metrics)
@@ -269,6 +270,7 @@ func (c *Client) fingerprintLoop(ctx context.Context) error {
 		case <-c.refingerprint:
 			timer.Stop()
 		}
+		diskChanged := c.diskChanged.Swap(false)
 		node := c.fingerprint(ctx)
 		c.mu.Lock()
 		prev := c.node
@@ -277,7 +279,7 @@ func (c *Client) fingerprintLoop(ctx context.Context) error {
 		if !sameFingerprint(prev, node) {
 			c.runner.NodeChanged()
 		}
-		if c.isRegisteredAs(c.withConditions()) {
+		if !diskChanged && c.isRegisteredAs(c.withConditions()) {
 			continue
 		}
 		if err := c.register(ctx); err != nil {

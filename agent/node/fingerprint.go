@@ -27,7 +27,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()
 	cfg := runtime.DefaultHostConfig()
-	cfg.DataDir, cfg.DiskCache = c.cfg.DataDir, &c.diskCache
+	cfg.DataDir = c.cfg.DataDir
 	cfg.Version = c.cfg.Version
 	cfg.HostIP = c.cfg.HostIP
 	clientCfg := c.cfg.Client
@@ -65,6 +65,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
 	c.describeShares(node)
+	c.describeDisk(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it
 		node.Drivers["containerd"] = state.DriverInfo{HealthDescription: containerd.NeedsRoot}
 	}

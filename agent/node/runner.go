@@ -52,6 +52,7 @@ func (c *Client) runnerConfig() runtime.Config {
 		cfg.Download, cfg.LocalFiles = artifacts.NewBudget().Get, c.localFiles()
 		cfg.TaskAPI = true
 		cfg.WatchLogs = true
+		cfg.Disk = c.diskConfig()
 	}
 	if os.Geteuid() == 0 {
 		cfg.Cgroup = "/drover/" + c.cfg.NodeID

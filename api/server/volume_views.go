@@ -349,7 +349,7 @@ func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
 		}
 	}
 
-	shown.Conditions = slices.DeleteFunc(slices.Clone(n.Conditions), func(c state.Condition) bool {
+	shown.Conditions = slices.DeleteFunc(condition.WithoutDiskUsers(n.Conditions), func(c state.Condition) bool {
 		if c.Code == state.ConditionRequestsLimited {
 			return !g.Allows(api.CapReadJob, c.Subject)
 		}

@@ -4,15 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
+	"github.com/distribution/reference"
 
+	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
@@ -29,6 +30,8 @@ const (
 	labelUsed = "drover.used"
 	// imageGrace is how long a requested image is kept regardless of disk usage, so that its container can be created.
 	imageGrace = 5 * time.Minute
+	// lowSpaceGrace replaces imageGrace on a disk that is low on space, if the needed images are known.
+	lowSpaceGrace = 30 * time.Second
 	// markUsedInterval limits how often labelUsed is updated.
 	markUsedInterval = time.Minute
 	tidyTimeout      = 5 * time.Minute
@@ -58,7 +61,10 @@ func usedAt(img c8dimages.Image) time.Time {
 
 // Tidy garbage-collects unused images and abandoned downloads. It never removes an image that a container uses, that
 // was just requested or is being fetched, or that was imported and so cannot be pulled again.
-func (d *Driver) Tidy(ctx context.Context) error {
+func (d *Driver) Tidy(ctx context.Context) error { return d.TidyExcept(ctx, nil) }
+
+// TidyExcept is like Tidy, but also keeps the images whose names needed returns. needed may be nil.
+func (d *Driver) TidyExcept(ctx context.Context, needed func() []string) error {
 	if !d.cfg.Images.Enabled {
 		return nil
 	}
@@ -68,7 +74,7 @@ func (d *Driver) Tidy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.tidyImages(ctx, s, time.Now(), diskUse), d.tidyDownloads(ctx, s, time.Now()))
+	return errors.Join(d.tidyImages(ctx, s, time.Now(), diskspace.Stat, needed), d.tidyDownloads(ctx, s, time.Now()))
 }
 
 // tidyDownloads removes the partial downloads that this or an earlier agent process abandoned.
@@ -106,25 +112,33 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 }
 
 func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
-	usage func(path string) (int, error)) error {
+	stat func(path string) (diskspace.Space, error), needed func() []string) error {
 	idle, err := d.idleImages(ctx, s)
 	if err != nil {
 		return err
 	}
+
 	gc := d.cfg.Images
-	full := false
-	if gc.DiskPercent > 0 {
-		percent, err := usage(s.root)
-		if err != nil {
-			return fmt.Errorf("get disk usage of image directory %s: %w", s.root, err)
-		}
-		full = percent > gc.DiskPercent
-	}
 	var errs []error
 	for _, img := range idle { // least recently used first
-		unused := now.Sub(usedAt(img))
-		old := gc.Delay > 0 && unused > gc.Delay
-		if unused < imageGrace || !old && !full {
+		if needed != nil && containsImage(needed(), img.Name) {
+			continue
+		}
+
+		var space diskspace.Space
+		if gc.DiskPercent > 0 {
+			if space, err = stat(s.root); err != nil {
+				return errors.Join(append(errs, err)...)
+			}
+		}
+		grace := imageGrace
+		if needed != nil && space.Low() {
+			grace = lowSpaceGrace
+		}
+
+		unused, full := now.Sub(usedAt(img)), space.UsedPercent() > gc.DiskPercent
+		unwanted := full || gc.expired(unused)
+		if unused < grace || !unwanted {
 			break // the remaining images were used more recently
 		}
 		if err := s.ImageService().Delete(ctx, img.Name, c8dimages.SynchronousDelete()); err != nil &&
@@ -136,10 +150,6 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 		// The name is not logged, because it may contain a secret of an allocation that no longer exists.
 		d.log.Info("removed an unused image", "digest", img.Target.Digest, "unused_for", unused.Round(time.Second),
 			"disk_full", full)
-		if full {
-			percent, err := usage(s.root)
-			full = err == nil && percent > gc.DiskPercent
-		}
 	}
 	return errors.Join(errs...)
 }
@@ -173,15 +183,26 @@ func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image,
 	return idle, nil
 }
 
-// diskUse returns the usage of the file system that contains path, as df computes it.
-func diskUse(path string) (percent int, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(path, &st); err != nil {
-		return 0, err
+func (gc ImageGC) expired(unused time.Duration) bool { return gc.Delay > 0 && unused > gc.Delay }
+
+// containsImage reports whether one of the names, which may be abbreviated, refers to a local image.
+func containsImage(names []string, local string) bool {
+	return slices.Contains(names, local) || slices.ContainsFunc(names, func(name string) bool {
+		named, err := reference.ParseDockerRef(name)
+		return err == nil && named.String() == local
+	})
+}
+
+// ImageDir returns the directory in which the daemon keeps images and writable layers, or "" if it is not known.
+func (d *Driver) ImageDir() string {
+	s := d.conn.current()
+	if s == nil || s.root == "/" {
+		return ""
 	}
-	used := st.Blocks - st.Bfree
-	if used+st.Bavail == 0 {
-		return 0, nil
+
+	snapshots, _ := diskspace.Stat(s.root) // the caller gets the same error
+	if parent, err := diskspace.Stat(filepath.Dir(s.root)); err == nil && parent.Device == snapshots.Device {
+		return filepath.Dir(s.root) // it also has the content store
 	}
-	return int(used * 100 / (used + st.Bavail)), nil
+	return s.root
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/drover-io/drover/internal/host/diskspace"
 )
 
 // TestTidy runs its cases sequentially, because each one inspects all images of the daemon.
@@ -22,7 +24,7 @@ func TestTidy(t *testing.T) {
 		for name, f := range map[string]func(*testing.T, *host){
 			"by age": testTidyByAge, "by disk use": testTidyByDisk, "in use": testTidyInUse,
 			"being pulled": testTidyPulled, "disabled": testTidyOff,
-			"abandoned downloads": testTidyDownloads,
+			"abandoned downloads": testTidyDownloads, "needed": testTidyNeeded,
 		} {
 			t.Run(name, func(t *testing.T) { f(t, h) })
 		}
@@ -36,6 +38,8 @@ type gcFixture struct {
 	s   *session
 	ctx context.Context
 	now time.Time
+
+	needed func() []string
 }
 
 func newGCFixture(t *testing.T, h *host, gc ImageGC) *gcFixture {
@@ -88,16 +92,16 @@ func (f *gcFixture) has(name string) bool {
 // tidy runs the garbage collector. Each disk usage query returns the next percentage, and the last one repeats.
 func (f *gcFixture) tidy(percent ...int) {
 	f.t.Helper()
-	use := func(path string) (int, error) {
+	use := func(path string) (diskspace.Space, error) {
 		if path != f.s.root || len(percent) == 0 {
 			f.t.Errorf("unexpected disk usage query for %q", path)
-			return 0, nil
+			return diskspace.Space{}, nil
 		}
 		p := percent[0]
 		percent = percent[min(1, len(percent)-1):]
-		return p, nil
+		return diskspace.Space{Total: diskspace.Size{Bytes: 100}, Free: diskspace.Size{Bytes: int64(100 - p)}}, nil
 	}
-	if err := f.d.tidyImages(f.ctx, f.s, f.now, use); err != nil {
+	if err := f.d.tidyImages(f.ctx, f.s, f.now, use, f.needed); err != nil {
 		f.t.Error(err)
 	}
 }
@@ -288,5 +292,25 @@ func testTidyDownloads(t *testing.T, h *host) {
 	}
 	if err := f.d.Tidy(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+func testTidyNeeded(t *testing.T, h *host) {
+	f := newGCFixture(t, h, ImageGC{Enabled: true, DiskPercent: 80})
+	needed, recent := f.pulled("needed", time.Hour).name(), f.pulled("recent", time.Minute).name()
+	f.needed = func() []string { return []string{needed} }
+
+	if f.tidy(82); !f.has(recent) {
+		t.Error("a recent image was removed before space was low")
+	}
+	if f.tidy(95); !f.has(needed) || f.has(recent) {
+		t.Errorf("has the needed image: %t, has the unused one: %t", f.has(needed), f.has(recent))
+	}
+}
+
+func TestNeededImageMayBeAbbreviated(t *testing.T) {
+	const local = "docker.io/library/redis:latest"
+	if !containsImage([]string{"${meta.image}", "redis"}, local) || containsImage([]string{"redis:7"}, local) {
+		t.Error("want only redis to match")
 	}
 }

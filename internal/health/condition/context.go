@@ -22,6 +22,14 @@ func Observe(ctx context.Context, code state.ConditionCode, subject string, err 
 	}
 }
 
+// Replace sets all conditions of a code in the context's Set, without the delays of its Kind. It is for conditions
+// whose message changes. The caller must limit the rate of changes.
+func Replace(ctx context.Context, code state.ConditionCode, all []state.Condition) {
+	if s, inAgent := ctx.Value(contextKey{}).(*Set); inAgent && ctx.Err() == nil {
+		s.replace(code, all)
+	}
+}
+
 // Failure converts the status of a subsystem into a result. An empty message means success.
 func Failure(message string) error {
 	if message == "" {

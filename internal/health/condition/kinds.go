@@ -89,6 +89,11 @@ func machineKinds() []Kind {
 			Causes:  []string{state.ProblemUnplaced, string(state.ConditionStoragePoolFailing)},
 		},
 		{
+			Code: state.ConditionDiskSpaceLow, OnNode: true,
+			Summary: "is low on disk space",
+			Advice:  "Running tasks stay. Delete or move data, or enlarge the disk.",
+		},
+		{
 			Code: state.ConditionPeerPortBlocked, RaiseAfter: 5 * time.Second, ClearAfter: 4 * time.Second,
 			OnNode:  true,
 			Summary: "cannot be reached on its peer port",

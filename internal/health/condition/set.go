@@ -65,9 +65,26 @@ func (s *Set) Observe(code state.ConditionCode, subject string, err error) (chan
 		return false
 	}
 
-	message := err.Error()
-	e.raised, e.message = true, strings.ToValidUTF8(message[:min(len(message), maxMessageBytes)], "")
+	e.raised, e.message = true, truncate(err.Error())
 	return true
+}
+
+func truncate(message string) string {
+	return strings.ToValidUTF8(message[:min(len(message), maxMessageBytes)], "")
+}
+
+func (s *Set) replace(code state.ConditionCode, all []state.Condition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.failing == nil {
+		s.failing = map[key]*entry{}
+	}
+	maps.DeleteFunc(s.failing, func(k key, _ *entry) bool { return k.code == code })
+	for _, c := range all {
+		e := &entry{failedAt: time.Unix(0, c.Since), raised: true, message: truncate(c.Message)}
+		s.failing[key{code, c.Subject}] = e
+	}
 }
 
 func (s *Set) succeeded(k key, now time.Time) (cleared bool) {

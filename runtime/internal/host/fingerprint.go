@@ -2,26 +2,19 @@ package host
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
 	goruntime "runtime"
 	"strconv"
 	"strings"
-	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // defaultMHz is the assumed core frequency if the host reports none.
 const defaultMHz = 1000
-
-// maxWalk limits the files that are visited to measure the disk usage of allocations.
-const maxWalk = 200_000
 
 // Config tells Fingerprint where to look and which configured values to report. See runtime.HostConfig.
 type Config struct {
@@ -31,7 +24,6 @@ type Config struct {
 	NomadVersion string
 	HostIP       string
 	Hostname     string
-	DiskCache    *DiskCache
 }
 
 // Info holds the attributes and the capacity of a host.
@@ -40,7 +32,7 @@ type Info struct {
 	TotalMHz    int
 	MHzPerCore  int
 	MemoryBytes int64
-	DiskBytes   int64 // available to allocations, including the space that they already use
+	DiskBytes   int64 // free space
 }
 
 // Fingerprint inspects the host. It omits attributes that it cannot detect, and fails only if the size of the memory or
@@ -192,8 +184,7 @@ func (f *fingerprinter) memory() (int64, error) {
 	return kb << 10, nil
 }
 
-// disk returns the disk space for allocations: the free space plus what they already occupy. Otherwise a busy node
-// would lose capacity whenever its agent starts.
+// disk returns the free disk space.
 func (f *fingerprinter) disk() (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(f.cfg.DataDir, &st); err != nil {
@@ -203,29 +194,5 @@ func (f *fingerprinter) disk() (int64, error) {
 	f.set("unique.storage.volume", f.cfg.DataDir)
 	f.set("unique.storage.bytestotal", strconv.FormatInt(int64(st.Blocks)*st.Bsize, 10))
 	f.set("unique.storage.bytesfree", strconv.FormatInt(free, 10))
-	return free + f.cfg.DiskCache.occupied(filepath.Join(f.cfg.DataDir, "client", "allocs"), free), nil
-}
-
-// occupiedBytes returns the bytes on disk below dir. The result is incomplete if the walk takes too long.
-func occupiedBytes(dir string) int64 {
-	var sum int64
-	files, deadline := 0, time.Now().Add(2*time.Second)
-	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
-		files++
-		if files > maxWalk || time.Now().After(deadline) {
-			return errors.New("enough")
-		}
-		if err != nil {
-			return nil // deleted concurrently
-		}
-		if info, err := e.Info(); err == nil {
-			if st, ok := info.Sys().(*syscall.Stat_t); ok {
-				sum += st.Blocks * 512
-			} else if e.Type().IsRegular() {
-				sum += info.Size()
-			}
-		}
-		return nil
-	})
-	return sum
+	return free, nil
 }

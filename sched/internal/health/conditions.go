@@ -71,7 +71,7 @@ func (o *overview) checkConditions() {
 
 	cluster.Conditions = maps.Clone(cluster.Conditions)
 	for id, all := range cluster.Conditions {
-		cluster.Conditions[id] = slices.DeleteFunc(slices.Clone(all), o.hides)
+		cluster.Conditions[id] = slices.DeleteFunc(condition.WithoutDiskUsers(all), o.hides)
 	}
 }
 
@@ -110,6 +110,7 @@ func (o *overview) addCondition(p state.Problem, c state.Condition) {
 			})
 		}
 	}
+	o.nameDiskUsers(&p, c)
 	o.out.Problems = append(o.out.Problems, p)
 }
 

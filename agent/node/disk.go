@@ -1,0 +1,41 @@
+package node
+
+import (
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/runtime/containerd"
+	"github.com/drover-io/drover/state"
+)
+
+func (c *Client) diskConfig() *diskspace.Config {
+	cfg := diskspace.DefaultConfig(c.cfg.DataDir)
+	cfg.GCPercent, cfg.Reserved = c.cfg.Client.GCDiskPercent, int64(c.cfg.Client.Reserved.DiskMB)<<20
+	cfg.Changed = func() {
+		c.diskChanged.Store(true)
+		c.LookAgain()
+	}
+	if ctr, ok := c.drivers["containerd"].(*containerd.Driver); ok {
+		cfg.ImageDir = ctr.ImageDir
+	}
+	return cfg
+}
+
+// describeDisk corrects the node's disk capacity, which is the free space so far, for what allocations have written.
+func (c *Client) describeDisk(node *state.Node) {
+	if c.Link == nil { // Open calls it again
+		return
+	}
+	if mb, ok := c.runner.DiskCapacityMB(); ok {
+		node.Resources.DiskMB = mb
+	}
+	if c.clusterLevel() >= feature.NodeDisk {
+		return
+	}
+
+	// An older leader stops allocations whose reservations exceed the capacity.
+	reserved := 0
+	for _, a := range c.runner.Assigned() {
+		reserved += a.Resources.DiskMB
+	}
+	node.Resources.DiskMB = max(node.Resources.DiskMB, reserved)
+}

@@ -1,0 +1,44 @@
+package sched
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/state"
+)
+
+func TestLowDiskNamesOnlyVisibleJobs(t *testing.T) {
+	w := newHealthWorld(t, 1)
+	w.allHealthy()
+	id := w.latest("web.web[0]").ID
+	users := []condition.DiskUser{{AllocID: "collected"}, {AllocID: id, Amount: "12 GiB"}}
+	low := []state.Condition{{Code: state.ConditionDiskSpaceLow, Subject: condition.DiskSubject("/data", users)}}
+	w.node("n1", func(n *state.Node) { n.Conditions = low })
+
+	cluster := state.ClusterHealth{Leader: "n1", Conditions: map[string][]state.Condition{"n1": low}}
+	for _, visible := range []bool{true, false} {
+		o := Overview(w.snap(), cluster, func(string) bool { return visible }, w.now)
+		text := fmt.Sprint(o.Problems, o.Cluster)
+		for _, part := range []string{"default/web uses 12 GiB", "alloc stop", id} {
+			if strings.Contains(text, part) != visible {
+				t.Errorf("visible = %t, looking for %q in %s", visible, part, text)
+			}
+		}
+	}
+}
+
+func TestLowDiskCausesNoPreemption(t *testing.T) {
+	for _, code := range []state.ConditionCode{state.ConditionDiskSpaceLow, state.ConditionAccessLogFailing} {
+		w := newHealthWorld(t, 1)
+		w.allHealthy()
+		w.node("n1", func(n *state.Node) { n.Resources.DiskMB, n.Conditions = 400, []state.Condition{{Code: code}} })
+
+		w.register(job("log", func(j *state.Job) { j.Type, j.Priority = state.JobTypeSystem, 90 }))
+		w.converge()
+		if stays := w.latest("web.web[0]").IsToRun(); stays != (code == state.ConditionDiskSpaceLow) {
+			t.Errorf("with %s: stays = %t", code, stays)
+		}
+	}
+}
