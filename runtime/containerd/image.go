@@ -59,6 +59,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 // image returns the local image or fetches it: from other nodes if it was imported into the cluster, and otherwise from
 // its registry. If refresh is set, a floating tag ("latest" or none) or force_pull queries the registry again.
 func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
+	d.sweepOnce(ctx, s)
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
 		return d.fileImage(ctx, s, path, o.LocalFiles)
 	}
@@ -108,6 +109,13 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 	if ok, err := img.IsUnpacked(ctx, s.snapshotter); err == nil && ok {
 		return img, nil
 	}
+
+	ctx, release, err := s.withImportLease(ctx)
+	if err != nil {
+		return nil, daemonerr.Wrap(err, "unpack image %s", name)
+	}
+	defer func() { _ = release(ctx) }() // on failure, the lease expires
+
 	// The image may be incomplete after an interrupted pull or removed content. In that case it is fetched again.
 	if err := img.Unpack(ctx, s.snapshotter); err != nil {
 		if daemonerr.IsUnavailable(err) {
@@ -152,7 +160,7 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 		return nil, fmt.Errorf("read image file: %w", err)
 	}
 	defer f.Close()
-	ctx, release, err := s.WithLease(ctx) // protects content that no image references yet from garbage collection
+	ctx, release, err := s.withImportLease(ctx) // protects content that no image references yet from garbage collection
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
