@@ -57,15 +57,5 @@ func DetachAndRemove(path string) error {
 		return err
 	}
 	defer parent.Close()
-	for {
-		err := removeAt(parent, filepath.Base(path))
-		var at *fs.PathError
-		mounted := errors.Is(err, ErrMounted) || errors.Is(err, unix.EBUSY) // EBUSY is for a file that is a mount point
-		if !mounted || !errors.As(err, &at) {
-			return err
-		}
-		if err := unix.Unmount(at.Path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
-			return &fs.PathError{Op: "unmount", Path: at.Path, Err: err}
-		}
-	}
+	return (&remover{detach: true}).remove(parent, filepath.Base(path), 0)
 }

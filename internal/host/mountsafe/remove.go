@@ -2,8 +2,10 @@ package mountsafe
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -43,7 +45,7 @@ func RemoveAll(path string) error {
 		return err
 	}
 	defer parent.Close()
-	return removeAt(parent, name)
+	return new(remover).remove(parent, name, 0)
 }
 
 // checkMounts returns an error if path contains a mount other than a directory that is bound onto itself. If there are
@@ -82,8 +84,39 @@ func IsSelfBind(m *mountinfo.Info, table []*mountinfo.Info) bool {
 	return err == nil && parent.Major == m.Major && parent.Minor == m.Minor && m.Root == filepath.Join(parent.Root, rel)
 }
 
-// removeAt removes an entry of a directory, with its contents.
-func removeAt(parent *os.File, name string) error {
+// A task decides how deep and wide its directories are. These limits bound the descriptors and memory of a removal.
+const (
+	maxDepth  = 32   // deeper directories are moved to the top of the tree, and removed from there
+	batchSize = 4096 // names that are read at once
+)
+
+// remover removes one tree.
+type remover struct {
+	detach bool // unmount file systems instead of failing
+
+	top   *os.File
+	moved bool // top has new entries
+}
+
+// remove removes an entry of a directory, with its contents.
+func (r *remover) remove(parent *os.File, name string, depth int) error {
+	for {
+		err := r.removeUnmounted(parent, name, depth)
+		at, _ := errors.AsType[*fs.PathError](err)
+		mounted := errors.Is(err, ErrMounted) || errors.Is(err, unix.EBUSY) // EBUSY is for a file that is a mount point
+		if !r.detach || !mounted || at.Path != filepath.Join(parent.Name(), name) {
+			return err
+		}
+
+		entry := fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), name) // a task could redirect the path
+		if err := unix.Unmount(entry, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
+			return &fs.PathError{Op: "unmount", Path: at.Path, Err: err}
+		}
+	}
+}
+
+// removeUnmounted is like remove, but fails if the entry is a mount point. Its errors are of type *fs.PathError.
+func (r *remover) removeUnmounted(parent *os.File, name string, depth int) error {
 	at, path := int(parent.Fd()), filepath.Join(parent.Name(), name)
 	unlinkErr := unix.Unlinkat(at, name, 0)
 	if unlinkErr == nil || errors.Is(unlinkErr, unix.ENOENT) {
@@ -97,8 +130,15 @@ func removeAt(parent *os.File, name string) error {
 		return &fs.PathError{Op: "remove", Path: path, Err: ErrMounted}
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
 		return &fs.PathError{Op: "remove", Path: path, Err: unlinkErr}
+	case err == nil && depth > maxDepth:
+		unix.Close(fd)
+		if err := unix.Renameat(at, name, int(r.top.Fd()), rand.Text()); err != nil {
+			return &fs.PathError{Op: "move", Path: path, Err: err}
+		}
+		r.moved = true
+		return nil
 	case err == nil:
-		if err := removeContents(os.NewFile(uintptr(fd), path)); err != nil {
+		if err := r.removeContents(os.NewFile(uintptr(fd), path), depth); err != nil {
 			return err
 		}
 	}
@@ -109,14 +149,33 @@ func removeAt(parent *os.File, name string) error {
 	return nil
 }
 
-// removeContents empties and closes a directory. It removes what it can and returns the first error.
-func removeContents(dir *os.File) error {
+// removeContents empties and closes a directory. It returns the first error, after removing the rest of that batch.
+func (r *remover) removeContents(dir *os.File, depth int) error {
 	defer dir.Close()
-	names, first := dir.Readdirnames(0)
-	for _, name := range names {
-		first = cmp.Or(first, removeAt(dir, name))
+	if depth == 0 {
+		r.top = dir
 	}
-	return first
+
+	for {
+		names, first := dir.Readdirnames(batchSize)
+		if errors.Is(first, io.EOF) {
+			return nil
+		}
+		for _, name := range names {
+			first = cmp.Or(first, r.remove(dir, name, depth+1))
+		}
+
+		more := len(names) == batchSize
+		if depth == 0 && r.moved {
+			more, r.moved = true, false
+		}
+		if first != nil || !more {
+			return first
+		}
+		if _, err := dir.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+	}
 }
 
 // openDir opens a subdirectory. It fails with EXDEV for a mount point.

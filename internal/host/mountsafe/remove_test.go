@@ -79,7 +79,7 @@ func TestDoesNotEnterMountThatAppearsAfterTheCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer parent.Close()
-	if err := removeAt(parent, "tree"); !errors.Is(err, ErrMounted) {
+	if err := new(remover).remove(parent, "tree", 0); !errors.Is(err, ErrMounted) {
 		t.Errorf("got %v, want ErrMounted", err)
 	}
 	wantExist(t, true, data)
