@@ -375,7 +375,10 @@ func (f *Files) Open(path string) (*os.File, error) {
 
 // open opens a regular file in the cursor's directory.
 func (c *cursor) open(name string, flags int, mode uint32) (*os.File, error) {
-	fd, err := safefs.Openat(c.top(), name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
+	fd, err := safefs.OpenEntry(c.top(), name, flags, mode)
+	if errors.Is(err, safefs.ErrSpecialFile) {
+		return nil, fmt.Errorf("%w: %w", err, ErrBadPath)
+	}
 	if err != nil {
 		return nil, err
 	}

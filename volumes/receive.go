@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/host/mountsafe"
 )
 
 // ErrSource indicates that the source of a copy could not be read to the end. The copy may be retried.
@@ -36,7 +37,7 @@ func (s *Store) Receive(name, dir string, r io.Reader, progress func(copied, tot
 		return "", err
 	}
 	if err := Unpack(staging, r, progress); err != nil {
-		return "", errors.Join(err, os.RemoveAll(staging))
+		return "", errors.Join(err, mountsafe.RemoveAll(staging))
 	}
 	return s.commit(name, dir)
 }

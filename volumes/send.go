@@ -28,6 +28,9 @@ const (
 	allocatedKey = "DROVER.allocated"
 	// escapedComment marks an entry with escaped attribute names. It is a comment, because tar warns of unknown keys.
 	escapedComment = "attribute names are escaped"
+
+	// maxSentPathBytes bounds the time and memory for a deep tree, which grow with the square of its depth.
+	maxSentPathBytes = 2 * maxPathBytes
 )
 
 // Send writes a volume's directory to w as a compressed tar archive. The directory must not change meanwhile. The
@@ -89,6 +92,10 @@ func (p *sender) walk(ctx context.Context, name string, visit func(string, fs.Fi
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if len(name) > maxSentPathBytes {
+		return fmt.Errorf("%.100s…: %w; remove the directories whose paths exceed %d bytes", name, unix.ENAMETOOLONG,
+			maxSentPathBytes)
+	}
 	info, err := p.root.Lstat(name)
 	if err != nil {
 		return err
@@ -134,14 +141,11 @@ func (p *sender) writeEntry(name string, info fs.FileInfo) error {
 	if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir {
 		return p.w.WriteHeader(h)
 	}
-	f, err := p.root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // it may have become a pipe
+	f, err := p.open(name, info)
 	if err != nil {
 		return err
 	}
 	defer f.Close() // read-only
-	if opened, err := f.Stat(); err != nil || !os.SameFile(info, opened) {
-		return errors.Join(err, fmt.Errorf("%s was replaced while it was being read", name))
-	}
 	if h.PAXRecords, err = xattrs(f); err != nil {
 		return fmt.Errorf("read the extended attributes of %s: %w", name, err)
 	}
@@ -156,6 +160,27 @@ func (p *sender) writeEntry(name string, info fs.FileInfo) error {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	return nil
+}
+
+// open opens the file that info describes. It checks first that a task has not replaced it, because merely opening a
+// device can have effects.
+func (p *sender) open(name string, info fs.FileInfo) (*os.File, error) {
+	entry, err := p.root.OpenFile(name, unix.O_PATH, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer entry.Close()
+
+	now, err := entry.Stat()
+	if err != nil || !os.SameFile(info, now) || now.Mode().Type() != info.Mode().Type() { // inode numbers are reused
+		return nil, errors.Join(err, fmt.Errorf("%s was replaced while it was being read", name))
+	}
+
+	f, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", entry.Fd()), os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: errors.Unwrap(err)}
+	}
+	return f, nil
 }
 
 func (p *sender) header(name string, info fs.FileInfo) (*tar.Header, error) {

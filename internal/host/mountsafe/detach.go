@@ -16,26 +16,6 @@ func Detects() bool {
 	return err == nil && unix.Close(fd) == nil
 }
 
-// IsMountPoint reports whether a file system is mounted on path, without accessing that file system. It fails unless
-// Detects is true.
-func IsMountPoint(path string) (bool, error) {
-	const flags = unix.O_PATH | unix.O_CLOEXEC
-	parent, err := unix.Open(filepath.Dir(path), flags, 0)
-	if err != nil {
-		return false, &fs.PathError{Op: "open", Path: filepath.Dir(path), Err: err}
-	}
-	defer unix.Close(parent)
-	fd, err := unix.Openat2(parent, filepath.Base(path),
-		&unix.OpenHow{Flags: flags | unix.O_NOFOLLOW, Resolve: unix.RESOLVE_NO_XDEV})
-	switch {
-	case errors.Is(err, unix.EXDEV):
-		return true, nil
-	case err != nil:
-		return false, &fs.PathError{Op: "open", Path: path, Err: err}
-	}
-	return false, unix.Close(fd)
-}
-
 // DetachAndRemove is like RemoveAll, but unmounts the file systems that it finds in the tree. Its cost does not depend
 // on the mounts elsewhere. It returns errors.ErrUnsupported unless Detects is true.
 func DetachAndRemove(path string) error {

@@ -110,11 +110,6 @@ func TestDetachAndRemove(t *testing.T) {
 	bind(t, filepath.Dir(covered), dir+"/a b/mnt")
 	bind(t, filepath.Dir(filepath.Dir(data)), dir+"/a b/mnt")
 	bind(t, filepath.Dir(covered), dir+"/a b/mnt/inner")
-	for path, want := range map[string]bool{"": true, "/a b": false, "/a b/mnt": true, "/own": false} {
-		if got, err := IsMountPoint(dir + path); got != want || err != nil {
-			t.Errorf("IsMountPoint(%q) = %t, %v", path, got, err)
-		}
-	}
 	other := t.TempDir() + "/other"
 	bind(t, filepath.Dir(data), other+"/mnt")
 	if err := errors.Join(unix.Mount(data, write(t, other+"/file"), "", unix.MS_BIND, ""),

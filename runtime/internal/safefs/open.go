@@ -11,6 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// ErrSpecialFile is the error for opening a device, a named pipe or a socket.
+var ErrSpecialFile = errors.New("not a regular file")
+
 // Open opens a regular file or directory below dir without following symbolic links.
 func Open(dir, rel string, flags int, mode uint32) (*os.File, error) {
 	parent, base, err := OpenParent(dir, rel)
@@ -18,20 +21,40 @@ func Open(dir, rel string, flags int, mode uint32) (*os.File, error) {
 		return nil, err
 	}
 	defer unix.Close(parent)
-	fd, err := Openat(parent, base, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
+	fd, err := OpenEntry(parent, base, flags, mode)
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: filepath.Join(dir, rel), Err: err}
 	}
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		unix.Close(fd)
-		return nil, &fs.PathError{Op: "stat", Path: filepath.Join(dir, rel), Err: err}
-	}
-	if kind := st.Mode & unix.S_IFMT; kind != unix.S_IFREG && kind != unix.S_IFDIR {
-		unix.Close(fd)
-		return nil, &fs.PathError{Op: "open", Path: filepath.Join(dir, rel), Err: errors.New("not a regular file")}
-	}
 	return os.NewFile(uintptr(fd), filepath.Join(dir, rel)), nil
+}
+
+// OpenEntry opens a regular file or directory in parent. It fails with ELOOP for a symbolic link. It checks the type
+// first, because a container can create any device file, and merely opening a device such as the watchdog has effects.
+func OpenEntry(parent int, name string, flags int, mode uint32) (int, error) {
+	if flags&unix.O_CREAT != 0 {
+		fd, err := Openat(parent, name, flags|unix.O_EXCL, mode)
+		if !errors.Is(err, unix.EEXIST) || flags&unix.O_EXCL != 0 {
+			return fd, err
+		}
+	}
+
+	entry, err := Openat(parent, name, unix.O_PATH|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(entry)
+
+	var st unix.Stat_t
+	if err := unix.Fstat(entry, &st); err != nil {
+		return -1, err
+	}
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFREG, unix.S_IFDIR: // O_NONBLOCK, because a task can hold a lease on the file
+		return Openat(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", entry), flags&^unix.O_CREAT|unix.O_NONBLOCK, 0)
+	case unix.S_IFLNK:
+		return -1, unix.ELOOP
+	}
+	return -1, ErrSpecialFile
 }
 
 // Mkdir creates a directory below dir with the given mode, regardless of the umask. It leaves an existing directory

@@ -45,15 +45,6 @@ func removeByMountTable(path string) error {
 	return mountsafe.RemoveAll(path)
 }
 
-// MountPoints returns a function that reports whether a path at or below dir is a mount point.
-func MountPoints(dir string) (isMountPoint func(path string) (bool, error), err error) {
-	if mountsafe.Detects() {
-		return mountsafe.IsMountPoint, nil
-	}
-	mounts, err := MountsBelow(dir)
-	return func(path string) (bool, error) { return slices.Contains(mounts, path), nil }, err
-}
-
 // MountsBelow returns the mount points at or below path, innermost first.
 func MountsBelow(path string) ([]string, error) {
 	f, err := os.Open("/proc/self/mountinfo")

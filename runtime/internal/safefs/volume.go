@@ -18,7 +18,8 @@ import (
 const (
 	groupFileMode = 0o660
 	groupDirMode  = 0o770 | unix.S_ISGID
-	maxGroupDepth = 1000 // each level holds two descriptors
+	maxDepth      = 1000 // each level holds two descriptors
+	maxShownPath  = 500  // each level also holds its path, for errors
 )
 
 // SetGroup makes a tree readable and writable by a group, which new files inherit. It skips symbolic links, special
@@ -39,20 +40,64 @@ func SetGroup(ctx context.Context, root string, gid int) error {
 		return nil
 	}
 
-	change := groupChange{gid: gid, device: st.Dev}
+	change := treeChange{
+		skip: func(file *unix.Stat_t) bool { return file.Dev != st.Dev },
+		do:   func(fd int, file *unix.Stat_t) error { return setGroup(fd, file, gid) },
+	}
 	if err := change.apply(ctx, int(dir.Fd()), ".", 0); err != nil {
 		return err
 	}
 	return dir.Sync()
 }
 
-type groupChange struct {
-	gid    int
-	device uint64
+func setGroup(fd int, st *unix.Stat_t, gid int) error {
+	var mode uint32
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFREG:
+		mode = st.Mode&0o777 | groupFileMode // without setuid and setgid, as after any chown
+	case unix.S_IFDIR:
+		mode = st.Mode&0o7777 | groupDirMode
+	default:
+		return nil
+	}
+	if int(st.Gid) == gid && st.Mode&0o7777 == mode {
+		return nil
+	}
+
+	if err := unix.Fchownat(fd, "", -1, gid, unix.AT_EMPTY_PATH); err != nil {
+		return err
+	}
+	return unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), mode) // fchmod rejects an O_PATH descriptor
+}
+
+// ReplaceOwner changes the owner and group of the files at or below rel that belong to the user from, if there are any.
+func ReplaceOwner(dir, rel string, from, uid, gid int) error {
+	change := treeChange{do: func(fd int, st *unix.Stat_t) error {
+		if int(st.Uid) != from {
+			return nil
+		}
+		return unix.Fchownat(fd, "", uid, gid, unix.AT_EMPTY_PATH)
+	}}
+
+	parent, _, err := OpenParent(dir, rel)
+	if err == nil {
+		defer unix.Close(parent)
+		err = change.apply(context.Background(), parent, filepath.Clean(rel), 0)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// treeChange changes the files of a tree through O_PATH descriptors.
+type treeChange struct {
+	skip func(*unix.Stat_t) bool // may be nil
+	do   func(fd int, st *unix.Stat_t) error
 }
 
 // apply changes the entry of parent whose path in the tree is rel, after everything below it.
-func (c groupChange) apply(ctx context.Context, parent int, rel string, depth int) error {
+func (c treeChange) apply(ctx context.Context, parent int, rel string, depth int) error {
 	fd, err := Openat(parent, filepath.Base(rel), unix.O_PATH|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return &fs.PathError{Op: "open", Path: rel, Err: err}
@@ -60,39 +105,32 @@ func (c groupChange) apply(ctx context.Context, parent int, rel string, depth in
 	defer unix.Close(fd)
 
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil || st.Dev != c.device {
+	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
+	if c.skip != nil && c.skip(&st) {
+		return nil
+	}
 
-	var mode uint32
-	switch st.Mode & unix.S_IFMT {
-	case unix.S_IFREG:
-		mode = st.Mode&0o777 | groupFileMode // without setuid and setgid, as after any chown
-	case unix.S_IFDIR:
-		mode = st.Mode&0o7777 | groupDirMode
+	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		if err := c.applyBelow(ctx, fd, rel, depth+1); err != nil {
 			return err
 		}
-	default:
-		return nil
 	}
-	if int(st.Gid) == c.gid && st.Mode&0o7777 == mode {
-		return nil
-	}
-
-	if err = unix.Fchownat(fd, "", -1, c.gid, unix.AT_EMPTY_PATH); err == nil {
-		err = unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), mode) // fchmod rejects an O_PATH descriptor
-	}
-	if err != nil {
+	if err := c.do(fd, &st); err != nil {
 		return &fs.PathError{Op: "change", Path: rel, Err: err}
 	}
 	return nil
 }
 
-func (c groupChange) applyBelow(ctx context.Context, at int, rel string, depth int) error {
-	if depth > maxGroupDepth {
-		return fmt.Errorf("%.80s has more than %d levels of directories", rel, maxGroupDepth)
+func (c treeChange) applyBelow(ctx context.Context, at int, rel string, depth int) error {
+	if depth > maxDepth {
+		return fmt.Errorf("%.80s has more than %d levels of directories", rel, maxDepth)
 	}
+	if len(rel) > maxShownPath {
+		rel = rel[:maxShownPath] + "…"
+	}
+
 	fd, err := Openat(at, ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return &fs.PathError{Op: "open", Path: rel, Err: err}
