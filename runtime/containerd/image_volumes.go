@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/pkg/oci"
 	continuity "github.com/containerd/continuity/fs"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -46,8 +45,8 @@ func (d *Driver) withImageVolumes(session *session, names map[string]struct{}, r
 			return err
 		}
 		// Most volumes exist already. Try read-only first, because unmounting a writable mount syncs the whole disk.
-		if err = mount.WithReadonlyTempMount(ctx, mounts, find); errors.Is(err, unix.EROFS) {
-			err = mount.WithTempMount(ctx, mounts, find)
+		if err = d.withRootFS(cc.ID, mounts, false, find); errors.Is(err, unix.EROFS) {
+			err = d.withRootFS(cc.ID, mounts, true, find)
 		}
 		if err != nil {
 			return fmt.Errorf("create image volumes: %w", err)
@@ -189,8 +188,8 @@ func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.
 	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
 		return err
 	}
-	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
-	if err != nil {
+	tmp := filepath.Join(filepath.Dir(dir), ".new-"+filepath.Base(dir)) // a retry removes what a crash left
+	if err := errors.Join(os.RemoveAll(tmp), os.Mkdir(tmp, 0o700)); err != nil {
 		return err
 	}
 	defer os.RemoveAll(tmp) // a no-op after the rename
@@ -200,7 +199,7 @@ func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.
 	if !m.NoCopy {
 		mounts, err := c.SnapshotService(cc.Snapshotter).Mounts(ctx, cc.SnapshotKey)
 		if err == nil {
-			err = mount.WithReadonlyTempMount(ctx, mounts, func(root string) error {
+			err = d.withRootFS(cc.ID, mounts, false, func(root string) error {
 				return copyInitial(root, m.Target,
 					tmp)
 			})

@@ -2,11 +2,17 @@ package containerd
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 
+	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 
+	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 )
 
 // labelLayerCounts marks the containers whose writable layer counts towards ephemeral_disk. Those of earlier versions
@@ -34,18 +40,58 @@ func layerBytes(ctx context.Context, s *session, id string) (int64, error) {
 		return 0, err
 	}
 	snapshots := s.SnapshotService(c.Snapshotter)
-	used, err := snapshots.Usage(ctx, c.SnapshotKey)
-	if err != nil || c.Snapshotter != "native" {
-		return used.Size, err
+	dir, err := layerDir(ctx, snapshots, c.SnapshotKey)
+	if err != nil {
+		return 0, err
 	}
+	used, err := diskspace.Measure(ctx, dir) // the daemon would open the running task's files by path
+	if c.Snapshotter != "native" {
+		return used.Bytes, err
+	}
+	if err != nil {
+		return 0, err
+	}
+
 	// A native snapshot starts as a full copy of its parent.
 	info, err := snapshots.Stat(ctx, c.SnapshotKey)
 	if err != nil || info.Parent == "" {
-		return used.Size, err
+		return used.Bytes, err
 	}
 	image, err := snapshots.Usage(ctx, info.Parent)
 	if err != nil {
 		return 0, err
 	}
-	return max(0, used.Size-image.Size), nil
+	return max(0, used.Bytes-image.Size), nil
+}
+
+// layerDir returns the directory that holds a container's writable layer.
+func layerDir(ctx context.Context, from snapshots.Snapshotter, key string) (string, error) {
+	mounts, err := from.Mounts(ctx, key)
+	if err != nil {
+		return "", err
+	}
+
+	for _, m := range mounts {
+		if m.Type == "bind" && slices.Contains(m.Options, "rw") {
+			return m.Source, nil
+		}
+		for _, option := range m.Options {
+			if dir, ok := strings.CutPrefix(option, "upperdir="); ok {
+				return dir, nil
+			}
+		}
+	}
+	return "", fmt.Errorf("snapshot %s has no writable directory", key)
+}
+
+// removeLayer deletes the files of a stopped container. The daemon needs a descriptor for each level of directories,
+// so a deep tree would use up its descriptors and stay on the disk.
+func (d *Driver) removeLayer(ctx context.Context, s *session, id string) {
+	dir, err := layerDir(ctx, s.SnapshotService(s.snapshotter), id)
+	if err == nil {
+		err = safefs.RemoveTree(dir)
+	}
+	if err != nil && !errdefs.IsNotFound(err) {
+		d.log.Warn("cannot remove a container's files; leaving them to containerd", "container", id, "error", err)
+	}
 }

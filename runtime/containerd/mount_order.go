@@ -45,8 +45,6 @@ func replacesMount(requested specs.Mount, at string) bool {
 		return true
 	case !taskconfig.IsBelow(at, to):
 		return false
-	case to == "/alloc": // the logs are part of the directory that is replaced
-		return true
 	}
 	// runc cannot create a mount point inside a read-only mount.
 	return taskconfig.IsOrBelow(to, "/dev") || taskconfig.IsOrBelow(to, "/sys") ||

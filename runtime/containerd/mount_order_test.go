@@ -25,19 +25,19 @@ func paths(list []specs.Mount) string {
 }
 
 func TestMergeMounts(t *testing.T) {
-	defaults := mountsAt("/proc", "/dev", "/dev/pts", "/dev/shm", "/sys", "/alloc", "/alloc/logs", "/sys/fs/cgroup",
+	defaults := mountsAt("/proc", "/dev", "/dev/pts", "/dev/shm", "/sys", "/alloc", "/sys/fs/cgroup",
 		"/etc/hosts")
-	const before = "/proc /dev /sys /alloc /dev/pts /dev/shm /alloc/logs /etc/hosts /sys/fs/cgroup"
+	const before = "/proc /dev /sys /alloc /dev/pts /dev/shm /etc/hosts /sys/fs/cgroup"
 	for _, c := range []struct{ requested, want string }{
 		{"", before},
 		{"/data/deep /data",
-			"/proc /dev /sys /alloc /data /dev/pts /dev/shm /alloc/logs /etc/hosts /data/deep /sys/fs/cgroup"},
-		{"/sys:ro /dev", "/proc /alloc /sys /dev /alloc/logs /etc/hosts"},
-		{"/dev/shm", "/proc /dev /sys /alloc /dev/pts /alloc/logs /etc/hosts /dev/shm /sys/fs/cgroup"},
-		{"/sys/fs", "/proc /dev /sys /alloc /dev/pts /dev/shm /alloc/logs /etc/hosts /sys/fs"},
-		{"/etc", "/proc /dev /sys /alloc /etc /dev/pts /dev/shm /alloc/logs /etc/hosts /sys/fs/cgroup"},
-		{"/etc:ro", "/proc /dev /sys /alloc /etc /dev/pts /dev/shm /alloc/logs /sys/fs/cgroup"},
-		{"/etc/hosts", "/proc /dev /sys /alloc /dev/pts /dev/shm /alloc/logs /etc/hosts /sys/fs/cgroup"},
+			"/proc /dev /sys /alloc /data /dev/pts /dev/shm /etc/hosts /data/deep /sys/fs/cgroup"},
+		{"/sys:ro /dev", "/proc /alloc /sys /dev /etc/hosts"},
+		{"/dev/shm", "/proc /dev /sys /alloc /dev/pts /etc/hosts /dev/shm /sys/fs/cgroup"},
+		{"/sys/fs", "/proc /dev /sys /alloc /dev/pts /dev/shm /etc/hosts /sys/fs"},
+		{"/etc", "/proc /dev /sys /alloc /etc /dev/pts /dev/shm /etc/hosts /sys/fs/cgroup"},
+		{"/etc:ro", "/proc /dev /sys /alloc /etc /dev/pts /dev/shm /sys/fs/cgroup"},
+		{"/etc/hosts", "/proc /dev /sys /alloc /dev/pts /dev/shm /etc/hosts /sys/fs/cgroup"},
 	} {
 		if got := paths(mergeMounts(defaults, mountsAt(strings.Fields(c.requested)...))); got != c.want {
 			t.Errorf("%q:\n got %s\nwant %s", c.requested, got, c.want)

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,13 +12,75 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 )
+
+// withReadOnlyLogs makes the logs read-only in the mount of the shared directory. If runc mounted them separately,
+// links in the image could displace that mount, and a task could then replace its source with a link to the node.
+func (d *Driver) withReadOnlyLogs(s *session, shared string) oci.SpecOpts {
+	return func(_ context.Context, _ oci.Client, cc *containers.Container, spec *oci.Spec) error {
+		i := slices.IndexFunc(spec.Mounts, func(m specs.Mount) bool { return m.Source == shared })
+		if i < 0 {
+			return nil
+		}
+		pid, err := peerPID(s.address)
+		if err != nil {
+			return err
+		}
+
+		target := filepath.Join(d.filesDir(cc.ID), "m-shared")
+		if err := inMountNS(pid, func() error { return stageSharedDir(shared, target) }); err != nil {
+			return fmt.Errorf("mount /alloc: %w", err)
+		}
+		spec.Mounts[i].Source = target
+		return nil
+	}
+}
+
+// stageSharedDir binds the shared directory to target, with a read-only mount on its logs.
+func stageSharedDir(shared, target string) error {
+	if err := bindSlave(shared, target); err != nil {
+		return err
+	}
+	logs, err := safefs.Open(target, "logs", unix.O_PATH|unix.O_DIRECTORY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer logs.Close()
+
+	// A remount needs a path, so it happens where no task can interfere. The last mount inherits the flags.
+	opened, readOnly := fmt.Sprintf("/proc/self/fd/%d", logs.Fd()), target+"-logs"
+	if err := bindSlave(opened, readOnly); err != nil {
+		return err
+	}
+	const flags = unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+	if err := unix.Mount("", readOnly, "", flags, ""); err != nil {
+		return err
+	}
+	return unix.Mount(readOnly, opened, "", unix.MS_BIND, "")
+}
+
+// bindSlave binds a directory to a new mount point. Mounts and unmounts below that point do not propagate.
+func bindSlave(source, target string) error {
+	if err := createMountPoint(target, true); err != nil {
+		return err
+	}
+	if err := unix.Mount(source, target, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return err
+	}
+	return unix.Mount("", target, "", unix.MS_SLAVE|unix.MS_REC, "")
+}
 
 // stageSubPaths narrows the mounts of volumes, which are the first of mounts, to their sub-paths. See stage.
 func (d *Driver) stageSubPaths(pid int, id string, volumes []runtime.VolumeMount, mounts []specs.Mount) error {

@@ -31,10 +31,6 @@ func taskMounts(dirs runtime.TaskDirs, o taskconfig.Options) []specs.Mount {
 			list = append(list, bind(m.source, m.target, "rw", "nosuid", "nodev"))
 		}
 	}
-	// This keeps tasks from deleting logs by accident. It is no security boundary: links in an image can displace it.
-	if logs := filepath.Join(dirs.Alloc, "logs"); dirs.Alloc != "" && isDir(logs) {
-		list = append(list, bind(logs, "/alloc/logs", "ro", "nosuid", "nodev", "noexec"))
-	}
 	// Runtimes such as Java's read their memory limit there.
 	return append(list, specs.Mount{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup",
 		Options: []string{"nosuid", "noexec", "nodev", "relatime", "ro"}})

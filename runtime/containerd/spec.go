@@ -66,7 +66,6 @@ func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfi
 		oci.WithEnv(ic.Env),
 		withEnv(spec.Env),
 		oci.WithProcessCwd(cmp.Or(o.WorkDir, path.Join("/", ic.WorkingDir))),
-		asUser(cmp.Or(spec.User, ic.User, "root")),
 		oci.WithoutRunMount, // images have files in /run
 		oci.WithMounts(env.mounts),
 		oci.WithHostname(hostname(o)),
@@ -74,16 +73,13 @@ func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfi
 			Hard: min(maxOpenFiles, env.maxFiles)}),
 		withOOMScore(o),
 	}
-	if len(o.GroupAdd) > 0 {
-		opts = append(opts, oci.WithAppendAdditionalGroups(o.GroupAdd...))
-	}
 	if o.ReadOnly {
 		opts = append(opts, oci.WithRootFSReadonly())
 	}
 	opts = append(opts, limitOpts(spec, o, env)...)
 	opts = append(opts, isolationOpts(spec, o, env)...)
 	opts = append(opts, securityOpts(o, env)...)
-	return append(opts, withJobMounts(env.jobMounts), chownTaskFiles(spec)), nil
+	return append(opts, withJobMounts(env.jobMounts)), nil
 }
 
 // asUser sets the user from "name" or "name:group", which may be numeric. "root" works even in an image without
@@ -146,13 +142,6 @@ func withOOMScore(o taskconfig.Options) oci.SpecOpts {
 	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 		s.Process.OOMScoreAdj = &score
 		return nil
-	}
-}
-
-// chownTaskFiles makes the task's private files owned by its user, whose ID is known only once the image is read.
-func chownTaskFiles(spec runtime.TaskSpec) oci.SpecOpts {
-	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
-		return runtime.Give(spec, int(s.Process.User.UID), int(s.Process.User.GID))
 	}
 }
 

@@ -22,6 +22,7 @@ const (
 	hostsFile    = "/etc/hosts"
 	hostnameFile = "/etc/hostname"
 	stdinName    = "stdin"
+	accountsName = "accounts" // see setUser
 )
 
 // filesDir returns the directory of a container's generated /etc files, staged mounts and stdin pipe. Tasks cannot see
@@ -152,7 +153,7 @@ func (d *Driver) openStdin(id string) (string, error) {
 	return path, nil
 }
 
-// removeFiles removes the container's filesDir. It never removes recursively, because something may still be mounted.
+// removeFiles removes the container's filesDir. It never empties a mount point, which may still be mounted.
 func (d *Driver) removeFiles(s *session, id string) error {
 	dir := d.filesDir(id)
 	entries, err := os.ReadDir(dir)
@@ -165,7 +166,7 @@ func (d *Driver) removeFiles(s *session, id string) error {
 	if err := d.unstage(s, id); err != nil {
 		return err
 	}
-	var errs []error
+	errs := []error{os.RemoveAll(filepath.Join(dir, accountsName))}
 	for _, e := range entries {
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
