@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
@@ -37,27 +38,46 @@ func (d *Driver) prepareVolume(m *runtime.VolumeMount, taskDir, allocDir string)
 	case !filepath.IsAbs(m.Destination):
 		m.Destination = filepath.Join(taskDir, m.Destination)
 	}
-	if isBelow(m.Destination, allocDir) {
-		return mkdirBelow(allocDir, m.Destination)
+
+	destination, err := resolveDestination(allocDir, m.Destination)
+	if err == nil {
+		m.Destination = destination
 	}
-	if fi, err := os.Stat(m.Destination); err != nil || !fi.IsDir() {
-		return errors.New("no such directory on this node, whose file system exec tasks use; create it, or mount the " +
-			"volume in the task directory: destination = \"local/data\"")
-	}
-	return nil
+	return err
 }
 
-// mkdirBelow creates a directory inside the allocation directory. It does not follow symlinks out of it, because tasks
-// can create symlinks.
-func mkdirBelow(allocDir, path string) error {
+// resolveDestination returns the path of a mount point without symbolic links, which init does not follow.
+func resolveDestination(allocDir, path string) (string, error) {
+	if !isBelow(path, allocDir) {
+		if fi, err := os.Stat(path); err != nil || !fi.IsDir() {
+			return "", errors.New("no such directory on this node, whose file system exec tasks use; create it, or " +
+				"mount the volume in the task directory: destination = \"local/data\"")
+		}
+		return filepath.EvalSymlinks(path)
+	}
+	return mkdirBelow(allocDir, path)
+}
+
+// mkdirBelow creates a directory inside the allocation directory, and returns its real path. It does not follow
+// symlinks out of it, because tasks can create symlinks.
+func mkdirBelow(allocDir, path string) (string, error) {
 	rel, err := filepath.Rel(allocDir, path)
 	if err != nil {
-		return err
+		return "", err
 	}
 	root, err := os.OpenRoot(allocDir)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer root.Close()
-	return root.MkdirAll(rel, 0o755)
+
+	if err := root.MkdirAll(rel, 0o755); err != nil {
+		return "", err
+	}
+	dir, err := root.OpenFile(rel, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return "", err
+	}
+	defer dir.Close()
+	return os.Readlink(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()))
 }

@@ -116,17 +116,25 @@ func hide(root string, keep []string) error {
 // mountVolume mounts a volume in the task's mount namespace.
 func mountVolume(m Volume) error {
 	fail := func(err error) error { return fmt.Errorf("mount volume %q at %s: %w", m.Name, m.Destination, err) }
-	from, err := unix.Open(m.Source, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	to, err := openMountPoint(m.Destination)
+	if err != nil {
+		return fail(err)
+	}
+	defer unix.Close(to)
+
+	// Unlike the destination's path, this descriptor refers to the new mount whatever other tasks rename.
+	tree, err := unix.OpenTree(unix.AT_FDCWD, m.Source, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE)
 	if err != nil {
 		return fail(fmt.Errorf("open %s: %w", m.Source, err))
 	}
-	defer unix.Close(from)
-	source := "/proc/self/fd/" + strconv.Itoa(from)
-	if err := unix.Mount(source, m.Destination, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	defer unix.Close(tree)
+	if err := unix.MoveMount(tree, "", to, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH); err != nil {
 		return fail(err)
 	}
+
+	mounted := "/proc/self/fd/" + strconv.Itoa(tree)
 	if !m.HostToTask { // host-to-task propagation is the default in this namespace
-		if err := unix.Mount("", m.Destination, "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		if err := unix.Mount("", mounted, "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return fail(err)
 		}
 	}
@@ -135,8 +143,27 @@ func mountVolume(m Volume) error {
 	}
 	// This includes submounts and preserves their other flags.
 	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
-	if err := unix.MountSetattr(unix.AT_FDCWD, m.Destination, unix.AT_RECURSIVE, attr); err != nil {
+	if err := unix.MountSetattr(unix.AT_FDCWD, mounted, unix.AT_RECURSIVE, attr); err != nil {
 		return fail(fmt.Errorf("remount read-only: %w", err))
 	}
 	return nil
+}
+
+// openMountPoint opens a directory by an absolute path. It follows no symbolic links, which a task may have put there.
+func openMountPoint(path string) (int, error) {
+	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	dir, err := unix.Open("/", flags, 0)
+	if err != nil {
+		return -1, err
+	}
+
+	for part := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
+		next, err := unix.Openat(dir, part, flags, 0)
+		unix.Close(dir)
+		if err != nil {
+			return -1, fmt.Errorf("open %s without following symbolic links: %w", part, err)
+		}
+		dir = next
+	}
+	return dir, nil
 }
