@@ -6,10 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -59,38 +61,73 @@ func makeTaskDirs(dir string, tasks []state.Task) error {
 	return nil
 }
 
-// makeLogs creates the files that a task's output is appended to, and replaces their paths in spec with paths that no
-// task can influence. Drivers and containerd's shims open the files by name as root, and by then another task may have
-// replaced any part of alloc/logs with a symbolic link.
+// makeLogs creates the files that a task's output is appended to, and their links in the shared directory.
 func makeLogs(dir string, spec *TaskSpec) error {
-	for _, path := range []*string{&spec.Stdout, &spec.Stderr} {
-		rel, err := filepath.Rel(dir, *path)
-		if err != nil || *path == os.DevNull || !filepath.IsLocal(rel) {
-			continue
+	for _, path := range []string{spec.Stdout, spec.Stderr} {
+		if filepath.Dir(path) != dir {
+			continue // logging is disabled
 		}
 
-		private := filepath.Join(dir, "."+filepath.Base(rel))
-		if err := linkLog(dir, rel, private); err != nil {
-			return fmt.Errorf("create log file %s: %w", rel, wrapDiskFull(err))
+		rel := filepath.Base(path)
+		if err := makeLog(dir, rel); err != nil {
+			return fmt.Errorf("create log file %s: %w", sharedLogPath(rel), wrapDiskFull(err))
 		}
-		*path = private
 	}
 	return nil
 }
 
-// linkLog creates the file rel below dir if it is missing, and makes link a hard link to it.
-func linkLog(dir, rel, link string) error {
+func makeLog(dir, rel string) error {
+	if err := adoptLog(dir, rel); err != nil {
+		return err
+	}
 	f, err := safefs.Open(dir, rel, unix.O_CREAT|unix.O_WRONLY|unix.O_APPEND, 0o640)
 	if err != nil {
 		return err
 	}
 	defer f.Close() // nothing is written
 
-	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	logs, name, err := safefs.OpenParent(dir, sharedLogPath(rel))
+	if err != nil {
 		return err
 	}
+	defer unix.Close(logs)
+
+	var own, shared unix.Stat_t
+	err = errs.First(unix.Fstat(int(f.Fd()), &own), unix.Fstatat(logs, name, &shared, unix.AT_SYMLINK_NOFOLLOW))
+	if err == nil && own.Ino == shared.Ino {
+		return nil // a collector would take a new link for a new file
+	}
+	if err := unix.Unlinkat(logs, name, 0); err != nil && !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return linkFile(f, logs, name)
+}
+
+// adoptLog gives a log its logPath if it exists only in the shared directory, where older agents created it.
+func adoptLog(dir, rel string) error {
+	path := filepath.Join(dir, rel)
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	f, err := safefs.Open(dir, sharedLogPath(rel), unix.O_PATH, 0)
+	if err == nil {
+		defer f.Close()
+		err = linkFile(f, unix.AT_FDCWD, path)
+	}
+
+	// A task may have removed or replaced the file. EPERM is for a directory, and EEXIST for a concurrent call.
+	harmless := []error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, safefs.ErrSpecialFile, unix.EPERM, unix.EEXIST}
+	if slices.ContainsFunc(harmless, func(target error) bool { return errors.Is(err, target) }) {
+		return nil
+	}
+	return err
+}
+
+// linkFile creates a hard link to an open file.
+func linkFile(f *os.File, dir int, name string) error {
 	opened := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
-	return os.NewSyscallError("link", unix.Linkat(unix.AT_FDCWD, opened, unix.AT_FDCWD, link, unix.AT_SYMLINK_FOLLOW))
+	return os.NewSyscallError("link", unix.Linkat(unix.AT_FDCWD, opened, dir, name, unix.AT_SYMLINK_FOLLOW))
 }
 
 // removeSecrets removes the secrets and temporary files, which must not outlive the tasks.

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 )
@@ -41,6 +43,30 @@ func TestOutputIgnoresLinksPlantedDuringStart(t *testing.T) {
 					t.Errorf("the log has %q (%v), want the task's output", got, err)
 				}
 			})
+		})
+	}
+}
+
+// A task can remove the shared name of its log. An older agent created no other.
+func TestLogSurvivesTheLossOfEitherName(t *testing.T) {
+	for _, lost := range []string{"alloc/logs/a.stdout", ".a.stdout"} {
+		withHarness(t, func(t *testing.T, h *harness) {
+			dir := filepath.Join(h.dir, "allocs", allocID)
+			h.run(service(task("a", nil)))
+			h.write("a", runtime.Stdout, strings.Repeat("1234567\n", 1024)+"last\n")
+			h.kill()
+			if err := os.Remove(filepath.Join(dir, lost)); err != nil {
+				t.Fatal(err)
+			}
+			h.open()
+
+			if err := h.runner.TrimStdout(allocID, "a", 100, true); err != nil {
+				t.Error(err)
+			}
+			lines := h.readLines(tasklog.Offsets{}, 1<<20).Lines
+			if len(lines) != 512 || string(lines[511].Text) != "last" {
+				t.Errorf("without %s: got %d lines, want the last 512", lost, len(lines))
+			}
 		})
 	}
 }

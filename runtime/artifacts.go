@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -83,17 +81,20 @@ func (t *task) fetchArtifact(ctx context.Context, in envInput, s scope, a *state
 		return fmt.Errorf("create a download directory for %s: %w", shown, wrapDiskFull(err))
 	}
 	defer func() {
-		if err := os.RemoveAll(dir); err != nil { // otherwise it is removed with the allocation
+		if err := safefs.RemoveTree(dir); err != nil { // otherwise it is removed with the allocation
 			t.a.log.Warn("cannot remove a download directory", "task", t.name, "error", err)
 		}
 	}()
 	if err := t.a.r.cfg.Download(ctx, dir, d); err != nil {
 		return fmt.Errorf("%s: %w", shown, err)
 	}
-	if !a.Chown {
-		if err := chownDownloaded(dir, Fetched, 0, 0); err != nil {
-			return fmt.Errorf("%s: %w", shown, err)
-		}
+
+	owner := 0
+	if a.Chown {
+		owner = DownloadUser // until Give; this still rejects a tree that is too deep to install
+	}
+	if err := chownDownloaded(dir, Fetched, owner, owner); err != nil {
+		return fmt.Errorf("%s: %w", shown, err)
 	}
 	if err := t.a.installArtifact(dir, to); err != nil {
 		return fmt.Errorf("%s: move to %s: %w", shown, a.RelativeDest, wrapDiskFull(err))
@@ -124,7 +125,7 @@ func (in envInput) download(s scope, a *state.Artifact) (d Download, to string, 
 // agent may still be running.
 func (t *task) downloadDir() (string, error) {
 	own := filepath.Join(t.a.dir, artifactsName, t.name)
-	if err := os.RemoveAll(own); err != nil {
+	if err := safefs.RemoveTree(own); err != nil {
 		t.a.log.Warn("cannot remove an old download directory", "task", t.name, "error", err)
 	}
 	if err := os.MkdirAll(own, 0o711); err != nil {
@@ -168,27 +169,7 @@ func chownDownloaded(root, rel string, uid, gid int) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	dir, err := os.OpenRoot(root) // prevents links from escaping
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return fs.WalkDir(dir.FS(), rel, func(name string, e fs.DirEntry, err error) error {
-		var info fs.FileInfo
-		if err == nil {
-			info, err = e.Info()
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if st, ok := info.Sys().(*syscall.Stat_t); !ok || st.Uid != DownloadUser {
-			return nil
-		}
-		return dir.Lchown(name, uid, gid)
-	})
+	return safefs.ReplaceOwner(root, rel, DownloadUser, uid, gid)
 }
 
 // installArtifact moves a download to its destination. It merges into existing directories, replaces existing files and

@@ -60,7 +60,6 @@ func ExpandConfig(env map[string]string, config map[string]any) (map[string]any,
 
 // MakeTaskDirs and the others expose the handling of directories.
 func MakeTaskDirs(dir string, tasks []state.Task) error { return makeTaskDirs(dir, tasks) }
-func MakeLogs(dir string, spec TaskSpec) error          { return makeLogs(dir, &spec) }
 func RemoveTree(path string) error                      { return safefs.RemoveTree(path) }
 
 // CpusetsAt returns Cpusets that are backed by regular files.

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/internal/filewatch"
@@ -223,7 +224,11 @@ func (l *taskLog) poll(ended bool) (active bool) {
 func (l *taskLog) stat() (files [2]logindex.File, err error) {
 	for s, path := range slices.Backward(l.paths[:]) { // if both are written meanwhile, stdout comes first
 		var st unix.Stat_t
-		if err := unix.Lstat(path, &st); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := unix.Lstat(path, &st)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = errs.First(adoptLog(l.dir, l.rel[s]), unix.Lstat(path, &st))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return files, &fs.PathError{Op: "stat", Path: path, Err: err}
 		}
 		if st.Mode&unix.S_IFMT == unix.S_IFREG {

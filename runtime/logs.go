@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -33,10 +34,11 @@ const (
 	followPoll = 200 * time.Millisecond // poll interval when following a file
 )
 
-// logPath returns the path of a stream's file, relative to the allocation's directory.
-func logPath(task string, kind LogKind) string {
-	return filepath.Join(logsName, task+"."+string(kind))
-}
+// logPath returns the path of a stream's file, relative to the allocation's directory. No task can influence it.
+func logPath(task string, kind LogKind) string { return "." + task + "." + string(kind) }
+
+// sharedLogPath returns the hard link to a logPath that sidecars and users read.
+func sharedLogPath(rel string) string { return filepath.Join(logsName, strings.TrimPrefix(rel, ".")) }
 
 // LogReader reads one output stream of one task. The file grows at its end while its start is freed. Offsets never
 // change, so a reader can resume where it stopped. LogReader is safe for concurrent use.
@@ -92,13 +94,13 @@ func (l *LogReader) base() int64 {
 }
 
 // Logs returns the path of a task's log file. Prefer OpenLog for reading, because the start of the file may have been
-// freed.
+// freed, and a task may have replaced the path.
 func (r *Runner) Logs(allocID, task string, kind LogKind) (path string, err error) {
 	l, err := r.OpenLog(allocID, task, kind)
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(l.dir, l.rel), nil
+	return filepath.Join(l.dir, sharedLogPath(l.rel)), nil
 }
 
 // taskFinished reports whether a task will write no more output.

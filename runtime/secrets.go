@@ -4,22 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
-
-// maxSecrets limits the files that are visited in a task's secrets directory.
-const maxSecrets = 10_000
 
 // GiveSecrets changes the owner of a task's secrets directory, and of the root-owned files in it, to the task's user,
 // and denies access to other users. Drivers call it before every start, because only they can resolve a user name on
@@ -28,34 +24,10 @@ func GiveSecrets(dir string, uid, gid int) error {
 	if dir == "" || os.Geteuid() != 0 {
 		return nil
 	}
-	root, err := os.OpenRoot(dir) // prevents links from escaping
-	if err != nil {
-		return fmt.Errorf("change the owner of the secrets directory to user %d: %w", uid, err)
-	}
-	defer root.Close()
-	seen := 0
-	err = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		seen++
-		if seen > maxSecrets {
-			return fmt.Errorf("more than %d files", maxSecrets)
-		}
-		if err != nil {
-			return err
-		}
-		info, err := e.Info()
-		if err != nil {
-			return err
-		}
-		if st, ok := info.Sys().(*syscall.Stat_t); path != "." && (!ok || st.Uid != 0) {
-			return nil
-		}
-		return root.Lchown(path, uid, gid)
-	})
-	if err == nil {
-		err = root.Chmod(".", 0o700)
+
+	err := safefs.ReplaceOwner(filepath.Dir(filepath.Clean(dir)), filepath.Base(dir), 0, uid, gid)
+	if err == nil { // a task cannot replace the directory itself
+		err = errs.First(os.Chown(dir, uid, gid), os.Chmod(dir, 0o700))
 	}
 	if err != nil {
 		return fmt.Errorf("change the owner of the secrets directory to user %d: %w", uid, err)

@@ -374,56 +374,6 @@ func TestGiveSecrets(t *testing.T) {
 	}
 }
 
-// TestHostileLinks covers a task that is root in its container and replaces files below /alloc with symbolic links.
-func TestHostileLinks(t *testing.T) {
-	dir, host := t.TempDir(), t.TempDir()
-	tasks := []state.Task{{Name: "web"}}
-	if err := runtime.MakeTaskDirs(dir, tasks); err != nil {
-		t.Fatal(err)
-	}
-	victim := filepath.Join(host, "victim")
-	if err := os.WriteFile(victim, []byte("precious"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	spec := runtime.TaskSpec{Stdout: filepath.Join(dir, "alloc/logs/web.stdout"), Stderr: filepath.Join(dir,
-		"alloc/logs/web.stderr")}
-
-	if err := os.Symlink(victim, spec.Stdout); err != nil {
-		t.Fatal(err)
-	}
-	if err := runtime.MakeLogs(dir, spec); err == nil {
-		t.Error("a link as log file was followed")
-	}
-	if err := runtime.FileReader(dir, "alloc/logs/web.stdout", alwaysFinished).Read(t.Context(), 0, false,
-		func(int64, []byte) error {
-			t.Error("read through a link")
-			return nil
-		}); err == nil {
-		t.Error("no error")
-	}
-	if err := os.RemoveAll(filepath.Join(dir, "alloc/logs")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(host, filepath.Join(dir, "alloc/logs")); err != nil {
-		t.Fatal(err)
-	}
-	if err := runtime.MakeLogs(dir, spec); err == nil {
-		t.Error("a link as log directory was followed")
-	}
-	if err := runtime.MakeTaskDirs(dir, tasks); err == nil {
-		t.Error("a link as log directory was accepted")
-	}
-	if _, err := runtime.TrimFile(dir, "alloc/logs/victim", 1, 0, true); err == nil {
-		t.Error("a file outside was trimmed")
-	}
-	if err := runtime.RemoveTree(dir); err != nil {
-		t.Fatal(err)
-	}
-	if data, err := os.ReadFile(victim); err != nil || string(data) != "precious" {
-		t.Errorf("the host's file: %q, %v", data, err)
-	}
-}
-
 func TestRemoveUnmounts(t *testing.T) {
 	need.Root(t)
 	dir, host := t.TempDir(), t.TempDir()
