@@ -245,7 +245,7 @@ func (s *crashScenario) restartDaemon(t *testing.T, name string) {
 		if all := s.processes(name); len(all) != 1 || all[0].PID == old.PID {
 			return fmt.Errorf("got %v", all)
 		}
-		_, err := testbed.Resolve(ctx, s.worker.PodNetNS(a.NodeID, id), "localhost", time.Second)
+		_, err := testbed.Resolve(ctx, s.worker.PodNetNS(a.NodeID, id), "a.default.drover.internal.", time.Second)
 		return err
 	})
 	s.await(t, state.ClientRunning, 1)
