@@ -264,6 +264,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id))); err != nil {
 		return err
 	}
+	d.removeLayer(ctx, s, id)
 	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "delete container %s", id)
 	}

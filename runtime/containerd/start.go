@@ -116,6 +116,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		return runtime.Started{}, err
 	}
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
+	so = append(so, d.withImageFiles(spec, ic.User, o.GroupAdd), d.withReadOnlyLogs(s, spec.Dirs.Alloc))
 	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly), d.withPropagation(s))
 	if spec.Secret {
 		so = append(so, d.withholdSecrets(id))
