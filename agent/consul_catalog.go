@@ -24,12 +24,7 @@ func (a *Agent) openCatalog() {
 		Self: api.CatalogNode{ID: a.self.id.NodeID, Name: a.cfg.Name, Datacenter: a.cfg.Datacenter,
 			Address: a.addrs.hostIP, Server: a.cfg.Server.Enabled},
 		Port: cfg.HTTPPort, Version: a.opts.Version, Poll: a.pollCatalog, ResolveToken: a.resolveCatalogToken,
-		NamespaceAt: func(addr netip.Addr) string {
-			if a.client == nil {
-				return ""
-			}
-			return a.client.NamespaceAt(addr)
-		},
+		NamespaceAt: a.namespaceAt,
 		ServiceTable: func() *state.NetTable {
 			if a.client == nil {
 				return nil
@@ -45,7 +40,7 @@ func (a *Agent) openCatalog() {
 	})
 	ports := consulports.Config{
 		Addresses: a.catalogAddresses(), Expected: a.cfg.ExpectsCatalogPort, Handler: a.catalog,
-		MaxConnsPerClient: a.cfg.Limits.HTTPMaxConnsPerClient, Listen: a.network.Listen,
+		MaxConnsPerClient: a.cfg.Limits.HTTPMaxConnsPerClient, Listen: a.network.Listen, NamespaceAt: a.namespaceAt,
 		Assigned: func(port int) bool { return a.client != nil && a.client.DisplacesCatalog(port) },
 		Changed: func() {
 			if a.client != nil {
@@ -61,6 +56,13 @@ func (a *Agent) openCatalog() {
 		ports.ListenPacket = new(net.ListenConfig).ListenPacket
 	}
 	a.catalogPorts = consulports.New(ports)
+}
+
+func (a *Agent) namespaceAt(addr netip.Addr) string {
+	if a.client == nil {
+		return ""
+	}
+	return a.client.NamespaceAt(addr)
 }
 
 // catalogAddresses returns the IP addresses that the catalog listens on.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,10 +42,11 @@ type Config struct {
 	Listen func(ctx context.Context, addr string) (net.Listener, error)
 	// ListenPacket opens a UDP socket. If it is nil, DNS is served over TCP only.
 	ListenPacket func(ctx context.Context, network, addr string) (net.PacketConn, error)
-	Assigned     func(port int) bool // reports whether a local allocation takes precedence at a port
-	Expected     func(port int) bool // reports whether it is a fault if a port cannot be opened
-	Changed      func()              // called after a change to the result of Describe
-	Rejected     func(client string) // called for each connection beyond the client's limit
+	Assigned     func(port int) bool     // reports whether a local allocation takes precedence at a port
+	Expected     func(port int) bool     // reports whether it is a fault if a port cannot be opened
+	Changed      func()                  // called after a change to the result of Describe
+	Rejected     func(client string)     // called for each connection beyond the client's limit
+	NamespaceAt  func(netip.Addr) string // returns the namespace of a local allocation, or ""
 	Panics       *panics.Recorder
 	Logger       hclog.Logger
 }

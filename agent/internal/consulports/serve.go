@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"sync"
 	"time"
@@ -53,10 +54,7 @@ func (p *Ports) listen(ctx context.Context, pt *port) (*sockets, error) {
 			s.close()
 			return nil, err
 		}
-		s.tcp = append(s.tcp, &limit.Listener{Listener: netutil.LimitListener(l, maxConns), Rejected: p.cfg.Rejected,
-			Limit: func(c net.Conn) (string, int) {
-				return limit.Client(c.RemoteAddr().String()), p.cfg.MaxConnsPerClient
-			}})
+		s.tcp = append(s.tcp, p.limitConns(l, maxConns))
 		if !pt.dns || p.cfg.ListenPacket == nil {
 			continue
 		}
@@ -68,6 +66,22 @@ func (p *Ports) listen(ctx context.Context, pt *port) (*sockets, error) {
 		s.udp = append(s.udp, c)
 	}
 	return s, nil
+}
+
+// limitConns limits the connections in total and for each client, and those of a namespace to a quarter.
+func (p *Ports) limitConns(l net.Listener, total int) net.Listener {
+	l = &limit.Listener{Listener: netutil.LimitListener(l, total), Rejected: p.cfg.Rejected,
+		Limit: func(c net.Conn) (string, int) {
+			return limit.Client(c.RemoteAddr().String()), p.cfg.MaxConnsPerClient
+		}}
+
+	return &limit.Listener{Listener: l, Rejected: p.cfg.Rejected, Limit: func(c net.Conn) (string, int) {
+		remote, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // an invalid address has no namespace
+		if namespace := p.cfg.NamespaceAt(remote.Addr().Unmap()); namespace != "" {
+			return "the tasks of namespace " + namespace, total / 4
+		}
+		return "", 0
+	}}
 }
 
 // run calls the Serve method of a server, and logs an unexpected error.

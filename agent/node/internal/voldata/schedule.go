@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -111,26 +114,68 @@ type scheduleState struct {
 	pruned pool.Retention // with which the snapshots were last pruned
 }
 
-// Run takes and deletes scheduled snapshots until ctx is canceled.
+// namespaceSchedules is the state of the schedules of one namespace.
+type namespaceSchedules struct {
+	busy   atomic.Bool                  // a pass is in progress, and owns states
+	states map[[2]string]*scheduleState // by volume ID and schedule name
+}
+
+// Run takes and deletes scheduled snapshots until ctx is canceled. Namespaces do not wait for each other, because a
+// snapshot waits for its volume's writes and for other operations on it.
 func (m *Manager) Run(ctx context.Context) error {
-	states := map[[2]string]*scheduleState{}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+
+	all := map[string]*namespaceSchedules{}
 	for {
-		current := map[[2]string]*scheduleState{}
 		primaries, restore := m.Pools.Primaries()
-		for _, a := range primaries {
-			for _, s := range a.Policy.Snapshots {
-				key := [2]string{a.ID, scheduleName(s)}
-				current[key] = cmp.Or(states[key], &scheduleState{since: time.Now().Round(0)})
-				current[key].wanted = pool.Retention{Keep: keepOf(s, a.Policy.Snapshots), Restore: restore}
-				m.runSchedule(ctx, &a, s, current[key])
-				condition.ObserveVolume(ctx, a.Key, "take the snapshot scheduled as "+scheduleName(s), current[key].err)
+		scheduled := scheduledByNamespace(primaries)
+		maps.DeleteFunc(all, func(namespace string, n *namespaceSchedules) bool {
+			return scheduled[namespace] == nil && !n.busy.Load()
+		})
+
+		for namespace, assignments := range scheduled {
+			n := cmp.Or(all[namespace], &namespaceSchedules{})
+			all[namespace] = n
+			if n.busy.CompareAndSwap(false, true) {
+				wg.Go(func() {
+					defer n.busy.Store(false)
+					m.runSchedules(ctx, n, assignments, restore)
+				})
 			}
 		}
-		states = current
+
 		if err := pause.Aligned(ctx, scheduleInterval); err != nil {
 			return err
 		}
 	}
+}
+
+// scheduledByNamespace groups the volumes that have a snapshot schedule.
+func scheduledByNamespace(all []api.PoolAssignment) map[string][]api.PoolAssignment {
+	groups := map[string][]api.PoolAssignment{}
+	for _, a := range all {
+		if len(a.Policy.Snapshots) > 0 {
+			namespace, _ := state.SplitVolumeKey(a.Key)
+			namespace = cmp.Or(a.Namespace, namespace, state.NamespaceDefault)
+			groups[namespace] = append(groups[namespace], a)
+		}
+	}
+	return groups
+}
+
+func (m *Manager) runSchedules(ctx context.Context, n *namespaceSchedules, all []api.PoolAssignment, restore uint64) {
+	current := map[[2]string]*scheduleState{}
+	for _, a := range all {
+		for _, s := range a.Policy.Snapshots {
+			key := [2]string{a.ID, scheduleName(s)}
+			current[key] = cmp.Or(n.states[key], &scheduleState{since: time.Now().Round(0)})
+			current[key].wanted = pool.Retention{Keep: keepOf(s, a.Policy.Snapshots), Restore: restore}
+			m.runSchedule(ctx, &a, s, current[key])
+			condition.ObserveVolume(ctx, a.Key, "take the snapshot scheduled as "+scheduleName(s), current[key].err)
+		}
+	}
+	n.states = current
 }
 
 func (m *Manager) runSchedule(ctx context.Context, a *api.PoolAssignment, s state.SnapshotSchedule, st *scheduleState) {
