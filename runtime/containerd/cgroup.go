@@ -10,7 +10,6 @@ import (
 	"sort"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,9 +20,9 @@ import (
 const cgroupRoot = "/sys/fs/cgroup"
 
 // removeCgroup kills the processes in a task's cgroup and removes it. It also removes empty parents except the topmost,
-// because runc creates them and leaves them behind. With cgroup v1 it does so under every controller. The parents lock
-// keeps a new task from creating a cgroup under a parent that is being removed.
-func removeCgroup(ctx context.Context, root, path string, parents sync.Locker) error {
+// because runc creates them and leaves them behind. With cgroup v1 it does so under every controller. It keeps the
+// parents of tasks that are being created.
+func removeCgroup(ctx context.Context, root, path string, creating *creations) error {
 	parts := strings.Split(strings.Trim(path, "/"), "/")
 	if !strings.HasPrefix(path, "/") || filepath.Clean(path) != path || len(parts) < 2 {
 		return fmt.Errorf("refusing to remove cgroup %q: it was not created by Drover", path)
@@ -35,14 +34,14 @@ func removeCgroup(ctx context.Context, root, path string, parents sync.Locker) e
 			errs = append(errs, err)
 			continue
 		}
-		parents.Lock()
+		creating.mu.Lock()
 		for i := len(parts) - 1; i >= 2; i-- {
 			dir = filepath.Dir(dir)
-			if unix.Rmdir(dir) != nil { // still used by another task
+			if creating.below("/"+strings.Join(parts[:i], "/")) || unix.Rmdir(dir) != nil { // still used by another task
 				break
 			}
 		}
-		parents.Unlock()
+		creating.mu.Unlock()
 	}
 	return errors.Join(errs...)
 }

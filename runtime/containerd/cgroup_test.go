@@ -3,7 +3,6 @@ package containerd
 import (
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 )
 
@@ -18,7 +17,7 @@ func TestRemoveCgroup(t *testing.T) {
 		}
 	}
 	for range 2 {
-		if err := removeCgroup(t.Context(), root, alloc+"/task", &sync.Mutex{}); err != nil {
+		if err := removeCgroup(t.Context(), root, alloc+"/task", &creations{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +39,7 @@ func TestRemoveCgroupV2(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(root, "drover/n/a/t"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := removeCgroup(t.Context(), root, "/drover/n/a/t", &sync.Mutex{}); err != nil {
+	if err := removeCgroup(t.Context(), root, "/drover/n/a/t", &creations{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(root, "drover/n")); err == nil {
@@ -63,8 +62,26 @@ func TestHasSwapLimit(t *testing.T) {
 
 func TestRemoveCgroupRejectsForeignPaths(t *testing.T) {
 	for _, path := range []string{"", "/", "/drover", "drover/a", "/drover/../a", "/a//b", "system.slice:x:y"} {
-		if removeCgroup(t.Context(), t.TempDir(), path, &sync.Mutex{}) == nil {
+		if removeCgroup(t.Context(), t.TempDir(), path, &creations{}) == nil {
 			t.Errorf("%q was removed", path)
+		}
+	}
+}
+
+func TestRemoveCgroupDuringCreation(t *testing.T) {
+	root := t.TempDir()
+	var creating creations
+	defer creating.begin("id", "/drover/n/hanging/new")()
+
+	for alloc, kept := range map[string]bool{"/drover/n/hanging": true, "/drover/n/other": false} {
+		if err := os.MkdirAll(filepath.Join(root, "cpu", alloc, "old"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := removeCgroup(t.Context(), root, alloc+"/old", &creating); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(filepath.Join(root, "cpu", alloc)); (err == nil) != kept {
+			t.Errorf("%s: exists = %v, want %v", alloc, err == nil, kept)
 		}
 	}
 }

@@ -64,11 +64,9 @@ type Driver struct {
 	retry      retryPolicy
 	discardLog *logrus.Entry
 
-	conn  connection
-	tasks keylock.Set // one operation at a time per container
-	// Held for reading while a task is created, and for writing while something is removed that a new task could
-	// reuse: an empty parent cgroup, a shim or its socket.
-	creating   sync.RWMutex
+	conn       connection
+	tasks      keylock.Set // one operation at a time per container
+	creating   creations
 	fetches    singleflight.Group     // images being fetched
 	pulls      transferSet            // progress of those fetches
 	unfinished images.UnfinishedPulls // what failed pulls have received

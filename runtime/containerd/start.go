@@ -129,8 +129,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "create container %s", id)
 	}
-	d.creating.RLock()
-	defer d.creating.RUnlock()
+	defer d.creating.begin(id, spec.Cgroup)()
 	streams, err := d.taskIO(id, spec, o)
 	if err != nil {
 		return runtime.Started{}, err

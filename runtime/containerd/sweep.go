@@ -133,21 +133,13 @@ func containerIDs(ctx context.Context, s *session) ([]string, error) {
 	return ids, daemonerr.Wrap(err, "list containers")
 }
 
-// excludeCreation locks d.creating for writing. Unlike Lock, it does not block new containers while it waits, because
-// the creation of one may hang on a volume whose server does not respond.
-func (d *Driver) excludeCreation() {
-	for !d.creating.TryLock() {
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
 // killOrphans kills shims. If the daemon is still connected to one, it then removes the bundle.
 func (d *Driver) killOrphans(ctx context.Context, s *session, shims []shimProcess) error {
 	if len(shims) == 0 {
 		return nil
 	}
-	d.excludeCreation()
-	defer d.creating.Unlock()
+	d.creating.mu.Lock()
+	defer d.creating.mu.Unlock()
 	containers, err := containerIDs(ctx, s) // a new container reuses the shim of its allocation
 	if err != nil {
 		return err
@@ -175,8 +167,13 @@ func (d *Driver) sweepSockets(s *session, now time.Time) error {
 	if paths = slices.DeleteFunc(paths, func(path string) bool { return !isStale(path) }); len(paths) == 0 {
 		return nil
 	}
-	d.excludeCreation()
-	defer d.creating.Unlock()
+	d.creating.mu.Lock()
+	defer d.creating.mu.Unlock()
+	for id := range d.creating.cgroups { // its shim may be about to listen
+		name := filepath.Base(s.shimSocket(d.cfg.Namespace, allocOf(id)))
+		paths = slices.DeleteFunc(paths, func(path string) bool { return filepath.Base(path) == name })
+	}
+
 	var errs []error
 	for _, path := range paths {
 		if isStale(path) { // a new shim may have replaced it
