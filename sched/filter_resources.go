@@ -104,10 +104,14 @@ func (insufficientMemory) remedy(spec *groupSpec, nodes []*candidateNode) (strin
 type diskFilter struct{}
 
 func (diskFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
-	if spec.res.DiskMB <= n.available.DiskMB {
+	if spec.res.DiskMB <= n.available.DiskMB || spec.inheritsDisk(n.slot-1, n.node.ID) {
 		return nil
 	}
 	return []reason{insufficientDisk{}}
+}
+
+func (spec *groupSpec) inheritsDisk(index int, nodeID string) bool {
+	return spec.volumeSnap != nil && spec.volumeSnap.InheritsDisk(spec.job, spec.group, index, nodeID)
 }
 
 type insufficientDisk struct{}

@@ -380,5 +380,5 @@ func (jl *jobLayout) pinToData(snap *state.Snapshot, job *state.Job) {
 func (s *search) perSlot() bool {
 	group := s.spec.group.Name
 	return len(s.layout.data[group]) > 0 || len(s.layout.disks[group]) > 0 || s.layout.system[group] != nil ||
-		slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
+		s.inheritsDisk || slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
 }

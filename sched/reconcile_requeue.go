@@ -118,6 +118,9 @@ func demandOf(key state.JobKey, spec *groupSpec) demand {
 	if spec.cpuPerNode {
 		d.res = resources{}
 	}
+	if spec.job.Type == state.JobTypeSystem || spec.group.KeepsData() { // see Snapshot.InheritsDisk
+		d.res.DiskMB = 0
+	}
 	return d
 }
 
@@ -293,7 +296,7 @@ func maxFree(nodes []*candidateNode) resources {
 	for _, n := range nodes {
 		most.CPU = max(most.CPU, n.available.CPU)
 		most.MemoryMB = max(most.MemoryMB, n.available.MemoryMB)
-		most.DiskMB = max(most.DiskMB, n.available.DiskMB)
+		most.DiskMB = max(most.DiskMB, n.available.DiskMB, 0)
 	}
 	return most
 }

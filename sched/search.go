@@ -29,6 +29,8 @@ type search struct {
 	stopped []*state.Alloc    // see candidateNode.stopped
 
 	replaces *state.Alloc // see candidateNode.replaces
+
+	inheritsDisk bool // a node has disk space only for the slots that ran on it before
 }
 
 // classResult caches the results for one node class. Large fleets have few classes, so constraints are rarely
@@ -129,7 +131,11 @@ func (s *search) scan() {
 			p = s.peersOf(pos)
 		}
 		p.nodes++
-		if fitsIn(c.required, s.free[pos].available) {
+		free := s.free[pos].available
+		if free.DiskMB < c.required.DiskMB && s.spec.inheritsDisk(-1, s.fleet.nodes[pos].node.ID) {
+			free.DiskMB, s.inheritsDisk = c.required.DiskMB, true // diskFilter checks the slot
+		}
+		if fitsIn(c.required, free) {
 			if p.candidates == nil {
 				p.candidates = s.buffer()
 			}
@@ -276,7 +282,7 @@ func (s *search) find(r *request) int {
 		s.avoid = avoid
 		s.scan()
 	}
-	s.scanned = !special
+	s.scanned = !special && !s.inheritsDisk
 	pos := s.best()
 	if pos < 0 {
 		s.layout.add(group, home, 1)

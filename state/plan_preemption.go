@@ -142,7 +142,7 @@ func (v *planVerifier) checkMinimalEvictions(at *planNode, index int, request *A
 	}
 	for i, a := range evict.victims {
 		stopping := slices.Concat(evict.victims[:i], evict.victims[i+1:], evict.stopping)
-		if v.checkVolumes(at.row, index, stopping) == "" && v.checkCapacity(at, request, given, dynamic,
+		if v.checkVolumes(at.row, index, stopping) == "" && v.checkCapacity(at, index, request, given, dynamic,
 			stopping) == "" {
 			return fmt.Sprintf("%s would be preempted unnecessarily", a.ID)
 		}

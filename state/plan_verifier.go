@@ -279,7 +279,7 @@ func (v *planVerifier) fit(at *planNode, index int, g assignment, evict *evictio
 	if reason = v.checkQuota(&got.resources); reason != "" {
 		return got, reason
 	}
-	if reason = v.checkCapacity(at, &got.resources, got.ports, g.ports, stopping); reason != "" {
+	if reason = v.checkCapacity(at, index, &got.resources, got.ports, g.ports, stopping); reason != "" {
 		return got, reason
 	}
 	return got, v.checkMinimalEvictions(at, index, &got.resources, got.ports, g.ports, evict)
@@ -358,8 +358,8 @@ func checkNode(n *Node, ref NodeRef) string {
 }
 
 // checkCapacity verifies that the resources and ports fit on the node once the stopping allocations have stopped.
-func (v *planVerifier) checkCapacity(at *planNode, request *AllocResources, given []AllocPort, dynamic []int,
-	stopping []*Alloc) string {
+func (v *planVerifier) checkCapacity(at *planNode, index int, request *AllocResources, given []AllocPort,
+	dynamic []int, stopping []*Alloc) string {
 	n, total := at.row, &at.row.Resources
 	held := v.tx.next.heldWithout(n.ID, at.allocs.stats.held, stopping)
 	switch {
@@ -368,7 +368,7 @@ func (v *planVerifier) checkCapacity(at *planNode, request *AllocResources, give
 	case held.MemoryMB+request.MemoryMB > total.MemoryMB:
 		return fmt.Sprintf("memory: requires %d MiB, %d of %d free", request.MemoryMB, total.MemoryMB-held.MemoryMB,
 			total.MemoryMB)
-	case held.DiskMB+request.DiskMB > total.DiskMB:
+	case held.DiskMB+request.DiskMB > total.DiskMB && !v.tx.next.InheritsDisk(v.job, v.group, index, n.ID):
 		return fmt.Sprintf("disk: requires %d MiB, %d of %d free", request.DiskMB, total.DiskMB-held.DiskMB,
 			total.DiskMB)
 	}

@@ -14,6 +14,7 @@ func (c *Client) diskConfig() *diskspace.Config {
 		c.diskChanged.Store(true)
 		c.LookAgain()
 	}
+	cfg.ListsAllocs = func() bool { return c.clusterLevel() >= feature.NodeDisk }
 	if ctr, ok := c.drivers["containerd"].(*containerd.Driver); ok {
 		cfg.ImageDir = ctr.ImageDir
 	}

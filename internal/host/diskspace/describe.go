@@ -15,6 +15,8 @@ import (
 
 const (
 	maxListed = 4
+	// ampleBytes is enough free space on a disk that mostly serves other programs, such as that of a workstation.
+	ampleBytes = 2 << 30
 	// describeTimeout limits the measurement of one directory for a description.
 	describeTimeout = 3 * time.Second
 )
@@ -27,7 +29,7 @@ type consumer struct {
 }
 
 // describe returns the subject and the message of the condition for the file system of dir. Every user may read the
-// message, so it names no job or volume.
+// message, so it names no job or volume. Both are empty if the cluster hardly uses the disk and has ample space.
 func (c *Config) describe(ctx context.Context, dir string, s Space, allocs []Alloc) (subject, message string) {
 	of, format := bytesOf, formatBytes
 	if s.percent(inodesOf) > s.percent(bytesOf) {
@@ -40,8 +42,20 @@ func (c *Config) describe(ctx context.Context, dir string, s Space, allocs []All
 	}
 
 	byPhase, byID := c.allocConsumers(s, allocs)
+	own := append(byPhase, c.dirConsumers(ctx, s)...)
+	var ownBytes int64
+	for _, u := range own {
+		ownBytes += u.size.Bytes
+	}
+	if s.ample() && ownBytes < s.Free.Bytes/2 {
+		return "", ""
+	}
+	if !c.ListsAllocs() {
+		byID = nil
+	}
+
 	var parts []string
-	for _, u := range largest(withRemainder(s, append(byPhase, c.dirConsumers(ctx, s)...))) {
+	for _, u := range largest(withRemainder(s, own)) {
 		amount := format(of(u.size))
 		if u.partial {
 			amount = "over " + amount
@@ -56,6 +70,8 @@ func (c *Config) describe(ctx context.Context, dir string, s Space, allocs []All
 	return condition.DiskSubject(dir, users), fmt.Sprintf("the disk of %s is %d%% full, with %s free. It holds %s",
 		dir, s.UsedPercent(), format(of(s.Free)), strings.Join(parts, ", "))
 }
+
+func (s Space) ample() bool { return s.Free.Bytes >= ampleBytes && !s.lowOnInodes() }
 
 func (c *Config) isOn(s Space, path string) bool {
 	other, err := c.Stat(path)

@@ -22,7 +22,7 @@ const (
 // shortage is a file system that is low on space.
 type shortage struct {
 	condition   state.Condition
-	describedAt time.Time // zero until the condition is raised
+	describedAt time.Time // zero until it is first described
 	percent     int       // the usage at that time
 	provisional bool      // the description is renewed once, for measurements that had not finished
 }
@@ -48,7 +48,9 @@ func (c *Config) Watch(ctx context.Context, allocs func() []Alloc) {
 				s.provisional = slices.ContainsFunc(usage, func(a Alloc) bool { return a.Scanning }) && !s.provisional
 				s.describedAt, s.percent = time.Now(), low[dir].UsedPercent()
 			}
-			current = append(current, s.condition)
+			if s.condition.Message != "" {
+				current = append(current, s.condition)
+			}
 		}
 
 		if !slices.Equal(current, reported) {
@@ -61,7 +63,8 @@ func (c *Config) Watch(ctx context.Context, allocs func() []Alloc) {
 
 func (s *shortage) outdated(now Space) bool {
 	age, change := time.Since(s.describedAt), now.UsedPercent()-s.percent
-	if s.provisional || max(change, -change) >= 2 {
+	overdue := s.condition.Message == "" && !now.ample()
+	if overdue || s.provisional || max(change, -change) >= 2 {
 		return age >= minDescriptionAge
 	}
 	return age >= maxDescriptionAge
