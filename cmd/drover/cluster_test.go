@@ -231,7 +231,7 @@ func (h *storyCluster) ready() *storyCluster {
 // because after a restore a node may still report an allocation as stopped.
 func (h *storyCluster) wait(desc string, check func(context.Context) error) {
 	h.t.Helper()
-	if _, err := waitfor.Poll(h.t.Context(), time.Minute, 25*time.Millisecond, check); err != nil {
+	if _, err := waitfor.Poll(h.t.Context(), time.Minute, 75*time.Millisecond, check); err != nil {
 		h.t.Fatalf("%s: %v", desc, err)
 	}
 }

@@ -43,14 +43,16 @@ func Aliases() map[string][]string {
 }
 
 // AddAliases adds aliases to the commands below parent. An alias never overrides the name of an existing command.
-func AddAliases(parent *cobra.Command) {
+func AddAliases(parent *cobra.Command) { addAliases(parent, Aliases(), synonyms()) }
+
+func addAliases(parent *cobra.Command, byPath, byName map[string][]string) {
 	for _, cmd := range parent.Commands() {
 		_, path, _ := strings.Cut(cmd.CommandPath(), " ")
-		for _, alias := range slices.Concat(Aliases()[path], synonyms()[cmd.Name()]) {
+		for _, alias := range slices.Concat(byPath[path], byName[cmd.Name()]) {
 			if Subcommand(parent, alias) == nil {
 				cmd.Aliases = append(cmd.Aliases, alias)
 			}
 		}
-		AddAliases(cmd)
+		addAliases(cmd, byPath, byName)
 	}
 }
