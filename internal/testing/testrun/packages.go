@@ -25,7 +25,6 @@ func listPackages(dir string) (packages []string, cacheable map[string]bool, err
 		packages = append(packages, words[0])
 		cacheable[words[0]] = !slices.ContainsFunc(words[1:], startsPrograms)
 	}
-	cacheable["./agent/agenttest"] = true // it starts only its own test binary
 	return packages, cacheable, nil
 }
 

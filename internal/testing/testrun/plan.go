@@ -1,8 +1,10 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -11,6 +13,9 @@ import (
 
 // smokeTest is the test in ./e2e that starts the real cluster of the first tier.
 const smokeTest = "TestSmoke"
+
+// simulation is the package with the clusters in virtual time, which needs the most CPU time.
+const simulation = "./agent/agenttest"
 
 // command is one run of `go test`.
 type command struct {
@@ -30,7 +35,7 @@ type queue struct {
 
 // testOrder moves the longest packages to the front, and removes internal/arch, which `make check` runs.
 func testOrder(packages []string) []string {
-	long := []string{"./agent/agenttest", "./cmd/drover", "./api/server", "./e2e", "./runtime/containerd"}
+	long := []string{simulation, "./cmd/drover", "./api/server", "./e2e", "./runtime/containerd"}
 	return append(long, slices.DeleteFunc(packages, func(p string) bool {
 		return slices.Contains(long, p) || p == "./internal/arch"
 	})...)
@@ -55,15 +60,32 @@ func firstTier(packages []string, cacheable map[string]bool) []queue {
 	fresh, cached := shortTests(nil), shortTests(nil)
 	cached.cached = os.Getenv("CI") != "true"
 	for _, pkg := range slices.DeleteFunc(packages, onlySlow) {
-		if cacheable[pkg] {
+		switch {
+		case pkg == simulation:
+		case cacheable[pkg]:
 			cached.packages = append(cached.packages, pkg)
-		} else {
+		default:
 			fresh.packages = append(fresh.packages, pkg)
 		}
 	}
 
 	smoke := command{flags: []string{defaultGC}, packages: []string{"./e2e"}, tests: []string{smokeTest}}
-	return []queue{{2, []command{fresh, cached, smoke}}}
+	return []queue{{2, []command{fresh, cached, smoke}}, {2, simulationShards(cached.cached)}}
+}
+
+// simulationShards runs the short tests of the simulated clusters in two processes, each with half of the cores. On two
+// cores, that saves the time that threads spend waking each other.
+func simulationShards(cached bool) (shards []command) {
+	const firstHalf = "^Test[A-Q]"
+
+	for _, selection := range []string{"-run=" + firstHalf, "-skip=" + firstHalf} {
+		c := shortTests([]string{simulation})
+		c.cached = cached
+		c.flags = append(c.flags, selection)
+		c.env = append(c.env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/2)))
+		shards = append(shards, c)
+	}
+	return shards
 }
 
 func shortTests(packages []string) command {
