@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/volumes/pool"
 )
 
@@ -31,17 +32,17 @@ type BackupConfig struct {
 	Changed func()                        // is called when a named volume may have been created
 }
 
-// Backups saves and restores volumes with restic, one at a time.
+// Backups saves and restores volumes with restic. It runs one backup at a time, and one restore for each namespace.
 type Backups struct {
 	m    *Manager
 	cfg  BackupConfig
-	turn chan struct{} // held by the request that uses cfg.Dir
+	dirs keylock.Set // by the path of a workDir
 }
 
 // OpenBackups removes what an earlier agent has left of a backup or a restore.
 func (m *Manager) OpenBackups(cfg BackupConfig) *Backups {
-	b := &Backups{m: m, cfg: cfg, turn: make(chan struct{}, 1)}
-	b.cleanOrLog()
+	b := &Backups{m: m, cfg: cfg}
+	b.cleanAll()
 	return b
 }
 
@@ -55,7 +56,7 @@ type source struct {
 // Backup saves all volumes of a request, or returns an error.
 func (b *Backups) Backup(ctx context.Context, req *api.NodeBackupRequest,
 	progress func(api.NodeBackupProgress)) ([]api.SavedVolume, error) {
-	release, err := b.acquire(ctx)
+	release, err := b.acquire(ctx, b.backupDir())
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +194,7 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 	err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
 		files := restic.Source{Live: t.live, Progress: t.advance}
 		files.Parent, files.Tags = parentAndTags(v.Parent, t.live, src.frozen, frozenSnapshots(ctx, r))
-		return b.confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
+		return b.backupDir().confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
 			files.Dir = dir
 			sum, err = r.Backup(ctx, files)
 			return err

@@ -22,7 +22,8 @@ import (
 // nothing.
 func (b *Backups) Restore(ctx context.Context, req *api.NodeRestoreRequest,
 	progress func(api.NodeBackupProgress)) (res api.RestoredVolume, err error) {
-	release, err := b.acquire(ctx)
+	work := b.restoreDir(req.Volume.Key)
+	release, err := b.acquire(ctx, work)
 	if err != nil {
 		return res, err
 	}
@@ -48,7 +49,7 @@ func (b *Backups) Restore(ctx context.Context, req *api.NodeRestoreRequest,
 	res.Previous, err = replace(ctx, &v, func(dir string, limits volumes.Limits) error {
 		t := &transfer{server: b.cfg.Server(req.Gateway), access: req.Access, progress: progress,
 			restoreSize: req.From.Bytes, state: api.NodeBackupProgress{Key: v.Key}}
-		return b.extract(ctx, t, &req.From, dir, limits)
+		return work.extract(ctx, t, &req.From, dir, limits)
 	})
 	return res, apiError(&v, err)
 }
@@ -107,7 +108,8 @@ func (b *Backups) restoreDirectory(ctx context.Context, v *api.VolumeDataRequest
 	// The names of volumes and of their directories do not start with a dot.
 	parent := filepath.Dir(dir)
 	staging := filepath.Join(parent, ".restore-"+rand.Text())
-	err = errs.First(os.MkdirAll(parent, 0o711), os.Symlink(staging, b.stagingLink()), os.Mkdir(staging, 0o700))
+	link := b.restoreDir(v.Key).stagingLink()
+	err = errs.First(os.MkdirAll(parent, 0o711), os.Symlink(staging, link), os.Mkdir(staging, 0o700))
 	if err == nil {
 		err = extract(staging, directoryLimits(staging))
 	}
@@ -128,7 +130,7 @@ func (b *Backups) restoreDirectory(ctx context.Context, v *api.VolumeDataRequest
 }
 
 // extract writes a backup into an empty directory.
-func (b *Backups) extract(ctx context.Context, t *transfer, from *api.SavedVolume, dir string,
+func (w workDir) extract(ctx context.Context, t *transfer, from *api.SavedVolume, dir string,
 	limits volumes.Limits) error {
 	t.check = func() error {
 		if free, err := limits.Free(); err != nil || free >= 0 {
@@ -138,8 +140,8 @@ func (b *Backups) extract(ctx context.Context, t *transfer, from *api.SavedVolum
 	}
 	err := t.check()
 	if err == nil {
-		err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
-			return b.confined(dir, 0, false, func(dir string) error {
+		err = t.run(ctx, w.path, func(ctx context.Context, r *restic.Repository) error {
+			return w.confined(dir, 0, false, func(dir string) error {
 				return r.Restore(ctx, from.Snapshot, dir, t.advance)
 			})
 		})

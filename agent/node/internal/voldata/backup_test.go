@@ -24,6 +24,7 @@ import (
 	"github.com/drover-io/drover/internal/host/fsfreeze"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/ownnet"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
@@ -232,7 +233,7 @@ func TestOnlyFrozenSnapshotsBecomeParents(t *testing.T) {
 func TestResticCannotFollowLinksOutOfAVolume(t *testing.T) {
 	n := newBackupNode(t)
 	n.sh("mkdir -p named/a/sub host backup/volume; echo secret >host/key")
-	must(t, n.confined(n.dir+"/named/a", unix.MS_RDONLY, true, func(dir string) error {
+	must(t, n.backupDir().confined(n.dir+"/named/a", unix.MS_RDONLY, true, func(dir string) error {
 		n.sh("rmdir named/a/sub; ln -s $PWD/host named/a/sub")
 		if data, err := os.ReadFile(dir + "/sub/key"); !errors.Is(err, unix.ELOOP) {
 			t.Errorf("read %q, %v", data, err)
@@ -243,11 +244,35 @@ func TestResticCannotFollowLinksOutOfAVolume(t *testing.T) {
 
 func TestCleanupAfterCrash(t *testing.T) {
 	n := newBackupNode(t)
-	n.sh("mkdir -p named/a named/.restore-1/sub backup/volume; touch named/a/f")
-	n.sh("ln -s $PWD/named/.restore-1 backup/staging")
-	must(t, unix.Mount(n.dir+"/named/a", n.mountPoint(), "", unix.MS_BIND, ""))
-	n.m.OpenBackups(n.cfg)
-	n.want("find .", ". ./named ./named/a ./named/a/f")
+	for _, w := range []workDir{n.backupDir(), n.restoreDir("a")} {
+		n.sh("mkdir -p named/a named/.restore-1/sub " + w.mountPoint() + "; touch named/a/f")
+		n.sh("ln -s $PWD/named/.restore-1 " + w.stagingLink())
+		must(t, unix.Mount(n.dir+"/named/a", w.mountPoint(), "", unix.MS_BIND, ""))
+
+		n.m.OpenBackups(n.cfg)
+		n.want("find .", ". ./named ./named/a ./named/a/f")
+	}
+}
+
+func TestRestoreWaitsOnlyForItsNamespace(t *testing.T) {
+	n := newBackupNode(t)
+	n.sh("mkdir -p named/a; touch named/a/f")
+
+	simtime.Test(t, func(t *testing.T) {
+		for i, busy := range []workDir{n.restoreDir("b"), n.restoreDir("shop/a"), n.backupDir()} {
+			want := i == 0
+			release, err := n.acquire(t.Context(), busy)
+			must(t, err)
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			res, err := n.Restore(ctx, &api.NodeRestoreRequest{Volume: namedVolume("a"), IfEmpty: true}, nil)
+			if waited := errors.Is(err, context.DeadlineExceeded); waited != want || res.Skipped == want {
+				t.Errorf("while %s is in use: %+v, %v; want a wait: %t", busy.path, res, err, want)
+			}
+			cancel()
+			release()
+		}
+	})
 }
 
 func TestDeletionFailsALiveBackup(t *testing.T) {
