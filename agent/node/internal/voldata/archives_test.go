@@ -23,7 +23,7 @@ func extractFile(dir string, _ volumes.Limits) error { return os.WriteFile(dir+"
 
 func backupsOf(t *testing.T, m *Manager) *Backups {
 	b := m.OpenBackups(BackupConfig{Dir: t.TempDir() + "/backup", Changed: func() {}})
-	must(t, os.MkdirAll(b.cfg.Dir, 0o700))
+	must(t, os.MkdirAll(b.restoreDir(directoryVolume().Key).path, 0o700))
 	return b
 }
 
