@@ -23,8 +23,8 @@ func (a *Agent) watchDisk(ctx context.Context) error {
 	if probe == nil {
 		probe = func() error { return datadir.Probe(a.cfg.DataDir) }
 		if a.client == nil { // a client does this itself, with its allocations
-			// It ends with ctx. Like a probe, it must not block shutdown.
-			go diskspace.DefaultConfig(a.cfg.DataDir).Watch(ctx, func() []diskspace.Alloc { return nil })
+			disks, noAllocs := diskspace.DefaultConfig(a.cfg.DataDir), func() []diskspace.Alloc { return nil }
+			go disks.Watch(ctx, noAllocs) // ends when ctx is canceled; a hanging disk must not block shutdown
 		}
 	}
 

@@ -21,7 +21,7 @@ func TestLowDiskNamesOnlyVisibleJobs(t *testing.T) {
 	for _, visible := range []bool{true, false} {
 		o := Overview(w.snap(), cluster, func(string) bool { return visible }, w.now)
 		text := fmt.Sprint(o.Problems, o.Cluster)
-		for _, part := range []string{"default/web uses 12 GiB", "alloc stop", id} {
+		for _, part := range []string{"default/web uses 12 GiB", "alloc fs ls", "alloc stop", id[:8]} {
 			if strings.Contains(text, part) != visible {
 				t.Errorf("visible = %t, looking for %q in %s", visible, part, text)
 			}

@@ -38,7 +38,8 @@ func TestOlderLeaderSeesNoDiskOverflow(t *testing.T) {
 
 		for level, want := range map[int]int{feature.NodeDisk - 1: 300, feature.NodeDisk: 100} {
 			c, node := &Client{Link: &Link{level: level}, runner: r}, &state.Node{}
-			if c.describeDisk(node); node.Resources.DiskMB != want {
+			c.describeDisk(node)
+			if node.Resources.DiskMB != want {
 				t.Errorf("level %d: got %d MiB, want %d", level, node.Resources.DiskMB, want)
 			}
 		}

@@ -300,10 +300,12 @@ func testTidyNeeded(t *testing.T, h *host) {
 	needed, recent := f.pulled("needed", time.Hour).name(), f.pulled("recent", time.Minute).name()
 	f.needed = func() []string { return []string{needed} }
 
-	if f.tidy(82); !f.has(recent) {
+	f.tidy(82)
+	if !f.has(recent) {
 		t.Error("a recent image was removed before space was low")
 	}
-	if f.tidy(95); !f.has(needed) || f.has(recent) {
+	f.tidy(95)
+	if !f.has(needed) || f.has(recent) {
 		t.Errorf("has the needed image: %t, has the unused one: %t", f.has(needed), f.has(recent))
 	}
 }

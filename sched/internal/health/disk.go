@@ -23,7 +23,7 @@ func (o *overview) nameDiskUsers(p *state.Problem, c state.Condition) {
 		}
 
 		p.Suggestions = []state.Suggested{
-			{Text: "List the files of allocation " + id, Command: suggest.Command("alloc fs", a.Namespace, a.ID)},
+			{Text: "List the files of allocation " + id, Command: suggest.Command("alloc fs ls", a.Namespace, id)},
 		}
 		j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 		switch {
@@ -33,7 +33,7 @@ func (o *overview) nameDiskUsers(p *state.Problem, c state.Condition) {
 			})
 		case j != nil && !j.Group(a.TaskGroup).EphemeralDisk.Sticky: // a replacement would inherit a sticky disk
 			p.Suggestions = append(p.Suggestions, state.Suggested{
-				Text: "Replace it, which discards its files", Command: suggest.Command("alloc stop", a.Namespace, a.ID),
+				Text: "Replace it, which discards its files", Command: suggest.Command("alloc stop", a.Namespace, id),
 			})
 		}
 	}
