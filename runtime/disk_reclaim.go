@@ -63,13 +63,15 @@ func (r *Runner) diskAccounts() (allocs []*alloc, usage []diskspace.Alloc) {
 }
 
 func (a *alloc) diskAccount() diskspace.Alloc {
-	disk, phase := a.record().group().EphemeralDisk, a.diskPhase()
+	rec, phase := a.record(), a.diskPhase()
+	disk := rec.group().EphemeralDisk
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
 
 	s := &a.diskState
 	u := diskspace.Alloc{
-		ID: a.id, Phase: phase, Reserved: int64(disk.SizeMB) << 20, Dir: s.dir, Layers: s.layers,
+		ID: a.id, Slot: rec.Alloc.Namespace + "/" + rec.Alloc.Name, Phase: phase,
+		Reserved: int64(disk.SizeMB) << 20, Dir: s.dir, Layers: s.layers,
 		Unmeasured: s.scannedAt.IsZero() && (a.restored || disk.Sticky), Scanning: s.busy,
 	}
 	if phase != diskspace.Finished {
@@ -162,7 +164,7 @@ func (a *alloc) reclaim(ctx context.Context, step reclaimStep) {
 	case step == reclaimLogs:
 		err = a.trimLogsToTails(ctx)
 	case !a.record().group().EphemeralDisk.Sticky: // its successor may not have moved all directories yet
-		err = removeTaskFiles(a.dir)
+		err = errors.Join(removeTaskFiles(a.dir), explainDeletion(a.dir))
 	}
 	if err != nil && ctx.Err() == nil { // no condition: the next step follows, and a disk that fills up is reported
 		a.log.Warn("cannot delete files of a finished allocation", "error", err)
@@ -190,6 +192,16 @@ func removeTaskFiles(dir string) error {
 		}
 	}
 	return err
+}
+
+// explainDeletion leaves a note for users who look for the files. A finished allocation can get no more events.
+func explainDeletion(dir string) error {
+	f, err := safefs.Open(dir, sharedName+"/FILES_DELETED", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString("The node deleted the files of this finished allocation, because disk space was short.\n")
+	return errors.Join(err, f.Close())
 }
 
 func removeAllBut(dir, keep string) error {

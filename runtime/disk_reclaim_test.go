@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -62,7 +63,7 @@ func TestFullDiskDeletesOnlyFinishedAllocations(t *testing.T) {
 
 		h.sleep(10 * time.Second) // without a leader
 		h.wantFiles(false, shared, local)
-		h.wantFiles(true, stray)
+		h.wantFiles(true, stray, filepath.Join(h.dir, "allocs/local/alloc/FILES_DELETED"))
 
 		h.reopen()
 		h.wantStatus("shared", state.ClientComplete)
@@ -153,5 +154,26 @@ func TestDeepTreeDoesNotEvadeTheDiskLimit(t *testing.T) {
 
 		h.sleep(40 * time.Second)
 		h.wantStatus(allocID, state.ClientFailed)
+	})
+}
+
+func TestTaskFinishesPromptlyOnAFullDisk(t *testing.T) {
+	withHarness(t, func(_ *testing.T, h *harness) {
+		h.configure = func(c *runtime.Config) {
+			c.Disk = h.fullDisk()
+			c.SetFault(func(string) error {
+				if _, err := os.Stat(filepath.Join(h.dir, "allocs", allocID, "a/local/f")); err == nil {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+		}
+		h.reopen()
+		file := h.runWithFile(allocID, "1s", "a/local/f")
+
+		h.sleep(20 * time.Second)
+		h.wantFiles(false, file)
+		h.reopen()
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }

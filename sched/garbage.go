@@ -120,7 +120,7 @@ func (c *collector) collectJob(j *state.Job) {
 	slices.SortFunc(superseded, func(a, b *state.Alloc) int { return -cmp.Compare(a.CreateIndex, b.CreateIndex) })
 	for i, a := range superseded {
 		at, _ := c.finishedAt(a)
-		if i >= garbagePerJob || c.pastRetention(at, max(garbageAllocAfter, j.KeepFor)) {
+		if i >= garbagePerJob || c.abandonedOnFullNode(j, a) || c.pastRetention(at, max(garbageAllocAfter, j.KeepFor)) {
 			c.collectAlloc(a)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
@@ -41,4 +42,33 @@ func TestLowDiskCausesNoPreemption(t *testing.T) {
 			t.Errorf("with %s: stays = %t", code, stays)
 		}
 	}
+}
+
+func TestAbandonedStickyDiskLeavesAFullNode(t *testing.T) {
+	w := newHealthWorld(t, 1, func(j *state.Job) { j.TaskGroups[0].EphemeralDisk.Sticky = true })
+	w.allHealthy()
+	old := w.latest("web.web[0]")
+	w.task(old, state.HealthUnhealthy, state.TaskState{State: state.TaskDead, Failed: true, StartedAt: 1})
+	wantCollected := func(want bool, diskMB int, user string) {
+		t.Helper()
+		w.node("n1", func(n *state.Node) {
+			n.Resources.DiskMB, n.Conditions = diskMB, []state.Condition{
+				{Code: state.ConditionDiskFailing}, {Code: state.ConditionDiskSpaceLow, Subject: "/data\n" + user},
+			}
+		})
+		if cmds, _ := Garbage(w.snap(), w.now); (len(cmds) > 0) != want {
+			t.Errorf("got %+v, want collected = %t", cmds, want)
+		}
+	}
+
+	wantCollected(false, 0, old.ID)
+	w.node("n2")
+	w.wait(time.Minute)
+	w.converge()
+	wantCollected(false, 0, old.ID) // the replacement may still copy it
+
+	w.task(w.latest("web.web[0]"), state.HealthHealthy, state.TaskState{State: state.TaskRunning, StartedAt: 2})
+	wantCollected(false, 100, old.ID)
+	wantCollected(false, 0, "other")
+	wantCollected(true, 0, old.ID)
 }

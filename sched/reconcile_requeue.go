@@ -118,7 +118,7 @@ func demandOf(key state.JobKey, spec *groupSpec) demand {
 	if spec.cpuPerNode {
 		d.res = resources{}
 	}
-	if spec.job.Type == state.JobTypeSystem || spec.group.KeepsData() { // see Snapshot.InheritsDisk
+	if !state.RunsToEnd(spec.job.Type) || spec.group.KeepsData() { // see Snapshot.InheritsDisk
 		d.res.DiskMB = 0
 	}
 	return d

@@ -84,3 +84,25 @@ func (isolatedScorer) detail(s *search, pos int) string {
 	}
 	return "node is connected to the pod network"
 }
+
+// lowDiskScorer makes a node that only has the predecessor's disk reservation the last resort, unless it has the
+// allocation's sticky disk.
+type lowDiskScorer struct{}
+
+func (lowDiskScorer) name(*search) string { return "node-low-disk" }
+
+func (lowDiskScorer) applies(s *search) bool { return s.inheritsDisk }
+
+func (lowDiskScorer) score(s *search, pos int) float64 {
+	if s.free[pos].available.DiskMB < s.spec.res.DiskMB && s.fleet.nodes[pos].node.ID != s.stickyNode() {
+		return flapPenalty
+	}
+	return 0
+}
+
+func (lowDiskScorer) detail(s *search, pos int) string {
+	if s.free[pos].available.DiskMB < s.spec.res.DiskMB {
+		return "node is short of disk space"
+	}
+	return "node has enough disk space"
+}

@@ -1,6 +1,11 @@
 package sched
 
-import "github.com/drover-io/drover/state"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/state"
+)
 
 // stickyWeight is the score of the node that has the data. It exceeds all other scores together, so that node is chosen
 // whenever it is feasible.
@@ -46,6 +51,27 @@ func (c *collector) withDisk(j *state.Job) map[*state.Alloc]bool {
 		}
 	}
 	return out
+}
+
+// abandonedOnFullNode reports whether a failed allocation has filled its node with a sticky disk that nothing will
+// inherit, because a replacement has started elsewhere. If such disks were retained, one job could fill every node.
+func (c *collector) abandonedOnFullNode(j *state.Job, a *state.Alloc) bool {
+	n, g := c.snap.Node(a.NodeID), j.Group(a.TaskGroup)
+	if n == nil || g == nil || n.Resources.DiskMB > 0 || a.ClientStatus != state.ClientFailed {
+		return false
+	}
+	holder := diskHolders(c.snap, j, g)[a.Index]
+	if holder == nil || holder.NodeID == n.ID || !newer(holder, a) {
+		return false
+	}
+
+	inSameSlot := func(u condition.DiskUser) bool { // the data may have passed to a successor since it was measured
+		user := c.snap.Alloc(u.AllocID)
+		return user != nil && jobOf(user) == jobOf(a) && user.Name == a.Name
+	}
+	return slices.ContainsFunc(n.Conditions, func(low state.Condition) bool {
+		return slices.ContainsFunc(condition.DiskUsers(low), inSameSlot)
+	})
 }
 
 // stickyScorer returns an allocation to the node with its data, even if it failed there before.

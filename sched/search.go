@@ -131,11 +131,7 @@ func (s *search) scan() {
 			p = s.peersOf(pos)
 		}
 		p.nodes++
-		free := s.free[pos].available
-		if free.DiskMB < c.required.DiskMB && s.spec.inheritsDisk(-1, s.fleet.nodes[pos].node.ID) {
-			free.DiskMB, s.inheritsDisk = c.required.DiskMB, true // diskFilter checks the slot
-		}
-		if fitsIn(c.required, free) {
+		if fitsIn(c.required, s.free[pos].available) || s.fitsByInheritance(pos) {
 			if p.candidates == nil {
 				p.candidates = s.buffer()
 			}
@@ -151,6 +147,20 @@ func (s *search) scan() {
 	for _, p := range s.peers {
 		p.score = s.sharedScore(p)
 	}
+}
+
+// fitsByInheritance reports whether a node lacks only disk space, and one of the group's slots has a reservation there.
+// diskFilter checks the slot.
+func (s *search) fitsByInheritance(pos int) bool {
+	required, free := s.class(pos).required, s.free[pos].available
+	if overcommitted(minus(free, required)) || !s.spec.inheritsDisk(-1, s.fleet.nodes[pos].node.ID) {
+		return false
+	}
+
+	if !s.inheritsDisk { // the nodes that are already scored have enough space
+		s.inheritsDisk, s.scorers = true, append(s.scorers, lowDiskScorer{})
+	}
+	return true
 }
 
 // add adds a candidate, and keeps the best first.

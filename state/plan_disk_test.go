@@ -17,6 +17,7 @@ func TestReplacementInheritsDiskReservation(t *testing.T) {
 		"other index": {feature.NodeDisk, 1, 0, "a", EphemeralDisk{SizeMB: 500, Sticky: true}},
 		"other job":   {feature.NodeDisk, 0, 0, "b", EphemeralDisk{SizeMB: 500, Sticky: true}},
 		"larger":      {feature.NodeDisk, 0, 0, "a", EphemeralDisk{SizeMB: 501, Sticky: true}},
+		"nominal":     {feature.NodeDisk, 0, 1, "a", EphemeralDisk{SizeMB: DefaultDiskMB}},
 		"stateless":   {feature.NodeDisk, 0, 0, "a", EphemeralDisk{SizeMB: 500}},
 	} {
 		h := newTestStore(t)

@@ -17,6 +17,7 @@ const (
 // Alloc is the disk usage of an allocation.
 type Alloc struct {
 	ID       string
+	Slot     string // the same for an allocation and its replacements
 	Phase    Phase
 	Reserved int64 // bytes of its ephemeral_disk
 	Dir      Size
@@ -55,25 +56,20 @@ func (c *Config) Capacity(s Space, allocs []Alloc) int64 {
 // NextToDelete returns the index of the finished allocation whose files should be deleted, or -1. allocs must be in the
 // order in which they finished.
 func (c *Config) NextToDelete(s Space, allocs []Alloc) int {
-	var unwritten, nextRun int64
+	var unwritten int64
 	for _, a := range allocs {
 		switch a.Phase {
 		case Running:
 			unwritten += a.Reserved - a.usedReservation()
-			continue
 		case Deleting:
 			s.Free.add(a.Dir)
-		case Finished:
-			nextRun = max(nextRun, a.Dir.Bytes)
 		}
-		nextRun = max(nextRun, a.Reserved-a.usedReservation())
 	}
 
 	freePercent := int64(100-c.GCPercent) % 100
 	minBytes := min(4<<20, s.Total.Bytes/1000)
 	for _, g := range []goal{
-		// Files of finished allocations must not keep any of their jobs from running again.
-		{of: bytesOf, free: c.Reserved + unwritten + nextRun, minSize: minBytes},
+		{of: bytesOf, free: c.Reserved + unwritten + nextRun(allocs), minSize: minBytes},
 		{of: bytesOf, free: s.Total.Bytes / 100 * freePercent, minSize: minBytes},
 		{of: inodesOf, free: s.Total.Inodes / 100 * freePercent, minSize: 100},
 	} {
@@ -82,6 +78,27 @@ func (c *Config) NextToDelete(s Space, allocs []Alloc) int {
 		}
 	}
 	return -1
+}
+
+// nextRun returns the bytes that any of the finished allocations needs to run again.
+func nextRun(allocs []Alloc) (need int64) {
+	replaced := map[string]bool{}
+	for _, a := range allocs {
+		if a.Phase == Running {
+			replaced[a.Slot] = true
+		}
+	}
+
+	var largest int64
+	for _, a := range allocs {
+		if !replaced[a.Slot] {
+			need = max(need, a.Reserved-a.usedReservation())
+		}
+		if a.Phase == Finished { // more than the reservation is expected only if two allocations have written that much
+			need, largest = max(need, min(largest, a.Dir.Bytes)), max(largest, a.Dir.Bytes)
+		}
+	}
+	return need
 }
 
 func bytesOf(s Size) int64  { return s.Bytes }
