@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,11 +85,18 @@ func layerDir(ctx context.Context, from snapshots.Snapshotter, key string) (stri
 	return "", fmt.Errorf("snapshot %s has no writable directory", key)
 }
 
-// removeLayer deletes the files of a stopped container. The daemon needs a descriptor for each level of directories,
-// so a deep tree would use up its descriptors and stay on the disk.
+// removeLayer deletes the files of a stopped container, unless the daemon can do that in the background. The daemon
+// needs a descriptor for each level of directories, so a deep tree would use up its descriptors and stay on the disk.
 func (d *Driver) removeLayer(ctx context.Context, s *session, id string) {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout/3)
+	defer cancel()
+
 	dir, err := layerDir(ctx, s.SnapshotService(s.snapshotter), id)
 	if err == nil {
+		_, err = diskspace.Measure(ctx, dir)
+	}
+	mayBeDeep := errors.Is(err, diskspace.ErrTooDeep) || errors.Is(err, context.DeadlineExceeded)
+	if mayBeDeep && dir != "" {
 		err = safefs.RemoveTree(dir)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {

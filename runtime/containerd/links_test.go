@@ -122,7 +122,8 @@ func TestContainerLogsAndLayer(t *testing.T) {
 			t.Errorf("the layer has %d bytes (%v), want 1 MiB", size, err)
 		}
 
-		h.remove(t, d, spec.ID)
+		linkswap.Nest(t, layer+"/alloc", 1000)
+		d.removeLayer(ctx, s, containerID(spec.ID))
 		if isDir(layer) {
 			t.Error("the layer remains")
 		}
