@@ -175,6 +175,10 @@ func chownDownloaded(root, rel string, uid, gid int) error {
 // installArtifact moves a download to its destination. It merges into existing directories, replaces existing files and
 // follows no symbolic links.
 func (a *alloc) installArtifact(dir, to string) error {
+	if err := checkLogLinks(dir, to); err != nil {
+		return err
+	}
+
 	parts := strings.Split(to, "/")
 	for i := range parts[1:] {
 		if err := safefs.Mkdir(a.dir, path.Join(parts[:i+1]...), 0o755); err != nil {
@@ -192,6 +196,28 @@ func (a *alloc) installArtifact(dir, to string) error {
 	}
 	defer unix.Close(from)
 	return moveEntry(from, Fetched, parent, base)
+}
+
+// checkLogLinks rejects a download that would put a symbolic link among the logs, which collectors read as root.
+func checkLogLinks(dir, to string) error {
+	rel, err := filepath.Rel(to, logsName)
+	if err != nil || !filepath.IsLocal(rel) {
+		return err
+	}
+	logs, err := safefs.Open(dir, path.Join(Fetched, rel), unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	if errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer logs.Close()
+
+	entries, err := logs.ReadDir(-1)
+	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Type() == os.ModeSymlink }) {
+		return fmt.Errorf("%s cannot contain symbolic links; choose another destination: %w", logsName, ErrNotRetryable)
+	}
+	return err
 }
 
 func moveEntry(from int, name string, to int, as string) error {

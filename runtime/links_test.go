@@ -36,7 +36,7 @@ func TestTaskFilesFollowNoLinks(t *testing.T) {
 				chownDownloaded(dir, "alloc/data", 7, 7))
 		},
 		"socket": func(dir string) error {
-			socket, err := taskapi.NewListener().Open(dir, rel, "default", "web")
+			socket, err := taskapi.NewListener().Open(dir, rel, "web", "default")
 			socket.Close()
 			return err
 		},
@@ -91,5 +91,21 @@ func TestStartRestoresTheSharedLog(t *testing.T) {
 
 	if got, _ := shared.read(); err != nil || string(got) != "from an older agent" {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestArtifactCannotPutLinksAmongLogs(t *testing.T) {
+	for to, refused := range map[string]bool{"alloc": true, "alloc/logs": true, "alloc/data": false} {
+		dir := t.TempDir()
+		fetched := dir + "/" + Fetched
+		err := errors.Join(makeTaskDirs(dir, nil), os.MkdirAll(fetched+"/logs", 0o755),
+			os.Symlink("file", fetched+"/a.stdout"), os.Symlink("file", fetched+"/logs/a.stdout"))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if err := (&alloc{dir: dir}).installArtifact(dir, to); errors.Is(err, ErrNotRetryable) != refused {
+			t.Errorf("%s: got %v, want refused = %t", to, err, refused)
+		}
 	}
 }

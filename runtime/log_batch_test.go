@@ -367,8 +367,10 @@ func TestUnreportedOutputIsFoundLater(t *testing.T) {
 		h.write("a", runtime.Stderr, "")
 		h.sleep(10 * time.Second)
 
-		dir := filepath.Join(h.dir, "allocs", allocID, "alloc", "logs")
-		if err := errors.Join(os.Rename(dir, dir+".old"), os.CopyFS(dir, os.DirFS(dir+".old"))); err != nil {
+		dir := filepath.Join(h.dir, "allocs", allocID)
+		err := errors.Join(os.Rename(dir, dir+".old"), os.CopyFS(dir, os.DirFS(dir+".old")),
+			os.Remove(dir+"/.a.stdout"), os.Link(dir+"/alloc/logs/a.stdout", dir+"/.a.stdout"))
+		if err != nil {
 			t.Fatal(err)
 		}
 		h.writeStamp(runtime.Stdout)
