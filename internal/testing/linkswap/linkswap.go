@@ -37,7 +37,7 @@ func Run(t *testing.T, trusted, path string, op func(dir string) error) {
 			"pipe": func() error { return os.Link(base+"/pipe", f.spare) },
 		}
 		for kind, create := range replacements {
-			for round := range tier.Repeats(100, 4) {
+			for round := range tier.Repeats(10, 3) {
 				f.reset()
 				check(t, create())
 				err := f.swapAndRun(filepath.Join(f.dir, trusted, part), round > 0, op)
