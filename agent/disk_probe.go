@@ -23,7 +23,7 @@ func (a *Agent) watchDisk(ctx context.Context) error {
 	if probe == nil {
 		probe = func() error { return datadir.Probe(a.cfg.DataDir) }
 		if a.client == nil { // a client does this itself, with its allocations
-			disks, noAllocs := diskspace.DefaultConfig(a.cfg.DataDir), func() []diskspace.Alloc { return nil }
+			disks, noAllocs := diskspace.DefaultConfig(a.cfg.DataDir), func(bool) []diskspace.Alloc { return nil }
 			go disks.Watch(ctx, noAllocs) // ends when ctx is canceled; a hanging disk must not block shutdown
 		}
 	}

@@ -91,8 +91,8 @@ func (a *alloc) diskAccount() diskspace.Alloc {
 
 // watchDiskSpace reports disks that are low on space until ctx is canceled.
 func (r *Runner) watchDiskSpace(ctx context.Context, wg *sync.WaitGroup) {
-	r.cfg.Disk.Watch(ctx, func() []diskspace.Alloc {
-		r.scanDisks(ctx, wg, func(a *alloc) bool { return !a.record().Ended })
+	r.cfg.Disk.Watch(ctx, func(scan bool) []diskspace.Alloc {
+		r.scanDisks(ctx, wg, func(a *alloc) bool { return scan && !a.record().Ended })
 		_, usage := r.diskAccounts()
 		return usage
 	})

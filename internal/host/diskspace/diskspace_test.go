@@ -122,7 +122,12 @@ func TestWatch(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(c.DataDir, "dump"), make([]byte, 2*mib), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		go c.Watch(condition.NewContext(t.Context(), &set), func() []Alloc { return []Alloc{alloc(Running, 50)} })
+		go c.Watch(condition.NewContext(t.Context(), &set), func(bool) []Alloc {
+			if freeMB.Load() == 4 {
+				return []Alloc{alloc(Sticky, 50)}
+			}
+			return []Alloc{alloc(Running, 50)}
+		})
 
 		for _, step := range []struct {
 			freeMB, changes int64
@@ -131,7 +136,8 @@ func TestWatch(t *testing.T) {
 			{14, 1, "running allocations (50 MiB), files outside the data directory (34 MiB), " + c.DataDir + "/dump"},
 			{15, 1, "86% full, with 14 MiB free"},
 			{5, 2, "95% full"},
-			{20, 3, ""},
+			{4, 3, "sticky disks"},
+			{20, 4, ""},
 		} {
 			freeMB.Store(step.freeMB)
 			time.Sleep(time.Minute)

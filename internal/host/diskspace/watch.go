@@ -24,11 +24,13 @@ type shortage struct {
 	condition   state.Condition
 	describedAt time.Time // zero until it is first described
 	percent     int       // the usage at that time
+	running     int       // the named allocations that were running then
 	provisional bool      // the description is renewed once, for measurements that had not finished
 }
 
-// Watch maintains the condition DiskSpaceLow until ctx is canceled. allocs measures the node's allocations.
-func (c *Config) Watch(ctx context.Context, allocs func() []Alloc) {
+// Watch maintains the condition DiskSpaceLow until ctx is canceled. allocs returns the node's allocations, and
+// measures them first if scan is set.
+func (c *Config) Watch(ctx context.Context, allocs func(scan bool) []Alloc) {
 	shortages := map[string]*shortage{}
 	var reported []state.Condition
 	for pause.Aligned(ctx, watchInterval) == nil {
@@ -39,14 +41,16 @@ func (c *Config) Watch(ctx context.Context, allocs func() []Alloc) {
 		for _, dir := range slices.Sorted(maps.Keys(low)) {
 			s := shortages[dir]
 			if s == nil { // garbage collection has one interval to resolve it
-				shortages[dir] = &shortage{condition: state.Condition{Since: time.Now().UnixNano()}}
+				shortages[dir] = &shortage{condition: state.Condition{
+					Code: state.ConditionDiskSpaceLow, Since: time.Now().UnixNano(),
+				}}
 				continue
 			}
-			if s.outdated(low[dir]) {
-				usage := allocs()
+			if s.outdated(low[dir], allocs(false)) {
+				usage := allocs(true)
 				s.condition.Subject, s.condition.Message = c.describe(ctx, dir, low[dir], usage)
 				s.provisional = slices.ContainsFunc(usage, func(a Alloc) bool { return a.Scanning }) && !s.provisional
-				s.describedAt, s.percent = time.Now(), low[dir].UsedPercent()
+				s.describedAt, s.percent, s.running = time.Now(), low[dir].UsedPercent(), s.runningUsers(usage)
 			}
 			if s.condition.Message != "" {
 				current = append(current, s.condition)
@@ -61,10 +65,19 @@ func (c *Config) Watch(ctx context.Context, allocs func() []Alloc) {
 	}
 }
 
-func (s *shortage) outdated(now Space) bool {
+func (s *shortage) runningUsers(allocs []Alloc) (n int) {
+	for _, u := range condition.DiskUsers(s.condition) {
+		if slices.ContainsFunc(allocs, func(a Alloc) bool { return a.ID == u.AllocID && a.Phase == Running }) {
+			n++
+		}
+	}
+	return n
+}
+
+func (s *shortage) outdated(now Space, allocs []Alloc) bool {
 	age, change := time.Since(s.describedAt), now.UsedPercent()-s.percent
 	overdue := s.condition.Message == "" && !now.ample()
-	if overdue || s.provisional || max(change, -change) >= 2 {
+	if overdue || s.provisional || s.runningUsers(allocs) != s.running || max(change, -change) >= 2 {
 		return age >= minDescriptionAge
 	}
 	return age >= maxDescriptionAge
