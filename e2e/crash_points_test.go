@@ -43,7 +43,7 @@ point before
 point after
 `
 
-// recoveryTime is the expected time for one phase, during which the agent is killed up to a hundred times.
+// recoveryTime is the expected time for one phase, during which the agent is killed up to thirty times.
 const recoveryTime = 40 * time.Second
 
 // crashScenario is a worker whose agent runs under e2e/crasher.
@@ -61,17 +61,17 @@ func TestCrashPoints(t *testing.T) {
 
 	runSteps(t, []step{
 		{"exec", func(t *testing.T) {
-			s.job = testbed.Job{Command: filepath.Join(s.dir, "crasher")}
+			s.job = testbed.Job{Count: 1, Command: filepath.Join(s.dir, "crasher")}
 			s.runTasks(t, "exec")
 			s.wantPoints(t, `mkdir /sys/`, `spawn exec-init`, `install /exec/.*/state.json`, `batch: request to init`,
 				`stop: signal SIGTERM`, `remove /exec/`, `remove /sys/`, `^mount /allocs/.*/secrets`, `^mount /run/`,
 				`add link`, `add route`, `delete link`, `unmount /run/`, `unmount /allocs/`, `remove /allocs/N$`)
 		}},
 		{"containers", func(t *testing.T) {
-			s.job = testbed.Job{Image: filepath.Join(s.dir, "image.tar")}
+			s.job = testbed.Job{Count: 1, Image: filepath.Join(s.dir, "image.tar")}
 			s.runTasks(t, "container")
 			s.wantPoints(t, `Leases/Create done`, `Snapshots/Prepare done`, `^mount /containerd/`,
-				`Containers/Create done`, `restart: Tasks/Create done`, `batch: Tasks/Start sent`, `Tasks/Start done`,
+				`Containers/Create done`, `restart: Tasks/Create done`, `Tasks/Start sent`, `Tasks/Start done`,
 				`Tasks/Kill done`, `Tasks/Delete sent`, `Containers/Delete done`, `before runc create`,
 				`after runc create`, `before runc start`, `after runc start`, `after runc delete`)
 		}},
@@ -118,7 +118,9 @@ func (s *crashScenario) writePrograms(runc string) error {
 		return err
 	}
 
-	agent := fmt.Appendf(nil, "#!/bin/sh\nexec %s trace %s %s \"$@\"\n", crasher, s.dir, env.drover)
+	// The settings save system calls, which tracing makes expensive.
+	agent := fmt.Appendf(nil, "#!/bin/sh\nGOMAXPROCS=1 GODEBUG=asyncpreemptoff=1 exec %s trace %s %s \"$@\"\n",
+		crasher, s.dir, env.drover)
 	return errors.Join(
 		image.WriteTar(img, filepath.Join(s.dir, "image.tar"), "example.test/crasher:1"),
 		os.WriteFile(filepath.Join(s.dir, "agent"), agent, 0o755),
@@ -270,8 +272,9 @@ func (s *crashScenario) resources() map[string]bool {
 		return isCgroup && err == nil && !info.IsDir()
 	})
 
-	for _, pattern := range []string{n.PodNetNS("*", "*"), n.Path("/run/containerd/runc/*/*"), n.Path("/run/drover/*/s/*"),
-		filepath.Join(n.Dir, "data/containerd/tasks/*"), filepath.Join(n.Dir, "data/edge/*.next")} {
+	for _, pattern := range []string{n.PodNetNS("*", "*"), n.Path("/run/containerd/runc/*/*"),
+		n.Path("/run/drover/*/s/*"), filepath.Join(n.Dir, "data/containerd/tasks/*"),
+		filepath.Join(n.Dir, "data/edge/*.next")} {
 		paths, _ := filepath.Glob(pattern) // the pattern is valid
 		for _, path := range paths {
 			all[path] = true

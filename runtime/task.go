@@ -102,7 +102,9 @@ func (t *task) change(f func(*taskRecord), events ...state.TaskEvent) func(*reco
 // memory.
 func (t *task) persist(ctx context.Context, f func(*taskRecord), events ...state.TaskEvent) {
 	change := t.change(f, events...)
-	if err := t.a.saveOrFail(t.killCtx, change); err != nil && ctx.Err() == nil {
+	saveCtx, cancel := context.WithTimeout(t.killCtx, 2*time.Second) // only finishing the task may free a full disk
+	defer cancel()
+	if err := t.a.saveOrFail(saveCtx, change); err != nil && ctx.Err() == nil {
 		t.a.saveBestEffort(change)
 	}
 }

@@ -5,8 +5,8 @@
 //	crasher batch                      likewise, but it exits immediately
 //
 // A step is a successful system call that changes the files, mounts, cgroups, network or processes of a task, of
-// containerd or of the edge. Each request that changes something in containerd is two steps: sending it, and receiving
-// the response. New code is therefore covered without being listed here.
+// containerd or of the edge. So is the response to each request that changes something in containerd, and the sending
+// of one that runs runc. New code is therefore covered without being listed here.
 //
 // The agent is killed the first time that it completes a step, so it gets further with each start, and the steps of its
 // recovery are interrupted too. The test communicates through DIR:

@@ -17,7 +17,8 @@ const (
 	flagEndStream           = 1
 )
 
-var readOnlyMethod = regexp.MustCompile(`/(Get|List.*|Stat.*|Info|Read|Mounts|Usage|Metrics|Version|Plugin.*|Server|Wait)$`)
+var readOnlyMethod = regexp.MustCompile(
+	`/(Get|List.*|Stat.*|Info|Read|Mounts|Usage|Metrics|Version|Plugin.*|Server|Wait|View)$`)
 
 // grpcConn follows the requests on a connection to containerd.
 type grpcConn struct {
@@ -37,7 +38,7 @@ func newGRPCConn() *grpcConn {
 	return &grpcConn{headers: hpack.NewDecoder(4096, nil), methods: map[uint32]string{}}
 }
 
-// sent returns the step of a request that ends in data, or "".
+// sent returns the step of a request that ends in data, or "". Only requests for tasks are not atomic.
 func (c *grpcConn) sent(data []byte) (step string) {
 	for _, f := range readFrames(&c.out, bytes.TrimPrefix(data, []byte(clientPreface))) {
 		if f.kind == frameHeaders {
@@ -48,7 +49,7 @@ func (c *grpcConn) sent(data []byte) (step string) {
 				}
 			}
 		}
-		if method := c.methods[f.stream]; method != "" && f.kind == frameData && f.last {
+		if method := c.methods[f.stream]; strings.HasPrefix(method, "Tasks/") && f.kind == frameData && f.last {
 			step = method + " sent"
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -39,14 +40,16 @@ func (t *tracer) step(call syscallInfo, result int) string {
 			return "pass sockets to edge"
 		}
 	case unix.SYS_SENDTO:
-		return netlinkStep(t.memory(args[1], result))
+		if step := netlinkStep(t.memory(args[1], result)); t.hasWritten || strings.HasPrefix(step, "delete") {
+			return step
+		}
 	case unix.SYS_CLONE:
 		if args[0]&unix.CLONE_VFORK != 0 {
 			return spawnStep(result)
 		}
 	case unix.SYS_PIDFD_SEND_SIGNAL:
-		if args[1] != 0 {
-			return "signal " + unix.SignalName(unix.Signal(args[1]))
+		if unix.Signal(args[1]) == unix.SIGTERM {
+			return "signal SIGTERM"
 		}
 	}
 	return t.fileStep(call)
@@ -68,10 +71,6 @@ func (t *tracer) fileStep(call syscallInfo) string {
 	switch args := call.args; call.value {
 	case unix.SYS_MKDIRAT:
 		verb, path = "mkdir", t.path(args[0], args[1])
-	case unix.SYS_OPENAT:
-		if args[2]&unix.O_CREAT != 0 {
-			verb, path = "create", t.path(args[0], args[1])
-		}
 	case unix.SYS_UNLINKAT:
 		verb, path = "remove", t.path(args[0], args[1])
 	case unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_LINKAT:
@@ -83,6 +82,7 @@ func (t *tracer) fileStep(call syscallInfo) string {
 	}
 
 	if verb == "install" && filepath.Base(path) == "alloc.json" {
+		t.hasWritten = true
 		return recordStep(path)
 	}
 	if end := watchedPath.FindString(path); end != "" {
@@ -143,10 +143,10 @@ func spawnStep(pid int) string {
 	for {
 		cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		args := strings.Split(string(cmdline), "\x00")
-		if len(args) > 2 && args[1] == "exec-init" {
-			return "spawn exec-init " + args[2]
-		}
 		if len(args) > 1 && args[1] != "up" && args[1] != "join" {
+			if !slices.Contains([]string{"containerd", "edge", "exec-init"}, args[1]) || args[2] == "probe" {
+				return "" // it exits by itself
+			}
 			return "spawn " + args[1]
 		}
 

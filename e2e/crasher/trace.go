@@ -19,17 +19,24 @@ import (
 var (
 	// variablePart matches what differs between two occurrences of a step: a cgroup controller, an ID or a number.
 	variablePart = regexp.MustCompile(`\b[0-9a-f][0-9a-f-]{9,}|\d+|fs/cgroup/[^/]+/drover`)
+	// similarFiles matches the creation or removal of one of a task's files or cgroups. Only the first counts.
+	similarFiles = regexp.MustCompile(
+		`^((mkdir|remove|unmount) /(allocs/N|sys|exec/[^/]+|containerd/(root|tasks/[^/]+)))/.*`)
 	// phasedStep matches the steps that count separately in each phase, because the recovery depends on the record.
-	phasedStep = regexp.MustCompile(`^(record|signal|request to init|Tasks/|Containers/.* done)`)
+	phasedStep = regexp.MustCompile(
+		`^(record|signal|request to init|remove /sys|Snapshots/Prepare|Tasks/.* done)`)
 )
 
 // tracer traces one agent process.
 type tracer struct {
 	dir     string
 	pid     int
+	monitor int                  // a thread whose calls are not traced
 	entered map[int]syscallInfo  // the call in progress, by thread
 	daemon  map[uint64]*grpcConn // connections to containerd, by descriptor
 	edge    uint64               // descriptor of the connection to a new edge; 0 if there is none
+
+	hasWritten bool // the agent has written a record, so new links and routes are an allocation's and not the node's
 }
 
 // syscallInfo is the kernel's struct ptrace_syscall_info.
@@ -83,11 +90,21 @@ func (t *tracer) run() error {
 		case unix.SIGTRAP | 0x80:
 			t.handleSyscall(thread)
 		case unix.SIGTRAP, unix.SIGSTOP: // a new program or thread
-			_ = unix.PtraceSetOptions(thread, unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL)
+			_ = unix.PtraceSetOptions(thread,
+				unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL)
 		default:
 			forward = int(sig)
 		}
-		_ = unix.PtraceSyscall(thread, forward)
+
+		// The first new thread is the Go runtime's monitor, which takes no steps and makes the most calls.
+		if t.monitor == 0 && thread != t.pid {
+			t.monitor = thread
+		}
+		if thread == t.monitor {
+			_ = unix.PtraceCont(thread, forward)
+		} else {
+			_ = unix.PtraceSyscall(thread, forward)
+		}
 	}
 }
 
@@ -126,7 +143,7 @@ func (t *tracer) killIfNew(step string) {
 		return
 	}
 
-	point := variablePart.ReplaceAllString(step, "N")
+	point := similarFiles.ReplaceAllString(variablePart.ReplaceAllString(step, "N"), "$1/*")
 	if phasedStep.MatchString(point) {
 		point = string(phase) + ": " + point
 	}

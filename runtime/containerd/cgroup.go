@@ -37,8 +37,8 @@ func removeCgroup(ctx context.Context, root, path string, creating *creations) e
 		creating.mu.Lock()
 		for i := len(parts) - 1; i >= 2; i-- {
 			dir = filepath.Dir(dir)
-			if creating.below("/"+strings.Join(parts[:i], "/")) || unix.Rmdir(dir) != nil { // still used by another task
-				break
+			if creating.below("/"+strings.Join(parts[:i], "/")) || unix.Rmdir(dir) != nil {
+				break // still used by another task
 			}
 		}
 		creating.mu.Unlock()

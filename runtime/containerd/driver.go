@@ -286,6 +286,13 @@ func (d *Driver) removeLeftovers(ctx context.Context, s *session, id string) err
 	if !s.embedded {
 		return nil
 	}
+
+	// A bundle that the daemon has failed to delete would prevent every later start.
+	for _, bundle := range olderThan(d.bundleDir(s, id), time.Now().Add(-minFileAge)) {
+		if err := removeBundle(bundle); err != nil {
+			return err
+		}
+	}
 	return exitnote.Remove(exitsDir(s.address), id)
 }
 

@@ -21,6 +21,7 @@ func TestRecovery(t *testing.T) {
 	withBothDaemons(t, func(t *testing.T, h *host) {
 		if h.builtIn {
 			t.Run("unused snapshot directory", func(t *testing.T) { testUnusedSnapshotDir(t, h) })
+			t.Run("bundle in use", func(t *testing.T) { testBundleInUse(t, h) })
 			t.Run("one daemon", func(t *testing.T) { testOneDaemon(t, h) })
 			t.Run("response to a start lost", func(t *testing.T) { testStartResponseLost(t, h) })
 		}

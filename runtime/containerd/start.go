@@ -180,20 +180,30 @@ func (d *Driver) startTask(ctx context.Context, id runtime.TaskID, cc client.Con
 	return err
 }
 
-// newTask creates a container's task. It retries while the daemon is cleaning up after a dead shim, when the daemon
-// reports the old task as not found but rejects a new one with the same name.
+// newTask creates a container's task. It retries while the daemon is cleaning up after a dead shim or after the request
+// of a dead agent, when the daemon reports the old task as not found but rejects a new one with the same name.
 func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client.Task, error) {
 	backoff := pause.Backoff{Initial: 20 * time.Millisecond}
-	for range deleteAttempts {
+	for attempt := 0; ; attempt++ {
 		task, err := createTask(ctx, cc, logs)
-		if !errdefs.IsAlreadyExists(err) {
+		if err == nil || !isNameInUse(err, cc.ID()) {
 			return task, err
+		}
+		if attempt == deleteAttempts {
+			return nil, unavailable(err) // not the task's failure
 		}
 		if err := backoff.Wait(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return createTask(ctx, cc, logs)
+}
+
+// isNameInUse reports whether an earlier task, its bundle or runc's state prevents the creation of a task. The daemon
+// and runc have no error codes for the last two.
+func isNameInUse(err error, id string) bool {
+	signs := []string{"/" + id + ": file exists", "container with id exists", "container with given ID already exists"}
+	return errdefs.IsAlreadyExists(err) ||
+		slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(err.Error(), sign) })
 }
 
 // createTask lets the daemon finish the request even if ctx is canceled, unless that takes longer than createGrace. A

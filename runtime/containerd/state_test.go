@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/containerd/containerd/v2/client"
 
@@ -81,6 +82,24 @@ func testStartResponseLost(t *testing.T, h *host) {
 	if exit, _ := run(t, d, h.task(t, d, "exit", "3")); exit.Code != 3 {
 		t.Errorf("exit %+v", exit)
 	}
+}
+
+// testBundleInUse checks that the bundle of an interrupted request delays a start, and does not fail the task.
+func testBundleInUse(t *testing.T, h *host) {
+	d := h.driver(t, "n-bundle")
+	s, _, err := d.session(t.Context())
+	noError(t, err)
+	spec := h.task(t, d, "sleep")
+	bundle := d.bundleDir(s, containerID(spec.ID))
+	noError(t, os.MkdirAll(bundle, 0o700))
+
+	noError(t, os.Chtimes(bundle, time.Time{}, time.Now().Add(time.Hour)))
+	if _, err := d.Start(t.Context(), spec); !errors.Is(err, runtime.ErrUnavailable) {
+		t.Fatalf("with a recent bundle: %v", err)
+	}
+
+	noError(t, os.Chtimes(bundle, time.Time{}, time.Now().Add(-time.Hour)))
+	start(t, d, spec)
 }
 
 // testOneDaemon checks the states that an agent leaves if it dies before it has written the PID file.

@@ -359,16 +359,13 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 	}
 	for _, root := range g.roots {
 		dir := filepath.Join(root, path)
-		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
 		g.halt(path)
 		if err := retry(ctx, func() error { return removeGroup(dir) }); err != nil {
 			return fmt.Errorf("remove cgroup %s: %w", dir, err)
 		}
 		_ = syscall.Rmdir(filepath.Join(root, initCgroup(path))) // succeeds only after the last task
 		for parent := filepath.Dir(dir); len(parent) > len(root); parent = filepath.Dir(parent) {
-			if syscall.Rmdir(parent) != nil {
+			if err := syscall.Rmdir(parent); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				break // in use
 			}
 		}

@@ -126,6 +126,20 @@ func TestAgentStopsDuringStart(t *testing.T) {
 	}
 }
 
+// TestInterruptedCgroupRemoval checks that an allocation's cgroup is removed even if its task's is gone already.
+func TestInterruptedCgroupRemoval(t *testing.T) {
+	root := t.TempDir()
+	parent := filepath.Join(root, "drover/node/alloc")
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	err := cgroups{roots: map[string]string{"cpu": root}}.destroy(t.Context(), "/drover/node/alloc/task")
+	if _, statErr := os.Stat(parent); err != nil || statErr == nil {
+		t.Errorf("the cgroup is left, %v", err)
+	}
+}
+
 // TestDiskFull checks that the exit code is recorded on a full disk, because its file is preallocated.
 func TestDiskFull(t *testing.T) {
 	need.Root(t)
