@@ -27,7 +27,7 @@ export function LastFailure({ name, task }: { name: string; task: TaskState }) {
             {lines.join("\n")}
           </pre>
         ) : (
-          "The task produced no output."
+          "The task produced no output, or you have no permission to read logs."
         )}
       </div>
     </Panel>

@@ -63,7 +63,7 @@ func writeCrash(w io.Writer, name string, t *state.CrashTail) {
 	}
 	fmt.Fprintf(w, "\nLast failure of task %q, %s: %s\n", name, humanize.Time(t.Time), SimplifyCheckNames(t.Reason))
 	if len(t.Stderr) == 0 && len(t.Stdout) == 0 {
-		fmt.Fprintln(w, "  no output")
+		fmt.Fprintln(w, "  no output, or no permission to read logs")
 	}
 	writeOutput(w, "  ", t)
 }
