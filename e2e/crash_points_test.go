@@ -30,7 +30,7 @@ const runcWrapper = `#!/bin/sh
 point() {
   [ -n "$verb" ] && mkdir "%[1]s/points/$1+runc+$verb" 2>/dev/null || return 0
   kill -KILL "$(cat %[1]s/pid)"
-  sleep 3
+  case $verb in start | delete) sleep 3 ;; *) sleep 1 ;; esac
 }
 for arg; do
   case $arg in
@@ -75,17 +75,14 @@ func TestCrashPoints(t *testing.T) {
 				`Tasks/Kill done`, `Tasks/Delete sent`, `Containers/Delete done`, `before runc create`,
 				`after runc create`, `before runc start`, `after runc start`, `after runc delete`)
 		}},
-		{"containerd", func(t *testing.T) {
-			s.repeat(t, func() { s.restartDaemon(t, "containerd") })
-			s.wantPoints(t, `spawn containerd`, `install /containerd/containerd.pid`)
-		}},
-		{"edge", func(t *testing.T) {
-			s.repeat(t, func() { s.restartDaemon(t, "edge") })
-			s.wantPoints(t, `spawn edge`, `connect to edge`, `pass sockets to edge`, `install /edge/edge.sock`)
+		{"containerd and edge", func(t *testing.T) {
+			s.restartDaemons(t)
+			s.wantPoints(t, `spawn containerd`, `install /containerd/containerd.pid`, `spawn edge`, `connect to edge`,
+				`pass sockets to edge`, `install /edge/edge.sock`)
 		}},
 	})
 
-	eventually(t, recoveryTime, "the cluster is healthy", s.server.CheckHealthy)
+	eventually(t, recoveryTime, "the worker is healthy", s.worker.CheckHealthy)
 	points := s.points(t)
 	t.Logf("killed after %d steps:\n%s", len(points), strings.Join(points, "\n"))
 }
@@ -155,20 +152,28 @@ func (s *crashScenario) runTasks(t *testing.T, kind string) {
 		s.setPhase(t, kind+" restart")
 		must(t, syscall.Kill(s.processes("service")[0].PID, syscall.SIGKILL))
 		s.await(t, state.ClientRunning, 2)
-		_, err := s.server.API.RestartAllocation(t.Context(), id, "", api.WriteOptions{})
-		if err != nil {
-			t.Log("restart:", err) // the agent is killed after it has recorded the request
-		}
+		s.requestRestart(t, id)
 		s.await(t, state.ClientRunning, 3)
 
 		s.setPhase(t, kind+" stop")
-		_, err = s.server.API.StopJob(t.Context(), s.job.ID, false, api.WriteOptions{})
+		_, err := s.server.API.StopJob(t.Context(), s.job.ID, false, api.WriteOptions{})
 		must(t, err)
 		s.await(t, state.ClientComplete, 3)
 		s.purge(t)
 	})
 
 	eventually(t, recoveryTime, "nothing is left", s.checkNothingLeft)
+}
+
+// requestRestart repeats the request until the agent has recorded it. The agent may die before or after that.
+func (s *crashScenario) requestRestart(t *testing.T, id string) {
+	eventually(t, recoveryTime, "the restart is recorded", func(ctx context.Context) error {
+		record, err := os.ReadFile(filepath.Join(s.worker.Dir, "data/client/allocs", id, "alloc.json"))
+		if err == nil && !strings.Contains(string(record), `"VoluntaryRestarts":1`) {
+			_, err = s.server.API.RestartAllocation(ctx, id, "", api.WriteOptions{})
+		}
+		return err
+	})
 }
 
 func (s *crashScenario) setPhase(t *testing.T, phase string) {
@@ -233,12 +238,38 @@ func (s *crashScenario) purge(t *testing.T) {
 	})
 }
 
-// restartDaemon kills containerd or the edge, and checks that exactly one working process replaces it.
-func (s *crashScenario) restartDaemon(t *testing.T, name string) {
+// restartDaemons makes the agent start containerd and the edge again, which must not affect a running task.
+func (s *crashScenario) restartDaemons(t *testing.T) {
+	s.setPhase(t, "container start")
 	s.register(t, state.JobTypeService, noRetries)
-	id := s.await(t, state.ClientRunning, 1)
-	a, err := onlyAlloc(t.Context(), s.server, s.job.ID)
-	must(t, err)
+	s.await(t, state.ClientRunning, 1)
+
+	s.repeat(t, func() {
+		s.replaceDaemon(t, "containerd", func(ctx context.Context) error {
+			c, err := s.containerd()
+			if err != nil {
+				return err
+			}
+			_, err = c.Version(ctx)
+			return errors.Join(err, c.Close(), s.worker.CheckHealthy(ctx))
+		})
+		s.replaceDaemon(t, "edge", func(ctx context.Context) error {
+			if _, err := os.Lstat(filepath.Join(s.worker.Dir, "data/edge/edge.sock.next")); err == nil {
+				return errors.New("it is not active yet")
+			}
+			_, err := testbed.Resolve(ctx, s.worker.NetNS(), "a.default.drover.internal.", time.Second)
+			return errors.Join(err, s.worker.CheckHealthy(ctx))
+		})
+	})
+
+	s.await(t, state.ClientRunning, 1)
+	s.setPhase(t, "container stop")
+	s.purge(t)
+	eventually(t, recoveryTime, "nothing is left", s.checkNothingLeft)
+}
+
+// replaceDaemon kills a daemon, and waits until exactly one working process has replaced it.
+func (s *crashScenario) replaceDaemon(t *testing.T, name string, works func(context.Context) error) {
 	old, err := s.worker.Daemon(name)
 	must(t, err)
 	must(t, syscall.Kill(old.PID, syscall.SIGKILL))
@@ -247,12 +278,16 @@ func (s *crashScenario) restartDaemon(t *testing.T, name string) {
 		if all := s.processes(name); len(all) != 1 || all[0].PID == old.PID {
 			return fmt.Errorf("got %v", all)
 		}
-		_, err := testbed.Resolve(ctx, s.worker.PodNetNS(a.NodeID, id), "a.default.drover.internal.", time.Second)
-		return err
+		return works(ctx)
 	})
-	s.await(t, state.ClientRunning, 1)
-	s.purge(t)
-	eventually(t, 10*time.Second, "nothing is left", s.checkNothingLeft)
+}
+
+func (s *crashScenario) containerd() (*client.Client, error) {
+	sockets, _ := filepath.Glob(s.worker.Path("/run/drover/*/containerd.sock")) // the pattern is valid
+	if len(sockets) != 1 {
+		return nil, fmt.Errorf("containerd has the sockets %q", sockets)
+	}
+	return client.New(sockets[0], client.WithDefaultNamespace("drover"))
 }
 
 // processes returns the worker's processes that have a first argument.
@@ -306,11 +341,7 @@ func (s *crashScenario) checkNothingLeft(ctx context.Context) error {
 
 // checkContainerdEmpty checks that containerd holds nothing but images.
 func (s *crashScenario) checkContainerdEmpty(ctx context.Context) error {
-	sockets, _ := filepath.Glob(s.worker.Path("/run/drover/*/containerd.sock"))
-	if len(sockets) != 1 {
-		return fmt.Errorf("containerd has the sockets %q", sockets)
-	}
-	c, err := client.New(sockets[0], client.WithDefaultNamespace("drover"))
+	c, err := s.containerd()
 	if err != nil {
 		return err
 	}
