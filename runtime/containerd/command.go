@@ -31,8 +31,6 @@ const (
 	drainIdleTime = 300 * time.Millisecond
 	// killTimeout limits how long the daemon may take to kill a command.
 	killTimeout = 5 * time.Second
-	// reapTimeout limits how long the processes of a killed command may take to reap their children.
-	reapTimeout = 2 * time.Second
 	// exitNotFound and exitNotRunnable are the shell's exit codes for a missing and a non-executable program.
 	exitNotFound    = 127
 	exitNotRunnable = 126
@@ -296,8 +294,7 @@ func (c *command) kill(exits <-chan client.ExitStatus) {
 	}
 }
 
-// killTree kills the command's process tree without leaving zombies, which the first process of most containers would
-// never reap.
+// killTree kills the command's process tree, including the processes that have removed the mark from their environment.
 func (c *command) killTree() {
 	pid := int(c.process.Pid())
 	cgroups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
@@ -305,9 +302,9 @@ func (c *command) killTree() {
 		return // it has exited, or the daemon has another PID namespace
 	}
 
-	ctx, cancel := context.WithTimeout(c.ctx, reapTimeout)
-	defer cancel()
-	proctree.KillTree(ctx, pid)
+	_ = syscall.Kill(pid, syscall.SIGSTOP) // otherwise a shell would continue with its next command
+	proctree.KillDescendants(pid)
+	_ = syscall.Kill(pid, syscall.SIGKILL)
 }
 
 // remove deletes the daemon's record of the command.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -188,7 +189,7 @@ func (s *safeBuffer) String() string {
 	return s.b.String()
 }
 
-// checkCanceledCommands checks that a canceled command leaves no zombie to the container's first process, and that it
+// checkCanceledCommands checks that a canceled command leaves no running child, even one without its mark, and that it
 // returns although a background process keeps writing.
 func checkCanceledCommands(t *testing.T, d *Driver, spec runtime.TaskSpec, firstPID int) {
 	for _, mode := range []string{"run", "detach"} {
@@ -204,8 +205,13 @@ func checkCanceledCommands(t *testing.T, d *Driver, spec runtime.TaskSpec, first
 		eventually(t, "the child writes", func() bool { return len(out.String()) > 200 || returned.Load() })
 		cancel()
 		eventually(t, "the command returns", returned.Load)
-		if left := proctree.Children(firstPID); mode == "run" && len(left) > 0 {
-			t.Errorf("the processes %v are left", left)
+		if mode == "run" {
+			eventually(t, "the child has exited", func() bool {
+				return !slices.ContainsFunc(proctree.Children(firstPID), func(pid int) bool {
+					st, err := proctree.ReadStat(pid)
+					return err == nil && !st.Exited
+				})
+			})
 		}
 	}
 }

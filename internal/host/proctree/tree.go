@@ -102,12 +102,6 @@ func ParsePIDs(fields []string) []int {
 // KillDescendants kills all descendants of a process. It first stops them until no new one appears, so that none can
 // escape by forking.
 func KillDescendants(pid int) {
-	for p := range stopDescendants(pid) {
-		_ = syscall.Kill(p, syscall.SIGKILL)
-	}
-}
-
-func stopDescendants(pid int) map[int]bool {
 	stopped := map[int]bool{}
 	for range 100 {
 		foundNew := false
@@ -121,5 +115,7 @@ func stopDescendants(pid int) map[int]bool {
 			break
 		}
 	}
-	return stopped
+	for p := range stopped {
+		_ = syscall.Kill(p, syscall.SIGKILL)
+	}
 }

@@ -93,10 +93,10 @@ func sizes() {
 	}
 }
 
-// spawn starts another command as a child with the same output.
+// spawn starts another command as a child with the same output and no environment.
 func spawn(args []string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe", args...)
-	cmd.Stdout = os.Stdout
+	cmd.Stdout, cmd.Env = os.Stdout, []string{}
 	if err := cmd.Start(); err != nil {
 		fail(err)
 	}
@@ -105,6 +105,7 @@ func spawn(args []string) *exec.Cmd {
 
 // babble prints lines until it is killed.
 func babble() {
+	signal.Ignore(syscall.SIGPIPE)
 	for range time.Tick(10 * time.Millisecond) {
 		fmt.Println("line")
 	}
