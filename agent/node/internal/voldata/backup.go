@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -191,6 +192,7 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 	}
 
 	var sum restic.Summary
+	t.size = &sizeLimit{dir: dir, started: time.Now()}
 	err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
 		files := restic.Source{Live: t.live, Progress: t.advance}
 		files.Parent, files.Tags = parentAndTags(v.Parent, t.live, src.frozen, frozenSnapshots(ctx, r))

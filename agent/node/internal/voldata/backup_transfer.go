@@ -36,6 +36,7 @@ type transfer struct {
 	progress func(api.NodeBackupProgress)
 	check    func() error // an error ends the run
 	live     bool         // tasks may be changing the files
+	size     *sizeLimit   // nil for a restore
 	cancel   context.CancelCauseFunc
 
 	restoreSize int64        // of the files; 0 for a backup
@@ -72,6 +73,7 @@ func (t *transfer) run(ctx context.Context, temp string, work func(context.Conte
 		}
 	})
 	guard.Go(func() { t.watchGrant(ctx) })
+	guard.Go(func() { t.watchSize(ctx) })
 	err = work(ctx, &restic.Repository{URL: listener.URL, Password: t.access.Password, TempDir: temp})
 	return errs.First(context.Cause(ctx), err)
 }
@@ -91,6 +93,19 @@ func (t *transfer) watchGrant(ctx context.Context) {
 			_ = res.Body.Close() // only read
 		}
 		t.noteGateway(err)
+	}
+}
+
+// watchSize ends the run if it exceeds its sizeLimit. Measuring can be slow, so it must not delay the other checks.
+func (t *transfer) watchSize(ctx context.Context) {
+	for t.size != nil && pause.For(ctx, guardInterval) == nil {
+		t.mu.Lock()
+		apparent := t.state.Total
+		t.mu.Unlock()
+
+		if err := t.size.check(ctx, apparent); err != nil {
+			t.cancel(err)
+		}
 	}
 }
 
