@@ -14,7 +14,7 @@ import (
 const (
 	sizePatience  = 5 * time.Minute
 	maxInflation  = 100
-	sizeAllowance = 64 << 30
+	sizeAllowance = 16 << 30
 )
 
 // sizeLimit decides whether the backup of a directory may continue.
