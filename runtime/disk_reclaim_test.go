@@ -85,7 +85,7 @@ func (d tidyRecorder) EnsureImage(_ context.Context, spec runtime.TaskSpec) (str
 	return "image of " + spec.ID.AllocID, nil
 }
 
-func (d tidyRecorder) TidyExcept(_ context.Context, needed func() []string) error {
+func (d tidyRecorder) TidyExcept(_ context.Context, needed func() []string, _ func() bool) error {
 	names := needed()
 	d.needed.Store(&names)
 	return nil

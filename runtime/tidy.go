@@ -16,7 +16,7 @@ const lowSpaceTidyInterval = 10 * time.Second
 
 // imageTidier is a Tidier that can keep the images of tasks that have no container at the moment.
 type imageTidier interface {
-	TidyExcept(ctx context.Context, needed func() []string) error
+	TidyExcept(ctx context.Context, needed func() []string, short func() bool) error
 }
 
 // tidyLoop periodically runs the drivers' garbage collection.
@@ -27,7 +27,8 @@ func (r *Runner) tidyLoop(ctx context.Context) {
 
 	last, deferred := time.Now(), false
 	for pause.For(ctx, min(r.cfg.TidyEvery, lowSpaceTidyInterval)) == nil {
-		if time.Since(last) < r.cfg.TidyEvery && !r.imageSpaceLow() {
+		low := r.imageSpaceLow()
+		if time.Since(last) < r.cfg.TidyEvery && !low {
 			continue
 		}
 		// Finished allocations are deleted before images, but a steady supply of them must not prevent this work.
@@ -35,15 +36,25 @@ func (r *Runner) tidyLoop(ctx context.Context) {
 			last = time.Now()
 			r.tidy(ctx)
 		}
+		if low && !r.imageSpaceLow() {
+			r.diskFreed.Store(true)
+		}
 	}
 }
 
+// imageSpaceLow reports whether the disk with the images is low on space, or too full for another allocation.
 func (r *Runner) imageSpaceLow() bool {
 	if r.cfg.Disk == nil {
 		return false
 	}
 	space, err := r.cfg.Disk.Stat(r.cfg.Disk.ImageDir())
-	return err == nil && space.Low()
+	if err != nil || space.Low() {
+		return err == nil
+	}
+
+	_, usage := r.diskAccounts()
+	allocs, err := r.cfg.Disk.Stat(r.allocsDir())
+	return err == nil && allocs.Device == space.Device && !r.cfg.Disk.Fits(allocs, usage, state.DefaultDiskMB<<20)
 }
 
 func (r *Runner) tidy(ctx context.Context) {
@@ -51,7 +62,7 @@ func (r *Runner) tidy(ctx context.Context) {
 		var err error
 		switch d := r.cfg.Drivers[name].(type) {
 		case imageTidier:
-			err = d.TidyExcept(ctx, r.neededImages)
+			err = d.TidyExcept(ctx, r.neededImages, r.imageSpaceLow)
 		case Tidier:
 			err = d.Tidy(ctx)
 		}

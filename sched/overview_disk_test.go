@@ -69,6 +69,6 @@ func TestAbandonedStickyDiskLeavesAFullNode(t *testing.T) {
 
 	w.task(w.latest("web.web[0]"), state.HealthHealthy, state.TaskState{State: state.TaskRunning, StartedAt: 2})
 	wantCollected(false, 100, old.ID)
-	wantCollected(false, 0, "other")
+	wantCollected(false, 0, "larger\n"+old.ID)
 	wantCollected(true, 0, old.ID)
 }

@@ -57,7 +57,7 @@ func (c *collector) withDisk(j *state.Job) map[*state.Alloc]bool {
 // inherit, because a replacement has started elsewhere. If such disks were retained, one job could fill every node.
 func (c *collector) abandonedOnFullNode(j *state.Job, a *state.Alloc) bool {
 	n, g := c.snap.Node(a.NodeID), j.Group(a.TaskGroup)
-	if n == nil || g == nil || n.Resources.DiskMB > 0 || a.ClientStatus != state.ClientFailed {
+	if n == nil || g == nil || n.Resources.DiskMB > 0 || a.ClientStatus != state.ClientFailed || j.KeepFor > 0 {
 		return false
 	}
 	holder := diskHolders(c.snap, j, g)[a.Index]
@@ -70,7 +70,8 @@ func (c *collector) abandonedOnFullNode(j *state.Job, a *state.Alloc) bool {
 		return user != nil && jobOf(user) == jobOf(a) && user.Name == a.Name
 	}
 	return slices.ContainsFunc(n.Conditions, func(low state.Condition) bool {
-		return slices.ContainsFunc(condition.DiskUsers(low), inSameSlot)
+		largestFirst := condition.DiskUsers(low)
+		return len(largestFirst) > 0 && inSameSlot(largestFirst[0])
 	})
 }
 

@@ -30,7 +30,7 @@ const (
 	labelUsed = "drover.used"
 	// imageGrace is how long a requested image is kept regardless of disk usage, so that its container can be created.
 	imageGrace = 5 * time.Minute
-	// lowSpaceGrace replaces imageGrace on a disk that is low on space, if the needed images are known.
+	// lowSpaceGrace replaces imageGrace while space is short.
 	lowSpaceGrace = 30 * time.Second
 	// markUsedInterval limits how often labelUsed is updated.
 	markUsedInterval = time.Minute
@@ -61,10 +61,13 @@ func usedAt(img c8dimages.Image) time.Time {
 
 // Tidy garbage-collects unused images and abandoned downloads. It never removes an image that a container uses, that
 // was just requested or is being fetched, or that was imported and so cannot be pulled again.
-func (d *Driver) Tidy(ctx context.Context) error { return d.TidyExcept(ctx, nil) }
+func (d *Driver) Tidy(ctx context.Context) error {
+	return d.TidyExcept(ctx, func() []string { return nil }, func() bool { return false })
+}
 
-// TidyExcept is like Tidy, but also keeps the images whose names needed returns. needed may be nil.
-func (d *Driver) TidyExcept(ctx context.Context, needed func() []string) error {
+// TidyExcept is like Tidy, but also keeps the images whose names needed returns. While short returns true, it removes
+// the others even below ImageGC.DiskPercent.
+func (d *Driver) TidyExcept(ctx context.Context, needed func() []string, short func() bool) error {
 	if !d.cfg.Images.Enabled {
 		return nil
 	}
@@ -74,7 +77,8 @@ func (d *Driver) TidyExcept(ctx context.Context, needed func() []string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.tidyImages(ctx, s, time.Now(), diskspace.Stat, needed), d.tidyDownloads(ctx, s, time.Now()))
+	err = d.tidyImages(ctx, s, time.Now(), diskspace.Stat, needed, short)
+	return errors.Join(err, d.tidyDownloads(ctx, s, time.Now()))
 }
 
 // tidyDownloads removes the partial downloads that this or an earlier agent process abandoned.
@@ -112,7 +116,7 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 }
 
 func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
-	stat func(path string) (diskspace.Space, error), needed func() []string) error {
+	stat func(path string) (diskspace.Space, error), needed func() []string, short func() bool) error {
 	idle, err := d.idleImages(ctx, s)
 	if err != nil {
 		return err
@@ -121,7 +125,7 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 	gc := d.cfg.Images
 	var errs []error
 	for _, img := range idle { // least recently used first
-		if needed != nil && containsImage(needed(), img.Name) {
+		if containsImage(needed(), img.Name) {
 			continue
 		}
 
@@ -131,12 +135,12 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 				return errors.Join(append(errs, err)...)
 			}
 		}
-		grace := imageGrace
-		if needed != nil && space.Low() {
-			grace = lowSpaceGrace
+		grace, full := imageGrace, space.UsedPercent() > gc.DiskPercent
+		if gc.DiskPercent > 0 && short() {
+			grace, full = lowSpaceGrace, true
 		}
 
-		unused, full := now.Sub(usedAt(img)), space.UsedPercent() > gc.DiskPercent
+		unused := now.Sub(usedAt(img))
 		unwanted := full || gc.expired(unused)
 		if unused < grace || !unwanted {
 			break // the remaining images were used more recently

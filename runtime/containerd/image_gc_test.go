@@ -39,7 +39,8 @@ type gcFixture struct {
 	ctx context.Context
 	now time.Time
 
-	needed func() []string
+	needed []string
+	short  bool
 }
 
 func newGCFixture(t *testing.T, h *host, gc ImageGC) *gcFixture {
@@ -101,7 +102,8 @@ func (f *gcFixture) tidy(percent ...int) {
 		percent = percent[min(1, len(percent)-1):]
 		return diskspace.Space{Total: diskspace.Size{Bytes: 100}, Free: diskspace.Size{Bytes: int64(100 - p)}}, nil
 	}
-	if err := f.d.tidyImages(f.ctx, f.s, f.now, use, f.needed); err != nil {
+	needed, short := func() []string { return f.needed }, func() bool { return f.short }
+	if err := f.d.tidyImages(f.ctx, f.s, f.now, use, needed, short); err != nil {
 		f.t.Error(err)
 	}
 }
@@ -298,13 +300,14 @@ func testTidyDownloads(t *testing.T, h *host) {
 func testTidyNeeded(t *testing.T, h *host) {
 	f := newGCFixture(t, h, ImageGC{Enabled: true, DiskPercent: 80})
 	needed, recent := f.pulled("needed", time.Hour).name(), f.pulled("recent", time.Minute).name()
-	f.needed = func() []string { return []string{needed} }
+	f.needed = []string{needed}
 
 	f.tidy(82)
 	if !f.has(recent) {
 		t.Error("a recent image was removed before space was low")
 	}
-	f.tidy(95)
+	f.short = true
+	f.tidy(70)
 	if !f.has(needed) || f.has(recent) {
 		t.Errorf("has the needed image: %t, has the unused one: %t", f.has(needed), f.has(recent))
 	}

@@ -42,7 +42,7 @@ func (a Alloc) usedReservation() int64 {
 // Capacity returns the bytes that a node offers. The scheduler subtracts all reservations, which leaves the free space
 // less what running allocations have reserved but not written.
 func (c *Config) Capacity(s Space, allocs []Alloc) int64 {
-	if s.exhausted() {
+	if s.Exhausted() {
 		return 0
 	}
 
@@ -51,6 +51,16 @@ func (c *Config) Capacity(s Space, allocs []Alloc) int64 {
 		capacity += a.usedReservation()
 	}
 	return max(0, capacity)
+}
+
+// Fits reports whether the node has space for another allocation that reserves the given bytes.
+func (c *Config) Fits(s Space, allocs []Alloc, bytes int64) bool {
+	for _, a := range allocs {
+		if a.Phase == Running {
+			bytes += a.Reserved
+		}
+	}
+	return bytes <= c.Capacity(s, allocs)
 }
 
 // NextToDelete returns the index of the finished allocation whose files should be deleted, or -1. allocs must be in the

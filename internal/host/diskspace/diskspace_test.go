@@ -181,3 +181,10 @@ func TestWhatIsNotReported(t *testing.T) {
 		}
 	}
 }
+
+func TestFits(t *testing.T) {
+	c, allocs := Config{}, append(finished(100), alloc(Running, 100))
+	if !c.Fits(disk(500, 2000), allocs, 300*mib) || c.Fits(disk(499, 2000), allocs, 300*mib) {
+		t.Error("want 300 MiB to fit into exactly 500 MiB, of which 200 are reserved")
+	}
+}

@@ -60,8 +60,8 @@ func (s Space) lowOnBytes() bool {
 
 func (s Space) lowOnInodes() bool { return s.Total.Inodes > 0 && s.Free.Inodes < s.Total.Inodes/100*15 }
 
-// exhausted reports whether no task can be expected to start.
-func (s Space) exhausted() bool {
+// Exhausted reports whether no task can be expected to start.
+func (s Space) Exhausted() bool {
 	noInodes := s.Total.Inodes > 0 && s.Free.Inodes < min(1000, s.Total.Inodes/10)
 	return noInodes || s.Free.Bytes < min(16<<20, s.Total.Bytes/10)
 }
