@@ -1,0 +1,149 @@
+package containerd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	tasktypes "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+
+	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+)
+
+// lowSpaceResumeInterval is how often the shims are checked while the disk is nearly full.
+const lowSpaceResumeInterval = 2 * time.Second
+
+// outputResumer copies the output that shims no longer copy. After one failed write, as on a full disk, a shim closes
+// the log file but not the pipe, so the container would block forever.
+type outputResumer struct {
+	d       *Driver
+	copying sync.Map // the names of the pipes that it reads
+}
+
+func (d *Driver) resumeOutputLoop(ctx context.Context) {
+	ctx = namespaces.WithNamespace(ctx, d.cfg.Namespace)
+	r := &outputResumer{d: d}
+
+	var due time.Time
+	for pause.Aligned(ctx, lowSpaceResumeInterval) == nil {
+		space, _ := diskspace.Stat(filepath.Join(d.cfg.DataDir, "client", "allocs")) // if unknown, it is not full
+		full, s := space.Exhausted(), d.conn.current()
+		if s == nil || !full && time.Now().Before(due) {
+			continue
+		}
+
+		due = time.Now().Add(sweepInterval)
+		if full { // also check once after space is freed
+			due = time.Time{}
+		}
+		if err := r.resumeAll(ctx, s); err != nil && ctx.Err() == nil && !daemonerr.IsUnavailable(err) {
+			// No condition: the disk or the driver that causes this is reported.
+			d.log.Warn("cannot check that the output of containers is copied", "error", err)
+		}
+	}
+}
+
+func (r *outputResumer) resumeAll(ctx context.Context, s *session) error {
+	listCtx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	list, err := s.TaskService().List(listCtx, &tasks.ListTasksRequest{})
+	if err != nil || len(list.Tasks) == 0 {
+		return daemonerr.Wrap(err, "list tasks")
+	}
+
+	shims, err := findShims(s.address, r.d.cfg.Namespace)
+	for _, shim := range shims {
+		files := openFilesOf(shim.pid)
+		for _, t := range list.Tasks {
+			if t.Status == tasktypes.Status_RUNNING && !t.Terminal && allocOf(t.ID) == allocOf(shim.container) {
+				err = errors.Join(err, r.resume(ctx, t.ID, 1, t.Stdout, files))
+				err = errors.Join(err, r.resume(ctx, t.ID, 2, t.Stderr, files))
+			}
+		}
+	}
+	return err
+}
+
+// openFilesOf returns the paths of a process's descriptors by the base names of their files, such as "pipe:[12]".
+func openFilesOf(pid int) map[string]string {
+	paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid
+	files := map[string]string{}
+	for _, path := range paths {
+		if target, err := os.Readlink(path); err == nil {
+			files[filepath.Base(strings.TrimSuffix(target, " (deleted)"))] = path
+		}
+	}
+	return files
+}
+
+// resume starts to copy one stream of a container if its shim has closed the log file.
+func (r *outputResumer) resume(ctx context.Context, id string, fd int, log string, shimFiles map[string]string) error {
+	// Earlier versions gave the shim a path without a dot, in a directory that tasks can replace.
+	if name := filepath.Base(log); !strings.HasPrefix(name, ".") || shimFiles[name] != "" {
+		return nil
+	}
+	pipe, err := r.d.outputPipe(id, fd)
+	if _, copying := r.copying.Load(pipe); copying || shimFiles[pipe] == "" {
+		return err
+	}
+
+	from, err := os.OpenFile(shimFiles[pipe], os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	info, err := from.Stat()
+	if err != nil || fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino) != pipe { // the descriptor was reused
+		return errors.Join(err, from.Close())
+	}
+	to, err := os.OpenFile(log, os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return errors.Join(err, from.Close())
+	}
+
+	r.copying.Store(pipe, true)
+	r.d.background.Go(func() {
+		defer r.copying.Delete(pipe)
+		defer to.Close()
+		defer from.Close()
+		defer context.AfterFunc(ctx, func() { _ = from.Close() })()
+		_, _ = io.Copy(lossyWriter{to}, from) // after a read error, the next check starts again
+	})
+	return nil
+}
+
+// outputPipe returns the name of the pipe that a container was started with as a descriptor, or "" if it is gone.
+func (d *Driver) outputPipe(id string, fd int) (string, error) {
+	data, err := os.ReadFile(filepath.Join(d.runcStateDir(id), "state.json"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+
+	var runc struct {
+		Descriptors [3]string `json:"external_descriptors"`
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &runc)
+	}
+	return runc.Descriptors[fd], err
+}
+
+// lossyWriter drops what it cannot write.
+type lossyWriter struct{ to io.Writer }
+
+func (w lossyWriter) Write(p []byte) (int, error) {
+	_, _ = w.to.Write(p)
+	return len(p), nil
+}

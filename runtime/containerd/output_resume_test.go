@@ -1,0 +1,50 @@
+package containerd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestOutputResumesAfterAFailedWrite(t *testing.T) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		d := h.driver(t, "n-output")
+		spec := h.task(t, d, "sleep")
+		spec.Stdout = filepath.Join(filepath.Dir(spec.Stdout), ".t.stdout")
+		stdout := fmt.Sprintf("/proc/%d/fd/1", start(t, d, spec).PID)
+		s, ctx, err := d.session(t.Context())
+		must(err)
+
+		r := &outputResumer{d: d}
+		must(r.resumeAll(ctx, s))
+		for pipe := range r.copying.Range {
+			t.Errorf("%s has a second reader", pipe)
+		}
+
+		shims, err := findShims(s.address, d.cfg.Namespace)
+		must(err)
+		for _, shim := range shims {
+			if allocOf(shim.container) != spec.ID.AllocID {
+				continue
+			}
+			var limit unix.Rlimit
+			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Max: unix.RLIM_INFINITY}, &limit))
+			must(os.WriteFile(stdout, []byte("lost\n"), 0))
+			eventually(t, "the shim closes the log", func() bool { return openFilesOf(shim.pid)[".t.stdout"] == "" })
+			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
+		}
+
+		must(errors.Join(os.WriteFile(stdout, []byte("kept\n"), 0), r.resumeAll(ctx, s)))
+		eventually(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
+	})
+}
