@@ -96,7 +96,9 @@ func (d *Driver) removeLayer(ctx context.Context, s *session, id string) {
 		_, err = diskspace.Measure(ctx, dir)
 	}
 	mayBeDeep := errors.Is(err, diskspace.ErrTooDeep) || errors.Is(err, context.DeadlineExceeded)
-	if mayBeDeep && dir != "" {
+	space, statErr := diskspace.Stat(dir)
+	needsAgent := mayBeDeep || space.Low() // the daemon needs free space to record a deletion
+	if needsAgent && statErr == nil {
 		err = safefs.RemoveTree(dir)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
