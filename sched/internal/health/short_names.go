@@ -24,7 +24,7 @@ func (o *overview) checkShortNames() {
 
 		if predatesLevel := n.Origin == ""; predatesLevel && n.ShortNames == nil {
 			o.warn(state.Problem{
-				Kind: state.ProblemNetwork, Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name},
+				Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name},
 				What: what, Why: sentence.From(shortnames.Describe(o.snap, n)),
 				Suggestions: []state.Suggested{
 					{Text: allow, Command: shortnames.AllowCommand(n)},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,6 +48,7 @@ func finalize(ctx context.Context, a *cli.App, c *api.Client, yes bool) error {
 	if names := awaitedNodes(u); names != "" {
 		fmt.Fprintf(a.Err, "Warning: these nodes are unreachable and have not been upgraded yet: %s\n", names)
 	}
+	warnOfNamespaceChanges(ctx, a, c)
 	if !yes {
 		if err := a.Confirm("Finalize the upgrade? It can then no longer be rolled back."); err != nil {
 			return err
@@ -58,4 +60,23 @@ func finalize(ctx context.Context, a *cli.App, c *api.Client, yes bool) error {
 	}
 	fmt.Fprintln(a.Out, "Finalized the upgrade.")
 	return nil
+}
+
+// warnOfNamespaceChanges prints the warnings of `drover health` about what the upgrade changes for namespaces.
+func warnOfNamespaceChanges(ctx context.Context, a *cli.App, c *api.Client) {
+	o, err := c.Overview(ctx)
+	if err != nil {
+		fmt.Fprintf(a.Err, "Warning: the cluster's health is unknown: %s\n", humanize.BriefError(err))
+		return
+	}
+
+	for _, p := range o.Warnings {
+		if p.Kind != state.ProblemUpgrade || p.Subject.Type != "namespace" {
+			continue
+		}
+		fmt.Fprintf(a.Err, "Warning: %s: %s\n  %s\n", p.Subject.Name, p.What, p.Why)
+		for _, s := range p.Suggestions {
+			fmt.Fprintf(a.Err, "  %s: %s\n", s.Text, s.Command)
+		}
+	}
 }

@@ -135,6 +135,9 @@ func TestCommands(t *testing.T) {
 		{name: "status as JSON", line: "status --json", script: script{read: {failed}}, want: []string{`"ID": "a"`}},
 		{name: "finalize", line: "finalize", input: "y\n", script: script{read: {away}},
 			want: []string{"not been upgraded yet: s1", "Finalized"}},
+		{name: "finalize warns", line: "finalize", input: "n\n",
+			script: script{read: {away}, "GET /v1/overview": {shortNamesWarning()}},
+			want:   []string{"Warning: shop: loses names", "Allow: drover namespace apply"}},
 		{name: "finalize early", line: "finalize", script: script{read: {running}}, want: []string{"in progress"}},
 		{name: "roll back", line: "rollback --yes", script: script{read: {failed, rolledBack}},
 			want: []string{"The rollback is complete.\n=> <nil>"}},
@@ -158,4 +161,11 @@ func TestCommands(t *testing.T) {
 			})
 		})
 	}
+}
+
+func shortNamesWarning() *state.Overview {
+	return &state.Overview{Warnings: []state.Problem{{
+		Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "namespace", Name: "shop"}, What: "loses names",
+		Suggestions: []state.Suggested{{Text: "Allow", Command: "drover namespace apply"}},
+	}}}
 }
