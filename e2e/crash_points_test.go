@@ -55,8 +55,8 @@ type crashScenario struct {
 }
 
 // TestCrashPoints kills the agent after each step in the life of a task, and in the start of containerd and the edge.
+// It does not run in parallel, because it keeps a core busy.
 func TestCrashPoints(t *testing.T) {
-	t.Parallel()
 	s := newCrashScenario(t)
 
 	runSteps(t, []step{
@@ -229,6 +229,8 @@ func (s *crashScenario) purge(t *testing.T) {
 	_, err := s.server.API.StopJob(t.Context(), s.job.ID, true, api.WriteOptions{})
 	must(t, err)
 
+	// A running agent asks about finished allocations only once a minute. The kill fails if it has just died.
+	_, _ = s.worker.Run(t.Context(), "sh", "-c", `kill -KILL "$(cat "$0")"`, filepath.Join(s.dir, "pid"))
 	eventually(t, recoveryTime, "the allocation is removed", func(context.Context) error {
 		left, err := os.ReadDir(filepath.Join(s.worker.Dir, "data/client/allocs"))
 		if len(left) > 0 {

@@ -97,8 +97,9 @@ func (t *tracer) run() error {
 		}
 
 		// The first new thread is the Go runtime's monitor, which takes no steps and makes the most calls.
-		if t.monitor == 0 && thread != t.pid {
-			t.monitor = thread
+		if t.monitor == 0 && status.TrapCause() == unix.PTRACE_EVENT_CLONE {
+			created, _ := unix.PtraceGetEventMsg(thread)
+			t.monitor = int(created)
 		}
 		if thread == t.monitor {
 			_ = unix.PtraceCont(thread, forward)
