@@ -106,6 +106,7 @@ func Open(cfg Config) (*Driver, error) {
 	d.sweepCommands()
 	d.relinkRunc()
 	d.background.Go(func() { d.sweepLoop(d.ctx) })
+	d.background.Go(func() { d.resumeOutputLoop(d.ctx) })
 	if cfg.Address == "" && cfg.SelfExe != "" && cfg.DataDir != "" {
 		d.background.Go(func() { d.watchdog(time.Second).run(d.ctx) })
 	}

@@ -22,6 +22,7 @@ func TestRecovery(t *testing.T) {
 		if h.builtIn {
 			t.Run("unused snapshot directory", func(t *testing.T) { testUnusedSnapshotDir(t, h) })
 			t.Run("bundle in use", func(t *testing.T) { testBundleInUse(t, h) })
+			t.Run("shim dies during a start", func(t *testing.T) { testShimDiesDuringStart(t, h) })
 			t.Run("one daemon", func(t *testing.T) { testOneDaemon(t, h) })
 			t.Run("response to a start lost", func(t *testing.T) { testStartResponseLost(t, h) })
 		}

@@ -174,8 +174,8 @@ func (d *Driver) startTask(ctx context.Context, id runtime.TaskID, cc client.Con
 	}
 
 	err := task.Start(request)
-	if err != nil && daemonerr.IsUnavailable(err) && d.hasStarted(ctx, id) {
-		return nil // a retry would run the program twice
+	if err != nil && daemonerr.IsUnavailable(err) {
+		return d.startResult(ctx, id, err)
 	}
 	return err
 }

@@ -90,13 +90,25 @@ func runcHasStarted(dir string) bool {
 	return stateErr == nil && errors.Is(fifoErr, fs.ErrNotExist)
 }
 
-// hasStarted finds out whether a start whose response was lost took effect. It returns false if ctx is canceled first.
-func (d *Driver) hasStarted(ctx context.Context, id runtime.TaskID) bool {
+var errStartUnknown = errors.New("containerd lost the task during its start, so the program may or may not have run")
+
+// startResult finds the result of a start whose response was lost with the error lost. The Runner retries after that
+// error, which must not run the program twice.
+func (d *Driver) startResult(ctx context.Context, id runtime.TaskID, lost error) error {
 	backoff := pause.Backoff{Initial: reattachInitial, Max: reattachMax}
 	for backoff.Wait(ctx) == nil {
-		if run, err := d.State(ctx, id); err == nil {
-			return run == runtime.RunRunning || run == runtime.RunExited
+		switch run, err := d.State(ctx, id); {
+		case err != nil: // not known yet
+		case run == runtime.RunRunning:
+			return nil
+		case run == runtime.RunExited:
+			if exit, err := d.Wait(ctx, id); err == nil && exit.Unknown {
+				return errStartUnknown
+			}
+			return nil
+		default:
+			return lost
 		}
 	}
-	return false
+	return lost
 }

@@ -84,6 +84,18 @@ func testStartResponseLost(t *testing.T, h *host) {
 	}
 }
 
+// testShimDiesDuringStart checks that a start with an unknown result is neither a success nor retried for free.
+func testShimDiesDuringStart(t *testing.T, h *host) {
+	runc := filepath.Join(t.TempDir(), "runc")
+	const script = "#!/bin/sh\ncase \"$*\" in *' start '*) kill -KILL $PPID; exit 1;; esac\nexec runc \"$@\"\n"
+	noError(t, os.WriteFile(runc, []byte(script), 0o755))
+
+	d := h.driver(t, "n-unknown", func(c *Config) { c.RuncPath = runc })
+	if _, err := d.Start(t.Context(), h.task(t, d, "sleep")); !errors.Is(err, errStartUnknown) {
+		t.Errorf("got %v", err)
+	}
+}
+
 // testBundleInUse checks that the bundle of an interrupted request delays a start, and does not fail the task.
 func testBundleInUse(t *testing.T, h *host) {
 	d := h.driver(t, "n-bundle")
