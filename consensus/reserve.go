@@ -86,6 +86,9 @@ func (r *diskReserve) release() bool {
 	if os.Truncate(r.path, left) != nil {
 		return false
 	}
+	if left == 0 {
+		_ = os.Remove(r.path) // the disk may lack inodes instead of bytes
+	}
 	r.size = left
 	return true
 }

@@ -19,7 +19,7 @@ type fullDisk struct {
 
 func (f *fullDisk) SetUint64([]byte, uint64) error {
 	if info, err := os.Stat(f.reserve); err != nil || info.Size() > f.until {
-		return errors.Join(err, &os.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC})
+		return &os.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC}
 	}
 	f.saved++
 	return nil
@@ -48,6 +48,9 @@ func TestReserveOnFullDisk(t *testing.T) {
 	disk.until = -1
 	if err := save(); !errors.Is(err, syscall.ENOSPC) || !errors.Is(stallErr, syscall.ENOSPC) || r.size != 0 {
 		t.Errorf("save without a reserve: %v; onStall got %v, %d bytes left", err, stallErr, r.size)
+	}
+	if _, err := os.Stat(r.path); err == nil {
+		t.Error("the exhausted reserve keeps its inode")
 	}
 	if again, err := openReserve(dir); err != nil || again.size != reserveBytes {
 		t.Errorf("reopen with free disk space: %+v, %v", again, err)
