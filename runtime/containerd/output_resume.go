@@ -91,8 +91,7 @@ func openFilesOf(pid int) map[string]string {
 
 // resume starts to copy one stream of a container if its shim has closed the log file.
 func (r *outputResumer) resume(ctx context.Context, id string, fd int, log string, shimFiles map[string]string) error {
-	// Earlier versions gave the shim a path without a dot, in a directory that tasks can replace.
-	if name := filepath.Base(log); !strings.HasPrefix(name, ".") || shimFiles[name] != "" {
+	if log == "" || shimFiles[filepath.Base(log)] != "" {
 		return nil
 	}
 	pipe, err := r.d.outputPipe(id, fd)
@@ -108,7 +107,7 @@ func (r *outputResumer) resume(ctx context.Context, id string, fd int, log strin
 	if err != nil || fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino) != pipe { // the descriptor was reused
 		return errors.Join(err, from.Close())
 	}
-	to, err := os.OpenFile(log, os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0)
+	to, err := os.OpenFile(privateLog(log), os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return errors.Join(err, from.Close())
 	}
@@ -122,6 +121,15 @@ func (r *outputResumer) resume(ctx context.Context, id string, fd int, log strin
 		_, _ = io.Copy(lossyWriter{to}, from) // after a read error, the next check starts again
 	})
 	return nil
+}
+
+// privateLog returns a path of a log file that no task can influence. Earlier versions gave the shim the one in
+// alloc/logs, and the runner has since linked that file into the allocation's directory.
+func privateLog(path string) string {
+	if allocDir, shared := strings.CutSuffix(filepath.Dir(path), "/alloc/logs"); shared {
+		return filepath.Join(allocDir, "."+filepath.Base(path))
+	}
+	return path
 }
 
 // outputPipe returns the name of the pipe that a container was started with as a descriptor, or "" if it is gone.

@@ -20,7 +20,7 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 		}
 		d := h.driver(t, "n-output")
 		spec := h.task(t, d, "sleep")
-		spec.Stdout = filepath.Join(filepath.Dir(spec.Stdout), ".t.stdout")
+		spec.Stdout = privateLog(spec.Stdout)
 		stdout := fmt.Sprintf("/proc/%d/fd/1", start(t, d, spec).PID)
 		s, ctx, err := d.session(t.Context())
 		must(err)
@@ -40,11 +40,20 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 			var limit unix.Rlimit
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Max: unix.RLIM_INFINITY}, &limit))
 			must(os.WriteFile(stdout, []byte("lost\n"), 0))
-			eventually(t, "the shim closes the log", func() bool { return openFilesOf(shim.pid)[".t.stdout"] == "" })
+			name := filepath.Base(spec.Stdout)
+			eventually(t, "the shim closes the log", func() bool { return openFilesOf(shim.pid)[name] == "" })
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
 		}
 
 		must(errors.Join(os.WriteFile(stdout, []byte("kept\n"), 0), r.resumeAll(ctx, s)))
 		eventually(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
 	})
+}
+
+func TestResumedOutputAvoidsTheSharedDirectory(t *testing.T) {
+	for _, path := range []string{"/id/alloc/logs/t.stdout", "/id/.t.stdout"} {
+		if got := privateLog(path); got != "/id/.t.stdout" {
+			t.Errorf("%s: got %s", path, got)
+		}
+	}
 }
