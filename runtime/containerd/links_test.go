@@ -25,6 +25,16 @@ func TestMountPointsFollowNoLinks(t *testing.T) {
 	})
 }
 
+func TestVolumeSeedingFollowsNoLinks(t *testing.T) {
+	linkswap.RunReadOnly(t, "root", "var/data/sub/file", func(dir string) error {
+		if err := copyInitial(dir+"/root", "/var/data", dir+"/volume"); err != nil {
+			return err
+		}
+		_, err := os.Lstat(dir + "/volume/sub")
+		return err
+	})
+}
+
 func TestStagingFollowsNoLinks(t *testing.T) {
 	need.Root(t)
 	for want, stage := range map[error]func(source, target string) error{

@@ -20,6 +20,18 @@ import (
 // are replaced. op must succeed if none is, and may fail otherwise.
 func Run(t *testing.T, trusted, path string, op func(dir string) error) {
 	t.Helper()
+	run(t, trusted, path, tier.Repeats(10, 3), op)
+}
+
+// RunReadOnly is like Run for a tree that cannot change during op, such as that of an image.
+func RunReadOnly(t *testing.T, trusted, path string, op func(dir string) error) {
+	t.Helper()
+	run(t, trusted, path, 1, op)
+}
+
+// run replaces each component before op in the first round, and also during op in the others.
+func run(t *testing.T, trusted, path string, rounds int, op func(dir string) error) {
+	t.Helper()
 	base, err := filepath.EvalSymlinks(memdir.TempDir(t))
 	check(t, err)
 	f := &fixture{t: t, base: base, dir: base + "/work/dir", spare: base + "/work/spare"}
@@ -37,7 +49,7 @@ func Run(t *testing.T, trusted, path string, op func(dir string) error) {
 			"pipe": func() error { return os.Link(base+"/pipe", f.spare) },
 		}
 		for kind, create := range replacements {
-			for round := range tier.Repeats(10, 3) {
+			for round := range rounds {
 				f.reset()
 				check(t, create())
 				err := f.swapAndRun(filepath.Join(f.dir, trusted, part), round > 0, op)
