@@ -27,7 +27,13 @@ const (
 
 // filesDir returns the directory of a container's generated /etc files, staged mounts and stdin pipe. Tasks cannot see
 // it.
-func (d *Driver) filesDir(id string) string { return filepath.Join(d.cfg.dir(), "tasks", id) }
+func (d *Driver) filesDir(id string) string {
+	dir := d.cfg.dir()
+	if !filepath.IsAbs(dir) { // Config.DataDir is optional, and mounts need absolute paths
+		dir = stateDir(dir)
+	}
+	return filepath.Join(dir, "tasks", id)
+}
 
 // etcFiles returns the mounts of the name resolution files in /etc: the node's, or generated ones if the task needs
 // different content.
