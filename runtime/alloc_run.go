@@ -92,17 +92,13 @@ func (a *alloc) handleReboot(ctx context.Context) bool {
 	if rec := a.record(); boot == "" || rec.BootID == boot {
 		return true
 	}
-	err := a.saveOrFail(ctx, func(rec *record) {
+	return a.saveOrKeepInMemory(ctx, func(rec *record) {
 		rec.BootID = boot
 		rec.resetOneShotTasks()
 		for name := range rec.Tasks {
 			rec.setTask(name, func(t *taskRecord) { t.resetAfterReboot(rec.task(name)) })
 		}
 	})
-	if err != nil && ctx.Err() == nil {
-		a.log.Warn("cannot record a reboot", "error", err) // the tasks will be reported with an unknown exit code
-	}
-	return ctx.Err() == nil
 }
 
 // resetAfterReboot updates the record of a task whose process and secrets directory were lost in a reboot.

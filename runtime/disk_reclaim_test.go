@@ -177,3 +177,17 @@ func TestTaskFinishesPromptlyOnAFullDisk(t *testing.T) {
 		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
+
+func TestRebootIsReportedOnAFullDisk(t *testing.T) {
+	withHarness(t, func(_ *testing.T, h *harness) {
+		h.run(batch(task("a", nil)))
+		h.kill()
+		h.machine.Reboot()
+
+		h.boot = "boot-2"
+		h.configure = func(c *runtime.Config) { c.SetFault(func(string) error { return syscall.ENOSPC }) }
+		h.open()
+		h.sleep(10 * time.Second)
+		h.wantStatus(allocID, state.ClientPending)
+	})
+}
