@@ -17,7 +17,7 @@ import (
 const maxResumeDelay = 30 * time.Second
 
 // Probe runs one check once and returns state.CheckPassing, CheckWarning or CheckCritical with the output. It must
-// return when ctx is canceled. For a state.Probe, CheckPending means that the attempt does not count.
+// return when ctx is canceled. CheckPending means that the attempt does not count.
 type Probe func(ctx context.Context) (status, output string)
 
 // CheckStatus is the current status of one check, with the output of its latest probe.

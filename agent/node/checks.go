@@ -60,11 +60,17 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 			host.Dial = notifyRefused(host.Dial, in.Refused)
 		}
 		result, _ := host.Probe(ctx, check)
-		if def.Probe != nil && errors.Is(execErr, runtime.ErrUnavailable) {
-			return state.CheckPending, result.Output // the driver's failure says nothing about the task
+		if isNodeFault(def, execErr) {
+			return state.CheckPending, result.Output
 		}
 		return result.Status, result.Output
 	}
+}
+
+// isNodeFault reports whether the error with which a script failed to start says nothing about its task.
+func isNodeFault(def state.GroupCheck, err error) bool {
+	driverDown := def.Probe != nil && errors.Is(err, runtime.ErrUnavailable)
+	return driverDown || errors.Is(err, syscall.ENOSPC)
 }
 
 // notifyRefused returns a dialer that calls refused with each address that refuses a connection.

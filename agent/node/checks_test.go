@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
@@ -68,4 +70,13 @@ func TestHangingChecksDelayOnlyTheirAllocation(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFullDiskDoesNotFailScriptChecks(t *testing.T) {
+	full := fmt.Errorf("start command: %w", syscall.ENOSPC)
+	for err, want := range map[error]bool{full: true, runtime.ErrNoCommand: false, context.DeadlineExceeded: false} {
+		if got := isNodeFault(state.GroupCheck{}, err); got != want {
+			t.Errorf("%v: got %t, want %t", err, got, want)
+		}
+	}
 }

@@ -58,6 +58,7 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 	c := &command{Command: cmd, ctx: context.WithoutCancel(ctx), name: name, id: "command-" + randomID(),
 		allocID: spec.ID.AllocID, started: make(chan struct{})}
 	c.mark = runtime.CommandMark + d.cfg.NodeID + "/" + c.id
+	c.fifoDir = d.fifoDir(s.embedded)
 	return d.runCommand(ctx, task, c)
 }
 
@@ -75,6 +76,7 @@ type command struct {
 	id          string          // exec ID
 	allocID     string
 	mark        string
+	fifoDir     string
 	process     client.Process
 	streams     activity
 	started     chan struct{} // closed once the process has started or failed to start
@@ -86,7 +88,7 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 	if err != nil {
 		return -1, err
 	}
-	io, err := c.io(d.fifoDir())
+	io, err := c.io(c.fifoDir)
 	if err != nil {
 		return -1, err
 	}
@@ -159,8 +161,15 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 	return &p, nil
 }
 
-// fifoDir returns the directory for the pipes of commands. It is emptied when the agent restarts.
-func (d *Driver) fifoDir() string { return filepath.Join(d.cfg.dir(), "fifo", slug(d.cfg.NodeID, 64)) }
+// fifoDir returns the directory for the pipes of commands. It is emptied when the agent restarts. Commands must work on
+// a full disk, but only the built-in daemon is known to share /run with the agent.
+func (d *Driver) fifoDir(embedded bool) string {
+	dir := d.cfg.dir()
+	if embedded {
+		dir = stateDir(dir)
+	}
+	return filepath.Join(dir, "fifo", slug(d.cfg.NodeID, 64))
+}
 
 // io returns the creator of the command's streams.
 func (c *command) io(dir string) (cio.Creator, error) {
@@ -329,6 +338,8 @@ func (c *command) startError(err error) (int, error) {
 		strings.Contains(text, "exec format error"):
 		return exitNotRunnable, fmt.Errorf("command %q cannot be run in container %s: %w: %w", c.Args[0], c.name,
 			runtime.ErrBadCommand, err)
+	case strings.Contains(err.Error(), syscall.ENOSPC.Error()):
+		return -1, fmt.Errorf("start command in container %s: %w", c.name, syscall.ENOSPC)
 	case strings.Contains(err.Error(), "not running"), errdefs.IsNotFound(err):
 		return -1, fmt.Errorf("run command in container %s: %w", c.name, runtime.ErrNotFound)
 	}
@@ -340,7 +351,7 @@ func (d *Driver) sweepCommands() {
 	if os.Geteuid() != 0 || d.cfg.DataDir == "" {
 		return
 	}
-	if err := os.RemoveAll(d.fifoDir()); err != nil {
+	if err := errors.Join(os.RemoveAll(d.fifoDir(true)), os.RemoveAll(d.fifoDir(false))); err != nil {
 		d.log.Warn("cannot remove the streams of earlier commands", "error", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)

@@ -58,7 +58,7 @@ func testCommands(t *testing.T, h *host) {
 		"true"); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("no such container: %v", err)
 	}
-	if leftovers, _ := filepath.Glob(filepath.Join(d.fifoDir(), "*")); len(leftovers) > 0 {
+	if leftovers, _ := filepath.Glob(filepath.Join(d.fifoDir(d.Daemon() != nil), "*")); len(leftovers) > 0 {
 		t.Errorf("FIFOs remain: %v", leftovers)
 	}
 }

@@ -285,7 +285,8 @@ func ignoreState(_ *os.ProcessState, err error) error { return err }
 // directories last.
 func (d *Daemon) environment(from []string, bin string) []string {
 	path := bin
-	env := []string{exitnote.DirEnv + "=" + d.ExitsDir()}
+	// Shims write the spec of each command to the runtime directory, or else to /tmp, whose disk may be full.
+	env := []string{exitnote.DirEnv + "=" + d.ExitsDir(), "XDG_RUNTIME_DIR=" + d.state}
 	for _, kv := range from {
 		switch key, value, _ := strings.Cut(kv, "="); {
 		case key == "PATH":
@@ -300,7 +301,7 @@ func (d *Daemon) environment(from []string, bin string) []string {
 // isAgentVar reports whether an environment variable is meant only for the agent: its settings, its secrets, or
 // systemd's.
 func isAgentVar(key string) bool {
-	for _, prefix := range []string{"DROVER_", "NOMAD_", "LISTEN_", "NOTIFY_SOCKET", "WATCHDOG_"} {
+	for _, prefix := range []string{"DROVER_", "NOMAD_", "LISTEN_", "NOTIFY_SOCKET", "WATCHDOG_", "XDG_RUNTIME_DIR"} {
 		if strings.HasPrefix(key, prefix) {
 			return true
 		}

@@ -75,6 +75,9 @@ func (t *Tracker) Observe(status, output string, age time.Duration) (restart boo
 		t.observeProbe(status, age)
 		return false
 	}
+	if status == state.CheckPending { // the node could not run the check
+		return false
+	}
 
 	prev, startup := t.rawStatus, !t.passed
 	if status != state.CheckCritical {

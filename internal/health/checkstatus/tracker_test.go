@@ -176,3 +176,14 @@ func TestSingletonIsProbedEagerly(t *testing.T) {
 		}
 	}
 }
+
+func TestAttemptThatDidNotRunChangesNothing(t *testing.T) {
+	for _, status := range []string{state.CheckPassing, state.CheckCritical} {
+		tracker := New(&state.ServiceCheck{Interval: time.Second, CheckRestart: &state.CheckRestart{Limit: 1}})
+		tracker.Restore(status, "")
+
+		if restart := tracker.Observe(state.CheckPending, "", time.Hour); restart || tracker.Status() != status {
+			t.Errorf("a %s check became %s, restart = %t", status, tracker.Status(), restart)
+		}
+	}
+}
