@@ -74,7 +74,7 @@ type Config struct {
 	GCPercent   int                         // usage above which finished allocations are deleted; 0 disables this limit
 	Reserved    int64                       // bytes that are not offered to allocations
 	Changed     func()                      // called when the servers should learn the free space without delay
-	ListsAllocs func() bool                 // reports whether conditions may name allocations, which older servers show to all
+	ListsAllocs func() bool                 // whether conditions may name allocations; older servers leak them
 }
 
 // DefaultConfig returns the configuration of an agent that runs no allocations.
