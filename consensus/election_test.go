@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // A killed leader is replaced well before the heartbeat timeout, repeatedly and under load, without losing acknowledged
@@ -16,7 +17,7 @@ func TestKilledLeaderIsReplacedQuickly(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		ld := cl.load(4, 5*time.Millisecond)
-		for range 6 {
+		for range tier.Repeats(6, 2) {
 			time.Sleep(2 * time.Second)
 			l := cl.leader()
 			term := l.Term()

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -260,12 +261,12 @@ func servingAgent(r *api.Route, at string) string {
 }
 
 func TestNodeCannotImpersonateAnother(t *testing.T) {
-	runMatrix(t, func(t *testing.T, m *matrix, r *api.Route, fx fixture) {
-		switch r.Name {
-		case "node-protocol.register", "node-protocol.poll", "node-protocol.report", "node-protocol.leases",
-			"node-protocol.network", "node-protocol.catalog", "node-protocol.catalog.token",
-			"node-protocol.bootstrap", "node-protocol.join", "node-protocol.level":
-		default:
+	routes := []string{"node-protocol.register", "node-protocol.poll", "node-protocol.report", "node-protocol.leases",
+		"node-protocol.network", "node-protocol.catalog", "node-protocol.catalog.token",
+		"node-protocol.bootstrap", "node-protocol.join", "node-protocol.level"}
+
+	runInSharedCluster(t, func(t *testing.T, m *matrix, r *api.Route, fx fixture) {
+		if !slices.Contains(routes, r.Name) {
 			return
 		}
 		fx.as = "n666"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -206,7 +207,7 @@ func TestOutput(t *testing.T) {
 
 // TestManyNodes runs the runners of many nodes in one synctest bubble.
 func TestManyNodes(t *testing.T) {
-	const nodes, allocsPerNode = 100, 3
+	nodes, allocsPerNode := tier.Repeats(100, 10), 3
 	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup

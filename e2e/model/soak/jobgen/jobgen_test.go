@@ -5,12 +5,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/jobspecs"
 )
 
 func TestFilesAreValid(t *testing.T) {
 	site := Site{Namespace: "test", FirstPort: 10000, Image: "app:1", Command: "/bin/app"}
-	for seed := range uint64(300) {
+	for seed := range tier.Repeats(uint64(300), 60) {
 		s := Generate(seed)
 		for _, step := range s.Steps() {
 			if step.File == nil {
