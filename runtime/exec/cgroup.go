@@ -113,7 +113,7 @@ func (g cgroups) create(ctx context.Context, path string, l runtime.Limits) erro
 	if filepath.Clean(path) != path || !filepath.IsAbs(path) || path == "/" {
 		return fmt.Errorf("invalid cgroup path %q", path)
 	}
-	if err := g.destroy(ctx, path); err != nil {
+	if err := g.remove(ctx, path); err != nil { // not its parents, which other starts may be creating
 		return err
 	}
 	for controller, root := range g.roots {
@@ -133,7 +133,7 @@ func (g cgroups) create(ctx context.Context, path string, l runtime.Limits) erro
 func (g cgroups) mkdir(root, path string, cores bool) error {
 	var err error
 	for range 10 {
-		if err = g.mkdirOnce(root, path, cores); !errors.Is(err, fs.ErrNotExist) {
+		if err = g.mkdirOnce(root, path, cores); !wasRemoved(err) {
 			return err
 		}
 	}
@@ -174,6 +174,9 @@ func inheritCores(dir string) error {
 		parent, err := os.ReadFile(filepath.Join(filepath.Dir(dir), name))
 		if err != nil {
 			return err
+		}
+		if strings.TrimSpace(string(parent)) == "" {
+			return fmt.Errorf("the parent of %s was removed and created again: %w", dir, fs.ErrNotExist)
 		}
 		if err := execinit.WriteKernelFile(filepath.Join(dir, name), strings.TrimSpace(string(parent))); err != nil {
 			return err
@@ -278,7 +281,9 @@ func (g cgroups) addInit(path string, pid int) error {
 				return fmt.Errorf("create cgroup: %w", err)
 			}
 		}
-		if err = g.add(initCgroup(path), pid); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENODEV) {
+		err = g.add(initCgroup(path), pid)
+		recreated := errors.Is(err, syscall.ENOSPC) // a new v1 cpuset has no cores yet
+		if !wasRemoved(err) && !recreated {
 			return err
 		}
 	}
@@ -357,12 +362,12 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 	if path == "" {
 		return nil
 	}
+	if err := g.remove(ctx, path); err != nil {
+		return err
+	}
+
 	for _, root := range g.roots {
 		dir := filepath.Join(root, path)
-		g.halt(path)
-		if err := retry(ctx, func() error { return removeGroup(dir) }); err != nil {
-			return fmt.Errorf("remove cgroup %s: %w", dir, err)
-		}
 		_ = syscall.Rmdir(filepath.Join(root, initCgroup(path))) // succeeds only after the last task
 		for parent := filepath.Dir(dir); len(parent) > len(root); parent = filepath.Dir(parent) {
 			if err := syscall.Rmdir(parent); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -371,6 +376,23 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 		}
 	}
 	return nil
+}
+
+// remove kills the processes in a cgroup and removes it.
+func (g cgroups) remove(ctx context.Context, path string) error {
+	for _, root := range g.roots {
+		dir := filepath.Join(root, path)
+		g.halt(path)
+		if err := retry(ctx, func() error { return removeGroup(dir) }); err != nil {
+			return fmt.Errorf("remove cgroup %s: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+// wasRemoved reports whether an error means that a cgroup was removed, before or after its file was opened.
+func wasRemoved(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV)
 }
 
 // halt forbids a cgroup to fork, so that killing terminates, and kills its current processes.
