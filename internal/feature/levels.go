@@ -77,6 +77,11 @@ const (
 
 // Level 6 adds the fields and behavior marked "from level 6 on".
 const (
-	NodeDisk   = 6 // nodes report the disk space that is free, and low space stops no allocation
-	ShortNames = 6 // an operator decides whether a namespace's short DNS names resolve outside it
+	BackupCancel   = 6 // a running backup can be canceled
+	BackupContents = 6 // backups record allocated sizes and units, and can be compared with their snapshots
+	BackupRepair   = 6 // backups continue after damage to the location
+	BackupWriters  = 6 // each backup records the cluster that wrote it
+	PassiveCluster = 6 // a restored cluster is passive until it is declared the replacement
+	NodeDisk       = 6 // nodes report the disk space that is free, and low space stops no allocation
+	ShortNames     = 6 // an operator decides whether a namespace's short DNS names resolve outside it
 )
