@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
 )
@@ -30,7 +31,15 @@ func (s *Snapshot) untrustedNamespaces() (names []string) {
 		return nil
 	}
 
-	for n := range s.Namespaces() {
+	created := func(n *Namespace) uint64 {
+		if n.Name == NamespaceDefault { // it exists before it has a row
+			return 0
+		}
+		return n.CreateIndex
+	}
+	byAge := func(a, b *Namespace) int { return cmp.Compare(created(a), created(b)) }
+
+	for _, n := range slices.SortedStableFunc(s.Namespaces(), byAge) {
 		if !n.MayShadowPublicNames() {
 			names = append(names, n.Name)
 		}

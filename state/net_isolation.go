@@ -17,7 +17,7 @@ type NetIsolation struct {
 	Pods   map[string][]IsolatedPod `json:",omitempty"` // has a key for every isolated namespace
 	Digest uint64                   // 0 if the other fields are empty
 
-	// Untrusted lists the sorted namespaces that may not shadow public DNS names. Level 5 agents ignore it.
+	// Untrusted lists the namespaces that may not shadow public DNS names, oldest first. Level 5 agents ignore it.
 	Untrusted []string `json:",omitempty"`
 }
 

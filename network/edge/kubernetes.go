@@ -14,7 +14,7 @@ const metaPortName = "port_name"
 
 // lookupKubernetes resolves the names that end in NAMESPACE.svc or NAMESPACE.svc.cluster.local. It finds all names
 // below a known service, so that no client caches another resolver's denial of a member that is about to start.
-func (z *Zone) lookupKubernetes(name string) (target, bool) {
+func (z *Zone) lookupKubernetes(name, client string) (target, bool) {
 	inner, ok := strings.CutSuffix(name, "."+state.KubernetesDomain)
 	if !ok {
 		if inner, ok = strings.CutSuffix(name, ".svc"); !ok {
@@ -22,13 +22,16 @@ func (z *Zone) lookupKubernetes(name string) (target, bool) {
 		}
 	}
 
-	inner, namespace := cutLastLabel(inner)
-	if t, found := z.find(inner, namespace); found {
+	return z.findQualified(inner, client, z.findKubernetes)
+}
+
+func (z *Zone) findKubernetes(name, namespace string) (target, bool) {
+	if t, found := z.find(name, namespace); found {
 		t.kubernetes = true
 		return t, true
 	}
 
-	_, service := cutLastLabel(inner)
+	_, service := cutLastLabel(name)
 	s := z.service(service, namespace)
 	return members(s, nil), s != nil
 }

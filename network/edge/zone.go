@@ -50,8 +50,8 @@ func withoutDatacenter(name string) string {
 type Zone struct {
 	table      *state.NetTable
 	direct     bool
-	services   map[string]int    // indexes into table.Services, by lower-case name.namespace
-	namespaces map[string]string // the namespaces that have services, by lower-case name
+	services   map[string]int      // indexes into table.Services, by lower-case name, a slash and the namespace
+	namespaces map[string][]string // the namespaces that have services, by lower-case name
 	aliases    map[aliasKey][]*state.NetAliases
 }
 
@@ -59,11 +59,13 @@ type Zone struct {
 // addresses of the nodes on which allocations use the host network.
 func NewZone(table *state.NetTable, direct bool) *Zone {
 	z := &Zone{table: table, direct: direct, services: make(map[string]int, len(table.Services)),
-		namespaces: map[string]string{}, aliases: indexAliases(table)}
+		namespaces: map[string][]string{}, aliases: indexAliases(table)}
 	for i := range table.Services {
 		s := &table.Services[i]
-		z.services[strings.ToLower(s.Name+"."+s.Namespace)] = i
-		z.namespaces[strings.ToLower(s.Namespace)] = s.Namespace
+		z.services[strings.ToLower(s.Name)+"/"+s.Namespace] = i
+		if lower := strings.ToLower(s.Namespace); !slices.Contains(z.namespaces[lower], s.Namespace) {
+			z.namespaces[lower] = append(z.namespaces[lower], s.Namespace)
+		}
 	}
 	return z
 }
@@ -87,7 +89,7 @@ func (z *Zone) with(table *state.NetTable, direct bool) *Zone {
 
 // service returns the service with a lower-case name, or nil.
 func (z *Zone) service(name, namespace string) *state.NetService {
-	if i, found := z.services[name+"."+namespace]; found {
+	if i, found := z.services[name+"/"+namespace]; found {
 		return &z.table.Services[i]
 	}
 	return nil
@@ -118,7 +120,7 @@ func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative
 		return Answer{Rcode: dns.RcodeNameError}, false
 	}
 	inner, ns := cutLastLabel(inner)
-	hasNames := ns == "" || z.namespaces[ns] != "" || name == shortDomain
+	hasNames := ns == "" || z.namespaces[ns] != nil || name == shortDomain
 	if inner == "" && hasNames { // NXDOMAIN would also deny the names below this one
 		return Answer{}, true
 	}

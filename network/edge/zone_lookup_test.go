@@ -88,3 +88,39 @@ func TestExplainSuggestsLongNames(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestNewerNamespaceCannotTakeNamesOfAnother(t *testing.T) {
+	for _, c := range []struct{ namespace, service, name, client, want string }{
+		{"BANK", "db", "db.bank." + Domain, "shop", "bank"},
+		{"BANK", "db", "db.bank.svc", "", "bank"},
+		{"BANK", "db", "db", "bank", "bank"},
+		{"BANK", "db", "db.bank." + Domain, "BANK", "BANK"},
+		{"BANK", "stopped", "stopped.bank." + Domain, "shop", ""},
+		{"SHOP", "db", "db.shop." + Domain, "shop", ""},
+		{"DEFAULT", "queue", "queue.service.consul", "shop", ""},
+		{"db.bank", "pods", "pods.db.bank." + Domain, "shop", "bank"},
+		{"eu", "db.test", "db.test.eu." + Domain, "shop", "test.eu"},
+		{"staging.bank", "db", "db.staging.bank." + Domain, "bank", ""},
+		{"staging.bank", "db", "db.staging.bank." + Domain, "", ""},
+		{"staging.bank", "db", "db.staging.bank." + Domain, "shop", "staging.bank"},
+		{"v1.bank", "db", "db.v1.bank." + Domain, "bank", "v1.bank"},
+	} {
+		table := &state.NetTable{
+			Isolation: &state.NetIsolation{Untrusted: []string{"default", "bank", "test.eu", c.namespace}},
+			Services: []state.NetService{
+				{Namespace: "bank", Name: "db"}, {Namespace: "staging", Name: "db"}, {Namespace: "test.eu", Name: "db"},
+				{Namespace: c.namespace, Name: c.service},
+			},
+		}
+		for range 2 {
+			got := ""
+			if target, found := NewZone(table, false).lookup(c.name, c.client); found {
+				got = target.service.Namespace
+			}
+			if got != c.want {
+				t.Errorf("%+v: got %q", c, got)
+			}
+			slices.Reverse(table.Services)
+		}
+	}
+}
