@@ -127,8 +127,6 @@ func fetch(s sources.Source, d order, to string) (isDir bool, err error) {
 		return true, explainRead(copyDir(to, from))
 	case info.IsDir():
 		return false, permanentf("cannot verify the checksum of a directory")
-	case !info.Mode().IsRegular():
-		return false, permanentf("the source is not a regular file or a directory")
 	}
 	return false, save(to, from)
 }
@@ -149,6 +147,8 @@ func explainLocal(err error) error {
 	switch {
 	case errors.Is(err, sources.ErrForbidden):
 		return permanentError{err}
+	case errors.Is(err, sources.ErrSpecialFile):
+		return permanentf("the source is %w", err)
 	case errors.Is(err, fs.ErrNotExist):
 		return permanentf("the source does not exist on this node")
 	case errors.Is(err, fs.ErrPermission):

@@ -140,6 +140,9 @@ func (d *Driver) fileImage(ctx context.Context, s *session, path string, files *
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("image file %s does not exist on this node: %w", path, runtime.ErrNotRetryable)
 	}
+	if errors.Is(err, sources.ErrSpecialFile) {
+		return nil, fmt.Errorf("image file %s is not a regular file: %w", path, runtime.ErrNotRetryable)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read image file %s: %w", path, err)
 	}

@@ -3,11 +3,9 @@ package sources
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // ErrForbidden is wrapped by the errors for paths that a job may not read.
@@ -42,27 +40,6 @@ func (l *Local) Resolve(path string) (string, error) {
 		return "", err
 	}
 	return resolved, l.check(path, resolved, allowed)
-}
-
-// Open opens path if the job may read it. It does not block if the path is a named pipe without a writer.
-func (l *Local) Open(path string) (*os.File, error) {
-	resolved, err := l.Resolve(path)
-	if err != nil {
-		return nil, err
-	}
-	f, err := os.OpenFile(resolved, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil || l == nil {
-		return f, err
-	}
-	// A task with write access may have replaced a path component with a symbolic link since Resolve.
-	opened, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
-	if err == nil && opened != resolved {
-		err = fmt.Errorf("%s changed while it was being opened", path)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
 }
 
 func (l *Local) check(original, path string, allowed []string) error {
