@@ -69,7 +69,7 @@ func (r *Runner) tidy(ctx context.Context) {
 
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "clean up after the "+name+" driver", err)
 		if err != nil && ctx.Err() == nil {
-			r.log.Warn("cannot remove unused images; retrying later", "driver", name, "error", err)
+			r.log.Warn("cannot clean up after a driver; retrying later", "driver", name, "error", err)
 		}
 	}
 }

@@ -82,8 +82,9 @@ type Driver struct {
 	appArmor *appArmor
 
 	removed     removedAllocs
-	sweptDaemon atomic.Int64   // PID, see sweepSnapshots
-	background  sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled
+	outputErr   atomic.Pointer[error] // see outputResumer.check
+	sweptDaemon atomic.Int64          // PID, see sweepSnapshots
+	background  sync.WaitGroup        // the watchdog and the sweep; they exit when ctx is canceled
 }
 
 var (

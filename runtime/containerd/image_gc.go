@@ -69,7 +69,7 @@ func (d *Driver) Tidy(ctx context.Context) error {
 // the others even below ImageGC.DiskPercent.
 func (d *Driver) TidyExcept(ctx context.Context, needed func() []string, short func() bool) error {
 	if !d.cfg.Images.Enabled {
-		return nil
+		return d.outputFailure()
 	}
 	ctx, cancel := context.WithTimeout(ctx, tidyTimeout)
 	defer cancel()
@@ -78,7 +78,7 @@ func (d *Driver) TidyExcept(ctx context.Context, needed func() []string, short f
 		return err
 	}
 	err = d.tidyImages(ctx, s, time.Now(), diskspace.Stat, needed, short)
-	return errors.Join(err, d.tidyDownloads(ctx, s, time.Now()))
+	return errors.Join(err, d.tidyDownloads(ctx, s, time.Now()), d.outputFailure())
 }
 
 // tidyDownloads removes the partial downloads that this or an earlier agent process abandoned.

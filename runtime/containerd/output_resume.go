@@ -49,11 +49,27 @@ func (d *Driver) resumeOutputLoop(ctx context.Context) {
 		if full { // also check once after space is freed
 			due = time.Time{}
 		}
-		if err := r.resumeAll(ctx, s); err != nil && ctx.Err() == nil && !daemonerr.IsUnavailable(err) {
-			// No condition: the disk or the driver that causes this is reported.
-			d.log.Warn("cannot check that the output of containers is copied", "error", err)
-		}
+		r.check(ctx, s)
 	}
+}
+
+// check resumes what has stopped, and leaves the result for Tidy to report.
+func (r *outputResumer) check(ctx context.Context, s *session) {
+	err := r.resumeAll(ctx, s)
+	if ctx.Err() != nil || daemonerr.IsUnavailable(err) { // the fingerprint reports such a daemon
+		return
+	}
+	if err != nil {
+		err = fmt.Errorf("copy the output of containers: %w", err)
+	}
+	r.d.outputErr.Store(&err)
+}
+
+func (d *Driver) outputFailure() error {
+	if err := d.outputErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 func (r *outputResumer) resumeAll(ctx context.Context, s *session) error {

@@ -45,7 +45,15 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
 		}
 
-		must(errors.Join(os.WriteFile(stdout, []byte("kept\n"), 0), r.resumeAll(ctx, s)))
+		must(os.Rename(spec.Stdout, spec.Stdout+".moved"))
+		r.check(ctx, s)
+		if err := d.Tidy(ctx); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("without the log file, Tidy returned %v", err)
+		}
+		must(os.Rename(spec.Stdout+".moved", spec.Stdout))
+
+		r.check(ctx, s)
+		must(errors.Join(os.WriteFile(stdout, []byte("kept\n"), 0), d.Tidy(ctx)))
 		eventually(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
 	})
 }
