@@ -35,8 +35,8 @@ func TestUntrustedNamespaces(t *testing.T) {
 	after(RaiseLevel{Term: testTerm, Level: feature.ShortNames}, "default shop")
 
 	after(put(Namespace{Name: "dev"}), "default shop")
-	after(runIn("com"), "com default shop")
-	after(put(Namespace{Name: "com", Origin: originOperator}), "com default shop")
+	after(runIn("com"), "default shop com")
+	after(put(Namespace{Name: "com", Origin: originOperator}), "default shop com")
 	h.mustFail(TrustNamespace{Name: "com", CreateIndex: 1}, ErrNotFound)
 	after(TrustNamespace{Name: "com", CreateIndex: h.snap().Namespace("com").CreateIndex}, "default shop")
 	if n := h.snap().Namespace("com"); n.CreateIndex != n.ModifyIndex {
@@ -50,5 +50,5 @@ func TestUntrustedNamespaces(t *testing.T) {
 	h.must(DeleteNamespace{Name: "dev"})
 	h.must(DeleteNamespace{Name: "shop"})
 	h.reportVolumes("n1", "shop/data") // recreates the namespace from its tombstone
-	after(runIn("dev"), "default dev prod shop")
+	after(runIn("dev"), "default prod shop dev")
 }
