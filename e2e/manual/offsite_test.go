@@ -10,9 +10,9 @@ import (
 
 const (
 	backupSetUp   = "backup.md: Set up backups"
-	backupVolume  = "backup.md: Restore a volume"
-	backupCluster = "backup.md: Restore a cluster"
-	backupFile    = "backup.md: Recover a file with restic alone"
+	backupVolume  = "restore-a-volume.md: Restore a volume"
+	backupCluster = "restore-a-cluster.md: Restore a cluster"
+	backupFile    = "backup-maintenance.md: Recover a file with restic alone"
 
 	// query connects over the network, which requires the job's secret.
 	query = `drover exec postgres -- sh -c 'PGPASSWORD=$POSTGRES_PASSWORD psql -h postgres -U postgres -Atc "$0"' `
