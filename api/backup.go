@@ -111,6 +111,8 @@ type BackupProgress struct {
 type BackupVerification struct {
 	Time   int64
 	Errors []BackupVerifyError `json:",omitempty"`
+
+	Comparison *BackupComparison `json:",omitempty"` // only in the result of CompareBackup
 }
 
 // BackupVerifyError describes a repository that could not be verified.
@@ -166,6 +168,11 @@ func backupRoutes() []Route {
 			Name: "backup.create", Method: put, Path: "/v1/backups",
 			Capability: CapOperatorBackup, Where: AtLeader, Stream: true, Concurrency: 4,
 			Media: []string{MediaLines}, Doc: "take a backup and stream its progress; the last line is the result",
+		},
+		{
+			Name: "backup.compare", Method: put, Path: "/v1/backups/compare",
+			Capability: CapOperatorBackup, Where: AtLeader, Stream: true, Concurrency: 4,
+			Media: []string{MediaLines}, Doc: "take a backup, compare it with its snapshots, and verify all backups",
 		},
 		{
 			Name: "backup.verify", Method: put, Path: "/v1/backups/verify",

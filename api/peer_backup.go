@@ -38,13 +38,14 @@ type BackupAccess struct {
 type NodeBackupRequest struct {
 	Gateway string // peer address of the server that has issued the grants
 	Volumes []NodeBackupVolume
+	Compare bool `json:",omitempty"` // fail unless the backup of each pool volume equals its snapshot
 }
 
 // NodeBackupVolume is a volume to back up into an existing repository.
 type NodeBackupVolume struct {
 	Volume VolumeDataRequest // Key, and Dir or PoolID and Generation
 	Access BackupAccess
-	Parent string `json:",omitempty"` // the previous snapshot, whose unchanged files are not read again
+	Parent string `json:",omitempty"` // the previous snapshot, whose unchanged files the node may skip
 }
 
 // SavedVolume is the restic snapshot of a volume. See state.BackupVolume for the fields.
@@ -54,8 +55,11 @@ type SavedVolume struct {
 	Bytes    int64  `json:",omitempty"`
 	Uploaded int64  `json:",omitempty"`
 	Live     bool   `json:",omitempty"`
+	Compared bool   `json:",omitempty"` // see NodeBackupRequest.Compare
 	Mode     uint32 `json:",omitempty"` // as for chmod
 	UID, GID int    `json:",omitempty"`
+
+	Allocated int64 `json:",omitempty"` // disk space of the files; 0 if it is unknown
 }
 
 // NodeRestoreRequest tells a node to replace the contents of an unused volume. A named volume need not exist.

@@ -106,6 +106,14 @@ func (b leaderBackups) Verify(ctx context.Context) (state.BackupVerification, er
 	return state.BackupVerification{}, api.ErrNotLeader
 }
 
+// Compare takes a backup and compares it with its snapshots.
+func (b leaderBackups) Compare(ctx context.Context) (*api.BackupComparison, []api.BackupVerifyError, error) {
+	if t := b.s.term.Load(); t != nil {
+		return t.offsite.Compare(ctx)
+	}
+	return nil, nil, api.ErrNotLeader
+}
+
 // Activity implements apiserver.Backups.
 func (b leaderBackups) Activity() (progress *api.BackupProgress, next int64, failure string) {
 	if t := b.s.term.Load(); t != nil {

@@ -41,6 +41,7 @@ func backupHandlers() handlers {
 		"backup.disable":   requireBackups(changeBackups(Backups.Disable)),
 		"backup.resume":    requireBackups(changeBackups(Backups.Resume)),
 		"backup.create":    requireBackups(withBackupProgress(createBackup)),
+		"backup.compare":   requireBackups(withBackupProgress(compareBackup)),
 		"backup.verify":    requireBackups(withBackupProgress(verifyBackups)),
 	}
 }

@@ -20,6 +20,7 @@ const irregular: Record<string, string> = {
   "backup.configure": "Configure backups",
   "backup.disable": "Disable backups",
   "backup.resume": "Resume backups",
+  "backup.compare": "Compare a backup",
   "backup.verify": "Verify backups",
   "node.eligibility": "Set node eligibility",
   "node.relay": "Set relay approval",

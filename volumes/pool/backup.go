@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -15,24 +16,16 @@ const (
 	maxCatchUpPasses = 3
 )
 
-// MountAll is like MountSnapshot for the present state of distinct volumes, at one instant. It returns the mount points
-// in the order of ids. Call UnmountSnapshot for each volume, also after an error.
+// MountAll is like MountSnapshot for the present state of distinct volumes, at one instant. It freezes them, because a
+// file could otherwise have its new times and its old contents. It returns the mount points in the order of ids. Call
+// UnmountSnapshot for each volume, also after an error.
 func (p *Pool) MountAll(ctx context.Context, ids []string, handle string) (dirs []string, err error) {
-	dirs, _, err = p.MountForBackup(ctx, ids, handle)
-	return dirs, err
-}
-
-// MountForBackup is like MountAll, and also reports whether the volumes were frozen or unused. A single volume is not
-// frozen if it is written faster than it can be flushed. A file can then have its new times and its old contents. That
-// is a valid state after a crash, but a later backup must not skip files by those times.
-func (p *Pool) MountForBackup(ctx context.Context, ids []string,
-	handle string) (dirs []string, frozen bool, err error) {
 	if err := CheckName(handle); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 
-	err = p.withParts(ctx, ids, Snapshot{Kind: transient}, func(parts []*part) (err error) {
-		if frozen, err = p.freezeForBackup(ctx, parts); err != nil {
+	err = p.withParts(ctx, ids, Snapshot{Kind: transient}, func(parts []*part) error {
+		if err := p.freezeForBackup(ctx, parts); err != nil {
 			return err
 		}
 
@@ -40,6 +33,7 @@ func (p *Pool) MountForBackup(ctx context.Context, ids []string,
 			if err := p.checkIntact(t.dir); err != nil {
 				return fmt.Errorf("volume %s: %w", t.ID, err)
 			}
+			p.endLineageIfCrashed(t.ID, t.clone.Name())
 			dir, err := p.mountClone(ctx, t.clone, reader{t.ID, handle})
 			if err != nil {
 				return err
@@ -48,51 +42,66 @@ func (p *Pool) MountForBackup(ctx context.Context, ids []string,
 		}
 		return nil
 	})
-	return dirs, frozen, err
+	return dirs, err
 }
 
-// freezeForBackup updates the clones of mounted volumes, and reports whether no writes were in progress.
-func (p *Pool) freezeForBackup(ctx context.Context, parts []*part) (bool, error) {
+// Lineage identifies a period in which a volume changes only through its mounted file system. If it is the same before
+// one call of MountAll and after another, files with the same inode and change time in both have the same contents. A
+// restore, a failover, a repair, a crash of the file system and a new Pool each start another lineage.
+func (p *Pool) Lineage(id string) string {
+	lineage, _ := p.lineages.LoadOrStore(id, newID())
+	return lineage.(string)
+}
+
+// endLineageIfCrashed ends a volume's lineage unless its image was frozen or cleanly unmounted.
+func (p *Pool) endLineageIfCrashed(id, image string) {
+	if !p.cfg.Simulated && needsRecovery(image) {
+		p.lineages.Delete(id)
+	}
+}
+
+// needsRecovery reports whether the journal of an ext4 image may have to be replayed.
+func needsRecovery(image string) bool {
+	const incompatOffset, incompatRecover = 1024 + 0x60, 0x4
+	f, err := os.Open(image)
+	if err != nil {
+		return true
+	}
+	defer f.Close() // read-only
+
+	var features [1]byte
+	_, err = f.ReadAt(features[:], incompatOffset)
+	return err != nil || features[0]&incompatRecover != 0
+}
+
+// freezeForBackup updates the clones of mounted volumes while no write is in progress.
+func (p *Pool) freezeForBackup(ctx context.Context, parts []*part) error {
 	mounted := slices.DeleteFunc(slices.Clone(parts), func(t *part) bool { return !t.Mounted })
 	if len(mounted) == 0 {
-		return true, nil
+		return nil
 	}
 
-	for _, t := range mounted {
-		caughtUp, err := p.catchUp(ctx, t)
-		if err != nil {
-			return false, fmt.Errorf("volume %s: %w", t.ID, errs.First(p.checkIntact(t.dir), err))
-		}
-		if !caughtUp && len(mounted) == 1 { // several volumes need the freeze to be of one instant
-			return false, nil
-		}
-	}
-
-	start := time.Now()
-	err := p.cloneFrozen(ctx, mounted)
-	if timedOut := err != nil && time.Since(start) >= maxPause; timedOut && len(mounted) == 1 {
-		return false, p.sys.clone(ctx, mounted[0].clone.File, mounted[0].live)
-	}
-	return err == nil, err
-}
-
-// catchUp flushes and clones a volume while writes continue, and reports whether little remains for a freeze to do.
-func (p *Pool) catchUp(ctx context.Context, t *part) (bool, error) {
 	for range maxCatchUpPasses {
 		start := time.Now()
-		if !p.partChanged(t) { // flushes it
-			return true, nil
+		if err := p.catchUp(ctx, mounted); err != nil {
+			return err
 		}
-		if err := p.sys.clone(ctx, t.clone.File, t.live); err != nil {
-			return false, err
-		}
-
-		switch took := time.Since(start); {
-		case took < quickPass:
-			return true, nil
-		case took > maxPause: // further passes would only delay the backup
-			return false, nil
+		if took := time.Since(start); took < quickPass || took > maxPause { // further passes would gain little
+			break
 		}
 	}
-	return false, nil
+	return p.cloneFrozen(ctx, mounted)
+}
+
+// catchUp flushes and clones volumes while writes continue, so that less remains for a freeze to do.
+func (p *Pool) catchUp(ctx context.Context, parts []*part) error {
+	for _, t := range parts {
+		if !p.partChanged(t) { // flushes it
+			continue
+		}
+		if err := p.sys.clone(ctx, t.clone.File, t.live); err != nil {
+			return fmt.Errorf("volume %s: %w", t.ID, errs.First(p.checkIntact(t.dir), err))
+		}
+	}
+	return ctx.Err()
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
@@ -16,7 +18,6 @@ type observedSystem struct {
 	system
 	afterFlush func()
 	freezes    int
-	timeOut    bool // makes freezes fail
 }
 
 func (s *observedSystem) flush(image, dir string) error {
@@ -26,10 +27,6 @@ func (s *observedSystem) flush(image, dir string) error {
 
 func (s *observedSystem) whileFrozen(dirs []string, f func() error) error {
 	s.freezes++
-	if s.timeOut {
-		time.Sleep(maxPause)
-		return errors.New("writes resumed")
-	}
 	return s.system.whileFrozen(dirs, f)
 }
 
@@ -48,54 +45,82 @@ func TestFrozenBackupHasTheDataOfEveryTimestamp(t *testing.T) {
 			check(t, errors.Join(err, f.Close()))
 		}}
 
-		dirs, frozen, err := p.MountForBackup(t.Context(), []string{vol}, "test")
+		dirs, err := p.MountAll(t.Context(), []string{vol}, "test")
 		check(t, err)
 		got, err := os.ReadFile(filepath.Join(dirs[0], "file"))
 		check(t, errors.Join(err, p.UnmountSnapshot(t.Context(), vol, "test")))
-		if !frozen {
-			t.Skip("the disk is too busy for a freeze")
-		}
 		if string(got) != fmt.Sprint(version) {
 			t.Errorf("the file has version %s, want %d", got, version)
 		}
 	})
 }
 
-func TestBackupAvoidsALongFreeze(t *testing.T) {
-	one := []string{vol}
-	for name, tc := range map[string]struct {
-		ids                    []string
-		slowFlushes, freezes   int
-		timeOut, frozen, fails bool
-	}{
-		"idle":                   {ids: one, freezes: 1, frozen: true},
-		"burst":                  {ids: one, slowFlushes: maxCatchUpPasses, freezes: 1, frozen: true},
-		"always busy":            {ids: one, slowFlushes: 100},
-		"always busy, in a unit": {ids: unit, slowFlushes: 100, freezes: 1, frozen: true},
-		"timeout":                {ids: one, timeOut: true, freezes: 1},
-		"timeout in a unit":      {ids: unit, timeOut: true, freezes: 1, fails: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			simtime.Test(t, func(t *testing.T) {
-				p := simulatedPool(t)
-				var root string
-				for _, id := range tc.ids {
-					root = p.create(id, MinCapacity)
-				}
-				sys := &observedSystem{system: p.sys, timeOut: tc.timeOut, afterFlush: func() {
-					if tc.slowFlushes > 0 {
-						tc.slowFlushes--
-						write(t, root, fmt.Sprint("file", tc.slowFlushes), "data")
-						time.Sleep(maxPause)
-					}
-				}}
-				p.sys = sys
+func TestBusyVolumesAreFrozenForABackup(t *testing.T) {
+	for _, ids := range [][]string{{vol}, unit} {
+		simtime.Test(t, func(t *testing.T) {
+			p := simulatedPool(t)
+			var root string
+			for _, id := range ids {
+				root = p.create(id, MinCapacity)
+			}
+			sys := &observedSystem{system: p.sys, afterFlush: func() {
+				write(t, root, "file", time.Now().String())
+				time.Sleep(maxPause)
+			}}
+			p.sys = sys
 
-				_, frozen, err := p.MountForBackup(t.Context(), tc.ids, "test")
-				if sys.freezes != tc.freezes || frozen != tc.frozen || (err != nil) != tc.fails {
-					t.Errorf("got %d freezes, frozen = %t and error %v, want %+v", sys.freezes, frozen, err, tc)
-				}
-			})
+			if _, err := p.MountAll(t.Context(), ids, "test"); err != nil || sys.freezes != 1 {
+				t.Errorf("%v: got %d freezes and error %v, want one freeze", ids, sys.freezes, err)
+			}
 		})
 	}
+}
+
+func (p *testPool) backUp() {
+	_, err := p.MountAll(p.t.Context(), []string{vol}, "test")
+	check(p.t, errors.Join(err, p.UnmountSnapshot(p.t.Context(), vol, "test")))
+}
+
+func (p *testPool) wantNewLineage(after string, want bool, do func()) {
+	p.t.Helper()
+	before := p.Lineage(vol)
+	do()
+	if got := p.Lineage(vol) != before; got != want {
+		p.t.Errorf("new lineage after %s: got %t, want %t", after, got, want)
+	}
+}
+
+func TestLineage(t *testing.T) {
+	bothKinds(t, func(t *testing.T, newPool func() *testPool) {
+		p, ctx := newPool(), t.Context()
+		p.create(vol, MinCapacity)
+		p.wantNewLineage("ordinary use", false, func() {
+			p.snapshot("s", Manual)
+			for range 2 {
+				write(t, p.mount(vol), "file", "data")
+				p.backUp()
+				check(t, p.Unmount(ctx, vol))
+				p.backUp()
+			}
+		})
+
+		p.wantNewLineage("a restore", true, func() { check(t, p.Restore(ctx, vol, "s", "kept")) })
+		p.wantNewLineage("a failover", true, func() {
+			_, err := p.Demote(ctx, vol, "", "lost")
+			check(t, errors.Join(err, p.Promote(ctx, vol, "s")))
+		})
+		p.wantNewLineage("a restart", true, p.restart)
+	})
+}
+
+func TestCrashEndsTheLineage(t *testing.T) {
+	const ioctlShutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
+	p := realPool(t, minImageSize)
+	root, err := os.Open(p.create(vol, 32<<20))
+	check(t, err)
+	check(t, errors.Join(unix.IoctlSetPointerInt(int(root.Fd()), ioctlShutdown, noLogFlush), root.Close()))
+	check(t, p.sys.unmount(t.Context(), filepath.Join(p.root, vol, liveFile), root.Name()))
+
+	p.wantNewLineage("a backup of a crashed volume", true, p.backUp)
+	p.wantNewLineage("its recovery", true, func() { p.mount(vol) })
 }

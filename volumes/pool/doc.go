@@ -4,8 +4,8 @@
 //
 // The primary node of a volume has its live image, which tasks mount through a loop device. A snapshot is a clone of
 // the live image, taken after syncing its file system. It holds what a power failure at that moment would have left.
-// Only a snapshot of several busy volumes freezes their file systems, see package fsfreeze. Snapshots are immutable. A
-// replica has snapshots but no live image.
+// Only a backup, or a snapshot of several busy volumes, freezes file systems; see package fsfreeze. Snapshots are
+// immutable. A replica has snapshots but no live image.
 //
 //	DIR/pool.img                         the pool's XFS image, unless DIR is on XFS
 //	DIR/xfs/                             its mount point

@@ -38,6 +38,10 @@ func (p *Pool) writeFile(path string, data []byte) error {
 
 // rename durably moves a file that has been synced.
 func (p *Pool) rename(from, to string) error {
+	if filepath.Base(to) == liveFile {
+		p.lineages.Delete(filepath.Base(filepath.Dir(to)))
+	}
+
 	p.step("before rename")
 	if err := os.Rename(from, to); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/host/fsfreeze"
 )
 
-// maxPause limits how long writes wait for a backup, or for a snapshot of several volumes.
+// maxPause limits how long flushed volumes stay frozen; see fsfreeze.Do.
 const maxPause = 10 * time.Second
 
 // part is one of several volumes that are captured at one instant.
@@ -132,7 +132,7 @@ func (p *Pool) withParts(ctx context.Context, ids []string, like Snapshot, do fu
 	}
 
 	// If no volume has changed since it was cloned, the clones are of one instant already. Freezing writes to a file
-	// system, so it would also make idle volumes look busy. For transient clones, freezeForBackup decides.
+	// system, so it would also make idle volumes look busy. For transient clones, MountAll always freezes.
 	if like.Kind != transient && len(parts) > 1 && slices.ContainsFunc(parts, p.partChanged) {
 		if err := p.cloneFrozen(ctx, parts); err != nil {
 			return err

@@ -199,6 +199,7 @@ func (p *Pool) Mount(ctx context.Context, id string) (string, error) {
 	if p.sys.mounted(target) {
 		return target, nil
 	}
+	p.endLineageIfCrashed(id, image)
 	if err := p.sys.mount(ctx, image, target, false); isAny(err, unix.EUCLEAN, unix.EBADMSG, unix.EINVAL) {
 		return "", fmt.Errorf("%w: %w", p.markDamaged(dir), err)
 	} else if err != nil {

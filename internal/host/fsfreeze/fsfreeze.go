@@ -18,10 +18,18 @@ const Command = "freeze-volumes"
 const (
 	ioctlFreeze = 0xc0045877 // FIFREEZE
 	ioctlThaw   = 0xc0045878 // FITHAW
+
+	// maxSync is how long a file system that hangs can keep the others frozen.
+	maxSync = 5 * time.Minute
+	// clockTick is the coarsest resolution of the kernel's timestamps.
+	clockTick = 10 * time.Millisecond
 )
 
-// Do calls f while the file systems that are mounted at dirs are synced and frozen. They are thawed after limit at the
-// latest. Do returns an error unless they were frozen for the whole call.
+// Do calls f while the file systems that are mounted at dirs are synced and frozen. It returns an error unless they
+// were frozen for the whole call. Writes before and after the call get different timestamps.
+//
+// The limit starts once they are synced: the kernel cannot interrupt that, so giving up would not shorten the pause. It
+// is extended by the time that syncing took, because f has more to do after more writes.
 func Do(dirs []string, limit time.Duration, f func() error) error {
 	var stderr bytes.Buffer
 	cmd := &exec.Cmd{
@@ -41,7 +49,9 @@ func Do(dirs []string, limit time.Duration, f func() error) error {
 	}
 
 	if _, err = io.ReadFull(frozen, make([]byte, 1)); err == nil {
+		ticked := time.After(2 * clockTick)
 		err = f()
+		<-ticked
 	}
 	_ = release.Close() // Wait reports the outcome
 
@@ -121,7 +131,7 @@ func run(args []string) error {
 		go func() { thawed <- hold(dir, frozen, release) }() // ends after release is closed
 	}
 
-	err = awaitCaller(len(dirs), frozen, limit)
+	err = awaitCaller(os.Stdin, os.Stdout, len(dirs), frozen, limit)
 	close(release)
 	for range dirs {
 		err = errors.Join(err, <-thawed)
@@ -140,11 +150,12 @@ func hold(dir string, frozen chan<- error, release <-chan struct{}) error {
 	return nil
 }
 
-// awaitCaller tells the caller when count file systems are frozen, and waits until it closes the standard input.
-func awaitCaller(count int, frozen <-chan error, limit time.Duration) error {
-	closed, expired := make(chan error, 1), time.After(limit)
+// awaitCaller tells the caller when count file systems are frozen, and waits until it closes in.
+func awaitCaller(in io.Reader, out io.Writer, count int, frozen <-chan error, limit time.Duration) error {
+	start := time.Now()
+	closed, expired := make(chan error, 1), time.After(maxSync)
 	go func() { // ends with the process
-		_, err := io.Copy(io.Discard, os.Stdin)
+		_, err := io.Copy(io.Discard, in)
 		closed <- err
 	}()
 
@@ -153,7 +164,8 @@ func awaitCaller(count int, frozen <-chan error, limit time.Duration) error {
 		case err := <-frozen:
 			count--
 			if err == nil && count == 0 {
-				_, err = fmt.Println()
+				expired = time.After(limit + time.Since(start))
+				_, err = fmt.Fprintln(out)
 			}
 			if err != nil {
 				return err
@@ -161,7 +173,7 @@ func awaitCaller(count int, frozen <-chan error, limit time.Duration) error {
 		case err := <-closed:
 			return err
 		case <-expired:
-			return fmt.Errorf("writes resumed after the limit of %s", limit)
+			return fmt.Errorf("writes resumed after the limit of %s", time.Since(start).Round(time.Second))
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/fileattrs"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/keylock"
@@ -38,20 +39,26 @@ type Backups struct {
 	m    *Manager
 	cfg  BackupConfig
 	dirs keylock.Set // by the path of a workDir
+
+	last map[string]lastBackup // by pool ID; guarded by the lock of backupDir
 }
 
 // OpenBackups removes what an earlier agent has left of a backup or a restore.
 func (m *Manager) OpenBackups(cfg BackupConfig) *Backups {
-	b := &Backups{m: m, cfg: cfg}
+	b := &Backups{m: m, cfg: cfg, last: map[string]lastBackup{}}
 	b.cleanAll()
 	return b
 }
 
 // source is a volume that is ready to be read.
 type source struct {
-	dir    string
-	check  func() error // fails if reading must stop, or may have returned incomplete data
-	frozen bool         // the times of the files match their contents
+	dir   string
+	check func() error // fails if reading must stop, or may have returned incomplete data
+
+	// lineage is "" unless the times of files reveal every change. In a live directory they do not: a write through a
+	// memory mapping to a page that is already dirty changes no time.
+	lineage string
+	compare bool // compare the backup with dir
 }
 
 // Backup saves all volumes of a request, or returns an error.
@@ -72,6 +79,7 @@ func (b *Backups) Backup(ctx context.Context, req *api.NodeBackupRequest,
 	saved := make([]api.SavedVolume, len(req.Volumes))
 	for i, v := range req.Volumes {
 		src, inPool := snapshots[v.Volume.PoolID]
+		src.compare = req.Compare
 		if !inPool {
 			src, err = b.m.liveSource(&v.Volume)
 		}
@@ -108,7 +116,7 @@ func backupError(err error, unit ...api.NodeBackupVolume) error {
 func (m *Manager) mountUnit(ctx context.Context,
 	unit []api.NodeBackupVolume) (sources map[string]source, unmount func(), err error) {
 	p, handle := m.Pools.Pool(), "backup-"+rand.Text()
-	var ids []string
+	var ids, lineages []string
 	unmount = func() {
 		for _, id := range ids {
 			m.unmountExport(context.WithoutCancel(ctx), id, handle)
@@ -123,18 +131,17 @@ func (m *Manager) mountUnit(ctx context.Context,
 		if err := m.Pools.WithPrimary(id, v.Volume.Generation, noChange); err != nil {
 			return nil, unmount, fmt.Errorf("volume %s: %w", id, err)
 		}
-		ids = append(ids, id)
+		ids, lineages = append(ids, id), append(lineages, p.Lineage(id))
 	}
 
-	dirs, frozen, err := p.MountForBackup(ctx, ids, handle)
-	if err == nil && !frozen {
-		m.Log.Info("the volume is too busy to be frozen; this backup and the next one read all files", "volumes", ids)
-	}
-
+	dirs, err := p.MountAll(ctx, ids, handle)
 	sources = map[string]source{}
 	for i, dir := range dirs {
 		check := func() error { return m.checkMountedSnapshot(ctx, ids[i], handle) }
-		sources[ids[i]] = source{dir: dir, check: check, frozen: frozen}
+		if p.Lineage(ids[i]) != lineages[i] {
+			lineages[i] = ""
+		}
+		sources[ids[i]] = source{dir: dir, check: check, lineage: lineages[i]}
 	}
 	return sources, unmount, err
 }
@@ -193,18 +200,41 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 
 	var sum restic.Summary
 	t.size = &sizeLimit{dir: dir, started: time.Now()}
+	parent := b.last[v.Volume.PoolID].parentFor(src.lineage, v.Parent)
 	err = t.run(ctx, b.cfg.Dir, func(ctx context.Context, r *restic.Repository) error {
-		files := restic.Source{Live: t.live, Progress: t.advance}
-		files.Parent, files.Tags = parentAndTags(v.Parent, t.live, src.frozen, frozenSnapshots(ctx, r))
-		return b.backupDir().confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
-			files.Dir = dir
-			sum, err = r.Backup(ctx, files)
+		tags, err := b.scanAttributes(ctx, t, src.dir)
+		if err != nil {
 			return err
+		}
+
+		return b.backupDir().confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
+			files := restic.Source{Dir: dir, Live: t.live, Tags: tags, Parent: parent, Progress: t.advance}
+			if sum, err = r.Backup(ctx, files); err != nil || !src.compare {
+				return err
+			}
+			return b.compare(ctx, t, r, dir, sum)
 		})
 	})
+	if err := errs.First(t.check(), err); err != nil {
+		return api.SavedVolume{}, err
+	}
+
+	b.last[v.Volume.PoolID] = lastBackup{lineage: src.lineage, snapshot: sum.Snapshot, parent: parent}
 	saved := api.SavedVolume{Key: v.Volume.Key, Snapshot: sum.Snapshot, Bytes: sum.Bytes, Uploaded: sum.Uploaded,
-		Live: t.live, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid)}
-	return saved, errs.First(t.check(), err)
+		Live: t.live, Compared: src.compare, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid)}
+	return saved, nil
+}
+
+// scanAttributes returns the tags with the metadata that restic does not save.
+func (b *Backups) scanAttributes(ctx context.Context, t *transfer, dir string) (tags []string, err error) {
+	t.addRequests(1) // maxIdle applies only to restic
+	defer t.addRequests(-1)
+
+	err = b.backupDir().confined(dir, unix.MS_RDONLY, t.live, func(dir string) (err error) {
+		tags, err = fileattrs.Scan(ctx, dir, func(total int64) { t.advance(0, total) })
+		return err
+	})
+	return tags, err
 }
 
 // isEmpty reports whether a directory has nothing but sockets, which restic skips.

@@ -1,23 +1,23 @@
 package voldata
 
-import (
-	"slices"
-	"testing"
-)
+import "testing"
 
-func TestFilesAreSkippedOnlyBetweenFrozenSnapshots(t *testing.T) {
+func TestParentNeedsTheSameLineage(t *testing.T) {
+	last := lastBackup{lineage: "a", snapshot: "2", parent: "1"}
 	for name, tc := range map[string]struct {
-		live, frozen, previousFrozen bool
-		parent                       string
+		last                    lastBackup
+		lineage, previous, want string
 	}{
-		"both frozen":         {frozen: true, previousFrozen: true, parent: "previous"},
-		"previous not frozen": {frozen: true},
-		"too busy to freeze":  {previousFrozen: true},
-		"directory":           {live: true, parent: "previous"},
+		"same lineage":             {last, "a", "2", "2"},
+		"last backup not recorded": {last, "a", "1", "1"},
+		"leader offers none":       {last, "a", "", ""},
+		"saved by another node":    {last, "a", "3", ""},
+		"restored":                 {last, "b", "2", ""},
+		"restarted or upgraded":    {lastBackup{}, "a", "2", ""},
+		"directory":                {lastBackup{snapshot: "2"}, "", "2", ""},
 	} {
-		parent, tags := parentAndTags("previous", tc.live, tc.frozen, func(string) bool { return tc.previousFrozen })
-		if parent != tc.parent || slices.Contains(tags, frozenTag) != tc.frozen {
-			t.Errorf("%s: got parent %q and tags %q, want %+v", name, parent, tags, tc)
+		if got := tc.last.parentFor(tc.lineage, tc.previous); got != tc.want {
+			t.Errorf("%s: got parent %q, want %q", name, got, tc.want)
 		}
 	}
 }

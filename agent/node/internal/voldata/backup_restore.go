@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/fileattrs"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/volumes"
@@ -142,7 +143,10 @@ func (w workDir) extract(ctx context.Context, t *transfer, from *api.SavedVolume
 	if err == nil {
 		err = t.run(ctx, w.path, func(ctx context.Context, r *restic.Repository) error {
 			return w.confined(dir, 0, false, func(dir string) error {
-				return r.Restore(ctx, from.Snapshot, dir, t.advance)
+				if err := r.Restore(ctx, from.Snapshot, dir, t.advance); err != nil {
+					return err
+				}
+				return restoreAttributes(ctx, r, from.Snapshot, dir)
 			})
 		})
 	}
@@ -159,6 +163,14 @@ func (w workDir) extract(ctx context.Context, t *transfer, from *api.SavedVolume
 		}
 	}
 	return errs.First(os.Lchown(dir, from.UID, from.GID), unix.Chmod(dir, from.Mode))
+}
+
+func restoreAttributes(ctx context.Context, r *restic.Repository, snapshot, dir string) error {
+	tags, err := r.Tags(ctx, snapshot)
+	if err != nil {
+		return err
+	}
+	return fileattrs.Apply(dir, tags)
 }
 
 func errDoesNotFit(bytes int64) error {

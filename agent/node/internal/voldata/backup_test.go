@@ -207,29 +207,6 @@ func TestBackupOfPoolVolumes(t *testing.T) {
 	}
 }
 
-func TestOnlyFrozenSnapshotsBecomeParents(t *testing.T) {
-	n := newBackupNode(t).withRepository()
-	p := pool.New(pool.Config{Dir: n.dir + "/pool", Simulated: true})
-	n.m.Pools = alwaysPrimary{pool: p}
-	must(t, p.Create(t.Context(), "db", pool.MinCapacity, nil))
-	n.sh("mkdir -p named/a")
-	saved, err := n.backUp(namedVolume("a")) // has no tag, like a snapshot of bd5e0782
-	must(t, err)
-
-	for _, want := range []bool{false, true} {
-		v := api.NodeBackupVolume{Volume: api.VolumeDataRequest{Key: "db", PoolID: "db"}, Parent: saved[0].Snapshot,
-			Access: api.BackupAccess{Password: "secret"}}
-		req := &api.NodeBackupRequest{Volumes: []api.NodeBackupVolume{v}}
-		saved, err = n.Backup(t.Context(), req, func(api.NodeBackupProgress) {})
-		must(t, err)
-
-		text := n.sh("RESTIC_PASSWORD=secret restic -r bucket/r --no-lock --no-cache cat snapshot " + saved[0].Snapshot)
-		if got := strings.Contains(text, v.Parent); got != want {
-			t.Errorf("the previous snapshot is the parent: %t, want %t: %s", got, want, text)
-		}
-	}
-}
-
 func TestResticCannotFollowLinksOutOfAVolume(t *testing.T) {
 	n := newBackupNode(t)
 	n.sh("mkdir -p named/a/sub host backup/volume; echo secret >host/key")

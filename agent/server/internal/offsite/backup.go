@@ -157,6 +157,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 	}
 
 	node, started := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano()
+	s.comparisons.prepare(req, node)
 	idle, watched, stop := watchIdle(ctx, l.store)
 	defer stop()
 
@@ -191,6 +192,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 		v.Bytes, v.Uploaded = r.Bytes, r.Uploaded
 		v.Mode, v.UID, v.GID = r.Mode, r.UID, r.GID
 		saved = append(saved, v)
+		s.comparisons.record(v.Repository, r)
 		report(api.NodeBackupProgress{Key: v.Key, Done: v.Bytes, Total: v.Bytes})
 	}
 	return saved, nil

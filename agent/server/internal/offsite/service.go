@@ -36,6 +36,8 @@ type Service struct {
 	grants  sync.Map // a *grant by its secret
 	pruning pruneGate
 
+	comparisons comparisons
+
 	changing sync.Mutex // held from reading the settings to committing them
 	creates  chan chan outcome[*state.Backup]
 	verifies chan chan outcome[state.BackupVerification]

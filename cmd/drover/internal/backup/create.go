@@ -84,18 +84,28 @@ func duration(b api.Backup) string {
 
 func newVerify(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Time"}
+	var compare bool
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Read and verify all backups",
 		Long: `Make the leader download all data at the location and check it. The exit code is 1 if
 a part is damaged or cannot be read. Without this command, the leader verifies a part of
-the data each day.`,
-		Example:    "  drover backup verify",
+the data each day.
+
+With --compare, first take a backup, and compare every file of its pool volumes with the
+snapshot that it was taken from. The exit code is 1 if a file differs, or if a pool volume
+could not be compared.`,
+		Example:    "  drover backup verify\n  drover backup verify --compare",
 		SuggestFor: []string{"check", "test"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			verify := c.VerifyBackups
+			if compare {
+				verify = c.CompareBackup
+			}
+
 			p := newProgress(a)
-			v, err := c.VerifyBackups(ctx, p.update)
+			v, err := verify(ctx, p.update)
 			p.erase()
 			if err != nil {
 				return err
@@ -108,11 +118,19 @@ the data each day.`,
 			return err
 		}),
 	}
+	cmd.Flags().BoolVar(&compare, "compare", false, "take a backup and compare it with its snapshots")
 	s.AddJSONFlags(cmd)
 	return cmd
 }
 
 func printVerification(w io.Writer, v *api.BackupVerification) error {
+	if c := v.Comparison; c != nil && c.Equal > 0 {
+		fmt.Fprintf(w, "Backup %s equals its snapshot for %s.\n", c.Backup, humanize.Plural(c.Equal, "pool volume"))
+	}
+	if c := v.Comparison; c != nil && c.Live > 0 {
+		fmt.Fprintf(w, "Not compared: %s without a snapshot.\n", humanize.Plural(c.Live, "volume"))
+	}
+
 	summary := "Verified all backups."
 	for _, e := range v.Errors {
 		fmt.Fprintln(w, verifyErrorText(e))

@@ -1,0 +1,84 @@
+package offsite
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// comparisons tracks the requests to compare a backup with its snapshots.
+type comparisons struct {
+	waiting atomic.Int32 // calls of Compare; nodes compare what they save while there is one
+	equal   sync.Map     // by repository, the last restic snapshot that a node has found equal
+}
+
+// prepare completes the request for a node.
+func (c *comparisons) prepare(req *api.NodeBackupRequest, node *state.Node) {
+	req.Compare = c.waiting.Load() > 0
+
+	if node.Level < feature.BackupContents { // it would skip files by times that may not match their contents
+		for i := range req.Volumes {
+			req.Volumes[i].Parent = ""
+		}
+	}
+}
+
+func (c *comparisons) record(repository string, saved api.SavedVolume) {
+	if saved.Compared {
+		c.equal.Store(repository, saved.Snapshot)
+	}
+}
+
+// Compare takes a backup that nodes compare with its snapshots before they release them. It returns an entry for each
+// pool volume that is not known to be equal. A volume that differs is not saved, so the backup is partial.
+func (s *Service) Compare(ctx context.Context) (*api.BackupComparison, []api.BackupVerifyError, error) {
+	snap := s.cfg.Store.Snapshot()
+	if snap.BackupSettings().Location == "" {
+		return nil, nil, errNotConfigured()
+	}
+	if !slices.ContainsFunc(units(snap), func(u unit) bool { return u[0].entry.Type == api.VolumeTypePool }) {
+		return nil, nil, errNothingToCompare()
+	}
+
+	s.comparisons.waiting.Add(1)
+	defer s.comparisons.waiting.Add(-1)
+	b, err := s.Create(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.comparisons.result(b)
+}
+
+func (c *comparisons) result(b *state.Backup) (*api.BackupComparison, []api.BackupVerifyError, error) {
+	result := &api.BackupComparison{Backup: b.ID}
+	var failed []api.BackupVerifyError
+	for _, v := range b.Volumes {
+		switch equal, _ := c.equal.Load(v.Repository); {
+		case v.Error == "" && v.Type != api.VolumeTypePool:
+			result.Live++
+		case v.Error == "" && equal == v.Snapshot:
+			result.Equal++
+		default:
+			failed = append(failed, api.BackupVerifyError{
+				Repository: v.Repository, Namespace: v.Namespace, Volume: v.Name,
+				Error: cmp.Or(v.Error, "the agent on its node is too old to compare backups; upgrade it"),
+			})
+		}
+	}
+
+	if result.Equal == 0 && len(failed) == 0 {
+		return nil, nil, errNothingToCompare()
+	}
+	return result, failed, nil
+}
+
+func errNothingToCompare() error {
+	return api.NewError(api.CodeConflict, "run `drover backup verify` without --compare",
+		"backups include no pool volume, and other volumes have no snapshot to compare with")
+}
