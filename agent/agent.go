@@ -225,6 +225,9 @@ func (a *Agent) open(ctx context.Context) error {
 		}
 	}
 	a.opened.Store(true)
+	if a.passive() {
+		a.peerTLS.closeRemoved() // a former member may have connected before the state was open
+	}
 	if a.api, err = apiserver.New(a.backend()); err != nil {
 		return err
 	}

@@ -55,10 +55,13 @@ func (m *members) rejoin(ctx context.Context) error {
 		missing = m.withRaftPeers(missing)
 	}
 
-	for {
-		if err := pause.Aligned(ctx, rejoinInterval); err != nil {
-			return err
+	for active := false; pause.Aligned(ctx, rejoinInterval) == nil; {
+		if !active && !m.a.passive() {
+			isListed := func(addr string) bool { return slices.Contains(missing, addr) }
+			missing = append(missing, slices.DeleteFunc(m.restoredNodes(), isListed)...)
+			active, start = true, time.Now()
 		}
+
 		alive := m.aliveAddrs()
 		if !moved || time.Since(start) > reannounceDuration {
 			missing = slices.DeleteFunc(missing, func(addr string) bool { return slices.Contains(alive, addr) })
@@ -79,6 +82,7 @@ func (m *members) rejoin(ctx context.Context) error {
 		}
 		saved = current
 	}
+	return ctx.Err()
 }
 
 // withRaftPeers adds the probable gossip addresses of the other servers, which may have joined since addrs was saved.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
@@ -16,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/server"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
+	"github.com/drover-io/drover/internal/host/machineid"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -48,9 +48,20 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 		return nil, err
 	}
 	adv, err := a.cfg.AdvertiseAddrs()
-	if err := errors.Join(err, a.checkNoServerRunning(ctx, m, backup)); err != nil {
+	if err != nil {
 		return nil, err
 	}
+
+	if a.restoresInPlace(backup, self, adv.RPC) {
+		err = a.checkNoServerRunning(ctx, m, backup)
+	} else {
+		backup, err = backup.AsPassive(self.NodeID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.GossipKeys[0] = backup.MemberGossipKey(m.GossipKeys[0])
+
 	if fetched := membership.Backup; fetched != nil {
 		if backup, err = backup.WithRestores(fetched.Backup, self, membership.LostNodes); err != nil {
 			return nil, fmt.Errorf("--restore %s: %w", membership.Restore, err)
@@ -58,14 +69,14 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 	}
 
 	// Write the Raft log last: until it exists, the restore can be repeated.
-	if err := errors.Join(a.writeKeys(m), a.saveSnapshotMembers(backup)); err != nil {
+	if err := errors.Join(a.writeKeys(m), a.forgetFormerMembers(backup)); err != nil {
 		return nil, err
 	}
 	if err := server.Refound(a.cfg.DataDir, backup, self, adv.RPC); err != nil {
 		return nil, err
 	}
 	membership.Backup = nil
-	a.log.Warn("restored the cluster from a snapshot; its nodes will rejoin automatically",
+	a.log.Warn("restored the cluster from a snapshot", "passive", backup.Passive(),
 		"cluster", backup.ClusterID(), "jobs", backup.JobCount(), "nodes", backup.NodeCount())
 	return m, nil
 }
@@ -160,7 +171,24 @@ func (a *Agent) certify(m *trust.Member, backup *state.Snapshot) (state.TrustedN
 	return state.TrustedNode{NodeID: m.NodeID, Name: a.cfg.Name, Key: trust.Fingerprint(public), Server: true}, err
 }
 
-// checkNoServerRunning returns an error if a server of the snapshot's cluster is reachable. Otherwise a trial restore
+// restoresInPlace reports whether this machine is a server of the backup, and not a copy of one. Its user has removed
+// the original's Raft log, so this is no rehearsal, and the tasks on it are the original's.
+func (a *Agent) restoresInPlace(backup *state.Snapshot, self state.TrustedNode, addr string) bool {
+	if backup.Passive() || !backup.Trusts(self.NodeID, self.Key, true) {
+		return false
+	}
+
+	here := a.machine()
+	if here == nil {
+		return true
+	}
+	here.PeerAddr = addr
+	record, err := machineid.Load(a.cfg.DataDir)
+	owner := record.Owner
+	return err == nil && owner.PeerAddr == addr && here.Difference(owner) == "" && !here.LacksCardOf(owner)
+}
+
+// checkNoServerRunning returns an error if a server of the snapshot's cluster is reachable. Otherwise the restore
 // would take over the nodes of the live cluster.
 func (a *Agent) checkNoServerRunning(ctx context.Context, m *trust.Member, backup *state.Snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, discoverTimeout)
@@ -189,17 +217,31 @@ func (a *Agent) checkNoServerRunning(ctx context.Context, m *trust.Member, backu
 	return all.Wait()
 }
 
-// saveSnapshotMembers adds the snapshot's nodes to membersFile so that rejoin contacts them. They may not know this
-// agent's address.
-func (a *Agent) saveSnapshotMembers(backup *state.Snapshot) error {
-	path := a.self.dir.Path(membersFile)
-	saved, _ := readMembers(path) // existing entries are optional
-	for n := range backup.Nodes() {
-		addr := net.JoinHostPort(n.HostIP, strconv.Itoa(a.cfg.Ports.Serf))
-		if n.Status != state.NodeStatusDown && n.HostIP != "" && !slices.Contains(saved.Members, addr) &&
-			len(saved.Members) < maxSavedMembers {
-			saved.Members = append(saved.Members, addr)
+// forgetFormerMembers keeps a passive cluster from contacting the members that a used data directory lists.
+func (a *Agent) forgetFormerMembers(backup *state.Snapshot) error {
+	if !backup.Passive() {
+		return nil
+	}
+	return writeMembers(a.self.dir.Path(membersFile), savedMembers{})
+}
+
+// passive reports whether this agent is a server of a passive cluster.
+func (a *Agent) passive() bool {
+	return a.opened.Load() && a.server != nil && a.server.Store().Snapshot().Passive()
+}
+
+// restoredNodes returns the probable gossip addresses of the missing nodes of a restored cluster. They may not know
+// this server's address.
+func (m *members) restoredNodes() (addrs []string) {
+	if m.a.server == nil || m.a.server.Store().Snapshot().Generation() == 0 {
+		return nil
+	}
+
+	for n := range m.a.server.Store().Snapshot().Nodes() {
+		expected := n.Status != state.NodeStatusDown && n.HostIP != "" && n.Site == m.a.cfg.Site
+		if expected && !m.Alive(n.ID) && len(addrs) < maxSavedMembers {
+			addrs = append(addrs, net.JoinHostPort(n.HostIP, strconv.Itoa(m.a.cfg.Ports.Serf)))
 		}
 	}
-	return writeMembers(path, saved)
+	return addrs
 }

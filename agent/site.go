@@ -196,7 +196,7 @@ func (a *Agent) publicSeeds() (seeds []string) {
 // publicContacts adds a public node that is not ready to publicSeeds. It may not know where the servers have moved.
 func (a *Agent) publicContacts() []string {
 	seeds := a.publicSeeds()
-	if a.server == nil || len(missingSeeds(a.members.public, seeds)) > 0 {
+	if a.server == nil || a.passive() || len(missingSeeds(a.members.public, seeds)) > 0 {
 		return seeds
 	}
 

@@ -170,7 +170,8 @@ func (a *Agent) Secured() bool {
 // retryJoin returns the configured retry_join addresses, or else those that the servers have listed.
 func (a *Agent) retryJoin() []string {
 	m := a.peerTLS.keys()
-	if configured := a.Config().Server.RetryJoin; len(configured) > 0 || m == nil {
+	// The configuration of a passive cluster may be a copy of the original's.
+	if configured := a.Config().Server.RetryJoin; len(configured) > 0 && !a.passive() || m == nil {
 		return configured
 	}
 	if known := a.sites.known.Load(); known != nil {

@@ -16,7 +16,7 @@ var classFilters = []classFilter{
 var nodeFilters = []filter{
 	uniqueFilter{}, volumeFilter{}, cpuFilter{}, memoryFilter{}, diskFilter{}, coresFilter{}, deviceFilter{},
 	portFilter{}, addressFilter{}, hostNetworkFilter{}, agentFilter{}, singletonFilter{}, distinctFilter{},
-	quotaFilter{},
+	quotaFilter{}, passiveFilter{},
 }
 
 // Filter names. They are part of the API and must not change.
@@ -41,6 +41,7 @@ const (
 	filterSingleton   = "singleton"
 	filterQuota       = "quota"
 	filterEveryNode   = "one per node"
+	filterPassive     = "passive cluster"
 )
 
 // filter excludes nodes from placement. Placement and explanations use the same filters.

@@ -45,6 +45,10 @@ func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state
 func (c *Calendar) LaunchesExcept(
 	snap *state.Snapshot, now, date int64, paused func(namespace string) bool,
 ) (cmds []state.Command, wake int64) {
+	if snap.Passive() {
+		return nil, 0
+	}
+
 	c.advance(snap, date)
 	out := state.LaunchJobs{Term: snap.LeadTerm(), Time: now}
 	c.due.Scan(func(d dueJob) bool {

@@ -96,7 +96,7 @@ func (s *Snapshot) isGone(a *Alloc) bool {
 }
 
 func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
-	if s.isGone(a) {
+	if s.isGone(a) || s.IsFormerMember(a.NodeID) {
 		return nil
 	}
 	for i := range defs.services {

@@ -51,6 +51,10 @@ func (t *tx) requeueForFloatingIP(n *Node) {
 // Holders maps the IDs of the nodes that hold floating IPs to their addresses. The holder is the first live node in the
 // queue. If an agent crashes, the address remains configured on its host, which keeps serving it.
 func (s *Snapshot) Holders() map[string]netip.Addr {
+	if s.Passive() { // the original may hold them
+		return nil
+	}
+
 	type siteAddr struct {
 		site string
 		netip.Addr

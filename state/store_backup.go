@@ -69,6 +69,7 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 			backup.index, backup.meta.LatestTime, ErrCorrupt)
 	}
 	next := backup.clone()
+	next.endIsolation()
 	if backup.meta.ClusterID != s.meta.ClusterID {
 		next.adoptNodes(s, backup.meta.ClusterID)
 	}
@@ -85,6 +86,9 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	now := next.meta.LatestTime
 	if ahead := s.meta.Dates.offsetAt(now); ahead != next.meta.Dates.offsetAt(now) {
 		next.meta.Dates = next.meta.Dates.with(clockOffset{now, ahead})
+	}
+	if s.Passive() {
+		next.isolate(*s.meta.Passive, func(id string) bool { return s.TrustedNode(id) != nil && !s.IsFormerMember(id) })
 	}
 	next.markRestored(s.meta.Level)
 	return next, nil

@@ -27,13 +27,14 @@ type metaRow struct {
 	LostNodesDeclared  bool             `json:",omitempty"` // from level 5 on
 	Relays             *[]Relay         `json:",omitempty"` // a pointer keeps the row comparable; from level 5 on
 	Scopes             *entryScopes     `json:",omitempty"` // likewise
+	Passive            *passiveState    `json:",omitempty"` // see Snapshot.Passive; from level 6 on
 }
 
 func (m *metaRow) info() tableInfo {
 	return tableInfo{name: "meta", topic: TopicCluster, backup: backupPlain, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
 		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
-		command[SetWantedServers](), command[ConfigureIngress](), command[SetRelays](),
+		command[SetWantedServers](), command[ConfigureIngress](), command[SetRelays](), command[ActivateCluster](),
 	}}
 }
 

@@ -92,7 +92,7 @@ func (s *Snapshot) Trusts(nodeID, key string, server bool) bool {
 		return true
 	}
 	n := s.TrustedNode(nodeID)
-	return n != nil && n.Key == key && (n.Server || !server)
+	return n != nil && n.Key == key && (n.Server || !server) && !s.IsFormerMember(nodeID)
 }
 
 // MayServe reports whether a node may be a server. It must not have been removed and, in a secure cluster, must have

@@ -240,6 +240,7 @@ func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64
 	server.ModifyIndex = c.index
 	tableOf[TrustedNode](c).insert(&server)
 	c.pauseBackups()
+	c.restartGracePeriods()
 
 	c = c.Recovered(epoch, generation)
 	c.meta.LostNodesDeclared = s.meta.LostNodesDeclared // by WithRestores

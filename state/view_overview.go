@@ -32,6 +32,8 @@ type ClusterHealth struct {
 	WantedServers int `json:",omitempty"`
 	// Conditions lists the work that is failing on each server, by its ID.
 	Conditions map[string][]Condition `json:",omitempty"`
+	// Passive is set in a restored cluster until a user says that it replaces the original.
+	Passive bool `json:",omitempty"`
 }
 
 // ServerHealth is the state of one server.

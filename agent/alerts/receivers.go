@@ -104,6 +104,11 @@ func (r receiver) view() *api.AlertReceiver {
 
 // Test sends a test alert and a heartbeat, and returns a result for each receiver that is configured.
 func (n *Notifier) Test(ctx context.Context) (results []api.AlertTestResult, err error) {
+	if n.passive() {
+		return nil, api.NewError(api.CodeConflict, "unless this is a rehearsal, run `drover backup resume`",
+			"a passive cluster sends no alert or heartbeat")
+	}
+
 	webhook, heartbeat, err := n.receivers()
 	if err != nil {
 		return nil, err
@@ -151,7 +156,7 @@ func (n *Notifier) sendHeartbeats(ctx context.Context) {
 	backoff := pause.Backoff{Initial: checkInterval, Max: heartbeatInterval}
 	for pause.Aligned(ctx, checkInterval) == nil {
 		heartbeat, err := n.receiver(state.AlertHeartbeat)
-		if heartbeat.url == "" || !n.cfg.Leads() {
+		if heartbeat.url == "" || !n.cfg.Leads() || n.passive() {
 			n.cfg.Cluster.Observe(state.ConditionHeartbeatFailing, err)
 			continue
 		}

@@ -118,8 +118,15 @@ func (n *Notifier) storage() *state.Snapshot {
 	return nil
 }
 
+// passive reports whether the receivers and the stored alerts are still those of a restored cluster's original.
+func (n *Notifier) passive() bool { return n.cfg.Cluster != nil && n.cfg.Cluster.Snapshot().Passive() }
+
 // check compares the current problems with the alerts, and sends the messages that are due.
 func (n *Notifier) check(ctx context.Context) {
+	if n.passive() {
+		return
+	}
+
 	r := n.takeRole()
 	webhook, err := n.receiver(state.AlertWebhook)
 	if webhook.url != "" || len(n.alerts) > 0 {

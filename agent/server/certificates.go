@@ -40,6 +40,9 @@ func (t *term) manageCertificates(ctx context.Context) error {
 		if err := pause.For(ctx, manageInterval); err != nil {
 			return err
 		}
+		if t.s.store.Snapshot().Passive() {
+			continue
+		}
 		if time.Now().After(nextCleanup) {
 			t.removeLeftovers(ctx)
 			nextCleanup = time.Now().Add(cleanupInterval)

@@ -53,7 +53,8 @@ func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.Mem
 
 // issueKeys returns a member's certificate and its share of the current keyring.
 func (s *Server) issueKeys(node *state.TrustedNode, public []byte) (*api.MemberKeys, error) {
-	ring := s.store.Snapshot().Keyring()
+	snap := s.store.Snapshot()
+	ring := snap.Keyring()
 	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
 	out := &api.MemberKeys{
 		Keys: ring.ModifyIndex, Server: node.Server, Authorities: [][]byte{ring.Certificate},
@@ -68,6 +69,9 @@ func (s *Server) issueKeys(node *state.TrustedNode, public []byte) (*api.MemberK
 	}
 	if ring.Turn != nil {
 		addRotationKeys(out, ring.Turn)
+	}
+	for i, key := range out.GossipKeys {
+		out.GossipKeys[i] = snap.MemberGossipKey(key)
 	}
 	// Servers also trust former CAs, because members that were offline connect to them. During bootstrap all nodes do,
 	// because the servers do not have their new certificates yet.
@@ -111,6 +115,8 @@ func (t *term) rotateKeys(ctx context.Context) error {
 	ring := snap.Keyring()
 	switch {
 	case ring == nil || ring.Turn == nil && ring.Expelled == 0:
+		return nil
+	case ring.Turn == nil && hasFormerMembers(snap): // they can be contacted only with the key that they have
 		return nil
 	case ring.Turn == nil:
 		key, err := trust.NewGossipKey()

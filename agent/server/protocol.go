@@ -187,7 +187,7 @@ func (s *Server) withClusterInfo(snap *state.Snapshot, resp *api.PollResponse) *
 
 	logs := snap.LogSettings()
 	resp.LogRetentionOff = logs.RetentionOff
-	if logs.Endpoint != "" {
+	if logs.Endpoint != "" && !snap.Passive() {
 		resp.LogDestination = logs.ModifyIndex
 	}
 	return resp

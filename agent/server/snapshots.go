@@ -108,7 +108,8 @@ func (s *Server) newBackupScheduler() *backup.Scheduler {
 		UpToDate: func() bool {
 			id, _ := s.raft.Leader()
 			follows := id != "" && s.raft.LastContact() < maxBackupLag && s.checkLog() == nil
-			return follows && s.store.Snapshot().ClusterID() != ""
+			snap := s.store.Snapshot()
+			return follows && snap.ClusterID() != "" && !snap.Passive() // the directory may be the original's
 		},
 		Writable:   s.agent.Writable,
 		Conditions: s.conditions,

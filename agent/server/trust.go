@@ -201,6 +201,10 @@ func (s *Server) checkEnrollment(ctx context.Context, req *api.EnrolRequest) err
 	if err != nil {
 		return err
 	}
+	if snap.IsFormerMember(req.NodeID) {
+		return api.NewError(api.CodeConflict, "unless this is a rehearsal, run `drover backup resume` on a server",
+			"the restored cluster is passive, and this node belongs to the original")
+	}
 	old := snap.TrustedNode(req.NodeID)
 	if old != nil && old.Key != trust.Fingerprint(req.PublicKey) && s.responds(ctx, req.NodeID) {
 		return api.NewError(api.CodeForbidden, "join with an empty data directory",
@@ -270,7 +274,7 @@ func (s *Server) Trusts(id trust.Identity) bool {
 // may predate the node's join, for example after a restart until a leader is elected.
 func (s *Server) Removed(id trust.Identity) bool {
 	belongs, known := s.leaderTrusts(id)
-	return known && !belongs
+	return known && !belongs && !mayBeOriginals(s.store.Snapshot(), id.NodeID)
 }
 
 // leaderTrusts returns the leader's view of whether a node is a member. known is false if no leader responds.

@@ -36,6 +36,10 @@ type decider struct {
 // Decide returns the steps that need no plugin as commands, and the controller calls that are due. A volume with a
 // command has no calls. The calls of a volume are in order of urgency, and must not run concurrently.
 func Decide(snap *state.Snapshot, now int64) ([]state.Command, []Call) {
+	if snap.Passive() { // the original may be using the volumes
+		return nil, nil
+	}
+
 	d := &decider{snap: snap, now: now}
 	for v := range snap.Volumes() {
 		if v.CSI == nil {

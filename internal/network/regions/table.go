@@ -15,7 +15,7 @@ import (
 
 // Table returns what nodes need for the traffic between regions. jobs must include those with exports or failovers.
 func Table(snap *state.Snapshot, jobs []*state.Job) *state.NetRegions {
-	if !snap.Paired() {
+	if !snap.Paired() || snap.Passive() {
 		return &state.NetRegions{}
 	}
 

@@ -81,6 +81,7 @@ func (in Input) Overview(
 	o.out.Cluster.MayFail = FailureTolerance(&cluster)
 	o.sites, o.sitePathCauses = sitestatus.Of(snap, &cluster, nil), map[[2]string]string{}
 
+	o.checkPassive()
 	o.checkServers()
 	o.checkVoters()
 	o.checkNodes()

@@ -182,6 +182,7 @@ func (d *FailureDetector) classify(
 		age := d.cfg.Leases.Age(n.ID, now)
 		target := api.ProbeTarget{NodeID: n.ID, PeerAddr: n.PeerAddr}
 		switch {
+		case snap.IsFormerMember(n.ID): // it may have survived, and keeps its allocations
 		case age < 3*period/2 && !dead[n.ID]:
 			findings = append(findings, finding{n, sched.EvidenceFresh, requiredRounds})
 		case n.Status == state.NodeStatusDown && (age >= OverduePeriods*period || dead[n.ID]):

@@ -24,7 +24,7 @@ func (t *Table) updateRegions(snap *state.Snapshot, u *state.NetUpdate) {
 
 // update reads the changes after an index, and reports whether any of them may concern other regions.
 func (x *regionIndex) update(snap *state.Snapshot, since uint64) (changed bool) {
-	if !snap.Paired() {
+	if !snap.Paired() || snap.Passive() {
 		*x = regionIndex{}
 		return false
 	}

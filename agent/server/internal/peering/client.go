@@ -25,6 +25,10 @@ var (
 
 // Reach returns an error unless one of the addresses has a server whose certificate the CA has signed.
 func (s *Service) Reach(ctx context.Context, servers []string, authority []byte) error {
+	if s.cfg.Store.Snapshot().Passive() {
+		return errors.New("a passive cluster contacts no other region until `drover backup resume`")
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 

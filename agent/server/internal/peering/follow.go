@@ -50,7 +50,7 @@ func (s *Service) Follow(ctx context.Context, commit Commit) error {
 			}
 		}
 		for p := range snap.Peers() {
-			if k := (pairing{p.Name, p.PairIndex}); running[k] == nil {
+			if k := (pairing{p.Name, p.PairIndex}); running[k] == nil && !snap.Passive() {
 				running[k] = s.startFollower(ctx, &wg, p, commit)
 			}
 		}

@@ -74,6 +74,11 @@ func (c *Controller) Pass(ctx context.Context) error {
 		return nil
 	}
 
+	mayReturn := func(n state.UpgradeNode) bool { return snap.IsFormerMember(n.ID) && !snap.WasRemoved(n.ID) }
+	if slices.ContainsFunc(u.Nodes, mayReturn) { // it would count as removed
+		return nil
+	}
+
 	orders := c.orders(snap, machinesOf(snap, c.cfg.Servers()))
 	if len(orders) > 0 {
 		if err := c.cfg.VerifyLeader(ctx); err != nil {

@@ -1,0 +1,36 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+// passiveFilter keeps a passive cluster from using the original's storage, and from repeating its periodic runs.
+type passiveFilter struct{}
+
+func (passiveFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	snap := spec.volumeSnap
+	if snap == nil || !snap.Passive() || snap.IsFormerMember(n.node.ID) { // survivors keep their allocations
+		return nil
+	}
+
+	isRemote := func(v state.VolumeRequest) bool { return remoteVolume(spec, &v, n) != nil }
+	if spec.group.MountsInlineShares() || slices.ContainsFunc(spec.volumes, isRemote) {
+		return []reason{passiveCluster{"mounts no CSI volume or network share"}}
+	}
+
+	parent := snap.Job(spec.job.Namespace, spec.job.ParentID)
+	if parent != nil && parent.Periodic != nil && spec.job.SubmitTime <= snap.RestoredAt() {
+		return []reason{passiveCluster{"repeats no periodic run"}}
+	}
+	return nil
+}
+
+type passiveCluster struct{ limit string }
+
+func (passiveCluster) filter() string           { return filterPassive }
+func (r passiveCluster) text(*groupSpec) string { return "a passive cluster " + r.limit }
+func (passiveCluster) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return "unless this is a rehearsal, run `drover backup resume`", len(nodes)
+}
