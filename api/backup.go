@@ -54,6 +54,9 @@ type Backup struct {
 	Uploaded int64 // bytes that its volumes added to the location
 	Volumes  []state.BackupVolume
 	Images   []state.BackupImage
+
+	Writer  string `json:",omitempty"` // identifies the copy of the cluster that wrote it
+	Foreign bool   `json:",omitempty"` // that was another copy, so it is never restored by default
 }
 
 // BackupStatus describes the backups of the cluster and of each volume.

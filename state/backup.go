@@ -21,6 +21,11 @@ type Backup struct {
 
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// Writer is the BackupSettings.Writer of the cluster that wrote it. From level 6 on.
+	Writer string `json:",omitempty"`
+	// Foreign is set if that was neither this cluster nor one that it was restored from. From level 6 on.
+	Foreign bool `json:",omitempty"`
 }
 
 // BackupVolume is the state of one volume in a backup.
@@ -120,7 +125,11 @@ type ChangeBackups struct {
 }
 
 func (c ChangeBackups) info() commandInfo {
-	return commandInfo{kind: "ChangeBackups", level: feature.Backups, at: c.Time, leader: true, term: c.Term}
+	level := feature.Backups
+	if c.Add != nil && c.Add.Writer != "" {
+		level = feature.BackupWriters
+	}
+	return commandInfo{kind: "ChangeBackups", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c ChangeBackups) apply(t *tx) (any, error) {

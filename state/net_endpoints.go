@@ -51,6 +51,10 @@ func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 	known := map[*AllocGroup]groupServices{} // allocations that were placed together share an AllocGroup
 	var out []Offer
 	for a := range s.AllocsByJob(namespace, job) {
+		if s.IsFormerMember(a.NodeID) { // its ports have the address of the original's node
+			continue
+		}
+
 		defs, seen := known[a.AllocGroup]
 		if !seen {
 			defs = s.offeredServices(a)
@@ -96,7 +100,7 @@ func (s *Snapshot) isGone(a *Alloc) bool {
 }
 
 func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
-	if s.isGone(a) || s.IsFormerMember(a.NodeID) {
+	if s.isGone(a) {
 		return nil
 	}
 	for i := range defs.services {

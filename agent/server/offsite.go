@@ -85,7 +85,7 @@ func (b leaderBackups) Disable(ctx context.Context) error {
 // Resume implements apiserver.Backups.
 func (b leaderBackups) Resume(ctx context.Context) error {
 	if t := b.s.term.Load(); t != nil {
-		return t.offsite.Resume(ctx)
+		return t.resume(ctx)
 	}
 	return api.ErrNotLeader
 }
@@ -128,11 +128,11 @@ func (s *Server) registerOffsiteGauges(m *metrics.Registry) {
 	m.Gauge("drover_backups", func() float64 { return float64(len(snapshot().Backups())) })
 	m.Gauge("drover_backup_overdue", func() float64 { return metrics.Bool(offsite.Overdue(snapshot(), s.cfg.Clock())) })
 	m.Gauge("drover_backup_partial", func() float64 {
-		all := snapshot().Backups()
+		all := snapshot().OwnBackups()
 		return metrics.Bool(len(all) > 0 && all[len(all)-1].Partial())
 	})
 	m.Gauge("drover_backup_last_success_timestamp_seconds", func() (seconds float64) {
-		for _, b := range snapshot().Backups() {
+		for _, b := range snapshot().OwnBackups() {
 			if !b.Partial() {
 				seconds = float64(b.Time) / 1e9
 			}

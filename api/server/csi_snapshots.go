@@ -28,6 +28,11 @@ type CSISnapshots interface {
 // and secrets to s.
 func (c *call) snapshotController(snap *state.Snapshot, s *api.CSISnapshot,
 	source *state.Volume) (*state.CSIPluginTask, error) {
+	if snap.Passive() {
+		return nil, api.NewError(api.CodeConflict, "unless this is a rehearsal, run `drover backup resume`",
+			"a passive cluster calls no CSI controller")
+	}
+
 	if source != nil {
 		stored, err := snap.CSISecrets(source.CSI, c.s.b.Unseal)
 		if err != nil {

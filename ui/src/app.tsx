@@ -10,6 +10,7 @@ import { Icon, StatusIcon } from "./components/icons";
 import { lazy } from "./components/lazy";
 import { ShortcutHelp } from "./components/shortcuthelp";
 import { openPalette, Palette } from "./components/palette";
+import { PassiveNotice } from "./components/passivenotice";
 import { installShortcuts } from "./shortcuts";
 import { downloadFailure, authenticate, shareToken } from "./auth";
 import { installRouter, currentLocation } from "./router";
@@ -193,6 +194,7 @@ function App() {
       <main class="main" id="main" tabIndex={-1} ref={main}>
         <StaleBanner data={data} />
         <DownloadFailure />
+        <PassiveNotice />
         <Page key={path.slice(0, 2).join("/")} id={path[1] ?? ""} />
       </main>
       <Nav data={data} />

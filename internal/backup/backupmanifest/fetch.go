@@ -26,6 +26,8 @@ type Fetched struct {
 	Backup  *state.Backup
 	Earlier []*state.Backup // the backups in State that have not expired
 	State   *state.Snapshot // unsealed
+
+	writer string // of the location
 }
 
 // Fetch reads the newest backup that started no later than at, or the newest of all for the zero time. It writes
@@ -39,7 +41,8 @@ func Fetch(ctx context.Context, from store.Config, code string, at time.Time) (*
 	if err != nil {
 		return nil, err
 	}
-	if _, err := store.ReadMarker(ctx, s); errors.Is(err, fs.ErrNotExist) {
+	marker, err := store.ReadMarker(ctx, s)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %s has no drover.json; use the path that `drover backup configure` was given",
 			store.ErrLocation, s)
 	} else if err != nil {
@@ -47,7 +50,7 @@ func Fetch(ctx context.Context, from store.Config, code string, at time.Time) (*
 	}
 
 	from.Location = s.String()
-	f := &Fetched{From: from, Code: code}
+	f := &Fetched{From: from, Code: code, writer: marker.Writer}
 	cfg := rest.Config{Store: s, Repository: Repository, Mode: rest.Read}
 	err = rest.Serve(ctx, cfg, func(ctx context.Context, url string) error {
 		return f.fetch(ctx, &restic.Repository{URL: url, Password: code}, at)
@@ -74,7 +77,7 @@ func (f *Fetched) fetch(ctx context.Context, r *restic.Repository, at time.Time)
 		return err
 	}
 
-	chosen, err := choose(entriesOf(readable), at, len(readable) < len(ids))
+	chosen, err := choose(selectable(entriesOf(readable), f.writer, at), at, len(readable) < len(ids))
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ const (
 
 	tag = "manifest"
 	// These tags repeat fields of the backup, so that choosing one takes a single run of restic.
-	idTag, timeTag = "backup=", "started="
+	idTag, timeTag, writerTag = "backup=", "started=", "writer="
 )
 
 // Manifest describes a backup.
@@ -45,6 +45,7 @@ type Entry struct {
 	Snapshot string
 	ID       string
 	Time     time.Time // of its start
+	Writer   string
 }
 
 // Write saves a manifest with the state that writeState produces, and returns the ID of the snapshot.
@@ -69,7 +70,8 @@ func Write(ctx context.Context, r *restic.Repository, m Manifest, writeState fun
 	}
 
 	started := time.Unix(0, m.Backup.Time).UTC().Format(time.RFC3339Nano)
-	saved, err := r.Backup(ctx, restic.Source{Dir: dir, Tags: []string{tag, idTag + m.Backup.ID, timeTag + started}})
+	tags := []string{tag, idTag + m.Backup.ID, timeTag + started, writerTag + m.Backup.Writer}
+	saved, err := r.Backup(ctx, restic.Source{Dir: dir, Tags: tags})
 	return saved.Snapshot, err
 }
 
@@ -90,6 +92,8 @@ func entriesOf(snapshots []restic.Snapshot) []Entry {
 		for _, t := range s.Tags {
 			if id, ok := strings.CutPrefix(t, idTag); ok {
 				e.ID = id
+			} else if writer, ok := strings.CutPrefix(t, writerTag); ok {
+				e.Writer = writer
 			} else if started, err := time.Parse(timeTag+time.RFC3339Nano, t); err == nil {
 				e.Time = started
 			}

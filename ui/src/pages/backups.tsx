@@ -55,7 +55,8 @@ function Configured({ status }: { status: BackupStatus }) {
   const list = useQuery<Backup[]>(path(""), 5 * pollInterval);
   const restores = useQuery<BackupRestore[]>(path("/restores"), pollInterval).data ?? [];
   const backups = [...(list.data ?? [])].reverse();
-  const restoreColumn = actionColumn("112px", (v: BackupVolumeStatus) => <Restore volume={v} backups={backups} />);
+  const own = backups.filter((b) => !b.Foreign);
+  const restoreColumn = actionColumn("112px", (v: BackupVolumeStatus) => <Restore volume={v} backups={own} />);
 
   return (
     <div class="cols">
@@ -155,7 +156,7 @@ function Buttons({ paused }: { paused: boolean }) {
           command="drover backup resume"
           run={() => change("PUT", "v1/backups/resume")}
         >
-          Only this cluster will write and delete backups at the location. Do not resume in a rehearsal.
+          The cluster becomes active, and takes over the backup location. Do not resume in a rehearsal.
         </Action>
       ) : (
         button("Back up now", "v1/backups", "drover backup create")
@@ -217,6 +218,7 @@ const backupColumns: Column<Backup>[] = [
         <small>
           {formatBytes(b.Bytes)}, {formatBytes(b.Uploaded)} uploaded
         </small>
+        {b.Foreign && <small class="failed">Written by another copy of this cluster</small>}
       </>
     ),
   },

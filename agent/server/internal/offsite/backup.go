@@ -25,6 +25,7 @@ const maxNodes = 4
 func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Backup, error) {
 	snap, now := s.cfg.Store.Snapshot(), s.cfg.Clock()
 	b := &state.Backup{ID: newID(snap.Backups(), now), Time: now.UnixNano(), Manual: manual}
+	b.Writer = l.settings.Writer
 	if _, err := restic.Find(); err != nil {
 		return nil, fmt.Errorf("on the leader, at %s: %w", s.cfg.Gateway, err)
 	}
@@ -66,6 +67,11 @@ func (s *Service) changeBackups(ctx context.Context, l *location, add *state.Bac
 	if add == nil && len(remove) == 0 {
 		return nil
 	}
+
+	add, err := rowOf(s.cfg.Store.Snapshot(), add)
+	if err != nil {
+		return err
+	}
 	return s.cfg.Commit(ctx, state.ChangeBackups{
 		Term: s.cfg.Term, Location: l.settings.Location, Add: add, Remove: remove, Time: s.cfg.Now(),
 	})
@@ -73,7 +79,7 @@ func (s *Service) changeBackups(ctx context.Context, l *location, add *state.Bac
 
 // saveVolumes returns an entry for each volume. It fails only if the location does.
 func (s *Service) saveVolumes(ctx context.Context, l *location, snap *state.Snapshot) ([]state.BackupVolume, error) {
-	previous := historyOf(backupsUntil(snap.Backups(), s.cfg.Clock()))
+	previous := historyOf(backupsUntil(snap.OwnBackups(), s.cfg.Clock()))
 	byNode := map[string][]unit{}
 	for _, u := range units(snap) {
 		for i := range u {

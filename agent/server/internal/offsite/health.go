@@ -32,7 +32,7 @@ func Problems(snap *state.Snapshot, visible func(namespace string) bool, now tim
 	}
 
 	if Overdue(snap, now) {
-		due := nextBackup(settings, snap.Backups(), now)
+		due := nextBackup(settings, snap.OwnBackups(), now)
 		p := clusterProblem("overdue", "a backup is overdue",
 			fmt.Sprintf("It was due at %s UTC.", due.UTC().Format(time.DateTime)), "See why", "backup status")
 		p.Since = due.UnixNano()
@@ -42,7 +42,7 @@ func Problems(snap *state.Snapshot, visible func(namespace string) bool, now tim
 		all = append(all, clusterProblem("code", "the new recovery code has not replaced the old one yet",
 			"Keep both codes until the leader has changed the key at the location.", "See why", "backup status"))
 	}
-	if backups := backupsUntil(snap.Backups(), now); len(backups) > 0 {
+	if backups := backupsUntil(snap.OwnBackups(), now); len(backups) > 0 {
 		all = append(all, partialProblems(backups[len(backups)-1], visible)...)
 	}
 	return append(all, resticProblems(snap)...)
@@ -50,7 +50,7 @@ func Problems(snap *state.Snapshot, visible func(namespace string) bool, now tim
 
 // Overdue reports whether a scheduled backup should have finished by now.
 func Overdue(snap *state.Snapshot, now time.Time) bool {
-	settings, backups := snap.BackupSettings(), snap.Backups()
+	settings, backups := snap.BackupSettings(), snap.OwnBackups()
 	grace := min(settings.Every, maxOverdue)
 	if n := len(backups); n > 0 {
 		grace += 2 * time.Duration(backups[n-1].Finished-backups[n-1].Time)
@@ -166,6 +166,10 @@ func resticProblems(snap *state.Snapshot) (all []state.Problem) {
 
 // Warnings returns a warning if backups are paused, or if visible volumes have no backup and none is scheduled.
 func Warnings(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
+	if snap.Passive() { // it has its own warning
+		return nil
+	}
+
 	settings := snap.BackupSettings()
 	if settings.Location != "" && settings.Paused {
 		return []state.Problem{clusterProblem("paused", "backups are paused",
@@ -179,7 +183,7 @@ func Warnings(snap *state.Snapshot, visible func(namespace string) bool) []state
 	}
 
 	unsaved := covered(snap)
-	for _, v := range historyOf(snap.Backups()) {
+	for _, v := range historyOf(snap.OwnBackups()) {
 		delete(unsaved, v.Key)
 	}
 	maps.DeleteFunc(unsaved, func(key string, _ []string) bool {

@@ -88,7 +88,7 @@ func (s *Service) step(ctx context.Context) {
 // next returns the time of the next scheduled backup, or the zero time.
 func (s *Service) next() time.Time {
 	snap := s.cfg.Store.Snapshot()
-	due := nextBackup(snap.BackupSettings(), snap.Backups(), s.cfg.Clock())
+	due := nextBackup(snap.BackupSettings(), snap.OwnBackups(), s.cfg.Clock())
 	if retry, failed := s.retryAt(opBackup); failed && !due.IsZero() {
 		return retry
 	}

@@ -33,24 +33,41 @@ func expired(backups []*state.Backup, r state.BackupRetention, now time.Time) []
 	keep := map[*state.Backup]bool{}
 
 	for layout, count := range map[string]int{"2006010215": r.Hourly, "20060102": r.Daily, "200601": r.Monthly} {
-		periods := map[string]bool{}
-		for _, b := range slices.Backward(backups) {
-			if period := time.Unix(0, b.Time).UTC().Format(layout); !periods[period] && len(periods) < count {
-				periods[period], keep[b] = true, true
-			}
+		for _, b := range newestOfPeriods(backups, layout, count) {
+			keep[b] = true
 		}
 	}
 
 	var hasComplete, hasScheduled bool
 	for _, b := range slices.Backward(backups) {
-		newestComplete := !hasComplete && !b.Partial()
+		newestComplete := !hasComplete && !b.Partial() && !b.Foreign
 		inGrace := now.Sub(time.Unix(0, b.Time)) < manualGrace && (b.Manual || !hasScheduled)
 		if newestComplete || inGrace {
 			keep[b] = true
 		}
-		hasComplete, hasScheduled = hasComplete || newestComplete, hasScheduled || !b.Manual
+		hasComplete, hasScheduled = hasComplete || newestComplete, hasScheduled || !b.Manual && !b.Foreign
 	}
 	return slices.DeleteFunc(backups, func(b *state.Backup) bool { return keep[b] })
+}
+
+// newestOfPeriods returns each writer's newest backup of a period, back to the last count periods with an own backup.
+// No writer displaces the backup of another.
+func newestOfPeriods(backups []*state.Backup, layout string, count int) (newest []*state.Backup) {
+	periods, seen := map[string]bool{}, map[[2]string]bool{}
+	for _, b := range slices.Backward(backups) {
+		period := time.Unix(0, b.Time).UTC().Format(layout)
+		if len(periods) >= count && !periods[period] {
+			break
+		}
+
+		if !b.Foreign {
+			periods[period] = true
+		}
+		if key := [2]string{period, b.Writer}; !seen[key] {
+			seen[key], newest = true, append(newest, b)
+		}
+	}
+	return newest
 }
 
 // writes reports whether the cluster writes to a location.

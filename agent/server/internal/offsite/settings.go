@@ -9,6 +9,7 @@ import (
 	"path"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
@@ -56,7 +57,7 @@ func (s *Service) abandon() {
 // leave removes what belongs to the current location. The secrets stay, so that the cluster can return to it.
 func leave(s *state.BackupSettings) {
 	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
-		s.Writer = rand.Text()
+		s.Writer = backupmanifest.Successor(s.Writer)
 	}
 	s.Location, s.Region, s.CACert = "", "", ""
 	s.Credentials = state.SealedKey{}
@@ -97,7 +98,10 @@ func (s *Service) Resume(ctx context.Context) error {
 		}
 
 		resumed = l
-		next.Writer, next.Paused, next.Since = rand.Text(), false, s.cfg.Clock().UnixNano()
+		if next.Paused { // the original keeps its ID when it takes the location back
+			next.Writer = backupmanifest.Successor(next.Writer)
+		}
+		next.Paused, next.Since = false, s.cfg.Clock().UnixNano()
 		return l.writeMarker(ctx, next.Writer)
 	})
 	if err == nil && resumed != nil {
@@ -171,6 +175,11 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 
 // accept tests a location and, if it is new to the settings, prepares it.
 func (s *Service) accept(ctx context.Context, l *location, next *state.BackupSettings, moved bool) error {
+	if moved && s.cfg.Store.Snapshot().Passive() {
+		return api.NewError(api.CodeConflict, "unless this is a rehearsal, run `drover backup resume` first",
+			"a passive cluster cannot claim a backup location")
+	}
+
 	writer, err := l.writer(ctx)
 	switch {
 	case err != nil:

@@ -36,7 +36,7 @@ func (w Viewer) hides(v state.BackupVolume) bool { return !w.Operator && w.Inher
 // Backup returns the visible part of a backup.
 func (w Viewer) Backup(b *state.Backup) *api.Backup {
 	out := &api.Backup{ID: b.ID, Time: b.Time, Finished: b.Finished, Manual: b.Manual,
-		Volumes: []state.BackupVolume{}, Images: []state.BackupImage{}}
+		Volumes: []state.BackupVolume{}, Images: []state.BackupImage{}, Writer: b.Writer, Foreign: b.Foreign}
 
 	for _, v := range b.Volumes {
 		if v.Namespace = namespaceOf(v); w.Namespace(v.Namespace) && !w.hides(v) {
@@ -90,7 +90,7 @@ func (w Viewer) Status(snap *state.Snapshot, volumes []Volume) *api.BackupStatus
 	}
 
 	out.Paused = settings.Paused
-	for _, b := range slices.Backward(snap.Backups()) {
+	for _, b := range slices.Backward(snap.OwnBackups()) {
 		out.Last = cmp.Or(out.Last, b.Time)
 		if !w.Backup(b).Partial {
 			out.Complete = b.Time
@@ -134,7 +134,7 @@ func histories(backups []*state.Backup) map[source]history {
 
 // volumes returns the status of the existing volumes, and of those that exist only in backups.
 func (w Viewer) volumes(snap *state.Snapshot, existing []Volume) []api.BackupVolumeStatus {
-	saved := histories(snap.Backups())
+	saved := histories(snap.OwnBackups())
 	maps.DeleteFunc(saved, func(_ source, h history) bool { return w.hides(h.newest) })
 	followRestores(snap, saved)
 

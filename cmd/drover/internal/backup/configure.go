@@ -153,7 +153,8 @@ func printConfigured(w io.Writer, status *api.BackupStatus, hasLocation bool) er
 }
 
 func newDisable(a *cli.App) *cobra.Command {
-	return withChange(a, (*api.Client).DisableBackups, "Disabled backups. No backup was deleted.", &cobra.Command{
+	done := func(*api.BackupStatus) string { return "Disabled backups. No backup was deleted." }
+	return withChange(a, (*api.Client).DisableBackups, done, &cobra.Command{
 		Use:   "disable",
 		Short: "Stop taking backups",
 		Long: `Remove the location and its credentials from the cluster. The backups at the location
@@ -164,21 +165,28 @@ remain, and no longer expire.`,
 }
 
 func newResume(a *cli.App) *cobra.Command {
-	const done = "Resumed backups. Only this cluster writes to the location now."
+	done := func(status *api.BackupStatus) string {
+		if !status.Configured {
+			return "The cluster is active. It has no backup location."
+		}
+		return "Resumed backups. Only this cluster writes to the location now."
+	}
 	return withChange(a, (*api.Client).ResumeBackups, done, &cobra.Command{
 		Use:   "resume",
-		Short: "Let a restored cluster write to the backup location",
-		Long: `A restored cluster only reads from the location. This command makes it the cluster that
-writes and deletes backups there.
+		Short: "Declare that a restored cluster replaces the original",
+		Long: `A restored cluster is passive, and only reads from the backup location. After this command,
+surviving nodes reconnect, alerts, periodic jobs and certificate orders start, and only this
+cluster writes and deletes backups. It is refused while a server of the original responds.
 
-Do not run it in a rehearsal: the original cluster could no longer take backups.`,
+Do not run it in a rehearsal. If you have, run it on the original to take the location back.`,
 		Example: "  drover backup resume",
 	})
 }
 
 // withChange completes a command that sends one request without arguments.
 func withChange(
-	a *cli.App, change func(*api.Client, context.Context) (*api.BackupStatus, error), done string, cmd *cobra.Command,
+	a *cli.App, change func(*api.Client, context.Context) (*api.BackupStatus, error),
+	done func(*api.BackupStatus) string, cmd *cobra.Command,
 ) *cobra.Command {
 	s := cli.Output{ExampleField: "Configured"}
 	s.AddJSONFlags(cmd)
@@ -190,7 +198,7 @@ func withChange(
 			return err
 		}
 		return s.Print(a.Out, status, func(w io.Writer) error {
-			_, err := fmt.Fprintln(w, done)
+			_, err := fmt.Fprintln(w, done(status))
 			return err
 		})
 	})

@@ -18,7 +18,8 @@ func newList(a *cli.App) *cobra.Command {
 		Use:   "list",
 		Short: "List the backups, oldest first",
 		Long: `List the backups, oldest first. Size is that of the volumes and images in a backup, and
-Uploaded is what its volumes added to the location.`,
+Uploaded is what its volumes added to the location. A foreign backup was written by another
+copy of this cluster, and is restored only if --at names its ID.`,
 		Example: "  drover backup list",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -39,11 +40,18 @@ Uploaded is what its volumes added to the location.`,
 	return cmd
 }
 
+func listedStatus(b api.Backup) string {
+	if b.Foreign {
+		return completeness(b) + ", foreign"
+	}
+	return completeness(b)
+}
+
 func listColumns() []cli.Column[api.Backup] {
 	return []cli.Column[api.Backup]{
 		{Header: "ID", Cell: func(b api.Backup) string { return b.ID }},
 		{Header: "Started", Time: func(b api.Backup) int64 { return b.Time }},
-		{Header: "Status", Cell: completeness},
+		{Header: "Status", Cell: listedStatus},
 		{Header: "Volumes", Cell: func(b api.Backup) string { return strconv.Itoa(len(b.Volumes)) }},
 		{Header: "Images", DropOrder: 2, Cell: func(b api.Backup) string { return strconv.Itoa(len(b.Images)) }},
 		{Header: "Size", Cell: func(b api.Backup) string { return humanize.Bytes(b.Bytes) }},

@@ -19,6 +19,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+const passiveNote = "The restored cluster takes no backups until you run `drover backup resume`.\n" +
+	"Unless this machine was one of its servers, it is also passive until then: surviving nodes cannot\n" +
+	"reconnect, and it sends no alerts, launches no periodic jobs and renews no certificates.\n\n"
+
 // membership returns how the agent starts. It reads a backup first, so that wrong input changes nothing on the machine.
 func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Membership, error) {
 	m := &agent.Membership{Restore: f.from, RecoveryCode: f.code(), LostNodes: f.lostNodes}
@@ -33,6 +37,9 @@ func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Member
 	case f.from != "" && !isFile && !isLocation:
 		return nil, fmt.Errorf("--restore: %w; name a snapshot file, a mounted backup directory or a bucket", err)
 	case !isLocation && !needsLocation:
+		if isFile {
+			fmt.Fprint(a.Out, passiveNote)
+		}
 		return m, nil
 	case !isLocation:
 		return nil, errors.New("--at and --lost-nodes require --restore with a backup location")
@@ -111,5 +118,5 @@ func describeRestore(w io.Writer, b *state.Backup, lostNodes bool) {
 		fmt.Fprintln(w, "Volumes wait for their nodes. If those are lost, join the new machines and run "+
 			"`drover backup restore --lost-nodes`.")
 	}
-	fmt.Fprint(w, "The restored cluster takes no backups until you run `drover backup resume`.\n\n")
+	fmt.Fprint(w, passiveNote)
 }

@@ -54,7 +54,8 @@ token. To give other users access, run "drover invite --user"; they then run
 
 To restore a cluster that has lost all its servers, use --restore with the recovery code
 and the location of its backups, or a snapshot file. A bucket needs AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY. Surviving nodes reconnect and keep their workloads. Like the
+AWS_SECRET_ACCESS_KEY. Except on one of its former servers, the cluster is passive until
+"drover backup resume". Surviving nodes then reconnect and keep their workloads. Like the
 service, --restore reads ` + host.ConfigDir + `, unless --config or --data-dir is given.`,
 		Example: "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd\n" +
 			"  drover up --restore s3:https://s3.example.com/bucket/prod --recovery-code dr1-…\n" +

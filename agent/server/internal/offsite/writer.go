@@ -1,0 +1,28 @@
+package offsite
+
+import (
+	"errors"
+
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// rowOf returns the row that lists a backup in a cluster, or nil for nil.
+func rowOf(snap *state.Snapshot, b *state.Backup) (*state.Backup, error) {
+	if b == nil {
+		return nil, nil
+	}
+
+	row := *b
+	row.Foreign = !backupmanifest.Inherits(snap.BackupSettings().Writer, b.Writer)
+	if snap.Level() >= feature.BackupWriters {
+		return &row, nil
+	}
+
+	if row.Foreign {
+		return nil, errors.New("another copy of this cluster wrote it; finish the upgrade of the servers to list it")
+	}
+	row.Writer = ""
+	return &row, nil
+}
