@@ -1,0 +1,43 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+func TestPassiveServer(t *testing.T) {
+	withLeader(t, "leaves the original alone", "", func(l *testLeader) {
+		t, term := l.t, l.term.Load()
+		l.load(st.Passive, st.Row(&state.Keyring{Expelled: 1}), st.Row(&state.TrustedNode{NodeID: "b", Server: true}),
+			st.Row(&state.RemovedNode{NodeID: "a"}), st.Row(&state.RemovedNode{NodeID: "own"}))
+
+		for id, want := range map[string]bool{"a": false, "b": false, "joined after the backup": false, "own": true} {
+			if got := l.Removed(trust.Identity{NodeID: id}); got != want {
+				t.Errorf("node %q is told that it was removed: %t", id, got)
+			}
+		}
+
+		l.cfg.Identify = func(context.Context, string) (string, error) { return "b", nil }
+		if err := term.resume(t.Context()); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("resuming beside the original: %v", err)
+		}
+		l.cfg.Identify = func(context.Context, string) (string, error) { return "successor", nil }
+		l.ok(l.checkOriginalStopped(t.Context(), l.store.Snapshot()))
+
+		// This server has no network table, so it would panic if it looked for due certificates.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second+manageInterval)
+		defer cancel()
+		before := l.raft.CommitIndex()
+		l.ok(term.rotateKeys(ctx))
+		if err := term.manageCertificates(ctx); ctx.Err() == nil || l.raft.CommitIndex() != before {
+			t.Errorf("%d commands were committed: %v", l.raft.CommitIndex()-before, err)
+		}
+	})
+}
