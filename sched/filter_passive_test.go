@@ -17,7 +17,8 @@ func periodicParent(c *st.Cluster) {
 func TestPassiveFilter(t *testing.T) {
 	waits := func(c *st.Cluster) bool {
 		spec := newGroupSpec(c.Job, &c.Job.TaskGroups[0]).withVolumes(c.Snapshot())
-		return passiveFilter{}.rejects(spec, &candidateNode{freeNode: freeNode{node: c.Node("c")}}) != nil
+		n := &candidateNode{freeNode: freeNode{fleetNode: &fleetNode{node: c.Node("c")}}}
+		return passiveFilter{}.rejects(spec, n) != nil
 	}
 	forced := func(c *st.Cluster) { c.Job.SubmitTime += int64(time.Second) }
 

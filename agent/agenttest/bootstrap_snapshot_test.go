@@ -46,7 +46,6 @@ func TestBootstrapFromSnapshot(t *testing.T) {
 		fresh := c.Add(false)
 		for given, want := range map[string]string{
 			"": "--recovery-code is required", "dr1-" + strings.Repeat("a", 32): "does not match this snapshot",
-			code.Code: "of this cluster is running at",
 		} {
 			c.nextMembership = &agent.Membership{Restore: file, RecoveryCode: given}
 			if err := fresh.TryStart(); err == nil || !strings.Contains(err.Error(), want) {
@@ -54,15 +53,23 @@ func TestBootstrapFromSnapshot(t *testing.T) {
 			}
 		}
 
-		for _, n := range c.Nodes[:3] {
-			n.Crash()
+		for i, n := range c.Nodes[:3] {
+			n.Stop()
 			if err := os.RemoveAll(filepath.Join(n.Dir, "raft")); err != nil {
 				t.Fatal(err)
+			}
+			if i > 0 {
+				continue
+			}
+
+			c.nextMembership = &agent.Membership{Restore: file}
+			if err := n.TryStart(); !strings.Contains(fmt.Sprint(err), "of this cluster is running at") {
+				t.Fatalf("restoring beside the other servers: %v", err)
 			}
 		}
 		c.nextMembership = &agent.Membership{Restore: file} // a server has the recovery code on disk
 		for _, i := range []int{1, 0, 2} {
-			c.Nodes[i].Restart()
+			c.Nodes[i].Start()
 		}
 		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 		wantRecovered()
@@ -72,6 +79,7 @@ func TestBootstrapFromSnapshot(t *testing.T) {
 		}
 		c.nextMembership = &agent.Membership{Restore: file, RecoveryCode: code.Code}
 		fresh.Start()
+		c.resume(fresh)
 		wantRecovered()
 	})
 }

@@ -73,6 +73,7 @@ func TestRestoreOnANewServerWaitsForExtendedLeases(t *testing.T) {
 
 				secure.nextMembership = restore
 				fresh.Start()
+				c.resume(fresh)
 				c.Eventually(time.Minute, func() error { return c.Run(fresh, singletonOn(fresh)) })
 				if tc.restoreAgain {
 					c.restore(fresh, c.backup(fresh))

@@ -168,6 +168,7 @@ func restoreOnNewMachines(l *lab, _ section) {
 	wiped.follow(s.blockOf(l.t, "systemctl stop")...)
 	first.refuses("drover up --restore backup.snap --service", "--recovery-code is required")
 	first.follow(s.blockOf(l.t, "drover up")...)
+	first.sh("drover backup resume")
 	l.values["<node>"] = firstID
 	first.follow(s.blockOf(l.t, "drover node remove")...)
 	fresh := replace(s, first, m[1])

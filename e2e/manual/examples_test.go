@@ -138,10 +138,13 @@ func runExampleCommand(m *machine, file string, c command) {
 }
 
 // serveFiles serves a directory to the machines until the test finishes, and returns its URL.
-func (l *lab) serveFiles(dir string) string {
+func (l *lab) serveFiles(dir string) string { return l.serve(http.FileServer(http.Dir(dir))) }
+
+// serve starts an HTTP server that all machines reach, and returns its URL.
+func (l *lab) serve(h http.Handler) string {
 	listener, err := net.Listen("tcp", net.JoinHostPort(l.wire.HostIP().String(), "0"))
 	l.check(err)
-	server := &http.Server{Handler: http.FileServer(http.Dir(dir)), ReadHeaderTimeout: waitTimeout}
+	server := &http.Server{Handler: h, ReadHeaderTimeout: waitTimeout}
 	go func() { _ = server.Serve(listener) }() // returns when the server is closed
 	l.t.Cleanup(func() { _ = server.Close() })
 	return "http://" + listener.Addr().String()

@@ -24,6 +24,7 @@ func procedures() []procedure {
 		{"restore-on-new-machines", restoreOnNewMachines, nil},
 		{"restore-in-foreground", restoreInForeground, nil},
 		{"backup-cluster", loseAllMachines, []string{backupCluster}},
+		{"backup-rehearsal", rehearse, nil},
 		{"backup-volume", backUpVolume, []string{backupSetUp, backupVolume, backupFile}},
 		{"backup-image", restoreDamagedImage, nil},
 		{"backup-kill-transfers", killTransfers, nil},

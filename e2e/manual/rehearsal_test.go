@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -127,7 +128,7 @@ func newRehearsal(l *lab) *rehearsal {
 	r := &rehearsal{lab: l, bucket: startBucket(l, ""), ca: l.bootAs("acme"), region: l.bootAs("us1")}
 	all := r.bucket.bootAll("n1", "n2", "spare1", "spare2")
 	r.production, r.spare = all[:2], all[2:]
-	r.floatingIP = all[3].IP.Next().String()
+	r.floatingIP = netip.MustParseAddr(all[3].IP.String()).Next().String()
 
 	var err error
 	r.plugin, err = testbed.NewCSIPlugin(l.dir)

@@ -103,6 +103,9 @@ func withSecureArchive(t *testing.T, commit string, restore bool, test func(*tes
 		c.server.Start()
 		c.Eventually(time.Minute, func() error {
 			_, err := Get(t.Context(), c.server.API, "/v1/jobs")
+			if err == nil && restore {
+				_, err = c.server.Root().ResumeBackups(t.Context())
+			}
 			return err
 		})
 		test(t, c)

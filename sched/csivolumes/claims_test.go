@@ -34,6 +34,11 @@ func cannotPublish(c *st.Cluster) { c.Node("c").CSIPlugins[0].ControllerCapabili
 
 func neverAttached(c *st.Cluster) { c.Volume.CSI.Attaches = false }
 
+func TestPassiveClusterDetachesNothing(t *testing.T) {
+	st.Check(t, st.All(st.CSIVolume, st.ClaimState(state.CSIClaimDetaching)), steps,
+		st.Cases[string]{"call detaching": {"active": nil}, "": {"passive": st.Passive}})
+}
+
 func TestClaimInUseIsKept(t *testing.T) {
 	attaching := st.ClaimState(state.CSIClaimAttaching)
 	st.Check(t, st.CSIVolume, steps, st.Cases[string]{

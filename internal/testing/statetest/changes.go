@@ -30,6 +30,9 @@ func Elapsed(d time.Duration) Change { return func(c *Cluster) { c.Now += int64(
 // Restored starts a new restore generation.
 func Restored(c *Cluster) { c.Generation, c.RestoredAt = c.Generation+1, c.Now }
 
+// Passive makes the cluster a passive copy that node c has restored.
+func Passive(c *Cluster) { c.passive = true }
+
 // Ready marks a node as ready.
 func Ready(id string) Change { return nodeStatus(id, state.NodeStatusReady, "") }
 

@@ -27,8 +27,9 @@ type Cluster struct {
 	Alloc  *state.Alloc
 	Volume *state.Volume
 
-	rows   []any
-	allocs int
+	rows    []any
+	allocs  int
+	passive bool
 }
 
 // New returns a cluster of the ready nodes a, b and c, after some changes. The singleton db runs on a. It writes to the

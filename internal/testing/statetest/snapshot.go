@@ -3,6 +3,7 @@ package statetest
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 
@@ -41,6 +42,8 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.DataKey](f, "data-keys")
 	writeTable[state.VolumeOwner](f, "volume-owners")
 	writeTable[state.RemovedNode](f, "removed-nodes")
+	writeTable[state.AlertReceiver](f, "alert-receivers")
+	writeTable[state.BackupSettings](f, "backup-settings")
 	writeTable[state.Backup](f, "backups")
 	writeTable[state.VolumeRestore](f, "volume-restores")
 	writeTable[state.Upgrade](f, "upgrade")
@@ -53,7 +56,22 @@ func (c *Cluster) Store() *state.Store {
 	if err := store.Restore(bytes.NewReader(f.data)); err != nil {
 		c.T.Fatal(err)
 	}
+	if c.passive {
+		c.makePassive(store)
+	}
 	return store
+}
+
+func (c *Cluster) makePassive(store *state.Store) {
+	snap, err := store.Snapshot().AsPassive("c")
+	if err != nil {
+		c.T.Fatal(err)
+	}
+
+	var file bytes.Buffer
+	if err := errors.Join(snap.Save(&file), store.Restore(&file)); err != nil {
+		c.T.Fatal(err)
+	}
 }
 
 // Snapshot returns a snapshot with copies of the rows.

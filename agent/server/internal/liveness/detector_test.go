@@ -97,6 +97,22 @@ func TestPartitionIsRecordedAtomically(t *testing.T) {
 	}
 }
 
+func TestPassiveClusterSuspectsNoFormerNode(t *testing.T) {
+	c, start := newTestCluster(t), time.Now()
+	c.register(firstNode, 1)
+	passive, err := c.store.Snapshot().AsPassive("new")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for snap, want := range map[*state.Snapshot]int{c.store.Snapshot(): 1, passive: 0} {
+		_, suspects, _ := c.newDetector(NewLeases(start)).classify(snap, nil, start.Add(time.Hour), time.Second)
+		if len(suspects) != want {
+			t.Errorf("passive %t: %d suspects, want %d", snap.Passive(), len(suspects), want)
+		}
+	}
+}
+
 const firstNode = "aaaaaaaa-0000-4000-8000-000000000000"
 
 // testCluster is a state store with a leader.
