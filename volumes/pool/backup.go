@@ -5,15 +5,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/drover-io/drover/internal/errs"
-)
-
-const (
-	// A freeze pauses writes for about as long as it takes to flush and clone, so it waits for a pass this quick.
-	quickPass        = 2 * time.Second
-	maxCatchUpPasses = 3
 )
 
 // MountAll is like MountSnapshot for the present state of distinct volumes, at one instant. It freezes them, because a
@@ -81,27 +74,15 @@ func (p *Pool) freezeForBackup(ctx context.Context, parts []*part) error {
 		return nil
 	}
 
-	for range maxCatchUpPasses {
-		start := time.Now()
-		if err := p.catchUp(ctx, mounted); err != nil {
-			return err
-		}
-		if took := time.Since(start); took < quickPass || took > maxPause { // further passes would gain little
-			break
-		}
-	}
-	return p.cloneFrozen(ctx, mounted)
-}
-
-// catchUp flushes and clones volumes while writes continue, so that less remains for a freeze to do.
-func (p *Pool) catchUp(ctx context.Context, parts []*part) error {
-	for _, t := range parts {
-		if !p.partChanged(t) { // flushes it
-			continue
-		}
-		if err := p.sys.clone(ctx, t.clone.File, t.live); err != nil {
+	// Writers wait for what the freeze has to flush. Repeating this step does not catch up with a fast writer, and
+	// fragments the image.
+	for _, t := range mounted {
+		if err := p.flush(t.ID, t.live.Name()); err != nil {
 			return fmt.Errorf("volume %s: %w", t.ID, errs.First(p.checkIntact(t.dir), err))
 		}
 	}
-	return ctx.Err()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return p.cloneFrozen(ctx, mounted)
 }

@@ -1,0 +1,46 @@
+package offsite
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+func TestOnlyComparedVolumesCountAsEqual(t *testing.T) {
+	var c comparisons
+	c.record("r", api.SavedVolume{Snapshot: "1", Compared: true})
+	c.record("r", api.SavedVolume{Snapshot: "2"})
+
+	for name, tc := range map[string]struct {
+		snapshot, failure string
+		equal, failed     int
+	}{
+		"compared":                  {snapshot: "1", equal: 1},
+		"node ignores the request":  {snapshot: "2", failed: 1},
+		"has the previous snapshot": {snapshot: "1", failure: "it differs", failed: 1},
+	} {
+		got, failed, err := c.result(&state.Backup{Volumes: []state.BackupVolume{
+			{Type: api.VolumeTypePool, Repository: "r", Snapshot: tc.snapshot, Error: tc.failure},
+			{Type: api.VolumeTypeNamed},
+		}})
+		if err != nil || *got != (api.BackupComparison{Equal: tc.equal, Live: 1}) || len(failed) != tc.failed {
+			t.Errorf("%s: got %+v, %+v, %v", name, got, failed, err)
+		}
+	}
+
+	if _, _, err := c.result(&state.Backup{Volumes: []state.BackupVolume{{Type: api.VolumeTypeNamed}}}); err == nil {
+		t.Error("comparing nothing has succeeded")
+	}
+}
+
+func TestOlderNodesGetNoParent(t *testing.T) {
+	for node, want := range map[*state.Node]string{{Level: feature.Backups}: "", {Level: state.MaxLevel}: "1"} {
+		req := &api.NodeBackupRequest{Volumes: []api.NodeBackupVolume{{Parent: "1"}}}
+		new(comparisons).prepare(req, node)
+		if got := req.Volumes[0].Parent; got != want || req.Compare {
+			t.Errorf("level %d: got %+v, want the parent %q", node.Level, req, want)
+		}
+	}
+}
