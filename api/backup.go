@@ -178,6 +178,11 @@ func backupRoutes() []Route {
 			Media: []string{MediaLines}, Doc: "take a backup, compare it with its snapshots, and verify all backups",
 		},
 		{
+			Name: "backup.cancel", Method: put, Path: "/v1/backups/cancel",
+			Capability: CapOperatorBackup, Where: AtLeader, Concurrency: 4, Timeout: backupTimeout,
+			Response: reflect.TypeFor[BackupStatus](), Doc: "cancel the running backup, verification or pruning",
+		},
+		{
 			Name: "backup.verify", Method: put, Path: "/v1/backups/verify",
 			Capability: CapOperatorBackup, Where: AtLeader, Stream: true, Concurrency: 4,
 			Media: []string{MediaLines}, Doc: "verify all backups and stream the progress; the last line is the result",
@@ -215,6 +220,11 @@ func (c *Client) ResumeBackups(ctx context.Context) (*BackupStatus, error) {
 func (c *Client) CreateBackup(ctx context.Context, progress func(BackupProgress)) (*Backup, error) {
 	last, err := c.followBackup(ctx, "backup.create", progress)
 	return last.Backup, err
+}
+
+// CancelBackup ends the running backup, verification or pruning. It fails with CodeConflict if there is none.
+func (c *Client) CancelBackup(ctx context.Context) (*BackupStatus, error) {
+	return callInto[BackupStatus](ctx, c, apiCall{route: "backup.cancel"})
 }
 
 // VerifyBackups reads all stored data. Damage is a result, not an error. progress may be nil.

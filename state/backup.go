@@ -26,6 +26,8 @@ type Backup struct {
 	Writer string `json:",omitempty"`
 	// Foreign is set if that was neither this cluster nor one that it was restored from. From level 6 on.
 	Foreign bool `json:",omitempty"`
+	// Repository has Snapshot and the images, if the first repository was damaged. From level 6 on.
+	Repository string `json:",omitempty"`
 }
 
 // BackupVolume is the state of one volume in a backup.
@@ -128,6 +130,9 @@ func (c ChangeBackups) info() commandInfo {
 	level := feature.Backups
 	if c.Add != nil && c.Add.Writer != "" {
 		level = feature.BackupWriters
+	}
+	if c.Add != nil && c.Add.Repository != "" {
+		level = feature.BackupRepair
 	}
 	return commandInfo{kind: "ChangeBackups", level: level, at: c.Time, leader: true, term: c.Term}
 }

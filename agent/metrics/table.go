@@ -186,7 +186,7 @@ func backupMetrics() []apiserver.Metric {
 		{Name: "drover_backup_last_verification_timestamp_seconds", Kind: apiserver.KindGauge, Unit: "seconds",
 			On: apiserver.OnServer, Help: "Unix time of the last verification of backups; 0 if there was none."},
 		{Name: "drover_backup_damaged_repositories", Kind: apiserver.KindGauge, On: apiserver.OnServer,
-			Help: "Repositories at the backup location that failed verification."},
+			Help: "Damaged repositories that the newest backup needs."},
 		{Name: "drover_backup_failures_total", Kind: apiserver.KindCounter, Labels: []string{"operation"},
 			On:   apiserver.OnServer,
 			Help: "This leader's failures at the backup location by operation: backup, prune, verify or rekey."},

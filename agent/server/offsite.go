@@ -98,6 +98,14 @@ func (b leaderBackups) Create(ctx context.Context) (*state.Backup, error) {
 	return nil, api.ErrNotLeader
 }
 
+// Cancel ends the running operation at the location.
+func (b leaderBackups) Cancel(ctx context.Context) error {
+	if t := b.s.term.Load(); t != nil {
+		return t.offsite.Cancel(ctx)
+	}
+	return api.ErrNotLeader
+}
+
 // Verify implements apiserver.Backups.
 func (b leaderBackups) Verify(ctx context.Context) (state.BackupVerification, error) {
 	if t := b.s.term.Load(); t != nil {
@@ -143,6 +151,6 @@ func (s *Server) registerOffsiteGauges(m *metrics.Registry) {
 		return float64(snapshot().BackupSettings().Verification.Time) / 1e9
 	})
 	m.Gauge("drover_backup_damaged_repositories", func() float64 {
-		return float64(len(snapshot().BackupSettings().Verification.Errors))
+		return float64(len(offsite.Damaged(snapshot())))
 	})
 }

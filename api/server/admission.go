@@ -52,7 +52,8 @@ func admissions() map[admission]string {
 		admitOperators: `acl.policy.put acl.policy.delete acl.role.put acl.role.delete
 			acl.token.create acl.token.update acl.token.revoke invitation.create invitation.revoke
 			agent.join agent.leave agent.force-leave alert.configure alert.test image.import image.remove
-			backup.configure backup.disable backup.resume backup.create backup.verify backup.compare backup.lost-nodes
+			backup.configure backup.disable backup.resume backup.create backup.verify backup.compare backup.cancel
+			backup.lost-nodes
 			ingress.config.put ingress.config.delete ingress.entrypoint.set ingress.entrypoint.delete
 			ingress.prefix.set ingress.prefix.delete namespace.put namespace.delete quota.put quota.delete
 			node-pool.put node-pool.delete client.metadata.apply node.eligibility node.drain node.lost node.remove

@@ -40,6 +40,7 @@ func backupHandlers() handlers {
 		"backup.configure": requireBackups(withBody(configureBackups)),
 		"backup.disable":   requireBackups(changeBackups(Backups.Disable)),
 		"backup.resume":    requireBackups(changeBackups(Backups.Resume)),
+		"backup.cancel":    requireBackups(changeBackups(cancelBackup)),
 		"backup.create":    requireBackups(withBackupProgress(createBackup)),
 		"backup.compare":   requireBackups(withBackupProgress(compareBackup)),
 		"backup.verify":    requireBackups(withBackupProgress(verifyBackups)),
@@ -143,6 +144,19 @@ func changeBackups(change func(Backups, context.Context) error) handler {
 		}
 		return readBackupStatus(c, c.s.b.State.Snapshot())
 	})
+}
+
+// backupCanceler is an optional part of Backups.
+type backupCanceler interface {
+	// Cancel ends the running operation, and waits for that.
+	Cancel(ctx context.Context) error
+}
+
+func cancelBackup(b Backups, ctx context.Context) error {
+	if canceler, ok := b.(backupCanceler); ok {
+		return canceler.Cancel(ctx)
+	}
+	return api.NewError(api.CodeConflict, "use `drover backup disable`", "this server cannot cancel backups")
 }
 
 // createBackup reports every volume, like the state snapshot that the same capability can download.

@@ -22,6 +22,8 @@ func (backupsFake) Configure(context.Context, api.BackupSettings, *api.BackupCre
 
 func (backupsFake) Disable(context.Context) error { return nil }
 
+func (backupsFake) Cancel(context.Context) error { return nil }
+
 func (backupsFake) Resume(context.Context) error { return nil }
 
 func (backupsFake) Create(ctx context.Context) (*state.Backup, error) {

@@ -19,6 +19,7 @@ const irregular: Record<string, string> = {
   "audit.suppressed": "Suppressed records",
   "backup.configure": "Configure backups",
   "backup.disable": "Disable backups",
+  "backup.cancel": "Cancel a backup",
   "backup.resume": "Resume backups",
   "backup.compare": "Compare a backup",
   "backup.verify": "Verify backups",

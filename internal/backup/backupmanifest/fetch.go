@@ -26,8 +26,6 @@ type Fetched struct {
 	Backup  *state.Backup
 	Earlier []*state.Backup // the backups in State that have not expired
 	State   *state.Snapshot // unsealed
-
-	writer string // of the location
 }
 
 // Fetch reads the newest backup that started no later than at, or the newest of all for the zero time. It writes
@@ -41,20 +39,10 @@ func Fetch(ctx context.Context, from store.Config, code string, at time.Time) (*
 	if err != nil {
 		return nil, err
 	}
-	marker, err := store.ReadMarker(ctx, s)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s has no drover.json; use the path that `drover backup configure` was given",
-			store.ErrLocation, s)
-	} else if err != nil {
-		return nil, err
-	}
 
 	from.Location = s.String()
-	f := &Fetched{From: from, Code: code, writer: marker.Writer}
-	cfg := rest.Config{Store: s, Repository: Repository, Mode: rest.Read}
-	err = rest.Serve(ctx, cfg, func(ctx context.Context, url string) error {
-		return f.fetch(ctx, &restic.Repository{URL: url, Password: code}, at)
-	})
+	f := &Fetched{From: from, Code: code}
+	err = f.fetch(ctx, s, at)
 	if errors.Is(err, restic.ErrPassword) {
 		return nil, fmt.Errorf("%w: it does not open the backups at %s; if it has been rotated, use the newest one",
 			ErrRecoveryCode, s)
@@ -64,31 +52,90 @@ func Fetch(ctx context.Context, from store.Config, code string, at time.Time) (*
 	return f, nil
 }
 
-func (f *Fetched) fetch(ctx context.Context, r *restic.Repository, at time.Time) error {
-	ids, err := r.SnapshotIDs(ctx)
-	if err != nil {
-		return err
-	}
-	if len(ids) == 0 {
-		return fmt.Errorf("%s has no backup", f.From.Location)
-	}
-	readable, err := r.Snapshots(ctx, "")
-	if err != nil {
+func (f *Fetched) fetch(ctx context.Context, s store.Store, at time.Time) error {
+	marker, err := store.ReadMarker(ctx, s)
+	unmarked := errors.Is(err, fs.ErrNotExist) || errors.Is(err, store.ErrMarker)
+	if err != nil && !unmarked {
 		return err
 	}
 
-	chosen, err := choose(selectable(entriesOf(readable), f.writer, at), at, len(readable) < len(ids))
-	if err != nil {
+	found, err := f.list(ctx, s)
+	switch {
+	case len(found.snapshots) == 0 && unmarked:
+		return fmt.Errorf("%w: %s has no drover.json; use the path that `drover backup configure` was given",
+			store.ErrLocation, s)
+	case err != nil:
 		return err
+	case len(found.snapshots) == 0:
+		return fmt.Errorf("%s has no backup", s)
+	case unmarked && len(found.entries) > 0:
+		marker.Writer = found.entries[len(found.entries)-1].Writer
 	}
-	if err := f.read(ctx, r, chosen.Snapshot); err != nil {
+
+	chosen, err := choose(selectable(found.entries, marker.Writer, at), at, found.incomplete)
+	if err != nil {
+		return errors.Join(found.unopened, err)
+	}
+	err = f.with(ctx, s, chosen.repository, func(ctx context.Context, r *restic.Repository) error {
+		return f.read(ctx, r, chosen.Snapshot)
+	})
+	if err != nil {
 		return fmt.Errorf("read backup %s: %w; --at selects an earlier one", chosen.ID, err)
 	}
 
 	f.Earlier = slices.DeleteFunc(f.State.Backups(), func(b *state.Backup) bool {
-		return !slices.Contains(ids, b.Snapshot)
+		return !slices.Contains(found.snapshots, b.Snapshot)
 	})
 	return nil
+}
+
+// listing is the content of all repositories of a cluster.
+type listing struct {
+	snapshots []string
+	entries   []Entry // oldest first
+
+	// These fields ignore damage that precedes the last repository with a readable backup.
+	incomplete bool  // a snapshot is unreadable
+	unopened   error // why a whole repository is unreadable
+}
+
+func (f *Fetched) list(ctx context.Context, s store.Store) (found listing, _ error) {
+	repositories, err := Repositories(ctx, s)
+	for _, name := range repositories {
+		if err == nil {
+			err = f.with(ctx, s, name, func(ctx context.Context, r *restic.Repository) error {
+				return found.add(ctx, r, name)
+			})
+		}
+		if restic.IsDamage(err) {
+			found.incomplete, found.unopened, err = true, err, nil
+		}
+	}
+	return found, err
+}
+
+func (l *listing) add(ctx context.Context, r *restic.Repository, name string) error {
+	ids, err := r.SnapshotIDs(ctx)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	l.snapshots = append(l.snapshots, ids...)
+
+	readable, err := r.Snapshots(ctx, "")
+	for _, e := range entriesOf(readable) {
+		e.repository = name
+		l.entries, l.incomplete, l.unopened = append(l.entries, e), false, nil
+	}
+	l.incomplete = l.incomplete || len(readable) < len(ids)
+	return err
+}
+
+func (f *Fetched) with(ctx context.Context, s store.Store, repository string,
+	work func(context.Context, *restic.Repository) error) error {
+	cfg := rest.Config{Store: s, Repository: repository, Mode: rest.Read}
+	return rest.Serve(ctx, cfg, func(ctx context.Context, url string) error {
+		return work(ctx, &restic.Repository{URL: url, Password: f.Code})
+	})
 }
 
 // choose selects from entries, oldest first. incomplete means that the repository also has unreadable snapshots.

@@ -18,7 +18,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Repository is the path of the cluster's repository below the location.
+// Repository is the path of the cluster's first repository below the location.
 const Repository = "cluster"
 
 const (
@@ -46,6 +46,8 @@ type Entry struct {
 	ID       string
 	Time     time.Time // of its start
 	Writer   string
+
+	repository string // set by Fetch
 }
 
 // Write saves a manifest with the state that writeState produces, and returns the ID of the snapshot.

@@ -78,7 +78,7 @@ func (g *Guard) check(ctx context.Context, sealed []byte) error {
 		if !isIndex || g.accepted[o.Name] {
 			continue
 		}
-		stored, err := g.download(ctx, o.Name)
+		stored, err := download(ctx, g.Store, o.Name)
 		if err != nil {
 			return err
 		}
@@ -94,8 +94,8 @@ func (g *Guard) check(ctx context.Context, sealed []byte) error {
 	return nil
 }
 
-func (g *Guard) download(ctx context.Context, name string) ([]byte, error) {
-	body, _, err := g.Get(ctx, name, 0, 0)
+func download(ctx context.Context, s store.Store, name string) ([]byte, error) {
+	body, _, err := s.Get(ctx, name, 0, 0)
 	if err != nil {
 		return nil, err
 	}

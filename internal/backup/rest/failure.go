@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
-	"path"
 	"time"
 
 	"github.com/drover-io/drover/internal/backup/store"
@@ -19,8 +17,7 @@ const (
 	minAttempts = 3
 	retryPeriod = 20 * time.Second
 
-	unlockTimeout = 5 * time.Second
-	// maxTracked limits the locks and the failing requests of a client. restic has a few of each at most.
+	// maxTracked limits the failing requests of a client. restic has a few at most.
 	maxTracked = 100
 )
 
@@ -76,59 +73,21 @@ func (h *Handler) giveUp(err error) {
 	h.cancel(err)
 }
 
-func (h *Handler) addLock(name string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.locks) >= maxTracked {
-		return false
-	}
-	h.locks[name] = true
-	return true
-}
-
-// Finish ends all requests and tries to remove the locks that the client has left. It returns err, the result of the
-// operation, or the error of the store if that has made the operation fail.
+// Finish ends all requests. It returns err, the result of the operation, or the error of the store if that has made the
+// operation fail.
 func (h *Handler) Finish(err error) error {
 	h.cancel(nil)
 	h.mu.Lock()
-	cause, locks := h.fatal, maps.Clone(h.locks)
+	defer h.mu.Unlock()
+
+	cause := h.fatal
 	for _, f := range h.failures {
 		if cause == nil {
 			cause = f.err
 		}
 	}
-	h.mu.Unlock()
-
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(h.ctx), unlockTimeout)
-	go func() { // ends with ctx, or when the file system responds
-		defer cancel()
-		for name := range locks {
-			_ = h.cfg.Store.Remove(ctx, name) // left to RemoveLocks
-		}
-	}()
-	<-ctx.Done()
-
 	if err != nil && cause != nil {
 		return cause
 	}
 	return err
-}
-
-// RemoveLocks deletes all locks of a repository, and the incomplete files of the runs that have left them. The caller
-// must know that no restic is writing to it.
-func RemoveLocks(ctx context.Context, s store.Store, repository string) error {
-	locks, err := s.List(ctx, path.Join(repository, "locks"))
-	if err != nil || len(locks) == 0 {
-		return err
-	}
-	if err := store.RemoveIncomplete(ctx, s, repository); err != nil {
-		return err
-	}
-
-	for _, lock := range locks {
-		if err := s.Remove(ctx, lock.Name); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -13,8 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/drover-io/drover/internal/backup/store"
 )
 
@@ -24,7 +22,7 @@ type Mode int
 // The modes.
 const (
 	Read   Mode = iota // change nothing
-	Append             // also add data, indexes, snapshots and locks, and delete its own locks
+	Append             // also add data, indexes and snapshots
 	Full               // also create the repository, add keys, and delete anything
 )
 
@@ -43,7 +41,7 @@ type Config struct {
 	Store      store.Store
 	Repository string // a path below the location
 	Mode       Mode
-	Limit      *rate.Limiter // from NewLimit, and shared by handlers; nil for none
+	Limit      *Limit // shared by handlers; nil for none
 }
 
 // Handler serves a repository for one operation. The paths of requests are relative to it, such as "/config".
@@ -55,13 +53,12 @@ type Handler struct {
 	mu       sync.Mutex
 	fatal    error              // why the handler has given up
 	failures map[string]failure // by method and path, until the request succeeds
-	locks    map[string]bool    // that the client has written and not deleted
 }
 
 // New returns a handler, and the context in which to run restic. That context ends when the store fails permanently,
 // because restic would retry for up to 15 minutes. The caller must call Finish.
 func New(ctx context.Context, cfg Config) (*Handler, context.Context) {
-	h := &Handler{cfg: cfg, failures: map[string]failure{}, locks: map[string]bool{}}
+	h := &Handler{cfg: cfg, failures: map[string]failure{}}
 	h.ctx, h.cancel = context.WithCancelCause(ctx)
 	return h, h.ctx
 }
@@ -113,6 +110,9 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) (io.ReadCloser, error
 	if r.id == "" && r.kind != "config" {
 		return nil, h.list(w, r)
 	}
+	if r.kind == "locks" {
+		return nil, h.discardLock(r)
+	}
 
 	switch r.Method {
 	case http.MethodHead:
@@ -148,7 +148,7 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	if r.Method != http.MethodGet {
 		return errForbidden
 	}
-	objects, err := h.cfg.Store.List(r.Context(), r.name)
+	objects, err := h.objects(r)
 	if err != nil {
 		return err
 	}
@@ -173,21 +173,33 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-func (h *Handler) remove(r *request) error {
-	h.mu.Lock()
-	ownLock := h.locks[r.name]
-	h.mu.Unlock()
-	if h.cfg.Mode != Full && !ownLock {
+func (h *Handler) objects(r *request) ([]store.Object, error) {
+	if r.kind == "locks" {
+		return nil, nil
+	}
+	return h.cfg.Store.List(r.Context(), r.name)
+}
+
+// discardLock accepts the creation or deletion of a lock, and stores nothing.
+func (h *Handler) discardLock(r *request) error {
+	switch {
+	case r.Method == http.MethodGet || r.Method == http.MethodHead:
+		return fs.ErrNotExist
+	case h.cfg.Mode == Read:
 		return errForbidden
 	}
-	if err := h.cfg.Store.Remove(r.Context(), r.name); err != nil {
-		return err
-	}
 
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.locks, r.name)
+	if _, err := io.Copy(io.Discard, io.LimitReader(r.Body, maxBuffered)); err != nil {
+		return errBadRequest
+	}
 	return nil
+}
+
+func (h *Handler) remove(r *request) error {
+	if h.cfg.Mode != Full {
+		return errForbidden
+	}
+	return h.cfg.Store.Remove(r.Context(), r.name)
 }
 
 func statusOf(err error) int {

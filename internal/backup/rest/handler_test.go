@@ -63,8 +63,7 @@ func TestModes(t *testing.T) {
 			{Full, "DELETE", "/data/", "", 403},
 			{Full, "DELETE", data, "", 200},
 			{Full, "POST", "/locks/" + a, "a", 200},
-			{Append, "POST", "/locks/" + a, "a", 200},
-			{Append, "DELETE", "/locks/" + a, "", 403},
+			{Read, "POST", "/locks/" + a, "a", 403},
 			{Append, "POST", "/locks/" + b, "b", 200},
 			{Append, "DELETE", "/locks/" + b, "", 200},
 		} {
@@ -109,7 +108,12 @@ func TestGivesUpWithTheCause(t *testing.T) {
 
 func TestUploadLimit(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h, ctx := New(t.Context(), Config{Store: directory(t), Repository: "r", Mode: Append, Limit: NewLimit(1000)})
+		var limit Limit
+		limit.Set(500)
+		time.AfterFunc(2*time.Minute, func() { limit.Set(1000) })
+		time.AfterFunc(10*time.Minute, func() { limit.Set(0) })
+
+		h, ctx := New(t.Context(), Config{Store: directory(t), Repository: "r", Mode: Append, Limit: &limit})
 		pack, start := strings.Repeat("p", 600_000), time.Now()
 		status := send(h, "POST", "/data/"+idOf(pack), pack)
 		if took := time.Since(start).Round(time.Second); took != 10*time.Minute || status != http.StatusOK {

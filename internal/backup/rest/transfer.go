@@ -26,12 +26,23 @@ const maxBuffered = 64 << 10
 
 var rangePattern = regexp.MustCompile(`^bytes=(\d{1,18})-(\d{0,18})$`)
 
-// NewLimit returns a limit on the rate of uploads, or nil for a rate of 0.
-func NewLimit(bytesPerSecond int64) *rate.Limiter {
+// Limit is a limit on the rate of uploads. The zero value has none. It is safe for concurrent use.
+type Limit struct{ limiter atomic.Pointer[rate.Limiter] }
+
+// Set changes the limit, also for running uploads. A rate of 0 removes it.
+func (l *Limit) Set(bytesPerSecond int64) {
 	if bytesPerSecond <= 0 {
+		l.limiter.Store(nil)
+		return
+	}
+	l.limiter.Store(rate.NewLimiter(rate.Limit(bytesPerSecond), int(min(bytesPerSecond/10+1, 1<<20))))
+}
+
+func (l *Limit) current() *rate.Limiter {
+	if l == nil {
 		return nil
 	}
-	return rate.NewLimiter(rate.Limit(bytesPerSecond), int(min(bytesPerSecond/10+1, 1<<20)))
+	return l.limiter.Load()
 }
 
 func (h *Handler) get(w http.ResponseWriter, r *request) (io.ReadCloser, error) {
@@ -118,10 +129,6 @@ func (h *Handler) put(r *request) error {
 }
 
 func (h *Handler) create(r *request, body io.Reader) error {
-	if r.kind == "locks" && !h.addLock(r.name) {
-		return errForbidden
-	}
-
 	if r.ContentLength > maxBuffered {
 		return h.cfg.Store.Put(r.Context(), r.name, body, r.ContentLength, r.id)
 	}
@@ -135,7 +142,7 @@ func (h *Handler) create(r *request, body io.Reader) error {
 // upload withholds the end of a body that does not match its name, so the store never completes the object.
 type upload struct {
 	*request
-	limit  *rate.Limiter
+	limit  *Limit
 	hash   hash.Hash
 	left   int64
 	failed atomic.Bool // an HTTP client may still be reading when its request has returned
@@ -148,15 +155,16 @@ func (u *upload) Read(p []byte) (int, error) {
 	if u.left == 0 {
 		return 0, io.EOF
 	}
-	if u.limit != nil {
-		p = p[:min(len(p), u.limit.Burst())]
+	limiter := u.limit.current()
+	if limiter != nil {
+		p = p[:min(len(p), limiter.Burst())]
 	}
 
 	n, err := io.ReadFull(u.Body, p[:min(int64(len(p)), u.left)])
 	u.hash.Write(p[:n])
 	u.left -= int64(n)
-	if u.limit != nil {
-		err = errs.First(err, u.limit.WaitN(u.Context(), n))
+	if limiter != nil {
+		err = errs.First(err, limiter.WaitN(u.Context(), n))
 	}
 
 	mismatch := u.left == 0 && u.id != "" && hex.EncodeToString(u.hash.Sum(nil)) != u.id

@@ -66,23 +66,20 @@ func TestOnlyFullAccessCreatesARepository(t *testing.T) {
 	}
 }
 
-func TestLocksOfAClientAreLimited(t *testing.T) {
-	s := directory(t)
-	h, _ := New(t.Context(), Config{Store: s, Repository: "r", Mode: Append})
-	for i := range maxTracked - 1 {
-		h.addLock(fmt.Sprint("r/locks/", i))
+func TestLocksNeedNoStore(t *testing.T) {
+	h, _ := New(t.Context(), Config{Repository: "r", Mode: Append})
+	for method, id := range map[string]string{"GET": "", "POST": idOf("a"), "DELETE": idOf("a")} {
+		if got := send(h, method, "/locks/"+id, "a"); got != http.StatusOK {
+			t.Errorf("%s: status %d", method, got)
+		}
 	}
-
-	send(h, "POST", "/locks/"+idOf("a"), "a")
-	send(h, "POST", "/locks/"+idOf("b"), "b")
-	wantObjects(t, s, 1)
 }
 
-func TestIncompleteFilesAreHiddenAndRemovedWithLocks(t *testing.T) {
+func TestIncompleteFilesAreHiddenAndRemoved(t *testing.T) {
 	ctx, s := t.Context(), directory(t)
 	put := func(name string) error { return store.Write(ctx, s, name, []byte("a")) }
 	index := "r/index/" + idOf("a")
-	if err := errors.Join(put(index), put(index+".123"), RemoveLocks(ctx, s, "r")); err != nil {
+	if err := errors.Join(put(index), put(index+".123")); err != nil {
 		t.Fatal(err)
 	}
 	wantObjects(t, s, 2)
@@ -94,7 +91,7 @@ func TestIncompleteFilesAreHiddenAndRemovedWithLocks(t *testing.T) {
 		t.Errorf("the listing is %s, want %s", got, want)
 	}
 
-	if err := errors.Join(put("r/locks/"+idOf("a")), RemoveLocks(ctx, s, "r")); err != nil {
+	if err := store.RemoveIncomplete(ctx, s, "r"); err != nil {
 		t.Fatal(err)
 	}
 	wantObjects(t, s, 1)

@@ -142,7 +142,8 @@ func (r *Repository) Dump(ctx context.Context, snapshot, file string, w io.Write
 	if err := r.checkSnapshot(ctx, snapshot); err != nil {
 		return err
 	}
-	return r.run(ctx, command{args: []string{"dump", "--no-lock", snapshot, filepath.Join("/", file)}, stdout: w})
+	args := []string{"dump", "--no-lock", snapshot, filepath.Join("/", file)}
+	return r.run(ctx, command{args: args, stdout: w, failed: ErrDamaged})
 }
 
 // checkSnapshot fails at once for a missing snapshot, which restic would keep asking for.

@@ -21,6 +21,11 @@ var (
 	ErrNoSpace      = errors.New("the local disk is full")
 )
 
+// IsDamage reports whether what is stored has caused an error, provided that the password is right.
+func IsDamage(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrPassword) || errors.Is(err, ErrNoRepository)
+}
+
 // Program is an installation of restic.
 type Program struct {
 	Path    string

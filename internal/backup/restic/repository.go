@@ -68,7 +68,8 @@ func (r *Repository) remove(ctx context.Context, kind string, ids []string) erro
 
 func (r *Repository) query(ctx context.Context, result any, args ...string) error {
 	var out bytes.Buffer
-	if err := r.run(ctx, command{args: append(args, "--json", "--no-lock"), stdout: &out}); err != nil {
+	c := command{args: append(args, "--json", "--no-lock"), stdout: &out, failed: ErrDamaged}
+	if err := r.run(ctx, c); err != nil {
 		return err
 	}
 	if err := json.Unmarshal(out.Bytes(), result); err != nil {
@@ -119,14 +120,14 @@ func (r *Repository) Forget(ctx context.Context, ids ...string) error {
 	return r.remove(ctx, "snapshots", ids)
 }
 
-// Prune deletes the data that no snapshot needs. It takes an exclusive lock.
+// Prune deletes the data that no snapshot needs. Nothing else may use the repository meanwhile.
 func (r *Repository) Prune(ctx context.Context) error {
 	return r.run(ctx, command{args: []string{"prune", "--quiet"}})
 }
 
 // PruneWholePacks is like Prune for a full location: it keeps the packs that it would have to rewrite.
 func (r *Repository) PruneWholePacks(ctx context.Context) error {
-	return r.run(ctx, command{args: []string{"prune", "--quiet", "--max-repack-size=0"}})
+	return r.run(ctx, command{args: []string{"prune", "--quiet", "--max-repack-size=0"}, failed: ErrDamaged})
 }
 
 // Check verifies the structure of the repository, and reads one part of its data: 1 <= part <= parts <= 256. It returns

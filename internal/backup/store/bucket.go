@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/pause"
 )
 
 const (
@@ -27,6 +28,8 @@ const (
 	stallTimeout = time.Minute
 	// attempts applies to requests that can be repeated. restic repeats the uploads that it streams.
 	attempts = 4
+	// regionRetry is the first delay between lookups of the region.
+	regionRetry = 100 * time.Millisecond
 )
 
 // bucket is a location on an S3-compatible server.
@@ -57,7 +60,7 @@ func openBucket(l Location, cfg Config) (Store, error) {
 	scheme, host, _ := strings.Cut(l.Endpoint, "://")
 	core, err := minio.NewCore(host, &minio.Options{
 		Creds:  credentials.NewStaticV4(keys.AccessKeyID, keys.SecretAccessKey, ""),
-		Secure: scheme == "https", Region: cfg.Region, Transport: transport, MaxRetries: attempts,
+		Secure: scheme == "https", Region: cfg.Region, Transport: regionRetrier{transport}, MaxRetries: attempts,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrLocation, l, err)
@@ -129,6 +132,28 @@ func (b *bucket) list(ctx context.Context, dir string, recursive bool, visit fun
 		}
 	}
 	return context.Cause(ctx) // a canceled listing ends without an error
+}
+
+// regionRetrier repeats the lookup of a bucket's region, which the client leaves out of its own retries.
+type regionRetrier struct{ http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t regionRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
+	for attempt := 1; ; attempt++ {
+		res, err := t.RoundTripper.RoundTrip(r)
+		temporary := err != nil || res.StatusCode == http.StatusTooManyRequests ||
+			res.StatusCode >= http.StatusInternalServerError && res.StatusCode != http.StatusNotImplemented
+		if !temporary || attempt == attempts || !r.URL.Query().Has("location") {
+			return res, err
+		}
+
+		if err == nil {
+			_ = res.Body.Close() // only read
+		}
+		if err := pause.For(r.Context(), time.Duration(attempt)*regionRetry); err != nil {
+			return nil, err
+		}
+	}
 }
 
 func dial(ctx context.Context, network, addr string) (net.Conn, error) {

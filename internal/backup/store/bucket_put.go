@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,7 +30,7 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64, 
 		err := send(r, "")
 		rejected := minio.ToErrorResponse(err).StatusCode == http.StatusBadRequest // servers differ in the code
 		if !rejected {
-			return b.explain(ctx, name, err, ErrReadOnly)
+			return b.explainUpload(ctx, name, err)
 		}
 
 		b.needsMD5.Store(true)
@@ -52,7 +53,17 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64, 
 		return err
 	}
 	err := send(io.NewSectionReader(content, 0, size), base64.StdEncoding.EncodeToString(digest.Sum(nil)))
-	return b.explain(ctx, name, err, ErrReadOnly)
+	return b.explainUpload(ctx, name, err)
+}
+
+// explainUpload is like explain. Backblaze B2 and Garage deny uploads to a full bucket as they do for a read-only key,
+// but still allow deletions. The error then matches both causes.
+func (b *bucket) explainUpload(ctx context.Context, name string, err error) error {
+	explained := b.explain(ctx, name, err, ErrReadOnly)
+	if !errors.Is(explained, ErrReadOnly) || b.Remove(ctx, probePrefix+"deletion") != nil {
+		return explained
+	}
+	return fmt.Errorf("%w (%s), or %w", ErrFull, remedies[ErrFull], explained)
 }
 
 // spool copies r to a file that has no name.

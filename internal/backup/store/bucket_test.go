@@ -2,10 +2,13 @@ package store_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 
@@ -62,4 +65,36 @@ func TestBucketThatNeedsMD5GetsOnlyWholeStreams(t *testing.T) {
 	if n := len(stored); n != 1 || <-stored != "data" {
 		t.Errorf("the server has accepted %d uploads, want only the complete one", n)
 	}
+}
+
+func TestBucketThatAllowsOnlyDeletionsIsFull(t *testing.T) {
+	for deletion, want := range map[int]bool{http.StatusNoContent: true, http.StatusForbidden: false} {
+		s := bucketWith(t, func(r *http.Request) int {
+			if r.Method == http.MethodDelete {
+				return deletion
+			}
+			return http.StatusForbidden
+		})
+		if err := store.Write(t.Context(), s, "r/config", []byte("x")); errors.Is(err, store.ErrFull) != want {
+			t.Errorf("with status %d for deletions: %v", deletion, err)
+		}
+	}
+}
+
+func TestRegionLookupIsRepeated(t *testing.T) {
+	var lookups atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !r.URL.Query().Has("location"):
+		case lookups.Add(1) == 1:
+			w.WriteHeader(http.StatusServiceUnavailable)
+		default:
+			fmt.Fprint(w, "<LocationConstraint>here</LocationConstraint>")
+		}
+	}))
+	defer server.Close()
+
+	s := open(t, store.Config{Location: "s3:" + server.URL + "/bucket",
+		Credentials: store.Credentials{AccessKeyID: "id", SecretAccessKey: "secret"}})
+	expect(t, store.Write(t.Context(), s, "r/config", []byte("x")), nil)
 }

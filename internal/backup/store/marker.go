@@ -18,11 +18,15 @@ import (
 const (
 	markerName   = "drover.json"
 	markerFormat = 1
+	probePrefix  = "drover-test-"
 
 	maxSmallObject = 64 << 10
 	// smallTimeout limits an operation that transfers next to nothing, with its retries.
 	smallTimeout = 20 * time.Second
 )
+
+// ErrMarker means that the marker of a location cannot be parsed.
+var ErrMarker = errors.New(markerName + " is damaged, or was not written by Drover")
 
 // Marker says which cluster owns a location. It is stored in plaintext.
 type Marker struct {
@@ -44,7 +48,7 @@ func ReadMarker(ctx context.Context, s Store) (Marker, error) {
 
 	var m Marker
 	if json.Unmarshal(data, &m) != nil || m.Format < 1 {
-		return Marker{}, fmt.Errorf("%w: %s/%s is damaged, or was not written by Drover", ErrLocation, s, markerName)
+		return Marker{}, fmt.Errorf("%w: %s/%w", ErrLocation, s, ErrMarker)
 	}
 	if m.Format > markerFormat {
 		return Marker{}, fmt.Errorf("%w: a newer version has written to %s; upgrade Drover", ErrLocation, s)
@@ -66,7 +70,7 @@ func WriteMarker(ctx context.Context, s Store, m Marker) error {
 func Probe(ctx context.Context, s Store) error {
 	return promptly(ctx, s, func(ctx context.Context) error {
 		// A denied write means that the location is read-only only if the credentials are good for reading.
-		name := "drover-test-" + rand.Text()
+		name := probePrefix + rand.Text()
 		if _, err := s.List(ctx, name); err != nil {
 			return err
 		}

@@ -36,6 +36,8 @@ type Server struct {
 	s3       http.Handler
 	fault    atomic.Int32
 	requests atomic.Int64
+	quota    atomic.Int64
+	backend  *s3mem.Backend
 }
 
 const accessKey = "test-access-key"
@@ -48,7 +50,7 @@ func Start(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 
-	s := &Server{s3: gofakes3.New(backend).Server()}
+	s := &Server{s3: gofakes3.New(backend).Server(), backend: backend}
 	listener := httptest.NewServer(http.HandlerFunc(s.serve))
 	t.Cleanup(listener.Close)
 	s.Config = store.Config{
@@ -70,6 +72,22 @@ func (s *Server) Store(t testing.TB) store.Store {
 
 // Fail sets the fault of all later requests.
 func (s *Server) Fail(f Fault) { s.fault.Store(int32(f)) }
+
+// SetQuota makes the server deny uploads while the bucket has more than the given bytes. 0 removes the quota.
+func (s *Server) SetQuota(bytes int64) { s.quota.Store(bytes) }
+
+func (s *Server) overQuota() bool {
+	left := s.quota.Load()
+	if left == 0 {
+		return false
+	}
+
+	objects, _ := s.backend.ListBucket("bucket", nil, gofakes3.ListBucketPage{}) // the bucket exists
+	for _, o := range objects.Contents {
+		left -= o.Size
+	}
+	return left < 0
+}
 
 // Requests returns the number of requests so far.
 func (s *Server) Requests() int64 { return s.requests.Load() }
@@ -95,7 +113,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		reject(http.StatusBadRequest, "InvalidRequest")
 	case fault == Full && uploads, fault == NearlyFull && uploads && strings.Contains(r.URL.Path, "/data/"):
 		reject(http.StatusForbidden, "QuotaExceeded")
-	case fault == ReadOnly && !reads:
+	case fault == ReadOnly && !reads, uploads && s.overQuota():
 		reject(http.StatusForbidden, "AccessDenied")
 	default:
 		s.s3.ServeHTTP(w, r)

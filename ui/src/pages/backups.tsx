@@ -122,7 +122,7 @@ function StatusPanel({ status: s }: { status: BackupStatus }) {
         ))}
         {s.Progress && <Summary state="pending">{progressText(s.Progress)}</Summary>}
       </div>
-      {useCan("operator:backup") && <Buttons paused={s.Paused} />}
+      {useCan("operator:backup") && <Buttons paused={s.Paused} running={!!s.Progress} />}
     </Panel>
   );
 }
@@ -138,7 +138,7 @@ async function runToEnd(route: string) {
   if (!last.Backup && !last.Verification) throw new ApiError("unknown", "the connection to the leader was lost");
 }
 
-function Buttons({ paused }: { paused: boolean }) {
+function Buttons({ paused, running }: { paused: boolean; running: boolean }) {
   const { busy, error, start } = useTask();
   const button = (label: string, route: string, title: string) => (
     <button type="button" class="btn" disabled={busy} title={title} onClick={() => start(() => runToEnd(route))}>
@@ -162,6 +162,17 @@ function Buttons({ paused }: { paused: boolean }) {
         button("Back up now", "v1/backups", "drover backup create")
       )}
       {button("Verify all data", "v1/backups/verify", "drover backup verify")}
+      {running && (
+        <Action
+          label="Stop"
+          title="Stop the running operation?"
+          capability="operator:backup"
+          command="drover backup cancel"
+          run={() => change("PUT", "v1/backups/cancel")}
+        >
+          Earlier backups are not affected. The next scheduled backup starts one interval from now.
+        </Action>
+      )}
       <ErrorLine error={error} />
     </div>
   );

@@ -29,15 +29,19 @@ func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Ba
 	if _, err := restic.Find(); err != nil {
 		return nil, fmt.Errorf("on the leader, at %s: %w", s.cfg.Gateway, err)
 	}
-	if err := rest.RemoveLocks(ctx, l.store, clusterRepository); err != nil {
+
+	repository, err := s.prepareCluster(ctx, l, snap)
+	if err != nil {
 		return nil, err
 	}
+	if repository != clusterRepository {
+		b.Repository = repository
+	}
 
-	var err error
 	if b.Volumes, err = s.saveVolumes(ctx, l, snap); err != nil {
 		return nil, err
 	}
-	if b.Images, err = s.saveImages(ctx, l, snap); err != nil {
+	if b.Images, err = s.saveImages(ctx, l, snap, repository); err != nil {
 		return nil, err
 	}
 
@@ -151,15 +155,12 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 	req := &api.NodeBackupRequest{Gateway: s.cfg.Gateway}
 	var repositories []string
 	for _, v := range u {
-		if err := l.exclusively(ctx, v.entry.Repository, (*restic.Repository).Init); err != nil {
+		repository, parent, err := s.prepareVolume(ctx, l, v.entry.Repository, previous[v.entry.Repository])
+		if err != nil {
 			return nil, err
 		}
-		parent := previous[v.entry.Repository].Snapshot
-		if l.settings.Verification.Errors[v.entry.Repository] != "" {
-			parent = "" // it may be unreadable
-		}
 		req.Volumes = append(req.Volumes, api.NodeBackupVolume{Volume: v.request, Parent: parent})
-		repositories = append(repositories, v.entry.Repository)
+		repositories = append(repositories, repository)
 	}
 
 	node, started := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano()
@@ -186,6 +187,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 	var saved []state.BackupVolume
 	for i, r := range results {
 		v := u[i].entry
+		v.Repository = repositories[i]
 		stored, err := l.snapshots(ctx, v.Repository)
 		if err != nil {
 			return nil, err
@@ -230,7 +232,8 @@ func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *s
 		m.Passwords[v.Repository] = l.password(v.Repository)
 	}
 
-	err = l.with(ctx, clusterRepository, rest.Append, func(ctx context.Context, r *restic.Repository) (err error) {
+	repository := backupmanifest.RepositoryOf(b)
+	err = l.with(ctx, repository, rest.Append, func(ctx context.Context, r *restic.Repository) (err error) {
 		id, err = backupmanifest.Write(ctx, r, m, snap.Backup)
 		return err
 	})

@@ -37,6 +37,7 @@ type testCluster struct {
 	t       *testing.T
 	s3      *s3test.Server
 	volumes string
+	nodeID  string // of the node that runs restic
 	elapsed atomic.Int64
 
 	applying sync.Mutex
@@ -45,7 +46,7 @@ type testCluster struct {
 }
 
 func newTestCluster(t *testing.T, id string) *testCluster {
-	c := &testCluster{t: t, volumes: t.TempDir()}
+	c := &testCluster{t: t, volumes: t.TempDir(), nodeID: "n1"}
 	node := httptest.NewServer(http.HandlerFunc(c.serveNode))
 	t.Cleanup(node.Close)
 	client, err := api.New(api.Config{Addr: node.URL})
@@ -235,7 +236,7 @@ func (c *testCluster) saveOnNode(r *http.Request) (none api.SavedVolume, _ error
 	}
 
 	v := req.Volumes[0]
-	listener, err := rest.Listen(c.Gateway("n1", v.Access.Grant))
+	listener, err := rest.Listen(c.Gateway(c.nodeID, v.Access.Grant))
 	if err != nil {
 		return none, err
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
@@ -82,31 +83,60 @@ func partialProblems(b *state.Backup, visible func(string) bool) []state.Problem
 }
 
 func damageProblems(snap *state.Snapshot, visible func(string) bool) []state.Problem {
-	found := snap.BackupSettings().Verification
-	if len(found.Errors) == 0 {
-		return nil
-	}
-
-	var reasons []string
-	volumes := historyOf(snap.Backups())
-	for _, repository := range slices.Sorted(maps.Keys(found.Errors)) {
-		switch v, known := volumes[repository]; {
-		case repository == clusterRepository:
-			reasons = append(reasons, "state and images: "+found.Errors[repository])
-		case known && visible(v.Namespace):
-			reasons = append(reasons, fmt.Sprintf("volume %s, in %s: %s", v.Name, repository, found.Errors[repository]))
-		}
-	}
+	reasons := describeDamage(snap, Damaged(snap), visible)
 	if len(reasons) == 0 {
 		return nil
 	}
 
 	p := clusterProblem("damaged", "stored data failed verification",
-		summarize(reasons)+" Newer backups may depend on the same data. Unless the storage can bring the files back, "+
-			"start again at an empty location with `drover backup configure`.",
-		"If the files have been repaired, verify them", "backup verify")
-	p.Since = found.Time
+		summarize(reasons)+" The newest backup may not be restorable.", "Store the data again", "backup create")
+	p.Since = snap.BackupSettings().Verification.Time
 	return []state.Problem{p}
+}
+
+// damageWarnings reports the damage that only older backups have.
+func damageWarnings(snap *state.Snapshot, visible func(string) bool) []state.Problem {
+	found := snap.BackupSettings().Verification.Errors
+	if len(found) == 0 {
+		return nil
+	}
+
+	older := without(slices.Sorted(maps.Keys(referenced(snap))), Damaged(snap))
+	older = slices.DeleteFunc(older, func(repository string) bool { return found[repository] == "" })
+	reasons := describeDamage(snap, older, visible)
+	if len(reasons) == 0 || len(snap.Backups()) == 0 {
+		return nil
+	}
+	return []state.Problem{clusterProblem("older", "older backups may not be restorable",
+		summarize(reasons)+" Later backups are not affected. This warning ends when the older ones expire.",
+		"If the files have been repaired, verify them", "backup verify")}
+}
+
+// describeDamage returns the contents, the last backup and the error of each visible repository.
+func describeDamage(snap *state.Snapshot, repositories []string, visible func(string) bool) (reasons []string) {
+	for _, repository := range repositories {
+		var subject string
+		if ofCluster(repository) {
+			subject = "state and images"
+		}
+
+		for _, b := range snap.Backups() {
+			if backupmanifest.RepositoryOf(b) == repository {
+				subject = "state and images up to backup " + b.ID
+			}
+			for _, v := range b.Volumes {
+				if v.Repository == repository && visible(v.Namespace) {
+					subject = fmt.Sprintf("volume %s up to backup %s", v.Name, b.ID)
+				}
+			}
+		}
+
+		if subject != "" {
+			failure := snap.BackupSettings().Verification.Errors[repository]
+			reasons = append(reasons, fmt.Sprintf("%s, in %s: %s", subject, repository, failure))
+		}
+	}
+	return reasons
 }
 
 // summarize turns the first few reasons into sentences.
@@ -164,8 +194,13 @@ func resticProblems(snap *state.Snapshot) (all []state.Problem) {
 	return all
 }
 
-// Warnings returns a warning if backups are paused, or if visible volumes have no backup and none is scheduled.
+// Warnings returns the warnings about backups.
 func Warnings(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
+	return append(coverageWarnings(snap, visible), damageWarnings(snap, visible)...)
+}
+
+// coverageWarnings warns if backups are paused, or if visible volumes have no backup and none is scheduled.
+func coverageWarnings(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
 	if snap.Passive() { // it has its own warning
 		return nil
 	}

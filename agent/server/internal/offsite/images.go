@@ -27,14 +27,15 @@ const (
 	maxHolders = 3
 )
 
-// saveImages returns an entry for each imported image, and saves those that no backup has. It fails only if the
-// location does.
-func (s *Service) saveImages(ctx context.Context, l *location, snap *state.Snapshot) ([]state.BackupImage, error) {
+// saveImages returns an entry for each imported image, and saves those that the repository lacks. It fails only if
+// the location does.
+func (s *Service) saveImages(ctx context.Context, l *location, snap *state.Snapshot,
+	repository string) ([]state.BackupImage, error) {
 	images := slices.DeleteFunc(slices.Collect(snap.Images()), func(img *state.Image) bool { return img.Removed })
 	if len(images) == 0 {
 		return nil, nil
 	}
-	stored, err := l.snapshots(ctx, clusterRepository)
+	stored, err := l.snapshots(ctx, repository)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +46,7 @@ func (s *Service) saveImages(ctx context.Context, l *location, snap *state.Snaps
 	for _, img := range images {
 		entry := state.BackupImage{Digest: img.Digest, Bytes: img.Size, Snapshot: imagebackup.Snapshot(backups, img)}
 		if !slices.Contains(stored, entry.Snapshot) {
-			entry.Snapshot, err = s.saveImage(ctx, l, img)
+			entry.Snapshot, err = s.saveImage(ctx, l, repository, img)
 			if ctx.Err() != nil || ofLocation(err) {
 				return nil, errs.First(err, ctx.Err())
 			}
@@ -61,7 +62,8 @@ func (s *Service) saveImages(ctx context.Context, l *location, snap *state.Snaps
 }
 
 // saveImage saves an image from the first holder that delivers it intact, and returns its snapshot.
-func (s *Service) saveImage(ctx context.Context, l *location, img *state.Image) (snapshot string, err error) {
+func (s *Service) saveImage(ctx context.Context, l *location, repository string,
+	img *state.Image) (snapshot string, err error) {
 	holders := s.cfg.Store.Snapshot().LiveHolders(img)
 	if len(holders) == 0 {
 		return "", errors.New("no ready node has the image; import it again, or remove it")
@@ -77,7 +79,7 @@ func (s *Service) saveImage(ctx context.Context, l *location, img *state.Image) 
 
 	for _, holder := range holders[:min(len(holders), maxHolders)] {
 		read := func(ctx context.Context, w io.Writer) error { return s.readImage(ctx, holder, img, w) }
-		err = l.with(ctx, clusterRepository, rest.Append, func(ctx context.Context, repo *restic.Repository) error {
+		err = l.with(ctx, repository, rest.Append, func(ctx context.Context, repo *restic.Repository) error {
 			return pipe(ctx, read, func(r io.Reader) error {
 				source.Stdin = r
 				saved, err := repo.Backup(ctx, source)

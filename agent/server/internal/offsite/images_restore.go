@@ -118,13 +118,19 @@ func (s *Service) restoreImage(ctx context.Context, snap *state.Snapshot, img *s
 	defer stall.Stop()
 
 	s.cfg.Log.Info("restoring an image", "digest", img.Digest, "node", node.Name)
+	snapshot := imagebackup.Snapshot(snap.Backups(), img)
+	repository := referenced(snap).repositoryWith(snapshot)
 	dump := func(ctx context.Context, w io.Writer) error {
 		out := writerFunc(func(p []byte) (int, error) {
 			stall.Reset(imageStall)
 			return w.Write(p)
 		})
-		return l.with(ctx, clusterRepository, rest.Read, func(ctx context.Context, repo *restic.Repository) error {
-			return repo.Dump(ctx, imagebackup.Snapshot(snap.Backups(), img), imageFile, out)
+		return l.with(ctx, repository, rest.Read, func(ctx context.Context, repo *restic.Repository) error {
+			err := repo.Dump(ctx, snapshot, imageFile, out)
+			if restic.IsDamage(err) {
+				s.suspect(ctx, repository, err)
+			}
+			return err
 		})
 	}
 	return pipe(ctx, dump, func(r io.Reader) error {

@@ -12,8 +12,7 @@ import (
 	"path"
 	"slices"
 	"strings"
-
-	"golang.org/x/time/rate"
+	"sync"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
@@ -38,8 +37,12 @@ type location struct {
 	clusterID string
 	seed      []byte
 	code      string // opens the cluster's repository
-	limit     *rate.Limiter
+	limit     *rest.Limit
+	level     int
+	keys      *sync.Map // a restic.MasterKey by repository
 	tempDir   string
+
+	newAccessKey bool // it replaces the one in the settings
 }
 
 // open returns the configured location. It sends no request.
@@ -59,17 +62,19 @@ func (s *Service) openWith(snap *state.Snapshot, settings state.BackupSettings,
 
 	cfg := store.Config{Location: settings.Location, Region: settings.Region, CACert: settings.CACert,
 		TempDir: s.cfg.Dir}
+	if len(stored) > 0 {
+		err = json.Unmarshal(stored, &cfg.Credentials)
+	}
+	newAccessKey := credentials != nil && len(stored) > 0 && credentials.AccessKeyID != cfg.Credentials.AccessKeyID
 	if credentials != nil {
 		cfg.Credentials, err = store.Credentials(*credentials), nil
-	} else if len(stored) > 0 {
-		err = json.Unmarshal(stored, &cfg.Credentials)
 	}
 	if err := errs.First(seedErr, codeErr, err); err != nil {
 		return nil, fmt.Errorf("decrypt the backup settings: %w", err)
 	}
 
 	l := &location{settings: settings, clusterID: snap.ClusterID(), seed: seed, code: string(code),
-		limit: rest.NewLimit(settings.UploadLimit), tempDir: s.cfg.Dir}
+		limit: &s.limit, level: snap.Level(), keys: new(sync.Map), tempDir: s.cfg.Dir, newAccessKey: newAccessKey}
 	l.store, err = store.Open(cfg)
 	return l, err
 }
@@ -93,7 +98,7 @@ func (l *location) derive(words ...string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// repositoryOf returns the repository of a volume, which stays the same when the volume moves.
+// repositoryOf returns the first repository of a volume, which stays the same when the volume moves.
 func (l *location) repositoryOf(v state.BackupVolume) string {
 	words := []string{"repository", v.Namespace, fmt.Sprint(v.Incarnation), v.Key}
 	if v.Type == api.VolumeTypeNamed {
@@ -103,7 +108,7 @@ func (l *location) repositoryOf(v state.BackupVolume) string {
 }
 
 func (l *location) password(repository string) string {
-	if repository == clusterRepository {
+	if ofCluster(repository) {
 		return l.code
 	}
 	return l.derive("password", repository)
@@ -118,12 +123,9 @@ func (l *location) with(ctx context.Context, repository string, mode rest.Mode,
 	})
 }
 
-// exclusively is like with, for the only writer of a repository. Any lock is that of a run that was killed.
+// exclusively is like with, for the only writer of a repository.
 func (l *location) exclusively(ctx context.Context, repository string,
 	work func(*restic.Repository, context.Context) error) error {
-	if err := rest.RemoveLocks(ctx, l.store, repository); err != nil {
-		return err
-	}
 	return l.with(ctx, repository, rest.Full, func(ctx context.Context, r *restic.Repository) error {
 		return work(r, ctx)
 	})
@@ -143,6 +145,8 @@ func (l *location) writer(ctx context.Context) (string, error) {
 	m, err := store.ReadMarker(ctx, l.store)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		return "", nil
+	case errors.Is(err, store.ErrMarker) && l.hasClusterRepository(ctx): // findPassword shows whose it is
 		return "", nil
 	case err == nil && m.ClusterID != l.clusterID:
 		return "", fmt.Errorf("%w: %s belongs to another cluster, with the ID %.64q; choose another prefix or "+
@@ -166,7 +170,8 @@ func (l *location) checkMarker(ctx context.Context) error {
 }
 
 func (l *location) errEmptied() error {
-	return fmt.Errorf("%w: %s has no drover.json, so it is not mounted or has been emptied; to start again there, "+
+	return fmt.Errorf("%w: %s has no drover.json that is readable, so it is not mounted or has been emptied; "+
+		"if only that file is lost, run `drover backup resume`; to start again there, "+
 		"run `drover backup disable` and configure it again", store.ErrLocation, l.store)
 }
 
@@ -189,12 +194,36 @@ func (l *location) snapshots(ctx context.Context, repository string) (ids []stri
 	return ids, err
 }
 
+// lastUsed returns the newest of the cluster's repositories that has snapshots, or else the first one.
+func (l *location) lastUsed(ctx context.Context) (repository string, snapshots []string, _ error) {
+	all, err := backupmanifest.Repositories(ctx, l.store)
+	if err != nil {
+		return clusterRepository, nil, err
+	}
+	for _, repository := range slices.Backward(all) {
+		if stored, err := l.snapshots(ctx, repository); err != nil || len(stored) > 0 {
+			return repository, stored, err
+		}
+	}
+	return clusterRepository, nil, nil
+}
+
+func (l *location) hasClusterRepository(ctx context.Context) bool {
+	repository, stored, _ := l.lastUsed(ctx) // fails for an unused directory
+	_, err := l.store.Size(ctx, path.Join(repository, "config"))
+	return err == nil || len(stored) > 0
+}
+
 // repositories returns all repositories at the location.
 func (l *location) repositories(ctx context.Context) ([]string, error) {
+	all, err := backupmanifest.Repositories(ctx, l.store)
+	if err != nil {
+		return nil, err
+	}
+
 	names, err := l.store.Dirs(ctx, volumesDir)
-	all := []string{clusterRepository}
 	for _, name := range names {
-		if isHex(name, nameLength) {
+		if isHex(backupmanifest.Original(name), nameLength) {
 			all = append(all, path.Join(volumesDir, name))
 		}
 	}

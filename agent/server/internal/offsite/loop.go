@@ -88,9 +88,21 @@ func (s *Service) step(ctx context.Context) {
 // next returns the time of the next scheduled backup, or the zero time.
 func (s *Service) next() time.Time {
 	snap := s.cfg.Store.Snapshot()
-	due := nextBackup(snap.BackupSettings(), snap.OwnBackups(), s.cfg.Clock())
-	if retry, failed := s.retryAt(opBackup); failed && !due.IsZero() {
-		return retry
+	settings, backups := snap.BackupSettings(), snap.OwnBackups()
+	due := nextBackup(settings, backups, s.cfg.Clock())
+	if due.IsZero() {
+		return due
+	}
+
+	verified := settings.Verification.Time
+	if n := len(backups); n > 0 && verified > backups[n-1].Finished && len(Damaged(snap)) > 0 {
+		due = time.Unix(0, min(due.UnixNano(), verified+int64(partialRetry)))
+	}
+	if retry, failed := s.retryAt(opBackup); failed {
+		due = retry
+	}
+	if earliest := s.lastCanceled().Add(settings.Every); due.Before(earliest) {
+		return earliest
 	}
 	return due
 }
@@ -121,16 +133,26 @@ func (s *Service) backUp(ctx context.Context, manual bool) (b *state.Backup, err
 		_ = s.perform(ctx, opRekey, s.rekey) // a backup under the old code is better than none
 	}
 
-	var full bool
+	canceled := s.lastCanceled()
+	b, full, err := s.backUpOrFree(ctx, manual)
+	if full && manual && s.lastCanceled().Equal(canceled) { // the schedule has its own retries
+		b, _, err = s.backUpOrFree(ctx, manual)
+	}
+	return b, err
+}
+
+// backUpOrFree takes a backup. If the location is full, it deletes what has expired and what the attempt has uploaded.
+func (s *Service) backUpOrFree(ctx context.Context, manual bool) (b *state.Backup, full bool, err error) {
 	err = s.perform(ctx, opBackup, func(ctx context.Context, l *location) (err error) {
 		b, err = s.take(ctx, l, manual)
+		err = l.explainUnreachable(ctx, err)
 		full = errors.Is(err, store.ErrFull)
 		return err
 	})
-	if full { // no backup succeeds until something is deleted, such as what this one has uploaded
+	if full {
 		s.expireNow(ctx, true)
 	}
-	return b, err
+	return b, full, err
 }
 
 // maintain does the work that is due after a backup. perform records the errors.
@@ -152,7 +174,7 @@ func (s *Service) expireIfDue(ctx context.Context) {
 	settings := snap.BackupSettings()
 
 	_, failed := s.retryAt(opPrune)
-	hasExpired := len(expired(snap.Backups(), settings.Retention, now)) > 0
+	hasExpired := len(deletable(snap, now)) > 0
 	if failed || hasExpired || dailyDue(max(settings.PrunedAt, settings.Since), now) {
 		s.expireNow(ctx, dailyDue(settings.PrunedAt, now))
 	}
@@ -180,6 +202,7 @@ func (s *Service) perform(term context.Context, operation string, work func(cont
 			"backups are paused, because another copy of this cluster may be writing to the location")
 	}
 
+	s.applyLimit()
 	l, err := s.open(snap)
 	if err == nil {
 		err = l.checkMarker(ctx)

@@ -18,7 +18,7 @@ import (
 // hold up the backups of the whole cluster.
 const nodeIdle = 20 * time.Minute
 
-var errNodeIdle = fmt.Errorf("no progress for %s; check its disks, and whether it is busy with a restore", nodeIdle)
+var errNodeIdle = fmt.Errorf("no progress for %s; check its disks", nodeIdle)
 
 // through returns a copy of the location that uses a wrapper of its store.
 func (l location) through(s store.Store) *location {
@@ -28,13 +28,23 @@ func (l location) through(s store.Store) *location {
 
 // guarded returns the store through which a node uses a repository.
 func (l *location) guarded(ctx context.Context, repository string) store.Store {
-	return indexguard.New(l.store, repository, func() (key restic.MasterKey, err error) {
-		err = l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) (err error) {
-			key, err = r.MasterKey(ctx)
-			return err
-		})
-		return key, err
+	return indexguard.New(l.store, repository, func() (restic.MasterKey, error) { return l.masterKey(ctx, repository) })
+}
+
+// masterKey returns the key of a repository. Only the first call of an operation starts restic.
+func (l *location) masterKey(ctx context.Context, repository string) (key restic.MasterKey, err error) {
+	if known, ok := l.keys.Load(repository); ok {
+		return known.(restic.MasterKey), nil
+	}
+
+	err = l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) (err error) {
+		key, err = r.MasterKey(ctx)
+		return err
 	})
+	if err == nil {
+		l.keys.Store(repository, key)
+	}
+	return key, err
 }
 
 // idleWatch is a store that notices when a node's backup makes no progress.
@@ -61,7 +71,7 @@ func (w *idleWatch) observe(now api.NodeBackupProgress) {
 	}
 }
 
-// Put counts the bytes of packs as progress. A blocked restic still renews its lock.
+// Put counts the bytes of packs as progress.
 func (w *idleWatch) Put(ctx context.Context, name string, r io.Reader, size int64, sum string) error {
 	if path.Base(path.Dir(path.Dir(name))) == "data" {
 		r = io.TeeReader(r, writerFunc(func(p []byte) (int, error) {

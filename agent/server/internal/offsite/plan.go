@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
@@ -107,7 +108,7 @@ func (u unit) check(snap *state.Snapshot) error {
 	return nil
 }
 
-// history has the newest entry with a snapshot of each repository.
+// history has the newest entry with a snapshot of each volume, by its first repository.
 type history map[string]state.BackupVolume
 
 func historyOf(backups []*state.Backup) history {
@@ -115,7 +116,7 @@ func historyOf(backups []*state.Backup) history {
 	for _, b := range backups {
 		for _, v := range b.Volumes {
 			if v.Snapshot != "" {
-				h[v.Repository] = v
+				h[backupmanifest.Original(v.Repository)] = v
 			}
 		}
 	}
@@ -124,7 +125,7 @@ func historyOf(backups []*state.Backup) history {
 
 // fallback returns the entry of a volume that could not be saved, which names its previous snapshot.
 func (h history) fallback(v state.BackupVolume, reason string) state.BackupVolume {
-	v = cmp.Or(h[v.Repository], v)
+	v = cmp.Or(h[backupmanifest.Original(v.Repository)], v)
 	v.Uploaded, v.Error = 0, shorten(reason)
 	return v
 }
@@ -134,7 +135,7 @@ func (h history) awaited(snap *state.Snapshot, saved []state.BackupVolume) (all 
 	for repository, v := range h {
 		listed := func(s state.BackupVolume) bool {
 			supersedes := s.Key == v.Key && s.Type != api.VolumeTypeNamed && s.Snapshot != ""
-			return s.Repository == repository || supersedes
+			return backupmanifest.Original(s.Repository) == repository || supersedes
 		}
 		if snap.AwaitsData(v.Key) && !snap.OfDeletedNamespace(v) && !slices.ContainsFunc(saved, listed) {
 			all = append(all, h.fallback(v, fmt.Sprintf("volume %s is waiting for its data", v.Name)))

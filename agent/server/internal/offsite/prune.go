@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 
@@ -24,17 +25,34 @@ func (r references) add(repository, snapshot string) {
 	}
 }
 
-// referenced returns the snapshots that must exist.
+func (r references) addBackup(b *state.Backup) {
+	r.add(backupmanifest.RepositoryOf(b), b.Snapshot)
+	for _, image := range b.Images {
+		r.add(backupmanifest.RepositoryOf(b), image.Snapshot)
+	}
+	for _, v := range b.Volumes {
+		r.add(v.Repository, v.Snapshot)
+	}
+}
+
+// repositoryWith returns the cluster's repository that has a snapshot.
+func (r references) repositoryWith(snapshot string) string {
+	for repository, snapshots := range r {
+		if ofCluster(repository) && slices.Contains(snapshots, snapshot) {
+			return repository
+		}
+	}
+	return clusterRepository
+}
+
+// referenced returns the repositories and snapshots that must exist.
 func referenced(snap *state.Snapshot) references {
-	r := references{clusterRepository: nil}
+	r := references{}
 	for _, b := range snap.Backups() {
-		r.add(clusterRepository, b.Snapshot)
-		for _, image := range b.Images {
-			r.add(clusterRepository, image.Snapshot)
-		}
-		for _, v := range b.Volumes {
-			r.add(v.Repository, v.Snapshot)
-		}
+		r.addBackup(b)
+	}
+	if len(r) == 0 {
+		r[clusterRepository] = nil
 	}
 
 	for _, restore := range snap.VolumeRestores() {
@@ -45,32 +63,62 @@ func referenced(snap *state.Snapshot) references {
 	return r
 }
 
-// syncBackups makes the list of backups match the manifests at the location.
+// syncBackups makes the list of backups match the manifests at the location. It fails if the newest backups may be
+// unreadable, because their data must not be pruned.
 func (s *Service) syncBackups(ctx context.Context, l *location) error {
-	snap := s.cfg.Store.Snapshot() // read first, so that a backup that finishes meanwhile does not count as gone
-	stored, err := l.snapshots(ctx, clusterRepository)
+	all, err := backupmanifest.Repositories(ctx, l.store, s.cfg.Store.Snapshot().Backups()...)
 	if err != nil {
 		return err
 	}
 
-	var gone []string
+	replaced := false
+	for _, repository := range slices.Backward(all) {
+		failure := s.syncRepository(ctx, l, repository)
+		if err := s.recordDamage(ctx, l, repository, failure); err != nil {
+			return err
+		}
+		if failure != nil && !replaced {
+			return failure
+		}
+		replaced = replaced || len(referenced(s.cfg.Store.Snapshot())[repository]) > 0
+	}
+	return nil
+}
+
+func (s *Service) syncRepository(ctx context.Context, l *location, repository string) error {
+	snap := s.cfg.Store.Snapshot() // read first, so that a backup that finishes meanwhile does not count as gone
+	stored, err := l.snapshots(ctx, repository)
+	if err != nil {
+		return err
+	}
+
+	settings := snap.BackupSettings()
 	for _, b := range snap.Backups() {
-		if !slices.Contains(stored, b.Snapshot) {
+		// Another writer may have let the backups from before Since expire.
+		mayHaveExpired := settings.Paused || b.Time <= settings.Since
+		switch lost := checkPresent([]string{b.Snapshot}, stored); {
+		case lost == nil || backupmanifest.RepositoryOf(b) != repository:
+		case mayHaveExpired && !s.isDamaged(repository):
 			s.cfg.Log.Warn("a backup is no longer at the location", "id", b.ID)
-			gone = append(gone, b.ID)
+			err = s.changeBackups(ctx, l, nil, b.ID)
+		default: // its volumes can still be restored
+			err = s.recordDamage(ctx, l, repository, lost)
+		}
+		if err != nil {
+			return err
 		}
 	}
 
-	unknown := without(stored, referenced(snap)[clusterRepository])
-	if err := s.changeBackups(ctx, l, nil, gone...); err != nil || len(unknown) == 0 {
-		return err
+	unknown := without(stored, referenced(snap)[repository])
+	if len(unknown) == 0 {
+		return nil
 	}
-	return l.with(ctx, clusterRepository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
+	return l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
 		return s.importBackups(ctx, l, r, unknown)
 	})
 }
 
-// importBackups records the manifests among the given snapshots.
+// importBackups records the manifests among the given snapshots. It reports damage only if nothing else has failed.
 func (s *Service) importBackups(ctx context.Context, l *location, r *restic.Repository, snapshots []string) error {
 	entries, failure := backupmanifest.List(ctx, r)
 	for _, e := range slices.Backward(entries) {
@@ -82,8 +130,8 @@ func (s *Service) importBackups(ctx context.Context, l *location, r *restic.Repo
 		if err == nil {
 			err = s.changeBackups(ctx, l, &m.Backup)
 		}
-		if err != nil && failure == nil {
-			failure = fmt.Errorf("read backup %s from %s/snapshots/%s: %w", e.ID, clusterRepository, e.Snapshot, err)
+		if err != nil && (failure == nil || restic.IsDamage(failure)) {
+			failure = fmt.Errorf("read backup %s from snapshots/%s: %w", e.ID, e.Snapshot, err)
 		}
 	}
 	return failure
@@ -95,30 +143,17 @@ func without(all, omit []string) []string {
 
 // expire deletes the manifests of expired backups. With prune, it also deletes the data that no manifest names.
 func (s *Service) expire(ctx context.Context, l *location, prune bool) error {
-	if l.settings.Verification.Errors[clusterRepository] != "" {
-		return nil // a lost manifest may be brought back, and then needs its data
-	}
-
-	stored, err := l.snapshots(ctx, clusterRepository)
-	if err != nil {
-		return err
-	}
-	// Another writer may have let the backups from before Since expire.
-	lost := func(b *state.Backup) bool { return b.Time > l.settings.Since && !slices.Contains(stored, b.Snapshot) }
-	if slices.ContainsFunc(s.cfg.Store.Snapshot().Backups(), lost) {
-		return s.verifyPart(ctx, l) // records the damage
-	}
 	if err := s.syncBackups(ctx, l); err != nil {
 		return err
 	}
 
 	now := s.cfg.Clock()
-	for _, b := range expired(s.cfg.Store.Snapshot().Backups(), l.settings.Retention, now) {
+	for _, b := range deletable(s.cfg.Store.Snapshot(), now) {
 		// In this order, a crash leaves a manifest that is imported again, not a row that looks like damage.
 		if err := s.changeBackups(ctx, l, nil, b.ID); err != nil {
 			return err
 		}
-		if err := l.store.Remove(ctx, path.Join(clusterRepository, "snapshots", b.Snapshot)); err != nil {
+		if err := l.store.Remove(ctx, path.Join(backupmanifest.RepositoryOf(b), "snapshots", b.Snapshot)); err != nil {
 			return err
 		}
 	}
@@ -138,31 +173,47 @@ func (s *Service) pruneAll(ctx context.Context, l *location) (failures error) {
 		return err
 	}
 
+	damaged := slices.Sorted(maps.Keys(s.cfg.Store.Snapshot().BackupSettings().Verification.Errors))
+	repositories = append(without(repositories, damaged), damaged...) // those may have no object left
+
 	for i, repository := range repositories {
 		s.advance(func(p *api.BackupProgress) { p.Done, p.Total = i, len(repositories) })
 		if err := l.checkMarker(ctx); err != nil {
 			return err
 		}
-		if l.settings.Verification.Errors[repository] != "" {
-			continue // pruning could delete what a repair needs
-		}
-
-		if err := l.prune(ctx, repository, referenced(s.cfg.Store.Snapshot())[repository]); err != nil {
+		if err := s.pruneOrDestroy(ctx, l, repository); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", repository, err))
 		}
 	}
 	return failures
 }
 
-// prune reduces a repository to the given snapshots. It deletes that of a volume if there are none.
-func (l *location) prune(ctx context.Context, repository string, keep []string) error {
+func (s *Service) pruneOrDestroy(ctx context.Context, l *location, repository string) error {
 	if err := store.RemoveIncomplete(ctx, l.store, repository); err != nil {
 		return err
 	}
-	if len(keep) == 0 && repository != clusterRepository {
-		return l.destroy(ctx, repository)
+
+	keep, needed := referenced(s.cfg.Store.Snapshot())[repository]
+	switch {
+	case needed && s.isDamaged(repository):
+		return nil // pruning could delete what a repair needs
+	case needed:
+		err := l.prune(ctx, repository, keep)
+		s.suspect(ctx, repository, err)
+		return s.recordDamage(ctx, l, repository, err)
 	}
 
+	if err := l.destroy(ctx, repository); err != nil || !s.isDamaged(repository) {
+		return err
+	}
+	return s.update(ctx, l, func(next *state.BackupSettings) {
+		next.Verification.Errors = maps.Clone(next.Verification.Errors)
+		delete(next.Verification.Errors, repository)
+	})
+}
+
+// prune reduces a repository to the given snapshots.
+func (l *location) prune(ctx context.Context, repository string, keep []string) error {
 	stored, err := l.snapshots(ctx, repository)
 	if err != nil {
 		return err
@@ -177,8 +228,8 @@ func (l *location) prune(ctx context.Context, repository string, keep []string) 
 		}
 		return r.Prune(ctx)
 	})
-	if errors.Is(err, store.ErrFull) {
-		return l.exclusively(ctx, repository, (*restic.Repository).PruneWholePacks)
+	if errors.Is(l.explainUnreachable(ctx, err), store.ErrFull) {
+		return l.pruneWholePacks(ctx, repository)
 	}
 	return err
 }

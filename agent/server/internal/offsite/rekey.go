@@ -2,7 +2,11 @@ package offsite
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"path"
 
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/state"
 )
@@ -27,19 +31,42 @@ func (s *Service) rekey(ctx context.Context, l *location) error {
 		return err
 	}
 
-	return l.exclusively(ctx, clusterRepository, func(r *restic.Repository, ctx context.Context) error {
-		if err := r.AddKey(ctx, code); err != nil {
-			return err
+	addKey := func(r *restic.Repository, ctx context.Context) error { return r.AddKey(ctx, code) }
+	if err := s.changeKeys(ctx, l, addKey); err != nil {
+		return err
+	}
+	err = s.update(ctx, l, func(next *state.BackupSettings) { next.Password, next.OldKeys = sealed, true })
+	if err != nil {
+		return err
+	}
+
+	l.code = code
+	if err := s.changeKeys(ctx, l, (*restic.Repository).RemoveOtherKeys); err != nil {
+		return err
+	}
+	return s.update(ctx, l, func(next *state.BackupSettings) { next.OldKeys = false })
+}
+
+// changeKeys calls change for each of the cluster's repositories. A replaced one need not open.
+func (s *Service) changeKeys(ctx context.Context, l *location,
+	change func(*restic.Repository, context.Context) error) error {
+	all, err := backupmanifest.Repositories(ctx, l.store)
+	if err != nil {
+		return err
+	}
+
+	for i, repository := range all {
+		if _, err := l.store.Size(ctx, path.Join(repository, "config")); errors.Is(err, fs.ErrNotExist) {
+			continue
 		}
-		err := s.update(ctx, l, func(next *state.BackupSettings) { next.Password, next.OldKeys = sealed, true })
+
+		err := l.exclusively(ctx, repository, change)
+		if replaced := i < len(all)-1; replaced {
+			err = s.recordDamage(ctx, l, repository, err)
+		}
 		if err != nil {
 			return err
 		}
-
-		r.Password = code
-		if err := r.RemoveOtherKeys(ctx); err != nil {
-			return err
-		}
-		return s.update(ctx, l, func(next *state.BackupSettings) { next.OldKeys = false })
-	})
+	}
+	return nil
 }

@@ -296,6 +296,7 @@ func (s *Service) restoreOnNode(ctx context.Context, snap *state.Snapshot,
 			}
 			return nil
 		})
+	s.suspect(ctx, r.From.Repository, err)
 	return restored, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
@@ -32,9 +33,11 @@ type Config struct {
 
 // Service performs the leader's work at the backup location. It is safe for concurrent use.
 type Service struct {
-	cfg     Config
-	grants  sync.Map // a *grant by its secret
-	pruning pruneGate
+	cfg      Config
+	grants   sync.Map // a *grant by its secret
+	pruning  pruneGate
+	limit    rest.Limit
+	suspects sync.Map // has a key for each repository that a restore or pruning could not read
 
 	comparisons comparisons
 
@@ -43,10 +46,11 @@ type Service struct {
 	verifies chan chan outcome[state.BackupVerification]
 	stopped  chan struct{} // closed when Run returns
 
-	mu        sync.Mutex
-	interrupt context.CancelCauseFunc // ends the running operation; nil if there is none
-	progress  *api.BackupProgress
-	failures  map[string]failure // by operation
+	mu         sync.Mutex
+	interrupt  context.CancelCauseFunc // ends the running operation; nil if there is none
+	progress   *api.BackupProgress
+	failures   map[string]failure // by operation
+	canceledAt time.Time
 }
 
 // New returns a Service, which works once Run is called.

@@ -10,8 +10,6 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -152,7 +150,7 @@ func checkDamage(c *testCluster) {
 
 func checkExpiry(c *testCluster, content []byte) {
 	v := c.newest().Volumes[0]
-	// A killed restic leaves a lock and unused packs. Snapshots that no manifest names fill two pages of a listing.
+	// A stored lock and unused packs are ignored. Snapshots that no manifest names fill two pages of a listing.
 	c.litter(v.Repository+"/locks", 1)
 	c.litter(v.Repository+"/data/00", 1)
 	c.ok(c.perform(c.t.Context(), opVerify, c.verifyPart))
@@ -208,32 +206,6 @@ func TestJunkFromANode(t *testing.T) {
 	}
 }
 
-func TestPruningFreesAFullBucket(t *testing.T) {
-	c := newBackedUpCluster(t)
-	c.addVolume("ledger", randomBytes(1000))
-	backUp := func() {
-		c.ok(os.WriteFile(filepath.Join(c.volumes, "ledger", "log"), randomBytes(1000), 0o600))
-		c.ok(c.tryBackup())
-		c.wantHealth()
-	}
-	c.ok(c.configure(1))
-	backUp() // half of its pack stays in use
-	c.elapsed.Add(int64(manualGrace))
-	backUp()
-
-	packs := c.newest().Volumes[0].Repository + "/data"
-	before := len(c.objects(packs))
-	c.edit(func(s *state.BackupSettings) { s.PrunedAt = noon.UnixNano() })
-	c.s3.Fail(s3test.NearlyFull)
-	c.fails(c.tryBackup(), "is full")
-	if after := len(c.objects(packs)); after >= before {
-		t.Errorf("%d of %d packs remain", after, before)
-	}
-
-	c.s3.Fail(s3test.None)
-	backUp() // reads the index that pruning has written
-}
-
 func TestDeletedBackupIsNoticed(t *testing.T) {
 	c := newBackedUpCluster(t)
 	c.pass(firstDelay)
@@ -251,10 +223,6 @@ func TestFailingBucket(t *testing.T) {
 	} {
 		c.s3.Fail(fault)
 		c.pass(5 * time.Minute)
-		if fault == s3test.Full { // not even the lock of a prune fits
-			c.wantHealth(want.Error(), want.Error())
-			c.record(opPrune, nil)
-		}
 		c.wantHealth(want.Error())
 	}
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
@@ -54,14 +53,16 @@ func (s *Service) abandon() {
 	s.forgetFailures()
 }
 
-// leave removes what belongs to the current location. The secrets stay, so that the cluster can return to it.
+// leave removes what belongs to the current location. The secrets and the known damage stay, so that the cluster can
+// return to it.
 func leave(s *state.BackupSettings) {
 	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
 		s.Writer = backupmanifest.Successor(s.Writer)
 	}
 	s.Location, s.Region, s.CACert = "", "", ""
 	s.Credentials = state.SealedKey{}
-	s.Paused, s.PrunedAt, s.Verification = false, 0, state.BackupVerification{}
+	s.Paused, s.PrunedAt = false, 0
+	s.Verification = state.BackupVerification{Errors: s.Verification.Errors}
 }
 
 // Disable removes the location and its credentials from the settings.
@@ -162,6 +163,7 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 		return err
 	})
 
+	s.applyLimit()
 	switch {
 	case err != nil:
 		return userError(err)
@@ -171,6 +173,13 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 		s.retryNow()
 	}
 	return nil
+}
+
+// applyLimit makes all uploads follow the stored limit.
+func (s *Service) applyLimit() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.limit.Set(s.cfg.Store.Snapshot().BackupSettings().UploadLimit)
 }
 
 // accept tests a location and, if it is new to the settings, prepares it.
@@ -190,14 +199,14 @@ func (s *Service) accept(ctx context.Context, l *location, next *state.BackupSet
 		return nil
 	}
 
-	if err := store.Probe(ctx, l.store); err != nil || !moved {
+	if err := l.probe(ctx, writer != ""); err != nil || !moved {
 		return err
 	}
-	if _, err := l.store.Size(ctx, path.Join(clusterRepository, "config")); err != nil && writer == "" {
+	if writer == "" && !l.hasClusterRepository(ctx) {
 		return s.initialize(ctx, l, next)
 	}
 
-	stored, err := l.snapshots(ctx, clusterRepository)
+	_, stored, err := l.lastUsed(ctx)
 	switch {
 	case writer != "" && err != nil:
 		return err
@@ -219,6 +228,7 @@ func (s *Service) initialize(ctx context.Context, l *location, next *state.Backu
 		}
 	}
 
+	next.Verification = state.BackupVerification{}
 	l.code, next.OldKeys = s.cfg.Store.Snapshot().RecoveryCode(), false
 	if next.Password, err = s.cfg.Seal(ctx, state.SealedBackupPassword, []byte(l.code)); err != nil {
 		return err
@@ -248,9 +258,14 @@ func (s *Service) reuse(ctx context.Context, l *location, next *state.BackupSett
 
 // findPassword sets the password to the stored or the current recovery code, whichever opens the cluster's repository.
 func (s *Service) findPassword(ctx context.Context, l *location, next *state.BackupSettings) error {
+	repository, _, err := l.lastUsed(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, code := range []string{l.code, s.cfg.Store.Snapshot().RecoveryCode()} {
 		l.code = code
-		err := l.with(ctx, clusterRepository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
+		err := l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
 			_, err := r.Snapshots(ctx, "")
 			return err
 		})

@@ -2,7 +2,6 @@ package offsite
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -30,9 +29,16 @@ func (s *Service) verify(ctx context.Context, l *location, all bool) error {
 		}
 	}
 
-	last := l.settings.Verification
+	last := s.cfg.Store.Snapshot().BackupSettings().Verification
 	result := state.BackupVerification{Part: last.Part%verifyParts + 1, Errors: map[string]string{}}
-	wanted := referenced(s.cfg.Store.Snapshot())
+	maps.Copy(result.Errors, last.Errors) // damage stays known until its repository passes or is deleted
+
+	snap := s.cfg.Store.Snapshot()
+	wanted, current := referenced(snap), Damaged(snap)
+	maps.DeleteFunc(wanted, func(repository string, _ []string) bool {
+		replaced := last.Errors[repository] != "" && !slices.Contains(current, repository)
+		return replaced && !all
+	})
 	for i, repository := range slices.Sorted(maps.Keys(wanted)) {
 		s.advance(func(p *api.BackupProgress) { p.Done, p.Total = i, len(wanted) })
 
@@ -43,7 +49,8 @@ func (s *Service) verify(ctx context.Context, l *location, all bool) error {
 
 		switch err := l.verify(ctx, repository, wanted[repository], part, parts); {
 		case err == nil:
-		case ctx.Err() != nil || !isDamage(err):
+			delete(result.Errors, repository)
+		case ctx.Err() != nil || !restic.IsDamage(err):
 			return err
 		default:
 			result.Errors[repository] = shorten(err.Error())
@@ -63,9 +70,23 @@ func (l *location) verify(ctx context.Context, repository string, snapshots []st
 		return err
 	}
 
-	if repository != clusterRepository { // a node may have added unreadable snapshots, which no backup needs
+	if !ofCluster(repository) { // a node may have added unreadable snapshots, which no backup needs
 		l = l.through(selection{l.store, snapshots})
 	}
+
+	// The index of a full location may list packs that pruning has deleted. Pruning fails if a snapshot needs them.
+	missing, err := l.missingPacks(ctx, repository)
+	if err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		staged, err := l.stagePruning(ctx, repository)
+		if err != nil {
+			return err
+		}
+		l = l.through(staged)
+	}
+
 	return l.with(ctx, repository, rest.Read, func(ctx context.Context, r *restic.Repository) error {
 		return r.Check(ctx, part, parts)
 	})
@@ -83,12 +104,6 @@ func (s selection) List(ctx context.Context, dir string) ([]store.Object, error)
 	return slices.DeleteFunc(objects, func(o store.Object) bool {
 		return path.Base(dir) == "snapshots" && !slices.Contains(s.snapshots, path.Base(o.Name))
 	}), err
-}
-
-// isDamage reports whether a verification has failed because of what is stored. The leader knows the right passwords.
-func isDamage(err error) bool {
-	return errors.Is(err, restic.ErrDamaged) || errors.Is(err, restic.ErrPassword) ||
-		errors.Is(err, restic.ErrNoRepository)
 }
 
 // checkPresent returns an error if a snapshot has been deleted, which restic cannot know.

@@ -65,8 +65,10 @@ func (w Viewer) Verification(snap *state.Snapshot, v state.BackupVerification) *
 	}
 
 	volumes := map[string]state.BackupVolume{}
-	for _, saved := range histories(snap.Backups()) {
-		volumes[saved.newest.Repository] = saved.newest
+	for _, b := range snap.Backups() {
+		for _, saved := range b.Volumes {
+			volumes[saved.Repository] = saved
+		}
 	}
 
 	out := &api.BackupVerification{Time: v.Time}

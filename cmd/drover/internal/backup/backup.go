@@ -12,8 +12,8 @@ import (
 // NewCommand returns the backup command.
 func NewCommand(a *cli.App) *cobra.Command {
 	verbs := []*cobra.Command{
-		newConfigure(a), newCreate(a), newDisable(a), newList(a), newRestore(a), newResume(a), newStatus(a),
-		newVerify(a),
+		newCancel(a), newConfigure(a), newCreate(a), newDisable(a), newList(a), newRestore(a), newResume(a),
+		newStatus(a), newVerify(a),
 	}
 	for _, verb := range verbs {
 		run := verb.RunE

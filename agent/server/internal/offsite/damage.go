@@ -1,0 +1,158 @@
+package offsite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// maxParts is the largest number of parts into which restic divides the data for a check.
+const maxParts = 256
+
+func ofCluster(repository string) bool {
+	return backupmanifest.Original(repository) == clusterRepository
+}
+
+// Damaged returns the damaged repositories that the newest backup needs. The others affect only older backups.
+func Damaged(snap *state.Snapshot) []string {
+	settings, backups := snap.BackupSettings(), snap.OwnBackups()
+	if settings.Location == "" {
+		return nil
+	}
+
+	all := slices.Sorted(maps.Keys(settings.Verification.Errors))
+	if len(backups) == 0 {
+		return all
+	}
+	needed := references{}
+	needed.addBackup(backups[len(backups)-1])
+	return slices.DeleteFunc(all, func(repository string) bool { return needed[repository] == nil })
+}
+
+// deletable returns the expired backups, except for one with each snapshot of a damaged repository that has not been
+// replaced yet. Any of those snapshots may be the last that can be restored.
+func deletable(snap *state.Snapshot, now time.Time) []*state.Backup {
+	damaged, kept := Damaged(snap), references{}
+	var all []*state.Backup
+	for _, b := range expired(snap.Backups(), snap.BackupSettings().Retention, now) {
+		own := references{}
+		own.addBackup(b)
+		adds := func(repository string) bool { return len(without(own[repository], kept[repository])) > 0 }
+
+		if slices.ContainsFunc(damaged, adds) {
+			kept.addBackup(b)
+		} else {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+func (s *Service) isDamaged(repository string) bool {
+	return s.cfg.Store.Snapshot().BackupSettings().Verification.Errors[repository] != ""
+}
+
+// recordDamage stores err if it means that a repository is damaged. It returns any other error.
+func (s *Service) recordDamage(ctx context.Context, l *location, repository string, err error) error {
+	if !restic.IsDamage(err) || ctx.Err() != nil {
+		return err
+	}
+	if s.isDamaged(repository) {
+		return nil
+	}
+
+	s.cfg.Log.Warn("a repository at the backup location is damaged", "repository", repository, "error", err)
+	return s.update(ctx, l, func(next *state.BackupSettings) {
+		found := map[string]string{repository: shorten(err.Error())}
+		maps.Copy(found, next.Verification.Errors)
+		next.Verification.Errors = found
+	})
+}
+
+// suspect has a repository verified before its next backup, if damage could be the cause of err.
+func (s *Service) suspect(ctx context.Context, repository string, err error) {
+	if err != nil && ctx.Err() == nil && !ofLocation(err) {
+		s.suspects.Store(repository, true)
+	}
+}
+
+// prepareCluster returns the repository for the manifest, the state and the images of a new backup.
+func (s *Service) prepareCluster(ctx context.Context, l *location, snap *state.Snapshot) (string, error) {
+	all, err := backupmanifest.Repositories(ctx, l.store, snap.Backups()...)
+	if err != nil {
+		return "", err
+	}
+	return s.prepare(ctx, l, all[len(all)-1], "", false)
+}
+
+// prepareVolume returns the repository and the parent of a volume's new snapshot. original is its first repository.
+func (s *Service) prepareVolume(ctx context.Context, l *location, original string,
+	previous state.BackupVolume) (repository, parent string, err error) {
+	repository, err = s.prepare(ctx, l, cmp.Or(previous.Repository, original), previous.Snapshot, previous.Error != "")
+	if repository == previous.Repository {
+		parent = previous.Snapshot
+	}
+	return repository, parent, err
+}
+
+// prepare returns the first of a repository and its replacements without known damage, and creates it if necessary.
+// restic would reuse the damaged data, even without a parent. failed means that the last backup into it has failed.
+func (s *Service) prepare(ctx context.Context, l *location, repository, parent string, failed bool) (string, error) {
+	if !s.isDamaged(repository) {
+		if err := s.recordDamage(ctx, l, repository, s.inspect(ctx, l, repository, parent, failed)); err != nil {
+			return "", err
+		}
+		s.suspects.Delete(repository)
+	}
+	if !s.isDamaged(repository) {
+		return repository, nil
+	}
+
+	if ofCluster(repository) && s.cfg.Store.Snapshot().Level() < feature.BackupRepair {
+		return "", fmt.Errorf("the repository of the state is damaged, and replacing it requires feature level %d; "+
+			"finish the upgrade of the servers, or configure an empty location", feature.BackupRepair)
+	}
+	return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
+}
+
+// inspect creates a repository, or checks that it opens and has all the data that its index lists. It reads that data
+// only after a failure.
+func (s *Service) inspect(ctx context.Context, l *location, repository, parent string, failed bool) error {
+	stored, err := l.snapshots(ctx, repository)
+	if err == nil && parent != "" {
+		err = checkPresent([]string{parent}, stored)
+	}
+	if err != nil {
+		return err
+	}
+
+	if _, err := l.store.Size(ctx, path.Join(repository, "config")); errors.Is(err, fs.ErrNotExist) {
+		return l.exclusively(ctx, repository, (*restic.Repository).Init)
+	}
+	if _, err := l.masterKey(ctx, repository); err != nil {
+		return err
+	}
+	if err := s.repairIndex(ctx, l, repository); err != nil {
+		return err
+	}
+
+	needed := referenced(s.cfg.Store.Snapshot())[repository]
+	switch _, suspected := s.suspects.Load(repository); {
+	case suspected:
+		return l.verify(ctx, repository, needed, 1, 1)
+	case failed:
+		return l.verify(ctx, repository, needed, 1, maxParts)
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package offsite
+
+import (
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/state"
+)
+
+func TestDamagedRepositoryIsReplaced(t *testing.T) {
+	first := repositoryWith(newData)
+	unreadable := func(c *stubbedCluster) { c.resticRuns(`case $1 in check) exit 1;; *) echo {}; esac`) }
+	for name, tc := range map[string]struct {
+		change    func(*stubbedCluster)
+		lastError string
+		replaced  bool
+	}{
+		"unknown damage":      {unreadable, "", false},
+		"failed backup":       {unreadable, "failed", true},
+		"failed node":         {func(*stubbedCluster) {}, "failed", false},
+		"failed verification": {failedVerification(newData), "", true},
+		"lost parent":         {func(c *stubbedCluster) { c.ok(os.Remove(c.pathOf(newData))) }, "", true},
+		"lost key":            {func(c *stubbedCluster) { c.resticRuns(`[ $1 = init ] || exit 12`) }, "", true},
+		"failed restore": {func(c *stubbedCluster) {
+			unreadable(c)
+			c.suspect(t.Context(), first, io.ErrUnexpectedEOF)
+		}, "", true},
+		"configured again": {func(c *stubbedCluster) {
+			failedVerification(newData)(c)
+			c.resticRuns(`case $1 in snapshots) echo [];; *) echo {}; esac`)
+			c.ok(errors.Join(c.Disable(t.Context()), c.configureDir()))
+		}, "", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newStubbedCluster(t)
+			c.ok(store.Write(t.Context(), c.directory(), first+"/config", randomBytes(100)))
+			c.resticRuns("echo {}")
+			tc.change(c)
+			l, err := c.open(c.snap())
+			c.ok(err)
+
+			previous := savedAs(newData)
+			previous.Error = tc.lastError
+			repository, parent, err := c.prepareVolume(t.Context(), l, first, previous)
+			c.ok(err)
+			if (repository == first+"-2") != tc.replaced || (parent == "") != tc.replaced {
+				t.Errorf("got %s with the parent %q, want replaced = %t", repository, parent, tc.replaced)
+			}
+		})
+	}
+}
+
+func TestDamageIsReportedUntilItExpires(t *testing.T) {
+	c := newStubbedCluster(t)
+	c.edit(func(s *state.BackupSettings) {
+		s.Every, s.Retention.Hourly, s.Verification.Time = time.Hour, 2, c.cfg.Clock().UnixNano()
+	})
+	failedVerification(newData)(c)
+	c.wantHealth("newest backup may not be restorable")
+	if wait := c.next().Sub(c.cfg.Clock()); wait != partialRetry {
+		t.Errorf("the next backup starts in %s", wait)
+	}
+
+	c.elapsed.Add(int64(time.Hour))
+	c.write("8")
+	c.apply(state.ChangeBackups{Term: 1, Location: c.dir,
+		Add: &state.Backup{ID: "3", Time: c.cfg.Clock().UnixNano(), Snapshot: snapshotID("8")}})
+	c.ok(c.perform(t.Context(), opVerify, c.verifyPart))
+	c.expireNow(t.Context(), true)
+	c.wantHealth("older backups may not be restorable")
+	if got := c.missing(); got != oldManifest+deletedData {
+		t.Errorf("the files %q are missing, want none of the damaged repository", got)
+	}
+
+	c.ok(c.configureDir())
+	c.expireNow(t.Context(), true)
+	if c.isDamaged(repositoryWith(newData)) || !strings.Contains(c.missing(), newData) {
+		t.Error("the damaged repository outlives its backups")
+	}
+}
+
+func TestResumeReplacesADamagedMarker(t *testing.T) {
+	c := newStubbedCluster(t)
+	want := c.marker()
+	c.ok(store.Write(t.Context(), c.directory(), "drover.json", []byte("junk")))
+	c.fails(c.tryBackup(), "drover backup resume")
+
+	c.ok(c.Resume(t.Context()))
+	if got := c.marker(); got != want {
+		t.Errorf("the marker is %+v, want %+v", got, want)
+	}
+}
+
+func TestBackupsRecoverFromDamage(t *testing.T) {
+	c, content := newBackedUpCluster(t), randomBytes(100_000)
+	ctx, bucket := t.Context(), c.s3.Store(t)
+	c.addVolume("ledger", content)
+	c.ok(c.tryBackup())
+	first := c.newest().Volumes[0]
+	checkEachObject(c, first)
+
+	for _, dir := range []string{"cluster/keys", first.Repository + "/data"} {
+		for name := range c.objects(dir) {
+			c.ok(bucket.Remove(ctx, name))
+		}
+	}
+	c.apply(state.TurnRecoveryCode{Secret: randomBytes(state.RecoverySecretSize)})
+	c.ok(c.tryBackup())
+	c.pass(time.Minute)
+	c.wantHealth("older backups may not be restorable")
+
+	c.ok(bucket.Remove(ctx, "drover.json"))
+	fetched, err := backupmanifest.Fetch(ctx, c.s3.Config, c.snap().RecoveryCode(), time.Time{})
+	c.ok(err)
+	c.wantContent(fetched.Backup.Volumes[0], content)
+
+	c.ok(errors.Join(c.Disable(ctx), c.configure(1)))
+	c.expireNow(ctx, true)
+	c.wantHealth()
+	c.wantContent(c.newest().Volumes[0], content)
+	if n := len(c.objects(clusterRepository)) + len(c.objects(first.Repository)); n > 0 {
+		t.Errorf("%d objects of the damaged repositories remain", n)
+	}
+}
+
+// checkEachObject checks that verification reports damage, and no other error, for each kind of object.
+func checkEachObject(c *testCluster, v state.BackupVolume) {
+	ctx := c.t.Context()
+	for name, data := range c.objects(v.Repository) {
+		changed := slices.Clone(data)
+		changed[len(data)/2] ^= 1
+
+		for fault, content := range map[string][]byte{"missing": nil, "truncated": data[:5], "changed": changed} {
+			l, err := c.open(c.snap())
+			c.ok(err)
+			l.store = store.Stage(l.store)
+			c.ok(l.store.Remove(ctx, name))
+			if content != nil {
+				c.ok(store.Write(ctx, l.store, name, content))
+			}
+
+			t0 := time.Now() //DEBUG
+			if err := l.verify(ctx, v.Repository, []string{v.Snapshot}, 1, 1); !restic.IsDamage(err) {
+				c.t.Errorf("%s is %s: got %v, want damage", name, fault, err)
+			}
+			c.t.Log(name[40:47], len(data), fault, time.Since(t0)) //DEBUG
+		}
+	}
+}
