@@ -12,6 +12,8 @@ type BackupRestoreRequest struct {
 	At int64 `json:",omitempty"`
 	// Node is the name or ID prefix of the node whose data to restore, if a named volume was on several.
 	Node string `json:",omitempty"`
+	// Alone leaves the other volumes of the allocation as they are. As implies it.
+	Alone bool `json:",omitempty"`
 }
 
 // Values of BackupRestore.Status.
@@ -37,6 +39,10 @@ type BackupRestore struct {
 	Bytes     int64
 	Error     string `json:",omitempty"` // why the last attempt failed, or why it was canceled
 	Previous  string `json:",omitempty"` // has the replaced contents: a snapshot of a pool volume, or a path on Node
+	// Unit is the same for the volumes of an allocation that are restored together. None is complete until all are.
+	Unit string `json:",omitempty"`
+	// Warning is about the choice of the backup. Only the response of RestoreBackup has it.
+	Warning string `json:",omitempty"`
 }
 
 // LostNodes lists the machines that were removed because they had not returned to a restored cluster.
@@ -77,6 +83,7 @@ func (c *Client) BackupRestores(ctx context.Context, q QueryOptions) ([]BackupRe
 }
 
 // RestoreBackup starts to restore a volume, which must be unused and need not exist. BackupRestores has the progress.
+// The other volumes that its allocations write to are restored from the same backup.
 func (c *Client) RestoreBackup(ctx context.Context, volume string, req *BackupRestoreRequest,
 	w WriteOptions) (*BackupRestore, error) {
 	return writeInto[BackupRestore](ctx, c, "backup.restore", volume, w, nil, req)

@@ -50,6 +50,8 @@ type VolumeView struct {
 
 	// AwaitsData means that no job may use it until it is imported, adopted or allowed to be empty.
 	AwaitsData bool `json:",omitempty"`
+	// RestoreCommand restores a volume that is lost, or that has not been restored with the others of its allocation.
+	RestoreCommand string `json:",omitempty"`
 
 	Usage *CSIUsage `json:",omitempty"` // of a mounted CSI volume; only the leader knows it
 }

@@ -269,7 +269,7 @@ func (r dataElsewhere) text(spec *groupSpec) string {
 		r.node.Name, nodeStatus)
 }
 
-func (r dataElsewhere) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+func (r dataElsewhere) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	action := "free up resources on node " + r.node.Name
 	switch {
 	case r.node.Removed():
@@ -281,8 +281,15 @@ func (r dataElsewhere) remedy(_ *groupSpec, nodes []*candidateNode) (string, int
 	case r.node.HasCondition(state.ConditionDiskFailing):
 		action = "repair the disk of node " + r.node.Name
 	}
-	const alternative = ", which has the data; to start elsewhere without the data, purge the job and run it again"
-	return action + alternative, len(nodes)
+
+	action += ", which has the data"
+	if snap := spec.volumeSnap; snap != nil {
+		key := snap.VolumeKey(spec.job.Namespace, r.volume, true)
+		if command := snap.RecoveryCommand(key, r.node.ID); command != "" {
+			return action + ", or restore its backup: " + command, len(nodes)
+		}
+	}
+	return action + "; to start elsewhere without the data, purge the job and run it again", len(nodes)
 }
 
 // dataLocation identifies the node that has an allocation's data.

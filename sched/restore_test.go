@@ -223,7 +223,7 @@ func restoreDirectories(t *testing.T, free map[string]string, names ...string) r
 	w.must(state.ChangeBackups{Term: w.term, Add: &state.Backup{ID: "1"}})
 	for _, name := range names {
 		w.must(state.StartRestore{Namespace: "default", Name: name, Backup: "1",
-			From: state.BackupVolume{Bytes: 60 << 20}})
+			From: state.BackupVolume{Bytes: 6000 << 20, Allocated: 60 << 20}})
 	}
 	w.settle()
 	return w

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
 )
 
 // Backup describes an off-site backup. The rows repeat the manifests at the location, so that listing backups sends no
@@ -57,6 +56,21 @@ type BackupVolume struct {
 
 	// Error is why the volume could not be saved. Snapshot is then that of an earlier backup.
 	Error string `json:",omitempty"`
+
+	// Allocated is the disk space of its files, in which holes and further hard links do not count. It is 0 if it is
+	// unknown. From level 6 on.
+	Allocated int64 `json:",omitempty"`
+	// Unit is the same for the volumes of a node that were written together, see Snapshot.VolumeUnits. It is "" if no
+	// job wrote to the volume. From level 6 on.
+	Unit string `json:",omitempty"`
+}
+
+// Size returns the size of the files, without their holes and further hard links if those are known.
+func (v BackupVolume) Size() int64 {
+	if v.Allocated == 0 {
+		return v.Bytes
+	}
+	return min(v.Bytes, v.Allocated)
 }
 
 // BackupVolumeSettings are given to a volume that a restore creates.
@@ -102,19 +116,6 @@ func (s *Snapshot) Incarnation(namespace string) uint64 {
 // OfDeletedNamespace reports whether the namespace of a saved volume has been deleted since.
 func (s *Snapshot) OfDeletedNamespace(v BackupVolume) bool {
 	return v.Incarnation != s.Incarnation(v.Namespace)
-}
-
-// RestoreCommand returns the command that restores a volume from a backup, or "" if no backup has it.
-func (s *Snapshot) RestoreCommand(namespace, name string) string {
-	saved := func(v BackupVolume) bool {
-		return v.Namespace == namespace && v.Name == name && v.Snapshot != "" && !s.OfDeletedNamespace(v)
-	}
-	for _, b := range slices.Backward(s.Backups()) {
-		if slices.ContainsFunc(b.Volumes, saved) {
-			return suggest.Command("backup restore --volume "+suggest.Quote(name), namespace)
-		}
-	}
-	return ""
 }
 
 // ChangeBackups records that a backup has been written, or that some have expired.

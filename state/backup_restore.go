@@ -47,6 +47,9 @@ type VolumeRestore struct {
 
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// New is set if the volume neither existed nor was lost, so that canceling deletes it. From level 6 on.
+	New bool `json:",omitempty"`
 }
 
 // RestoreRef identifies a VolumeRestore.
@@ -72,6 +75,7 @@ func volumeRestoreTable() tableSpec[VolumeRestore] {
 		indexes: func(r *VolumeRestore) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
 		commands: []commandKind{
 			command[StartRestore](), command[CancelRestore](), command[PlaceRestores](), command[UpdateRestore](),
+			command[StartRestores](), command[NoteReplacement](),
 		},
 	}
 }
@@ -109,9 +113,11 @@ func (s *Snapshot) AwaitsRestore(key string) bool {
 	})
 }
 
-// AwaitsDataOn is like AwaitsData, but ignores the restores of a named volume on other nodes.
+// AwaitsDataOn is like AwaitsData, but ignores the restores of a named volume on other nodes. It includes a
+// PendingRestore.
 func (s *Snapshot) AwaitsDataOn(key, nodeID string) bool {
-	return s.VolumeOwner(key).DataLost || s.awaitsImage(key) || s.restoreTrouble(key, nodeID) != nil
+	o := s.VolumeOwner(key)
+	return o.DataLost || o.pendingOn(nodeID) || s.awaitsImage(key) || s.restoreTrouble(key, nodeID) != nil
 }
 
 func (s *Snapshot) restoreRequested(key string) bool {
@@ -284,6 +290,9 @@ func (s *Snapshot) requestRestoreTrouble(n *Node, namespace, key string, r *Volu
 		}
 		if s.VolumeOwner(restore.Key).DataLost {
 			return s.dataTrouble(restore.Key)
+		}
+		if trouble := s.pendingTrouble(restore.Key, n.ID); trouble != nil {
+			return trouble
 		}
 	}
 	return nil

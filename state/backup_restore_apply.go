@@ -35,6 +35,11 @@ func (c StartRestore) validate() error {
 }
 
 func (c StartRestore) apply(t *tx) (any, error) {
+	_, err := c.add(t)
+	return Done{Index: t.index}, err
+}
+
+func (c StartRestore) add(t *tx) (*VolumeRestore, error) {
 	s := t.next
 	key := s.VolumeKey(c.Namespace, c.Name, true)
 	r := &VolumeRestore{Key: key, Backup: c.Backup, From: c.From, Requested: true, Generation: s.Generation()}
@@ -47,6 +52,7 @@ func (c StartRestore) apply(t *tx) (any, error) {
 	case !s.VolumeExists(key):
 		t.claimVolume(key, c.Namespace)
 		r.Empty = true
+		r.New = s.meta.Level >= feature.BackupContents && !s.VolumeOwner(key).DataLost
 		err = errs.First(t.checkRevoke(s.VolumeOwner(key), c.Namespace), s.checkQuotaFits(s.RestoredVolume(r)))
 	case c.Copy:
 		err = fmt.Errorf("a volume of this name exists; choose another name: %w", ErrConflict)
@@ -62,10 +68,11 @@ func (c StartRestore) apply(t *tx) (any, error) {
 	t.declineOtherCopies(key)
 	t.dropRestores(func(old *VolumeRestore) bool {
 		locatesData := old.Origin != old.NodeID && slices.Contains(s.VolumeOwner(old.Key).Nodes, old.NodeID)
-		return old.Ended != 0 && time.Duration(t.now-old.Ended) > restoreHistory && !locatesData
+		needed := locatesData || !s.VolumeOwner(old.Key).Pending.IsZero()
+		return old.Ended != 0 && time.Duration(t.now-old.Ended) > restoreHistory && !needed
 	})
 	t.putRestore(r)
-	return Done{Index: t.index}, nil
+	return r, nil
 }
 
 // namedOrigin returns the node whose data of a named volume a backup from some node replaces, or "" for other volumes.
@@ -125,7 +132,8 @@ func (t *tx) dropRestores(match func(*VolumeRestore) bool) {
 	}
 }
 
-// CancelRestore ends the restores of a volume. If that leaves it without data, its jobs wait as for any lost volume.
+// CancelRestore ends the restores of a volume, and those that were started with them. If that leaves a volume without
+// data, its jobs wait as for any lost volume.
 type CancelRestore struct {
 	RequestID string
 	Key       string
@@ -139,14 +147,37 @@ func (c CancelRestore) info() commandInfo {
 
 func (c CancelRestore) apply(t *tx) (any, error) {
 	active := t.next.activeRestores(c.Key)
+	for r := range tableOf[VolumeRestore](t.next).prefixed(rowKey(c.Key, "")) {
+		ended := func(other *VolumeRestore) bool { return other.Ended != 0 }
+		active = append(active, slices.DeleteFunc(t.next.RestoredWith(r), ended)...)
+	}
 	if len(active) == 0 {
 		return nil, volumeError("cancel the restore of", c.Key)(fmt.Errorf("it is not being restored: %w", ErrConflict))
 	}
 
 	for _, r := range active {
 		t.abandonRestore(*r, "canceled by a user")
+		if err := t.deleteUnfilled(r); err != nil {
+			return nil, err
+		}
 	}
 	return Done{Index: t.index}, nil
+}
+
+// deleteUnfilled deletes the volume that a canceled restore has created, unless a job would then create an empty one.
+// In a state that was restored since, the volume may have data.
+func (t *tx) deleteUnfilled(r *VolumeRestore) error {
+	s := t.next
+	if !r.New || r.Generation != s.Generation() || s.Volume(r.Key) == nil {
+		return nil
+	}
+	if o := s.VolumeOwner(r.Key); s.anyJobMounts(o) || !o.Pending.IsZero() {
+		return nil
+	}
+
+	_, err := DeleteVolume{Name: r.Key, Force: true}.deleteData(t)
+	t.clearDataLoss(r.Key)
+	return err
 }
 
 func (t *tx) abandonRestore(r VolumeRestore, reason string) {
@@ -330,10 +361,9 @@ func (t *tx) completeRestore(r *VolumeRestore) {
 		o.Nodes = sortedSet(append(without(o.Nodes, r.Origin), r.NodeID))
 		t.putOwner(&o)
 	}
-	if old := t.next.Volume(r.Key); old != nil && old.Pool != nil {
-		v := editPool(old)
-		poolvolume.OutdateCopies(v.Pool, t.poolStep())
-		t.putVolume(v)
+	t.outdateCopies(r.Key)
+	if !t.next.VolumeOwner(r.Key).pendingElsewhere(r) {
+		t.setPending(r.Key, PendingRestore{})
 	}
 
 	// A named volume may still lack the data of another node.

@@ -62,6 +62,8 @@ func everyCommand() []Command {
 		UpdateUpgrade{Term: 2, After: 3, Status: UpgradeRunning, Nodes: []UpgradeNode{{ID: "n1"}}, Time: 16},
 		EndUpgrade{RequestID: "r", RollbackID: "b", Time: 16},
 		ChangeBackups{Term: 2, Location: "/mnt/backup", Add: &Backup{ID: "20260102-150405"}, Time: 16},
+		StartRestores{RequestID: "r", Restores: []StartRestore{{Namespace: "default", Name: "db"}}, Time: 16},
+		NoteReplacement{Pending: map[string]PendingRestore{"wal": {Snapshot: "s"}}, Replaced: "db", Time: 16},
 		StartRestore{RequestID: "r", Namespace: "default", Name: "db", From: BackupVolume{Key: "db"}, Time: 16},
 		CancelRestore{RequestID: "r", Key: "db", Time: 16},
 		PlaceRestores{Term: 2, Restores: []RestoreRef{{Key: "db", CreateIndex: 3}}, NodeID: "n1", Time: 16},

@@ -332,6 +332,7 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 	}
 
 	t.dropRestores(func(r *VolumeRestore) bool { return r.Key == c.Name && r.Origin == r.NodeID })
+	t.setPending(c.Name, PendingRestore{})
 	return c.deleteData(t)
 }
 

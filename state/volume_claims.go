@@ -155,7 +155,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	name := r.SourceOf(index)
 	key := s.VolumeKey(k.Namespace, name, r.Named())
 	awaited := cmp.Or(s.requestRestoreTrouble(n, k.Namespace, key, r), s.dataTrouble(key),
-		s.interpolatedImageTrouble(n, k, group, index, r))
+		s.pendingTrouble(key, n.ID), s.interpolatedImageTrouble(n, k, group, index, r))
 	if conflict := cmp.Or(s.scopeConflict(n, k.Namespace, key, r), awaited); conflict != nil {
 		return conflict
 	}
@@ -270,7 +270,7 @@ func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 	text := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID))
 	remedy := "free up capacity on that node"
 	if n := s.Node(v.NodeID); n != nil && n.Status != NodeStatusReady {
-		return &VolumeTrouble{text + ", which is " + n.Status, "bring node " + n.Name + " back online"}
+		return &VolumeTrouble{text + ", which is " + n.Status, "bring node " + n.Name + " back online" + s.orRecover(v)}
 	} else if n != nil && n.Eligibility != NodeEligible {
 		text += ", which is ineligible for scheduling"
 	}

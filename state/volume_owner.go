@@ -37,6 +37,8 @@ type VolumeOwner struct {
 	// Unlisted are the directories that nodes have of a directory volume that a restored state lacks, for example
 	// because it was still a named volume. From level 5 on.
 	Unlisted []DirectoryCopy `json:",omitempty"`
+	// Pending is set while the volume may not match the restored volumes of its allocation. From level 6 on.
+	Pending PendingRestore `json:",omitzero"`
 }
 
 func volumeOwnerTable() tableSpec[VolumeOwner] {

@@ -240,7 +240,7 @@ func (s *Snapshot) PrimaryRemedy(v *Volume) string {
 	if slices.ContainsFunc(v.Pool.Replicas(), (*PoolMember).HasData) {
 		remedy += ", or give up the writes that are not replicated yet: " + failover
 	}
-	return remedy
+	return remedy + s.orRecover(v)
 }
 
 // PrimaryMayBeWritten reports whether an allocation that writes to a volume may be running on its node.

@@ -39,9 +39,10 @@ func (s *Snapshot) checkNoImage(key string) error {
 func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	o, v := s.VolumeOwner(key), s.Volume(key)
 	if v != nil && v.Missing {
+		giveUp := " or, if it is permanently lost, run: " +
+			suggest.Command("volume delete --force", v.Namespace, v.Name)
 		return &VolumeTrouble{fmt.Sprintf("the directory of volume %q is missing on node %s", v.Name,
-			s.nodeName(v.NodeID)), "put it back or, if it is permanently lost, run: " +
-			suggest.Command("volume delete --force", v.Namespace, v.Name)}
+			s.nodeName(v.NodeID)), "put it back" + cmp.Or(s.orRecover(v), giveUp)}
 	}
 	if !o.DataLost && !s.awaitsImage(key) {
 		return nil
@@ -270,7 +271,7 @@ func (t *tx) noteForeignImage(r *PoolReport) {
 }
 
 // ResumeVolume ends the wait that Snapshot.AwaitsData describes, after an import or at a user's request. It also
-// declines VolumeOwner.FoundImage.
+// declines VolumeOwner.FoundImage and VolumeOwner.Pending.
 type ResumeVolume struct {
 	RequestID string
 	Key       string
@@ -286,7 +287,13 @@ func (c ResumeVolume) apply(t *tx) (any, error) {
 	if err := t.next.CheckNoRestore(c.Key); err != nil {
 		return nil, volumeError("resume", c.Key)(err)
 	}
+
+	pending := !t.next.VolumeOwner(c.Key).Pending.IsZero()
+	t.setPending(c.Key, PendingRestore{})
 	if !t.next.AwaitsData(c.Key) && t.next.VolumeOwner(c.Key).FoundImage == "" {
+		if pending {
+			return Done{Index: t.index}, nil
+		}
 		return nil, volumeError("resume", c.Key)(fmt.Errorf("it is not waiting for lost data: %w", ErrConflict))
 	}
 

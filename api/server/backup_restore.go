@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/backupapi"
@@ -45,38 +46,84 @@ func startRestore(c *call, req *api.BackupRestoreRequest) (*api.BackupRestore, e
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkRestoreAccess(snap, target); err != nil {
+	if err := c.checkRestoreAccess(snap, c.id(), target); err != nil {
 		return nil, err
 	}
 
-	cmd, err := backupapi.ChooseRestore(snap, c.opts.namespace, c.id(), req, c.grant.ManagesVolumes())
+	choice, err := backupapi.ChooseRestore(snap, c.opts.namespace, c.id(), req, c.grant.ManagesVolumes())
 	if err != nil {
 		return nil, err
 	}
-	if err := c.fitRestoreToNamespace(snap, &cmd); err != nil {
+	if err := c.prepareRestores(snap, choice.Restores); err != nil {
 		return nil, err
 	}
-
-	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
-	done, err := c.commit(cmd)
+	index, err := c.commitRestores(snap, target.Key, choice.Restores)
 	if err != nil {
 		return nil, err
 	}
 
 	snap = c.s.b.State.Snapshot()
 	for _, r := range snap.VolumeRestores() {
-		if r.Key == target.Key && r.CreateIndex == done.Index {
-			return backupapi.Restore(snap, r), nil
+		if r.Key == target.Key && r.CreateIndex == index {
+			view := backupapi.Restore(snap, r)
+			view.Warning = strings.Join(choice.Warnings, "\n")
+			return view, nil
 		}
 	}
 	return nil, api.NewError(api.CodeConflict, "see `drover backup status`",
 		"the restore of volume %s has ended, and another request has changed the volume since", target.Name)
 }
 
-// checkRestoreAccess requires what an export of the source and an import into the target would.
-func (c *call) checkRestoreAccess(snap *state.Snapshot, target *state.VolumeOwner) error {
-	source := &state.VolumeOwner{Name: c.id(), Namespace: c.opts.namespace}
-	if key := snap.VolumeKey(c.opts.namespace, c.id(), true); snap.VolumeExists(key) {
+// prepareRestores authorizes the restores that accompany the first one, and fits all to their namespace.
+func (c *call) prepareRestores(snap *state.Snapshot, restores []state.StartRestore) error {
+	for _, other := range restores[1:] {
+		target, err := c.restorableVolume(snap, other.Name)
+		if err == nil {
+			err = c.checkRestoreAccess(snap, other.Name, target)
+		}
+		if err != nil {
+			return api.NewError(api.CodeForbidden, "ask an operator, or restore a copy with --as",
+				"permission denied: volume %s must be restored together with %s", other.Name, c.id())
+		}
+	}
+
+	for i := range restores {
+		if err := c.fitRestoreToNamespace(snap, &restores[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commitRestores starts the restores of the volume with a key and of its unit, and returns their CreateIndex.
+func (c *call) commitRestores(snap *state.Snapshot, key string, restores []state.StartRestore) (uint64, error) {
+	first := restores[0]
+	for _, r := range snap.VolumeRestores() { // a script may request each volume of a unit in turn
+		if r.Key != key || r.From.Snapshot != first.From.Snapshot || len(restores) == 1 {
+			continue
+		}
+		running := func(r *state.VolumeRestore) bool { return r.Ended == 0 }
+		if others := snap.RestoredWith(r); len(others) > 0 && slices.ContainsFunc(append(others, r), running) {
+			return r.CreateIndex, nil
+		}
+	}
+
+	first.RequestID, first.Time = c.requestID, c.s.b.Now()
+	var cmd state.Command = first
+	if len(restores) > 1 {
+		cmd = state.StartRestores{RequestID: first.RequestID, Restores: restores, Time: first.Time}
+	}
+	done, err := c.commit(cmd)
+	if err != nil {
+		return 0, err
+	}
+	return done.Index, nil
+}
+
+// checkRestoreAccess requires what an export of the named source and an import into the target would.
+func (c *call) checkRestoreAccess(snap *state.Snapshot, name string, target *state.VolumeOwner) error {
+	source := &state.VolumeOwner{Name: name, Namespace: c.opts.namespace}
+	if key := snap.VolumeKey(c.opts.namespace, name, true); snap.VolumeExists(key) {
 		source = snap.VolumeOwner(key)
 	}
 
@@ -95,7 +142,7 @@ func (c *call) fitRestoreToNamespace(snap *state.Snapshot, cmd *state.StartResto
 	req := &api.VolumeCreateRequest{}
 	err := c.fitToNamespace(snap, req, &state.Volume{Name: cmd.Name, Namespace: cmd.Namespace})
 	if req.CapacityMinMB > 0 {
-		withOverhead := cmd.From.Bytes >> 20 * 5 / 4
+		withOverhead := cmp.Or(cmd.From.Allocated, cmd.From.Bytes) >> 20 * 5 / 4
 		cmd.From.Type = api.VolumeTypePool
 		cmd.From.CapacityMB = max(req.CapacityMinMB, cmd.From.CapacityMB, withOverhead)
 	}

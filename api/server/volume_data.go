@@ -257,7 +257,12 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, snapshot s
 	if err := c.checkUnused(snap, v.Key(), v.NodeID, ""); err != nil {
 		return nil, err
 	}
-	res, err := replace(on)
+
+	var res *api.VolumeReplaced
+	err = c.recordReplacement(snap, v, snapshot, func() (err error) {
+		res, err = replace(on)
+		return err
+	})
 	now := c.s.b.State.Snapshot().Volume(v.Key())
 	if err == nil && (now == nil || now.NodeID != v.NodeID || now.Dir != v.Dir || now.Copy != nil) {
 		err = api.NewError(api.CodeConflict, "check its contents, and try again",
@@ -278,7 +283,7 @@ func restoreVolume(c *call, req *api.VolumeSnapshotRequest) (*api.VolumeReplaced
 		return nil, err
 	}
 	return c.replaceContents(snap, v, s.Name, func(primary *volumeNode) (*api.VolumeReplaced, error) {
-		primary.req.KeepAs = "before-restore"
+		primary.req.KeepAs = beforeRestore
 		if !slices.Contains(s.NodeIDs, v.NodeID) {
 			return c.restoreFromNode(snap, v, s, primary)
 		}
@@ -406,7 +411,7 @@ func importVolume(c *call) (*api.VolumeReplaced, error) {
 		return nil, err
 	}
 	res, err := c.replaceContents(snap, e.row, "", func(on *volumeNode) (*api.VolumeReplaced, error) {
-		on.req.KeepAs = "before-import"
+		on.req.KeepAs = beforeImport
 		body := &relayedBody{r: c.in}
 		res, err := on.client.NodeImportVolume(c.ctx, &on.req, body)
 		if readErr := body.stop(nil); err != nil && readErr != nil {

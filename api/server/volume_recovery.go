@@ -100,7 +100,7 @@ func allowEmptyVolume(c *call) (*api.WriteResponse, error) {
 
 // resumeAfterImport lets the jobs start that have been waiting for a volume's data.
 func (c *call) resumeAfterImport(key string) error {
-	if !c.s.b.State.Snapshot().AwaitsData(key) {
+	if snap := c.s.b.State.Snapshot(); !snap.AwaitsData(key) && snap.VolumeOwner(key).Pending.IsZero() {
 		return nil
 	}
 
@@ -157,4 +157,23 @@ func fitToGroup(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, req *api
 		req.NodeID, req.NodePool = nodeID, state.PoolOf(j.NodePool)
 		req.Constraints = slices.Concat(j.Constraints, g.Constraints)
 	}
+}
+
+// restoreAdvice returns VolumeView.RestoreCommand for a volume on some nodes.
+func restoreAdvice(snap *state.Snapshot, o *state.VolumeOwner, nodeIDs []string) (command string) {
+	switch {
+	case snap.AwaitsRestore(o.Key):
+		return ""
+	case !o.Pending.IsZero():
+		return o.PendingCommand()
+	case o.DataLost:
+		return snap.RestoreCommand(o.Namespaces()[0], o.Name)
+	}
+
+	for _, id := range nodeIDs {
+		if snap.Node(id) != nil {
+			command = cmp.Or(command, snap.RecoveryCommand(o.Key, id))
+		}
+	}
+	return command
 }

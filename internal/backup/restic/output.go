@@ -90,9 +90,16 @@ type report struct {
 	lines           []string // the first ones, or the fatal one in the last place
 	cause           error
 	excused, failed int // files
+
+	noData  bool // see command
+	counted int  // with noData, the number of errors that restic states at its end
 }
 
 func (r *report) add(line []byte) {
+	if r.noData && r.countRefusedWrite(line) {
+		return
+	}
+
 	text := string(line)
 	if bytes.HasPrefix(line, []byte("{")) {
 		var m message
@@ -121,11 +128,24 @@ func (r *report) add(line []byte) {
 	}
 }
 
+// countRefusedWrite reports whether a line is an error that command.noData causes. Version 0.14 has no JSON for them.
+func (r *report) countRefusedWrite(line []byte) bool {
+	if bytes.HasSuffix(line, []byte(": "+syscall.EFBIG.Error())) {
+		r.excused++
+		return true
+	}
+	_, _ = fmt.Sscanf(string(line), "Fatal: There were %d errors", &r.counted) // other lines leave it unchanged
+	return false
+}
+
 // result returns the error for an exit code. fallback is the cause of an ordinary failure, and may be nil.
 func (r *report) result(code int, fallback error) error {
 	cause := errs.First(exitCauses[code], r.cause)
 	switch code {
 	case exitFailed:
+		if r.counted > 0 && r.counted == r.excused {
+			return nil
+		}
 		cause = errs.First(cause, fallback)
 	case exitIncomplete:
 		if r.failed == 0 && r.excused > 0 {

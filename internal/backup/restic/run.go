@@ -34,6 +34,7 @@ type command struct {
 	stdout io.Writer
 	excuse func(message) bool // reports whether an error about a file is harmless
 	failed error              // the cause if restic fails and names no other
+	noData bool               // restic can create files, but not write to them, and that is no error
 }
 
 func (r *Repository) run(ctx context.Context, c command) error {
@@ -48,7 +49,10 @@ func (r *Repository) run(ctx context.Context, c command) error {
 	defer os.RemoveAll(temp) // has only encrypted data
 
 	cmd := r.prepare(ctx, p, temp, c.args)
-	report := &report{excuse: c.excuse}
+	if c.noData {
+		cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", `ulimit -f 0 && exec "$@"`, "sh"}, cmd.Args...)
+	}
+	report := &report{excuse: c.excuse, noData: c.noData}
 	cmd.Dir, cmd.Stderr = c.dir, &lineWriter{line: report.add}
 	streams := &streams{cmd: cmd, in: c.stdin, out: c.stdout}
 	if c.stdin != nil {

@@ -26,8 +26,19 @@ func (i inspector) reportAwaitedData() {
 
 // suggestRestore returns nothing unless an off-site backup has the volume.
 func (i inspector) suggestRestore() []state.Suggested {
+	if o := i.snap.VolumeOwner(i.snap.VolumeKey(i.v.Namespace, i.v.Name, true)); o.Pending.Backup != "" {
+		return []state.Suggested{{Text: "Restore it with the others of its allocation", Command: o.PendingCommand()}}
+	}
 	if command := i.snap.RestoreCommand(i.v.Namespace, i.v.Name); command != "" {
-		return []state.Suggested{{Text: "Restore the newest backup, or an earlier one with --at", Command: command}}
+		return []state.Suggested{{Text: "Restore its newest backup", Command: command}}
+	}
+	return nil
+}
+
+// suggestRecovery returns nothing unless a backup can replace a volume's unavailable data on a node.
+func (i inspector) suggestRecovery(key, nodeID string) []state.Suggested {
+	if command := i.snap.RecoveryCommand(key, nodeID); command != "" {
+		return []state.Suggested{{Text: "If the data is permanently lost, restore its backup", Command: command}}
 	}
 	return nil
 }
@@ -51,9 +62,23 @@ func (i inspector) reportMissingDir() {
 		"lost, delete the volume with --force, %s", i.nodeName(i.v.NodeID), i.v.Path, remedy, i.afterDeletion()))
 }
 
-// lastResort returns the way out for an unavailable volume of which no other node has data, or "".
+// lastResort returns the way out for an unavailable volume of which no other node has the data, or "".
 func (i inspector) lastResort() string {
-	elsewhere := func(m state.PoolMember) bool { return m.NodeID != i.v.NodeID && m.HasData() }
+	for _, m := range i.v.Pool.Replicas() {
+		if m.Outdated != 0 && m.HasData() && i.snap.FailoverTarget(i.v) == "" {
+			return fmt.Sprintf(" Node %s has the contents from before the latest restore or import. To continue "+
+				"there, stop the volume's jobs, run `%s`, and repeat the restore or import.", i.nodeName(m.NodeID),
+				i.suggest("", "failover --to "+i.nodeArg(m.NodeID)).Command)
+		}
+	}
+	if command := i.snap.RecoveryCommand(i.v.Key(), i.v.NodeID); command != "" {
+		return " If its data is permanently lost, run `" + command + "`; its jobs wait until then."
+	}
+
+	elsewhere := func(m state.PoolMember) bool {
+		n := i.snap.Node(m.NodeID)
+		return m.NodeID != i.v.NodeID && m.HasData() && n != nil && !n.Removed()
+	}
 	_, lost := i.snap.PrimaryLost(i.v)
 	if !lost || i.snap.AwaitsNode(i.v.NodeID) || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
 		return ""

@@ -15,6 +15,13 @@ import (
 // nodeSettleTime lets the jobs that were waiting for a new node take their share of it before a restore counts on it.
 const nodeSettleTime = 2 * time.Second
 
+// largerNodeWait is how long a restored cluster waits for a node on which a unit is sure to fit, before it tries one on
+// which it may. A unit cannot leave a node once one of its volumes is complete.
+const largerNodeWait = 2 * time.Minute
+
+// spaceOf returns the bytes that a restore needs. If the backup has not recorded them, it is an upper limit.
+func spaceOf(r *state.VolumeRestore) int64 { return cmp.Or(r.From.Allocated, r.From.Bytes) }
+
 // PlaceRestores returns the commands that give nodes to the restores that need one, or that record why none fits.
 func (p *Planner) PlaceRestores() (cmds []state.Command) {
 	units, load := restoreUnits(p.snap), map[string]int64{}
@@ -32,9 +39,10 @@ func (p *Planner) PlaceRestores() (cmds []state.Command) {
 		}
 
 		target := p.snap.RestoreTarget(r)
-		load[target.NodeID] += r.From.Bytes
-		if r.Ended == 0 && !r.Standby && target.PoolID == "" {
-			incomingMB[target.NodeID] += max(0, r.From.Bytes-r.Copied) >> 20
+		load[target.NodeID] += spaceOf(r)
+		mayNeverFit := r.From.Allocated == 0 && r.Failing
+		if r.Ended == 0 && !r.Standby && target.PoolID == "" && !mayNeverFit {
+			incomingMB[target.NodeID] += max(0, spaceOf(r)-r.Copied) >> 20
 		}
 	}
 
@@ -78,11 +86,31 @@ func (p restorePlacement) moveFailing() []state.Command {
 	}
 
 	for _, n := range p.candidates() {
-		if p.lastTried(n) == 0 && len(p.storageRejections(n)) == 0 && len(p.jobRejections(n)) == 0 {
+		if p.lastTried(n) == 0 && len(p.rejections(n, spaceOf)) == 0 {
 			return []state.Command{p.place(n)}
 		}
 	}
+	if n := p.mayFit(); n != nil {
+		return []state.Command{p.place(n)}
+	}
 	return nil
+}
+
+// mayFit returns the untried node with the most free space among those that fit if the volumes of unknown size consist
+// of holes and hard links. The node ends a restore before its disk is full.
+func (p restorePlacement) mayFit() (best *state.Node) {
+	atLeast := func(r *state.VolumeRestore) int64 { return cmp.Or(r.From.Allocated, r.From.Uploaded) }
+	for _, n := range p.candidates() {
+		larger := best == nil || p.freeDiskMB(n) > p.freeDiskMB(best)
+		if larger && p.lastTried(n) == 0 && p.freeDiskMB(n) > 0 && len(p.rejections(n, atLeast)) == 0 {
+			best = n
+		}
+	}
+	return best
+}
+
+func (p restorePlacement) rejections(n *state.Node, space func(*state.VolumeRestore) int64) []string {
+	return append(p.storageRejections(n, space), p.jobRejections(n)...)
 }
 
 // lastTried is 0 for a node on which the restores have never been placed, and highest for the latest one.
@@ -105,7 +133,7 @@ func (p restorePlacement) freeDiskMB(n *state.Node) int64 {
 func (p restorePlacement) decide() (cmds []state.Command) {
 	obstacle, fewest := "no node is ready and eligible", 0
 	for _, n := range p.candidates() {
-		switch reasons := append(p.storageRejections(n), p.jobRejections(n)...); {
+		switch reasons := p.rejections(n, spaceOf); {
 		case len(reasons) == 0 && p.reached(n.StatusUpdatedAt+int64(nodeSettleTime)):
 			return []state.Command{p.place(n)}
 		case len(reasons) == 0:
@@ -114,6 +142,14 @@ func (p restorePlacement) decide() (cmds []state.Command) {
 			fewest = len(reasons)
 			obstacle = fmt.Sprintf("no node fits; the closest is %s: %.400s", n.Name, strings.Join(reasons, "; "))
 		}
+	}
+
+	wait := nodeSettleTime
+	if len(p.restores) > 1 && !p.restores[0].Requested {
+		wait = largerNodeWait
+	}
+	if n := p.mayFit(); n != nil && p.reached(n.StatusUpdatedAt+int64(wait)) {
+		return []state.Command{p.place(n)}
 	}
 
 	for _, r := range p.restores {
@@ -155,10 +191,10 @@ func (p restorePlacement) place(n *state.Node) state.Command {
 	for _, r := range p.restores {
 		cmd.Restores = append(cmd.Restores, r.Ref())
 		p.taken[[2]string{r.Key, n.ID}] = true
-		p.load[n.ID] += r.From.Bytes
+		p.load[n.ID] += spaceOf(r)
 	}
 
-	pooled, diskMB := p.sizes()
+	pooled, diskMB := p.sizes(spaceOf)
 	p.incomingMB[n.ID] += diskMB
 	p.used[n.ID] += needs(n.ID, pooled...)
 	p.placer.Reserve(p.u.waiting(p.snap), n.ID)
@@ -166,24 +202,24 @@ func (p restorePlacement) place(n *state.Node) state.Command {
 }
 
 // sizes returns the pool volumes to create, and the size of the other volumes' files.
-func (p restorePlacement) sizes() (pooled []*state.Volume, diskMB int64) {
+func (p restorePlacement) sizes(space func(*state.VolumeRestore) int64) (pooled []*state.Volume, diskMB int64) {
 	for _, r := range p.restores {
 		if v := p.snap.RestoredVolume(r); v != nil && v.Pool != nil {
 			pooled = append(pooled, v)
 		} else {
-			diskMB += r.From.Bytes >> 20
+			diskMB += space(r) >> 20
 		}
 	}
 	return pooled, diskMB
 }
 
 // storageRejections returns why a node cannot take the data.
-func (p restorePlacement) storageRejections(n *state.Node) (reasons []string) {
+func (p restorePlacement) storageRejections(n *state.Node, space func(*state.VolumeRestore) int64) (reasons []string) {
 	if n.Attributes[state.AttrRestic] == "" {
 		reasons = append(reasons, "restic is not installed, or the agent is too old")
 	}
 
-	pooled, diskMB := p.sizes()
+	pooled, diskMB := p.sizes(space)
 	if reason := p.poolRejection(n, pooled...); len(pooled) > 0 && reason != "" {
 		reasons = append(reasons, reason)
 	}
@@ -202,8 +238,19 @@ func (p restorePlacement) storageRejections(n *state.Node) (reasons []string) {
 		if hasCopy || p.taken[[2]string{r.Key, n.ID}] || slices.Contains(o.Nodes, n.ID) {
 			reasons = append(reasons, "it has other data under the same volume name")
 		}
+		if p.leavesUnit(r, n) {
+			reasons = append(reasons, "another volume of the same allocation is restored on a different node")
+		}
 	}
 	return slices.Compact(reasons)
+}
+
+// leavesUnit reports whether a volume that is restored together with r stays on another node.
+func (p restorePlacement) leavesUnit(r *state.VolumeRestore, n *state.Node) bool {
+	return slices.ContainsFunc(p.snap.RestoredWith(r), func(other *state.VolumeRestore) bool {
+		on := p.snap.Node(p.snap.RestoreTarget(other).NodeID)
+		return !slices.Contains(p.restores, other) && on != nil && on.Status != state.NodeStatusDown && on.ID != n.ID
+	})
 }
 
 // jobRejections returns why the jobs that are not stopped could not use the data on a node.

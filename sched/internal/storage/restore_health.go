@@ -35,9 +35,51 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 	}
 
 	for o := range p.snap.VolumeOwners() {
-		if len(o.Unlisted) > 0 && visible(o.Namespaces()[0]) {
-			v := &state.Volume{Name: o.Name, Namespace: o.Namespaces()[0]}
-			inspector{Planner: p, out: out, v: v}.inspectUnlisted(o.Key)
+		if !visible(o.Namespaces()[0]) {
+			continue
+		}
+
+		i := inspector{Planner: p, out: out, v: &state.Volume{Name: o.Name, Namespace: o.Namespaces()[0]}}
+		if len(o.Unlisted) > 0 {
+			i.inspectUnlisted(o.Key)
+		}
+		if !p.snap.AwaitsData(o.Key) {
+			i.inspectPending(o)
+			i.inspectLostDirectory(o)
+		}
+	}
+}
+
+// inspectPending reports a volume that may not match the restored volumes of its allocation.
+func (i inspector) inspectPending(o *state.VolumeOwner) {
+	if o.Pending.IsZero() {
+		return
+	}
+
+	restore := state.Suggested{Text: "Restore it", Command: o.PendingCommand()}
+	if strings.HasPrefix(o.Pending.Snapshot, "before-restore-") { // each volume has its own time in that name
+		restore = i.suggest("Find its own snapshot from before the restore, and restore that", "snapshot list")
+	}
+	i.problem("volume has not been restored with the others of its allocation",
+		"Their contents may be from different times, so no job may use it.",
+		restore, i.suggest("Start with its current contents", "allow-empty"))
+}
+
+// inspectLostDirectory offers the backup of a directory volume or a named volume whose node is down or removed.
+func (i inspector) inspectLostDirectory(o *state.VolumeOwner) {
+	nodes := slices.DeleteFunc(slices.Clone(o.Nodes), func(id string) bool {
+		return !i.snap.AwaitsNamedVolume(o.Key, id)
+	})
+	if v := i.snap.Volume(o.Key); v != nil && v.Type() == state.VolumeTypeCreated && v.NodeID != "" && !v.Missing {
+		nodes = append(nodes, v.NodeID)
+	}
+
+	for _, id := range nodes {
+		if recovery := i.suggestRecovery(o.Key, id); recovery != nil {
+			p := i.finding("volume is unavailable",
+				fmt.Sprintf("Its data is on node %s, which is down or was removed.", i.nodeName(id)), recovery...)
+			p.NodeIDs = []string{id}
+			i.out.Problems = append(i.out.Problems, p)
 		}
 	}
 }

@@ -25,7 +25,14 @@ func restoreUnits(snap *state.Snapshot) (units []*restoreUnit) {
 	byKey, unitOf := map[string][]*state.VolumeRestore{}, map[*state.VolumeRestore]*restoreUnit{}
 	for _, r := range snap.VolumeRestores() {
 		byKey[r.Key] = append(byKey[r.Key], r)
-		unitOf[r] = &restoreUnit{restores: []*state.VolumeRestore{r}}
+		if unitOf[r] != nil {
+			continue
+		}
+
+		u := &restoreUnit{restores: append([]*state.VolumeRestore{r}, snap.RestoredWith(r)...)}
+		for _, member := range u.restores {
+			unitOf[member] = u
+		}
 	}
 
 	for _, user := range volumeUsers(snap) {

@@ -17,6 +17,9 @@ const restorePath = (v: Volume) =>
 const command = (v: Volume) =>
   `drover backup restore${flags({ namespace: v.Namespace !== "default" && v.Namespace, volume: v.Name })}`;
 
+const inPlaceHint =
+  "Stop its jobs first. The other volumes of its allocation are restored too. Current contents are kept on their node.";
+
 export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; backups: Backup[] }) {
   const isSaved = (s: BackupVolume) => s.Key === volume.Key && s.Namespace === volume.Namespace && Boolean(s.Snapshot);
   const choices = backups.flatMap((b) => {
@@ -52,7 +55,7 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
           ["copy", "a new volume"],
           ["same", volume.Name],
         ]}
-        hint={v.target === "same" && !deleted ? "Stop its jobs first. Its current contents are kept on its node." : ""}
+        hint={v.target === "same" ? inPlaceHint : ""}
         {...bind("target")}
       />
       {v.target === "copy" && <TextField label="Name of the new volume" {...bind("name")} />}
@@ -105,7 +108,8 @@ const columns: Column<BackupRestore>[] = [
         command={`${command(r)} --cancel`}
         run={() => request(restorePath(r), { method: "DELETE" })}
       >
-        The volume keeps its current contents. If it has none, its jobs keep waiting.
+        The volume keeps its current contents, and a new copy is deleted. Its jobs keep waiting if it has no contents,
+        or if it was being restored together with other volumes.
       </Action>
     ),
   ),

@@ -5,7 +5,13 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/volumes"
 )
 
 // restic reads the holes of sparse files, and a file once for each hard link. A small volume could therefore keep the
@@ -45,4 +51,48 @@ func (l *sizeLimit) check(ctx context.Context, apparent int64) error {
 	}
 	return fmt.Errorf("its sparse files or hard links occupy %d MiB, but %d GiB would have to be read; "+
 		"remove them, or exclude the volume with backup = false", l.allocated>>20, apparent>>30)
+}
+
+// allocatedBytes returns SavedVolume.Allocated for a directory. A restore does not depend on it.
+func allocatedBytes(ctx context.Context, dir string) int64 {
+	size, err := diskspace.Measure(ctx, dir+"/.")
+	if err != nil {
+		return 0
+	}
+	return max(1, size.Bytes)
+}
+
+// restoreFiles writes the files of a backup into an empty directory. It takes the slower way that keeps all holes only if
+// the files would otherwise take too much space.
+func restoreFiles(ctx context.Context, r *restic.Repository, from *api.SavedVolume, dir string, limits volumes.Limits,
+	progress restic.Progress) error {
+	var st unix.Statfs_t
+	free, freeErr := limits.Free()
+	program, err := restic.Find()
+	if err := errs.First(err, freeErr, unix.Statfs(dir, &st)); err != nil {
+		return err
+	}
+
+	limit := denseLimit(from.Allocated, min(free, int64(st.Bavail)*st.Bsize), program.Sparse())
+	dense := from.Bytes
+	if dense > limit {
+		if dense, err = r.DenseSize(ctx, from.Snapshot); err != nil {
+			return err
+		}
+	}
+
+	if dense > limit {
+		return r.RestoreSparse(ctx, from.Snapshot, dir)
+	}
+	return r.Restore(ctx, from.Snapshot, dir, progress)
+}
+
+// denseLimit returns the size, with all holes filled, up to which restic may write the files. allocated is 0 if it is
+// unknown. sparse means that restic keeps long holes.
+func denseLimit(allocated, free int64, sparse bool) int64 {
+	limit := free - free/10 // for directories, and the unused ends of blocks
+	if allocated > 0 && !sparse {
+		limit = min(limit, allocated+allocated/10+1<<20)
+	}
+	return max(limit, allocated)
 }

@@ -63,7 +63,7 @@ func (u unit) locate(snap *state.Snapshot) (now unit) {
 			now = append(now, old)
 		case v != nil && !v.Deleted && v.CreateIndex == old.created:
 			src := rowSource(snap, v)
-			src.entry.Repository = old.entry.Repository
+			src.entry.Repository, src.entry.Unit = old.entry.Repository, old.entry.Unit
 			now = append(now, src)
 		}
 	}

@@ -2,6 +2,7 @@ package offsite
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 
@@ -45,7 +46,30 @@ func units(snap *state.Snapshot) (all []unit) {
 			all = append(all, u)
 		}
 	}
-	return append(all, namedUnits(snap)...)
+	all = append(all, namedUnits(snap)...)
+
+	if snap.Level() >= feature.BackupContents {
+		labelUnits(snap, all)
+	}
+	return all
+}
+
+// labelUnits records which volumes are written together, for a restore after their job has been purged.
+func labelUnits(snap *state.Snapshot, all []unit) {
+	byNode := map[string]map[string][]string{}
+	for _, u := range all {
+		nodeID := u[0].entry.NodeID
+		if byNode[nodeID] == nil {
+			byNode[nodeID] = snap.VolumeUnits(nodeID, snap.BacksUp)
+		}
+
+		for i := range u {
+			if keys := byNode[nodeID][u[i].entry.Key]; len(keys) > 0 {
+				// The key itself may be that of another namespace's volume.
+				u[i].entry.Unit = fmt.Sprintf("%.8x", sha256.Sum256([]byte(keys[0])))
+			}
+		}
+	}
 }
 
 func namedUnits(snap *state.Snapshot) (all []unit) {
@@ -137,7 +161,8 @@ func (h history) awaited(snap *state.Snapshot, saved []state.BackupVolume) (all 
 			supersedes := s.Key == v.Key && s.Type != api.VolumeTypeNamed && s.Snapshot != ""
 			return backupmanifest.Original(s.Repository) == repository || supersedes
 		}
-		if snap.AwaitsData(v.Key) && !snap.OfDeletedNamespace(v) && !slices.ContainsFunc(saved, listed) {
+		lost := snap.AwaitsData(v.Key) || v.Type == api.VolumeTypeNamed && snap.AwaitsNamedVolume(v.Key, v.NodeID)
+		if lost && !snap.OfDeletedNamespace(v) && !slices.ContainsFunc(saved, listed) {
 			all = append(all, h.fallback(v, fmt.Sprintf("volume %s is waiting for its data", v.Name)))
 		}
 	}

@@ -306,7 +306,7 @@ func restoreRequest(snap *state.Snapshot, r *state.VolumeRestore) *api.NodeResto
 		Volume: api.VolumeDataRequest{Key: r.Key, Dir: to.Dir, PoolID: to.PoolID, Generation: to.Generation,
 			KeepAs: "before-restore"},
 		From: api.SavedVolume{Snapshot: from.Snapshot, Bytes: from.Bytes, Mode: from.Mode, UID: from.UID,
-			GID: from.GID},
+			GID: from.GID, Allocated: from.Allocated},
 		IfEmpty: r.Generation != snap.Generation(), // it may have completed, and jobs may have written since
 	}
 

@@ -145,7 +145,8 @@ func TestRequestedRestoreAdoptsNoImage(t *testing.T) {
 
 	orphan := &state.PoolReport{Key: "db", ID: "orphan", Status: state.PoolStatus{Generation: 1}}
 	during := c.snap().AdoptsImage(orphan)
-	c.apply(state.CancelRestore{Key: "db", Time: 1})
+	c.apply(state.UpdateRestore{Term: 1, Restore: c.snap().VolumeRestores()[0].Ref(), Op: state.RestoreAbandon,
+		Time: 1})
 	if after := c.snap().AdoptsImage(orphan); during || !after {
 		t.Errorf("the image is adopted during the restore: %t; afterwards: %t", during, after)
 	}

@@ -3,9 +3,7 @@ package backupapi
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -16,7 +14,8 @@ func Restore(snap *state.Snapshot, r *state.VolumeRestore) *api.BackupRestore {
 	o := snap.VolumeOwner(r.Key)
 	view := &api.BackupRestore{
 		ID: r.ID(), Namespace: o.Namespaces()[0], Name: o.Name, Source: cmp.Or(r.From.Name, o.Name), Backup: r.Backup,
-		Time: r.From.Time, Copied: r.Copied, Bytes: r.From.Bytes, Error: r.Problem, Previous: r.Previous,
+		Time: r.From.Time, Copied: min(r.Copied, r.From.Size()), Bytes: r.From.Size(), Error: r.Problem,
+		Previous: r.Previous,
 	}
 	if n := snap.Node(snap.RestoreTarget(r).NodeID); n != nil {
 		view.Node = n.Name
@@ -39,38 +38,29 @@ func Restore(snap *state.Snapshot, r *state.VolumeRestore) *api.BackupRestore {
 	default:
 		view.Status = api.RestoreRunning
 	}
+
+	followUnit(snap, r, view)
 	return view
 }
 
-// ChooseRestore returns the command that restores the newest matching backup of a volume. Only an operator gets the
-// backups of a deleted namespace of the same name.
-func ChooseRestore(snap *state.Snapshot, namespace, name string, req *api.BackupRestoreRequest,
-	operator bool) (state.StartRestore, error) {
-	cmd := state.StartRestore{Namespace: namespace, Name: cmp.Or(req.As, name), Copy: req.As != ""}
-	hidden := func(v state.BackupVolume) bool { return !operator && snap.OfDeletedNamespace(v) }
-
-	for _, b := range slices.Backward(snap.Backups()) {
-		if req.At != 0 && b.Time-b.Time%int64(time.Second) > req.At { // users see whole seconds
+// followUnit withholds the completion of a restore until the others of its unit are complete, and shows their errors.
+// A client that follows only one of them thus learns the outcome of all.
+func followUnit(snap *state.Snapshot, r *state.VolumeRestore, view *api.BackupRestore) {
+	for _, other := range snap.RestoredWith(r) {
+		view.Unit = min(cmp.Or(view.Unit, r.ID()), other.ID())
+		if other.Complete || !r.Complete {
 			continue
 		}
 
-		switch found := slices.DeleteFunc(savedCopies(snap, b, namespace, name, req.Node), hidden); {
-		case len(found) > 1:
-			return cmd, errSeveralNodes(snap, found)
-		case len(found) == 1 && found[0].Snapshot != "":
-			cmd.Backup, cmd.From = b.ID, found[0]
-			return cmd, nil
+		view.Status = api.RestoreRunning
+		if other.Ended != 0 {
+			view.Status = api.RestoreCanceled
+		}
+		if other.Problem != "" {
+			view.Error = fmt.Sprintf("its contents were replaced, but not those of volume %s: %s",
+				snap.VolumeOwner(other.Key).Name, other.Problem)
 		}
 	}
-
-	what := fmt.Sprintf("volume %.200q of namespace %s has no backup", name, namespace)
-	if req.Node != "" {
-		what += fmt.Sprintf(" from node %.200q", req.Node)
-	}
-	if req.At != 0 {
-		what += " from before " + time.Unix(0, req.At).UTC().Format(time.RFC3339)
-	}
-	return cmd, api.NewError(api.CodeNotFound, "see `drover backup status` and `drover backup list`", "%s", what)
 }
 
 // savedCopies returns a volume's entries in a backup. It matches the owner, because other namespaces reuse keys.

@@ -41,7 +41,7 @@ func (w Viewer) Backup(b *state.Backup) *api.Backup {
 	for _, v := range b.Volumes {
 		if v.Namespace = namespaceOf(v); w.Namespace(v.Namespace) && !w.hides(v) {
 			out.Volumes = append(out.Volumes, v)
-			out.Bytes += v.Bytes
+			out.Bytes += v.Size()
 			out.Uploaded += v.Uploaded
 			out.Partial = out.Partial || v.Error != ""
 		}
@@ -187,7 +187,7 @@ func coverage(snap *state.Snapshot, v Volume) string {
 // describe completes the status of a volume.
 func (h history) describe(snap *state.Snapshot, row api.BackupVolumeStatus, nodeID string) api.BackupVolumeStatus {
 	row.Node = cmp.Or(snap.Node(nodeID), &state.Node{Name: nodeID[:min(8, len(nodeID))]}).Name
-	row.Time, row.Bytes = h.newest.Time, h.newest.Bytes
+	row.Time, row.Bytes = h.newest.Time, h.newest.Size()
 	if row.Coverage == api.BackupFromSnapshot || row.Coverage == api.BackupLive {
 		row.Error = h.newest.Error
 	}

@@ -43,7 +43,8 @@ func newRestore(a *cli.App) *cobra.Command {
 		Short: "Restore a volume from a backup",
 		Long: `Restore a volume from the newest backup, and wait for the result. With --as, the data
 goes into a new volume. Otherwise the volume must be unused or deleted, and its current
-contents are kept. The restore continues if you interrupt the command.
+contents are kept. The other volumes that its allocation writes to are restored from the
+same backup. The restore continues if you interrupt the command.
 
 To restore a whole cluster, use ` + "`drover up --restore`" + `. That cluster waits for its old
 machines until --lost-nodes declares that they are powered off and will not return. After
@@ -60,6 +61,7 @@ any restore or recovery of the cluster, that also ends the delay of singletons.`
 	fs.StringVar(&r.req.As, "as", "", "restore into a new volume with this `name`")
 	fs.Var(&r.at, "at", "use the newest backup up to this time: a backup's ID, a time, or an age such as 2h")
 	fs.StringVar(&r.req.Node, "node", "", "`node` whose data to restore, if a named volume was on several")
+	fs.BoolVar(&r.req.Alone, "alone", false, "do not restore the other volumes of its allocation")
 	fs.BoolVarP(&r.detach, "detach", "d", false, "do not wait for the result")
 	fs.BoolVar(&r.cancel, "cancel", false, "cancel the restore into the volume")
 	fs.BoolVar(&r.lostNodes, "lost-nodes", false,
@@ -67,7 +69,7 @@ any restore or recovery of the cluster, that also ends the delay of singletons.`
 	r.out.AddJSONFlags(cmd)
 
 	cmd.MarkFlagsMutuallyExclusive("volume", "lost-nodes")
-	for _, name := range []string{"as", "at", "node"} {
+	for _, name := range []string{"as", "at", "node", "alone"} {
 		cmd.MarkFlagsMutuallyExclusive(name, "cancel", "lost-nodes")
 	}
 	return cmd
@@ -95,7 +97,8 @@ func (r *restore) run(ctx context.Context, c *api.Client, _ []string) error {
 		if err != nil {
 			return err
 		}
-		return r.print(res, fmt.Sprintf("Canceled the restore of volume %s.", r.volume))
+		return r.print(res, fmt.Sprintf("Canceled the restore of volume %s. `drover health` shows whether its jobs "+
+			"still wait.", r.volume))
 	}
 
 	if !r.at.Time.IsZero() {
@@ -105,14 +108,46 @@ func (r *restore) run(ctx context.Context, c *api.Client, _ []string) error {
 	if err != nil {
 		return err
 	}
-	if r.detach {
-		return r.print(res, "Restoring "+restoreText(res)+". `drover backup status` shows the progress.")
+	warning := res.Warning
+	for line := range strings.Lines(warning) {
+		fmt.Fprintf(r.app.Err, "Warning: %s.\n", strings.TrimSpace(line))
 	}
 
-	if res, err = r.wait(ctx, c, res); err != nil {
-		return err
+	if !r.detach {
+		if res, err = r.wait(ctx, c, res); err != nil {
+			return err
+		}
 	}
-	return r.print(res, "Restored "+restoreText(res)+"."+previousText(res))
+	res.Warning = warning
+	return r.printUnit(ctx, c, res)
+}
+
+// printUnit prints a restore and the others of its unit.
+func (r *restore) printUnit(ctx context.Context, c *api.Client, res *api.BackupRestore) error {
+	unit := []api.BackupRestore{*res}
+	if res.Unit != "" {
+		all, _, err := c.BackupRestores(ctx, api.QueryOptions{Namespace: res.Namespace})
+		if err != nil {
+			fmt.Fprintf(r.app.Err, "Warning: cannot list the other volumes that are restored with it: %s\n", err)
+		}
+		unrelated := func(other api.BackupRestore) bool { return other.Unit != res.Unit || other.ID == res.ID }
+		unit = append(unit, slices.DeleteFunc(all, unrelated)...)
+	}
+
+	var lines []string
+	for _, member := range unit {
+		if r.detach {
+			lines = append(lines, "Restoring "+restoreText(&member)+".")
+		} else {
+			lines = append(lines, "Restored "+restoreText(&member)+"."+previousText(&member))
+		}
+	}
+
+	text := strings.Join(lines, "\n")
+	if r.detach {
+		text += " `drover backup status` shows the progress."
+	}
+	return r.print(res, text)
 }
 
 func (r *restore) print(v any, text string) error {

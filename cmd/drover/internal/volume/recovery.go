@@ -104,7 +104,8 @@ func newVolumeAllowEmpty(a *cli.App) *cobra.Command {
 		Short: "Let jobs start without a volume's lost data",
 		Long: `Let jobs start on an empty volume. They wait for this, or for "drover volume import", after
 a volume whose data was lost has been deleted. They also wait if a node has an image of the
-same name from an earlier installation. This command deletes nothing.`,
+same name from an earlier installation, or if the volume has not been restored with the others
+of its allocation. This command deletes nothing: the volume keeps its current contents.`,
 		Example: "  drover volume allow-empty cache",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -120,12 +121,18 @@ same name from an earlier installation. This command deletes nothing.`,
 
 // describeAwaitedData returns lines that say how the jobs of a volume get its data, or "" if they are not waiting.
 func describeAwaitedData(v *api.VolumeView) string {
+	if !v.AwaitsData && v.RestoreCommand != "" {
+		return "Its jobs wait for its data.\n  To restore it: " + v.RestoreCommand + "\n"
+	}
 	if !v.AwaitsData {
 		return ""
 	}
 
 	command := func(verb string) string { return suggest.Command("volume "+verb, v.Namespace, v.Name) }
 	text := "Its former data was lost, so no job may use it yet.\n  To import a backup: " + command("import") + " FILE"
+	if v.RestoreCommand != "" {
+		text += "\n  To restore its off-site backup: " + v.RestoreCommand
+	}
 	if v.Pool != nil && v.Pool.ImageFound {
 		text = "A node has data of this name from an earlier installation.\n  To use it: " + command("adopt")
 	}

@@ -194,7 +194,10 @@ func newVolumeRestore(a *cli.App) *cobra.Command {
 its nodes. Stop the jobs that use the volume first.
 
 The current contents are kept as a new snapshot, so you can undo a restore. An interrupted
-restore changes nothing. The replicas follow with their next transfer.`,
+restore changes nothing. The replicas follow with their next transfer.
+
+If an allocation writes to several pool volumes, restore the same snapshot of each. Its job
+waits until then.`,
 		Example:    "  drover job stop db && drover volume restore pg before-upgrade && drover job start db",
 		SuggestFor: []string{"rollback", "revert"},
 		Args:       cli.RangeArgs(2, 2),

@@ -1,0 +1,148 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state/internal/poolvolume"
+)
+
+// PendingRestore is what a volume has to be restored from to match the other volumes of its allocation. No job may use
+// it until then. From level 6 on.
+type PendingRestore struct {
+	Backup   string `json:",omitempty"` // either this or Snapshot is set
+	Snapshot string `json:",omitempty"`
+	// For a named volume, Origin is VolumeRestore.Origin and SavedOn is BackupVolume.NodeID.
+	Origin  string `json:",omitempty"`
+	SavedOn string `json:",omitempty"`
+}
+
+// IsZero reports whether no restore is pending.
+func (p PendingRestore) IsZero() bool { return p == PendingRestore{} }
+
+// pendingOn reports whether a PendingRestore applies to a node. One with its own data of a named volume need not wait.
+func (o *VolumeOwner) pendingOn(nodeID string) bool {
+	unaffected := o.Pending.Origin != "" && o.Pending.Origin != nodeID && slices.Contains(o.Nodes, nodeID)
+	return !o.Pending.IsZero() && !unaffected
+}
+
+// PendingCommand returns the command that carries out the volume's PendingRestore.
+func (o *VolumeOwner) PendingCommand() string {
+	if o.Pending.Backup == "" {
+		return suggest.Command("volume restore", o.Namespace, o.Name, o.Pending.Snapshot)
+	}
+	return restoreCommand(o.Namespace, o.Name, o.Pending.Backup, o.Pending.SavedOn)
+}
+
+// pendingTrouble explains VolumeOwner.Pending, or returns nil.
+func (s *Snapshot) pendingTrouble(key, nodeID string) *VolumeTrouble {
+	o := s.VolumeOwner(key)
+	if !o.pendingOn(nodeID) {
+		return nil
+	}
+	return &VolumeTrouble{fmt.Sprintf("volume %q has not been restored with the others of its allocation", o.Name),
+		"run `" + o.PendingCommand() + "`, or start with its current contents: " +
+			suggest.Command("volume allow-empty", o.Namespace, o.Name)}
+}
+
+func (t *tx) setPending(key string, p PendingRestore) {
+	if o := *t.next.VolumeOwner(key); o.Pending != p {
+		o.Pending = p
+		t.putOwner(&o)
+		t.changes.dirty = true
+	}
+}
+
+// StartRestores starts the restores of an allocation's volumes, or none of them. Each volume has a PendingRestore until
+// its own is complete, because a node may replace a volume just as its restore is canceled.
+type StartRestores struct {
+	RequestID string
+	Restores  []StartRestore
+	Time      int64
+}
+
+func (c StartRestores) info() commandInfo {
+	info := commandInfo{kind: "StartRestores", level: feature.BackupContents, at: c.Time, request: c.RequestID}
+	if len(c.Restores) > 0 {
+		info.object = c.Restores[0].info().object
+	}
+	return info
+}
+
+func (c StartRestores) validate() (err error) {
+	for _, start := range c.Restores {
+		err = errs.First(err, start.validate())
+	}
+	return err
+}
+
+func (c StartRestores) apply(t *tx) (any, error) {
+	for i, start := range c.Restores {
+		r, err := start.add(t)
+		if err != nil && i > 0 {
+			err = fmt.Errorf("the volumes of an allocation are restored together: %w", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		pending := PendingRestore{Backup: r.Backup, Origin: r.Origin}
+		if r.Origin != "" {
+			pending.SavedOn = r.From.NodeID
+		}
+		if o := t.next.VolumeOwner(r.Key); o.pendingElsewhere(r) {
+			return nil, volumeError("restore", r.Key)(fmt.Errorf("its restore on node %s is incomplete; first run "+
+				"`%s`: %w", t.next.nodeName(o.Pending.Origin), o.PendingCommand(), ErrConflict))
+		}
+		t.setPending(r.Key, pending)
+	}
+	return Done{Index: t.index}, nil
+}
+
+// pendingElsewhere reports whether the PendingRestore of a named volume is for other data than that which r replaces.
+func (o *VolumeOwner) pendingElsewhere(r *VolumeRestore) bool {
+	p := o.Pending
+	return p.Origin != "" && r.Origin != "" && p.Origin != r.Origin && p.SavedOn != r.From.NodeID
+}
+
+// RestoredWith returns the other restores that the same StartRestores has started.
+func (s *Snapshot) RestoredWith(r *VolumeRestore) []*VolumeRestore {
+	if !r.Requested {
+		return nil
+	}
+	return slices.DeleteFunc(s.VolumeRestores(), func(other *VolumeRestore) bool {
+		return !other.Requested || other.CreateIndex != r.CreateIndex || other.Key == r.Key
+	})
+}
+
+// NoteReplacement precedes and follows the restore of a pool volume's snapshot, and follows an import.
+type NoteReplacement struct {
+	Pending  map[string]PendingRestore `json:",omitempty"` // the new values of VolumeOwner.Pending, by key
+	Replaced string                    `json:",omitempty"` // key of the volume whose replicas have former contents
+	Time     int64
+}
+
+func (c NoteReplacement) info() commandInfo {
+	return commandInfo{kind: "NoteReplacement", level: feature.BackupContents, at: c.Time}
+}
+
+func (c NoteReplacement) apply(t *tx) (any, error) {
+	for _, key := range sortedKeys(c.Pending) {
+		if v := t.next.Volume(key); v != nil && !v.Deleted && !t.next.restoreRequested(key) {
+			t.setPending(key, c.Pending[key])
+		}
+	}
+	t.outdateCopies(c.Replaced)
+	return Done{Index: t.index}, nil
+}
+
+func (t *tx) outdateCopies(key string) {
+	if old := t.next.Volume(key); old != nil && old.Pool != nil {
+		v := editPool(old)
+		poolvolume.OutdateCopies(v.Pool, t.poolStep())
+		t.putVolume(v)
+	}
+}
