@@ -65,6 +65,11 @@ type BackupVolume struct {
 	Unit string `json:",omitempty"`
 }
 
+// SavedWith reports whether two entries of a backup are known to have data that one backup has saved.
+func (v BackupVolume) SavedWith(other BackupVolume) bool {
+	return v.Error == "" && other.Error == "" || v.Time == other.Time
+}
+
 // Size returns the size of the files, without their holes and further hard links if those are known.
 func (v BackupVolume) Size() int64 {
 	if v.Allocated == 0 {

@@ -12,8 +12,8 @@ func (s *Snapshot) RestoreCommand(namespace, name string) string {
 	return s.restoreCommandOn(namespace, name, "")
 }
 
-// restoreCommandOn selects the data that a named volume had on a node, unless nodeID is "". The command names the backup
-// that saved the data, because the later ones that repeat it expire.
+// restoreCommandOn selects the data that a named volume had on a node, unless nodeID is "". The command names the
+// backup that saved the data, because the later ones that repeat it expire.
 func (s *Snapshot) restoreCommandOn(namespace, name, nodeID string) (command string) {
 	var snapshot string
 	for _, b := range slices.Backward(s.OwnBackups()) {

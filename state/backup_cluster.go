@@ -76,6 +76,7 @@ func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*S
 // addStandby prepares the restore of a volume, or of the data of a named volume on one node.
 func (t *tx) addStandby(b *Backup, key, origin string) {
 	s := t.next
+	b = s.backupOfUnit(b, key, origin)
 	r := &VolumeRestore{Key: key, Origin: origin, NodeID: origin, Backup: b.ID, Standby: true}
 	if !s.VolumeOwner(key).DataLost {
 		r.From = s.newestSaved(b, key, origin)

@@ -146,3 +146,27 @@ func (t *tx) outdateCopies(key string) {
 		t.putVolume(v)
 	}
 }
+
+// backupOfUnit returns b, unless it has a volume's unit from different times and an earlier backup saved all of it.
+func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) *Backup {
+	own := s.newestSaved(b, key, origin)
+	unitIn := func(b *Backup) []BackupVolume {
+		return slices.DeleteFunc(slices.Clone(b.Volumes), func(v BackupVolume) bool {
+			otherNode := v.NodeID != own.NodeID
+			return own.Unit == "" || v.Unit != own.Unit || otherNode || v.Snapshot == ""
+		})
+	}
+
+	unit := unitIn(b)
+	if !slices.ContainsFunc(unit, func(v BackupVolume) bool { return !v.SavedWith(own) }) {
+		return b
+	}
+
+	saved := func(old, v BackupVolume) bool { return old.Key == v.Key && old.Error == "" }
+	for _, earlier := range slices.Backward(s.OwnBackups()) {
+		if earlier.ID < b.ID && slices.EqualFunc(unitIn(earlier), unit, saved) {
+			return earlier
+		}
+	}
+	return b
+}

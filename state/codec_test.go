@@ -70,6 +70,7 @@ func everyCommand() []Command {
 		UpdateRestore{Term: 2, Restore: RestoreRef{Key: "db", CreateIndex: 3}, Op: RestoreDrop, Time: 16},
 		NoteNodeReturn{Term: 2, NodeID: "n1", Time: 16},
 		RemoveLostNodes{RequestID: "r", Time: 16},
+		ActivateCluster{Time: 16},
 		DeleteNodePool{RequestID: "r", Name: "gpu", Time: 17},
 		PutTraefikConfig{RequestID: "r", Config: TraefikConfig{Name: "a.yml", Files: map[string]string{"a.yml": "x"},
 			Middlewares: TraefikDefinitions{"zip": {"compress": "true"}}}, Time: 17},

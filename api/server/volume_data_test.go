@@ -19,6 +19,9 @@ func (volumeDataFake) Snapshots(_ context.Context, req *api.VolumeDataRequest) (
 	if req.Action == api.VolumeListSnapshots {
 		return []api.VolumeSnapshot{{ID: "1", Name: "monday"}, {ID: "2", Name: "broken"}}, nil
 	}
+	if req.Action == api.VolumeRestoreSnapshot && req.Snapshot == "broken" {
+		return nil, api.NewError(api.CodeConflict, "", "too many snapshots")
+	}
 	return []api.VolumeSnapshot{{ID: "3", Name: "new"}}, nil
 }
 

@@ -18,8 +18,8 @@ const beforeRestore, beforeImport = "before-restore", "before-import"
 // noteTimeout limits recording a replacement, which continues if the client has left.
 const noteTimeout = 30 * time.Second
 
-// unitToRestore returns the keys of the volumes that have to be restored from a snapshot if v is, including v. It returns
-// nothing if v is alone, or is catching up with the others. snapshot is "" for an import.
+// unitToRestore returns the keys of the volumes that have to be restored from a snapshot if v is, including v. It
+// returns nothing if v is alone, or is catching up with the others. snapshot is "" for an import.
 func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []string {
 	pending := snap.VolumeOwner(v.Key()).Pending.Snapshot
 	bothUndo := strings.HasPrefix(pending, beforeRestore+"-") && strings.HasPrefix(snapshot, beforeRestore+"-")
@@ -47,8 +47,8 @@ func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []str
 	return unit
 }
 
-// recordReplacement calls replace. It keeps jobs off a pool volume's unit until all of it is restored, and failovers off
-// the replicas that have the former contents.
+// recordReplacement calls replace. It keeps jobs off a pool volume's unit until all of it is restored, and failovers
+// off the replicas that have the former contents.
 func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, snapshot string, replace func() error) error {
 	if v.Pool == nil || snap.Level() < feature.BackupContents {
 		return replace()

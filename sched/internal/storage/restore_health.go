@@ -25,6 +25,9 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 			Suggestions: []state.Suggested{{Text: "If none of them will return, remove them and restore their volumes",
 				Command: suggest.Command("backup restore --lost-nodes", "")}},
 		})
+		if waiting := &out.Problems[len(out.Problems)-1]; p.snap.Passive() {
+			waiting.Why += " Survivors can return only after `drover backup resume`."
+		}
 	}
 
 	for _, r := range p.snap.VolumeRestores() {

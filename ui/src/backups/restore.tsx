@@ -38,7 +38,9 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
   const node = volume.Type === "named" ? volume.Node : undefined;
   const run = async () => {
     // A JavaScript number rounds nanoseconds, possibly to before the backup.
-    await write(restorePath(volume), { As: as, At: chosen!.at + 1e6, Node: node });
+    const started = await write<BackupRestore>(restorePath(volume), { As: as, At: chosen!.at + 1e6, Node: node });
+    const warnings = started.Warning?.split("\n").map((line) => `${capitalize(line)}.`);
+    return warnings && <p>The restore has started. {warnings.join(" ")}</p>;
   };
 
   return (

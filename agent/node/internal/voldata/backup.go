@@ -215,13 +215,18 @@ func (b *Backups) save(ctx context.Context, t *transfer, v *api.NodeBackupVolume
 			return b.compare(ctx, t, r, dir, sum)
 		})
 	})
+	var allocated int64
+	if err == nil {
+		allocated = allocatedBytes(ctx, src.dir)
+	}
 	if err := errs.First(t.check(), err); err != nil {
 		return api.SavedVolume{}, err
 	}
 
 	b.last[v.Volume.PoolID] = lastBackup{lineage: src.lineage, snapshot: sum.Snapshot, parent: parent}
 	saved := api.SavedVolume{Key: v.Volume.Key, Snapshot: sum.Snapshot, Bytes: sum.Bytes, Uploaded: sum.Uploaded,
-		Live: t.live, Compared: src.compare, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid)}
+		Live: t.live, Compared: src.compare, Mode: top.Mode & 0o7777, UID: int(top.Uid), GID: int(top.Gid),
+		Allocated: allocated}
 	return saved, nil
 }
 

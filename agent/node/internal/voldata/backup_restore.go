@@ -143,7 +143,7 @@ func (w workDir) extract(ctx context.Context, t *transfer, from *api.SavedVolume
 	if err == nil {
 		err = t.run(ctx, w.path, func(ctx context.Context, r *restic.Repository) error {
 			return w.confined(dir, 0, false, func(dir string) error {
-				if err := r.Restore(ctx, from.Snapshot, dir, t.advance); err != nil {
+				if err := restoreFiles(ctx, r, from, dir, limits, t.advance); err != nil {
 					return err
 				}
 				return restoreAttributes(ctx, r, from.Snapshot, dir)
@@ -151,7 +151,7 @@ func (w workDir) extract(ctx context.Context, t *transfer, from *api.SavedVolume
 		})
 	}
 	if errors.Is(err, restic.ErrNoSpace) {
-		return errDoesNotFit(from.Bytes)
+		return errDoesNotFit(cmp.Or(from.Allocated, from.Bytes))
 	}
 	if err != nil {
 		return err
@@ -175,8 +175,5 @@ func restoreAttributes(ctx context.Context, r *restic.Repository, snapshot, dir 
 
 func errDoesNotFit(bytes int64) error {
 	text := fmt.Sprintf("the files of the backup (%d MiB) do not fit into the volume or onto its node", bytes>>20)
-	if p, err := restic.Find(); err == nil && !p.Sparse() {
-		text += fmt.Sprintf("; restic %s fills the holes of sparse files, which 0.15 and later keep", p.Version)
-	}
 	return api.NewError(api.CodeTooLarge, "the volume has not changed; grow it, or free space on its node", "%s", text)
 }

@@ -62,8 +62,8 @@ func allocatedBytes(ctx context.Context, dir string) int64 {
 	return max(1, size.Bytes)
 }
 
-// restoreFiles writes the files of a backup into an empty directory. It takes the slower way that keeps all holes only if
-// the files would otherwise take too much space.
+// restoreFiles writes the files of a backup into an empty directory. It takes the slower way that keeps all holes only
+// if the files would otherwise take too much space.
 func restoreFiles(ctx context.Context, r *restic.Repository, from *api.SavedVolume, dir string, limits volumes.Limits,
 	progress restic.Progress) error {
 	var st unix.Statfs_t

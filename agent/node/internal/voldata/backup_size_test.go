@@ -51,3 +51,32 @@ func TestSparseFileEndsItsBackup(t *testing.T) {
 		t.Errorf("got %v, want an error about the size", err)
 	}
 }
+
+func TestAllocatedBytesOmitHolesAndLinks(t *testing.T) {
+	dir, data := t.TempDir(), make([]byte, 1<<20)
+	rand.Read(data)
+	must(t, os.WriteFile(dir+"/f", data, 0o600))
+	must(t, os.Truncate(dir+"/f", 1<<30))
+	must(t, os.Link(dir+"/f", dir+"/link"))
+
+	if got := allocatedBytes(t.Context(), dir) >> 20; got != 1 {
+		t.Errorf("got %d MiB, want 1", got)
+	}
+}
+
+func TestDenseLimit(t *testing.T) {
+	for name, c := range map[string]struct {
+		allocatedMB, freeMB int64
+		sparse              bool
+		wantMB              int64
+	}{
+		"unknown size":       {0, 1000, false, 900},
+		"restic fills holes": {100, 1000, false, 111},
+		"restic keeps holes": {100, 1000, true, 900},
+		"full volume":        {100, 101, false, 100},
+	} {
+		if got := denseLimit(c.allocatedMB<<20, c.freeMB<<20, c.sparse) >> 20; got != c.wantMB {
+			t.Errorf("%s: got %d MiB, want %d", name, got, c.wantMB)
+		}
+	}
+}

@@ -199,12 +199,10 @@ func TestBackupOfPoolVolumes(t *testing.T) {
 		}
 	}
 
+	saved[0].Allocated = 0 // as in the backups of earlier releases
 	_, err = n.restore(small, saved[0], false)
-	if program, _ := restic.Find(); program.Sparse() {
-		must(t, err)
-	} else if !errors.Is(err, api.ErrTooLarge) || !strings.Contains(err.Error(), "sparse") {
-		t.Errorf("a sparse file that does not fit: %v", err)
-	}
+	must(t, err)
+	inside("small", "cat f; stat -c %s holes", "rows 31457280")
 }
 
 func TestResticCannotFollowLinksOutOfAVolume(t *testing.T) {

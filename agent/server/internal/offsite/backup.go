@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -198,6 +199,9 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 
 		v.Snapshot, v.Time, v.Live = r.Snapshot, started, r.Live
 		v.Bytes, v.Uploaded = r.Bytes, r.Uploaded
+		if snap.Level() >= feature.BackupContents {
+			v.Allocated = max(0, r.Allocated)
+		}
 		v.Mode, v.UID, v.GID = r.Mode, r.UID, r.GID
 		saved = append(saved, v)
 		s.comparisons.record(v.Repository, r)

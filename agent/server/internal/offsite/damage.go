@@ -45,7 +45,7 @@ func Damaged(snap *state.Snapshot) []string {
 func deletable(snap *state.Snapshot, now time.Time) []*state.Backup {
 	damaged, kept := Damaged(snap), references{}
 	var all []*state.Backup
-	for _, b := range expired(snap.Backups(), snap.BackupSettings().Retention, now) {
+	for _, b := range withoutNeeded(snap, expired(snap.Backups(), snap.BackupSettings().Retention, now)) {
 		own := references{}
 		own.addBackup(b)
 		adds := func(repository string) bool { return len(without(own[repository], kept[repository])) > 0 }

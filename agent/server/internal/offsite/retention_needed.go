@@ -7,7 +7,7 @@ import (
 )
 
 // withoutNeeded removes the backups that advice names from a list of expired ones: that of an incomplete restore, and
-// the last one to save a volume that cannot be saved now. Only it has the rest of that volume's unit from the same time.
+// the last one to save a volume that cannot be saved now. Only it has the rest of the unit from the same time.
 func withoutNeeded(snap *state.Snapshot, expired []*state.Backup) []*state.Backup {
 	pending, repeated := map[string]bool{}, map[string]bool{}
 	for o := range snap.VolumeOwners() {

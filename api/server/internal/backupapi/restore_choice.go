@@ -150,8 +150,7 @@ func (c chooser) savedUnit(b *state.Backup, own state.BackupVolume) ([]state.Bac
 // ofAnotherTime returns the name of a volume whose data a different backup has saved than that of the first, or "".
 func ofAnotherTime(unit []state.BackupVolume) string {
 	for _, v := range unit {
-		bothSaved := v.Error == "" && unit[0].Error == ""
-		if !bothSaved && v.Time != unit[0].Time {
+		if !v.SavedWith(unit[0]) {
 			return v.Name
 		}
 	}
@@ -194,7 +193,7 @@ func (c chooser) warnOfExcluded(own state.BackupVolume) (warnings []string) {
 
 // warnOfPredecessor names the last backup of a deleted volume, if the newest one is of its successor.
 func (c chooser) warnOfPredecessor(chosen *state.Backup, own state.BackupVolume) []string {
-	if c.req.At != 0 {
+	if all := c.snap.Backups(); c.req.At != 0 && chosen != all[len(all)-1] {
 		return nil
 	}
 

@@ -122,7 +122,8 @@ of its allocation. This command deletes nothing: the volume keeps its current co
 // describeAwaitedData returns lines that say how the jobs of a volume get its data, or "" if they are not waiting.
 func describeAwaitedData(v *api.VolumeView) string {
 	if !v.AwaitsData && v.RestoreCommand != "" {
-		return "Its jobs wait for its data.\n  To restore it: " + v.RestoreCommand + "\n"
+		return "No job can use it. Unless its data can be recovered otherwise, restore it:\n  " +
+			v.RestoreCommand + "\n"
 	}
 	if !v.AwaitsData {
 		return ""

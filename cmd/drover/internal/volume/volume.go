@@ -191,8 +191,8 @@ func writeVolume(w io.Writer, v *api.VolumeView) error {
 		return err
 	}
 
-	if v.AwaitsData {
-		fmt.Fprint(w, "\n", describeAwaitedData(v))
+	if text := describeAwaitedData(v); text != "" {
+		fmt.Fprint(w, "\n", text)
 	}
 	if k.sections == nil {
 		return nil

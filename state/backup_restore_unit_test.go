@@ -1,0 +1,147 @@
+package state_test
+
+import (
+	"strings"
+	"testing"
+
+	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+func savedVolume(name string) state.BackupVolume {
+	return state.BackupVolume{Key: name, Namespace: state.NamespaceDefault, Name: name, NodeID: "a", Snapshot: name,
+		Unit: "u"}
+}
+
+func startRestore(name string) state.StartRestore {
+	return state.StartRestore{Namespace: state.NamespaceDefault, Name: name, Backup: "1", From: savedVolume(name)}
+}
+
+func backedUp(c *st.Cluster) {
+	c.Add(&state.Backup{ID: "1", Volumes: []state.BackupVolume{savedVolume("data"), savedVolume("wal")}})
+}
+
+// dockerVolume makes data a named volume that the task's config mounts.
+func dockerVolume(c *st.Cluster) {
+	namedVolume(c)
+	g := &c.Job.TaskGroups[0]
+	g.Volumes, g.Tasks[0].VolumeMounts = nil, nil
+	g.Tasks[0].Config = map[string]any{"volumes": []any{"data:/data"}}
+}
+
+func applied(t *testing.T, s *state.Snapshot, cmd state.Command) *state.Snapshot {
+	t.Helper()
+	next, result := s.With(s.Index()+1, st.Term, cmd)
+	if err, failed := result.(error); failed {
+		t.Fatal(err)
+	}
+	return next
+}
+
+func TestVolumeUnits(t *testing.T) {
+	unit := func(c *st.Cluster) string {
+		s := c.Snapshot()
+		return strings.Join(s.VolumeUnits("a", s.BacksUp)["wal"], " ")
+	}
+	logs := func(c *st.Cluster) { c.Job.TaskGroups[0].Tasks[0].Config = map[string]any{"volumes": []any{"logs:/l"}} }
+
+	st.Check(t, st.SecondVolume(nil), unit, st.Cases[string]{
+		"data wal": {
+			"pool": nil, "directory": directory,
+			"stopped and collected": func(c *st.Cluster) { c.Job.Stop = true; c.Delete(c.Alloc) },
+			"deleted":               func(c *st.Cluster) { c.Delete(c.Volume) },
+			"named on another node": st.All(logs, func(c *st.Cluster) { c.Volume.NodeID = "b" }),
+		},
+		"data logs wal": {"named": logs, "shared": func(c *st.Cluster) { c.AddJob("web", "data", "logs") }},
+		"wal": {
+			"read-only": st.ReadOnly, "share": share, "excluded": func(c *st.Cluster) { c.Volume.NoBackup = true },
+		},
+	})
+}
+
+func TestUnitIsRestoredWholeOrNotAtAll(t *testing.T) {
+	start := state.StartRestores{Restores: []state.StartRestore{startRestore("wal"), startRestore("data")}}
+	base := st.All(st.SecondVolume(nil), st.Exited, backedUp)
+	st.Check(t, base, changes(start), st.Cases[bool]{
+		true: {"idle": nil},
+		false: {
+			"one is missing": st.ImageMissing,
+			"one is in use":  func(c *st.Cluster) { c.AddAlloc(c.AddJob("web", "data"), "a") },
+			"level 5":        func(c *st.Cluster) { c.Level = 5 },
+		},
+	})
+
+	s := applied(t, st.New(t, base).After(start), state.CancelRestore{Key: "data"})
+	trouble := s.VolumeTrouble(s.Node("a"), state.JobKey{Namespace: "default"}, "", 0,
+		&state.VolumeRequest{Source: "wal"})
+	if s.AwaitsRestore("wal") || trouble == nil || !s.AwaitsDataOn("wal", "a") {
+		t.Error("the other volume is still being restored, or may be used or backed up")
+	}
+}
+
+func TestCancelDeletesOnlyAnUnusedCopy(t *testing.T) {
+	deleted := func(c *st.Cluster) bool {
+		s := c.After(startRestore("copy"))
+		refs := []state.RestoreRef{s.VolumeRestores()[0].Ref()}
+		s = applied(c.T, s, state.PlaceRestores{Term: st.Term, NodeID: "a", Restores: refs})
+		s = applied(c.T, s, state.CancelRestore{Key: "copy"})
+		return s.Volume("copy").Deleted && !s.AwaitsData("copy")
+	}
+	st.Check(t, backedUp, deleted, st.Cases[bool]{
+		true: {"unused": nil},
+		false: {
+			"mounted": func(c *st.Cluster) { c.AddJob("web", "copy") },
+			"level 5": func(c *st.Cluster) { c.Level = 5 },
+		},
+	})
+
+	c := st.New(t, st.Restored, st.Row(&state.VolumeRestore{Key: "old", New: true, Empty: true}))
+	c.AddVolume("old")
+	if c.After(state.CancelRestore{Key: "old"}).Volume("old").Deleted {
+		t.Error("a restored state has deleted a volume that may have data")
+	}
+}
+
+func TestRecoveryCommand(t *testing.T) {
+	const restore = "drover backup restore --volume data --at 1"
+	repeated := savedVolume("data")
+	repeated.Error = "down"
+	base := st.All(backedUp, st.Row(&state.Backup{ID: "2", Volumes: []state.BackupVolume{repeated}}))
+
+	st.Check(t, base, func(c *st.Cluster) string { return c.Snapshot().RecoveryCommand("data", "a") }, st.Cases[string]{
+		"": {"available": directory, "replica": st.Removed("a")},
+		restore: {
+			"pool":      st.All(st.Removed("a"), st.Removed("b")),
+			"directory": st.All(directory, st.Removed("a")),
+			"named":     st.All(namedVolume, st.Removed("a")),
+		},
+		"drover node remove a && " + restore:              {"down": st.All(directory, st.Down("a"))},
+		"drover volume delete --force data && " + restore: {"missing": st.All(directory, directoryMissing)},
+	})
+}
+
+func TestAwaitsNamedVolume(t *testing.T) {
+	awaits := func(c *st.Cluster) bool { return c.Snapshot().AwaitsNamedVolume("data", "a") }
+	st.Check(t, st.All(dockerVolume, st.Removed("a")), awaits, st.Cases[bool]{
+		true: {"removed": nil, "stopped": func(c *st.Cluster) { c.Job.Stop = true }},
+		false: {
+			"ready":       st.Ready("a"),
+			"purged":      func(c *st.Cluster) { c.Delete(c.Job) },
+			"system job":  func(c *st.Cluster) { c.Job.Type = state.JobTypeSystem },
+			"scaled down": func(c *st.Cluster) { c.Alloc.Index = 1 },
+			"restored": st.Row(&state.VolumeRestore{Key: "data", Origin: "a", NodeID: "b",
+				Ended: 1, ModifyIndex: 9}),
+		},
+	})
+}
+
+func TestClusterRestoreTakesAUnitFromOneBackup(t *testing.T) {
+	partial := &state.Backup{ID: "2", Volumes: []state.BackupVolume{savedVolume("data"), savedVolume("wal")}}
+	partial.Volumes[0].Error, partial.Volumes[1].Time = "unreadable", 2
+
+	s := st.New(t, st.SecondVolume(nil), directory, backedUp, st.Row(partial)).Snapshot()
+	s, err := s.WithRestores(partial, state.TrustedNode{NodeID: "new"}, false)
+	if all := s.VolumeRestores(); err != nil || all[0].Backup != "1" || all[1].Backup != "1" {
+		t.Errorf("got %+v and %+v, %v; want backup 1", all[0], all[1], err)
+	}
+}
