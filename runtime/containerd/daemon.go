@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -79,9 +80,16 @@ func (d *Daemon) LogFile() string { return filepath.Join(d.cfg.Dir, "containerd.
 
 func (d *Daemon) pidFile() string { return filepath.Join(d.cfg.Dir, "containerd.pid") }
 
+// sparePIDFile is used if pidFile cannot be written. Only a running daemon can remove a container that fills the disk.
+func (d *Daemon) sparePIDFile() string { return filepath.Join(d.state, "containerd.pid") }
+
 // PID returns the daemon's process ID, or 0 if it is not running.
 func (d *Daemon) PID() int {
-	b, err := os.ReadFile(d.pidFile())
+	return cmp.Or(runningPID(d.sparePIDFile()), runningPID(d.pidFile()))
+}
+
+func runningPID(file string) int {
+	b, err := os.ReadFile(file)
 	if err != nil {
 		return 0
 	}
@@ -276,7 +284,13 @@ func (d *Daemon) writePID(pid int) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(d.pidFile(), fmt.Sprintf("%d %d %s\n", pid, start, boot))
+
+	text := fmt.Sprintf("%d %d %s\n", pid, start, boot)
+	if err := writeFile(d.pidFile(), text); err != nil {
+		d.cfg.Logger.Warn("cannot write the PID file of containerd", "error", err, "instead", d.sparePIDFile())
+		return writeFile(d.sparePIDFile(), text)
+	}
+	return nil
 }
 
 func ignoreState(_ *os.ProcessState, err error) error { return err }
@@ -361,6 +375,10 @@ func (d *Daemon) Purge() error {
 }
 
 func replaceLink(target, path string) error {
+	if old, _ := os.Readlink(path); old == target { // the disk may be full
+		return nil
+	}
+
 	tmp := path + ".tmp"
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -133,6 +133,11 @@ func testOneDaemon(t *testing.T, h *host) {
 	noError(t, first.start()) // as older agents did
 	eventually(t, "two daemons run", func() bool { return len(first.processes()) == 2 })
 	wantOne()
+
+	noError(t, errors.Join(os.Remove(first.pidFile()), os.Mkdir(first.pidFile(), 0o700))) // it cannot be written
+	wantOne()
+	noError(t, errors.Join(os.Remove(first.pidFile()), os.Remove(first.sparePIDFile())))
+	wantOne()
 }
 
 // testUnusedSnapshotDir checks that a directory that a killed daemon did not delete is collected.
