@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/internal/logs/lossy"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
@@ -27,7 +27,8 @@ import (
 const lowSpaceResumeInterval = 2 * time.Second
 
 // outputResumer copies the output that shims no longer copy. After one failed write, as on a full disk, a shim closes
-// the log file but not the pipe, so the container would block forever.
+// the log file but not the pipe, so the container would block forever. This concerns the shims of the
+// host and of earlier releases.
 type outputResumer struct {
 	d       *Driver
 	copying sync.Map // the names of the pipes that it reads
@@ -107,7 +108,8 @@ func openFilesOf(pid int) map[string]string {
 
 // resume starts to copy one stream of a container if its shim has closed the log file.
 func (r *outputResumer) resume(ctx context.Context, id string, fd int, log string, shimFiles map[string]string) error {
-	if log == "" || shimFiles[filepath.Base(log)] != "" {
+	toleratesErrors := strings.HasPrefix(log, "/proc/self/") // a pipe within the built-in shim
+	if log == "" || toleratesErrors || shimFiles[filepath.Base(log)] != "" {
 		return nil
 	}
 	pipe, err := r.d.outputPipe(id, fd)
@@ -134,7 +136,7 @@ func (r *outputResumer) resume(ctx context.Context, id string, fd int, log strin
 		defer to.Close()
 		defer from.Close()
 		defer context.AfterFunc(ctx, func() { _ = from.Close() })()
-		_, _ = io.Copy(lossyWriter{to}, from) // after a read error, the next check starts again
+		_ = lossy.Copy(to, from) // after a read error, the next check starts again
 	})
 	return nil
 }
@@ -162,12 +164,4 @@ func (d *Driver) outputPipe(id string, fd int) (string, error) {
 		err = json.Unmarshal(data, &runc)
 	}
 	return runc.Descriptors[fd], err
-}
-
-// lossyWriter drops what it cannot write.
-type lossyWriter struct{ to io.Writer }
-
-func (w lossyWriter) Write(p []byte) (int, error) {
-	_, _ = w.to.Write(p)
-	return len(p), nil
 }

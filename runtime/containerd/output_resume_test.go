@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -33,17 +35,24 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 
 		shims, err := findShims(s.address, d.cfg.Namespace)
 		must(err)
-		for _, shim := range shims {
-			if allocOf(shim.container) != spec.ID.AllocID {
-				continue
-			}
-			var limit unix.Rlimit
-			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Max: unix.RLIM_INFINITY}, &limit))
-			must(os.WriteFile(stdout, []byte("lost\n"), 0))
-			name := filepath.Base(spec.Stdout)
-			eventually(t, "the shim closes the log", func() bool { return openFilesOf(shim.pid)[name] == "" })
+		shim := shims[slices.IndexFunc(shims, func(s shimProcess) bool {
+			return s.ours && allocOf(s.container) == spec.ID.AllocID
+		})]
+		var limit unix.Rlimit
+		must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Max: unix.RLIM_INFINITY}, &limit))
+
+		if builtIn := sameFile(fmt.Sprintf("/proc/%d/exe", shim.pid), daemonBinary(t)); builtIn {
+			must(os.WriteFile(stdout, make([]byte, 1<<20), 0)) // more than the pipes hold
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
+			must(os.WriteFile(stdout, []byte("kept\n"), 0))
+			eventually(t, "it continues", func() bool { return strings.HasSuffix(read(t, spec.Stdout), "kept\n") })
+			return
 		}
+
+		must(os.WriteFile(stdout, []byte("lost\n"), 0))
+		name := filepath.Base(spec.Stdout)
+		eventually(t, "the shim closes the log", func() bool { return openFilesOf(shim.pid)[name] == "" })
+		must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
 
 		must(os.Rename(spec.Stdout, spec.Stdout+".moved"))
 		r.check(ctx, s)

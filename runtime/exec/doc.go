@@ -3,7 +3,7 @@
 // The driver re-executes its own binary as `drover exec-init` (internal/task/execinit). This small init is the first
 // process in the task's namespaces or, if the kernel allows none, a session leader and subreaper. It waits for one byte
 // on a pipe before it starts anything, so a task never runs if the agent died before recording it. It then starts the
-// command, reaps children, and writes the command's exit status to a file. The program writes its output directly to
+// command, reaps children, and writes the command's exit status to a file. It also copies the command's output to
 // the log files. None of this depends on the agent, which can restart and find the task by its state file.
 //
 // A task has these files and cgroups on the node:

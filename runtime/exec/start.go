@@ -235,12 +235,12 @@ func (d *Driver) spawn(name string, t *task, spec runtime.TaskSpec, user *execin
 		if path == "" {
 			continue
 		}
-		// The program appends to the file directly, so its output does not depend on the agent.
+		// Init appends to the file, so the output does not depend on the agent.
 		if logs[i], err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644); err != nil {
 			return nil, fmt.Errorf("open log file: %w", err)
 		}
 		defer logs[i].Close()
-		if user != nil { // programs reopen /dev/stdout, which requires permission on the file
+		if user != nil { // the task may write to it in alloc/logs
 			if err := logs[i].Chown(int(user.UID), int(user.GID)); err != nil {
 				return nil, fmt.Errorf("change owner of log file to the task's user: %w", err)
 			}

@@ -76,7 +76,8 @@ type initState struct {
 	command int // PID of the command
 	cgroup  CgroupEntry
 
-	server execServer // serves exec requests
+	stopCopies []func()   // see outputFor
+	server     execServer // serves exec requests
 }
 
 func (in *initState) sendReport(r Report) {
@@ -138,6 +139,9 @@ func (in *initState) run(req StartRequest) int {
 			_ = syscall.Kill(in.command, s.(syscall.Signal))
 		case <-sigchld:
 			if x, exited := in.reap(); exited {
+				for _, stop := range in.stopCopies {
+					stop()
+				}
 				in.writeExit(x)
 				if !req.Namespaces {
 					in.killOrphans()
@@ -151,12 +155,20 @@ func (in *initState) run(req StartRequest) int {
 // start executes the command.
 func (in *initState) start(req StartRequest) error {
 	attr := &syscall.ProcAttr{
-		Env: req.Env, Dir: req.Dir, Files: []uintptr{0, 1, 2},
+		Env: req.Env, Dir: req.Dir, Files: []uintptr{0},
 		Sys: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
 	}
 	if u := req.User; u != nil {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	}
+	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
+		fd, err := in.outputFor(stream, req)
+		if err != nil {
+			return err
+		}
+		attr.Files = append(attr.Files, fd)
+	}
+
 	pid, err := in.cgroup.ForkExec(req.Command, req.Args, attr)
 	in.command = pid
 	return err

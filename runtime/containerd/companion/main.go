@@ -2,11 +2,12 @@ package companion
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"syscall"
+
+	"github.com/drover-io/drover/internal/logs/lossy"
 )
 
 // InitPath is the path of the init inside a container. /dev is private to the container, so the image's files are not
@@ -53,15 +54,8 @@ func copyLogs(path string) int {
 	ready := os.NewFile(readyFD, "ready")
 	_, _ = ready.Write([]byte{1}) // newer daemons expect a byte, older ones only EOF
 	_ = ready.Close()
-	out := os.NewFile(outputFD, "terminal")
-	for {
-		_, err := io.Copy(f, out)
-		if err == nil {
-			return 0
-		}
-		// The write failed, for example on a full disk. Keep draining the terminal so that the task does not block.
-		if _, err := io.Copy(io.Discard, io.LimitReader(out, 64<<10)); err != nil {
-			return 1
-		}
+	if lossy.Copy(f, os.NewFile(outputFD, "terminal")) != nil {
+		return 1
 	}
+	return 0
 }

@@ -95,7 +95,8 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 	}
 	removeSocketOnShutdown(shutdowns.(shutdown.Service))
 	publisher := deferTermination(recordExits(pub.(shim.Publisher)), shutdowns.(shutdown.Service).Shutdown)
-	return task.NewTaskService(ic.Context, publisher, shutdowns.(shutdown.Service))
+	service, err := task.NewTaskService(ic.Context, publisher, shutdowns.(shutdown.Service))
+	return &lossyOutput{TTRPCTaskService: service}, err
 }
 
 // listenerFD is the socket that a shim inherits.
