@@ -25,8 +25,8 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 			Suggestions: []state.Suggested{{Text: "If none of them will return, remove them and restore their volumes",
 				Command: suggest.Command("backup restore --lost-nodes", "")}},
 		})
-		if waiting := &out.Problems[len(out.Problems)-1]; p.snap.Passive() {
-			waiting.Why += " Survivors can return only after `drover backup resume`."
+		if p.snap.Passive() {
+			out.Problems[len(out.Problems)-1].Why += " Survivors can return only after `drover backup resume`."
 		}
 	}
 

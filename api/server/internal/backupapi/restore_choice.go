@@ -203,7 +203,8 @@ func (c chooser) warnOfPredecessor(chosen *state.Backup, own state.BackupVolume)
 			continue
 		}
 		found := c.copies(b, c.name, c.req.Node)
-		if absent = absent || len(found) == 0; len(found) != 1 || found[0].Snapshot == own.Snapshot {
+		absent = absent || len(found) == 0
+		if len(found) != 1 || found[0].Snapshot == own.Snapshot {
 			continue
 		}
 
