@@ -57,7 +57,7 @@ func (d *Driver) resumeOutputLoop(ctx context.Context) {
 // check resumes what has stopped, and leaves the result for Tidy to report.
 func (r *outputResumer) check(ctx context.Context, s *session) {
 	err := r.resumeAll(ctx, s)
-	if ctx.Err() != nil || daemonerr.IsUnavailable(err) { // the fingerprint reports such a daemon
+	if ctx.Err() != nil || err != nil && daemonerr.IsUnavailable(err) { // the fingerprint reports such a daemon
 		return
 	}
 	if err != nil {
