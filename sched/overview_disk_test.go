@@ -45,7 +45,9 @@ func TestLowDiskCausesNoPreemption(t *testing.T) {
 }
 
 func TestAbandonedStickyDiskLeavesAFullNode(t *testing.T) {
-	w := newHealthWorld(t, 1, func(j *state.Job) { j.TaskGroups[0].EphemeralDisk.Sticky = true })
+	w := newHealthWorld(t, 1, func(j *state.Job) {
+		j.TaskGroups[0].EphemeralDisk.Sticky, j.TaskGroups[0].EphemeralDisk.Migrate = true, true
+	})
 	w.allHealthy()
 	old := w.latest("web.web[0]")
 	w.task(old, state.HealthUnhealthy, state.TaskState{State: state.TaskDead, Failed: true, StartedAt: 1})
@@ -71,4 +73,9 @@ func TestAbandonedStickyDiskLeavesAFullNode(t *testing.T) {
 	wantCollected(false, 100, old.ID)
 	wantCollected(false, 0, "larger\n"+old.ID)
 	wantCollected(true, 0, old.ID)
+
+	w.status("n1", state.NodeStatusDown)
+	w.wait(time.Second)
+	w.status("n1", state.NodeStatusReady)
+	wantCollected(false, 0, old.ID) // it may not have been migrated
 }

@@ -64,6 +64,9 @@ func (c *collector) abandonedOnFullNode(j *state.Job, a *state.Alloc) bool {
 	if holder == nil || holder.NodeID == n.ID || !newer(holder, a) {
 		return false
 	}
+	if mayHaveBeenDown := n.StatusUpdatedAt > holder.CreateTime; mayHaveBeenDown && g.EphemeralDisk.Migrate {
+		return false // the replacement then started without the data
+	}
 
 	inSameSlot := func(u condition.DiskUser) bool { // the data may have passed to a successor since it was measured
 		user := c.snap.Alloc(u.AllocID)
