@@ -196,10 +196,10 @@ func deletedNamespaceTable() tableSpec[deletedNamespace] {
 	}
 }
 
-// checkNotDeleted returns an error for a namespace that only PutNamespace may recreate.
+// checkNotDeleted returns an error for a namespace that only PutNamespace may recreate or create.
 func (s *Snapshot) checkNotDeleted(name string) error {
 	if tableOf[deletedNamespace](s).get(name) == nil {
-		return nil
+		return s.checkDistinctInDNS(name)
 	}
 	return fmt.Errorf("namespace %q was deleted; an operator can create it again with `drover namespace apply`: %w",
 		name, ErrConflict)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/internal/feature"
 )
@@ -45,6 +46,32 @@ func (s *Snapshot) untrustedNamespaces() (names []string) {
 		}
 	}
 	return names
+}
+
+// checkDistinctInDNS returns an error if a new namespace would get the DNS names of an existing one that has no
+// services: STAGING those of staging, or staging.bank those that bank's tasks search for in staging.
+func (s *Snapshot) checkDistinctInDNS(name string) error {
+	if s.meta.Level < feature.ShortNames || s.Namespace(name) != nil {
+		return nil
+	}
+
+	existing := map[string]bool{}
+	for n := range s.Namespaces() {
+		existing[strings.ToLower(n.Name)] = true
+	}
+
+	lower := strings.ToLower(name)
+	ambiguous := existing[lower]
+	for i, c := range lower {
+		if c == '.' && existing[lower[:i]] && existing[lower[i+1:]] {
+			ambiguous = true
+		}
+	}
+	if !ambiguous {
+		return nil
+	}
+	return fmt.Errorf("the new namespace %q would share DNS names with an existing one; check its spelling, or have "+
+		"an operator create it with `drover namespace apply`: %w", name, ErrConflict)
 }
 
 // withStoredTrust returns the row that PutNamespace stores for n.

@@ -26,6 +26,7 @@ func TestUntrustedNamespaces(t *testing.T) {
 
 	h.must(RaiseLevel{Term: testTerm, Level: feature.ShortNames - 1})
 	after(runIn("prod"), "")
+	after(runIn("Prod"), "")
 	after(put(Namespace{Name: "shop", Capabilities: restricted}), "")
 	h.mustFail(put(Namespace{Name: "shop", ShortNames: new(true)}), ErrLevel)
 	h.mustFail(TrustNamespace{Name: "prod"}, ErrLevel)
@@ -34,6 +35,8 @@ func TestUntrustedNamespaces(t *testing.T) {
 	}
 	after(RaiseLevel{Term: testTerm, Level: feature.ShortNames}, "default shop")
 
+	h.mustFail(runIn("PROD"), ErrConflict)
+	h.mustFail(runIn("prod.shop"), ErrConflict)
 	after(put(Namespace{Name: "dev"}), "default shop")
 	after(runIn("com"), "default shop com")
 	after(put(Namespace{Name: "com", Origin: originOperator}), "default shop com")
