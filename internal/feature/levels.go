@@ -77,7 +77,6 @@ const (
 
 // Level 6 adds the fields and behavior marked "from level 6 on".
 const (
-	BackupCancel   = 6 // a running backup can be canceled
 	BackupContents = 6 // backups record allocated sizes and units, and can be compared with their snapshots
 	BackupRepair   = 6 // backups continue after damage to the location
 	BackupWriters  = 6 // each backup records the cluster that wrote it
