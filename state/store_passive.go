@@ -46,14 +46,15 @@ func (s *Snapshot) IsFormerMember(id string) bool {
 	return found
 }
 
-// FormerServers returns the peer addresses of the original's servers by ID, while the cluster is passive.
-func (s *Snapshot) FormerServers() map[string]string {
-	addrs := map[string]string{}
+// ReplacedAddrs returns the peer addresses of the original's machines that must have stopped before a passive cluster
+// replaces it: its servers, and the nodes that were removed as lost.
+func (s *Snapshot) ReplacedAddrs() (addrs []string) {
 	for id, m := range s.formerMembers() {
-		if m.Server && m.PeerAddr != "" {
-			addrs[id] = m.PeerAddr
+		if m.PeerAddr != "" && (m.Server || s.WasRemoved(id)) {
+			addrs = append(addrs, m.PeerAddr)
 		}
 	}
+	slices.Sort(addrs)
 	return addrs
 }
 

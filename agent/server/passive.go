@@ -35,26 +35,41 @@ func (t *term) resume(ctx context.Context) error {
 	return nil
 }
 
-// checkOriginalStopped returns an error if a server of the original is reachable, unless it has no Raft log.
+// checkOriginalStopped returns an error if a machine of the original responds that cannot join this cluster.
 func (s *Server) checkOriginalStopped(ctx context.Context, snap *state.Snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, staleAfter)
 	defer cancel()
 
 	var all errgroup.Group
-	for id, addr := range snap.FormerServers() {
-		all.Go(func() error {
-			if found, err := s.cfg.Identify(ctx, addr); err != nil || found != id {
-				return nil
-			}
-			if p, err := s.peers.Server(addr).Progress(ctx); err == nil && !p.HasLog {
-				return nil
-			}
-			return api.NewError(api.CodeConflict,
-				"do not resume a rehearsal; if this cluster replaces the original, stop that agent first",
-				"a server of the original cluster is running at %s", addr)
-		})
+	for _, addr := range snap.ReplacedAddrs() {
+		all.Go(func() error { return s.checkStopped(ctx, snap, addr) })
 	}
 	return all.Wait()
+}
+
+func (s *Server) checkStopped(ctx context.Context, snap *state.Snapshot, addr string) error {
+	id, err := s.cfg.Identify(ctx, addr)
+	if err != nil {
+		return nil // no agent there has a certificate of this cluster
+	}
+	if m := snap.TrustedNode(id); m != nil && (!m.Server || !snap.IsFormerMember(id)) {
+		return nil // another member has the address now
+	}
+
+	if removed := snap.RemovedNode(id); removed != nil {
+		return api.NewError(api.CodeConflict,
+			"do not resume a rehearsal. In a recovery, keep that data by restoring again on empty machines and "+
+				"resuming before you remove any node, or give it up by powering that machine off",
+			"node %s of the original cluster is running at %s, but was removed here; it may have newer data than "+
+				"the backup", removed.Name, addr)
+	}
+
+	if p, err := s.peers.Server(addr).Progress(ctx); err == nil && !p.HasLog {
+		return nil
+	}
+	return api.NewError(api.CodeConflict,
+		"do not resume a rehearsal; if this cluster replaces the original, stop that agent first",
+		"a server of the original cluster is running at %s", addr)
 }
 
 // mayBeOriginals reports whether the cluster is passive and a node that it does not trust may be the original's. That

@@ -16,6 +16,7 @@ func TestPassiveServer(t *testing.T) {
 	withLeader(t, "leaves the original alone", "", func(l *testLeader) {
 		t, term := l.t, l.term.Load()
 		l.load(st.Passive, st.Row(&state.Keyring{Expelled: 1}), st.Row(&state.TrustedNode{NodeID: "b", Server: true}),
+			st.Row(&state.TrustedNode{NodeID: "c", Server: true}),
 			st.Row(&state.RemovedNode{NodeID: "a"}), st.Row(&state.RemovedNode{NodeID: "own"}))
 
 		for id, want := range map[string]bool{"a": false, "b": false, "joined after the backup": false, "own": true} {
@@ -24,11 +25,18 @@ func TestPassiveServer(t *testing.T) {
 			}
 		}
 
-		l.cfg.Identify = func(context.Context, string) (string, error) { return "b", nil }
-		if err := term.resume(t.Context()); !errors.Is(err, api.ErrConflict) {
-			t.Errorf("resuming beside the original: %v", err)
+		for _, running := range [][2]string{{"b:4647", "b"}, {"b:4647", "rejoined"}, {"a:4647", "a"}} {
+			l.cfg.Identify = func(_ context.Context, addr string) (string, error) {
+				if addr != running[0] {
+					return "", api.ErrUnreachable
+				}
+				return running[1], nil
+			}
+			if err := term.resume(t.Context()); !errors.Is(err, api.ErrConflict) {
+				t.Errorf("resuming beside %v: %v", running, err)
+			}
 		}
-		l.cfg.Identify = func(context.Context, string) (string, error) { return "successor", nil }
+		l.cfg.Identify = func(context.Context, string) (string, error) { return "c", nil }
 		l.ok(l.checkOriginalStopped(t.Context(), l.store.Snapshot()))
 
 		// This server has no network table, so it would panic if it looked for due certificates.

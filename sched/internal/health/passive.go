@@ -5,14 +5,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkPassive warns of a passive cluster. That is not a problem, so that a rehearsal can be healthy.
+// checkPassive reports a passive cluster. With off-site backups that is a warning, so that a rehearsal can be healthy.
+// Without them it is a problem, because a user has no other reason to run `drover backup resume`.
 func (o *overview) checkPassive() {
 	o.out.Cluster.Passive = o.snap.Passive()
 	if !o.snap.Passive() {
 		return
 	}
 
-	o.warn(state.Problem{
+	report := o.warn
+	if o.snap.BackupSettings().Location == "" {
+		report = o.add
+	}
+	report(state.Problem{
 		Kind: state.ProblemBackup, Subject: state.Subject{Type: "cluster", ID: "passive", Name: "Cluster"},
 		What: "the restored cluster is passive", Since: o.snap.RestoredAt(),
 		Why: "It contacts no former node or other region. Backups, alerts, heartbeats, periodic jobs, certificate " +
