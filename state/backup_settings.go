@@ -56,6 +56,9 @@ type BackupVerification struct {
 	Time   int64             // wall-clock time
 	Part   int               `json:",omitempty"` // the part that was read
 	Errors map[string]string `json:",omitempty"` // by repository
+
+	// Suspects has the repositories that must be read before their next backup. From level 6 on.
+	Suspects []string `json:",omitempty"`
 }
 
 // backupSettingsKey is the key of the table's single row.
@@ -87,7 +90,11 @@ type SetBackupSettings struct {
 }
 
 func (c SetBackupSettings) info() commandInfo {
-	return commandInfo{kind: "SetBackupSettings", level: feature.Backups, at: c.Time, request: c.RequestID,
+	level := feature.Backups
+	if len(c.Settings.Verification.Suspects) > 0 {
+		level = feature.BackupRepair
+	}
+	return commandInfo{kind: "SetBackupSettings", level: level, at: c.Time, request: c.RequestID,
 		object: "the backup settings"}
 }
 

@@ -3,9 +3,11 @@ package restic
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"slices"
@@ -49,6 +51,10 @@ func (r *Repository) request(ctx context.Context, method, path string, result an
 	case result == nil:
 		return nil
 	}
+	if w, ok := result.(io.Writer); ok {
+		_, err := io.Copy(w, res.Body)
+		return err
+	}
 	return json.NewDecoder(res.Body).Decode(result)
 }
 
@@ -68,14 +74,34 @@ func (r *Repository) remove(ctx context.Context, kind string, ids []string) erro
 
 func (r *Repository) query(ctx context.Context, result any, args ...string) error {
 	var out bytes.Buffer
-	c := command{args: append(args, "--json", "--no-lock"), stdout: &out, failed: ErrDamaged}
-	if err := r.run(ctx, c); err != nil {
+	if err := r.run(ctx, command{args: append(args, "--json", "--no-lock"), stdout: &out}); err != nil {
 		return err
 	}
 	if err := json.Unmarshal(out.Bytes(), result); err != nil {
 		return fmt.Errorf("read the output of restic %s: %w", args[0], err)
 	}
 	return nil
+}
+
+// minConfig is the length of the nonce and the authentication tag of the config file.
+const minConfig = 32
+
+// explain returns ErrDamaged in place of err if a file that opens the repository is damaged. restic has no code for
+// that, and may even panic.
+func (r *Repository) explain(ctx context.Context, err error) error {
+	var config bytes.Buffer
+	if r.request(ctx, http.MethodGet, "config", &config) == nil && config.Len() <= minConfig {
+		return fmt.Errorf("%w: its config file is truncated", ErrDamaged)
+	}
+
+	keys, _ := r.list(ctx, "keys") // err is the better description of a failing location
+	for _, id := range keys {
+		sum := sha256.New()
+		if r.request(ctx, http.MethodGet, "keys/"+id, sum) == nil && fmt.Sprintf("%x", sum.Sum(nil)) != id {
+			return fmt.Errorf("%w: the file keys/%s has changed", ErrDamaged, id)
+		}
+	}
+	return err
 }
 
 // Init creates the repository. If it exists, Init costs one request and does not check the password. Calls for the same

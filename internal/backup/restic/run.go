@@ -74,6 +74,9 @@ func (r *Repository) run(ctx context.Context, c command) error {
 
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
 		err = report.result(exit.ExitCode(), c.failed)
+		if err != nil {
+			err = r.explain(ctx, err)
+		}
 	}
 	if err = errs.First(context.Cause(ctx), streams.inErr, streams.outErr, err); err != nil {
 		return fmt.Errorf("restic %s: %w", c.args[0], err)

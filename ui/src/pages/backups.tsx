@@ -170,7 +170,7 @@ function Buttons({ paused, running }: { paused: boolean; running: boolean }) {
           command="drover backup cancel"
           run={() => change("PUT", "v1/backups/cancel")}
         >
-          Earlier backups are not affected. The next scheduled backup starts one interval from now.
+          Earlier backups are not affected. A canceled scheduled backup starts again one interval later.
         </Action>
       )}
       <ErrorLine error={error} />

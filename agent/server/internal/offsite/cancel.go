@@ -11,8 +11,11 @@ import (
 // cancelPoll is the interval at which Cancel checks whether the operation has ended.
 const cancelPoll = 20 * time.Millisecond
 
-// Cancel ends the running backup, verification or pruning, and waits for that. The schedule then skips one interval.
+// Cancel ends the running backup, verification or pruning, and waits for that.
 func (s *Service) Cancel(ctx context.Context) error {
+	now, next := s.cfg.Clock(), s.next()
+	due := !next.IsZero() && !now.Before(next)
+
 	s.mu.Lock()
 	running := s.progress
 	if running == nil || running.Operation == opRekey {
@@ -20,7 +23,10 @@ func (s *Service) Cancel(ctx context.Context) error {
 		return api.NewError(api.CodeConflict, "to cancel a restore, use `drover backup restore --cancel`",
 			"no backup is running")
 	}
-	s.canceledAt = s.cfg.Clock()
+	if due && running.Operation == opBackup { // it would start again at once
+		s.postponedAt = now
+	}
+	s.cancels++
 	s.interrupt(api.NewError(api.CodeConflict, "", "the operation was canceled with `drover backup cancel`"))
 	s.mu.Unlock()
 
@@ -38,12 +44,17 @@ func (s *Service) isRunning(operation *api.BackupProgress) bool {
 	return s.progress == operation
 }
 
-// lastCanceled returns the time of the last cancellation, or the zero time.
-func (s *Service) lastCanceled() time.Time {
+func (s *Service) cancelCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := s.cfg.Clock(); now.Before(s.canceledAt) { // the clock was set back
-		s.canceledAt = now
+	return s.cancels
+}
+
+func (s *Service) lastPostponed() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := s.cfg.Clock(); now.Before(s.postponedAt) { // the clock was set back
+		s.postponedAt = now
 	}
-	return s.canceledAt
+	return s.postponedAt
 }

@@ -81,10 +81,27 @@ func (s *Service) recordDamage(ctx context.Context, l *location, repository stri
 }
 
 // suspect has a repository verified before its next backup, if damage could be the cause of err.
-func (s *Service) suspect(ctx context.Context, repository string, err error) {
-	if err != nil && ctx.Err() == nil && !ofLocation(err) {
-		s.suspects.Store(repository, true)
+func (s *Service) suspect(ctx context.Context, l *location, repository string, err error) {
+	if err != nil && ctx.Err() == nil && !ofLocation(err) && l.level >= feature.BackupRepair {
+		_ = s.setSuspect(ctx, l, repository, true) // the operation that has failed is repeated
 	}
+}
+
+func (s *Service) isSuspect(repository string) bool {
+	return slices.Contains(s.cfg.Store.Snapshot().BackupSettings().Verification.Suspects, repository)
+}
+
+func (s *Service) setSuspect(ctx context.Context, l *location, repository string, suspect bool) error {
+	if s.isSuspect(repository) == suspect {
+		return nil
+	}
+	return s.update(ctx, l, func(next *state.BackupSettings) {
+		v := &next.Verification
+		v.Suspects = without(v.Suspects, []string{repository})
+		if suspect {
+			v.Suspects = append(v.Suspects, repository)
+		}
+	})
 }
 
 // prepareCluster returns the repository for the manifest, the state and the images of a new backup.
@@ -113,7 +130,6 @@ func (s *Service) prepare(ctx context.Context, l *location, repository, parent s
 		if err := s.recordDamage(ctx, l, repository, s.inspect(ctx, l, repository, parent, failed)); err != nil {
 			return "", err
 		}
-		s.suspects.Delete(repository)
 	}
 	if !s.isDamaged(repository) {
 		return repository, nil
@@ -148,9 +164,12 @@ func (s *Service) inspect(ctx context.Context, l *location, repository, parent s
 	}
 
 	needed := referenced(s.cfg.Store.Snapshot())[repository]
-	switch _, suspected := s.suspects.Load(repository); {
-	case suspected:
-		return l.verify(ctx, repository, needed, 1, 1)
+	switch {
+	case s.isSuspect(repository):
+		if err := l.verify(ctx, repository, needed, 1, 1); err != nil {
+			return err
+		}
+		return s.setSuspect(ctx, l, repository, false)
 	case failed:
 		return l.verify(ctx, repository, needed, 1, maxParts)
 	}

@@ -31,7 +31,10 @@ func TestDamagedRepositoryIsReplaced(t *testing.T) {
 		"lost key":            {func(c *stubbedCluster) { c.resticRuns(`[ $1 = init ] || exit 12`) }, "", true},
 		"failed restore": {func(c *stubbedCluster) {
 			unreadable(c)
-			c.suspect(t.Context(), first, io.ErrUnexpectedEOF)
+			l, err := c.open(c.snap())
+			c.ok(err)
+			c.suspect(t.Context(), l, first, io.ErrUnexpectedEOF)
+			c.Service = New(c.cfg) // a new leader
 		}, "", true},
 		"configured again": {func(c *stubbedCluster) {
 			failedVerification(newData)(c)
@@ -85,6 +88,15 @@ func TestDamageIsReportedUntilItExpires(t *testing.T) {
 	if c.isDamaged(repositoryWith(newData)) || !strings.Contains(c.missing(), newData) {
 		t.Error("the damaged repository outlives its backups")
 	}
+}
+
+func TestInterruptedVerificationKeepsItsFindings(t *testing.T) {
+	c := newStubbedCluster(t)
+	c.ok(os.Remove(c.pathOf(newManifest)))
+	c.resticRuns("kill -9 $$")
+
+	c.fails(c.perform(t.Context(), opVerify, c.verifyAll), "killed")
+	c.wantHealth("cannot verify", "is missing")
 }
 
 func TestResumeReplacesADamagedMarker(t *testing.T) {

@@ -128,7 +128,7 @@ func (s *Service) restoreImage(ctx context.Context, snap *state.Snapshot, img *s
 		return l.with(ctx, repository, rest.Read, func(ctx context.Context, repo *restic.Repository) error {
 			err := repo.Dump(ctx, snapshot, imageFile, out)
 			if restic.IsDamage(err) {
-				s.suspect(ctx, repository, err)
+				s.suspect(ctx, l, repository, err)
 			}
 			return err
 		})

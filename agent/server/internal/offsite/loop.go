@@ -101,7 +101,7 @@ func (s *Service) next() time.Time {
 	if retry, failed := s.retryAt(opBackup); failed {
 		due = retry
 	}
-	if earliest := s.lastCanceled().Add(settings.Every); due.Before(earliest) {
+	if earliest := s.lastPostponed().Add(settings.Every); due.Before(earliest) {
 		return earliest
 	}
 	return due
@@ -133,9 +133,9 @@ func (s *Service) backUp(ctx context.Context, manual bool) (b *state.Backup, err
 		_ = s.perform(ctx, opRekey, s.rekey) // a backup under the old code is better than none
 	}
 
-	canceled := s.lastCanceled()
+	cancels := s.cancelCount()
 	b, full, err := s.backUpOrFree(ctx, manual)
-	if full && manual && s.lastCanceled().Equal(canceled) { // the schedule has its own retries
+	if full && manual && s.cancelCount() == cancels { // the schedule has its own retries
 		b, _, err = s.backUpOrFree(ctx, manual)
 	}
 	return b, err

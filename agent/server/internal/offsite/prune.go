@@ -199,11 +199,14 @@ func (s *Service) pruneOrDestroy(ctx context.Context, l *location, repository st
 		return nil // pruning could delete what a repair needs
 	case needed:
 		err := l.prune(ctx, repository, keep)
-		s.suspect(ctx, repository, err)
+		s.suspect(ctx, l, repository, err)
 		return s.recordDamage(ctx, l, repository, err)
 	}
 
-	if err := l.destroy(ctx, repository); err != nil || !s.isDamaged(repository) {
+	if err := l.destroy(ctx, repository); err != nil {
+		return err
+	}
+	if err := s.setSuspect(ctx, l, repository, false); err != nil || !s.isDamaged(repository) {
 		return err
 	}
 	return s.update(ctx, l, func(next *state.BackupSettings) {

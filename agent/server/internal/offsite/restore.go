@@ -296,7 +296,7 @@ func (s *Service) restoreOnNode(ctx context.Context, snap *state.Snapshot,
 			}
 			return nil
 		})
-	s.suspect(ctx, r.From.Repository, err)
+	s.suspect(ctx, l, r.From.Repository, err)
 	return restored, err
 }
 

@@ -33,11 +33,10 @@ type Config struct {
 
 // Service performs the leader's work at the backup location. It is safe for concurrent use.
 type Service struct {
-	cfg      Config
-	grants   sync.Map // a *grant by its secret
-	pruning  pruneGate
-	limit    rest.Limit
-	suspects sync.Map // has a key for each repository that a restore or pruning could not read
+	cfg     Config
+	grants  sync.Map // a *grant by its secret
+	pruning pruneGate
+	limit   rest.Limit
 
 	comparisons comparisons
 
@@ -46,11 +45,12 @@ type Service struct {
 	verifies chan chan outcome[state.BackupVerification]
 	stopped  chan struct{} // closed when Run returns
 
-	mu         sync.Mutex
-	interrupt  context.CancelCauseFunc // ends the running operation; nil if there is none
-	progress   *api.BackupProgress
-	failures   map[string]failure // by operation
-	canceledAt time.Time
+	mu          sync.Mutex
+	interrupt   context.CancelCauseFunc // ends the running operation; nil if there is none
+	progress    *api.BackupProgress
+	failures    map[string]failure // by operation
+	cancels     int
+	postponedAt time.Time // when a backup that was due was canceled
 }
 
 // New returns a Service, which works once Run is called.

@@ -62,7 +62,7 @@ func leave(s *state.BackupSettings) {
 	s.Location, s.Region, s.CACert = "", "", ""
 	s.Credentials = state.SealedKey{}
 	s.Paused, s.PrunedAt = false, 0
-	s.Verification = state.BackupVerification{Errors: s.Verification.Errors}
+	s.Verification.Time, s.Verification.Part = 0, 0
 }
 
 // Disable removes the location and its credentials from the settings.

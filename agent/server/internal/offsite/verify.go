@@ -50,15 +50,19 @@ func (s *Service) verify(ctx context.Context, l *location, all bool) error {
 		switch err := l.verify(ctx, repository, wanted[repository], part, parts); {
 		case err == nil:
 			delete(result.Errors, repository)
-		case ctx.Err() != nil || !restic.IsDamage(err):
-			return err
 		default:
+			if err := s.recordDamage(ctx, l, repository, err); err != nil { // the rest may fail or be canceled
+				return err
+			}
 			result.Errors[repository] = shorten(err.Error())
 		}
 	}
 
 	result.Time = s.cfg.Clock().UnixNano()
-	return s.update(ctx, l, func(next *state.BackupSettings) { next.Verification = result })
+	return s.update(ctx, l, func(next *state.BackupSettings) {
+		result.Suspects = next.Verification.Suspects
+		next.Verification = result
+	})
 }
 
 func (l *location) verify(ctx context.Context, repository string, snapshots []string, part, parts int) error {

@@ -15,8 +15,8 @@ func newCancel(a *cli.App) *cobra.Command {
 	return withChange(a, cancelBackup, done, &cobra.Command{
 		Use:   "cancel",
 		Short: "Cancel the running backup",
-		Long: `Cancel the running backup, verification or pruning. Earlier backups are not affected,
-and the next scheduled backup starts one interval from now. The exit code is 1 if
+		Long: `Cancel the running backup, verification or pruning. Earlier backups are not affected.
+A canceled scheduled backup starts again one interval later. The exit code is 1 if
 nothing is running.`,
 		Example:    "  drover backup cancel",
 		SuggestFor: []string{"abort", "kill"},
