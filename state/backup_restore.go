@@ -50,6 +50,8 @@ type VolumeRestore struct {
 
 	// New is set if the volume neither existed nor was lost, so that canceling deletes it. From level 6 on.
 	New bool `json:",omitempty"`
+	// For is the key of the requested volume of a unit, until this one is replaced again. From level 6 on.
+	For string `json:",omitempty"`
 }
 
 // RestoreRef identifies a VolumeRestore.

@@ -35,14 +35,15 @@ func (c StartRestore) validate() error {
 }
 
 func (c StartRestore) apply(t *tx) (any, error) {
-	_, err := c.add(t)
+	_, err := c.add(t, "")
 	return Done{Index: t.index}, err
 }
 
-func (c StartRestore) add(t *tx) (*VolumeRestore, error) {
+func (c StartRestore) add(t *tx, requested string) (*VolumeRestore, error) {
 	s := t.next
 	key := s.VolumeKey(c.Namespace, c.Name, true)
-	r := &VolumeRestore{Key: key, Backup: c.Backup, From: c.From, Requested: true, Generation: s.Generation()}
+	r := &VolumeRestore{Key: key, Backup: c.Backup, From: c.From, Requested: true, Generation: s.Generation(),
+		For: requested}
 
 	err := errs.First(s.CheckNoRestore(key), s.checkNoImage(key), s.checkNotDeleted(c.Namespace))
 	switch {

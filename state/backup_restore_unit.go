@@ -3,6 +3,8 @@ package state
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
@@ -31,10 +33,15 @@ func (o *VolumeOwner) pendingOn(nodeID string) bool {
 
 // PendingCommand returns the command that carries out the volume's PendingRestore.
 func (o *VolumeOwner) PendingCommand() string {
-	if o.Pending.Backup == "" {
-		return suggest.Command("volume restore", o.Namespace, o.Name, o.Pending.Snapshot)
+	p := o.Pending
+	if p.Backup != "" {
+		return restoreCommand(o.Namespace, o.Name, p.Backup, p.SavedOn)
 	}
-	return restoreCommand(o.Namespace, o.Name, o.Pending.Backup, o.Pending.SavedOn)
+
+	if strings.HasPrefix(p.Snapshot, "before-restore-") { // each volume has its own time in that name
+		p.Snapshot = "before-restore-TIME"
+	}
+	return suggest.Command("volume restore", o.Namespace, o.Name, p.Snapshot)
 }
 
 // pendingTrouble explains VolumeOwner.Pending, or returns nil.
@@ -44,7 +51,7 @@ func (s *Snapshot) pendingTrouble(key, nodeID string) *VolumeTrouble {
 		return nil
 	}
 	return &VolumeTrouble{fmt.Sprintf("volume %q has not been restored with the others of its allocation", o.Name),
-		"run `" + o.PendingCommand() + "`, or start with its current contents: " +
+		"run `" + o.PendingCommand() + "` or, if its current contents match theirs, keep them: " +
 			suggest.Command("volume allow-empty", o.Namespace, o.Name)}
 }
 
@@ -81,7 +88,7 @@ func (c StartRestores) validate() (err error) {
 
 func (c StartRestores) apply(t *tx) (any, error) {
 	for i, start := range c.Restores {
-		r, err := start.add(t)
+		r, err := start.add(t, t.next.VolumeKey(start.Namespace, c.Restores[0].Name, true))
 		if err != nil && i > 0 {
 			err = fmt.Errorf("the volumes of an allocation are restored together: %w", err)
 		}
@@ -118,6 +125,25 @@ func (s *Snapshot) RestoredWith(r *VolumeRestore) []*VolumeRestore {
 	})
 }
 
+// CoversRequest reports whether the restore of a unit makes a request for r's volume and backup redundant: it is
+// running, or it has just been completed for another volume and no job has changed since. A script that restores each
+// volume in turn thus restores them once.
+func (s *Snapshot) CoversRequest(r *VolumeRestore, now int64) bool {
+	const within = time.Minute
+	var running bool
+	var ended int64
+	for _, member := range append(s.RestoredWith(r), r) {
+		intact := member.Complete && s.VolumeExists(member.Key)
+		if member.For == "" || member.Ended != 0 && !intact {
+			return false
+		}
+		running, ended = running || member.Ended == 0, max(ended, member.Ended)
+	}
+
+	recent := time.Duration(now-ended) < within && max(jobRows(s).modifyIndex, s.restoredAt) < r.CreateIndex
+	return running || recent && r.For != r.Key
+}
+
 // NoteReplacement precedes and follows the restore of a pool volume's snapshot, and follows an import.
 type NoteReplacement struct {
 	Pending  map[string]PendingRestore `json:",omitempty"` // the new values of VolumeOwner.Pending, by key
@@ -134,6 +160,12 @@ func (c NoteReplacement) apply(t *tx) (any, error) {
 		if v := t.next.Volume(key); v != nil && !v.Deleted && !t.next.restoreRequested(key) {
 			t.setPending(key, c.Pending[key])
 		}
+	}
+
+	if old := tableOf[VolumeRestore](t.next).get(rowKey(c.Replaced, "")); old != nil && old.For != "" {
+		r := *old
+		r.For = ""
+		t.putRestore(&r)
 	}
 	t.outdateCopies(c.Replaced)
 	return Done{Index: t.index}, nil

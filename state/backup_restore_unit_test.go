@@ -3,6 +3,7 @@ package state_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
@@ -143,5 +144,27 @@ func TestClusterRestoreTakesAUnitFromOneBackup(t *testing.T) {
 	s, err := s.WithRestores(partial, state.TrustedNode{NodeID: "new"}, false)
 	if all := s.VolumeRestores(); err != nil || all[0].Backup != "1" || all[1].Backup != "1" {
 		t.Errorf("got %+v and %+v, %v; want backup 1", all[0], all[1], err)
+	}
+}
+
+func TestCompletedUnitCoversOnlyAPromptRequest(t *testing.T) {
+	c := st.New(t, st.SecondVolume(nil), st.Exited, backedUp)
+	s := c.After(state.StartRestores{Restores: []state.StartRestore{startRestore("data"), startRestore("wal")}})
+	for _, r := range s.VolumeRestores() {
+		s = applied(t, s, state.UpdateRestore{Term: st.Term, Restore: r.Ref(), Op: state.RestoreComplete,
+			Target: s.RestoreTarget(r)})
+	}
+
+	data, wal := s.VolumeRestores()[0], s.VolumeRestores()[1]
+	for name, ok := range map[string]bool{
+		"the other volume":  s.CoversRequest(wal, c.Now),
+		"the same volume":   !s.CoversRequest(data, c.Now),
+		"later":             !s.CoversRequest(wal, c.Now+int64(time.Hour)),
+		"after an import":   !applied(t, s, state.NoteReplacement{Replaced: "data"}).CoversRequest(wal, c.Now),
+		"a job has changed": !applied(t, s, state.StopJob{Namespace: "default", JobID: "db"}).CoversRequest(wal, c.Now),
+	} {
+		if !ok {
+			t.Errorf("%s: wrong result", name)
+		}
 	}
 }

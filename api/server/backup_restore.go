@@ -98,12 +98,9 @@ func (c *call) prepareRestores(snap *state.Snapshot, restores []state.StartResto
 // commitRestores starts the restores of the volume with a key and of its unit, and returns their CreateIndex.
 func (c *call) commitRestores(snap *state.Snapshot, key string, restores []state.StartRestore) (uint64, error) {
 	first := restores[0]
-	for _, r := range snap.VolumeRestores() { // a script may request each volume of a unit in turn
-		if r.Key != key || r.From.Snapshot != first.From.Snapshot || len(restores) == 1 {
-			continue
-		}
-		running := func(r *state.VolumeRestore) bool { return r.Ended == 0 }
-		if others := snap.RestoredWith(r); len(others) > 0 && slices.ContainsFunc(append(others, r), running) {
+	for _, r := range snap.VolumeRestores() {
+		same := r.Key == key && r.From.Snapshot == first.From.Snapshot && len(restores) > 1
+		if same && len(snap.RestoredWith(r)) == len(restores)-1 && snap.CoversRequest(r, c.s.b.Now()) {
 			return r.CreateIndex, nil
 		}
 	}

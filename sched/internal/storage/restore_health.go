@@ -59,13 +59,16 @@ func (i inspector) inspectPending(o *state.VolumeOwner) {
 		return
 	}
 
-	restore := state.Suggested{Text: "Restore it", Command: o.PendingCommand()}
-	if strings.HasPrefix(o.Pending.Snapshot, "before-restore-") { // each volume has its own time in that name
-		restore = i.suggest("Find its own snapshot from before the restore, and restore that", "snapshot list")
+	choices := []state.Suggested{
+		{Text: "Restore it", Command: o.PendingCommand()},
+		i.suggest("If its current contents match theirs, keep them", "allow-empty"),
+	}
+	if o.Pending.Snapshot != "" {
+		choices[0].Text += ", if it has that snapshot"
+		choices = append(choices, i.suggest("List its snapshots", "snapshot list"))
 	}
 	i.problem("volume has not been restored with the others of its allocation",
-		"Their contents may be from different times, so no job may use it.",
-		restore, i.suggest("Start with its current contents", "allow-empty"))
+		"Their contents may be from different times, so no job may use it.", choices...)
 }
 
 // inspectLostDirectory offers the backup of a directory volume or a named volume whose node is down or removed.

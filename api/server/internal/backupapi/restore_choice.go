@@ -197,6 +197,11 @@ func (c chooser) warnOfPredecessor(chosen *state.Backup, own state.BackupVolume)
 		return nil
 	}
 
+	restored := func(r *state.VolumeRestore) bool { return r.Key == c.key() && r.Complete }
+	if slices.ContainsFunc(c.snap.VolumeRestores(), restored) { // it continues the data of a backup
+		return nil
+	}
+
 	v, absent := c.snap.Volume(c.key()), false
 	for _, b := range slices.Backward(c.snap.OwnBackups()) {
 		if b.ID >= chosen.ID {

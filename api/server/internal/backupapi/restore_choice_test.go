@@ -68,7 +68,11 @@ func TestChooseRestoreOfAUnit(t *testing.T) {
 
 func TestChooseRestoreOfARecreatedVolume(t *testing.T) {
 	st.Check(t, saved(1, "data"), choose("data", api.BackupRestoreRequest{}), st.Cases[string]{
-		"data3": {"same volume": saved(3, "data")},
+		"data3": {
+			"same volume": saved(3, "data"),
+			"restored": st.All(saved(2), saved(3, "data"),
+				st.Row(&state.VolumeRestore{Key: "data", Complete: true})),
+		},
 		"data3 warning": {
 			"newer row":        st.All(saved(3, "data"), func(c *st.Cluster) { c.Volume.CreateIndex = 15 }),
 			"absent meanwhile": st.All(saved(2), saved(3, "data")),

@@ -114,6 +114,9 @@ func (r *restore) run(ctx context.Context, c *api.Client, _ []string) error {
 	}
 
 	if !r.detach {
+		for _, other := range r.unitOf(ctx, c, res)[1:] {
+			fmt.Fprintf(r.app.Err, "Also restoring volume %s, which is written together with it.\n", other.Name)
+		}
 		if res, err = r.wait(ctx, c, res); err != nil {
 			return err
 		}
@@ -122,8 +125,8 @@ func (r *restore) run(ctx context.Context, c *api.Client, _ []string) error {
 	return r.printUnit(ctx, c, res)
 }
 
-// printUnit prints a restore and the others of its unit.
-func (r *restore) printUnit(ctx context.Context, c *api.Client, res *api.BackupRestore) error {
+// unitOf returns a restore, followed by the others of its unit.
+func (r *restore) unitOf(ctx context.Context, c *api.Client, res *api.BackupRestore) []api.BackupRestore {
 	unit := []api.BackupRestore{*res}
 	if res.Unit != "" {
 		all, _, err := c.BackupRestores(ctx, api.QueryOptions{Namespace: res.Namespace})
@@ -133,9 +136,12 @@ func (r *restore) printUnit(ctx context.Context, c *api.Client, res *api.BackupR
 		unrelated := func(other api.BackupRestore) bool { return other.Unit != res.Unit || other.ID == res.ID }
 		unit = append(unit, slices.DeleteFunc(all, unrelated)...)
 	}
+	return unit
+}
 
+func (r *restore) printUnit(ctx context.Context, c *api.Client, res *api.BackupRestore) error {
 	var lines []string
-	for _, member := range unit {
+	for _, member := range r.unitOf(ctx, c, res) {
 		if r.detach {
 			lines = append(lines, "Restoring "+restoreText(&member)+".")
 		} else {
@@ -166,7 +172,9 @@ func (r *restore) removeLostNodes(ctx context.Context, c *api.Client) error {
 	if len(lost.Names) == 0 {
 		return r.print(lost, "No machine had to be removed. `drover health` shows whether singletons still wait.")
 	}
-	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.")
+	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.\n"+
+		"No machine returns to a passive cluster. If one of these has survived a real loss, restore the cluster\n"+
+		"again, and run `drover backup resume` before this command.")
 }
 
 // wait returns the restore once it is complete. It tolerates an election, and a failure that a retry overcomes.
