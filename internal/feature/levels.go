@@ -81,6 +81,10 @@ const (
 	BackupRepair   = 6 // backups continue after damage to the location
 	BackupWriters  = 6 // each backup records the cluster that wrote it
 	PassiveCluster = 6 // a restored cluster is passive until it is declared the replacement
+	FailFast       = 6 // the leader fails a deployment whose tasks crash
+	ImageSharing   = 6 // nodes fetch pulled images from each other, and keep spare copies
+	PrepareFirst   = 6 // an allocation is stopped for an update only once its replacement is prepared
+	RegistryLogins = 6 // namespaces store registry logins, and the leader pins tags
 	NodeDisk       = 6 // nodes report the disk space that is free, and low space stops no allocation
 	ShortNames     = 6 // an operator decides whether a namespace's short DNS names resolve outside it
 )
