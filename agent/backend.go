@@ -31,7 +31,7 @@ var (
 func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
 		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile, ConvertCompose: convertCompose,
-		GenerateJob: generateJob,
+		GenerateJob: a.generateJob,
 		ParsePolicy: parsePolicy, FormatPolicy: jobspecs.PolicyText,
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow, Links: links{a},
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),

@@ -42,7 +42,13 @@ func parseFile(ctx context.Context, source, variables string) (*state.Job, []api
 }
 
 // generateJob writes or changes a job file for the API.
-func generateJob(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
+func (a *Agent) generateJob(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
+	if a.server != nil {
+		req.Level = a.server.Store().Snapshot().Level()
+	} else {
+		req.Level = a.client.ClusterLevel()
+	}
+
 	result, problem, err := apart.Generate(ctx, req)
 	if errors.Is(err, apart.ErrTooMuch) {
 		return nil, api.NewError(api.CodeInvalid, "use `drover deploy`",

@@ -21,6 +21,7 @@ type AccessInfo struct {
 	// CustomCertificate reports that the responding server presents the certificate from its tls block instead of one
 	// issued by CACert.
 	CustomCertificate bool
+	Level             int `json:",omitempty"` // the feature level; servers that do not support level 6 omit it
 }
 
 // DefaultTokenTTL is how long a login token is valid after the login and after each renewal, unless its invitation sets

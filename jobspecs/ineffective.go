@@ -94,7 +94,7 @@ func (c *collector) dropDeploymentOptions(g *node) {
 	if u == nil || u.attrs["max_parallel"].value != int64(0) {
 		return
 	}
-	for _, name := range []string{"canary", "auto_promote", "auto_revert"} {
+	for _, name := range []string{"canary", "auto_promote", "auto_revert", "fail_fast"} {
 		if v := u.attrs[name].value; v != false && v != int64(0) {
 			c.ignore(u, name, "max_parallel = 0 replaces all allocations at the same time, without a deployment")
 		}

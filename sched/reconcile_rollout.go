@@ -41,6 +41,7 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 	}
 	switch {
 	case next.Status != state.RolloutRunning:
+	case done && slices.ContainsFunc(groups, func(w rolloutGroup) bool { return w.awaitsStops(d) }):
 	case done:
 		next.Status = state.RolloutSuccessful
 		wait = len(current.Predecessors) > 0
@@ -214,7 +215,7 @@ func (p *groupProgress) observe(d *jobDiff, a *state.Alloc) bool {
 	case d.unreachable[a]:
 		p.unreachable++
 	case !d.runsVersion(a, d.job):
-	case d.healthy(a):
+	case d.proven(a):
 		p.since = max(p.since, a.ClientModifyTime)
 		return true
 	case a.ResizeError() != "":
@@ -232,7 +233,7 @@ func (p *groupProgress) observeCanary(d *jobDiff, g *groupDiff, sl *slot) {
 	case c == nil && sl.terminalCanary != nil && g.rollout.Canarying():
 		p.failed = sl.terminalCanary
 	case c == nil || !d.runsVersion(c, d.job):
-	case d.healthy(c):
+	case d.proven(c):
 		p.healthyCanaries++
 		p.since = max(p.since, c.ClientModifyTime)
 	case c.Health == state.HealthUnhealthy:
@@ -270,7 +271,7 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 		progress.healthy+progress.unreachable == len(g.slots):
 		return ""
 	}
-	return g.failureReason(d, progress, deadline)
+	return cmp.Or(g.lastingFault(d), g.failureReason(d, progress, deadline))
 }
 
 // idle reports whether no deadline applies to a group, because it is waiting for a dependency or a successor, or
@@ -328,7 +329,7 @@ func describeFailure(a *state.Alloc) string {
 	switch {
 	case a.TerminalClient():
 		status = a.ClientStatus
-	case a.Health == state.HealthStarting:
+	case a.Health == state.HealthStarting, a.Health == state.HealthHealthy:
 		status = "keeps restarting"
 	}
 	if a.ClientDescription != "" {

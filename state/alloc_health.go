@@ -114,6 +114,7 @@ type measuredUpdate struct {
 	MaxSurge         *int          `json:",omitempty"`
 	Recreate         bool          `json:",omitempty"`
 	ImmediateAccess  bool          `json:",omitempty"`
+	FailFast         bool          `json:",omitempty"`
 }
 
 // measuredMigrate is a MigrateStrategy whose zero durations are encoded.

@@ -255,7 +255,7 @@ Port: Label Value To HostNetwork
 DNSConfig: Servers Searches Options
 RestartPolicy: Attempts Interval Delay Mode RenderTemplates
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited
-UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate ImmediateAccess
+UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate ImmediateAccess FailFast
 EphemeralDisk: SizeMB Sticky Migrate
 Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities Probes PreStop ExpandEnv
 Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices Resize

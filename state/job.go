@@ -308,6 +308,8 @@ type UpdateStrategy struct {
 	Recreate bool `json:",omitempty"`
 	// ImmediateAccess applies the group's routes and network policy to outdated allocations too. From level 5 on.
 	ImmediateAccess bool `json:",omitempty"`
+	// FailFast fails the deployment at a fault that waiting does not fix. From level 6 on.
+	FailFast bool `json:",omitempty"`
 }
 
 // MigrateStrategy controls how allocations are moved off a draining node. If HealthCheck is "", they are moved one at a

@@ -30,7 +30,7 @@ func (c RegisterJob) info() commandInfo {
 	if c.Job != nil {
 		s.level = levelIf(c.Job.needsLevel2(), c.Job.needsLevel3() || c.Job.hasWideNames() || c.Job.usesTemplates() ||
 			c.Job.hasVolumes() || c.Scales || c.Submission != nil,
-			c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped, c.Job.needsLevel5())
+			c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped, c.Job.needsLevel5(), c.Job.needsLevel6())
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
 	return s

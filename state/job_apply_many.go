@@ -36,8 +36,9 @@ type JobAt struct {
 func (c ApplyJobs) info() commandInfo {
 	level4 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel4() })
 	level5 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel5() })
+	level6 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel6() })
 	return commandInfo{
-		kind: "ApplyJobs", level: levelIf(true, true, level4, level5), at: c.Time, request: c.RequestID,
+		kind: "ApplyJobs", level: levelIf(true, true, level4, level5, level6), at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
 	}
 }

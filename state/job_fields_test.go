@@ -76,6 +76,7 @@ var jobFields = []struct {
 	{"UpdateStrategy", 1, leaderOnly, "MaxParallel"},
 	{"UpdateStrategy", 3, leaderOnly, "ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge"},
 	{"UpdateStrategy", 5, leaderOnly, "Recreate ImmediateAccess"},
+	{"UpdateStrategy", feature.FailFast, leaderOnly, "FailFast"},
 	{"UpdateStrategy", 3, updatesInPlace, "HealthCheck MinHealthyTime HealthyDeadline"},
 	{"MigrateStrategy", 3, likeParent, "MaxParallel HealthCheck MinHealthyTime HealthyDeadline"},
 	{"EphemeralDisk", 1, likeParent, "SizeMB"},

@@ -59,6 +59,10 @@ func (j *Job) needsLevel5() bool {
 		slices.ContainsFunc(j.TaskGroups, groupNeedsLevel5))
 }
 
+func (j *Job) needsLevel6() bool {
+	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.Update.FailFast })
+}
+
 func groupNeedsLevel5(g TaskGroup) bool {
 	for _, v := range g.Volumes {
 		if v.MaxLoss != nil || v.Backup != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/tier"
 )
 
-func failFastJob(h *storyCluster, task string) string {
+func failFastJob(h *storyCluster, setting bool, task string) string {
 	return h.file("web.hcl", fmt.Sprintf(`job "web" {
   group "g" {
     count = 2
@@ -16,6 +16,7 @@ func failFastJob(h *storyCluster, task string) string {
       max_parallel     = 2
       min_healthy_time = "2s"
       auto_revert      = true
+      fail_fast        = %t
     }
     restart {
       attempts = 100
@@ -26,14 +27,20 @@ func failFastJob(h *storyCluster, task string) string {
       %s
     }
   }
-}`, strings.ReplaceAll(task, ";", "\n")))
+}`, setting, strings.ReplaceAll(task, ";", "\n")))
 }
 
 func TestFailFastRollsBack(t *testing.T) {
 	tier.Slow(t, "waits for several deployments")
 	t.Parallel()
+	t.Run("command", func(t *testing.T) { testFailFast(t, "--fail-fast", false) })
+	t.Run("leader", func(t *testing.T) { testFailFast(t, "--fail-fast=false", true) })
+}
+
+func testFailFast(t *testing.T, flag string, setting bool) {
+	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", "--fail-fast", failFastJob(h, ""))
+	h.must("job", "run", flag, failFastJob(h, setting, ""))
 
 	const crash = `config {; run_for = "1ms"; exit_code = 1; stderr = %q; }`
 	for _, c := range []struct{ task, once, reason string }{
@@ -44,7 +51,7 @@ func TestFailFastRollsBack(t *testing.T) {
 		{`template {; destination = "x"; data = "{{ nomadVar \"nomad/jobs/web\" }}"; }`, "Missing", "does not exist"},
 	} {
 		h.must("job", "wait", "--for", "healthy", "web")
-		x := h.run("job", "run", "--fail-fast", failFastJob(h, c.task))
+		x := h.run("job", "run", flag, failFastJob(h, setting, c.task))
 		restored := strings.Contains(x.out, "was restored") && strings.Contains(x.out, "2 healthy allocations")
 		if x.code != 1 || !restored || strings.Count(x.out, c.once) != 1 {
 			t.Errorf("want exit code 1, a rollback and %q once; got %d:\n%s", c.once, x.code, x.all())
@@ -77,7 +84,7 @@ func TestFailFastWaitsUntilANewJobIsHealthy(t *testing.T) {
 func TestFailFastWithoutAnOlderVersion(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	file := failFastJob(h, `config {; start_error = "no image"; not_retryable = true; }`)
+	file := failFastJob(h, false, `config {; start_error = "no image"; not_retryable = true; }`)
 
 	h.wantOutput("job run --fail-fast --detach "+file, 1, "fail-fast", "detach")
 	h.wantOutput("job run --fail-fast "+file, 1, "Registered job", `task "t" cannot start`, "no image")

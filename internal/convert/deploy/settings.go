@@ -30,6 +30,8 @@ type JobSettings struct {
 	Volume         string `json:",omitempty"` // PATH or NAME:PATH
 	VolumeMB       int    `json:",omitempty"`
 	VolumeReplicas *int   `json:",omitempty"`
+
+	FailFast *bool `json:",omitempty"` // by default, a change enables it unless the job file decides
 }
 
 // JobGenerateRequest asks for a new job with the given settings, or for a changed version of an existing job.
@@ -37,6 +39,7 @@ type JobGenerateRequest struct {
 	Name      string `json:",omitempty"` // of a new job
 	Namespace string `json:",omitempty"` // of a new job
 	Settings  JobSettings
+	Level     int `json:",omitempty"` // the cluster's feature level; the agent sets it
 
 	Job        *state.Job        `json:",omitempty"` // the existing job, as read from the cluster
 	Submission *state.Submission `json:",omitempty"` // its source, if that is stored

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -65,6 +66,11 @@ func (o *deployOptions) run(ctx context.Context, a *cli.App) error {
 	}
 
 	index, err := o.readJob(ctx, c)
+	o.Level = state.MaxLevel // for --print without a cluster
+	if err == nil {
+		o.Level, err = clusterLevel(ctx, c)
+	}
+
 	var failure *api.Error
 	unreachable := errors.As(err, &failure) && failure.Code == api.CodeUnreachable
 	if unreachable && o.print && o.Job == nil && o.Settings.Image != "" {
@@ -89,6 +95,18 @@ func (o *deployOptions) run(ctx context.Context, a *cli.App) error {
 		return cli.WriteJSON(a.Out, map[string]any{"Job": result.Job})
 	}
 	return writeSource(a, result.Submission)
+}
+
+// clusterLevel returns the cluster's feature level, or 0 if its servers are too old to tell.
+func clusterLevel(ctx context.Context, c *api.Client) (int, error) {
+	info, err := c.AccessInfo(ctx)
+	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return info.Level, nil
 }
 
 // readJob adds the existing job and its source to the request, and returns the index for check-and-set.
@@ -179,6 +197,9 @@ func (o *deployOptions) register(
 			suggest.Command("deploy --name "+o.Name+" --volume-replicas 1", o.Namespace))
 	}
 
+	if g := result.Job.Group(result.Group); o.Level >= feature.FailFast && g.RollsOut() {
+		o.monitor.FailFast = g.Update.FailFast
+	}
 	err = o.monitor.Monitor(ctx, a, c, resp, started)
 	if errors.Is(err, exitUnplaced) {
 		return cli.ExitCode(cli.ExitFailure)

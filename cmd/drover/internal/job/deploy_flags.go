@@ -93,6 +93,7 @@ func (o *deployOptions) complete(f *pflag.FlagSet, args []string) error {
 	s := &o.Settings
 	s.Count, s.VolumeReplicas = ifGiven(f, "count", s.Count), ifGiven(f, "volume-replicas", s.VolumeReplicas)
 	s.CheckPath, s.Publish = ifGiven(f, "check-path", s.CheckPath), ifGiven(f, "publish", s.Publish)
+	s.FailFast = ifGiven(f, "fail-fast", &o.monitor.FailFast)
 	if group, task, found := strings.Cut(s.Task, "/"); found {
 		s.Group, s.Task = group, task
 	}

@@ -33,7 +33,7 @@ func (f *MonitorOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.FailFast, "fail-fast", f.FailFast,
 		"fail the deployment and exit with 1 at a permanent error or a crash loop")
 	for _, unmonitored := range []string{"detach", "json", "template"} {
-		if cmd.Flags().Lookup(unmonitored) != nil {
+		if cmd.Flags().Lookup(unmonitored) != nil && !f.FailFast { // as a default, it is stored in the job
 			cmd.MarkFlagsMutuallyExclusive("fail-fast", unmonitored)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,7 +33,7 @@ func (w *jobWatcher) printEvent(x api.AllocListItem, task string, e state.TaskEv
 	switch {
 	case e.Type == state.TaskEventResized, e.Type == state.TaskEventRebooted:
 		detail = x.Name + detail // progress of this allocation
-	case restartsByPolicy(e):
+	case failfast.RestartsByPolicy(e):
 		detail = "" // it counts the attempts
 	}
 	if !w.firstReport(x.TaskGroup, task, e.Type, detail) {
@@ -45,11 +45,6 @@ func (w *jobWatcher) printEvent(x api.AllocListItem, task string, e state.TaskEv
 	if e.Type == state.TaskEventTerminated && w.onCrash != nil {
 		w.onCrash(x)
 	}
-}
-
-// restartsByPolicy reports whether an event announces a restart after a failure.
-func restartsByPolicy(e state.TaskEvent) bool {
-	return e.Type == state.TaskEventRestarting && cause.OfRestart(e.Cause, e.Message) == cause.Other
 }
 
 // printCauses prints what keeps the version's allocations from being ready, even if it began before monitoring did.
@@ -64,7 +59,7 @@ func (m *versionMonitor) printCauses() {
 				m.printEvent(x, task, e)
 			}
 			for _, c := range t.Checks {
-				if isFailing(c) && m.firstReport(x.TaskGroup, describeFailingCheck(c)) {
+				if failfast.IsFailing(c) && m.firstReport(x.TaskGroup, describeFailingCheck(c)) {
 					m.printAllocLine(x, describeFailingCheck(c))
 					m.printCheckWait(x)
 				}
@@ -79,7 +74,7 @@ func startObstacle(t state.TaskState) (e state.TaskEvent, ok bool) {
 	if n == 0 || t.State != state.TaskPending {
 		return e, false
 	}
-	if n > 1 && restartsByPolicy(t.Events[n-1]) {
+	if n > 1 && failfast.RestartsByPolicy(t.Events[n-1]) {
 		n--
 	}
 	return t.Events[n-1], isNotable(t.Events[n-1])
@@ -93,16 +88,8 @@ func (m *versionMonitor) runsVersion(x api.AllocListItem) bool {
 
 func shouldRun(x api.AllocListItem) bool { return isActive(x) && x.DesiredStatus == state.DesiredRun }
 
-func isFailing(c state.CheckState) bool {
-	return c.Status == state.CheckCritical || c.Status != state.CheckPassing && c.Output != ""
-}
-
 func describeFailingCheck(c state.CheckState) string {
-	const maxLines = 2 // an HTTP status or an exit code, and the start of the explanation
-
-	lines := strings.SplitN(c.Output, "\n", maxLines+1)
-	output := strings.Join(lines[:min(len(lines), maxLines)], ": ")
-	return alloc.SimplifyCheckNames(fmt.Sprintf("check %q is failing: ", c.Name)) + output
+	return alloc.SimplifyCheckNames(failfast.DescribeCheck(c))
 }
 
 // printCrash prints the last output of an allocation's crashed tasks, which needs no permission to read logs.

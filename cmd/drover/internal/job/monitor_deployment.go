@@ -112,6 +112,7 @@ func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
 	}
 	for _, d := range all {
 		if d.JobVersion == m.version && d.Status == state.RolloutFailed {
+			m.printExplanation()
 			m.revertReason = cmp.Or(m.failReason, d.StatusDescription)
 			_ = m.printf("Version %d failed: %s\n", m.version, alloc.SimplifyCheckNames(m.revertReason))
 			m.writeCrashOutput(ctx)
@@ -140,6 +141,7 @@ func hasCrashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
 // finishFailedDeployment reports why the deployment failed and which versions have healthy allocations.
 func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProgress) error {
 	if m.revertReason == "" {
+		m.printExplanation()
 		reason := alloc.SimplifyCheckNames(cmp.Or(m.failReason, m.job.Rollout.Description))
 		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
 			return err

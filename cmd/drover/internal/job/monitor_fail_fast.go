@@ -11,101 +11,40 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// settleTime is how long a variable may be missing, or an allocation unplaced, before --fail-fast gives up.
-	settleTime = 5 * time.Second
-	// wrongListenerTime is how long a task may listen elsewhere. Some programs open a port for debugging or
-	// initialization before the one that they serve.
-	wrongListenerTime = 20 * time.Second
-	// A task is in a crash loop after crashLoopRestarts restarts, or once it has been crashing for crashLoopTime.
-	crashLoopRestarts = 3
-	crashLoopTime     = 10 * time.Second
-)
-
-// fault is a reason for --fail-fast to give up.
-type fault struct {
-	key    string // identifies it from one poll to the next
-	reason string
-	after  time.Duration // how long it must last
-}
-
-// fatalExit returns why a task that is not running is not expected to recover, or "".
-func fatalExit(t state.TaskState) string {
-	if t.State != state.TaskPending && !t.Failed {
-		return ""
-	}
-
-	var crashes []state.TaskEvent
-	for i := 1; i < len(t.Events); i++ {
-		failure, decision := t.Events[i-1], t.Events[i]
-		final := decision.Type == state.TaskEventNotRestarting
-		switch {
-		case !final && !restartsByPolicy(decision):
-		case cause.OfNotRestarting(decision.Cause, decision.Message) == cause.Unrecoverable,
-			failure.Cause == cause.ExecFormat:
-			return "cannot start: " + failure.Message
-		case failure.Type != state.TaskEventTerminated: // such as a registry that is down
-		case final:
-			return "failed: " + failure.Message
-		default:
-			crashes = append(crashes, failure)
-		}
-	}
-
-	if len(crashes) < 2 {
-		return ""
-	}
-	last := crashes[len(crashes)-1]
-	if t.Restarts < crashLoopRestarts && time.Duration(last.Time-crashes[0].Time) < crashLoopTime {
-		return ""
-	}
-	return "keeps exiting: " + last.Message
-}
-
-// taskFaults returns the faults of an allocation's tasks. Exits count only if the task has had an event during
-// monitoring, because the user may have fixed the cause of earlier ones.
-func (m *versionMonitor) taskFaults(x api.AllocListItem) (faults []fault) {
-	for _, task := range cli.SortedKeys(x.TaskStates) {
-		key, t := x.ID+" "+task, x.TaskStates[task]
-		if reason := fatalExit(t); reason != "" && m.changedTasks[key] {
-			faults = append(faults, fault{key, fmt.Sprintf("task %q %s", task, reason), 0})
-		}
-		if e, ok := startObstacle(t); ok && e.Type == state.TaskEventMissing && shouldRun(x) {
-			faults = append(faults, fault{key, fmt.Sprintf("task %q cannot start: %s", task, e.Message), settleTime})
-		}
-	}
-	return faults
-}
-
-// checkFaults returns a fault for each check that an allocation waits for. Unless the task listens elsewhere,
-// it may only be slow to start, so it gets the whole healthy_deadline.
-func checkFaults(g *state.TaskGroup, x api.AllocListItem) (faults []fault) {
+// checkFaults returns the faults of the checks that an allocation waits for.
+func checkFaults(g *state.TaskGroup, x api.AllocListItem) []failfast.Fault {
 	if g == nil || !shouldRun(x) || state.RunsToEnd(x.JobType) {
 		return nil
 	}
+	return failfast.OfChecks(g, x.TaskStates)
+}
 
-	for _, c := range g.Checks() {
-		s := c.StateIn(x.TaskStates[c.Home].Checks)
-		if s == nil || c.OnUpdate == state.OnUpdateIgnore {
-			continue
-		}
+// leaderFailsFast reports whether the leader decides about all groups of the job's deployment.
+func (m *versionMonitor) leaderFailsFast() bool {
+	waits := func(g state.TaskGroup) bool { return !g.Update.FailFast }
+	r := m.job.Rollout
+	return r != nil && !r.Ended() && !m.job.AutoReverted() && !slices.ContainsFunc(m.job.TaskGroups, waits)
+}
 
-		f := fault{runKey(x) + c.ID, describeFailingCheck(*s), g.Update.HealthyDeadline}
-		if s.Cause == cause.ListensElsewhere {
-			f.key, f.after = f.key+string(s.Cause), wrongListenerTime
-		} else if !isFailing(*s) || f.after == 0 {
-			continue
-		}
-		if c.CheckRestart != nil {
-			f.after = max(f.after, c.CheckRestart.Grace)
-		}
-		faults = append(faults, f)
+// probation returns how long an allocation that has crashed must run before it counts.
+func (m *versionMonitor) probation(x api.AllocListItem) time.Duration {
+	g := m.job.Group(x.TaskGroup)
+	if !m.failFast || g == nil {
+		return 0
 	}
-	return faults
+	return failfast.Probation(g, x.TaskStates)
+}
+
+// noteCrash keeps a crash after the end of the deployment, while old allocations still stop, from passing as success.
+func (m *versionMonitor) noteCrash(x api.AllocListItem) {
+	deployed := m.replacesOlderVersion() && m.job.Rollout.Status == state.RolloutSuccessful
+	if deployed && x.CreateIndex > m.changeIndex && shouldRun(x) {
+		m.failFast = true
+	}
 }
 
 // printCheckWait says how long --fail-fast waits for the failing checks of an allocation, and how to change that.
@@ -116,13 +55,13 @@ func (m *versionMonitor) printCheckWait(x api.AllocListItem) {
 
 	for _, f := range checkFaults(m.job.Group(x.TaskGroup), x) {
 		advice := ""
-		if f.after == wrongListenerTime {
-			advice = " If it needs longer, use --fail-fast=false."
+		if f.After == failfast.WrongListenerTime {
+			advice = " If it needs longer, use --fail-fast=false or fail_fast = false."
 		} else if m.replacesOlderVersion() && m.revertReason == "" {
 			advice = " To give up now, run: " + m.commandLine("deployment fail")
 		}
 		if m.firstReport("check wait", advice) {
-			_ = m.printf("Waiting up to %.0f s, in case the task is still starting.%s\n", f.after.Seconds(), advice)
+			_ = m.printf("Waiting up to %.0f s, in case the task is still starting.%s\n", f.After.Seconds(), advice)
 		}
 	}
 }
@@ -141,46 +80,82 @@ func (m *versionMonitor) awaitsFirstHealth(x api.AllocListItem) bool {
 
 // lastingFault returns the reason of a fault that has lasted long enough, or "".
 func (m *versionMonitor) lastingFault(now time.Time, result outcome, t groupProgress) (reason string) {
-	var faults []fault
+	since := map[string]time.Time{}
+	observe := func(owner string, faults ...failfast.Fault) {
+		for _, f := range faults {
+			key := owner + f.Key
+			since[key] = cmp.Or(m.faultSince[key], now)
+			if now.Sub(since[key]) >= f.After {
+				reason = cmp.Or(reason, alloc.SimplifyCheckNames(f.Reason))
+			}
+		}
+	}
+
 	for _, x := range m.allocs {
 		if !m.runsVersion(x) {
 			continue
 		}
-		faults = append(faults, m.taskFaults(x)...)
+		for _, task := range cli.SortedKeys(x.TaskStates) {
+			if ts := x.TaskStates[task]; shouldRun(x) || ts.Failed {
+				observe(x.ID, failfast.OfTask(task, ts, m.changedTasks[x.ID+" "+task])...)
+			}
+		}
 		if accepted := m.replacesOlderVersion() && x.Healthy; !accepted { // health_check may ignore checks
-			faults = append(faults, checkFaults(m.job.Group(x.TaskGroup), x)...)
+			observe(runKey(x), checkFaults(m.job.Group(x.TaskGroup), x)...)
 		}
 	}
 
-	mayFreeResources := t.Stopping > 0 || len(m.pruned) > 0 || t.batch && t.Running > 0
-	stalled := t.Unplaced > 0 && t.Starting+t.Stabilizing == 0 && !mayFreeResources
-	if b := m.job.Blocked; b != nil && (result == outcomeBlocked || stalled) {
-		faults = append(faults, fault{"unplaced", "an allocation cannot be placed: " + b.Reason, settleTime})
-		if m.firstReport("unplaced") {
-			_ = m.printf("  %5.1fs  cannot place an allocation: %s\n", m.elapsed(), b.Reason)
-		}
-	}
-
-	since := map[string]time.Time{}
-	for _, f := range faults {
-		since[f.key] = cmp.Or(m.faultSince[f.key], now)
-		if now.Sub(since[f.key]) >= f.after {
-			reason = cmp.Or(reason, f.reason)
-		}
+	if m.isUnplaced(result, t) {
+		observe("", failfast.Unplaced(m.job.Blocked))
 	}
 	m.faultSince = since
 	return reason
 }
 
-// applyFailFast gives up on the version if it has a lasting fault, and returns the outcome to continue with. An error
-// ends the command.
+// isUnplaced reports whether only a lack of suitable nodes keeps the version from progressing.
+func (m *versionMonitor) isUnplaced(result outcome, t groupProgress) bool {
+	mayFreeResources := t.Stopping > 0 || len(m.pruned) > 0 || t.batch && t.Running > 0
+	stalled := t.Unplaced > 0 && t.Starting+t.Stabilizing == 0 && !mayFreeResources
+	return m.job.Blocked != nil && (result == outcomeBlocked || stalled)
+}
+
+// noteUnplaced prints why allocations cannot be placed. It keeps the full explanation, which a rollback would change.
+func (m *versionMonitor) noteUnplaced(ctx context.Context, result outcome, t groupProgress) {
+	m.explanation = nil
+	if !m.isUnplaced(result, t) {
+		return
+	}
+
+	if m.firstReport("unplaced") {
+		_ = m.printf("  %5.1fs  cannot place an allocation: %s\n", m.elapsed(), m.job.Blocked.Reason)
+	}
+	m.explanation, _, _ = m.client.ExplainJob(ctx, m.id, api.QueryOptions{Namespace: m.namespace}) // it is optional
+}
+
+func (m *versionMonitor) printExplanation() {
+	if m.explanation != nil {
+		m.clearProgress()
+		_ = alloc.WriteExplanation(m.app.Out, m.explanation)
+		m.explanation = nil
+	}
+}
+
+// applyFailFast follows the leader's decision, or else gives up on a version with a lasting fault. It returns the
+// outcome to continue with. An error ends the command.
 func (m *versionMonitor) applyFailFast(ctx context.Context, result outcome, t groupProgress) (outcome, error) {
-	alreadyFailed := m.replacesOlderVersion() && m.job.Rollout.Failed()
-	if result == outcomeReady || result == outcomeNeedsPromotion || m.finished || alreadyFailed {
+	switch r := m.job.Rollout; {
+	case r.Failed() && r.Fresh && r.ModifyIndex > m.changeIndex:
+		return outcomeFailed, m.giveUp(ctx, alloc.SimplifyCheckNames(r.Description))
+	case r.Failed() && !r.Fresh, result == outcomeReady, result == outcomeNeedsPromotion, m.finished:
 		return result, nil
 	}
 
-	reason := m.lastingFault(time.Now(), result, t)
+	m.noteUnplaced(ctx, result, t)
+	reason := ""
+	if !m.leaderFailsFast() {
+		reason = m.lastingFault(time.Now(), result, t)
+	}
+
 	switch {
 	case reason == "" && result == outcomeBlocked:
 		return outcomeInProgress, nil
@@ -189,18 +164,12 @@ func (m *versionMonitor) applyFailFast(ctx context.Context, result outcome, t gr
 	case m.revertReason != "": // failing the rollback would stop it
 		return outcomeFailed, m.printf("The rollback cannot finish: %s\n", reason)
 	}
-	return outcomeInProgress, m.giveUp(ctx, reason, t)
+	return outcomeInProgress, m.giveUp(ctx, reason)
 }
 
 // giveUp fails the version's deployment, if it has one. It returns nil if monitoring must continue with the rollback.
-func (m *versionMonitor) giveUp(ctx context.Context, reason string, t groupProgress) error {
-	m.clearProgress()
-	if t.Unplaced > 0 { // now, because a rollback changes the explanation
-		if e, _, err := m.client.ExplainJob(ctx, m.id, api.QueryOptions{Namespace: m.namespace}); err == nil {
-			_ = alloc.WriteExplanation(m.app.Out, e)
-		}
-	}
-
+func (m *versionMonitor) giveUp(ctx context.Context, reason string) error {
+	m.printExplanation()
 	if r := m.job.Rollout; r != nil && !r.Ended() {
 		m.lastIndex = 0
 		switch err := m.failDeployment(ctx, reason); {

@@ -38,14 +38,18 @@ type versionMonitor struct {
 	untilHealthy bool // other regions wait for the outcome, so running allocations and healthy canaries do not suffice
 	promotes     bool // with untilHealthy, promote healthy canaries instead of waiting for a user
 
-	failFast   bool
-	faultSince map[string]time.Time // when each current fault was first seen
-	failReason string               // why this monitor failed the deployment; older servers do not store it
+	failFast    bool
+	explanation *state.Explanation   // of the allocations that are unplaced
+	faultSince  map[string]time.Time // when each current fault was first seen
+	failReason  string               // why this monitor failed the deployment; older servers do not store it
 }
 
 // run prints progress until the version reaches an outcome.
 func (m *versionMonitor) run(ctx context.Context) error {
-	m.onCrash = func(x api.AllocListItem) { m.printCrash(ctx, x) }
+	m.onCrash = func(x api.AllocListItem) {
+		m.printCrash(ctx, x)
+		m.noteCrash(x)
+	}
 
 	var wait time.Duration
 	for {
@@ -63,6 +67,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 			return m.abort(ctx, err, m.detachMessage())
 		}
 		m.summaryOnly = totalCount(m.job) > cli.ManyAllocs || m.systemPlan != nil && len(allocs) > cli.ManyAllocs
+		m.failFast = cmp.Or(m.failFast, m.leaderFailsFast())
 		m.printAllocs(allocs)
 		m.printCauses()
 		m.printDependencyWait()
@@ -175,7 +180,7 @@ func (m *versionMonitor) observation(now time.Time) observation {
 			if m.awaitsFirstHealth(x) {
 				return false
 			}
-			return x.CreateIndex < m.changeIndex || now.Sub(m.runningSince[runKey(x)]) >= stableAfter
+			return x.CreateIndex < m.changeIndex || now.Sub(m.runningSince[runKey(x)]) >= stableAfter+m.probation(x)
 		},
 	}
 }

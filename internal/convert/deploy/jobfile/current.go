@@ -92,6 +92,7 @@ func (e *editor) editJob(reason uneditable, hasSource bool) (*state.Job, error) 
 	job.TaskGroups = slices.Clone(job.TaskGroups)
 	g := job.Group(e.group.Name)
 	g.Count = e.count()
+	g.Update.FailFast = e.failFast(false)
 	g.Tasks = slices.Clone(g.Tasks)
 
 	t := g.Task(e.task.Name)

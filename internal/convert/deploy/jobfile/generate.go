@@ -70,6 +70,7 @@ type editor struct {
 	deploy.JobSettings
 	parse    Parser
 	warnings []string
+	level    int
 
 	// The job before the change. It is never modified.
 	job   *state.Job
@@ -99,7 +100,7 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 
 	spec := *req.Job
 	spec.ClearClusterFields()
-	e := &editor{JobSettings: req.Settings, parse: parse, job: &spec}
+	e := &editor{JobSettings: req.Settings, parse: parse, job: &spec, level: req.Level}
 	if err := e.selectTask(req.Submission); err != nil {
 		return nil, err
 	}
@@ -230,6 +231,7 @@ func (e *editor) editFile(source *state.Submission) (*state.Job, *state.Submissi
 	}
 
 	e.editTask()
+	e.editFailFast()
 	if err := errs.First(e.editEnv(), e.editService(), e.editVolume()); err != nil || e.err != nil {
 		return nil, nil, errs.First(e.err, err)
 	}

@@ -1,0 +1,31 @@
+package jobfile
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/jobspecs"
+)
+
+func TestChangesEnableFailFast(t *testing.T) {
+	for _, old := range []*version{shop(t), written(t, handwritten)} {
+		step := func(level int, s settings, want string) {
+			t.Helper()
+			req := deploy.JobGenerateRequest{Settings: s, Job: old.Job, Submission: old.Submission, Level: level}
+			next, err := Generate(req, jobspecs.SubmissionParser(nil))
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantChanges(t, old, next, want)
+			old = next
+		}
+		sameImage := settings{Image: "shop:1"}
+
+		step(feature.FailFast-1, sameImage, "")
+		step(feature.FailFast, settings{}, "")
+		step(feature.FailFast, sameImage, "fail_fast=true")
+		step(feature.FailFast, settings{FailFast: new(false)}, "fail_fast=false")
+		step(feature.FailFast, sameImage, "")
+	}
+}

@@ -1,0 +1,138 @@
+package failfast
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// settleTime is how long a variable may be missing, or an allocation unplaced, before that is fatal.
+	settleTime = 5 * time.Second
+	// WrongListenerTime is how long a task may listen elsewhere. Some programs open a port for debugging or
+	// initialization before the one that they serve.
+	WrongListenerTime = 20 * time.Second
+	// A task is in a crash loop after crashLoopRestarts restarts, or once it has been crashing for crashLoopTime.
+	crashLoopRestarts = 3
+	crashLoopTime     = 10 * time.Second
+)
+
+// Fault is a reason to give up.
+type Fault struct {
+	Key    string // identifies it within its allocation
+	Reason string
+	After  time.Duration // how long it must last
+}
+
+// fatalExit returns why a task that is not running is not expected to recover, or "".
+func fatalExit(t state.TaskState) string {
+	if t.State != state.TaskPending && !t.Failed {
+		return ""
+	}
+
+	var crashes []state.TaskEvent
+	for i := 1; i < len(t.Events); i++ {
+		failure, decision := t.Events[i-1], t.Events[i]
+		final := decision.Type == state.TaskEventNotRestarting
+		switch {
+		case !final && !RestartsByPolicy(decision):
+		case cause.OfNotRestarting(decision.Cause, decision.Message) == cause.Unrecoverable,
+			failure.Cause == cause.ExecFormat:
+			return "cannot start: " + failure.Message
+		case failure.Type != state.TaskEventTerminated: // such as a registry that is down
+		case final:
+			return "failed: " + failure.Message
+		default:
+			crashes = append(crashes, failure)
+		}
+	}
+
+	if len(crashes) < 2 {
+		return ""
+	}
+	last := crashes[len(crashes)-1]
+	if t.Restarts < crashLoopRestarts && time.Duration(last.Time-crashes[0].Time) < crashLoopTime {
+		return ""
+	}
+	return "keeps exiting: " + last.Message
+}
+
+// OfTask returns the fault of a task, if any. Exits count only if recent is set, because the user may have fixed the
+// cause of earlier ones.
+func OfTask(name string, t state.TaskState, recent bool) []Fault {
+	if reason := fatalExit(t); reason != "" && recent {
+		return []Fault{{name, fmt.Sprintf("task %q %s", name, reason), 0}}
+	}
+
+	if n := len(t.Events); n > 0 && t.State == state.TaskPending && t.Events[n-1].Type == state.TaskEventMissing {
+		return []Fault{{name, fmt.Sprintf("task %q cannot start: %s", name, t.Events[n-1].Message), settleTime}}
+	}
+	return nil
+}
+
+// Unplaced returns the fault of a job whose allocations cannot be placed.
+func Unplaced(b *state.Blocked) Fault {
+	return Fault{"unplaced", "an allocation cannot be placed: " + b.Reason, settleTime}
+}
+
+// OfChecks returns a fault for each check that an allocation waits for. Unless the task listens elsewhere,
+// it may only be slow to start, so it gets the whole healthy_deadline.
+func OfChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fault) {
+	for _, c := range g.Checks() {
+		s := c.StateIn(tasks[c.Home].Checks)
+		if s == nil || c.OnUpdate == state.OnUpdateIgnore {
+			continue
+		}
+
+		f := Fault{c.ID, DescribeCheck(*s), g.Update.HealthyDeadline}
+		if s.Cause == cause.ListensElsewhere {
+			f.Key, f.After = f.Key+string(s.Cause), WrongListenerTime
+		} else if !IsFailing(*s) || f.After == 0 {
+			continue
+		}
+		if c.CheckRestart != nil {
+			f.After = max(f.After, c.CheckRestart.Grace)
+		}
+		faults = append(faults, f)
+	}
+	return faults
+}
+
+// RestartsByPolicy reports whether an event announces a restart after a failure.
+func RestartsByPolicy(e state.TaskEvent) bool {
+	return e.Type == state.TaskEventRestarting && cause.OfRestart(e.Cause, e.Message) == cause.Other
+}
+
+// IsFailing reports whether the probes of a check fail.
+func IsFailing(c state.CheckState) bool {
+	return c.Status == state.CheckCritical || c.Status != state.CheckPassing && c.Output != ""
+}
+
+// DescribeCheck returns why a check fails.
+func DescribeCheck(c state.CheckState) string {
+	const maxLines = 2 // an HTTP status or an exit code, and the start of the explanation
+
+	lines := strings.SplitN(c.Output, "\n", maxLines+1)
+	output := strings.Join(lines[:min(len(lines), maxLines)], ": ")
+	return fmt.Sprintf("check %q is failing: %s", c.Name, output)
+}
+
+// Probation returns how much longer than min_healthy_time an allocation must stay healthy because its tasks have
+// crashed: twice as long as they had run. Otherwise a task that crashes every few seconds would pass in between.
+func Probation(g *state.TaskGroup, tasks map[string]state.TaskState) (d time.Duration) {
+	for _, t := range tasks {
+		var started int64
+		for i, e := range t.Events {
+			crashed := e.Type == state.TaskEventTerminated && i+1 < len(t.Events) && RestartsByPolicy(t.Events[i+1])
+			if e.Type == state.TaskEventStarted {
+				started = e.Time
+			} else if crashed && started != 0 && t.State != state.TaskDead {
+				d = max(d, 2*time.Duration(e.Time-started))
+			}
+		}
+	}
+	return min(d, g.Update.HealthyDeadline/2)
+}

@@ -1,0 +1,109 @@
+package sched
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/drover-io/drover/internal/health/failfast"
+	"github.com/drover-io/drover/state"
+)
+
+// hasLasted reports whether a duration has passed since a time, and otherwise schedules an evaluation for then.
+func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
+	due := since + int64(duration)
+	if d.now < due {
+		d.due = earlier(d.due, due)
+	}
+	return d.now >= due
+}
+
+// proven reports whether an allocation counts as healthy for the deployment. One that the deployment has placed must
+// also have outlasted its crashes.
+func (d *jobDiff) proven(a *state.Alloc) bool {
+	g, healthy := d.job.Group(a.TaskGroup), d.healthy(a)
+	if !healthy || g == nil || a.CreateIndex < d.job.JobModifyIndex || a.TaskStates.Restarts() == 0 {
+		return healthy
+	}
+	return d.hasLasted(a.ClientModifyTime, failfast.Probation(g, a.TaskStates.Map()))
+}
+
+// failsFast reports whether update.fail_fast applies. A rollback has no version left to return to.
+func (g *groupDiff) failsFast(d *jobDiff) bool {
+	return g.spec.group.Update.FailFast && !d.job.AutoReverted()
+}
+
+// awaitsStops reports whether a deployment that fails fast stays open, because the old allocations are still stopping.
+// The first crash of their replacements may come only then.
+func (g *groupDiff) awaitsStops(d *jobDiff) bool {
+	if !g.failsFast(d) {
+		return false
+	}
+
+	for i := range g.slots {
+		if a := g.slots[i].stopping; a != nil && !d.hasLasted(a.DesiredTime, g.spec.group.Update.HealthyDeadline) {
+			return true
+		}
+	}
+	return false
+}
+
+// lastingFault returns why a group that fails fast gives up, or "". The clocks of nodes cannot be trusted, so a fault's
+// age counts from its allocation's latest report.
+func (g *groupDiff) lastingFault(d *jobDiff) (reason string) {
+	if !g.failsFast(d) {
+		return ""
+	}
+
+	changedAt, mayProgress := g.rollout.Since, false
+	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+		reachable := d.snap.ClientStatus(a) == a.ClientStatus
+		if !reachable || a.CreateIndex < d.job.CreateIndex {
+			continue
+		}
+
+		unproven := a.TaskGroup == g.spec.group.Name && d.runsVersion(a, d.job) && !d.healthy(a)
+		if unproven {
+			reason = cmp.Or(reason, g.faultOf(d, a))
+		}
+		if a.TerminalClient() {
+			changedAt = max(changedAt, a.ClientModifyTime)
+		} else if unproven || a.TerminalDesired() {
+			mayProgress = true
+		}
+	}
+
+	b := d.job.Blocked
+	if reason != "" || mayProgress || b == nil || b.Groups[g.spec.group.Name] == 0 {
+		return reason
+	}
+	if f := failfast.Unplaced(b); d.hasLasted(max(changedAt, b.Since), f.After) {
+		return f.Reason
+	}
+	return ""
+}
+
+// faultOf returns the reason of an allocation's fault that has lasted long enough, or "".
+func (g *groupDiff) faultOf(d *jobDiff, a *state.Alloc) string {
+	live, recent := !a.TerminalDesired() && !a.TerminalClient(), a.ClientModifyTime >= d.job.SubmitTime
+	tasks := a.TaskStates.Map()
+
+	var faults []failfast.Fault
+	for _, t := range g.spec.group.Tasks {
+		if live || tasks[t.Name].Failed {
+			faults = append(faults, failfast.OfTask(t.Name, tasks[t.Name], recent)...)
+		}
+	}
+	if live && g.spec.group.Update.HealthCheck == state.HealthChecks {
+		faults = append(faults, failfast.OfChecks(g.spec.group, tasks)...)
+	}
+
+	for _, f := range faults {
+		if d.hasLasted(max(a.ClientModifyTime, d.job.SubmitTime), f.After) {
+			return f.Reason
+		}
+	}
+	if live && recent && a.Health == state.HealthUnhealthy {
+		return describeFailure(a)
+	}
+	return ""
+}

@@ -1,0 +1,98 @@
+package sched
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
+)
+
+// newUpdate returns a world in which the replacement of a healthy allocation has just been planned.
+func newUpdate(t *testing.T, failFast bool, memoryMB int) healthWorld {
+	w := newHealthWorld(t, 1)
+	w.allHealthy()
+	w.converge()
+	w.register(checkedJob(1, func(j *state.Job) {
+		g := &j.TaskGroups[0]
+		g.Update.FailFast = failFast
+		g.Tasks[0].Env = map[string]string{"VERSION": "2"}
+		g.Tasks[0].Resources.MemoryMB = memoryMB
+	}))
+	w.converge()
+	return w
+}
+
+func (w healthWorld) wantRolloutAfter(d time.Duration, status, reason string) {
+	w.t.Helper()
+	w.wait(d)
+	w.converge()
+	if r := w.snap().Job("default", "web").Rollout; r.Status != status || !strings.Contains(r.Description, reason) {
+		w.t.Fatalf("the deployment is %s (%s), want %s (%s)", r.Status, r.Description, status, reason)
+	}
+}
+
+// crashedTask returns a task that has crashed after each of n runs of 12 s.
+func crashedTask(n int, status string) state.TaskState {
+	t := state.TaskState{State: status, Restarts: n}
+	for i := range int64(n) {
+		start := 1 + i*int64(14*time.Second)
+		t.Events = append(t.Events, state.TaskEvent{Type: state.TaskEventStarted, Time: start},
+			state.TaskEvent{Type: state.TaskEventTerminated, Time: start + int64(12*time.Second)},
+			state.TaskEvent{Type: state.TaskEventRestarting, Cause: cause.Other})
+	}
+	return t
+}
+
+func TestLeaderFailsFast(t *testing.T) {
+	missing := state.TaskState{State: state.TaskPending, Events: []state.TaskEvent{{Type: state.TaskEventMissing}}}
+	elsewhere := state.TaskState{State: state.TaskRunning, Checks: []state.CheckState{{Cause: cause.ListensElsewhere}}}
+
+	for _, c := range []struct {
+		task   state.TaskState
+		after  time.Duration
+		reason string
+	}{
+		{crashedTask(2, state.TaskPending), 0, "keeps exiting"},
+		{missing, 5 * time.Second, "cannot start"},
+		{elsewhere, 20 * time.Second, "is failing"},
+	} {
+		w := newUpdate(t, false, 64)
+		w.task(w.latest("web.web[0]"), state.HealthStarting, c.task)
+		w.wantRolloutAfter(time.Minute, state.RolloutRunning, "")
+
+		w = newUpdate(t, true, 64)
+		w.task(w.latest("web.web[0]"), state.HealthStarting, c.task)
+		if c.after > 0 {
+			w.wantRolloutAfter(c.after-time.Second, state.RolloutRunning, "")
+		}
+		w.wantRolloutAfter(time.Second, state.RolloutFailed, c.reason)
+	}
+}
+
+func TestLeaderFailsFastWithoutRoom(t *testing.T) {
+	w := newUpdate(t, true, 1<<22)
+	w.wantRolloutAfter(4*time.Second, state.RolloutRunning, "")
+	w.wantRolloutAfter(time.Second, state.RolloutFailed, "cannot be placed")
+}
+
+func TestCrashedAllocationMustOutlastItsRun(t *testing.T) {
+	w := newUpdate(t, false, 64)
+	task := crashedTask(1, state.TaskRunning)
+	task.Checks = []state.CheckState{{Status: state.CheckPassing}}
+	w.task(w.latest("web.web[0]"), state.HealthHealthy, task)
+
+	w.wantRolloutAfter(23*time.Second, state.RolloutRunning, "")
+	w.wantRolloutAfter(time.Second, state.RolloutSuccessful, "")
+}
+
+func TestFailingFastWaitsForOldAllocationsToStop(t *testing.T) {
+	w := newUpdate(t, true, 64)
+	w.allHealthy()
+	w.wantRolloutAfter(time.Second, state.RolloutRunning, "")
+	w.wantRolloutAfter(time.Minute, state.RolloutRunning, "")
+
+	w.report(w.allocsNamed("web.web[0]")[0], state.ClientComplete)
+	w.wantRolloutAfter(0, state.RolloutSuccessful, "")
+}
