@@ -19,7 +19,7 @@ BUILD       := $(COMPILE) build -p $(CORES) -ldflags '-s -w'
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres deps-nginx demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-sites fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres deps-registry deps-nginx demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-sites fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -39,6 +39,9 @@ deps-test:
 
 deps-postgres:
 	@WITH_POSTGRES=1 bash dist/deps.sh
+
+deps-registry:
+	@WITH_REGISTRY=1 bash dist/deps.sh
 
 deps-nginx:
 	@WITH_NGINX=1 bash dist/deps.sh
@@ -172,7 +175,7 @@ package: build ## write only the Debian packages for amd64 and arm64 into bin (A
 	  bash dist/release.sh $(BIN)/package >/dev/null
 	@mv $(BIN)/package/*.deb $(BIN) && rm -r $(BIN)/package && ls $(BIN)/drover_*.deb
 
-drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres, DRILL=backup)
+drills: deps-postgres deps-registry build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres, DRILL=backup)
 ifneq ($(DRILL),backup)
 	@$(BUILD) -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(filter-out backup,$(DRILL))
@@ -210,7 +213,7 @@ bench-mistakes: deps $(BIN)/hello ## measure how soon drover deploy names and ro
 bench-logs: deps ## measure the CPU time of the logs of 100 tasks, and check their copy on a server (LOGS="--for 20s")
 bench-growth: deps ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
 bench-ingress: deps-nginx ## compare ingress with nginx and Traefik (INGRESS="--runs 1")
-bench-deploy: deps-test $(BIN)/hello ## measure a new job's first response and a rolling update, beside plain containerd (DEPLOY="--runs 1")
+bench-deploy: deps-test deps-registry $(BIN)/hello ## measure a first response and a rolling update beside plain containerd, and a registry's traffic and an update's downtime beside the last release (DEPLOY=--only-registry)
 bench-network: bench-sites deps $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
 bench-services: ## measure the server load of 5,000 simulated nodes and 10,000 services (SERVICES="--nodes 100 --services 200")
 bench-sched: ## measure the scheduler's CPU time per allocation (SCHED="--nodes 1000 --runs 1")

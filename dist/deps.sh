@@ -37,6 +37,9 @@ fi
 if [ "${WITH_NGINX:-}" = 1 ]; then
   command -v nginx >/dev/null || missing+=(nginx-light) # the benchmark's baseline
 fi
+if [ "${WITH_REGISTRY:-}" = 1 ]; then # for the drills and bench-deploy
+  command -v docker-registry >/dev/null || missing+=(docker-registry)
+fi
 if [ "${WITH_HAPROXY:-}" = 1 ]; then
   command -v haproxy >/dev/null || missing+=(haproxy)
 fi

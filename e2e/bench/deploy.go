@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/e2e/released"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
@@ -61,6 +62,8 @@ func deployFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	d := &deployBench{bench: b}
 	f.IntVar(&d.count, "count", 20, "number of containers in the rolling update")
 	f.BoolVar(&d.verbose, "verbose", false, "print the output of every deployment")
+	baseline := addBaselineFlag(f, released.Level5)
+	onlyRegistry := f.Bool("only-registry", false, "measure only the deployments from a registry")
 
 	return func(ctx context.Context) error {
 		if d.count < 1 {
@@ -70,6 +73,10 @@ func deployFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil || testbed.OuterUID() != 0 {
 			return errors.New("the deploy benchmark needs root and containerd, which `make deps-test` installs")
 		}
+		if err := b.measureRegistry(ctx, *baseline); err != nil || *onlyRegistry {
+			return err
+		}
+
 		if d.image, err = testbed.WriteImage(b.hello, b.dir, "hello"); err != nil {
 			return err
 		}

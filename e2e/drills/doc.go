@@ -24,6 +24,9 @@
 // The "regions" drill pairs two clusters that are 80 ms apart. Its time is the longest interruption of a service that
 // fails over, or how long a tunnel outlives the pairing.
 //
+// The "registry" drill rolls private images out from docker-registry, stops it, crashes the node of a single replica,
+// and rolls back. Its time is that from the crash until all allocations serve.
+//
 // The limit on the slowest recovery grows with the reference workload, up to twofold; "bound_seconds" is the limit
 // that applied. Limits on medians check Drover's timers and are fixed, as is the limit of the "regions" drill.
 //

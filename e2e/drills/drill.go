@@ -33,6 +33,7 @@ type drill struct {
 	openCluster      bool          // use an open cluster instead of a secure one
 	released         string        // commit of the release that the agents start with; each run upgrades one
 	ownBinaries      bool          // each machine has its own copy of the binary
+	registry         bool          // the agents trust rig.registry
 	cases            int           // the number of runs of a drill whose runs all differ
 
 	sites []testbed.SiteOptions
@@ -58,7 +59,7 @@ func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
 		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills(), siteDrills(),
-		floatingIPDrills(), regionDrills())
+		floatingIPDrills(), regionDrills(), registryDrills())
 }
 
 // runs returns how many times the fault is injected.
@@ -137,6 +138,10 @@ func (d drill) open(o options) (*rig, error) {
 			n.Binary = o.released[d.released]
 			return nil
 		}
+	}
+	if d.registry {
+		r.registry = &testbed.Registry{Dir: dir, User: "ci", Password: "drill-password"}
+		opts.ConfigFor = r.registry.AgentConfig
 	}
 	if d.memoryMB > 0 {
 		opts.Prepare = func(n *testbed.Node) (err error) {

@@ -26,7 +26,8 @@ type rig struct {
 	dir   string
 	tally tally
 
-	memory *testbed.MemoryLimit // nil without drill.memoryMB
+	memory   *testbed.MemoryLimit // nil without drill.memoryMB
+	registry *testbed.Registry    // nil without drill.registry
 
 	ingressHost string // if set, the service is also called through each node's ingress
 

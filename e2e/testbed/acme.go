@@ -67,6 +67,13 @@ func (a *ACME) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 
 // configure writes the files of a server at the given address, and returns its certificate.
 func (a *ACME) configure(at net.IP) ([]byte, error) {
+	cert, err := writeCertificate(at, a.file(certFile), a.file(keyFile))
+	config := fmt.Appendf(nil, pebbleConfig, at, a.file(certFile), a.file(keyFile))
+	return cert, errors.Join(err, os.WriteFile(a.file(configFile), config, 0o600))
+}
+
+// writeCertificate writes a self-signed certificate for an address and its key, and returns the certificate.
+func writeCertificate(at net.IP, certPath, keyPath string) ([]byte, error) {
 	public, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return nil, err
@@ -76,9 +83,8 @@ func (a *ACME) configure(at net.IP) ([]byte, error) {
 	der, keyErr := x509.MarshalPKCS8PrivateKey(key)
 	cert = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
 	return cert, errors.Join(certErr, keyErr,
-		os.WriteFile(a.file(configFile), fmt.Appendf(nil, pebbleConfig, at, a.file(certFile), a.file(keyFile)), 0o600),
-		os.WriteFile(a.file(certFile), cert, 0o600),
-		os.WriteFile(a.file(keyFile), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600))
+		os.WriteFile(certPath, cert, 0o600),
+		os.WriteFile(keyPath, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600))
 }
 
 // Start runs the servers on an address, and returns the root of the certificates that they issue, in PEM.
