@@ -54,8 +54,11 @@ func TestBackupRestoreIncludesItsUnit(t *testing.T) {
 				state.BackupVolume{Key: name, Namespace: "default", Name: name, Snapshot: name})
 		}
 		h.must(state.ChangeBackups{Term: testTerm, Add: b})
+		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "team",
+			Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite}}}})
+		h.token("team")
 		restore := func(name string) error {
-			_, err := h.as("s1", "developer").RestoreBackup(t.Context(), name, &api.BackupRestoreRequest{},
+			_, err := h.as("s1", "team").RestoreBackup(t.Context(), name, &api.BackupRestoreRequest{},
 				api.WriteOptions{})
 			return err
 		}
