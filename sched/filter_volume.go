@@ -286,7 +286,7 @@ func (r dataElsewhere) remedy(spec *groupSpec, nodes []*candidateNode) (string, 
 	if snap := spec.volumeSnap; snap != nil {
 		key := snap.VolumeKey(spec.job.Namespace, r.volume, true)
 		if command := snap.RecoveryCommand(key, r.node.ID); command != "" {
-			return action + ", or restore its backup: " + command, len(nodes)
+			return action + ", or restore its backup with `" + command + "`", len(nodes)
 		}
 	}
 	return action + "; to start elsewhere without the data, purge the job and run it again", len(nodes)

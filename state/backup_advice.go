@@ -97,7 +97,7 @@ func (s *Snapshot) giveUpCommand(v *Volume, nodeID string) (prefix string, lost 
 // orRecover returns the part of a remedy that offers RecoveryCommand, or "".
 func (s *Snapshot) orRecover(v *Volume) string {
 	if command := s.RecoveryCommand(v.Key(), v.NodeID); command != "" {
-		return " or, if the data is permanently lost, restore its backup: " + command
+		return " or, if the data is permanently lost, restore its backup with `" + command + "`"
 	}
 	return ""
 }

@@ -129,7 +129,7 @@ func (s *Snapshot) RestoredWith(r *VolumeRestore) []*VolumeRestore {
 // running, or it has just been completed for another volume and no job has changed since. A script that restores each
 // volume in turn thus restores them once.
 func (s *Snapshot) CoversRequest(r *VolumeRestore, now int64) bool {
-	const within = time.Minute
+	const within = 10 * time.Minute
 	var running bool
 	var ended int64
 	for _, member := range append(s.RestoredWith(r), r) {

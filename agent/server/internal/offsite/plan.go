@@ -161,12 +161,28 @@ func (h history) awaited(snap *state.Snapshot, saved []state.BackupVolume) (all 
 			supersedes := s.Key == v.Key && s.Type != api.VolumeTypeNamed && s.Snapshot != ""
 			return backupmanifest.Original(s.Repository) == repository || supersedes
 		}
-		lost := snap.AwaitsData(v.Key) || v.Type == api.VolumeTypeNamed && snap.AwaitsNamedVolume(v.Key, v.NodeID)
+		lost := snap.AwaitsData(v.Key) || h.awaitsNamed(snap, v)
 		if lost && !snap.OfDeletedNamespace(v) && !slices.ContainsFunc(saved, listed) {
 			all = append(all, h.fallback(v, fmt.Sprintf("volume %s is waiting for its data", v.Name)))
 		}
 	}
 	return all
+}
+
+// awaitsNamed reports whether v is the newest data of a named volume that a job needs from a lost node. It may have
+// been restored on that node and never saved there.
+func (h history) awaitsNamed(snap *state.Snapshot, v state.BackupVolume) bool {
+	if v.Type != api.VolumeTypeNamed {
+		return false
+	}
+
+	nodeID := snap.RestoredTo(v.Key, v.NodeID, 0)
+	for _, other := range h {
+		if other.Key == v.Key && other.NodeID == nodeID {
+			nodeID = v.NodeID
+		}
+	}
+	return snap.AwaitsNamedVolume(v.Key, nodeID)
 }
 
 // shorten limits an error that is stored in the state.

@@ -11,20 +11,27 @@ import (
 )
 
 // suggestUnitRestore prints the commands that restore the volumes which are written together with a restored one.
-func suggestUnitRestore(ctx context.Context, a *cli.App, c *api.Client, name, snapshot string) {
+// wasPending means that the cluster knows which of them remain.
+func suggestUnitRestore(ctx context.Context, a *cli.App, c *api.Client, name, snapshot string, wasPending bool) {
 	v, _, err := c.Volume(ctx, name, api.QueryOptions{})
 	if err != nil || v.Pool == nil || v.Pool.Primary() == nil || len(v.Pool.Primary().Status.Unit) == 0 {
 		return // the restore has succeeded in any case
 	}
 
+	others, _, _ := c.Volumes(ctx, api.QueryOptions{}) // only adds details
+	others = slices.DeleteFunc(others, func(o api.VolumeView) bool {
+		inUnit := o.Pool != nil && o.Pool.ID != v.Pool.ID && slices.Contains(v.Pool.Primary().Status.Unit, o.Pool.ID)
+		return !inUnit || wasPending && o.RestoreCommand == ""
+	})
+	if wasPending && len(others) == 0 {
+		return
+	}
+
 	fmt.Fprintln(a.Err, "It is written together with other volumes. Restore them too before you start the job, "+
 		"unless you already have.")
-	all, _, _ := c.Volumes(ctx, api.QueryOptions{}) // only adds details
-	for _, o := range all {
-		if o.Pool != nil && o.Pool.ID != v.Pool.ID && slices.Contains(v.Pool.Primary().Status.Unit, o.Pool.ID) {
-			list, _ := c.VolumeSnapshots(ctx, o.Name, api.QueryOptions{}) // the suggested command shows the error
-			fmt.Fprintln(a.Err, " ", restoreAdvice(o.Namespace, o.Name, snapshot, list))
-		}
+	for _, o := range others {
+		list, _ := c.VolumeSnapshots(ctx, o.Name, api.QueryOptions{}) // the suggested command shows the error
+		fmt.Fprintln(a.Err, " ", restoreAdvice(o.Namespace, o.Name, snapshot, list))
 	}
 }
 
