@@ -124,6 +124,17 @@ type PollResponse struct {
 	LogDestination  uint64 `json:",omitempty"` // changes with the LogDestination; 0 if logs are not forwarded
 
 	Region string `json:",omitempty"` // see state.Snapshot.RegionName
+
+	Prepare []PrepareOrder `json:",omitempty"` // all preparations of the node, also in an incremental poll
+}
+
+// PrepareOrder is a state.Preparation as its node needs it.
+type PrepareOrder struct {
+	Alloc   *state.Alloc            // a placeholder that has the preparation's ID
+	Job     *state.Job              // with only the allocation's group
+	Volumes *state.VolumeScope      `json:",omitempty"`
+	Images  *state.ImageScope       `json:",omitempty"`
+	Status  state.PreparationStatus `json:",omitzero"`
 }
 
 // RunOrder is one allocation to start, or several whose rows differ only in ID, index and name.
@@ -155,6 +166,7 @@ func (o RunOrder) Rows() []*state.Alloc {
 type ReportRequest struct {
 	ClusterID string
 	Report    state.NodeReport
+	Prepared  map[string]state.PreparationStatus `json:",omitempty"` // by the ID of a PrepareOrder's allocation
 }
 
 // ReportResponse acknowledges that a report is in the Raft log.

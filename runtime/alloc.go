@@ -45,6 +45,8 @@ type alloc struct {
 	skipDelay chan struct{} // closed to skip any shutdown_delay
 	restored  bool          // the allocation was already on the node when the Runner was opened
 
+	placeholder bool // it belongs to a preparation
+
 	// Guarded by Runner.mu.
 	busy          bool // a goroutine is running the allocation
 	waiting       bool // waiting for other allocations to stop
@@ -72,12 +74,15 @@ type alloc struct {
 	probeOutputs map[string]probeOutput // by check ID
 	taskLogs     map[string]*taskLog
 	volumePaths  map[string]string // see mountedVolumes
+
+	withheld map[string]map[int][]byte // by task, see withheldTexts; guarded by mu
 }
 
 func newAlloc(r *Runner, id string) *alloc {
 	a := &alloc{
 		r: r, id: id, dir: filepath.Join(r.allocsDir(), id), images: map[string]string{},
-		stop: make(chan struct{}), confirmed: make(chan struct{}), skipDelay: make(chan struct{}),
+		withheld: map[string]map[int][]byte{},
+		stop:     make(chan struct{}), confirmed: make(chan struct{}), skipDelay: make(chan struct{}),
 		updated: make(chan struct{}, 1), wakeCh: make(chan struct{}, 1), setupLock: make(chan struct{}, 1),
 	}
 	a.log = redact.Logger(r.log.With("alloc", id), a.secrets.hide)

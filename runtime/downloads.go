@@ -15,15 +15,15 @@ import (
 const tablePollInterval = 100 * time.Millisecond
 
 // confineDownloads returns the context for downloading a task's artifacts and image.
-func (t *task) confineDownloads(ctx context.Context) (context.Context, error) {
-	rec, cfg := t.a.record(), &t.a.r.cfg
-	if rec.Images == nil || !rec.Images.Confined || cfg.Services == nil {
+func (a *alloc) confineDownloads(ctx context.Context, task string) (context.Context, error) {
+	rec, cfg := a.record(), &a.r.cfg
+	if !rec.confined() || cfg.Services == nil {
 		return ctx, nil
 	}
 
 	table := cfg.Services()
 	for ; table == nil; table = cfg.Services() {
-		if err := pause.For(t.killCtx, tablePollInterval); err != nil {
+		if err := pause.For(ctx, tablePollInterval); err != nil {
 			return nil, err
 		}
 	}
@@ -33,20 +33,22 @@ func (t *task) confineDownloads(ctx context.Context) (context.Context, error) {
 	}
 
 	// The whole specification is not known yet, because templates may be among the artifacts.
-	spec := TaskSpec{ID: TaskID{AllocID: t.a.id, Task: t.name}, Config: map[string]any{}}
+	spec := TaskSpec{ID: TaskID{AllocID: a.id, Task: task}, Config: map[string]any{}}
 	if cfg.Complete != nil && rec.Alloc.Slot > 0 {
-		cfg.Complete(t.a.stepInput(rec), &spec)
+		cfg.Complete(a.stepInput(rec), &spec)
 		guard.NetNS, guard.ResolvConf = spec.NetNS, spec.ResolvConf
 	}
 
 	guard.CheckPort = func(to netip.AddrPort) error {
 		if to.Addr().IsLoopback() {
-			return t.a.r.checkLocalPort(rec.Alloc.Namespace, int(to.Port()))
+			return a.r.checkLocalPort(rec.Alloc.Namespace, int(to.Port()))
 		}
 		return guard.Probe(to)
 	}
 	return netguard.NewContext(ctx, guard), nil
 }
+
+func (r *record) confined() bool { return r.Images != nil && r.Images.Confined }
 
 // checkLocalPort returns an error if a port of this node belongs to a protected allocation of another namespace.
 func (r *Runner) checkLocalPort(namespace string, port int) error {

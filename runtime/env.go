@@ -35,6 +35,7 @@ type envInput struct {
 	devices map[string]string // device variables, with full names
 
 	rendered map[string]string // variables from templates with env = true
+	texts    map[int][]byte    // by template; used instead of their files
 }
 
 // environment returns the task's complete environment.

@@ -44,7 +44,7 @@ func (a *alloc) addSecrets(variables []templates.Variable) {
 			grown = a.secrets.set.Add(value, state.PlainText(value, 3*len(value))) || grown
 		}
 	}
-	if !grown {
+	if !grown || a.placeholder {
 		return
 	}
 	if err := a.secrets.save(a.dir, a.r.cfg.HoldSecrets); err != nil {
@@ -87,7 +87,7 @@ func (s *secretValues) hide(text string) string { return s.set.Hide(s.tokens.hid
 // Redact replaces the values of the variables that any allocation on the node has read. It is for the logs of drivers.
 func (r *Runner) Redact(text string) string {
 	r.mu.Lock()
-	allocs := slices.Collect(maps.Values(r.allocs))
+	allocs := r.allocsAndPlaceholders()
 	r.mu.Unlock()
 	for _, a := range allocs {
 		text = a.secrets.hide(text)

@@ -229,6 +229,9 @@ func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
 		s.Variables = tr.dependencies()
 		s.RestartCause, s.RestartPending = tr.pendingRestart()
 		s.Restarting = tr.Restart != ""
+		if tr.Phase == phaseRunning {
+			s.RestartError = truncateMessage(cmp.Or(tr.TemplateError, tr.RestartError), maxMessage)
+		}
 		s.SizeIndex = sizeIndex(rec.Alloc)
 		if rec.needsResize(name) {
 			s.SizeIndex, s.ResizeError = tr.SizeIndex, tr.ResizeError

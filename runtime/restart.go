@@ -12,7 +12,7 @@ import (
 
 // Every voluntary restart follows one procedure:
 //
-//	grant -> deregister -> shutdown_delay -> kill signal -> start
+//	pull the image -> grant -> deregister -> shutdown_delay -> kill signal -> start
 //
 // A task that needs a restart reports it (TaskState.RestartPending). The leader grants it within the group's disruption
 // budget by raising the allocation's VariablesIndex. The task then records taskRecord.Restart, which deregisters it and
@@ -73,6 +73,10 @@ func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) erro
 	if name != "" && tasks[0].record().Phase == phaseDead {
 		return fmt.Errorf("task %q has already finished: %w", name, ErrNotRunning)
 	}
+	if err := a.checkRestart(ctx, tasks); err != nil {
+		return err
+	}
+
 	queue := o.Queue > 0 && a.r.budgeted()
 	a.saveBestEffort(func(rec *record) {
 		for _, t := range tasks {

@@ -169,6 +169,9 @@ type Runner struct {
 	allocs map[string]*alloc
 	outbox outbox
 
+	preparations map[string]*preparation // by ID; guarded by mu
+	pulled       map[pullKey]pulledImage // see pullAhead; guarded by mu
+
 	templates       templates.Pool
 	values          Values
 	node            *nodeValues
@@ -205,7 +208,7 @@ func Open(cfg Config) (*Runner, error) {
 	}
 	r := &Runner{
 		cfg: cfg, log: cfg.Logger.Named("runner"),
-		drivers: map[string]*inventory{}, allocs: map[string]*alloc{},
+		drivers: map[string]*inventory{}, allocs: map[string]*alloc{}, pulled: map[pullKey]pulledImage{},
 		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1), runStarted: make(chan struct{}, 1),
 	}
 	r.node, r.values = &nodeValues{node: cfg.Node}, cfg.Values
@@ -286,6 +289,7 @@ func (r *Runner) dispatch(ctx context.Context, wg *sync.WaitGroup) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.collectFinished()
+	r.dispatchPreparations(ctx, wg)
 	for _, a := range r.allocs {
 		if a.waiting {
 			a.wake()

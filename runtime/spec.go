@@ -90,7 +90,7 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 		s.Stdout, s.Stderr = os.DevNull, os.DevNull
 	}
 	in := envInput{alloc: rec.Alloc, job: rec.Job, group: rec.group(), task: t, node: node, spec: s, devices: deviceEnv}
-	in.generation = rec.Generation
+	in.generation, in.texts = rec.Generation, a.withheldTexts(name)
 	in.tokens, in.apiSocket = a.identityEnv(t), rec.Tasks[name].APISocket
 	driver, _ := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(Confiner)
 	if in.inContainer = driver != nil && driver.InContainer(); !in.inContainer {

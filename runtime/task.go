@@ -136,7 +136,7 @@ func (t *task) prepare(ctx context.Context) {
 		tr.Outdated = false
 		tr.LeftAt = 0
 		tr.Requested = restartRequest{}
-		tr.TemplateRestart = ""
+		tr.TemplateRestart, tr.TemplateError, tr.RestartError = "", "", ""
 		tr.State.Checks = nil // results that a Checker recorded for the previous run
 	}, events...))
 	if err != nil && t.killCtx.Err() == nil {
@@ -267,7 +267,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if kind, err := t.a.mountVolumes(ctx, t.name); err != nil {
 		return Started{}, kind, err
 	}
-	ctx, err := t.confineDownloads(ctx)
+	ctx, err := t.a.confineDownloads(ctx, t.name)
 	if err == nil {
 		err = t.fetchArtifacts(ctx)
 	}

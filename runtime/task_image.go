@@ -21,6 +21,10 @@ const (
 
 // pullImage makes the task's image available. A slow pull gets a single event, which is updated with the progress.
 func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) error {
+	if t.usePulledImage(spec) {
+		return nil
+	}
+
 	done := make(chan error, 1)
 	var wg sync.WaitGroup
 	defer wg.Wait()

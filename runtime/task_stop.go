@@ -177,6 +177,7 @@ func (t *task) watch(ctx context.Context) {
 		wg.Go(func() { t.watchTemplates(watchCtx, requests) })
 		wg.Go(func() { t.forwardUnhealthy(watchCtx, requests) })
 		wg.Go(func() { t.watchIdentities(watchCtx) })
+		wg.Go(func() { t.watchRestartError(watchCtx) })
 	}
 	defer stopWatchers()
 	for {

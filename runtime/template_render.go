@@ -25,6 +25,7 @@ type rendering struct {
 	templates.Rendered
 	reads         []state.VariableDependency
 	readsServices bool
+	readsFiles    bool
 	refused       bool // a server refused to read a variable
 }
 
@@ -82,7 +83,12 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 		err = fmt.Errorf("the task's templates render more than %d MiB in total", maxRendered>>20)
 	}
 	if err == nil && t.Envvars {
-		_, err = readEnv(out.Text, t.DestPath)
+		if _, err = readEnv(out.Text, t.DestPath); err == nil {
+			err = r.checkEnv(i, out.Text)
+		}
+	}
+	if err == nil && r.onlyForPulls(i) {
+		out.Rendered = r.withhold(i, out.Text)
 	}
 	if errors.Is(err, templates.ErrMissing) {
 		err = fmt.Errorf("%w: %w", err, ErrUnavailable)
@@ -122,6 +128,7 @@ func (r *renderer) read(ctx context.Context, t *state.Template, out *rendering, 
 			return nil, nil
 		}
 	case "file":
+		out.readsFiles = true
 		return r.readFile(args[0])
 	case "variable", "variables":
 		return r.readVariables(ctx, out, variableQuery{path: args[0], prefix: function == "variables"})

@@ -134,6 +134,7 @@ type templateUpdate struct {
 	texts   map[int][]byte // files to write
 	changed []int          // templates that the task must be notified of
 	waiting []string       // files whose change needs a restart that is not granted yet
+	failure string         // see taskRecord.TemplateError
 }
 
 // update renders all templates and applies the changes that are due.
@@ -201,31 +202,50 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 	case ctx.Err() != nil, isTemporary(err):
 		return err
 	case err != nil:
-		u.reads[i] = markFailed(out.reads, u.reads[i])
-		w.report(i, err)
+		w.keepFile(r, i, out, err, u)
 		if out.refused {
 			w.dueBy(time.Now().Add(refusedRetry))
 		}
 		return nil
 	}
-	delete(w.failures, i)
+
 	inProgress := slices.Contains(u.changed, i)
-	if out.Digest == u.digests[i] && !inProgress || r.files[i].hasContent(out.Text) {
-		u.digests[i], u.reads[i] = out.Digest, out.reads
-		delete(w.debounce, i)
+	switch {
+	case out.Digest == u.digests[i] && !inProgress || r.files[i].hasContent(out.Text):
+	case inProgress:
+		u.texts[i] = out.Text
+	case !r.affectsTask(i, out.Text):
+		if err := r.write(i, out.Text); err != nil {
+			return err
+		}
+	case w.admitChange(ctx, r, i, out, u):
+		u.changed, u.texts[i] = append(u.changed, i), out.Text
+	default:
 		return nil
 	}
-	if !inProgress {
-		if !w.mayApply(i, tpl, out, u) {
-			return nil
-		}
-		u.changed = append(u.changed, i)
-	}
-	u.digests[i] = out.Digest
-	u.reads[i] = out.reads
-	u.texts[i] = out.Text
+	u.digests[i], u.reads[i] = out.Digest, out.reads
+	delete(w.failures, i)
 	delete(w.debounce, i)
 	return nil
+}
+
+// keepFile records that a template's file stays as it is because of an error.
+func (w *templateWatcher) keepFile(r *renderer, i int, out rendering, err error, u *templateUpdate) {
+	u.reads[i] = markFailed(out.reads, u.reads[i])
+	w.report(i, err)
+	if r.task.Templates[i].ChangeMode == state.ChangeRestart {
+		u.failure = fmt.Sprintf("task %q: %v", r.task.Name, withoutErrorClass(err))
+	}
+}
+
+// admitChange is like mayApply, but first makes sure that the task could start again.
+func (w *templateWatcher) admitChange(ctx context.Context, r *renderer, i int, out rendering, u *templateUpdate) bool {
+	err := r.checkChange(ctx, i, out.Text, u.texts)
+	if err != nil && ctx.Err() == nil {
+		w.keepFile(r, i, out, err, u)
+		w.dueBy(time.Now().Add(restartRecheck))
+	}
+	return err == nil && w.mayApply(i, &r.task.Templates[i], out, u)
 }
 
 // mayApply reports whether a changed template is applied now. Variables change only with a grant, and apply
@@ -302,7 +322,7 @@ func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpd
 	if len(u.waiting) > 0 {
 		waiting = strings.Join(u.waiting, ", ") + " changed"
 	}
-	if len(u.changed) == 0 && tr.ReadAt == applied && tr.TemplateRestart == waiting &&
+	if len(u.changed) == 0 && tr.ReadAt == applied && tr.TemplateRestart == waiting && tr.TemplateError == u.failure &&
 		slices.Equal(u.digests, tr.Rendered) && sameReads(u.reads, tr.Reads) {
 		return nil
 	}
@@ -310,7 +330,7 @@ func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpd
 		tr.Rendered = u.digests
 		tr.Reads = u.reads
 		tr.Changed = nil
-		tr.ReadAt, tr.TemplateRestart = applied, waiting
+		tr.ReadAt, tr.TemplateRestart, tr.TemplateError = applied, waiting, u.failure
 	}))
 }
 

@@ -97,6 +97,9 @@ func (in *envInput) readTemplates(root string) error {
 			continue
 		}
 		text, err := files[i].read()
+		if given, ok := in.texts[i]; ok {
+			text, err = given, nil
+		}
 		if errors.Is(err, fs.ErrNotExist) {
 			secretsPending = secretsPending || secretEnvFile.MatchString(files[i].Path)
 			continue // not rendered yet

@@ -79,7 +79,12 @@ func (r *Runner) neededImages() (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	for _, a := range r.allocs {
+	for _, image := range r.pulled {
+		if time.Now().Before(image.until) {
+			names = append(names, image.name)
+		}
+	}
+	for _, a := range r.allocsAndPlaceholders() {
 		rec := a.record()
 		if rec == nil || rec.Ended {
 			continue

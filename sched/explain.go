@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -255,6 +256,10 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 		e.Waits = append(e.Waits, h.String())
 	}
 	e.Waits = append(e.Waits, g.heldReasons()...)
+	if row := g.unprepared(out.diff); row != nil {
+		e.Awaiting = len(g.awaitingStop)
+		e.Waits = append(e.Waits, "waits because "+jobcondition.DescribePreparation(out.diff.snap, row))
+	}
 	if e.Queued = g.batchLimit.queued; e.Queued > 0 {
 		e.Waits = append(e.Waits, g.queueReason())
 	}

@@ -264,11 +264,16 @@ func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool
 		return false
 	}
 	old := s.live[0]
+	node := p.nodeToPrepare(out.diff, g, &r, old)
 	if g.isReplacing(old) || !g.mayStop(out.diff, s, old, limit) || !g.fitsAfterStop(r.spec, old, p.salt) {
 		return false
 	}
 	g.disrupt(out.diff, s, old)
 	r.alongside = old
+	if !p.preparedOn(g, &r, old, node) {
+		g.deferred = append(g.deferred, r)
+		return true
+	}
 	r.description = because("stopped to fit a canary into quota %q", q.quota.Name)
 	g.stopFirst = append(g.stopFirst, r)
 	p.builder.stop(out.diff.job, []stop{{old, r.description}})

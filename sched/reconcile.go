@@ -30,6 +30,7 @@ import (
 //     data, the old allocation stops first, provided that the budget allows it. No voluntary stop (for a rollout, a
 //     drain or a node that lost capacity) makes more slots unavailable than the group's strategy allows. An allocation
 //     that receives no traffic may always be stopped.
+//   - An update stops a working allocation first only once a node has prepared its replacement (state.Preparation).
 //   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
 //     are replaced with the last stable version (state.StableVersion). A failed rollout does not stop rescheduling.
 //   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
@@ -134,6 +135,7 @@ func (p *pass) planJob(job *state.Job) outcome {
 	out.complete = out.complete && p.placeGroups(&out)
 	if out.complete && !d.deferred {
 		p.updateBlocked(&out)
+		p.prunePreparations(&out)
 	}
 	return out
 }
@@ -154,6 +156,7 @@ func (p *pass) prepare(d *jobDiff) outcome {
 	for _, gd := range d.groups {
 		out.layout.addSystemSlots(gd)
 		s := p.capacity.newSearch(gd.spec, out.layout, algorithm)
+		s.prepared = gd.stored
 		out.groups = append(out.groups, groupOutcome{groupDiff: gd, search: s})
 	}
 	for _, a := range d.live {
@@ -173,6 +176,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 		return false
 	}
 	p.startStable(g)
+	p.holdUnprepared(out, g)
 	p.holdRecreated(out, g)
 	p.holdSingletons(out, g)
 	p.holdCounterparts(out, g)

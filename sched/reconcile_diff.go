@@ -33,6 +33,8 @@ type jobDiff struct {
 	hasRemovedGroup bool                   // an allocation belongs to a group that is neither current nor retained
 	byPosition      map[int][]*state.Alloc // see counterpartsAt
 
+	preparations []*state.Preparation
+
 	surplusCache  []*state.Alloc // see pass.surplus
 	surplusCached bool
 }
@@ -60,6 +62,7 @@ type stop struct {
 type groupDiff struct {
 	budget
 	succession
+	preparations
 	batchLimit   batchLimit
 	spec         *groupSpec // the desired version
 	stable       *groupSpec // the fallback while the desired version is unproven; nil if equivalent
@@ -179,11 +182,13 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		}
 	}
 	d.stopInOrder()
+	d.preparations = snap.Preparations(job)
 	for _, g := range d.groups {
 		g.excludeFullNodes(d)
 		g.enforceDrainDeadlines(d)
 		g.expireDisconnected(d)
 		g.noteWaking(d)
+		g.loadPreparations(d)
 		g.countBudget(d)
 		g.checkDependencies(d)
 	}

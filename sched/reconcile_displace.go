@@ -381,7 +381,7 @@ func (p *pass) displace(out *outcome, g *groupOutcome) {
 
 	g.displacing, g.unplaced = waiting, nil
 	g.hold(len(waiting), waitsForStopOf(victims[0].alloc))
-	if refused {
+	if refused || !p.preparedToDisplace(d, g, r, victims) {
 		return
 	}
 

@@ -88,12 +88,12 @@ func (o *outcome) predecessorNodes(g *groupOutcome, spec *groupSpec) (out []stri
 }
 
 // waitsForStop reports whether a request is waiting for the resources of a stopping allocation. Other jobs may take
-// them first, so such a job is evaluated in every pass.
+// them first, or those of a node that is preparing, so such a job is evaluated in every pass.
 func (o *outcome) waitsForStop() bool {
 	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool {
 		mayDisplace := len(g.unplaced) > 0 && len(o.diff.job.Predecessors()) > 0
 		mayAwaitPruned := len(g.held) > 0 && len(o.diff.job.Replaces) > 0
-		return len(g.awaitingStop)+len(g.displacing) > 0 || mayDisplace || mayAwaitPruned
+		return len(g.awaitingStop)+len(g.displacing) > 0 || mayDisplace || mayAwaitPruned || g.preparing
 	})
 }
 
@@ -104,7 +104,7 @@ func (o *outcome) converges() bool {
 	}
 	for i := range o.groups {
 		g := &o.groups[i]
-		if g.updated > 0 || len(g.held) > 0 || g.waking {
+		if g.updated > 0 || len(g.held) > 0 || g.waking || len(g.stored) > 0 {
 			return false
 		}
 		if len(g.deferred) > 0 || len(g.stopFirst) > 0 || len(g.awaitingStop) > 0 || len(g.unplaced) > 0 ||

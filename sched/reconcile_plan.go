@@ -47,7 +47,7 @@ type planBuilder struct {
 }
 
 func (b *planBuilder) empty() bool {
-	return len(b.plan.Records) == 0 && len(b.plan.Blocked) == 0 && len(b.plan.Rollouts) == 0 && len(b.plan.Updates) == 0
+	return len(b.plan.Records)+len(b.plan.Blocked)+len(b.plan.Rollouts)+len(b.plan.Updates)+len(b.plan.Preparations) == 0
 }
 
 // nearlyEmpty reports whether the plan changes no allocation yet and is small.

@@ -135,11 +135,14 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stop
 	if t.strictSurge && out.layout.quota.blocks(rep.to, rep.old) { // otherwise the deployment would never finish
 		t.strictSurge = false
 	}
+	freesSoon := hasTraffic && t.surge > 0 && g.stopping // resources may become free shortly
+	if freesSoon || !g.mayStop(out.diff, rep.slot, rep.old, t.maxUnavailable) {
+		g.deferred = append(g.deferred, rep.request)
+		return
+	}
+
+	node := p.nodeToPrepare(out.diff, g, &rep.request, rep.old) // before stopHelps holds resources
 	switch {
-	case hasTraffic && t.surge > 0 && g.stopping: // resources may become free shortly
-		g.deferred = append(g.deferred, rep.request)
-	case !g.mayStop(out.diff, rep.slot, rep.old, t.maxUnavailable):
-		g.deferred = append(g.deferred, rep.request)
 	case hasTraffic && t.strictSurge && !rep.old.Migrate, !p.stopHelps(g, rep, t.surge == 0):
 		if (t.surge == 0 || t.full) && !p.awaitsSurplus(out, g, rep.request, rep.old) {
 			g.unplaced = append(g.unplaced, rep.request)
@@ -149,6 +152,10 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stop
 	default:
 		g.disrupt(out.diff, rep.slot, rep.old)
 		g.markInFlight(rep)
+		if !p.preparedOn(g, &rep.request, rep.old, node) {
+			g.deferred = append(g.deferred, rep.request)
+			return
+		}
 		g.stopFirst = append(g.stopFirst, rep.request)
 		p.builder.stop(out.diff.job, []stop{{rep.old, rep.reason}})
 	}
@@ -180,6 +187,7 @@ func (g *groupOutcome) searchFor(spec *groupSpec) *search {
 	}
 	if g.stableSearch == nil {
 		g.stableSearch = g.search.newSearch(spec, g.search.layout, g.search.algorithm)
+		g.stableSearch.prepared = g.stored
 	}
 	return g.stableSearch
 }

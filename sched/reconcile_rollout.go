@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -313,6 +314,8 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 		reason := fmt.Sprintf("no progress within %s", deadline)
 		if a := cmp.Or(progress.failed, progress.restarted); a != nil {
 			reason += ": " + describeFailure(a)
+		} else if row := g.unprepared(d); row != nil {
+			reason += ": " + jobcondition.DescribePreparation(d.snap, row)
 		}
 		return reason
 	case progress.nonCanaryFailed && g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll()):

@@ -30,6 +30,8 @@ type search struct {
 
 	replaces *state.Alloc // see candidateNode.replaces
 
+	prepared map[int]*state.Preparation // by allocation index
+
 	inheritsDisk bool // a node has disk space only for the slots that ran on it before
 }
 
@@ -287,6 +289,10 @@ func (s *search) find(r *request) int {
 		s.layout.add(group, home, -1)
 	}
 	s.slot = r.index + 1
+	if pos := s.preparedNode(r.index); pos >= 0 && s.feasible(pos) {
+		s.scanned = false
+		return pos
+	}
 	special := home >= 0 || len(avoid) > 0 || s.perSlot() // scores are specific to this request
 	if special || !s.scanned {
 		s.avoid = avoid

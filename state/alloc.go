@@ -183,6 +183,8 @@ type TaskState struct {
 	OOMMemoryMB int `json:",omitempty"`
 	// RestartCause is the code for RestartPending. From level 5 on.
 	RestartCause cause.Code `json:",omitempty"`
+	// RestartError is why the task keeps running although a user or a template should restart it. From level 6 on.
+	RestartError string `json:",omitempty"`
 }
 
 // MaxTaskEvents limits the length of TaskState.Events.

@@ -20,7 +20,8 @@ func (c Report) info() commandInfo {
 	level := levelIf(len(c.Runs) > 0 || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel2),
 		slices.ContainsFunc(c.Runs, ReportRun.needsLevel3) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel3),
 		slices.ContainsFunc(c.Runs, ReportRun.needsLevel4) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel4),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel5) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel5))
+		slices.ContainsFunc(c.Runs, ReportRun.needsLevel5) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel5),
+		slices.ContainsFunc(c.Runs, ReportRun.needsLevel6) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel6))
 	return commandInfo{kind: "Report", level: level, at: c.Time}
 }
 
@@ -257,6 +258,7 @@ func truncateTasks(in map[string]TaskState) map[string]TaskState {
 		ts.Variables = BoundDependencies(ts.Variables)
 		ts.RestartPending = truncate(ts.RestartPending, maxTextBytes)
 		ts.RestartCause = cause.Code(truncate(string(ts.RestartCause), maxNameBytes))
+		ts.RestartError = truncate(ts.RestartError, maxTextBytes)
 		ts.ResizeError = truncate(ts.ResizeError, maxTextBytes)
 		for i := range ts.Events {
 			ts.Events[i].Type = truncate(ts.Events[i].Type, maxNameBytes)

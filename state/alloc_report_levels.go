@@ -7,6 +7,9 @@ import (
 
 // AtLevel returns the report without the fields that a cluster at the given level cannot store.
 func (r NodeReport) AtLevel(level int) NodeReport {
+	if level < 6 && r.needsLevel6() {
+		r = r.withTasks(tasksWithoutLevel6)
+	}
 	if level < 5 && r.needsLevel5() {
 		r = r.withTasks(tasksWithoutLevel5)
 	}
@@ -142,6 +145,31 @@ func tasksWithoutLevel5(tasks map[string]TaskState) map[string]TaskState {
 		for i := range ts.Checks {
 			ts.Checks[i].Cause = ""
 		}
+		out[name] = ts
+	}
+	return out
+}
+
+func (r NodeReport) needsLevel6() bool {
+	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel6) ||
+		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool { return tasksNeedLevel6(a.Tasks) })
+}
+
+func (r ReportRun) needsLevel6() bool { return tasksNeedLevel6(r.Tasks) }
+
+func tasksNeedLevel6(tasks map[string]TaskState) bool {
+	for _, ts := range tasks {
+		if ts.RestartError != "" {
+			return true
+		}
+	}
+	return false
+}
+
+func tasksWithoutLevel6(tasks map[string]TaskState) map[string]TaskState {
+	out := maps.Clone(tasks)
+	for name, ts := range out {
+		ts.RestartError = ""
 		out[name] = ts
 	}
 	return out

@@ -20,6 +20,8 @@ type ApplyPlan struct {
 	Rollouts []RolloutChange `json:",omitempty"`
 	// Updates are the steps of deployments that change only checks, and resizes in place. From level 4 on.
 	Updates []AllocUpdate `json:",omitempty"`
+	// Preparations replace those of their slots. One without a node only deletes. From level 6 on.
+	Preparations []Preparation `json:",omitempty"`
 }
 
 func (c ApplyPlan) info() commandInfo {
@@ -31,7 +33,7 @@ func (c ApplyPlan) info() commandInfo {
 	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, needsLevel2),
 		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, needsLevel3),
 		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4),
-		slices.ContainsFunc(c.Records, needsLevel5))
+		slices.ContainsFunc(c.Records, needsLevel5), len(c.Preparations) > 0)
 	return commandInfo{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
@@ -119,6 +121,7 @@ func (c ApplyPlan) apply(t *tx) (any, error) {
 	for i := range c.Blocked {
 		t.setBlocked(&c.Blocked[i])
 	}
+	t.setPreparations(&c)
 	t.recordPlan(&c, v.result)
 	return v.result, nil
 }

@@ -127,6 +127,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"backup-settings":    "secret",
 		"backups":            "restricted by ACLs",
 		"volume-restores":    "same",
+		"preparations":       "bookkeeping",
 		"awaited-nodes":      "bookkeeping",
 		"quotas":             "their usage changes with every allocation",
 		"certificates":       "they hold keys; the overview reports failures"}

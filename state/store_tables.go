@@ -58,6 +58,7 @@ func tables() []anyTable {
 		newTable(upgradeTable()),
 		newTable(regionTable()),
 		newTable(peerTable()),
+		newTable(preparationTable()),
 	}
 }
 

@@ -105,6 +105,7 @@ func (t *tx) removeJob(j *Job) {
 	jobRows(t.next).remove(t, rowKey(j.Namespace, j.ID))
 	t.touchJob(j.Namespace, j.ID)
 	t.leaveStack(j)
+	t.removePreparations(j)
 	t.releaseClaims(j)
 	t.pruneVersions(j.Namespace, j.ID)
 }

@@ -131,6 +131,8 @@ type changes struct {
 	rows   []rowRef
 	allocs []*Alloc
 	orders func(nodeID string) bool // reports whether a node's Orders changed; called only for the nodes in allocs
+
+	preparing []string // nodes that were given a Preparation
 }
 
 func (c *changes) any() bool { return c.dirty || c.count() > 0 }
@@ -152,6 +154,9 @@ func (ws *watchers) wake(c *changes) {
 	for _, row := range c.rows {
 		ws.fire(KeyTopic(row.topic))
 		ws.fire(keyOf(row.topic, row.key))
+	}
+	for _, id := range c.preparing {
+		ws.fire(KeyNodeOrders(id))
 	}
 	if len(c.allocs) > 0 {
 		ws.fire(KeyAllocs())

@@ -96,7 +96,13 @@ func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
 		return all
 	}
 	read := map[*Variable]bool{}
-	for a := range s.AllocsByNode(nodeID) {
+	allocs := slices.Collect(s.AllocsByNode(nodeID))
+	for p := range s.PreparationsOn(nodeID) {
+		if a := s.placeholderOf(p); a != nil {
+			allocs = append(allocs, a)
+		}
+	}
+	for _, a := range allocs {
 		j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 		if j == nil || j.Group(a.TaskGroup) == nil {
 			continue

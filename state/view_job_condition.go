@@ -14,6 +14,8 @@ type JobCondition struct {
 	Ready   int      // replicas that have a ready allocation; for a batch job, a running one
 	Wanted  int
 	Fault   AllocFault `json:",omitempty"` // what is wrong with an allocation, if anything
+	// Preparation is set while a working allocation waits for a node to prepare the current version.
+	Preparation *Preparation `json:",omitempty"`
 }
 
 // JobConditionCode classifies a JobCondition.

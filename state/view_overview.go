@@ -112,6 +112,7 @@ const (
 	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
 	ProblemScaling     = "scaling"     // the autoscaler cannot follow a group's load
 	ProblemResize      = "resize"      // running tasks do not get their new CPU or memory limits
+	ProblemRestart     = "restart"     // running tasks are not restarted, because they could not start again
 	ProblemQuota       = "quota"       // a namespace has no effective quota, or no space for snapshots
 	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
 	ProblemBackup      = "backup"      // off-site backups are overdue, partial or damaged

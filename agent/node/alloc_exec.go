@@ -96,7 +96,7 @@ func insideError(err error) error {
 		{runtime.ErrNoCommand, api.CodeInvalid}, {runtime.ErrBadCommand, api.CodeInvalid},
 		{runtime.ErrBadPath, api.CodeInvalid},
 		{runtime.ErrForbidden, api.CodeForbidden}, {runtime.ErrBusy, api.CodeBusy},
-		{runtime.ErrNotRunning, api.CodeConflict},
+		{runtime.ErrNotRunning, api.CodeConflict}, {runtime.ErrCannotRestart, api.CodeConflict},
 		{runtime.ErrNotFound, api.CodeNotFound}, {runtime.ErrUnavailable, api.CodeUnavailable},
 		{runtime.ErrNotRetryable, api.CodeInvalid},
 	} {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
@@ -64,6 +65,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		HostVolumes: state.HostVolumesByKey(volumes), HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
+	node.Attributes[nodeattr.Prepares] = "true"
 	c.describeShares(node)
 	c.describeDisk(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it

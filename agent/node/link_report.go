@@ -81,14 +81,15 @@ func canBatch(updates []state.AllocReport) bool {
 
 func (l *Link) report(ctx context.Context) error {
 	seq, allocs := l.runner.TakeReport()
-	if seq == 0 {
+	prepared := l.prepared()
+	if seq == 0 && len(prepared) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	req := &api.ReportRequest{ClusterID: l.agent.ClusterID(), Report: state.NodeReport{
 		NodeID: l.cfg.NodeID, Boot: l.agent.Boot(), Seq: seq, Allocs: allocs,
-	}.Packed()}
+	}.Packed(), Prepared: prepared}
 	var busy error
 	err := l.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		_, err := peer.NodeReport(ctx, req)

@@ -25,6 +25,7 @@ func assignments(snap *state.Snapshot, req *api.PollRequest) *api.PollResponse {
 		resp.Register = true // the row was restored from before a rename
 	}
 	resp.Ineligible = node.Eligibility != state.NodeEligible
+	resp.Prepare = prepareOrders(snap, node.ID)
 	switch {
 	case req.Since == 0:
 		fullAssignments(snap, req, resp)

@@ -108,5 +108,5 @@ func hasChanges(snap *state.Snapshot, req *api.PollRequest) (pending, urgent boo
 		snap.CertificatesIndex() > req.Index {
 		return true, false
 	}
-	return snap.OrdersOf(req.NodeID).At > req.Since, false
+	return snap.OrdersOf(req.NodeID).At > req.Since || hasNewPreparation(snap, req.NodeID, req.Since), false
 }

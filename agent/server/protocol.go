@@ -214,6 +214,9 @@ func (s *Server) Report(
 		return nil, api.NewError(api.CodeConflict, "register first", "node %s is not registered with boot counter %d",
 			caller.NodeID, req.Report.Boot)
 	}
+	if err := s.reportPreparations(ctx, t, req); err != nil {
+		return nil, err
+	}
 	// Skip allocations already known to be terminal, which the node keeps reporting while they are assigned.
 	snap := s.store.Snapshot()
 	report, err := snap.NewsIn(req.Report)

@@ -15,8 +15,8 @@ const maxVariablesResponse = 8 << 20
 // that the task may read.
 func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse, error) {
 	snap := c.s.b.State.Snapshot()
-	a := snap.Alloc(req.AllocID)
-	if a == nil || a.NodeID != req.NodeID || a.TerminalClient() {
+	a := snap.AllocOn(req.NodeID, req.AllocID)
+	if a == nil || a.TerminalClient() {
 		return nil, api.NewError(api.CodeForbidden, "", "allocation %s is not running on node %s", req.AllocID,
 			req.NodeID)
 	}

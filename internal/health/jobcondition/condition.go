@@ -26,9 +26,11 @@ func (d *deriver) condition(j *state.Job) (c state.JobCondition) {
 	case j.StartsRuns():
 		c = d.parent(j)
 	case state.RunsToEnd(j.Type):
-		c = d.survey(j).batch()
+		s := d.survey(j)
+		c = s.withObstacles(s.batch())
 	default:
-		c = d.survey(j).service()
+		s := d.survey(j)
+		c = s.withObstacles(s.service())
 	}
 
 	c.Version = j.Version

@@ -35,6 +35,7 @@ type survey struct {
 	stuck         bool     // a canary or a replacement has one
 	down          []string // groups that have no ready allocation, and are not merely starting
 	fault         state.AllocFault
+	restartError  string // see state.Alloc.RestartError
 }
 
 // survey reads the allocations of a job once.
@@ -47,6 +48,9 @@ func (d *deriver) survey(j *state.Job) *survey {
 		}
 
 		s.outdated = s.outdated || d.snap.Live(a) && !s.isCurrent(a.TaskGroup, a.JobVersion)
+		if reason := a.RestartError(); reason != "" && d.snap.Live(a) {
+			s.restartError = reason
+		}
 		if !a.Canary {
 			s.add(a)
 			continue

@@ -1,5 +1,4 @@
-// Package nodeattr names node attributes that agents report for display. The state machine stores them, but never reads
-// them.
+// Package nodeattr names node attributes that agents report. The state machine stores them, but never reads them.
 package nodeattr
 
 // Attributes of the Consul-compatible catalog.
@@ -13,3 +12,6 @@ const (
 	// CatalogPorts lists the open ports of the catalog, separated by commas.
 	CatalogPorts = "unique.consul.catalog.ports"
 )
+
+// Prepares is set if the agent prepares allocations before they are placed, see state.Preparation.
+const Prepares = "drover.prepares"

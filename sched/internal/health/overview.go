@@ -275,7 +275,9 @@ func (o *overview) checkJobs() {
 			o.out.Jobs++
 			o.checkRollout(j)
 			o.warnOfRollback(j)
+			o.checkPreparations(j)
 			o.checkVariables(j)
+			o.checkRestarts(j)
 			o.checkResizes(j)
 			o.checkSleeping(j)
 		}

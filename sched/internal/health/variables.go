@@ -136,6 +136,10 @@ func variableProblem(j *state.Job, d *delivery) state.Problem {
 	p.What = fmt.Sprintf("%s an old value of %s", subject, strings.Join(paths[:min(len(paths), maxNamed)], ", "))
 	if d.failed {
 		p.Why = "A template cannot be rendered with the current variables, so its file is out of date."
+		if i := slices.IndexFunc(d.stale, func(a *state.Alloc) bool { return a.RestartError() != "" }); i >= 0 {
+			p.Why = fmt.Sprintf("The tasks keep running, because they could not start again: %s.",
+				d.stale[i].RestartError())
+		}
 	} else {
 		p.Cause = problemID(state.ProblemFailing, p.Subject)
 	}

@@ -72,6 +72,9 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		m.printCauses()
 		m.printDependencyWait()
 		m.printPaused()
+		if err := m.checkPreparation(ctx); err != nil {
+			return err
+		}
 		m.extendTimeout()
 		now := time.Now()
 		obs := m.observation(now)
@@ -123,8 +126,8 @@ func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
 	}
 	if total.Stabilizing > 0 {
 		wait = stableAfter / 4
-	} else if m.systemPlan != nil {
-		wait = stableAfter // the set of nodes can change without a change to the job
+	} else if m.systemPlan != nil || total.Old+total.Retained > 0 || m.preparation != nil {
+		wait = stableAfter // the set of nodes and preparations can change without a change to the job
 	}
 	result = m.deploymentOutcome(outcomeOf(groups))
 	switch result {

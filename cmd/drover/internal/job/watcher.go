@@ -36,6 +36,7 @@ type jobWatcher struct {
 	verbose     bool      // show full IDs
 
 	job             *state.Job // result of the last poll, together with allocs, as of lastIndex
+	preparation     *state.Preparation
 	allocs          []api.AllocListItem
 	systemPlan      *state.Explanation // target nodes of a system or sysbatch job; nil for other types
 	lastIndex       uint64
@@ -131,7 +132,7 @@ func (w *jobWatcher) read(ctx context.Context) error {
 	if w.systemPlan, err = w.readSystemPlan(ctx, job.Job); err != nil {
 		return err
 	}
-	w.job = job.Job
+	w.job, w.preparation = job.Job, job.JobSummary.Condition.Preparation
 	w.allocs = allocs
 	w.lastIndex, w.readAt = firstIndex, time.Now()
 	return nil

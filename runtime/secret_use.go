@@ -1,0 +1,210 @@
+package runtime
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/state"
+)
+
+// A job stores a secret block as templates: secrets/LABEL.json and secrets/.LABEL.env have all items of the variable,
+// and secrets/.LABEL.files has those for a directory. Which items a task uses follows from the rest of its definition.
+
+var (
+	secretBlockFile = regexp.MustCompile(`^secrets/(?:\.(.+)\.env|(.+)\.json)$`)
+	// secretBlockEnv matches the start of the two forms of the template of .LABEL.env. It is the whole template if the
+	// block sets no environment variables.
+	secretBlockEnv = regexp.MustCompile(
+		`^(\{\{ range \$item, \$value := nomadVar "[^"]*" }}secret\..*\n\{\{ end }}|` +
+			`\{\{ droverSecretEnv "[^"]*" \w+ "[^"]*"( }})?)`)
+	// secretBlockItem matches an item that the first form assigns to an environment variable.
+	secretBlockItem = regexp.MustCompile(`=\{\{ index \(nomadVar "([^"]*)"\) (".*") \| toJSON }}`)
+)
+
+// secretUse describes how a task uses a secret block.
+type secretUse struct {
+	label    string
+	template string   // of .LABEL.env
+	items    []string // referred to outside config.auth, as "secret.LABEL.ITEM"
+	selects  bool     // it has such items, environment variables or a directory
+	auth     bool     // config.auth refers to it
+	file     bool     // the task mentions LABEL.json
+}
+
+// secretUseOf returns the use of the secret block that has a file, or nil if the file belongs to none.
+func secretUseOf(g *state.TaskGroup, t *state.Task, file string) *secretUse {
+	m := secretBlockFile.FindStringSubmatch(file)
+	if m == nil {
+		return nil
+	}
+
+	use := &secretUse{label: m[1] + m[2]}
+	rest := *t
+	rest.Config, rest.Templates = maps.Clone(t.Config), nil
+	delete(rest.Config, "auth")
+	for _, tpl := range t.Templates {
+		switch tpl.DestPath {
+		case "secrets/" + use.label + ".json":
+		case "secrets/." + use.label + ".env":
+			use.template = tpl.EmbeddedTmpl
+		case "secrets/." + use.label + ".files":
+			use.selects = true
+		default:
+			tpl.DestPath = ""
+			rest.Templates = append(rest.Templates, tpl)
+		}
+	}
+	start := secretBlockEnv.FindString(use.template)
+	if start == "" {
+		return nil
+	}
+
+	definition := stringsOf([]any{rest, g.Services, g.Networks})
+	use.items = use.referencesIn(definition)
+	use.selects = use.selects || len(use.items) > 0 || start != use.template
+	use.auth = len(use.referencesIn(stringsOf(t.Config["auth"]))) > 0
+	use.file = strings.Contains(definition, use.label+".json")
+	return use
+}
+
+// stringsOf returns a text that contains the expressions in a part of a job.
+func stringsOf(v any) string {
+	data, _ := json.Marshal(v) // a job is plain data
+	return strings.ReplaceAll(string(data), `\"`, `"`)
+}
+
+func (u *secretUse) prefix() string { return state.SecretPrefix + u.label + "." }
+
+func (u *secretUse) referencesIn(text string) (names []string) {
+	for _, m := range expression.FindAllStringSubmatch(text, -1) {
+		name := strings.TrimPrefix(strings.TrimSuffix(m[1]+"."+m[2], "."), "env.")
+		if strings.HasPrefix(name, u.prefix()) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// usedIn returns the part of the block's environment file that reaches the task.
+func (u *secretUse) usedIn(text []byte, file string) map[string]string {
+	env, _ := readEnv(text, file) // a damaged file has no values
+	maps.DeleteFunc(env, func(name, _ string) bool {
+		return strings.HasPrefix(name, u.prefix()) &&
+			!slices.Contains(u.items, strings.TrimSuffix(name, varitem.BinarySuffix))
+	})
+	return env
+}
+
+func (r *renderer) secretUse(i int) *secretUse {
+	return secretUseOf(r.rec.group(), r.task, r.task.Templates[i].DestPath)
+}
+
+// onlyForPulls reports whether a template belongs to a secret block that is used only in auth blocks: by this task or,
+// if this task does not refer to it, by the others that have the same block.
+func (r *renderer) onlyForPulls(i int) (only bool) {
+	own, g := r.secretUse(i), r.rec.group()
+	if own == nil || own.selects || own.file {
+		return false
+	}
+	if own.auth {
+		return true
+	}
+
+	for k := range g.Tasks {
+		switch use := secretUseOf(g, &g.Tasks[k], r.task.Templates[i].DestPath); {
+		case use == nil || use.template != own.template:
+		case use.selects || use.file:
+			return false
+		case use.auth:
+			only = true
+		}
+	}
+	return only
+}
+
+// affectsTask reports whether new contents of a template change a value that the task uses. The JSON file of a secret
+// block counts if the task mentions it, or has no other use for the block.
+func (r *renderer) affectsTask(i int, text []byte) bool {
+	use := r.secretUse(i)
+	switch {
+	case use == nil:
+		return true
+	case r.onlyForPulls(i):
+		return false
+	case !r.task.Templates[i].Envvars:
+		return use.file || !use.selects
+	}
+
+	old, err := r.files[i].read()
+	return err != nil || !maps.Equal(use.usedIn(old, r.files[i].Path), use.usedIn(text, r.files[i].Path))
+}
+
+// checkEnv returns an error if new contents of an environment file lack a value that the task needs and now has.
+func (r *renderer) checkEnv(i int, text []byte) error {
+	if r.a.placeholder {
+		return r.checkItems(i, text)
+	}
+	old, err := r.files[i].read()
+	if err != nil || r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
+		return nil
+	}
+	if err := r.checkItems(i, text); err != nil && r.checkItems(i, old) == nil {
+		return err
+	}
+
+	if _, err = r.buildSpec(map[int][]byte{i: text}); err != nil {
+		if _, before := r.specWith(nil); before != nil {
+			return nil // another file is at fault
+		}
+	}
+	return err
+}
+
+// checkItems returns an error if the env of a secret block names a missing item, which its template renders as "".
+func (r *renderer) checkItems(i int, text []byte) error {
+	use := r.secretUse(i)
+	if use == nil {
+		return nil
+	}
+
+	env, _ := readEnv(text, r.files[i].Path) // a damaged file has no values
+	for _, m := range secretBlockItem.FindAllStringSubmatch(use.template, -1) {
+		item, _ := strconv.Unquote(m[2]) // the parser has quoted it
+		if _, ok := env[use.prefix()+item]; !ok {
+			return fmt.Errorf("item %q of variable %s %w; add it with `drover var set`", item, m[1], templates.ErrMissing)
+		}
+	}
+	return nil
+}
+
+// withhold keeps the rendering of a secret that only pulls use in memory, and returns what the task sees instead. That
+// resolves the auth block to empty strings, which suffice for a cached image until a restarted agent reaches a server.
+func (r *renderer) withhold(i int, text []byte) templates.Rendered {
+	if !r.task.Templates[i].Envvars {
+		return templates.Rendered{Text: []byte("{}"), Digest: "withheld"}
+	}
+
+	r.a.mu.Lock()
+	defer r.a.mu.Unlock()
+	texts := map[int][]byte{}
+	maps.Copy(texts, r.a.withheld[r.task.Name])
+	texts[i] = text
+	r.a.withheld[r.task.Name] = texts
+
+	empty := fmt.Appendf(nil, "%s%s=%q\n", state.SecretPrefix, r.secretUse(i).label, templates.SecretOptional)
+	return templates.Rendered{Text: empty, Digest: "withheld"}
+}
+
+// withheldTexts returns the withheld environment files of a task, by template. The map must not be modified.
+func (a *alloc) withheldTexts(task string) map[int][]byte {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.withheld[task]
+}

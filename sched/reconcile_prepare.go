@@ -1,0 +1,246 @@
+package sched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/internal/health/nodeattr"
+	"github.com/drover-io/drover/state"
+)
+
+// An update stops a working allocation only once a node has prepared its replacement, see state.Preparation. The
+// replacement is then placed on that node, if it still fits there.
+
+// maxPreparations limits the preparations of a group that replaces all its allocations at the same time.
+const maxPreparations = 500
+
+// preparations is the part of a groupDiff that concerns preparations. Its maps are by allocation index.
+type preparations struct {
+	stored    map[int]*state.Preparation // those of the versions that the group may place
+	needed    map[int]bool               // this pass has relied on the stored one, or has replaced it
+	preparing bool                       // a stop is waiting for one
+}
+
+// loadPreparations reads the group's preparations.
+func (g *groupDiff) loadPreparations(d *jobDiff) {
+	for _, row := range d.preparations {
+		inUse := row.JobVersion == g.spec.job.Version || g.stable != nil && row.JobVersion == g.stable.job.Version
+		if row.TaskGroup != g.spec.group.Name || !inUse {
+			continue
+		}
+		if g.stored == nil {
+			g.stored = map[int]*state.Preparation{}
+		}
+		g.stored[row.Index] = row
+	}
+}
+
+// needsPreparation reports whether old may stop for a request only once that is prepared. An allocation that does not
+// work, or that a user has stopped, never waits. A dry run shows the steps that follow the preparation.
+func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
+	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.Migrate || d.unreachable[old] {
+		return false
+	}
+
+	works := d.healthy(old) || p.snap.Ready(old) || len(p.snap.ReadyServices(old)) > 0
+	updates := r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
+	return works && updates && slices.ContainsFunc(r.spec.group.Tasks, hasInputs)
+}
+
+// hasInputs reports whether a task has an image, templates or expressions, which a node may be unable to provide.
+func hasInputs(t state.Task) bool {
+	return t.Config["image"] != nil || len(t.Templates) > 0 || strings.Contains(fmt.Sprint(t.Config, t.User), "${")
+}
+
+// preparedOn reports whether the node at pos has prepared a request, and otherwise asks it to. There is nothing to wait
+// for without a node, or if its agent is too old.
+func (p *pass) preparedOn(g *groupOutcome, r *request, old *state.Alloc, pos int) bool {
+	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[nodeattr.Prepares] == "" {
+		return true
+	}
+
+	if g.needed == nil {
+		g.needed = map[int]bool{}
+	}
+	g.needed[r.index] = true
+
+	ready := false
+	if j := r.spec.job; g.searchFor(r.spec).preparedNode(r.index) == pos {
+		ready = g.stored[r.index].Status.Ready
+	} else {
+		p.builder.setPreparation(state.Preparation{
+			Namespace: j.Namespace, JobID: j.ID, JobVersion: j.Version, TaskGroup: r.spec.group.Name, Index: r.index,
+			NodeID: p.capacity.fleet.nodes[pos].node.ID, Replaces: old.ID,
+		})
+	}
+	g.preparing = g.preparing || !ready
+	return ready
+}
+
+// preparedNode returns the position of the node that prepares the search's version for a slot, or -1.
+func (s *search) preparedNode(index int) int {
+	if row := s.prepared[index]; row != nil && row.JobVersion == s.spec.job.Version {
+		return s.fleet.position(row.NodeID)
+	}
+	return -1
+}
+
+// nodeToPrepare returns the position of the node that will run a request after old has stopped, or -1 if the stop need
+// not wait. It prefers the node of old, which has most layers, unless the group has other preferences.
+func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state.Alloc) int {
+	s := g.searchFor(r.spec)
+	home := s.fleet.position(old.NodeID)
+	if home < 0 || !p.needsPreparation(d, r, old) {
+		return -1
+	}
+
+	free, slot := s.free[home], s.slot
+	s.free[home] = s.candidateAt(home).without(old).freeResources
+	s.addFree(home, resources{}) // updates what the scores read
+	s.layout.add(old.TaskGroup, home, -1)
+	s.slot, s.stopped, s.replaces = r.index+1, []*state.Alloc{old}, old
+	defer func() {
+		s.free[home] = free
+		s.layout.add(old.TaskGroup, home, 1)
+		s.slot, s.stopped, s.replaces = slot, nil, nil
+	}()
+
+	indifferent := s.spec.affinities == nil && len(s.spec.spreads) == 0 && s.preparedNode(r.index) < 0
+	if indifferent && s.feasible(home) {
+		return home
+	}
+	if placed, _ := s.place([]request{{index: r.index, spec: r.spec}}, p.salt); len(placed) > 0 {
+		g.undo(placed[0])
+		return placed[0].pos
+	}
+	if s.eligible(home) && p.mayPreempt(d.job) {
+		return home
+	}
+	return -1
+}
+
+// holdUnprepared removes the requests that stop an allocation in the same step, until they are prepared. Except in a
+// system job, they wait for each other, because the versions are not meant to run together.
+func (p *pass) holdUnprepared(out *outcome, g *groupOutcome) {
+	var updates []request
+	for _, r := range g.requests {
+		if r.kind == requestOutdated && p.needsPreparation(out.diff, &r, r.stop) {
+			updates = append(updates, r)
+		}
+	}
+	if len(updates) == 0 {
+		return
+	}
+
+	waits := p.prepareAll(out.diff, g, updates[:min(len(updates), maxPreparations)])
+	if g.system != nil {
+		for _, r := range updates[min(len(updates), maxPreparations):] {
+			waits[r.index] = len(g.needed) > 0
+		}
+	} else if len(waits) > 0 {
+		for _, r := range updates {
+			waits[r.index] = true
+		}
+	}
+
+	holdAll := g.preparing && (g.spec.group.Update.Recreate || out.diff.job.AllAtOnce)
+	g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
+		held := holdAll || r.kind == requestOutdated && waits[r.index]
+		if held {
+			g.deferred = append(g.deferred, r)
+		}
+		return held
+	})
+}
+
+// prepareAll prepares requests of kind requestOutdated, and returns the indexes of those that are not ready. It places
+// them temporarily, so that they do not all choose the same node.
+func (p *pass) prepareAll(d *jobDiff, g *groupOutcome, updates []request) (waits map[int]bool) {
+	waits = map[int]bool{}
+	for _, r := range updates {
+		var placed []placement
+		if group := r.spec.group; !r.spec.exclusive && !group.Singleton && !group.Update.Recreate {
+			placed, _ = g.searchFor(r.spec).place([]request{r}, p.salt)
+		}
+
+		var pos int
+		if len(placed) > 0 {
+			pos = placed[0].pos
+			defer g.undo(placed[0])
+		} else {
+			pos = p.nodeToPrepare(d, g, &r, r.stop)
+		}
+		if !p.preparedOn(g, &r, r.stop, pos) {
+			waits[r.index] = true
+		}
+	}
+	return waits
+}
+
+// preparedToDisplace is like preparedOn for a request that stops allocations of retained groups.
+func (p *pass) preparedToDisplace(d *jobDiff, g *groupOutcome, r *request, victims []displaceable) bool {
+	for _, v := range victims {
+		if v.group != nil && p.needsPreparation(d, r, v.alloc) {
+			return p.preparedOn(g, r, v.alloc, g.nodeWithout(r, victims))
+		}
+	}
+	return true
+}
+
+// prunePreparations deletes the job's preparations that are no longer needed.
+func (p *pass) prunePreparations(out *outcome) {
+	for _, row := range out.diff.preparations {
+		if slices.ContainsFunc(out.groups, func(g groupOutcome) bool { return g.keepsPreparation(out.diff, row) }) {
+			continue
+		}
+		p.builder.setPreparation(state.Preparation{
+			Namespace: row.Namespace, JobID: row.JobID, TaskGroup: row.TaskGroup, Index: row.Index,
+		})
+	}
+}
+
+// keepsPreparation reports whether the group still needs a preparation. One that is ready is not kept for a later stop,
+// by when it may be out of date. One that has an error is kept to explain why the update does not proceed.
+func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool {
+	if row.TaskGroup == g.spec.group.Name && g.needed[row.Index] {
+		return true
+	}
+	if g.stored[row.Index] != row {
+		return false
+	}
+
+	i := slices.IndexFunc(g.slots, func(s slot) bool { return s.index == row.Index })
+	if i < 0 || slices.ContainsFunc(g.placed, func(p placement) bool { return p.index == row.Index }) {
+		return false
+	}
+	if old := d.snap.Alloc(row.Replaces); old != nil && d.snap.Live(old) {
+		return !row.Status.Ready
+	}
+	return row.Status.Ready && len(g.slots[i].live) == 0
+}
+
+// setPreparation adds a preparation, or its deletion. If the plan is full, a later pass adds it.
+func (b *planBuilder) setPreparation(row state.Preparation) {
+	if b.bytes <= planBytes {
+		b.plan.Preparations = append(b.plan.Preparations, row)
+	}
+	b.bytes += recordBytes + len(row.Namespace) + len(row.JobID) + len(row.TaskGroup) + len(row.NodeID)
+}
+
+// unprepared returns the preparation that best explains why the group's new version is not placed, or nil.
+func (g *groupDiff) unprepared(d *jobDiff) *state.Preparation {
+	return jobcondition.Unprepared(d.snap, d.job, g.spec.group.Name)
+}
+
+// preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
+func (g *groupDiff) preparationFailure(d *jobDiff) string {
+	row, update := g.unprepared(d), &g.spec.group.Update
+	if row == nil || !row.Status.Failed || !update.FailFast && update.ProgressDeadline > 0 {
+		return ""
+	}
+	return jobcondition.DescribePreparation(d.snap, row)
+}
