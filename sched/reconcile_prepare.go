@@ -238,8 +238,8 @@ func (g *groupDiff) unprepared(d *jobDiff) *state.Preparation {
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
 func (g *groupDiff) preparationFailure(d *jobDiff) string {
-	row, update := g.unprepared(d), &g.spec.group.Update
-	if row == nil || !row.Status.Failed || !update.FailFast && update.ProgressDeadline > 0 {
+	row, waits := g.unprepared(d), !g.failsFast(d) && g.spec.group.Update.ProgressDeadline > 0
+	if row == nil || !row.Status.Failed || waits {
 		return ""
 	}
 	return jobcondition.DescribePreparation(d.snap, row)

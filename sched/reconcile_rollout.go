@@ -272,7 +272,7 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 		progress.healthy+progress.unreachable == len(g.slots):
 		return ""
 	}
-	return cmp.Or(g.lastingFault(d), g.failureReason(d, progress, deadline))
+	return cmp.Or(g.lastingFault(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
 }
 
 // idle reports whether no deadline applies to a group, because it is waiting for a dependency or a successor, or

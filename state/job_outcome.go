@@ -78,7 +78,7 @@ func (a *Alloc) unsettled() bool {
 	failing := func(c CheckState) bool { return c.Status != CheckPassing && c.Status != CheckWarning }
 	return a.Canary || a.Resizing() || len(a.RescheduleEvents) > 0 || a.TaskStates.any(func(t *TaskState) bool {
 		return t.Restarts > 0 || t.Restarting || t.Failed || t.State == TaskPending && t.StartedAt != 0 ||
-			slices.ContainsFunc(t.Checks, failing)
+			slices.ContainsFunc(t.Checks, failing) || t.RestartError != ""
 	})
 }
 

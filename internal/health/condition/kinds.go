@@ -48,6 +48,7 @@ func Kinds() []Kind {
 func allocationsAnd(codes ...state.ConditionCode) []string {
 	all := []string{
 		state.ProblemUnplaced, state.ProblemFailing, state.ProblemStop, state.ProblemResize, state.ProblemVariable,
+		state.ProblemRestart,
 	}
 	for _, code := range codes {
 		all = append(all, string(code))

@@ -23,7 +23,7 @@ func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 
 	g := m.job.Group(p.TaskGroup)
 	deploying := g != nil && g.RollsOut() && m.job.Rollout != nil && m.job.Rollout.Status == state.RolloutRunning
-	leaderFails := deploying && (g.Update.FailFast || g.Update.ProgressDeadline == 0)
+	leaderFails := deploying && (g.Update.FailFast && !m.job.AutoReverted() || g.Update.ProgressDeadline == 0)
 	if !p.Status.Failed || leaderFails {
 		return nil
 	}
