@@ -182,9 +182,10 @@ func (r *rehearsal) startProduction() {
 
 // serveMonitor starts the receiver of heartbeats, alerts and logs, and returns its URL.
 func (r *rehearsal) serveMonitor() string {
-	return r.serve(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+	return r.serve(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		ip, _, _ := net.SplitHostPort(req.RemoteAddr) // a TCP address has a port
 		r.requests.Store(ip+req.URL.Path, true)
+		w.Header().Set("Content-Type", req.Header.Get("Content-Type")) // as OTLP requires
 	}))
 }
 
