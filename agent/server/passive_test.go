@@ -44,7 +44,7 @@ func TestPassiveServer(t *testing.T) {
 		defer cancel()
 		before := l.raft.CommitIndex()
 		l.ok(term.rotateKeys(ctx))
-		if err := term.manageCertificates(ctx); ctx.Err() == nil || l.raft.CommitIndex() != before {
+		if err := term.manageCertificates(ctx); !errors.Is(err, ctx.Err()) || l.raft.CommitIndex() != before {
 			t.Errorf("%d commands were committed: %v", l.raft.CommitIndex()-before, err)
 		}
 	})

@@ -134,6 +134,15 @@ func (s *Server) owner(c *call, last attempt, try int) target {
 		return target{err: api.NewError(api.CodeUnreachable, "",
 			"node %s of allocation %s no longer exists", a.NodeID, a.ID)}
 	}
+	return nodeTarget(n)
+}
+
+// nodeTarget returns the target of a request that only one node can serve.
+func nodeTarget(n *state.Node) target {
+	if n.PeerAddr == "" {
+		return target{err: api.NewError(api.CodeUnreachable, "see `drover health`",
+			"node %s belongs to the cluster that this one was restored from, and is not contacted", n.Name)}
+	}
 	return target{addr: n.PeerAddr, id: n.ID, final: true}
 }
 
@@ -239,11 +248,11 @@ func (s *Server) importNode(c *call, last attempt, try int) target {
 		if n == nil {
 			return target{err: errNodeNotFound(want)}
 		}
-		return target{addr: n.PeerAddr, id: n.ID, final: true}
+		return nodeTarget(n)
 	}
 	for n := range snap.Nodes() {
 		if n.Status == state.NodeStatusReady && n.ID != self && api.KeepsImages(n) {
-			return target{addr: n.PeerAddr, id: n.ID, final: true}
+			return nodeTarget(n)
 		}
 	}
 	return target{err: api.NewError(api.CodeUnavailable, "see `drover node status --verbose`",

@@ -96,6 +96,7 @@ func rehearse(l *lab, _ section) {
 	r.spare[1].follow(s.blockOf(l.t, "drover join")...)
 	first.sh("systemctl stop drover && systemctl start drover")
 	first.shows("drover health || true", "cluster is passive")
+	first.refuses("drover exec shop -- true", "is not contacted")
 	restoredRun := first.shows(newestRun, "periodic")
 	r.awaitNextRun()
 
