@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"path"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
@@ -174,4 +176,24 @@ func (s *Service) inspect(ctx context.Context, l *location, repository, parent s
 		return l.verify(ctx, repository, needed, 1, maxParts)
 	}
 	return nil
+}
+
+// strictPacks is a store that reports a missing or truncated pack as damage, which ends the run. restic would retry
+// each such pack for minutes.
+type strictPacks struct{ store.Store }
+
+// Get implements store.Store.
+func (s strictPacks) Get(ctx context.Context, name string, offset, length int64) (io.ReadCloser, int64, error) {
+	body, size, err := s.Store.Get(ctx, name, offset, length)
+	if path.Base(path.Dir(path.Dir(name))) != "data" {
+		return body, size, err
+	}
+
+	if err == nil && size >= 0 && size < length {
+		err = errors.Join(store.ErrRange, body.Close())
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, store.ErrRange) {
+		return nil, 0, fmt.Errorf("%w: the file %s is missing or truncated", restic.ErrDamaged, name)
+	}
+	return body, size, err
 }

@@ -63,6 +63,7 @@ func TestDamagedRepositoryIsReplaced(t *testing.T) {
 
 func TestDamageIsReportedUntilItExpires(t *testing.T) {
 	c := newStubbedCluster(t)
+	c.elapsed.Add(int64(time.Minute))
 	c.edit(func(s *state.BackupSettings) {
 		s.Every, s.Retention.Hourly, s.Verification.Time = time.Hour, 2, c.cfg.Clock().UnixNano()
 	})
@@ -74,8 +75,9 @@ func TestDamageIsReportedUntilItExpires(t *testing.T) {
 
 	c.elapsed.Add(int64(time.Hour))
 	c.write("8")
+	now := c.cfg.Clock().UnixNano()
 	c.apply(state.ChangeBackups{Term: 1, Location: c.dir,
-		Add: &state.Backup{ID: "3", Time: c.cfg.Clock().UnixNano(), Snapshot: snapshotID("8")}})
+		Add: &state.Backup{ID: "3", Time: now, Finished: now, Snapshot: snapshotID("8")}})
 	c.ok(c.perform(t.Context(), opVerify, c.verifyPart))
 	c.expireNow(t.Context(), true)
 	c.wantHealth("older backups may not be restorable")
@@ -97,6 +99,18 @@ func TestInterruptedVerificationKeepsItsFindings(t *testing.T) {
 
 	c.fails(c.perform(t.Context(), opVerify, c.verifyAll), "killed")
 	c.wantHealth("cannot verify", "is missing")
+}
+
+func TestLostPackIsDamage(t *testing.T) {
+	c := newStubbedCluster(t)
+	s := strictPacks{c.directory()}
+	c.ok(store.Write(t.Context(), s, "r/data/00/short", []byte("x")))
+
+	for name, want := range map[string]bool{"r/data/00/short": true, "r/data/00/lost": true, "r/config": false} {
+		if _, _, err := s.Get(t.Context(), name, 0, 2); restic.IsDamage(err) != want {
+			t.Errorf("%s: got %v, want damage = %t", name, err, want)
+		}
+	}
 }
 
 func TestResumeReplacesADamagedMarker(t *testing.T) {
@@ -159,11 +173,9 @@ func checkEachObject(c *testCluster, v state.BackupVolume) {
 				c.ok(store.Write(ctx, l.store, name, content))
 			}
 
-			t0 := time.Now() //DEBUG
 			if err := l.verify(ctx, v.Repository, []string{v.Snapshot}, 1, 1); !restic.IsDamage(err) {
 				c.t.Errorf("%s is %s: got %v, want damage", name, fault, err)
 			}
-			c.t.Log(name[40:47], len(data), fault, time.Since(t0)) //DEBUG
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (l *location) password(repository string) string {
 // with calls work with a runner for a repository. If the location makes it fail, the error is that of the location.
 func (l *location) with(ctx context.Context, repository string, mode rest.Mode,
 	work func(context.Context, *restic.Repository) error) error {
-	cfg := rest.Config{Store: l.store, Repository: repository, Mode: mode, Limit: l.limit}
+	cfg := rest.Config{Store: strictPacks{l.store}, Repository: repository, Mode: mode, Limit: l.limit}
 	return rest.Serve(ctx, cfg, func(ctx context.Context, url string) error {
 		return work(ctx, &restic.Repository{URL: url, Password: l.password(repository), TempDir: l.tempDir})
 	})
