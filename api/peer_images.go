@@ -64,7 +64,7 @@ func (c *Client) ImportStatus(ctx context.Context, nodeID string) (*ImportStatus
 }
 
 func peerImageRoutes() []Route {
-	return []Route{
+	return append([]Route{
 		{
 			Name: "image.blob", Method: get, Path: "/v1/node-protocol/images/blob/{id}", Peer: PeerMember,
 			Capability: CapNode, Where: Here, Stream: true, Concurrency: maxBlobReaders,
@@ -102,7 +102,7 @@ func peerImageRoutes() []Route {
 			Media: []string{"application/json"}, Response: reflect.TypeFor[WriteResponse](),
 			Doc: "store an imported image from a backup on a node",
 		},
-	}
+	}, imageCopyRoutes()...)
 }
 
 // RestoreImage makes another agent a holder of an image that the cluster knows. archive is an OCI layout.

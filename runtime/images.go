@@ -3,10 +3,10 @@ package runtime
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
 
@@ -101,9 +101,8 @@ func (r *record) imageUser(t *state.Task) ImageUser {
 		return ImageUser{Tenant: r.Alloc.Namespace, Inherited: true}
 	}
 	image, _ := t.Config["image"].(string)
-	user := ImageUser{Tenant: r.Alloc.Namespace, Inherited: slices.Contains(r.Images.Inherited, image)}
-	if r.Images.NamespaceIndex != 0 {
-		user.Tenant = fmt.Sprintf("%s/%d", user.Tenant, r.Images.NamespaceIndex)
+	return ImageUser{
+		Tenant:    imageshare.Tenant(r.Alloc.Namespace, r.Images.NamespaceIndex),
+		Inherited: slices.Contains(r.Images.Inherited, image),
 	}
-	return user
 }

@@ -3,6 +3,8 @@ package state
 import (
 	"fmt"
 	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // UpsertImage stores an image that an agent imported, and moves its names over from other images. An image that is left
@@ -175,7 +177,9 @@ func (t *tx) pruneImages() {
 		if len(img.Names) > 0 || img.Removed {
 			continue
 		}
-		users := t.next.imageUsers(img, func(_, current *Job) bool { return current != nil && !current.Stop })
+		users := t.next.imageUsers(img, func(_, current *Job) bool {
+			return current != nil && (!current.Stop || t.next.Level() >= feature.ImageSharing)
+		})
 		if len(users) == 0 {
 			t.retireImage(img)
 		}

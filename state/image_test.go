@@ -282,3 +282,18 @@ func FuzzParseImage(f *testing.F) {
 		}
 	})
 }
+
+func TestStoppedJobKeepsItsUnnamedImage(t *testing.T) {
+	h := newTestStore(t)
+	for h.snap().Level() < MaxLevel {
+		h.must(RaiseLevel{Term: testTerm, Level: h.snap().Level() + 1, Time: 3})
+	}
+	h.must(UpsertImage{Image: testImage("a", app1)})
+	h.job(withImage(testJob("pinned", 1), "app:1@"+digestOf("a")))
+	h.must(StopJob{Namespace: "default", JobID: "pinned"})
+
+	h.must(UpsertImage{Image: testImage("b", app1)})
+	if h.snap().FindImage(ImageRef{Digest: digestOf("a")}) == nil {
+		t.Error("the image was removed")
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -177,6 +178,8 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 			Task: "t", Name: state.DefaultIdentity}),
 
 		"node-protocol.images":          refused(api.ImagePollRequest{NodeID: victim}),
+		"node-protocol.images.copies":   refused(imageshare.CopyReport{NodeID: victim}),
+		"node-protocol.images.sources":  refused(imageshare.SourceQuery{NodeID: victim}),
 		"node-protocol.images.hold":     refused(api.ImageHoldRequest{NodeID: victim, Boot: node.Boot}),
 		"node-protocol.images.announce": refused(api.ImageAnnounceRequest{NodeID: victim, Image: img, Restored: true}),
 		"node-protocol.images.import":   {id: victim, atServer: no, atWorker: no},

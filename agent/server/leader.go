@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/agent/server/internal/fencing"
+	"github.com/drover-io/drover/agent/server/internal/imagedir"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
@@ -34,6 +35,7 @@ type term struct {
 	scheduler        *scheduler
 	algorithm        string // applies if the cluster stores no scheduler configuration
 	pools            *pools.Tracker
+	images           imagedir.Directory
 	offsite          *offsite.Service
 	upgrades         *upgrades.Controller
 	reports          chan reportCall

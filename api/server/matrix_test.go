@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
 
@@ -160,6 +161,10 @@ func commonFixtures() map[string]fixture {
 			body: func(*matrix) any { return []byte("an archive") }},
 		"node-protocol.images": {as: "n1",
 			body: func(*matrix) any { return api.ImagePollRequest{NodeID: "n1"} }},
+		"node-protocol.images.copies": {as: "n1",
+			body: func(*matrix) any { return imageshare.CopyReport{NodeID: "n1"} }},
+		"node-protocol.images.sources": {as: "n1",
+			body: func(*matrix) any { return imageshare.SourceQuery{NodeID: "n1"} }},
 		"node-protocol.images.hold": {as: "n1",
 			body: func(*matrix) any { return api.ImageHoldRequest{NodeID: "n1"} }},
 		"node-protocol.images.announce": {as: "n1",

@@ -22,6 +22,9 @@ func peerImageHandlers() handlers {
 		"node-protocol.images.announce": withPeerBody(protoAnnounceImage),
 		"node-protocol.images.import":   respond(importStatus),
 		"node-protocol.images.restore":  respond(restoreImage),
+		"node-protocol.images.copies":   withPeerBody(reportImageCopies),
+		"node-protocol.images.sources":  withPeerBody(imageSources),
+		"image.unused":                  read(listUnusedImages, nil),
 	}
 }
 

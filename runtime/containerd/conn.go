@@ -45,6 +45,7 @@ type session struct {
 	version     string
 	embedded    bool
 	nodeID      string
+	noSync      bool // see Config.NoSync
 }
 
 // withImportLease adds a lease to ctx unless it has one. If the agent dies before the release, sweepImports deletes it.
@@ -106,7 +107,7 @@ func (c *connection) get(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.embedded, s.nodeID = embedded, c.cfg.NodeID
+	s.embedded, s.nodeID, s.noSync = embedded, c.cfg.NodeID, c.cfg.NoSync
 	c.saveChoice(address, embedded)
 	c.cur = s
 	c.log.Info("connected to containerd", "address", address, "version", s.version, "embedded", embedded, "snapshotter",

@@ -50,7 +50,7 @@ type Config struct {
 	Pulls    PullConfig // registries and credentials
 	Images   ImageGC    // garbage collection of unused images
 	Pids     int64      // default process limit of a task; 0 means 4096
-	NoSync   bool       // for tests: the built-in daemon does not sync its database to disk
+	NoSync   bool       // for tests: neither layers nor the built-in daemon's database are synced to disk
 	Logger   hclog.Logger
 }
 
@@ -78,6 +78,9 @@ type Driver struct {
 	hashes   hashCache     // of image files
 	imported importedCache // imported images
 	runcs    runcCache
+
+	checks    imageChecks
+	evictedAt atomic.Pointer[time.Time] // when a kept image was last removed for lack of space
 
 	appArmor *appArmor
 

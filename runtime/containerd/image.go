@@ -56,9 +56,22 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	return img.Name(), nil
 }
 
-// image returns the local image or fetches it: from other nodes if it was imported into the cluster, and otherwise from
-// its registry. If refresh is set, a floating tag ("latest" or none) or force_pull queries the registry again.
+// image is like findImage, but repairs a damaged image or fetches it again.
 func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
+	for retried := false; ; retried = true {
+		img, err := d.findImage(ctx, s, o, refresh)
+		if err == nil {
+			err = d.checkImage(ctx, s, img)
+		}
+		if retried || !errors.Is(err, errDamaged) {
+			return img, err
+		}
+	}
+}
+
+// findImage returns the local image, or fetches it from other nodes or its registry. If refresh is set, a floating tag
+// ("latest" or none) or force_pull queries the registry again.
+func (d *Driver) findImage(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
 	d.sweepOnce(ctx, s)
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
 		return d.fileImage(ctx, s, path, o.LocalFiles)
@@ -106,6 +119,9 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "look up image %s", name)
 	}
+	if img.Labels()[labelDamaged] != "" {
+		return nil, s.verifyBlobs(ctx, img)
+	}
 	if ok, err := img.IsUnpacked(ctx, s.snapshotter); err == nil && ok {
 		return img, nil
 	}
@@ -117,13 +133,25 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 	defer func() { _ = release(ctx) }() // on failure, the lease expires
 
 	// The image may be incomplete after an interrupted pull or removed content. In that case it is fetched again.
-	if err := img.Unpack(ctx, s.snapshotter); err != nil {
+	if err := img.Unpack(ctx, s.snapshotter, s.durably()); err != nil {
 		if daemonerr.IsUnavailable(err) {
 			return nil, daemonerr.Wrap(err, "unpack image %s", name)
 		}
-		return nil, nil
+		return nil, s.verifyBlobs(ctx, img)
 	}
 	return img, nil
+}
+
+// saveImage creates or replaces the record of an image.
+func (s *session) saveImage(ctx context.Context, row c8dimages.Image) (client.Image, error) {
+	saved, err := s.ImageService().Create(ctx, row)
+	if errdefs.IsAlreadyExists(err) {
+		saved, err = s.ImageService().Update(ctx, row)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return client.NewImage(s.Client, saved), nil
 }
 
 func (d *Driver) fileImage(ctx context.Context, s *session, path string, files *runtime.LocalFiles) (client.Image,
@@ -174,13 +202,9 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 		in.AbortAll(context.WithoutCancel(ctx))
 		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
-	_, err = s.ImageService().Create(ctx, c8dimages.Image{Name: name, Target: target})
-	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, daemonerr.Wrap(err, "import image file %s", path)
-	}
-	img, err := s.GetImage(ctx, name)
+	img, err := s.saveImage(ctx, c8dimages.Image{Name: name, Target: target})
 	if err == nil {
-		err = img.Unpack(ctx, s.snapshotter)
+		err = img.Unpack(ctx, s.snapshotter, s.durably())
 	}
 	return img, daemonerr.Wrap(err, "unpack image file %s", path)
 }

@@ -15,13 +15,14 @@ import (
 	"github.com/containerd/containerd/v2/pkg/labels"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
 // everyTenant holds the grant of an image that was pulled without a job's login.
-const everyTenant = "*"
+const everyTenant = imageshare.EveryTenant
 
 // imageGrants maps each tenant that the registry has served an image name to, to the digest that it received. It is nil
 // for an image that this agent has not pulled. Grants cannot be stored in labels, because a pull replaces those.

@@ -124,7 +124,7 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 
 	gc := d.cfg.Images
 	var errs []error
-	for _, img := range idle { // least recently used first
+	for _, img := range idle {
 		if containsImage(needed(), img.Name) {
 			continue
 		}
@@ -138,12 +138,14 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 		grace, full := imageGrace, space.UsedPercent() > gc.DiskPercent
 		if gc.DiskPercent > 0 && short() {
 			grace, full = lowSpaceGrace, true
+		} else if isKept(img) {
+			break
 		}
 
 		unused := now.Sub(usedAt(img))
 		unwanted := full || gc.expired(unused)
 		if unused < grace || !unwanted {
-			break // the remaining images were used more recently
+			continue
 		}
 		if err := s.ImageService().Delete(ctx, img.Name, c8dimages.SynchronousDelete()); err != nil &&
 			!errdefs.IsNotFound(err) {
@@ -151,6 +153,10 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 			continue
 		}
 		d.forgetGrants(img.Name)
+		d.copiesChanged()
+		if isKept(img) {
+			d.evictedAt.Store(&now)
+		}
 		// The name is not logged, because it may contain a secret of an allocation that no longer exists.
 		d.log.Info("removed an unused image", "digest", img.Target.Digest, "unused_for", unused.Round(time.Second),
 			"disk_full", full)
@@ -158,7 +164,8 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 	return errors.Join(errs...)
 }
 
-// idleImages returns the removable images, least recently used first. It marks the images that are in use.
+// idleImages returns the removable images, least recently used first and the kept ones last. It marks the images that
+// are in use.
 func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image, error) {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
@@ -182,7 +189,8 @@ func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image,
 		}
 	}
 	slices.SortFunc(idle, func(a, b c8dimages.Image) int {
-		return cmp.Or(usedAt(a).Compare(usedAt(b)), cmp.Compare(a.Name, b.Name))
+		keptLast := cmp.Compare(a.Labels[labelKept], b.Labels[labelKept])
+		return cmp.Or(keptLast, usedAt(a).Compare(usedAt(b)), cmp.Compare(a.Name, b.Name))
 	})
 	return idle, nil
 }

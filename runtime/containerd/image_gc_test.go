@@ -24,7 +24,7 @@ func TestTidy(t *testing.T) {
 		for name, f := range map[string]func(*testing.T, *host){
 			"by age": testTidyByAge, "by disk use": testTidyByDisk, "in use": testTidyInUse,
 			"being pulled": testTidyPulled, "disabled": testTidyOff,
-			"abandoned downloads": testTidyDownloads, "needed": testTidyNeeded,
+			"abandoned downloads": testTidyDownloads, "needed": testTidyNeeded, "kept": testTidyKept,
 		} {
 			t.Run(name, func(t *testing.T) { f(t, h) })
 		}
@@ -317,5 +317,27 @@ func TestNeededImageMayBeAbbreviated(t *testing.T) {
 	const local = "docker.io/library/redis:latest"
 	if !containsImage([]string{"${meta.image}", "redis"}, local) || containsImage([]string{"redis:7"}, local) {
 		t.Error("want only redis to match")
+	}
+}
+
+func testTidyKept(t *testing.T, h *host) {
+	f := newGCFixture(t, h, ImageGC{Enabled: true, Delay: time.Hour, DiskPercent: 80})
+	kept, released := f.pulled("kept", 9*time.Hour).name(), f.pulled("released", 2*time.Hour).name()
+	f.label(released, labelKept, "true")
+	for _, name := range []string{kept, released} {
+		if err := f.d.KeepCopy(f.ctx, name, name == kept); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	f.tidy(82)
+	if !f.has(kept) || f.has(released) {
+		t.Errorf("kept %t, released %t", f.has(kept), f.has(released))
+	}
+
+	f.short = true
+	f.tidy(95)
+	if f.has(kept) || f.d.SpareRoom() != 0 {
+		t.Errorf("while space is short: kept %t, room for %d bytes", f.has(kept), f.d.SpareRoom())
 	}
 }

@@ -108,11 +108,7 @@ func (d *Driver) storeImage(ctx context.Context, s *session, img state.Image, ro
 		return err
 	}
 	row := c8dimages.Image{Name: importedName(img.Digest), Target: root, Labels: labels}
-	_, err = s.ImageService().Create(ctx, row)
-	if errdefs.IsAlreadyExists(err) {
-		_, err = s.ImageService().Update(ctx, row)
-	}
-	if err != nil {
+	if _, err := s.saveImage(ctx, row); err != nil {
 		return daemonerr.Wrap(err, "store image %s", img.Digest)
 	}
 	return d.unpack(ctx, s, img)
@@ -127,7 +123,7 @@ func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error 
 	if err != nil {
 		return daemonerr.Wrap(err, "look up image %s", img.Digest)
 	}
-	if err := local.Unpack(ctx, s.snapshotter); err != nil {
+	if err := local.Unpack(ctx, s.snapshotter, s.durably()); err != nil {
 		if daemonerr.IsUnavailable(err) {
 			return daemonerr.Wrap(err, "unpack image %s", img.Digest)
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/distribution/reference"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -58,7 +59,7 @@ func pullOwner(ctx context.Context, o taskconfig.Options) string {
 	return ""
 }
 
-// pullShared pulls an image from its registry. Concurrent callers with the same owner and credentials share the work.
+// pullShared pulls an image. Concurrent callers with the same owner and credentials share the work.
 func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Named,
 	o taskconfig.Options) (client.Image, error) {
 	ref, owner := named.String(), pullOwner(ctx, o)
@@ -66,11 +67,17 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 	if netguard.FromContext(ctx) != nil { // its restrictions must not fail the pulls of others
 		key += " confined"
 	}
+	leaseOwner := owner
+	fromPeers := !o.ForcePull && imageshare.Name(ref) != ""
+	if fromPeers { // other nodes may give this tenant an image that another one must not get
+		key += " for " + o.ImageUser.Tenant
+		leaseOwner = o.ImageUser.Tenant
+	}
 	defer d.pulls.await(key)()
 
 	return d.fetchShared(ctx, key, func(ctx context.Context) (client.Image, error) {
 		limit := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
-		ctx, cancel := context.WithTimeout(ctx, limit)
+		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go func() { // ends with the pull
 			d.pulls.waitAbandoned(ctx, key, d.cfg.Pulls.timeout())
@@ -78,30 +85,45 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		}()
 
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
-		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(ownedName(ref, owner))))
+		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(ownedName(ref, leaseOwner))))
 		p.owner = owner
 		defer d.pulls.add(&p.transfer, ref, ownedName(ref, owner))()
 		p.Delivery = d.unfinished.Take(key)
-		img, err := d.pull(ctx, s, p)
+		img, err := d.withPullLease(ctx, s, p, func(ctx context.Context) (client.Image, error) {
+			pull := func() (client.Image, error) { return d.pull(ctx, s, p, limit) }
+			if peers := d.newPeerPull(s, p); fromPeers && peers != nil {
+				return peers.run(ctx, limit, pull)
+			}
+			return pull()
+		})
 		if err != nil && !errors.Is(err, runtime.ErrNotRetryable) {
 			d.unfinished.Put(key, p.Delivery)
-		}
-		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return nil, fmt.Errorf("pull image %s: timed out after %s (config.image_pull_timeout): %w", ref, limit,
-				err)
 		}
 		return img, err
 	})
 }
 
-// pull pulls an image under a lease, which protects the downloaded blobs from garbage collection between attempts and
-// until the task's next start.
-func (d *Driver) pull(ctx context.Context, s *session, p *pullState) (client.Image, error) {
+// pull pulls an image from its registry within a time limit.
+func (d *Driver) pull(ctx context.Context, s *session, p *pullState, limit time.Duration) (client.Image, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	img, err := d.pullWithRetries(ctx, s, p)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil, fmt.Errorf("pull image %s: timed out after %s (config.image_pull_timeout): %w", p.ref, limit, err)
+	}
+	return img, err
+}
+
+// withPullLease calls pull under a lease, which protects the downloaded blobs from garbage collection between attempts
+// and until the task's next start.
+func (d *Driver) withPullLease(ctx context.Context, s *session, p *pullState,
+	pull func(context.Context) (client.Image, error)) (client.Image, error) {
 	_, err := s.LeasesService().Create(ctx, leases.WithID(p.lease), leases.WithExpiration(leaseTTL))
 	if err != nil && !errdefs.IsAlreadyExists(err) {
 		return nil, daemonerr.Wrap(err, "pull image %s", p.ref)
 	}
-	img, err := d.pullWithRetries(leases.WithLease(ctx, p.lease), s, p)
+	img, err := pull(leases.WithLease(ctx, p.lease))
 	if err == nil || errors.Is(err, runtime.ErrNotRetryable) {
 		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
@@ -133,7 +155,15 @@ func (d *Driver) pullWithRetries(ctx context.Context, s *session, p *pullState) 
 		}
 		p.endAttempt(startOver)
 		prevDone = done
-		if cause := permanentCause(err, p.auth); cause != "" {
+		d.verifyDownload(ctx, s, &p.transfer)
+
+		img, peerErr := p.peers.lastResort(ctx)
+		if img != nil {
+			return img, nil
+		}
+		if peerErr != nil { // the registry's refusal is not final while a node may have the image
+			err = fmt.Errorf("%w; from other nodes: %v", err, peerErr)
+		} else if cause := p.permanentCause(err); cause != "" {
 			return nil, fmt.Errorf("pull image %s: %s: %w: %w", p.ref, cause, runtime.ErrNotRetryable, err)
 		}
 		if attempt >= d.retry.attempts || ctx.Err() != nil {
@@ -163,19 +193,35 @@ func pullError(err error, ref string, attempts int) error {
 // importHint is for users whose image exists only on their own machine.
 const importHint = "; use `drover image import` for images that are not in a registry"
 
-// permanentCause describes the cause of an error that a retry would not fix, or returns "". The strings it matches are
-// containerd's.
-func permanentCause(err error, auth taskconfig.Credentials) string {
+// isRefusal reports whether a host has denied access. The strings it matches are containerd's.
+func isRefusal(err error) bool {
 	var status remoteserrors.ErrUnexpectedStatus
 	code := 0
 	if errors.As(err, &status) {
 		code = status.StatusCode
 	}
 	text := err.Error()
-	refused := code == http.StatusUnauthorized || code == http.StatusForbidden ||
+	return code == http.StatusUnauthorized || code == http.StatusForbidden ||
 		errors.Is(err, docker.ErrInvalidAuthorization) ||
 		strings.Contains(text, "401 Unauthorized") || strings.Contains(text, "403 Forbidden") ||
 		strings.Contains(text, "no basic auth credentials")
+}
+
+func isWrongPlatform(err error) bool { return strings.Contains(err.Error(), "no match for platform") }
+
+// permanentCause is like the function, but a refused or missing blob of an image that exists is worth a retry: the
+// response may be that of a mirror or a blob store.
+func (p *pullState) permanentCause(err error) string {
+	missing := errdefs.IsNotFound(err) && !isWrongPlatform(err)
+	if p.resolved && (missing || isRefusal(err)) {
+		return ""
+	}
+	return permanentCause(err, p.auth)
+}
+
+// permanentCause describes the cause of an error that a retry would not fix, or returns "".
+func permanentCause(err error, auth taskconfig.Credentials) string {
+	refused := isRefusal(err)
 	var login *loginError
 	switch {
 	case errors.As(err, &login):
@@ -186,10 +232,11 @@ func permanentCause(err error, auth taskconfig.Credentials) string {
 	case errors.Is(err, netguard.ErrNodeLocal):
 		return "an operator can allow that host with a registry block in the agent's configuration"
 	case refused && auth.Username == "":
-		return "the image does not exist, or the registry requires credentials (config.auth or the node's)" + importHint
+		return "the image does not exist, or the registry requires credentials " +
+			"(`drover registry login`, config.auth or the node's)" + importHint
 	case refused:
-		return "the registry rejected the credentials in config.auth"
-	case strings.Contains(text, "no match for platform"):
+		return "the registry rejected the credentials in config.auth or the namespace's login"
+	case isWrongPlatform(err):
 		return "wrong architecture: the image is not built for " + platforms.DefaultString() +
 			"; build it with --platform " + platforms.DefaultString()
 	case errdefs.IsNotFound(err):
@@ -209,6 +256,8 @@ type pullState struct {
 	softFail bool
 	stall    time.Duration
 	user     runtime.ImageUser
+	peers    *peerPull // nil if the image can come only from the registry
+	resolved bool      // this attempt has found the manifest
 
 	*images.Delivery
 	transfer

@@ -47,9 +47,11 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 	if !ok {
 		return nil, fmt.Errorf("containerd's resolver does not accept options: %w", errdefs.ErrNotImplemented)
 	}
+	p.resolved = false
 	v := &pullVerifier{ResolverWithOptions: resolver, d: d, s: s, p: p}
+	unpack := []client.UnpackOpt{s.durably(), client.WithUnpackFetchAllContent()} // for other nodes, and for repairs
 	img, err := s.Pull(ctx, p.ref, client.WithPullUnpack, client.WithPullSnapshotter(s.snapshotter),
-		client.WithMaxConcurrentDownloads(parallelLayers), client.WithResolver(v),
+		client.WithMaxConcurrentDownloads(parallelLayers), client.WithResolver(v), client.WithUnpackOpts(unpack),
 		client.WithImageHandler(c8dimages.HandlerFunc(p.handle)), client.WithImageHandlerWrapper(v.wrap))
 	if err != nil {
 		return nil, err
@@ -64,17 +66,22 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 	if err := v.verifyImage(ctx, img); err != nil {
 		return nil, err
 	}
-	if err := d.grant(p.ref, p.recipient(), img.Target().Digest.String()); err != nil {
+	return d.publish(ctx, s, p.ref, p.recipient(), img.Target())
+}
+
+// publish gives an unpacked image its name, and lets a tenant use it.
+func (d *Driver) publish(ctx context.Context, s *session, ref, tenant string, root ocispec.Descriptor) (client.Image,
+	error) {
+	if err := d.grant(ref, tenant, root.Digest.String()); err != nil {
 		return nil, err
 	}
-	named, err := s.ImageService().Create(ctx, c8dimages.Image{Name: p.ref, Target: img.Target()})
-	if errdefs.IsAlreadyExists(err) {
-		named, err = s.ImageService().Update(ctx, c8dimages.Image{Name: p.ref, Target: img.Target()})
-	}
+	img, err := s.saveImage(ctx, c8dimages.Image{Name: ref, Target: root})
 	if err != nil {
 		return nil, fmt.Errorf("tag image: %v", err) // not wrapped: "not found" is not the registry's response
 	}
-	return client.NewImage(s.Client, named), nil
+
+	d.copiesChanged()
+	return img, nil
 }
 
 // recipient returns the tenant that may use the pulled image: every tenant, unless the pull used the job's credentials.
@@ -90,6 +97,7 @@ func (v *pullVerifier) Resolve(ctx context.Context, ref string) (_ string, _ oci
 	if _, v.root, err = v.ResolverWithOptions.Resolve(ctx, ref); err != nil {
 		return "", v.root, err
 	}
+	v.p.resolved = true
 	return unverifiedImagePrefix + uuid.NewString(), v.root, v.findUsable(ctx)
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -77,7 +78,7 @@ func (c PullConfig) stallTimeout() time.Duration { return cmp.Or(c.StallTimeout,
 
 // resolver returns a resolver that tries the registry's mirrors first, and then the registry.
 func (d *Driver) resolver(ctx context.Context, p *pullState) remotes.Resolver {
-	return docker.NewResolver(docker.ResolverOptions{Hosts: func(host string) ([]docker.RegistryHost, error) {
+	all := docker.NewResolver(docker.ResolverOptions{Hosts: func(host string) ([]docker.RegistryHost, error) {
 		var hosts, last []docker.RegistryHost
 		for _, m := range d.cfg.Pulls.registry(host).Mirrors {
 			h, err := d.mirror(ctx, p, m, d.cfg.Pulls.registry(host).OverridePath)
@@ -93,6 +94,32 @@ func (d *Driver) resolver(ctx context.Context, p *pullState) remotes.Resolver {
 		origin, err := d.registryHost(ctx, p, host, false)
 		return append(append(hosts, origin), last...), err
 	}})
+	withOptions, ok := all.(remotes.ResolverWithOptions)
+	if !ok || len(d.cfg.Pulls.registry(p.registry).Mirrors) == 0 {
+		return all
+	}
+
+	origin := docker.NewResolver(docker.ResolverOptions{Hosts: func(host string) ([]docker.RegistryHost, error) {
+		h, err := d.registryHost(ctx, p, host, false)
+		return []docker.RegistryHost{h}, err
+	}})
+	return mirroredResolver{withOptions, origin}
+}
+
+// mirroredResolver lets only the registry deny an image. containerd prefers a mirror's refusal to the error of a
+// registry that is down.
+type mirroredResolver struct {
+	remotes.ResolverWithOptions
+	origin remotes.Resolver
+}
+
+// Resolve returns the descriptor of an image's manifest or index.
+func (r mirroredResolver) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
+	name, desc, err := r.ResolverWithOptions.Resolve(ctx, ref)
+	if err != nil && permanentCause(err, taskconfig.Credentials{}) != "" {
+		return r.origin.Resolve(ctx, ref)
+	}
+	return name, desc, err
 }
 
 // registryHost returns the connection settings for a registry or a mirror.

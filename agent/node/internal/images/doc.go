@@ -1,3 +1,3 @@
-// Package images manages a node's share of the images that were imported into the cluster. It keeps the local image
-// store in sync with the cluster's state and transfers images between nodes.
+// Package images manages a node's share of the cluster's images. It keeps the imported ones in sync with the cluster's
+// state, reports the pulled ones to the leader (see internal/imageshare), and transfers both between nodes.
 package images

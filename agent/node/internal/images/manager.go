@@ -59,6 +59,7 @@ type Manager struct {
 	cfg     Config
 	log     hclog.Logger
 	store   runtime.ImageStore
+	pulled  *sharer
 	changed chan struct{} // signals that the set of local images has changed
 
 	mu sync.Mutex
@@ -73,13 +74,20 @@ type Manager struct {
 // New returns a Manager for the images in store and registers it as the store's source of cluster images.
 func New(store runtime.ImageStore, cfg Config) *Manager {
 	m := &Manager{cfg: cfg, log: cfg.Logger, store: store, changed: make(chan struct{}, 1),
-		busy: map[string]time.Time{}}
+		busy: map[string]time.Time{}, pulled: newSharer(store, cfg)}
 	store.UseImages(m)
 	return m
 }
 
 // Run reconciles the local images with the cluster's state until ctx is canceled.
 func (m *Manager) Run(ctx context.Context) error {
+	var sharing sync.WaitGroup
+	defer sharing.Wait()
+	if m.pulled.store != nil {
+		sharing.Go(func() { m.pulled.run(ctx) })
+		sharing.Go(func() { m.pulled.verify(ctx) })
+	}
+
 	var fetches errgroup.Group
 	fetches.SetLimit(maxFetches)
 	defer func() { _ = fetches.Wait() }() // fetches stop with ctx and log their own errors
@@ -315,7 +323,7 @@ func (m *Manager) waitForLevel(ctx context.Context) error {
 
 // OpenBlob opens a blob of an image that this node holds.
 func (m *Manager) OpenBlob(ctx context.Context, digest string) (apiserver.ImageBlob, error) {
-	blob, err := m.store.OpenBlob(ctx, digest)
+	blob, err := m.openBlob(ctx, digest)
 	if errors.Is(err, runtime.ErrNoContent) {
 		m.wake() // the cluster may still list this node as a holder
 		return nil, api.NewError(api.CodeNotFound, "", "on node %s: %s", m.cfg.NodeName, err)

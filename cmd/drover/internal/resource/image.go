@@ -22,7 +22,8 @@ import (
 func NewImageCommand(a *cli.App) *cobra.Command {
 	return cli.SuggestFor(cli.NewGroupCommand("image", "Manage images that are imported without a registry",
 		"  docker save app:1 | drover image import -\n  drover image list",
-		newImageImport(a), newImageList(a), newImageInfo(a), newImageRemove(a)), "images", "registry")
+		newImageImport(a), newImageList(a), newImageInfo(a), newImageRemove(a), newImagePrune(a)),
+		"images", "registry")
 }
 
 func newImageList(a *cli.App) *cobra.Command {
@@ -209,7 +210,7 @@ or if you specify its digest. Images that jobs need are kept unless you pass --f
 The allocations of those jobs then keep running, but cannot be restarted.`,
 		Example:    "  drover image remove app:1\n  drover image remove --force sha256:4f1c",
 		Aliases:    []string{"rm"},
-		SuggestFor: []string{"delete", "prune", "rmi"},
+		SuggestFor: []string{"delete", "rmi"},
 		Args:       cli.RangeArgs(1, 100),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			var errs []error

@@ -1,0 +1,66 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/state"
+)
+
+// listUnusedImages returns the imported images that no stored job version can refer to, even of a stopped job.
+func listUnusedImages(_ *call, snap *state.Snapshot) ([]*state.Image, error) {
+	unused := []*state.Image{}
+	for img := range snap.Images() {
+		if !img.Removed {
+			unused = append(unused, snap.DatedImage(img))
+		}
+	}
+
+	for image := range imagesOfJobs(snap) {
+		unused = slices.DeleteFunc(unused, imageMatcher(image))
+	}
+	return unused, nil
+}
+
+func imagesOfJobs(snap *state.Snapshot) map[string]bool {
+	jobs := map[state.JobKey]bool{}
+	for j := range snap.Jobs() {
+		jobs[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
+	}
+	for k := range snap.JobsOfAllocs() { // those of a purged job may still run
+		jobs[k] = true
+	}
+
+	images := map[string]bool{}
+	for k := range jobs {
+		for _, v := range snap.JobVersions(k.Namespace, k.ID) {
+			for _, g := range v.TaskGroups {
+				for i := range g.Tasks {
+					image, _ := g.Tasks[i].TaskImage()
+					images[image] = true
+				}
+			}
+		}
+	}
+	return images
+}
+
+// imageMatcher returns a function that reports whether a task's image can refer to an imported one. Only the text
+// before the first interpolation is known.
+func imageMatcher(image string) func(*state.Image) bool {
+	known, _, interpolated := strings.Cut(taskconfig.NormalizeImage(image), "${")
+	if interpolated {
+		anyDigest := strings.Contains(image, "@")
+		known = strings.TrimPrefix(state.FamiliarImage(strings.TrimPrefix(known, "index.")), "library/")
+		return func(img *state.Image) bool { return anyDigest || imageHasPrefix(img, known) }
+	}
+
+	ref, _ := state.ParseImage(known) // the zero value matches nothing
+	return func(img *state.Image) bool {
+		if ref.Digest != "" {
+			return ref.Digest == img.Digest
+		}
+		return slices.Contains(img.Names, ref.Name)
+	}
+}

@@ -1,0 +1,59 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+func newImagePrune(a *cli.App) *cobra.Command {
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "prune",
+		Short: "Remove the imported images that no job version needs",
+		Long: `Remove the imported images that no stored version of any job refers to, in any namespace.
+The images of stopped jobs, and of versions that you can revert to, are kept.`,
+		Example: "  drover image prune --dry-run\n  drover image prune",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			return pruneImages(ctx, a, c, dryRun)
+		}),
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the images without removing them")
+	return cmd
+}
+
+func pruneImages(ctx context.Context, a *cli.App, c *api.Client, dryRun bool) error {
+	unused, _, err := c.UnusedImages(ctx, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+	if len(unused) == 0 {
+		fmt.Fprintln(a.Out, "No imported images are unused.")
+	}
+
+	for _, img := range unused {
+		label := state.ShortDigest(img.Digest)
+		if len(img.Names) > 0 {
+			label = fmt.Sprintf("%s (%s)", formatImageNames(img), label)
+		}
+
+		verb := "Would remove"
+		if !dryRun {
+			verb = "Removed"
+			_, err := c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{})
+			if err != nil && !errors.Is(err, api.ErrNotFound) { // the first removal includes all unnamed images
+				return err
+			}
+		}
+		fmt.Fprintf(a.Out, "%s image %s, %s.\n", verb, label, humanize.Bytes(img.Size))
+	}
+	return nil
+}

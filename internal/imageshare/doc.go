@@ -1,0 +1,6 @@
+// Package imageshare defines how nodes share the images that they have pulled by digest.
+//
+// Each node regularly reports its copies to the leader, which keeps them in memory only
+// (agent/server/internal/imagedir). The leader tells a node where to fetch an image, and which images to keep for a
+// failover or a rollback. The content is transferred like that of imported images.
+package imageshare

@@ -1,0 +1,45 @@
+package imageshare
+
+import (
+	"context"
+	"io"
+)
+
+// LocalCopy is a copy with the details that stay on its node.
+type LocalCopy struct {
+	ImageCopy
+	Name  string
+	Blobs []string // digests
+	Kept  bool     // protected from garbage collection
+}
+
+// Blob is a readable part of an image.
+type Blob interface {
+	io.ReaderAt
+	io.Closer
+	Size() int64
+}
+
+// Store is implemented by drivers that share pulled images. It is safe for concurrent use.
+type Store interface {
+	// Copies returns the node's copies without their keys, most recently used first.
+	Copies(ctx context.Context) ([]LocalCopy, error)
+	// SpareRoom returns CopyReport.Room.
+	SpareRoom() int64
+	// FetchCopy fetches an image from other nodes, and never from its registry.
+	FetchCopy(ctx context.Context, use ImageUse) error
+	// KeepCopy sets whether a copy is protected from garbage collection. The setting survives a restart.
+	KeepCopy(ctx context.Context, name string, keep bool) error
+	// VerifyCopy reads the blobs of a copy, and removes those that are damaged.
+	VerifyCopy(ctx context.Context, c LocalCopy) error
+	// OpenCopyBlob opens any blob. The caller decides who may read it.
+	OpenCopyBlob(ctx context.Context, digest string) (Blob, error)
+}
+
+// Cluster is an optional extension of runtime.ImageSource.
+type Cluster interface {
+	// Locate asks the leader where to fetch an image.
+	Locate(ctx context.Context, use ImageUse, claim ClaimAction) (*ImageSources, error)
+	// CopiesChanged makes the next report list the copies again. It does not block.
+	CopiesChanged()
+}

@@ -1,0 +1,170 @@
+package containerd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/containerd/v2/client"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
+)
+
+var _ imageshare.Store = (*Driver)(nil)
+
+const (
+	// labelKept marks a pulled image that a failover or a rollback needs. It is removed only if space is short.
+	labelKept = "drover.kept"
+	// unpackFactor estimates the disk usage of an image from the size of its blobs.
+	unpackFactor = 4
+	// evictionPause is how long a node accepts no spare copies after it had to remove one.
+	evictionPause = time.Hour
+	// spareTimeout limits the download of a spare copy. The next attempt resumes it.
+	spareTimeout = time.Hour
+)
+
+// Copies implements imageshare.Store.
+func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := s.ImageService().List(ctx)
+	if err != nil {
+		return nil, daemonerr.Wrap(err, "list images")
+	}
+	slices.SortFunc(rows, func(a, b c8dimages.Image) int { return usedAt(b).Compare(usedAt(a)) })
+
+	var out []imageshare.LocalCopy
+	for _, row := range rows {
+		if imageshare.Name(row.Name) != row.Name {
+			continue
+		}
+		c, err := d.describeCopy(ctx, s, row)
+		if err == nil {
+			out = append(out, c)
+		} else if daemonerr.IsUnavailable(err) {
+			return nil, daemonerr.Wrap(err, "verify image %s", row.Target.Digest)
+		}
+	}
+	return out, ctx.Err()
+}
+
+// describeCopy fails if the image is incomplete.
+func (d *Driver) describeCopy(ctx context.Context, s *session, row c8dimages.Image) (imageshare.LocalCopy, error) {
+	blobs, size, err := images.PlatformBlobs(ctx, s.ContentStore(), row.Target)
+	c := imageshare.ImageCopy{
+		ID: imageshare.ID(row.Name), MediaType: row.Target.MediaType, RootSize: row.Target.Size, Size: size,
+	}
+	for tenant, granted := range d.grants(row.Name) {
+		if granted == row.Target.Digest.String() {
+			c.Tenants = append(c.Tenants, tenant)
+		}
+	}
+	return imageshare.LocalCopy{ImageCopy: c, Name: row.Name, Blobs: blobs, Kept: isKept(row)}, err
+}
+
+func isKept(img c8dimages.Image) bool { return img.Labels[labelKept] != "" }
+
+func (d *Driver) copiesChanged() {
+	if cluster, ok := d.imageSource().(imageshare.Cluster); ok {
+		cluster.CopiesChanged()
+	}
+}
+
+// SpareRoom implements imageshare.Store. It leaves more space free than diskspace.Space.Low requires.
+func (d *Driver) SpareRoom() int64 {
+	if at := d.evictedAt.Load(); at != nil && time.Since(*at) < evictionPause {
+		return 0
+	}
+	s := d.conn.current()
+	if s == nil {
+		return 0
+	}
+	space, err := diskspace.Stat(s.root)
+	if err != nil || space.Low() {
+		return 0
+	}
+
+	percent := space.Total.Bytes / 100
+	reserve := min(20*percent, max(25<<30, 7*percent))
+	return max(0, space.Free.Bytes-reserve) / unpackFactor
+}
+
+// FetchCopy implements imageshare.Store.
+func (d *Driver) FetchCopy(ctx context.Context, use imageshare.ImageUse) error {
+	ctx, cancel := context.WithTimeout(ctx, spareTimeout)
+	defer cancel()
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return err
+	}
+	if d.pulls.find(use.Name) != nil { // a task is fetching it
+		return nil
+	}
+
+	p := &pullState{ref: use.Name, user: runtime.ImageUser{Tenant: use.Tenant}}
+	p.lease = d.pullLeasePrefix() + imageshare.ID(use.Name)
+	defer d.pulls.add(&p.transfer, p.lease)()
+	_, err = d.withPullLease(ctx, s, p, func(ctx context.Context) (client.Image, error) {
+		return d.newPeerPull(s, p).lastResort(ctx)
+	})
+	return err
+}
+
+// KeepCopy implements imageshare.Store.
+func (d *Driver) KeepCopy(ctx context.Context, name string, keep bool) error {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return err
+	}
+	return s.flagImage(ctx, name, labelKept, keep)
+}
+
+// flagImage sets or removes a label of an image, if the image exists.
+func (s *session) flagImage(ctx context.Context, name, label string, set bool) error {
+	row := c8dimages.Image{Name: name, Labels: map[string]string{}}
+	if set {
+		row.Labels[label] = "true"
+	}
+
+	_, err := s.ImageService().Update(ctx, row, "labels."+label)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	return daemonerr.Wrap(err, "set the label %s of an image", label)
+}
+
+// VerifyCopy implements imageshare.Store.
+func (d *Driver) VerifyCopy(ctx context.Context, c imageshare.LocalCopy) error {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return err
+	}
+	defer d.copiesChanged()
+	return s.removeDamagedBlobs(ctx, c.Blobs)
+}
+
+// OpenCopyBlob implements imageshare.Store.
+func (d *Driver) OpenCopyBlob(ctx context.Context, dgst string) (imageshare.Blob, error) {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	r, err := s.ContentStore().ReaderAt(ctx, ocispec.Descriptor{Digest: digest.Digest(dgst)})
+	if errdefs.IsNotFound(err) {
+		d.copiesChanged()
+		return nil, fmt.Errorf("open %s: %w", dgst, runtime.ErrNoContent)
+	}
+	return r, daemonerr.Wrap(err, "open %s", dgst)
+}

@@ -1,0 +1,162 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/opencontainers/image-spec/identity"
+
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/runtime"
+)
+
+// oneHolder is a cluster whose other nodes are a dead one and the holder.
+type oneHolder struct {
+	fakeCluster
+	holder *Driver
+}
+
+func (*oneHolder) CopiesChanged() {}
+
+func (o *oneHolder) Locate(ctx context.Context, use imageshare.ImageUse,
+	_ imageshare.ClaimAction) (*imageshare.ImageSources, error) {
+	out := &imageshare.ImageSources{}
+	copies, err := o.holder.Copies(ctx)
+	for _, c := range copies {
+		if c.Name == use.Name && slices.Contains(c.Tenants, use.Tenant) {
+			out.Holders = []imageshare.CopyHolder{{NodeID: "dead", Copy: c.ImageCopy}, {Copy: c.ImageCopy}}
+		}
+	}
+	return out, err
+}
+
+func (o *oneHolder) ReadBlob(ctx context.Context, from runtime.ImageHolder, alias string,
+	offset int64) (io.ReadCloser, error) {
+	copies, err := o.holder.Copies(ctx)
+	if err != nil || from.NodeID == "dead" {
+		return nil, errors.New("connection refused")
+	}
+
+	blobs := copies[0].Blobs
+	i := slices.IndexFunc(blobs, func(id string) bool { return imageshare.BlobAlias("", id) == alias })
+	b, err := o.holder.OpenCopyBlob(ctx, blobs[i])
+	if err != nil {
+		return nil, err
+	}
+	return io.NopCloser(io.NewSectionReader(b, offset, b.Size()-offset)), nil
+}
+
+func TestPulledImages(t *testing.T) {
+	h := embeddedHost(t)
+	t.Run("from another node", func(t *testing.T) { testPulledFromPeer(t, h) })
+	t.Run("damaged", func(t *testing.T) { testDamagedImage(t, h) })
+	t.Run("refused blob", func(t *testing.T) { testRefusedBlob(t, h) })
+}
+
+func testPulledFromPeer(t *testing.T, h *host) {
+	s, down := privateRegistry(t)
+	holder, reader := embeddedHost(t).driver(t, "holder"), h.driver(t, "reader")
+	reader.UseImages(&oneHolder{holder: holder})
+	image := s.name() + "@" + s.digest(t)
+	tryImage(t, holder, image, imageUse{tenant: "bank/7", password: "secret", works: true})
+
+	down.Store(true)
+	tryImage(t, reader, image, imageUse{tenant: "shop/8"}, imageUse{tenant: "bank/7", works: true},
+		imageUse{tenant: "shop/8"}, imageUse{tenant: "default"})
+
+	copies, err := reader.Copies(t.Context())
+	if err != nil || len(copies) != 1 || !slices.Equal(copies[0].Tenants, []string{"bank/7"}) {
+		t.Errorf("the reader's copies: %+v, %v", copies, err)
+	}
+
+	reader.forgetGrants(imageshare.Name(image)) // it must not look like an operator's image
+	tryImage(t, reader, image, imageUse{tenant: "shop/8"})
+}
+
+func testDamagedImage(t *testing.T, h *host) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	registry := newStubRegistry(t, randomImage(t, "", 10_000), noFaults)
+	d := pullDriver(t, h, PullConfig{})
+	s, ctx, err := d.session(t.Context())
+	must(err)
+
+	use := func() (file, snapshot string) {
+		d.checks.recent.Clear()
+		img, err := d.image(ctx, s, taskconfig.Options{Image: registry.name()}, true)
+		must(err)
+		layers, err := img.RootFS(ctx)
+		must(err)
+		chain := identity.ChainIDs(layers)
+		dirs, err := s.snapshotDirs(ctx, chain)
+		must(err)
+		return dirs[len(dirs)-1] + "/etc/noise", chain[len(chain)-1].String()
+	}
+	file, snapshot := use()
+	want := read(t, file)
+	if info, err := s.SnapshotService(s.snapshotter).Stat(ctx, snapshot); info.Labels[labelVerified] != "" {
+		t.Errorf("an intact layer was unpacked twice: %v", err)
+	}
+
+	blobs := filepath.Join(filepath.Dir(s.root), "io.containerd.content.v1.content/blobs/sha256") + "/"
+	manifest := manifestOf(t, registry.img)
+	layer, config := blobs+manifest.Layers[len(manifest.Layers)-1].Digest.Hex, blobs+manifest.Config.Digest.Hex
+	for _, damaged := range [][]string{nil, {layer}, {config}, {layer, config, blobs + registry.digest(t)[7:]}} {
+		for _, path := range append(damaged, file) {
+			must(os.Truncate(path, 0))
+		}
+
+		before := len(registry.requestsTo(""))
+		file, _ = use()
+		pulled := len(registry.requestsTo("")) > before
+		if got := read(t, file); got != want || pulled != (damaged != nil) {
+			t.Errorf("with the damaged blobs %v, the file has %d bytes, and pulled = %t", damaged, len(got), pulled)
+		}
+	}
+}
+
+func testRefusedBlob(t *testing.T, h *host) {
+	for _, status := range []int{http.StatusForbidden, http.StatusNotFound} {
+		img := randomImage(t, http.StatusText(status), 1000)
+		refuse := failWith(&countdown{left: 2}, status, func(r *http.Request) bool { return isLayer(r, img) })
+		s := newStubRegistry(t, img, refuse)
+		if _, err := ensure(t, pullDriver(t, h, PullConfig{}), map[string]any{"image": s.name()}); err != nil {
+			t.Errorf("status %d: %v", status, err)
+		}
+	}
+}
+
+func TestOnlyTheRegistryDeniesAnImage(t *testing.T) {
+	serve := func(status int) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(s.Close)
+		return s.Listener.Addr().String()
+	}
+
+	mirrors := []string{serve(http.StatusNotFound), serve(http.StatusForbidden)}
+	for status, permanent := range map[int]bool{http.StatusNotImplemented: false, http.StatusNotFound: true} {
+		host := serve(status)
+		d := &Driver{cfg: Config{Pulls: PullConfig{Registries: map[string]Registry{host: {Mirrors: mirrors}}}}}
+		p := newPullState(host+"/app:1", host, taskconfig.Options{}, time.Minute)
+
+		_, _, err := d.resolver(t.Context(), p).Resolve(t.Context(), p.ref)
+		if err == nil || (p.permanentCause(err) != "") != permanent {
+			t.Errorf("status %d: got %v, want permanent = %t", status, err, permanent)
+		}
+	}
+}
