@@ -2,7 +2,10 @@ package voldata
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -82,9 +85,25 @@ func restoreFiles(ctx context.Context, r *restic.Repository, from *api.SavedVolu
 	}
 
 	if dense > limit {
-		return r.RestoreSparse(ctx, from.Snapshot, dir)
+		err := r.RestoreSparse(ctx, from.Snapshot, dir)
+		if err == nil || ctx.Err() != nil || errors.Is(err, restic.ErrNoSpace) {
+			return err
+		}
+
+		// restic cannot put all attribute names into an archive. The files may fit anyway, and damage shows again.
+		if err := removeEntries(dir); err != nil {
+			return err
+		}
 	}
 	return r.Restore(ctx, from.Snapshot, dir, progress)
+}
+
+func removeEntries(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		err = errs.First(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+	}
+	return err
 }
 
 // denseLimit returns the size, with all holes filled, up to which restic may write the files. allocated is 0 if it is

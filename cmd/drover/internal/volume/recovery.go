@@ -109,10 +109,15 @@ of its allocation. This command deletes nothing: the volume keeps its current co
 		Example: "  drover volume allow-empty cache",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			how := "without its earlier data"
+			if v, _, err := c.Volume(ctx, args[0], api.QueryOptions{}); err == nil && !v.AwaitsData {
+				how = "with its current contents"
+			}
+
 			if _, err := c.AllowEmptyVolume(ctx, args[0], api.WriteOptions{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.Out, "Jobs may use volume %q without its earlier data.\n", args[0])
+			_, err := fmt.Fprintf(a.Out, "Jobs may use volume %q %s.\n", args[0], how)
 			return err
 		}),
 		ValidArgsFunction: completeVolumes(a),
