@@ -21,6 +21,8 @@
 //     its directory remains, and the directory stays until the leader orders its removal.
 //   - A task starts only after its volumes are mounted (see VolumeBackend), and they are unmounted only after all tasks
 //     of the allocation have exited.
+//   - A running task is stopped for a user or a template only once its image is pulled and its environment resolves.
+//     Runner.Prepare does the same for an allocation that is not placed yet.
 //   - No process of a singleton starts without a valid lease, and a Watchdog kills them all once it expires.
 //   - A task that is not running when the Runner is opened, for example after a reboot, restarts only after the leader
 //     has confirmed its allocation, which may have been rescheduled in the meantime.

@@ -148,9 +148,6 @@ func (r *renderer) affectsTask(i int, text []byte) bool {
 
 // checkEnv returns an error if new contents of an environment file lack a value that the task needs and now has.
 func (r *renderer) checkEnv(i int, text []byte) error {
-	if r.a.placeholder {
-		return r.checkItems(i, text)
-	}
 	old, err := r.files[i].read()
 	if err != nil || r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
 		return nil

@@ -70,6 +70,8 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-probe:001,add-probe:002,secret:001,run,break:001",
 		"nodes:1,count,add-service,grpc-probe,pre-stop-command,task-dirs,tmpfs,run,multiregion,deploy",
 		"nodes:1,time-limit,script-probe,run",
+		"nodes:1,add-route,add-volume,run,unreachable-image,revert",
+		"nodes:1,add-route,publish-port:00002,secret,run,missing-secret,release",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

@@ -27,6 +27,9 @@ func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 	if !p.Status.Failed || leaderFails {
 		return nil
 	}
+	if m.failFast && m.revertReason == "" {
+		return m.giveUp(ctx, reason)
+	}
 
 	err := m.printf("Version %d cannot start. The old allocations keep running while the node retries. See: %s\n",
 		m.version, m.command("status"))

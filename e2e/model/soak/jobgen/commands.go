@@ -40,6 +40,7 @@ func commands() []command {
 	return []command{
 		{"break", 9, breakTask}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
 		{"prune", 3, renameJob}, {"misbind", 12, misbind}, {"deploy", 6, deploy},
+		{"unreachable-image", 5, withhold(NoImage)}, {"missing-secret", 5, withhold(NoVariable, NoItem)},
 	}
 }
 
@@ -70,6 +71,23 @@ func breakTask(e *editor, earlier []Step) []Step {
 	want.LastID = e.job.LastID
 	reverts := slices.ContainsFunc(e.job.Groups, func(g *Group) bool { return g.AutoRevert })
 	return []Step{{Action: Break, File: e.job, Group: g.ID, Want: want, Failed: !reverts}}
+}
+
+// withhold is like breakTask for a task that cannot start, so that the old version must keep serving in any group.
+func withhold(faults ...string) func(*editor, []Step) []Step {
+	return func(e *editor, earlier []Step) []Step {
+		steps := breakTask(e, earlier)
+		t := find(e.group.Tasks, func(t *Task) bool { return t.Broken != "" })
+		if t == nil {
+			return nil
+		}
+
+		t.Broken = oneOf(e, faults...)
+		if t.Broken == NoImage && t.Driver != "docker" {
+			return nil
+		}
+		return steps
+	}
 }
 
 // misbind runs a version in which a routed service listens on a wrong port or address, and then reverts it. The port

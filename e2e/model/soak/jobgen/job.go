@@ -103,6 +103,18 @@ type Task struct {
 	Tmpfs          string // "exec" or "noexec" if a tmpfs is mounted at TmpfsPath
 }
 
+// Values of Task.Broken with which the task cannot start.
+const (
+	NoImage    = "image"    // its registry is unreachable
+	NoVariable = "variable" // the variable of a secret does not exist
+	NoItem     = "item"     // it refers to an item that the variable lacks
+)
+
+// CannotStart reports whether the task lacks its image or a secret.
+func (t *Task) CannotStart() bool {
+	return t.Broken == NoImage || t.Broken == NoVariable || t.Broken == NoItem
+}
+
 // Template is a template block. It renders the allocation's ID, unless it reads the variable or a service.
 type Template struct {
 	File     string // in the task's local directory

@@ -218,6 +218,8 @@ func (f *file) task(g *Group, t *Task) {
 	f.preStop(t)
 	f.probes(g, t)
 	f.secret(t.Secret)
+	f.lineIf(t.Broken == NoVariable, `secret "needed" { path = "app/absent" }`)
+	f.lineIf(t.Broken == NoItem, `secret "needed" { path = %q }`, VariablePath)
 
 	for _, name := range g.Volumes {
 		f.line("volume_mount {\nvolume = %q\ndestination = %q\n}", name, t.MountPoint(name))
@@ -257,7 +259,9 @@ func (f *file) config(g *Group, t *Task) {
 	}
 	isMixed := slices.ContainsFunc(g.Tasks, func(o *Task) bool { return g.Network(o) != g.Network(t) })
 
-	f.line("config {\nimage = %q", f.Image)
+	f.line("config {")
+	f.lineIf(t.Broken != NoImage, "image = %q", f.Image)
+	f.lineIf(t.Broken == NoImage, `image = "127.0.0.1:1/workload:1"`)
 	f.lineIf(t.Unlimited, "memory_hard_limit = -1")
 	f.lineIf(t.NoTaskDirs, "mount_task_dirs = false")
 	f.lineIf(isMixed && len(labels) > 0, "ports = [%s]", strings.Join(labels, ", "))
@@ -281,6 +285,7 @@ func (f *file) env(g *Group, t *Task) {
 	f.lineIf(len(listen) > 0, "LISTEN = %q", strings.Join(listen, " "))
 	f.lineIf(t.Broken != "", "BROKEN = %q", t.Broken)
 	f.lineIf(slices.Contains(slices.Collect(maps.Values(t.Probes)), "grpc"), "GRPC = %q", t.Name)
+	f.lineIf(t.Broken == NoItem, `NEEDED = "${secret.needed.absent}"`)
 	f.lineIf(t.PreStop, `PRE_STOP = "sleep"`)
 	f.lineIf(t.Literal, `LITERAL = "$${RELEASE} ${NOMAD_ALLOC_ID}"`)
 	f.lineIf(f.job.Exits && t.Sidecar == "", `ROLE = "exit"`)
