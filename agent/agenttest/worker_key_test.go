@@ -184,6 +184,9 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.images.announce": refused(api.ImageAnnounceRequest{NodeID: victim, Image: img, Restored: true}),
 		"node-protocol.images.import":   {id: victim, atServer: no, atWorker: no},
 
+		"node-protocol.registry.login": refused(api.NodeLoginRequest{NodeID: own.alloc.NodeID, AllocID: own.alloc.ID}),
+		"node-protocol.registry.query": refused(api.NodeRegistryRequest{}),
+
 		"node-protocol.catalog":       refused(api.CatalogRequest{NodeID: victim}),
 		"node-protocol.catalog.token": refused(api.CatalogTokenRequest{NodeID: victim}),
 

@@ -23,7 +23,7 @@ func NewImageCommand(a *cli.App) *cobra.Command {
 	return cli.SuggestFor(cli.NewGroupCommand("image", "Manage images that are imported without a registry",
 		"  docker save app:1 | drover image import -\n  drover image list",
 		newImageImport(a), newImageList(a), newImageInfo(a), newImageRemove(a), newImagePrune(a)),
-		"images", "registry")
+		"images")
 }
 
 func newImageList(a *cli.App) *cobra.Command {
