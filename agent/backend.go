@@ -41,7 +41,10 @@ func (a *Agent) backend() apiserver.Backend {
 		SyncUpgrade: a.syncUpgrade, SiteProbe: a.siteProbe, Region: a.region,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}
-	resolver := node.ImageResolver{Peers: a.peers}
+	resolver := node.ImageResolver{Peers: a.peers, Drivers: a.opts.Drivers}
+	if a.opts.Drivers == nil {
+		resolver.Pulls = new(a.cfg.Drivers.Containers.Pulls(a.cfg.Drivers.PlainHTTP))
+	}
 	if s := a.server; s != nil {
 		b.State = s.Store()
 		b.Writer = s
@@ -58,7 +61,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Seal, b.Unseal = trust.Seal, trust.Open
 		b.Issuer = a.cfg.Server.OIDCIssuer
 		b.Decider, b.ScalingLoad = s.Decider(), s.ScalingLoad
-		b.Decider.Prerequisites = prereq.Check
+		b.Decider.Prerequisites, b.Decider.Suits = prereq.Check, prereq.Suits
 		schedulerWarnings := b.Decider.Warnings
 		b.Decider.Warnings = func(snap *state.Snapshot, job *state.Job) []string {
 			return slices.Concat(schedulerWarnings(snap, job), prereq.CatalogWarnings(snap, job),
@@ -84,7 +87,6 @@ func (a *Agent) backend() apiserver.Backend {
 		b.SendPoolDelta = a.client.SendPoolDelta
 		b.VolumeData = a.client.VolumeData()
 		b.VolumeBackups = a.client.VolumeBackups()
-		resolver.Drivers = a.client.Drivers()
 	}
 	b.ResolveImages = resolver.Resolve
 	return b

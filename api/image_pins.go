@@ -8,7 +8,7 @@ import (
 
 // Pin modes control whether a job's image tags are resolved to digests when the job is registered or planned.
 const (
-	PinAuto     = "auto"     // only tags of imported images are resolved
+	PinAuto     = "auto"     // PinJobs resolves all tags, and a registration those of imported images
 	PinRequired = "required" // a tag that cannot be resolved is an error
 	PinOff      = "off"      // no tags are resolved
 )
@@ -20,6 +20,7 @@ type ImagePin struct {
 	Image     string // as written in the job
 	Digest    string
 	Imported  bool // resolved from an imported image instead of a registry
+	Kept      bool `json:",omitempty"` // taken from the stored job, because the tag could not be resolved
 }
 
 // KeepsImages reports whether a node can store imported images.
@@ -84,6 +85,15 @@ func PinAnswers(job *state.Job, answers []ImageAnswer) []ImagePin {
 	return PinImages(job, func(image string, _ *state.Task) (string, bool) {
 		return known[image].Digest, known[image].Imported
 	})
+}
+
+// ApplyPins writes the pins that PinJobs returned for a job into it.
+func ApplyPins(job *state.Job, pins []ImagePin) {
+	for _, p := range pins {
+		if g := job.Group(p.TaskGroup); g != nil && g.Task(p.Task) != nil {
+			g.Task(p.Task).Config["image"] = withDefaultTag(p.Image) + "@" + p.Digest
+		}
+	}
 }
 
 // authOf returns the registry credentials of a task.

@@ -70,6 +70,8 @@ type ImageImportResponse struct {
 type ImageQuestion struct {
 	Image string
 	Auth  map[string]any `json:",omitempty"` // the auth block of the task's config, for its registry
+	// Login is a registry at which to try Auth, instead of resolving Image.
+	Login string `json:",omitempty"`
 }
 
 // ImageAnswer is the result of resolving an image tag.
@@ -78,6 +80,8 @@ type ImageAnswer struct {
 	Digest   string `json:",omitempty"` // empty if unknown
 	Imported bool   `json:",omitempty"` // resolved from an imported image instead of a registry
 	Error    string `json:",omitempty"`
+	// Code is CodeNotFound or CodeForbidden if Error is the registry's own answer.
+	Code string `json:",omitempty"`
 }
 
 // ImageResolveRequest resolves several image tags.

@@ -187,6 +187,7 @@ func Routes() []Route {
 		nodeMetadataRoutes(),
 		nodePoolRoutes(),
 		imageRoutes(),
+		registryRoutes(),
 		volumeRoutes(),
 		csiRoutes(),
 		eventRoutes(),

@@ -23,6 +23,7 @@ import (
 type secretValues struct {
 	set    redact.Set
 	tokens tokenStore
+	logins sync.Map // the last taskconfig.Credentials by registry; never saved
 	saveMu sync.Mutex
 	lost   bool // the saved values were lost, as after a reboot
 }

@@ -78,6 +78,8 @@ type Config struct {
 	// Variables reads a cluster variable for a task as of the allocation's VariablesIndex. With below, it reads all
 	// variables that have path as a prefix. ErrUnavailable causes a retry. If it is nil, there are no variables.
 	Variables func(ctx context.Context, a *state.Alloc, task, path string, below bool) ([]templates.Variable, error)
+	// RegistryLogin returns the login of an allocation's namespace for a registry, if it has one. It may be nil.
+	RegistryLogin func(ctx context.Context, a *state.Alloc, host string) (username, password string, err error)
 	// SignIdentity returns a new token for the named workload identity of a task. Every error causes a retry. If it is
 	// nil, tasks with identities fail.
 	SignIdentity func(ctx context.Context, allocID, task, name string) (token string, err error)

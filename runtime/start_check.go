@@ -138,7 +138,7 @@ func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
 		return err
 	}
 
-	name, err := puller.EnsureImage(ctx, spec)
+	name, err := t.a.ensureImage(ctx, puller, spec)
 	if errors.Is(err, netguard.ErrInternal) && owner.placeholder && rec.group().HasAddress() {
 		return nil // only the allocation's own network can show whether it may use this registry
 	}

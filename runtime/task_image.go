@@ -29,7 +29,7 @@ func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) erro
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		name, err := p.EnsureImage(ctx, spec)
+		name, err := t.a.ensureImage(ctx, p, spec)
 		if err == nil {
 			t.a.r.mu.Lock()
 			t.a.images[t.name] = name

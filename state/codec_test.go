@@ -54,6 +54,8 @@ func everyCommand() []Command {
 		UpdateAlerts{Term: 1, Delete: []int64{1}, Put: []Alert{{FiredAt: 2, Key: "node/node//n1"}}, Time: 16},
 		ConfigureAlerts{RequestID: "r", Receivers: []AlertReceiver{{Name: AlertWebhook}}, Time: 16},
 		SetLogSettings{RequestID: "r", After: 3, Settings: LogSettings{RetentionOff: true}, Time: 16},
+		PutRegistryLogin{Login: RegistryLogin{Namespace: "shop", Host: "ghcr.io", Sealed: []byte("x")}, Time: 16},
+		DeleteRegistryLogin{RequestID: "r", Namespace: "shop", Host: "ghcr.io", Time: 16},
 		NameRegion{RequestID: "r", Name: "eu", IfUnset: true, Time: 16},
 		PairRegion{RequestID: "r", Self: "eu", Name: "us", ClusterID: "c", Servers: []string{"a:1"}, Time: 16},
 		UnpairRegion{RequestID: "r", Name: "us", Time: 16},

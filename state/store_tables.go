@@ -59,6 +59,7 @@ func tables() []anyTable {
 		newTable(regionTable()),
 		newTable(peerTable()),
 		newTable(preparationTable()),
+		newTable(registryLoginTable()),
 	}
 }
 

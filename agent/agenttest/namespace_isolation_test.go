@@ -153,6 +153,7 @@ func (n *neighbors) bodies() map[string][]any {
 		"job.plan":        {api.JobPlanRequest{Job: n.preemptor, Diff: true}, api.JobPlanRequest{Job: n.squatter}},
 		"job.apply.plan":  {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}}}},
 		"job.apply.check": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}, {Job: n.squatter}}}},
+		"job.pin":         {api.JobPinRequest{Jobs: []*state.Job{n.preemptor, n.squatter}}},
 		"search.prefix":   {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
 		"search.fuzzy":    {api.FuzzySearchRequest{Text: secretName[:3]}},
 		"room":            {state.RoomAsk{MemoryMB: 1 << 30}},
@@ -166,7 +167,7 @@ func (n *neighbors) bodies() map[string][]any {
 		"csi.volume.create":   {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs"}}}},
 		"csi.snapshot.create": {api.CSISnapshotList{Snapshots: []api.CSISnapshot{{SourceVolumeID: "data"}}}},
 
-		"job.parse": nil, "job.convert": nil, "job.generate": nil,
+		"job.parse": nil, "job.convert": nil, "job.generate": nil, "registry.login": nil,
 		"image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil,
 	}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -10,8 +11,12 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd"
+	"github.com/drover-io/drover/state"
 )
 
 // resolveTimeout limits tag resolution, so that an unreachable registry does not block job submission.
@@ -20,7 +25,8 @@ const resolveTimeout = 5 * time.Second
 // ImageResolver resolves image tags to digests.
 type ImageResolver struct {
 	Peers   *peers.Peers
-	Drivers map[string]runtime.Driver // nil if the agent runs no tasks; then only imported images resolve
+	Drivers map[string]runtime.Driver // query the registries if Pulls is nil
+	Pulls   *containerd.PullConfig
 }
 
 // Resolve returns the current digest of each tag. Imported images are looked up in the cluster, and all others in their
@@ -48,6 +54,10 @@ func (r ImageResolver) Resolve(ctx context.Context, queries []api.ImageQuestion)
 }
 
 func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+	if q.Login != "" {
+		return r.tryLogin(ctx, q)
+	}
+
 	out := api.ImageAnswer{Image: q.Image}
 	var view *api.ImageView
 	err := r.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
@@ -74,25 +84,70 @@ func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) a
 		interpolated = interpolated || strings.Contains(text, "${secret.")
 	}
 
-	var err error
-	out := api.ImageAnswer{Image: q.Image, Error: "this agent has no driver that can query the image's registry"}
-	for _, d := range r.Drivers {
-		resolver, ok := d.(runtime.ImageResolver)
-		if !ok {
-			continue
-		}
-		config := map[string]any{"image": q.Image}
-		if len(q.Auth) > 0 && !interpolated {
-			config["auth"] = []any{q.Auth}
-		}
-		out.Error = ""
-		if out.Digest, err = resolver.ResolveImage(ctx, config); err != nil {
-			out.Error = err.Error()
-		}
+	config := map[string]any{"image": q.Image}
+	if len(q.Auth) > 0 && !interpolated {
+		config["auth"] = []any{q.Auth}
 	}
 
+	digest, err := r.resolveTag(ctx, config)
+	out := answerFor(err)
+	out.Image, out.Digest = q.Image, digest
 	if err != nil && interpolated {
-		out.Error = "its credentials are in a secret, which only the task's node reads; without them: " + out.Error
+		out.Error = "its credentials are in a secret, which this request cannot use; without them: " + out.Error
 	}
 	return out
+}
+
+var errNoResolver = errors.New("this agent has no driver that can query the registry")
+
+func (r ImageResolver) resolveTag(ctx context.Context, config map[string]any) (digest string, err error) {
+	if r.Pulls != nil {
+		return r.Pulls.ResolveImage(ctx, config)
+	}
+	for _, d := range r.Drivers {
+		if resolver, ok := d.(runtime.ImageResolver); ok {
+			return resolver.ResolveImage(ctx, config)
+		}
+	}
+	return "", errNoResolver
+}
+
+func (r ImageResolver) tryLogin(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+	auth := taskconfig.AuthOf(map[string]any{"auth": []any{q.Auth}})
+	if auth.Empty() || taskconfig.RegistryOf(q.Login+"/image") != q.Login {
+		return api.ImageAnswer{Error: "a login requires a host and credentials"}
+	}
+
+	pulls := cmp.Or(r.Pulls, &containerd.PullConfig{})
+	return answerFor(pulls.TryLogin(ctx, q.Login, auth.Username, auth.Password))
+}
+
+// answerFor describes the outcome of a query.
+func answerFor(err error) api.ImageAnswer {
+	switch {
+	case err == nil:
+		return api.ImageAnswer{}
+	case errors.Is(err, taskconfig.ErrUnknownImage):
+		return api.ImageAnswer{Error: err.Error(), Code: api.CodeNotFound}
+	case errors.Is(err, taskconfig.ErrRefused):
+		return api.ImageAnswer{Error: err.Error(), Code: api.CodeForbidden}
+	}
+	return api.ImageAnswer{Error: err.Error()}
+}
+
+// readRegistryLogin implements runtime.Config.RegistryLogin.
+func (c *Client) readRegistryLogin(ctx context.Context, a *state.Alloc, host string) (user, secret string, err error) {
+	if level := c.ClusterLevel(); level != 0 && level < feature.RegistryLogins {
+		return "", "", nil
+	}
+
+	req := &api.NodeLoginRequest{NodeID: c.cfg.NodeID, AllocID: a.ID, Host: host}
+	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
+		login, err := peer.NodeRegistryLogin(ctx, req)
+		if err == nil {
+			user, secret = login.Username, login.Password
+		}
+		return err
+	})
+	return user, secret, err
 }

@@ -30,6 +30,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Linger = c.propagationDelay
 	cfg.Called = c.hasPendingConns
 	cfg.Variables = c.readVariables
+	cfg.RegistryLogin = c.readRegistryLogin
 	cfg.SignIdentity = c.signIdentity
 	cfg.Budgeted = c.budgeted
 	cfg.BeforeRemove = c.drainLogs

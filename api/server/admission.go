@@ -42,8 +42,8 @@ func admissions() map[admission]string {
 			csi.volume.create csi.volume.register backup.restore`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
 		admitVariables: `variable.put variable.patch variable.revert`,
-		admitDownloads: `image.resolve job.parse job.convert job.generate`,
-		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag
+		admitDownloads: `image.resolve job.parse job.convert job.generate job.pin registry.login`,
+		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag registry.logout
 			deployment.promote deployment.fail deployment.pause deployment.health
 			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete
 			volume.delete volume.failover volume.share volume.allow-empty volume.snapshot.delete backup.restore.cancel
@@ -166,13 +166,16 @@ func snapshotShare(snap *state.Snapshot, namespace, nodeID string) (limitMB int6
 
 // downloadContext returns the context for connecting to the registries that a request names. A worker serves such a
 // request only for root, or in an open cluster.
-func (c *call) downloadContext() context.Context {
+func (c *call) downloadContext() context.Context { return c.confineDownloads(c.ctx, c.opts.namespace) }
+
+// confineDownloads adds the restrictions of a namespace and of the caller to ctx.
+func (c *call) confineDownloads(ctx context.Context, namespace string) context.Context {
 	if c.s.b.State == nil {
-		return c.ctx
+		return ctx
 	}
 	snap := c.s.b.State.Snapshot()
-	if !snap.ConfinesDownloads(c.opts.namespace) && !c.grant.Confined(api.CapSubmitJob, c.opts.namespace) {
-		return c.ctx
+	if !snap.ConfinesDownloads(namespace) && !c.grant.Confined(api.CapSubmitJob, namespace) {
+		return ctx
 	}
 
 	guard := &netguard.Guard{Pods: snap.PodRange()}
@@ -185,12 +188,12 @@ func (c *call) downloadContext() context.Context {
 	}
 
 	guard.CheckPort = func(to netip.AddrPort) error {
-		if protectsPort(snap, c.opts.namespace, int(to.Port())) {
+		if protectsPort(snap, namespace, int(to.Port())) {
 			return netguard.ErrInternal
 		}
 		return nil
 	}
-	return netguard.NewContext(c.ctx, guard)
+	return netguard.NewContext(ctx, guard)
 }
 
 // protectsPort reports whether a host port on any node belongs to a protected allocation of another namespace.

@@ -287,6 +287,8 @@ type Decider struct {
 	// variable's items, or nil if the caller may not read them. Prerequisites is optional.
 	Prerequisites func(snap *state.Snapshot, jobs []*state.Job,
 		itemNames func(*state.Variable) []string) []state.Prerequisite
+	// Suits returns whether a node has the pool, drivers and attributes that a group requires. Optional.
+	Suits func(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) func(*state.Node) bool
 	// Explain returns why a job's allocations can or cannot be placed, or nil if the job does not exist.
 	Explain func(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation
 	// ExplainAlloc returns why an allocation was placed on its node, or nil if the allocation does not exist.

@@ -47,6 +47,7 @@ func routes() ([]route, error) {
 		deploymentHandlers(),
 		evaluationHandlers(),
 		imageHandlers(),
+		registryHandlers(),
 		volumeHandlers(),
 		csiHandlers(),
 		volumeDataHandlers(),

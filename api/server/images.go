@@ -155,18 +155,22 @@ func resolveImages(c *call, req *api.ImageResolveRequest) (*api.ImageResolveResp
 	if c.s.b.ResolveImages == nil {
 		return nil, api.NewError(api.CodeUnavailable, "use another agent", "this agent cannot resolve images")
 	}
-	return &api.ImageResolveResponse{Images: c.s.b.ResolveImages(c.downloadContext(), req.Images)}, nil
+	answers, err := c.resolveQuestions(req.Images)
+	return &api.ImageResolveResponse{Images: answers}, err
+}
+
+func checkPinMode(mode string) error {
+	if !slices.Contains([]string{"", api.PinAuto, api.PinRequired, api.PinOff}, mode) {
+		return api.NewError(api.CodeInvalid, "",
+			"invalid Pin %q: expected %q, %q or %q", mode, api.PinAuto, api.PinRequired, api.PinOff)
+	}
+	return nil
 }
 
 // pinImages replaces the tags of imported images with digests.
 func pinImages(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePin, error) {
-	switch mode {
-	case api.PinOff:
-		return nil, nil
-	case "", api.PinAuto, api.PinRequired:
-	default:
-		return nil, api.NewError(api.CodeInvalid, "",
-			"invalid Pin %q: expected %q, %q or %q", mode, api.PinAuto, api.PinRequired, api.PinOff)
+	if err := checkPinMode(mode); err != nil || mode == api.PinOff {
+		return nil, err
 	}
 	pins := api.PinImages(job, func(image string, _ *state.Task) (string, bool) {
 		ref, err := state.ParseImage(image)

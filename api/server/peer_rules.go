@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/imageshare"
 )
 
 // checkPeerRule returns an error if a route's api.PeerRule is missing or does not match its capability, which is what
@@ -80,6 +81,12 @@ func storageSenderOf(body any) string {
 	case *api.ShareMountRequest:
 		return req.NodeID
 	case *api.CSIMountRequest:
+		return req.NodeID
+	case *imageshare.CopyReport:
+		return req.NodeID
+	case *imageshare.SourceQuery:
+		return req.NodeID
+	case *api.NodeLoginRequest:
 		return req.NodeID
 	case *api.PurgedRequest:
 		return req.NodeID

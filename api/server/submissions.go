@@ -107,7 +107,7 @@ func generateJob(c *call, req *deploy.JobGenerateRequest) (*deploy.JobGenerateRe
 		return out, err
 	}
 
-	notes, err := c.resolveJobImages(out.ChangedTask(), api.PinAuto)
+	notes, err := c.resolveJobImages(out.ChangedTask(), cmp.Or(req.Pin, api.PinAuto))
 	for _, n := range notes {
 		out.Warnings = append(out.Warnings, n.Message)
 	}
@@ -135,7 +135,10 @@ func (c *call) resolveJobImages(job *state.Job, mode string) (notes []api.TextNo
 	if len(queries) == 0 {
 		return nil, nil
 	}
-	results := c.s.b.ResolveImages(c.downloadContext(), queries)
+	results, err := c.resolveQuestions(queries)
+	if err != nil {
+		return nil, err
+	}
 	for _, x := range results {
 		switch {
 		case x.Digest != "":

@@ -46,6 +46,7 @@ func commands(a *cli.App) []*cobra.Command {
 		backup.NewCommand(a),
 		resource.NewVarCommand(a),
 		resource.NewImageCommand(a),
+		resource.NewRegistryCommand(a),
 		resource.NewNamespaceCommand(a),
 		resource.NewQuotaCommand(a),
 		access.NewACLCommand(a),

@@ -16,7 +16,7 @@
 //   - alloc: alloc
 //   - job: job, deploy, deployment, ps
 //   - node: node, site
-//   - resource: image, ingress, namespace, quota, service, var
+//   - resource: image, ingress, namespace, quota, registry, service, var
 //   - volume: plugin, volume
 //   - backup: backup
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up

@@ -289,7 +289,7 @@ func TestManifestsManyJobs(t *testing.T) {
 	defer registry.Close()
 
 	var requests atomic.Int32
-	address := h.intercept("/v1/images/resolve", func() *api.Error {
+	address := h.intercept("/v1/jobs/pin", func() *api.Error {
 		requests.Add(1)
 		return nil
 	})
@@ -312,8 +312,8 @@ func TestManifestsManyJobs(t *testing.T) {
 		t.Fatalf("got exit code %d, want 0 and no secret:\n%s", x.code, x.all())
 	}
 
-	if n := len(strings.Fields(h.must("job", "list", "-o", "name"))); n != 300 || requests.Load() != 2 {
-		t.Errorf("registered %d jobs with %d requests for images, want 300 and 2", n, requests.Load())
+	if n := len(strings.Fields(h.must("job", "list", "-o", "name"))); n != 300 || requests.Load() != 1 {
+		t.Errorf("registered %d jobs with %d requests for images, want 300 and 1", n, requests.Load())
 	}
 	if n := strings.Count(x.err, "is not pinned"); n != 16 {
 		t.Errorf("got %d warnings, want one for each of the 16 images", n)

@@ -195,6 +195,8 @@ func (h *storyCluster) idOf(name string) string {
 
 // testedElsewhere maps the commands that cannot succeed in a story to the tests that cover them.
 var testedElsewhere = map[string]string{
+	"drover registry login":     "TestRegistryLogin",
+	"drover registry logout":    "TestRegistryLogin",
 	"drover volume failover":    "TestProcedures/volume-failover in e2e/manual",
 	"drover volume adopt":       "TestProcedures/volume-recovery in e2e/manual",
 	"drover volume allow-empty": "TestProcedures/volume-recovery in e2e/manual",

@@ -2,7 +2,6 @@ package containerd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -272,10 +271,7 @@ func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (strin
 	ctx = log.WithLogger(ctx, d.discardLog) // keep the library's messages out of the agent's log
 	_, desc, err := d.resolver(ctx, p).Resolve(ctx, p.ref)
 	if err != nil {
-		if cause := permanentCause(err, o.Auth); cause != "" {
-			return "", errors.New(cause)
-		}
-		return "", err
+		return "", queryError(err, o.Auth)
 	}
 	if !state.ValidDigest(desc.Digest.String()) {
 		return "", fmt.Errorf("the registry returned the digest %.100q; only sha256 is supported", desc.Digest)

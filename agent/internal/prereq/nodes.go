@@ -47,6 +47,15 @@ func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
 	}
 }
 
+// Suits returns whether a node has the pool, datacenter, drivers and attributes that a group requires.
+func Suits(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) func(*state.Node) bool {
+	shortfall := sched.ShortfallFunc(snap, job, g)
+	return func(n *state.Node) bool {
+		s := shortfall(n)
+		return !s.NodePool && !s.Datacenter && len(s.Drivers)+len(s.Constraints) == 0
+	}
+}
+
 // constraintsOf returns the constraints of a job and of all its groups and tasks.
 func constraintsOf(job *state.Job) []state.Constraint {
 	all := slices.Clone(job.Constraints)

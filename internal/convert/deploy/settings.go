@@ -43,6 +43,7 @@ type JobGenerateRequest struct {
 
 	Job        *state.Job        `json:",omitempty"` // the existing job, as read from the cluster
 	Submission *state.Submission `json:",omitempty"` // its source, if that is stored
+	Pin        string            `json:",omitempty"` // "off" leaves a new tag of Job for PUT /v1/jobs/pin
 }
 
 // JobGenerateResponse is a job to register with the pin mode "off". Images that were not given keep their digests.

@@ -17,6 +17,19 @@ func loginItems(registry string) (username, password string) {
 	return prefix + "_username", prefix + "_password"
 }
 
+// Logins returns the credentials in the variable of an image pull secret, and nil for other variables.
+func Logins(path string, items map[string]string) (logins []taskconfig.Credentials) {
+	for _, name := range sorted(items) {
+		if prefix, ok := strings.CutSuffix(name, "_username"); ok && strings.HasPrefix(path, registriesPrefix) {
+			logins = append(logins, taskconfig.Credentials{
+				Server:   strings.NewReplacer("__", ":", "_", ".").Replace(prefix),
+				Username: items[name], Password: items[prefix+"_password"],
+			})
+		}
+	}
+	return logins
+}
+
 // registryLogins returns the credentials in an image pull secret, as the items of a variable.
 func (c *converter) registryLogins(s *secret) map[string]string {
 	var config struct {

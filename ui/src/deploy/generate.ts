@@ -3,14 +3,22 @@ import { useEffect, useState } from "preact/hooks";
 import { type ApiError, query, write } from "../api";
 import { toApiError } from "../manage/form";
 import type { JobGenerateAnswer, JobGenerateRequest, JobSettings } from "../types";
+import { pinImages } from "./pin";
 
 export type Request = Partial<Omit<JobGenerateRequest, "Settings">> & { Settings: Partial<JobSettings> };
 
 /** Milliseconds after the last keystroke until a request is sent. */
 const delay = 400;
 
-export const generate = (request: Request) =>
-  write<JobGenerateAnswer>(query("v1/jobs/generate", { namespace: request.Namespace }), request);
+/** Generates a job. It pins the image only in an existing job, because the editor plans a new one. */
+export async function generate(request: Request) {
+  const path = query("v1/jobs/generate", { namespace: request.Namespace });
+  const result = await write<JobGenerateAnswer>(path, { ...request, Pin: "off" });
+  if (!request.Job || !request.Settings.Image) return result;
+
+  const unresolved = await pinImages([result.Job!], { Group: result.Group, Task: result.Task });
+  return { ...result, Warnings: [...(result.Warnings ?? []), ...unresolved] };
+}
 
 /** Generates a job while the user types. Until `current` is true, the outcome is that of an earlier request. */
 export function useGenerated(request: Request | undefined) {

@@ -3,6 +3,7 @@ import { query, read, write } from "../api";
 import { jobSpec } from "../components/submission";
 import type { ApplyCheckAnswer, ApplyPlanAnswer, ConvertedJob } from "../types";
 import type { JobListItem, JobParseAnswer, StackListItem } from "../types";
+import { pinImages } from "./pin";
 
 /** Returns the first entry whose name has the prefix. An exact match sorts first. */
 async function firstWithPrefix<T>(path: string, namespace: string, prefix: string) {
@@ -11,7 +12,7 @@ async function firstWithPrefix<T>(path: string, namespace: string, prefix: strin
 }
 
 async function prepare({ Namespace: namespace, Name, JobHCL }: ConvertedJob) {
-  const parsed = await write<JobParseAnswer>(query("v1/jobs/parse", { namespace }), { JobHCL, Pin: "auto" });
+  const parsed = await write<JobParseAnswer>(query("v1/jobs/parse", { namespace }), { JobHCL });
   const stored = await firstWithPrefix<JobListItem>("v1/jobs", namespace, Name);
 
   return {
@@ -33,6 +34,8 @@ async function stackFields(name: string, namespace: string) {
 export async function planJobSet(files: ConvertedJob[], stack: string) {
   const jobs: Awaited<ReturnType<typeof prepare>>[] = [];
   for (const file of files) jobs.push(await prepare(file)); // an agent limits the parsers that one client can start
+  const unresolved = await pinImages(jobs.map((j) => j.entry.Job));
+  jobs[0]?.warnings.push(...unresolved); // each names its image
 
   const request = { Jobs: jobs.map((j) => j.entry), ...(stack && (await stackFields(stack, files[0]!.Namespace))) };
   const send = <T>(path: string) => write<T>(query(path, { namespace: "*" }), request);

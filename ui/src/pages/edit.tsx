@@ -13,6 +13,7 @@ import { Plan, fetchPlan } from "../components/plan";
 import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
 import { isManifest } from "../deploy/detect";
+import { pinImages } from "../deploy/pin";
 import type { Proposal } from "../deploy/proposal";
 import { toApiError, useTargetNamespace } from "../manage/form";
 import { examples } from "./examples";
@@ -32,11 +33,10 @@ interface PlanResult {
 /** Returns a key for the source and the input variables, because a plan depends on both. */
 const contentKey = (d: Draft) => d.source + "\0" + d.variables;
 
-const parse = (d: Draft, namespace: string, pin: string) =>
+const parse = (d: Draft, namespace: string) =>
   write<JobParseAnswer>(query("v1/jobs/parse", { namespace }), {
     JobHCL: d.source,
     Variables: d.variables,
-    Pin: pin,
   });
 
 /** Returns the current counts of the groups that the plan would scale although the user has not edited their count. */
@@ -47,7 +47,7 @@ async function scaledCounts(d: Draft, job: Job, plan: JobPlanAnswer): Promise<Ma
   // The stored file may not parse here, for example if it reads other files. Then no count is known to be edited.
   const original =
     changed.length > 0 && d.original
-      ? await parse(d.original, job.Namespace, "").catch((e) => {
+      ? await parse(d.original, job.Namespace).catch((e) => {
           if (toApiError(e).code !== "invalid") throw e;
         })
       : undefined;
@@ -56,15 +56,16 @@ async function scaledCounts(d: Draft, job: Job, plan: JobPlanAnswer): Promise<Ma
 }
 
 async function makePlan(d: Draft, namespace: string, preserveCounts: boolean): Promise<PlanResult> {
-  const parsed = await parse(d, namespace, "auto");
+  const parsed = await parse(d, namespace);
   let job = jobSpec(parsed);
+  const unresolved = await pinImages([job]);
   let view = await fetchPlan(job);
   const scaled = await scaledCounts(d, job, view);
   if (preserveCounts && scaled.size > 0) {
     job = { ...job, TaskGroups: job.TaskGroups!.map((g) => ({ ...g, Count: scaled.get(g.Name) ?? g.Count })) };
     view = await fetchPlan(job);
   }
-  const warnings = (parsed.Warnings ?? []).map((w) => `Line ${w.Line}: ${w.Message}`);
+  const warnings = (parsed.Warnings ?? []).map((w) => `Line ${w.Line}: ${w.Message}`).concat(unresolved);
   return { draftKey: contentKey(d), job, view, warnings, scaled };
 }
 
@@ -127,7 +128,7 @@ export function JobEditor(p: {
     if (!draft.source.trim() || text === contentKey(initial)) return;
     let active = true;
     const timer = setTimeout(() => {
-      parse(draft, namespace, "").then(
+      parse(draft, namespace).then(
         () => active && setNotes([]),
         (e) => active && setNotes(toApiError(e).notes),
       );

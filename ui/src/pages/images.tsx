@@ -11,6 +11,7 @@ import { useQuery } from "../live";
 import { DialogButton, DialogForm, Entry, flags, TextField } from "../manage/form";
 import { useCan, useTargetNamespace } from "../manage/form";
 import { actionColumn, List, Pager, pageSize, Properties, Search } from "../manage/list";
+import { AddRegistryLogin, RegistryLogins } from "../manage/registries";
 import { getParam, jobURL, navigate, nodeURL } from "../router";
 import type { ImageHolder, ImageListItem, ImageView, JobKey } from "../types";
 
@@ -64,13 +65,14 @@ export function ImagesPage() {
       <div class="title">
         <h1>Images</h1>
         <p>Imported into the cluster, so that jobs need no registry</p>
-        {useCan("image:write") && (
-          <div class="buttons actions">
+        <div class="buttons actions">
+          <AddRegistryLogin />
+          {useCan("image:write") && (
             <DialogButton label="Import image" primary>
               <Import />
             </DialogButton>
-          </div>
-        )}
+          )}
+        </div>
       </div>
       {denied && <p class="panel empty">Listing images {denied}.</p>}
       {self && !denied && (
@@ -93,6 +95,7 @@ export function ImagesPage() {
           </section>
         </>
       )}
+      <RegistryLogins />
     </>
   );
 }

@@ -165,9 +165,12 @@ func (o *deployOptions) register(
 	started := time.Now()
 	var pins []api.ImagePin
 	if o.Settings.Image != "" {
-		if _, pins, err = o.pin.Apply(ctx, a, c, result.ChangedTask()); err != nil {
+		req := &api.JobPinRequest{Jobs: []*state.Job{result.Job}, Group: result.Group, Task: result.Task}
+		all, err := o.pin.Pin(ctx, a, c, req)
+		if err != nil {
 			return err
 		}
+		pins = all[0]
 	}
 
 	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{

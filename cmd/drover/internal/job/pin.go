@@ -4,14 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,91 +39,88 @@ func (p *PinOptions) arguments() []string {
 	return nil
 }
 
-// Apply pins the image tags of a job. The cluster knows the digests of imported images, and the agent queries
-// registries for the rest. A tag that cannot be resolved is kept with a warning, unless pinning is required.
+// Apply is Pin for a single job. It also returns the mode.
 func (p *PinOptions) Apply(
 	ctx context.Context, a *cli.App, c *api.Client, job *state.Job,
 ) (mode string, pins []api.ImagePin, err error) {
-	results, err := p.Resolve(ctx, c, []api.ApplyJob{{Job: job}})
+	all, err := p.Pin(ctx, a, c, &api.JobPinRequest{Jobs: []*state.Job{job}})
 	if err != nil {
-		return p.effectiveMode(), nil, err
+		return "", nil, err
 	}
-	return p.Pin(a, job, results[0])
+	return p.Mode(), all[0], nil
 }
 
-func (p *PinOptions) effectiveMode() string {
+// Mode returns the pin mode that the flags select.
+func (p *PinOptions) Mode() string {
 	if p.off {
 		return api.PinOff
 	}
 	return p.mode
 }
 
-// An agent resolves resolveBatch images at a time, and has one timeout for all images of a request.
-const (
-	resolveBatch    = 8
-	resolveRequests = 4 // concurrent ones
-)
-
-// Resolve returns the digests of each job's images, for Pin. An image that several jobs use is resolved once.
-func (p *PinOptions) Resolve(ctx context.Context, c *api.Client, jobs []api.ApplyJob) ([][]api.ImageAnswer, error) {
-	out := make([][]api.ImageAnswer, len(jobs))
-	if p.effectiveMode() == api.PinOff {
-		return out, nil
+// Pin writes the digests that the cluster chooses into the jobs of a request, and returns the pins of each job.
+func (p *PinOptions) Pin(
+	ctx context.Context, a *cli.App, c *api.Client, req *api.JobPinRequest,
+) ([][]api.ImagePin, error) {
+	req.Pin = p.Mode()
+	var tags []api.ImageQuestion
+	for _, job := range req.Jobs {
+		tags = append(tags, api.ImageQuestions(selectedTasks(req, job))...)
 	}
-
-	key := func(namespace string, q api.ImageQuestion) string { return fmt.Sprintf("%s %#v", namespace, q) }
-	targets := map[string][]*api.ImageAnswer{}
-	byNamespace := map[string][]api.ImageQuestion{}
-	for i, j := range jobs {
-		queries := api.ImageQuestions(j.Job)
-		out[i] = make([]api.ImageAnswer, len(queries))
-		for n, q := range queries {
-			k := key(j.Job.Namespace, q)
-			if targets[k] == nil {
-				byNamespace[j.Job.Namespace] = append(byNamespace[j.Job.Namespace], q)
-			}
-			targets[k] = append(targets[k], &out[i][n])
-		}
-	}
-
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(resolveRequests)
-	for namespace, queries := range byNamespace {
-		for batch := range slices.Chunk(queries, resolveBatch) {
-			g.Go(func() error {
-				results, err := c.ResolveImagesIn(ctx, namespace, batch)
-				for n, result := range results {
-					for _, target := range targets[key(namespace, batch[n])] {
-						*target = result
-					}
-				}
-				return err
-			})
-		}
-	}
-	return out, g.Wait()
-}
-
-// Pin is like Apply for a job whose images have been resolved.
-func (p *PinOptions) Pin(a *cli.App, job *state.Job, results []api.ImageAnswer) (string, []api.ImagePin, error) {
-	mode := p.effectiveMode()
-	if mode == api.PinOff {
-		for _, q := range api.ImageQuestions(job) {
+	if req.Pin == api.PinOff || len(tags) == 0 {
+		for _, q := range tags {
 			fmt.Fprintf(a.Err, "Image %s is not pinned: each node resolves the tag when a task starts.\n", q.Image)
 		}
-		return mode, nil, nil
+		return make([][]api.ImagePin, len(req.Jobs)), nil
 	}
 
-	for _, x := range results {
-		if x.Digest == "" && mode != api.PinRequired {
-			fmt.Fprintf(a.Err, "Warning: image %s is not pinned because its digest cannot be resolved: %s\n  If the "+
-				"image is not in a registry, import it: docker save %[1]s | drover image import -\n", x.Image, x.Error)
-		}
-		if x.Digest == "" && mode == api.PinRequired {
-			return mode, nil, fmt.Errorf("cannot resolve the digest of image %s: %s", x.Image, x.Error)
-		}
+	resp, err := c.PinJobs(ctx, req)
+	if cli.IsUpgradePending(err) {
+		resp, err = pinOnOlderServers(ctx, c, req)
 	}
-	return mode, api.PinAnswers(job, results), nil
+	if err != nil {
+		return nil, err
+	}
+
+	for _, w := range resp.Warnings {
+		fmt.Fprintln(a.Err, "Warning:", w)
+	}
+	for i, job := range req.Jobs {
+		api.ApplyPins(job, resp.Pins[i])
+	}
+	return resp.Pins, nil
+}
+
+// selectedTasks returns the part of a job that a request pins.
+func selectedTasks(req *api.JobPinRequest, job *state.Job) *state.Job {
+	if req.Task == "" {
+		return job
+	}
+	return (&deploy.JobGenerateResponse{Job: job, Group: req.Group, Task: req.Task}).ChangedTask()
+}
+
+// pinOnOlderServers pins with the route of servers that resolve only single tags.
+func pinOnOlderServers(ctx context.Context, c *api.Client, req *api.JobPinRequest) (*api.JobPinResponse, error) {
+	out := &api.JobPinResponse{}
+	for _, job := range req.Jobs {
+		job = selectedTasks(req, job)
+		answers, err := c.ResolveImagesIn(ctx, job.Namespace, api.ImageQuestions(job))
+		if err != nil {
+			return nil, err
+		}
+
+		for _, x := range answers {
+			switch {
+			case x.Digest != "":
+			case req.Pin == api.PinRequired:
+				return nil, fmt.Errorf("cannot resolve the digest of image %s: %s", x.Image, x.Error)
+			default:
+				out.Warnings = append(out.Warnings, fmt.Sprintf("image %s is not pinned: %s", x.Image, x.Error))
+			}
+		}
+		out.Pins = append(out.Pins, api.PinAnswers(job, answers))
+	}
+	return out, nil
 }
 
 // register pins the job's images and registers the job.
@@ -157,7 +153,7 @@ func submit(ctx context.Context, c *api.Client, req *api.JobRegisterRequest) (*a
 func writePins(w io.Writer, pins []api.ImagePin) {
 	printed := map[string]bool{}
 	for _, p := range pins {
-		if printed[p.Image] {
+		if printed[p.Image] || p.Kept { // a warning has explained a kept digest
 			continue
 		}
 		printed[p.Image] = true

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,34 +27,24 @@ type jobSet struct {
 	checklist checklist
 }
 
-// buildSet is like readSet, but also pins the jobs' images.
+// buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
 func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
 	s, err := o.readSet(ctx, a, c, files)
 	if err != nil {
 		return nil, err
 	}
 
-	images, err := o.pin.Resolve(ctx, c, s.Jobs)
-	if err != nil {
-		return nil, fmt.Errorf("resolve the images of the jobs: %w", err)
+	if s.secrets, err = o.planSecrets(ctx, c); err != nil {
+		return nil, err
 	}
 
-	reported := map[api.ImageAnswer]bool{}
-	isRepeatedFailure := func(x api.ImageAnswer) bool {
-		repeated := reported[x]
-		reported[x] = x.Digest == ""
-		return repeated
+	req := &api.JobPinRequest{Variables: s.secrets.pendingLogins()}
+	for _, f := range files {
+		req.Jobs = append(req.Jobs, f.job)
 	}
-
-	for i, f := range files {
-		mode, pins, err := o.pin.Pin(a, f.job, slices.DeleteFunc(images[i], isRepeatedFailure))
-		if err != nil {
-			return nil, fmt.Errorf("apply job %q: %w", f.job.ID, err)
-		}
-		s.Pin = mode
-		s.pins = append(s.pins, pins)
-	}
-	return s, nil
+	s.Pin = o.pin.Mode()
+	s.pins, err = o.pin.Pin(ctx, a, c, req)
+	return s, err
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
@@ -204,6 +193,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	}
 
 	s.secrets.print(a, false)
+	s.secrets.logIn(ctx, a, c)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

@@ -69,21 +69,19 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 		if err := secrets.write(ctx, c); err != nil {
 			return err
 		}
+		secrets.logIn(ctx, a, c)
 	}
 	secrets.print(a, o.dryRun)
 	return nil
 }
 
-// planManifests adds the Secrets to write and the checklist to a set. It fails if the cluster would refuse the jobs for
+// planManifests adds the checklist to a set. It fails if the cluster would refuse the jobs for
 // which Secrets are written.
-func (o *applyOptions) planManifests(ctx context.Context, c *api.Client, s *jobSet) (err error) {
+func (o *applyOptions) planManifests(ctx context.Context, c *api.Client, s *jobSet) error {
 	if o.converted == nil {
 		return nil
 	}
 
-	if s.secrets, err = o.planSecrets(ctx, c); err != nil {
-		return err
-	}
 	if s.secrets.hasWrites() {
 		if _, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil {
 			return err

@@ -1,0 +1,115 @@
+package pinning
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/state"
+)
+
+var (
+	// expression matches ${name} and ${name["item"]}.
+	expression = regexp.MustCompile(`\$?\$\{\s*([A-Za-z_][\w.-]*)\s*(?:\[\s*"([^"\]]*)"\s*\])?\s*\}`)
+	// secretRead matches the call with which the template of a secret block reads its variable.
+	secretRead = regexp.MustCompile(`(?:nomadVar|droverSecretEnv) ("(?:[^"\\]|\\.)*")`)
+)
+
+// auth evaluates a task's auth block. It reports false if a value is missing, or known only on a node. Nothing of such
+// a block may be sent, because registries lock accounts after wrong logins.
+func (r *Resolver) auth(j *state.Job, g *state.TaskGroup, t *state.Task) (_ taskconfig.Credentials, complete bool) {
+	complete = true
+	replace := func(m string) string {
+		parts := expression.FindStringSubmatch(m)
+		value, known := r.value(j, g, t, strings.TrimSuffix(parts[1]+"."+parts[2], "."))
+		complete = complete && known && !strings.HasPrefix(m, "$$")
+		return value
+	}
+
+	auth := taskconfig.AuthOf(t.Config)
+	auth.Username = expression.ReplaceAllStringFunc(auth.Username, replace)
+	auth.Password = expression.ReplaceAllStringFunc(auth.Password, replace)
+	if !complete {
+		return taskconfig.Credentials{}, false
+	}
+	return auth, true
+}
+
+// value returns what a name in a task's config stands for.
+func (r *Resolver) value(j *state.Job, g *state.TaskGroup, t *state.Task, name string) (value string, known bool) {
+	name, isSecret := strings.CutPrefix(name, state.SecretPrefix)
+	if !isSecret {
+		value, known = j.StaticEnv(g, t)[name]
+		return value, known
+	}
+
+	label, item, _ := strings.Cut(name, ".")
+	path := secretPath(t, label)
+	if path == "" || !r.Snapshot.TemplateAccess(j, g, t).Reads(j.Namespace, path) {
+		return "", false
+	}
+	value, known = r.Variable(j.Namespace, path)[item]
+	return value, known
+}
+
+// secretPath returns the variable of a task's secret block, or "".
+func secretPath(t *state.Task, label string) string {
+	for _, tpl := range t.Templates {
+		if tpl.DestPath != "secrets/."+label+".env" {
+			continue
+		}
+		if call := secretRead.FindStringSubmatch(tpl.EmbeddedTmpl); call != nil {
+			path, _ := strconv.Unquote(call[1]) // "" if it is invalid
+			return path
+		}
+	}
+	return ""
+}
+
+// UsesRegistry reports whether a task of a group may pull from a registry. j may be nil.
+func UsesRegistry(j *state.Job, group, host string) bool {
+	if j == nil || j.Group(group) == nil {
+		return false
+	}
+
+	return slices.ContainsFunc(j.Group(group).Tasks, func(t state.Task) bool {
+		image, _ := t.Config["image"].(string)
+		fixed, _, interpolated := strings.Cut(taskconfig.ImageName(image), "${")
+		if !interpolated {
+			return taskconfig.RegistryOf(image) == host
+		}
+		first, _, hostIsFixed := strings.Cut(fixed, "/")
+		return !hostIsFixed || taskconfig.RegistryOf(first+"/image") == host
+	})
+}
+
+// maxNodes limits the nodes that receive one query.
+const maxNodes = 3
+
+// Nodes returns the nodes that may query a registry for a job, and so receive its credentials: those that could run
+// it. The ones that already do come first. older is set if such a node's agent does not support that.
+func Nodes(snap *state.Snapshot, j *state.Job, suits func(*state.Node) bool) (nodes []*state.Node, older bool) {
+	running := map[string]int{}
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.IsToRun() {
+			running[a.NodeID]++
+		}
+	}
+
+	for n := range snap.Nodes() {
+		switch {
+		case !n.TakesWork() || !suits(n):
+		case n.Level < feature.RegistryLogins:
+			older = true
+		default:
+			nodes = append(nodes, n)
+		}
+	}
+
+	slices.SortStableFunc(nodes, func(a, b *state.Node) int { return cmp.Compare(running[b.ID], running[a.ID]) })
+	return nodes[:min(len(nodes), maxNodes)], older
+}

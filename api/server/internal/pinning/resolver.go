@@ -1,0 +1,239 @@
+package pinning
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/state"
+)
+
+// parallelQueries limits the concurrent queries of a request.
+const parallelQueries = 32
+
+// Resolver pins the tags of one request.
+type Resolver struct {
+	Snapshot *state.Snapshot
+	// Variable returns the items of a variable, or nil.
+	Variable func(namespace, path string) map[string]string
+	// Login returns a namespace's login for a registry, which is empty if there is none.
+	Login func(namespace, host string) (taskconfig.Credentials, error)
+	// Query asks a registry on behalf of a group. It is called concurrently.
+	Query func(ctx context.Context, j *state.Job, g *state.TaskGroup, q api.ImageQuestion) api.ImageAnswer
+}
+
+// queryKey is equal for the tasks that share a query, and therefore a digest.
+type queryKey struct {
+	namespace, image string
+	auth             taskconfig.Credentials
+	incomplete       bool // the task's node may have other credentials
+}
+
+// query is a question to a registry, on behalf of the first group that has it.
+type query struct {
+	queryKey
+	job    *state.Job
+	group  *state.TaskGroup
+	answer api.ImageAnswer
+}
+
+// tag is a task whose image has no digest.
+type tag struct {
+	api.ImagePin
+	query *query // nil for an imported image
+}
+
+// Pin writes digests into the jobs of a request, and returns them.
+func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPinResponse, error) {
+	queries := map[queryKey]*query{}
+	tags := make([][]tag, len(req.Jobs))
+	for i, j := range req.Jobs {
+		var err error
+		if tags[i], err = r.tags(req, j, queries); err != nil {
+			return nil, err
+		}
+	}
+
+	var g errgroup.Group
+	g.SetLimit(parallelQueries)
+	for _, q := range queries {
+		g.Go(func() error {
+			return panics.FromContext(ctx).Do(panics.API, func() error {
+				q.answer = r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image, Auth: q.auth.Block()})
+				return nil
+			})
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+
+	out := &api.JobPinResponse{}
+	for i, j := range req.Jobs {
+		pins, warnings, err := r.decide(req, j, tags[i])
+		if err != nil {
+			return nil, err
+		}
+		out.Pins = append(out.Pins, pins)
+		out.Warnings = append(out.Warnings, warnings...)
+	}
+	slices.Sort(out.Warnings)
+	out.Warnings = slices.Compact(out.Warnings)
+	return out, nil
+}
+
+// tags returns the tasks to pin, and adds what they need to queries.
+func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryKey]*query) (tags []tag, err error) {
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		for k := range g.Tasks {
+			t := &g.Tasks[k]
+			image, ref := imageOf(t)
+			selected := req.Task == "" || req.Group == g.Name && req.Task == t.Name
+			if !selected || req.Pin == api.PinOff || ref.Name == "" || ref.Digest != "" {
+				continue
+			}
+
+			x := tag{ImagePin: api.ImagePin{TaskGroup: g.Name, Task: t.Name, Image: image}}
+			if img := r.Snapshot.FindImage(ref); img != nil {
+				x.Digest, x.Imported = img.Digest, true
+				tags = append(tags, x)
+				continue
+			}
+
+			auth, complete := r.auth(j, g, t)
+			if auth.Empty() {
+				if auth, err = r.Login(j.Namespace, taskconfig.RegistryOf(image)); err != nil {
+					return nil, err
+				}
+			}
+			key := queryKey{namespace: j.Namespace, image: image, auth: auth, incomplete: !complete}
+			queries[key] = cmp.Or(queries[key], &query{queryKey: key, job: j, group: g})
+			x.query = queries[key]
+			tags = append(tags, x)
+		}
+	}
+	return tags, nil
+}
+
+// imageOf returns a task's image. ref is zero for a file, or a name that is interpolated.
+func imageOf(t *state.Task) (image string, ref state.ImageRef) {
+	if image, ok := t.TaskImage(); ok {
+		image = taskconfig.ImageName(image)
+		ref, _ = state.ParseImage(image) // the driver reports an invalid name
+		return image, ref
+	}
+	return "", ref
+}
+
+// decide pins one job once its queries are answered.
+func (r *Resolver) decide(
+	req *api.JobPinRequest, j *state.Job, tags []tag,
+) (pins []api.ImagePin, warnings []string, err error) {
+	stored := r.Snapshot.Job(j.Namespace, j.ID)
+	var unresolved *query
+	for _, x := range tags {
+		q := x.query
+		if q != nil {
+			x.Digest = q.answer.Digest
+		}
+		if x.Digest != "" {
+			pins = append(pins, x.ImagePin)
+			continue
+		}
+
+		unresolved = q
+		x.Digest, x.Kept = storedDigest(stored, x.ImagePin), true
+		switch denied := q.answer.Code != "" && !q.incomplete; {
+		case denied, req.Pin == api.PinRequired, req.Task != "" && x.Digest != "":
+			return nil, nil, api.NewError(api.CodeInvalid, q.remedy(),
+				"job %q: cannot resolve the digest of image %s: %s", j.ID, q.image, q.reason())
+		case x.Digest != "":
+			pins = append(pins, x.ImagePin)
+		}
+		warnings = append(warnings, q.warning(x.Digest))
+	}
+
+	api.ApplyPins(j, pins)
+	if q := unresolved; q != nil && r.unchanged(stored, j) {
+		return nil, nil, api.NewError(api.CodeInvalid, q.remedy(),
+			"job %q: cannot tell whether image %s has a newer build, and nothing else has changed: %s", j.ID, q.image,
+			q.reason())
+	}
+	return pins, warnings, nil
+}
+
+// storedDigest returns the digest to which a stored job, which may be nil, has pinned the same tag. It prefers that of
+// the same task.
+func storedDigest(stored *state.Job, pin api.ImagePin) (digest string) {
+	wanted, err := state.ParseImage(pin.Image)
+	if stored == nil || err != nil {
+		return ""
+	}
+
+	for _, g := range stored.TaskGroups {
+		for i := range g.Tasks {
+			switch _, ref := imageOf(&g.Tasks[i]); {
+			case ref.Name != wanted.Name:
+			case g.Name == pin.TaskGroup && g.Tasks[i].Name == pin.Task:
+				return ref.Digest
+			default:
+				digest = cmp.Or(digest, ref.Digest)
+			}
+		}
+	}
+	return digest
+}
+
+// unchanged reports whether registering j would have no effect.
+func (r *Resolver) unchanged(stored, j *state.Job) bool {
+	if stored == nil || stored.Stop {
+		return false
+	}
+
+	cmd := state.RegisterJob{Job: j, Time: stored.SubmitTime}
+	_, result := r.Snapshot.With(r.Snapshot.Index()+1, r.Snapshot.LeadTerm(), cmd)
+	if registered, ok := result.(state.RegisterJobResult); ok {
+		return !registered.Changed
+	}
+	return stored.SpecEqual(j)
+}
+
+// warning explains an unresolved tag. kept is the digest that it keeps, or "".
+func (q *query) warning(kept string) string {
+	if kept != "" {
+		return fmt.Sprintf("image %s keeps its digest %s, so a newer build is not deployed: %s", q.image,
+			state.ShortDigest(kept), q.reason())
+	}
+	return fmt.Sprintf("image %s is not pinned because its digest cannot be resolved: %s\n  If the image is not in a "+
+		"registry, import it: docker save %[1]s | drover image import -", q.image, q.reason())
+}
+
+func (q *query) reason() string {
+	if q.incomplete {
+		return "its auth block uses a missing secret, or a value that only the task's node knows; without it: " +
+			q.answer.Error
+	}
+	return q.answer.Error
+}
+
+func (q *query) remedy() string {
+	const local = "use `drover image import` for an image that is in no registry, or --no-pin to keep the tag"
+	login := suggest.Inline("registry login", q.namespace, taskconfig.RegistryOf(q.image))
+	switch {
+	case q.answer.Code == "":
+		return "try again when the registry responds, or name the image by digest; " + local
+	case q.auth.Empty():
+		return "check the name and the tag, and log in with " + login + " if the image is private; " + local
+	case q.answer.Code == api.CodeForbidden:
+		return "check the name, and renew the credentials in the task's auth block, or else with " + login
+	}
+	return "check the name and the tag; " + local
+}

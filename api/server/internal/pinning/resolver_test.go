@@ -1,0 +1,147 @@
+package pinning
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+const image = "ghcr.io/app:main"
+
+func digest(digit string) string { return "sha256:" + strings.Repeat(digit, 64) }
+
+// submission is a request for a job that is stored with digest("0"), and the registry's answer.
+type submission struct {
+	api.JobPinRequest
+	cluster *statetest.Cluster
+	task    *state.Task
+	answer  api.ImageAnswer
+	sent    []any // passwords
+}
+
+func newSubmission(t *testing.T) *submission {
+	s := &submission{cluster: statetest.New(t, statetest.Stateless)}
+	s.cluster.Job.TaskGroups[0].Tasks[0].Config = map[string]any{"image": image + "@" + digest("0")}
+	s.Jobs = []*state.Job{statetest.New(t, statetest.Stateless).Job}
+	s.task = &s.Jobs[0].TaskGroups[0].Tasks[0]
+	s.task.Config = map[string]any{"image": image}
+	return s
+}
+
+func (s *submission) pin(t *testing.T) (*api.JobPinResponse, error) {
+	r := Resolver{
+		Snapshot: s.cluster.Snapshot(),
+		Variable: func(_, path string) map[string]string { return map[string]string{"password": "from " + path} },
+		Login: func(_, host string) (taskconfig.Credentials, error) {
+			return taskconfig.Credentials{Username: "ci", Password: "for " + host}, nil
+		},
+		Query: func(_ context.Context, _ *state.Job, _ *state.TaskGroup, q api.ImageQuestion) api.ImageAnswer {
+			s.sent = append(s.sent, q.Auth["password"])
+			return s.answer
+		},
+	}
+	return r.Pin(t.Context(), &s.JobPinRequest)
+}
+
+func (s *submission) setPassword(password string) {
+	s.task.Config["auth"] = []any{map[string]any{"username": "ci", "password": password}}
+}
+
+func TestOutcomes(t *testing.T) {
+	const failed = ""
+	kept := image + "@" + digest("0")
+	for name, tt := range map[string]struct {
+		change   func(*submission)
+		want     string
+		warnings int
+	}{
+		"moved":             {func(s *submission) { s.answer.Digest = digest("1") }, image + "@" + digest("1"), 0},
+		"unknown":           {func(s *submission) { s.answer.Code = api.CodeNotFound }, failed, 0},
+		"refused":           {func(s *submission) { s.answer.Code = api.CodeForbidden }, failed, 0},
+		"off":               {func(s *submission) { s.Pin = api.PinOff }, image, 0},
+		"other task":        {func(s *submission) { s.Task = "other" }, image, 0},
+		"outage":            {func(*submission) {}, kept, 1},
+		"outage, required":  {func(s *submission) { s.Pin = api.PinRequired }, failed, 0},
+		"outage, unchanged": {func(s *submission) { s.task.Env = nil }, failed, 0},
+		"outage, stopped":   {func(s *submission) { s.task.Env, s.cluster.Job.Stop = nil, true }, kept, 1},
+		"outage, new tag":   {func(s *submission) { s.task.Config["image"] = image + "2" }, image + "2", 1},
+		"outage, deploy": {func(s *submission) {
+			s.Group, s.Task = s.Jobs[0].TaskGroups[0].Name, s.task.Name
+		}, failed, 0},
+		"refused without the node's password": {func(s *submission) {
+			s.setPassword("${FROM_TEMPLATE}")
+			s.answer.Code = api.CodeForbidden
+		}, kept, 1},
+	} {
+		s := newSubmission(t)
+		s.task.Env = map[string]string{"RELEASE": "2"}
+		tt.change(s)
+
+		resp, err := s.pin(t)
+		if (err != nil) != (tt.want == failed) {
+			t.Errorf("%s: got error %v, want %q", name, err, tt.want)
+		} else if got := s.task.Config["image"]; err == nil && (got != tt.want || len(resp.Warnings) != tt.warnings) {
+			t.Errorf("%s: got %s with %q, want %s", name, got, resp.Warnings, tt.want)
+		}
+	}
+}
+
+func TestCredentials(t *testing.T) {
+	for password, want := range map[string]string{
+		"literal":                     "literal",
+		"${secret.plain.password}":    "from a/plain",
+		`${secret.other["password"]}`: "from a/other",
+		"${secret.plain.missing}":     "for ghcr.io",
+		"${secret.denied.password}":   "for ghcr.io",
+		"${FROM_TEMPLATE}":            "for ghcr.io",
+	} {
+		s := newSubmission(t)
+		s.cluster.Add(&state.ACLPolicy{
+			Name: "p", WrittenAtLevel: state.MaxLevel, JobACL: &state.JobACL{Namespace: "default", JobID: s.Jobs[0].ID},
+			Namespaces: []state.NamespaceRule{{Name: "default",
+				Variables: []state.VariableRule{{Path: "a/denied", Capabilities: []string{state.AccessDeny}}}}},
+		})
+		s.setPassword(password)
+		s.task.Templates = []state.Template{
+			{DestPath: "secrets/.plain.env", EmbeddedTmpl: `{{ range $item, $value := nomadVar "a/plain" }}`},
+			{DestPath: "secrets/.other.env", EmbeddedTmpl: `{{ droverSecretEnv "a/other" true "other" }}`},
+			{DestPath: "secrets/.denied.env", EmbeddedTmpl: `{{ nomadVar "a/denied" }}`},
+		}
+		s.Jobs = append(s.Jobs, s.Jobs[0]) // shares the query
+		s.answer.Digest = digest("1")
+
+		if _, err := s.pin(t); err != nil || len(s.sent) != 1 || s.sent[0] != want {
+			t.Errorf("%s: sent %q, %v; want %q", password, s.sent, err, want)
+		}
+	}
+}
+
+func TestUsesRegistry(t *testing.T) {
+	for name, want := range map[string]bool{
+		image: true, "docker://" + image: true, "ghcr.io/app:${meta.tag}": true, "${meta.image}": true,
+		"": false, "app": false, "ghcr.io.example.com/app": false, "ghcr.io:5000/app": false, "quay.io/${x}": false,
+	} {
+		s := newSubmission(t)
+		s.task.Config["image"] = name
+		if got := UsesRegistry(s.Jobs[0], s.Jobs[0].TaskGroups[0].Name, "ghcr.io"); got != want {
+			t.Errorf("%q: got %t, want %t", name, got, want)
+		}
+	}
+}
+
+func TestNodes(t *testing.T) {
+	statetest.Check(t, statetest.Stateless, func(c *statetest.Cluster) string {
+		nodes, older := Nodes(c.Snapshot(), c.Job, func(n *state.Node) bool { return n.ID == "b" })
+		return fmt.Sprint(len(nodes), older)
+	}, statetest.Cases[string]{
+		"1 false": {"ready": statetest.Ready("b")},
+		"0 false": {"down": statetest.Down("b")},
+		"0 true":  {"older": func(c *statetest.Cluster) { c.Node("b").Level = 5 }},
+	})
+}

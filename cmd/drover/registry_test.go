@@ -1,0 +1,35 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+func TestRegistryLogin(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "sesame" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="r"`)
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer registry.Close()
+	host := registry.Listener.Addr().String()
+	pullSecret := func(user string) string {
+		return kubeSecret(fmt.Sprintf(`.dockerconfigjson: '{"auths":{%q:{"username":%q,"password":"sesame"}}}'`, host,
+			user))
+	}
+
+	login := "registry login " + host + " --username alice --password-stdin"
+	h.pipe("sesame2\n", login, 1, "rejected the login")
+	h.pipe("sesame\r\n", login, 0, "is logged in")
+	h.pipe(pullSecret("bob"), "apply -f -", 0, "was created")
+	h.pipe("", "registry list --json", 0, "alice")
+
+	h.pipe("", "registry logout "+host, 0, "Removed")
+	h.pipe(pullSecret("carol"), "apply -f - --update-secrets", 0, "is logged in")
+	h.pipe("", "registry list", 0, "carol")
+}

@@ -1,0 +1,45 @@
+package taskconfig
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/distribution/reference"
+)
+
+// A registry's definite answers, as opposed to failures to reach it.
+var (
+	ErrUnknownImage = errors.New("the image does not exist in the registry")
+	ErrRefused      = errors.New("the registry denied access")
+)
+
+// ImageName returns an image without the prefixes that Nomad's drivers accept.
+func ImageName(image string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(image, "https://"), "docker://")
+}
+
+// RegistryOf returns the canonical registry of an image, or "" for a file or an invalid name.
+func RegistryOf(image string) string {
+	named, err := reference.ParseDockerRef(ImageName(image))
+	if err != nil {
+		return ""
+	}
+	return CanonicalRegistry(reference.Domain(named))
+}
+
+// AuthOf returns the auth block of a task's config.
+func AuthOf(config map[string]any) Credentials {
+	var o Options
+	if block := config["auth"]; block != nil {
+		_ = o.readAuth(block) // Decode reports an invalid block
+	}
+	return o.Auth
+}
+
+// Block returns the credentials as an auth block, or nil if they are empty.
+func (c Credentials) Block() map[string]any {
+	if c.Empty() {
+		return nil
+	}
+	return map[string]any{"username": c.Username, "password": c.Password}
+}

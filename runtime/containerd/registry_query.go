@@ -1,0 +1,92 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	remoteserrors "github.com/containerd/containerd/v2/core/remotes/errors"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/log"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/internal/task/taskconfig"
+)
+
+// withoutDaemon returns a driver that can only query registries.
+func (c PullConfig) withoutDaemon() *Driver {
+	return &Driver{cfg: Config{Pulls: c}, log: hclog.NewNullLogger(), discardLog: discardLogger()}
+}
+
+// ResolveImage is like Driver.ResolveImage, and also works on a machine that runs no containers.
+func (c PullConfig) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
+	return c.withoutDaemon().ResolveImage(ctx, config)
+}
+
+// TryLogin authenticates to a registry as docker login does.
+func (c PullConfig) TryLogin(ctx context.Context, host, username, password string) error {
+	d := c.withoutDaemon()
+	ctx = log.WithLogger(ctx, d.discardLog)
+	o := taskconfig.Options{Auth: taskconfig.Credentials{Username: username, Password: password}}
+	h, err := d.registryHost(ctx, newPullState(host, host, o, c.stallTimeout()), host, false)
+	if err != nil {
+		return err
+	}
+
+	resp, err := getAPIRoot(ctx, h)
+	challenged := err == nil && resp.StatusCode == http.StatusUnauthorized
+	if challenged {
+		if err = h.Authorizer.AddResponses(ctx, []*http.Response{resp}); err == nil {
+			resp, err = getAPIRoot(ctx, h)
+		}
+	}
+
+	switch {
+	case err != nil:
+		return queryError(err, o.Auth)
+	case resp.StatusCode == http.StatusOK, challenged && resp.StatusCode == http.StatusNotFound:
+		return nil // some registries serve only repositories
+	}
+	return queryError(remoteserrors.NewUnexpectedStatusErr(resp), o.Auth)
+}
+
+// getAPIRoot requests /v2/, and returns the response without its body.
+func getAPIRoot(ctx context.Context, h docker.RegistryHost) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, h.Scheme+"://"+h.Host+h.Path+"/", nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Authorizer.Authorize(ctx, req); err != nil {
+		return nil, err
+	}
+
+	resp, err := h.Client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	_ = resp.Body.Close() // read-only
+	resp.Body = http.NoBody
+	return resp, nil
+}
+
+// queryError distinguishes a registry's definite answers from other failures.
+func queryError(err error, auth taskconfig.Credentials) error {
+	var status remoteserrors.ErrUnexpectedStatus
+	errors.As(err, &status)
+	refused := status.StatusCode == http.StatusUnauthorized || status.StatusCode == http.StatusForbidden ||
+		errors.Is(err, docker.ErrInvalidAuthorization)
+
+	switch cause := permanentCause(err, auth); {
+	case refused && auth.Empty():
+		return fmt.Errorf("%w: the image does not exist, or requires credentials", taskconfig.ErrRefused)
+	case refused:
+		return fmt.Errorf("%w: it rejected the credentials, or the image does not exist", taskconfig.ErrRefused)
+	case errdefs.IsNotFound(err):
+		return taskconfig.ErrUnknownImage
+	case cause != "":
+		return errors.New(cause)
+	}
+	return err
+}
