@@ -1,7 +1,6 @@
 package offsite
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -36,7 +35,7 @@ func (c *comparisons) record(repository string, saved api.SavedVolume) {
 }
 
 // Compare takes a backup that nodes compare with its snapshots before they release them. It returns an entry for each
-// pool volume that is not known to be equal. A volume that differs is not saved, so the backup is partial.
+// volume that differs or could not be saved. Either makes the backup partial.
 func (s *Service) Compare(ctx context.Context) (*api.BackupComparison, []api.BackupVerifyError, error) {
 	snap := s.cfg.Store.Snapshot()
 	if snap.BackupSettings().Location == "" {
@@ -60,15 +59,17 @@ func (c *comparisons) result(b *state.Backup) (*api.BackupComparison, []api.Back
 	var failed []api.BackupVerifyError
 	for _, v := range b.Volumes {
 		switch equal, _ := c.equal.Load(v.Repository); {
-		case v.Error == "" && v.Type != api.VolumeTypePool:
+		case v.Error != "":
+			failed = append(failed, api.BackupVerifyError{
+				Repository: v.Repository, Namespace: v.Namespace, Volume: v.Name, Error: v.Error,
+			})
+		case v.Type != api.VolumeTypePool:
 			result.Live++
-		case v.Error == "" && equal == v.Snapshot:
+		case equal == v.Snapshot:
 			result.Equal++
 		default:
-			failed = append(failed, api.BackupVerifyError{
-				Repository: v.Repository, Namespace: v.Namespace, Volume: v.Name,
-				Error: cmp.Or(v.Error, "the agent on its node is too old to compare backups; upgrade it"),
-			})
+			return nil, nil, api.NewError(api.CodeConflict, "upgrade that node",
+				"volume %s was saved but not compared, because the agent on node %.8s is too old", v.Name, v.NodeID)
 		}
 	}
 

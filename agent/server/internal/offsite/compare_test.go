@@ -18,7 +18,6 @@ func TestOnlyComparedVolumesCountAsEqual(t *testing.T) {
 		equal, failed     int
 	}{
 		"compared":                  {snapshot: "1", equal: 1},
-		"node ignores the request":  {snapshot: "2", failed: 1},
 		"has the previous snapshot": {snapshot: "1", failure: "it differs", failed: 1},
 	} {
 		got, failed, err := c.result(&state.Backup{Volumes: []state.BackupVolume{
@@ -30,6 +29,13 @@ func TestOnlyComparedVolumesCountAsEqual(t *testing.T) {
 		}
 	}
 
+	_, _, err := c.result(&state.Backup{Volumes: []state.BackupVolume{
+		{Type: api.VolumeTypePool, Repository: "r", Snapshot: "1"},
+		{Type: api.VolumeTypePool, Repository: "r", Snapshot: "2"},
+	}})
+	if err == nil {
+		t.Error("a node that ignores the request went unnoticed")
+	}
 	if _, _, err := c.result(&state.Backup{Volumes: []state.BackupVolume{{Type: api.VolumeTypeNamed}}}); err == nil {
 		t.Error("comparing nothing has succeeded")
 	}
