@@ -6,9 +6,9 @@ import (
 	"crypto/cipher"
 	"errors"
 	"io"
+	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 
 	"github.com/klauspost/compress/zstd"
-	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 	"golang.org/x/crypto/poly1305"
 
 	"github.com/drover-io/drover/internal/backup/restic"
@@ -27,7 +27,7 @@ const (
 var errSize = errors.New("it is too short or too long")
 
 // read calls visit with each entry of an index file.
-func read(key restic.MasterKey, sealed []byte, visit func(entry)) error {
+func read(key restic.MasterKey, sealed []byte, visit visitor) error {
 	plain, err := decrypt(key, sealed)
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func (g *Guard) check(ctx context.Context, sealed []byte) error {
 		return err
 	}
 	added := map[entry]bool{}
-	if err := read(key, sealed, func(e entry) { added[e] = true }); err != nil {
+	if err := read(key, sealed, func(e entry, _ int64) { added[e] = true }); err != nil {
 		return fmt.Errorf("%w: %v", ErrRefused, err)
 	}
 
@@ -84,7 +84,7 @@ func (g *Guard) check(ctx context.Context, sealed []byte) error {
 		}
 
 		overlaps := added[entry{kindIndex, id}]
-		if err := read(key, stored, func(e entry) { overlaps = overlaps || added[e] }); err != nil {
+		if err := read(key, stored, func(e entry, _ int64) { overlaps = overlaps || added[e] }); err != nil {
 			return fmt.Errorf("%w: %s: %v", restic.ErrDamaged, o.Name, err)
 		}
 		if overlaps {

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 
 	"github.com/klauspost/compress/zstd"
-	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 	"golang.org/x/crypto/poly1305"
 
 	"github.com/drover-io/drover/internal/backup/restic"
@@ -89,7 +89,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(index(1, 2))
 	f.Fuzz(func(t *testing.T, text string) {
 		seen := map[id]bool{}
-		if parse(strings.NewReader(text), func(e entry) { seen[e.id] = true }) != nil {
+		if parse(strings.NewReader(text), func(e entry, _ int64) { seen[e.id] = true }) != nil {
 			return
 		}
 

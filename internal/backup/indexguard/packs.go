@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/errs"
 )
 
 // Index is the index of a repository. Its methods identify packs by their names in the store, and return
@@ -20,22 +21,27 @@ type Index struct {
 }
 
 // Missing returns the packs that the index lists and the store lacks. restic would not upload their blobs again.
+// A pack that is too short for its blobs is damage.
 func (x Index) Missing(ctx context.Context) (missing []string, _ error) {
 	objects, err := x.Store.List(ctx, path.Join(x.Repository, "data"))
 	if err != nil {
 		return nil, err
 	}
-	stored := map[string]bool{}
+	sizes := map[string]int64{}
 	for _, o := range objects {
-		stored[o.Name] = true
+		sizes[o.Name] = o.Size
 	}
 
-	err = x.walk(ctx, func(pack string, _ []entry) {
-		if !stored[pack] {
+	var truncated error
+	err = x.walk(ctx, func(pack string, _ []entry, length int64) {
+		switch size, stored := sizes[pack]; {
+		case !stored:
 			missing = append(missing, pack)
+		case size < length:
+			truncated = fmt.Errorf("%w: the file %s is truncated", restic.ErrDamaged, pack)
 		}
 	})
-	return missing, err
+	return missing, errs.First(err, truncated)
 }
 
 // Unshared returns those of the packs that have no blob in common with the rest of the repository.
@@ -44,7 +50,7 @@ func (x Index) Unshared(ctx context.Context, packs []string) ([]string, error) {
 	for _, pack := range packs {
 		given[pack] = true
 	}
-	err := x.walk(ctx, func(pack string, blobs []entry) {
+	err := x.walk(ctx, func(pack string, blobs []entry, _ int64) {
 		if given[pack] {
 			for _, blob := range blobs {
 				holders[blob] = append(holders[blob], pack)
@@ -56,7 +62,7 @@ func (x Index) Unshared(ctx context.Context, packs []string) ([]string, error) {
 	}
 
 	unshared := maps.Clone(given)
-	err = x.walk(ctx, func(pack string, blobs []entry) {
+	err = x.walk(ctx, func(pack string, blobs []entry, _ int64) {
 		if given[pack] {
 			return
 		}
@@ -69,21 +75,22 @@ func (x Index) Unshared(ctx context.Context, packs []string) ([]string, error) {
 	return slices.Sorted(maps.Keys(unshared)), err
 }
 
-// walk calls visit with each pack in each index file.
-func (x Index) walk(ctx context.Context, visit func(pack string, blobs []entry)) error {
+// walk calls visit with each pack in each index file, and the length that its blobs require.
+func (x Index) walk(ctx context.Context, visit func(pack string, blobs []entry, length int64)) error {
 	files, err := x.Store.List(ctx, path.Join(x.Repository, "index"))
 	if err != nil {
 		return err
 	}
 
 	var blobs []entry
-	collect := func(e entry) {
+	var length int64
+	collect := func(e entry, end int64) {
 		switch e.kind {
 		case kindData, kindTree:
-			blobs = append(blobs, e)
+			blobs, length = append(blobs, e), max(length, end)
 		case kindPack: // follows its blobs
-			visit(fmt.Sprintf("%s/data/%x/%x", x.Repository, e.id[:1], e.id[:]), blobs)
-			blobs = blobs[:0]
+			visit(fmt.Sprintf("%s/data/%x/%x", x.Repository, e.id[:1], e.id[:]), blobs, length)
+			blobs, length = blobs[:0], 0
 		}
 	}
 

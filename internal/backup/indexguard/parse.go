@@ -18,6 +18,9 @@ type entry struct {
 	id   id
 }
 
+// visitor receives the entries of an index. end is the offset at which a blob ends in its pack.
+type visitor func(e entry, end int64)
+
 type kind byte
 
 const (
@@ -64,13 +67,13 @@ func (i *id) UnmarshalJSON(text []byte) error {
 // parser streams the JSON of an index. It rejects unknown fields, which another version of restic might interpret.
 type parser struct {
 	*json.Decoder
-	visit func(entry)
+	visit visitor
 }
 
 // fields has the function that reads each field of an object.
 type fields map[string]func() error
 
-func parse(text io.Reader, visit func(entry)) error {
+func parse(text io.Reader, visit visitor) error {
 	p := parser{json.NewDecoder(text), visit}
 	p.DisallowUnknownFields()
 	if err := p.object(fields{"packs": p.array(p.pack), "supersedes": p.array(p.superseded)}); err != nil {
@@ -87,7 +90,7 @@ func (p parser) superseded() error {
 	if err := p.Decode(&index); err != nil {
 		return err
 	}
-	return p.emit(kindIndex, index)
+	return p.emit(kindIndex, index, 0)
 }
 
 func (p parser) pack() error {
@@ -96,7 +99,7 @@ func (p parser) pack() error {
 	if err := p.object(fields{"id": readID, "blobs": p.array(p.blob)}); err != nil {
 		return err
 	}
-	return p.emit(kindPack, pack)
+	return p.emit(kindPack, pack, 0)
 }
 
 func (p parser) blob() error {
@@ -109,14 +112,14 @@ func (p parser) blob() error {
 	if err := p.Decode(&blob); err != nil {
 		return err
 	}
-	return p.emit(blob.Type, blob.ID)
+	return p.emit(blob.Type, blob.ID, int64(blob.Offset)+int64(blob.Length))
 }
 
-func (p parser) emit(k kind, i id) error {
+func (p parser) emit(k kind, i id, end int64) error {
 	if k == 0 || i == (id{}) {
 		return errors.New("an entry lacks its ID or type")
 	}
-	p.visit(entry{k, i})
+	p.visit(entry{k, i}, end)
 	return nil
 }
 

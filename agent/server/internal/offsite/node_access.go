@@ -28,7 +28,8 @@ func (l location) through(s store.Store) *location {
 
 // guarded returns the store through which a node uses a repository.
 func (l *location) guarded(ctx context.Context, repository string) store.Store {
-	return indexguard.New(l.store, repository, func() (restic.MasterKey, error) { return l.masterKey(ctx, repository) })
+	key := func() (restic.MasterKey, error) { return l.masterKey(ctx, repository) }
+	return indexguard.New(strictPacks{l.store}, repository, key)
 }
 
 // masterKey returns the key of a repository. Only the first call of an operation starts restic.
