@@ -17,6 +17,7 @@ func newUpdate(t *testing.T, failFast bool, memoryMB int) healthWorld {
 	w.register(checkedJob(1, func(j *state.Job) {
 		g := &j.TaskGroups[0]
 		g.Update.FailFast = failFast
+		g.Update.HealthyDeadline, g.Update.ProgressDeadline = 5*time.Minute, 10*time.Minute
 		g.Tasks[0].Env = map[string]string{"VERSION": "2"}
 		g.Tasks[0].Resources.MemoryMB = memoryMB
 	}))

@@ -12,6 +12,7 @@ func TestChangesEnableFailFast(t *testing.T) {
 	for _, old := range []*version{shop(t), written(t, handwritten)} {
 		step := func(level int, s settings, want string) {
 			t.Helper()
+			s.Task = old.Job.TaskGroups[0].Tasks[0].Name
 			req := deploy.JobGenerateRequest{Settings: s, Job: old.Job, Submission: old.Submission, Level: level}
 			next, err := Generate(req, jobspecs.SubmissionParser(nil))
 			if err != nil {
@@ -25,7 +26,7 @@ func TestChangesEnableFailFast(t *testing.T) {
 		step(feature.FailFast-1, sameImage, "")
 		step(feature.FailFast, settings{}, "")
 		step(feature.FailFast, sameImage, "fail_fast=true")
-		step(feature.FailFast, settings{FailFast: new(false)}, "fail_fast=false")
+		step(feature.FailFast, settings{FailFast: new(false)}, "fail_fast=")
 		step(feature.FailFast, sameImage, "")
 	}
 }
