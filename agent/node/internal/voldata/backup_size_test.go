@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -79,4 +80,18 @@ func TestDenseLimit(t *testing.T) {
 			t.Errorf("%s: got %d MiB, want %d", name, got, c.wantMB)
 		}
 	}
+}
+
+func TestSparseFileThatResticCannotArchive(t *testing.T) {
+	n := newBackupNode(t).withRepository()
+	n.sh("mkdir -p named/a; truncate -s 3M named/a/f; echo end >>named/a/f")
+	if err := syscall.Setxattr(n.dir+"/named/a/f", "user.a=b", []byte("c"), 0); err != nil {
+		t.Skip(err)
+	}
+
+	saved, err := n.backUp(namedVolume("a"))
+	must(t, err)
+	_, err = n.restore(namedVolume("b"), saved[0], false)
+	must(t, err)
+	n.sh("cmp named/a/f named/b/f")
 }
