@@ -6,9 +6,9 @@ import (
 	"crypto/cipher"
 	"errors"
 	"io"
-	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 
 	"github.com/klauspost/compress/zstd"
+	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 	"golang.org/x/crypto/poly1305"
 
 	"github.com/drover-io/drover/internal/backup/restic"

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 
 	"github.com/klauspost/compress/zstd"
+	//lint:ignore SA1019 restic authenticates its files with Poly1305-AES
 	"golang.org/x/crypto/poly1305"
 
 	"github.com/drover-io/drover/internal/backup/restic"

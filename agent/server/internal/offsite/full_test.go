@@ -67,4 +67,7 @@ func TestOnlyTheOwnLocationMayBeFull(t *testing.T) {
 		s.Credentials, _ = c.cfg.Seal(t.Context(), state.SealedBackupCredentials, []byte(`{"AccessKeyID":"former"}`))
 	})
 	c.fails(c.configure(1), "read-only")
+
+	pauseBackups(c)
+	c.fails(c.Resume(t.Context()), "deletes nothing there")
 }

@@ -105,6 +105,10 @@ func (s *Service) Resume(ctx context.Context) error {
 		next.Paused, next.Since = false, s.cfg.Clock().UnixNano()
 		return l.writeMarker(ctx, next.Writer)
 	})
+	if errors.Is(err, store.ErrFull) { // pruning could damage a backup that the current writer is taking
+		return api.NewError(api.CodeConflict, "raise its quota and check that the key may write, or configure another",
+			"%s, and this cluster deletes nothing there until it has stored drover.json", store.ErrFull)
+	}
 	if err == nil && resumed != nil {
 		s.startAt(ctx, resumed)
 	}
