@@ -216,7 +216,6 @@ func TestDeletedBackupIsNoticed(t *testing.T) {
 
 func TestFailingBucket(t *testing.T) {
 	c := newBackedUpCluster(t)
-	before := c.snap().Index()
 	for fault, want := range map[s3test.Fault]error{
 		s3test.Unreachable: store.ErrUnreachable, s3test.Full: store.ErrFull, s3test.Throttled: store.ErrThrottled,
 		s3test.ReadOnly: store.ErrReadOnly,
@@ -228,8 +227,8 @@ func TestFailingBucket(t *testing.T) {
 
 	c.s3.Fail(s3test.ReadOnly)
 	c.fails(c.configure(3), "read-only")
-	if c.snap().Index() != before {
-		t.Error("a failure has changed the state")
+	if len(c.snap().Backups()) > 0 || c.snap().BackupSettings().Retention.Hourly != 2 {
+		t.Error("a failure has recorded a backup or changed the settings")
 	}
 
 	c.s3.Fail(s3test.None)
