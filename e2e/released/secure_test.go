@@ -35,6 +35,7 @@ type secureCluster struct {
 	responses      map[string]json.RawMessage
 	allocs         map[string][]api.AllocListItem // as recorded from the release, by job
 	listeners      map[string]*http.Server        // stand-ins for the tasks, by allocation ID
+	restored       bool
 }
 
 func credentials(t *testing.T, dir string) (c Credentials) {
@@ -81,6 +82,7 @@ func withSecureArchive(t *testing.T, commit string, restore bool, test func(*tes
 			allocs: map[string][]api.AllocListItem{}, listeners: map[string]*http.Server{}}
 		defer c.Close()
 		c.server, c.client = c.Nodes[0], c.Nodes[1]
+		c.restored = restore
 		c.server.Name, c.client.Name = "m1", "m2"
 		user := c.Net.Host("10.0.9.8")
 		c.server.API, err = api.New(api.Config{Addr: c.server.API.Addr(), Token: access.Token,
@@ -148,6 +150,9 @@ func (c *secureCluster) reattach() {
 	c.t.Helper()
 	running := restoreMachine(c.t, c.client)
 	c.client.Start()
+	if c.restored { // its allocations are unknown until it has registered
+		c.Eventually(10*time.Second, c.serving)
+	}
 	c.Always(2*time.Minute, c.serving)
 	if got := c.Starts(); got != running || running != 3 {
 		c.t.Fatalf("%d tasks were running and %d were started, want 3 and 3", running, got)
