@@ -40,6 +40,8 @@ type JobPinRequest struct {
 	Task  string `json:",omitempty"`
 	// Variables will be stored together with the jobs. For auth blocks, they take precedence over the stored ones.
 	Variables []Variable `json:",omitempty"`
+	// OtherChanges is set if the jobs are applied together with changes to other objects.
+	OtherChanges bool `json:",omitempty"`
 }
 
 // JobPinResponse holds the pins of each job, in the order of the request. ApplyPins writes them into a job.

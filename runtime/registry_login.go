@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 
@@ -18,17 +19,37 @@ func (a *alloc) ensureImage(ctx context.Context, p ImagePuller, spec TaskSpec) (
 	}
 
 	login, loginErr := a.registryLogin(ctx, host)
-	if !login.Empty() {
-		spec.Config = maps.Clone(spec.Config)
-		spec.Config["auth"] = []any{login.Block()}
-	}
-
-	name, err := p.EnsureImage(ctx, spec) // a cached or public image starts without the servers
+	name, err := a.pullWithLogin(ctx, p, spec, login) // a cached or public image starts without the servers
 	if err != nil && loginErr != nil {
 		return "", fmt.Errorf("%v; cannot read the namespace's current login: %v: %w", withoutErrorClass(err), loginErr,
 			ErrUnavailable)
 	}
 	return name, err
+}
+
+// pullWithLogin tries once more without a login that fails. One that has expired or is limited to other repositories
+// must not block the images that are public, or that the node has credentials for.
+func (a *alloc) pullWithLogin(
+	ctx context.Context, p ImagePuller, spec TaskSpec, login taskconfig.Credentials,
+) (string, error) {
+	if login.Empty() {
+		return p.EnsureImage(ctx, spec)
+	}
+
+	withLogin := spec
+	withLogin.Config = maps.Clone(spec.Config)
+	withLogin.Config["auth"] = []any{login.Block()}
+	name, err := p.EnsureImage(ctx, withLogin)
+	if !errors.Is(err, ErrNotRetryable) {
+		return name, err
+	}
+
+	name, errWithout := p.EnsureImage(ctx, spec)
+	if errWithout != nil {
+		return "", err
+	}
+	a.log.Warn("pulled an image without the namespace's login", "error", a.redact(err))
+	return name, nil
 }
 
 // registryLogin returns the current login for a registry. With an error, it returns the one that it read last.

@@ -25,10 +25,11 @@ const (
 
 // pinEnvelope is api.JobPinRequest with the jobs still in JSON.
 type pinEnvelope struct {
-	Jobs        []json.RawMessage
-	Pin         string
-	Group, Task string
-	Variables   []api.Variable
+	Jobs         []json.RawMessage
+	Pin          string
+	Group, Task  string
+	Variables    []api.Variable
+	OtherChanges bool
 }
 
 // pinJobs resolves tags for a caller who may submit the jobs. It sends a registry only what their nodes would send.
@@ -37,7 +38,7 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 		return nil, err
 	}
 
-	req := &api.JobPinRequest{Pin: body.Pin, Group: body.Group, Task: body.Task}
+	req := &api.JobPinRequest{Pin: body.Pin, Group: body.Group, Task: body.Task, OtherChanges: body.OtherChanges}
 	var size state.ApplySize
 	for _, raw := range body.Jobs {
 		job, _, err := c.parseJob(raw, "")

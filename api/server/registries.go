@@ -14,11 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Limits on a login, in bytes. The passwords of cloud registries are tokens or key files.
-const (
-	maxRegistryUsername = 256
-	maxRegistryPassword = 16 << 10
-)
+// maxRegistryUsername limits a user name, in bytes.
+const maxRegistryUsername = 256
 
 func registryHandlers() handlers {
 	return handlers{
@@ -83,8 +80,8 @@ func checkRegistryCredentials(login *api.RegistryCredentials) error {
 	case name == "" || len(name) > maxRegistryUsername || strings.ContainsFunc(name, invalid):
 		return api.NewError(api.CodeInvalid, "",
 			"the user name must have 1 to %d bytes, without ':' or control characters", maxRegistryUsername)
-	case login.Password == "" || len(login.Password) > maxRegistryPassword:
-		return api.NewError(api.CodeInvalid, "", "the password must have 1 to %d bytes", maxRegistryPassword)
+	case login.Password == "" || len(login.Password) > pinning.MaxPassword:
+		return api.NewError(api.CodeInvalid, "", "the password must have 1 to %d bytes", pinning.MaxPassword)
 	}
 	return nil
 }

@@ -78,6 +78,7 @@ func TestLoginIsTriedAndUsed(t *testing.T) {
 		}
 
 		for policy, want := range map[string]bool{"deployer": true, "viewer": false} {
+			h.token(policy)
 			req := &api.JobParseRequest{JobHCL: "job web", Pin: api.PinRequired}
 			if _, err := h.as("s1", policy).ParseJob(ctx, req, api.WriteOptions{}); (err == nil) != want {
 				t.Errorf("parse as %s: got %v", policy, err)

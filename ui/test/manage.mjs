@@ -1,5 +1,6 @@
 // Namespaces with quotas, tokens, invitations and the audit log, and the navigation that leads to them.
 import assert from "node:assert/strict";
+import { createServer } from "node:http";
 import { test } from "node:test";
 import { auditTab } from "./audit.mjs";
 import { call, runJob, viewerToken, waitUntil } from "./cluster.mjs";
@@ -127,6 +128,30 @@ test("a user of one namespace gets its pages without errors, and deploys there",
   assert.equal(await user.getByRole("link", { name: "Audit log" }).count(), 0);
   await user.context().close();
   assert.deepEqual(browserErrors, []);
+});
+
+test("a registry login is tried, listed and removed", async (t) => {
+  const registry = createServer((request, response) => {
+    const accepted = request.headers.authorization === `Basic ${btoa("ci:sesame")}`;
+    response.writeHead(accepted ? 200 : 401, { "WWW-Authenticate": 'Basic realm="r"', Connection: "close" }).end();
+  });
+  await new Promise((listening) => registry.listen(0, "127.0.0.1", listening));
+  t.after(() => registry.close());
+  const host = `127.0.0.1:${registry.address().port}`;
+
+  await open("images");
+  await press("Add registry login…");
+  await dialog().getByLabel("Registry", { exact: true }).fill(host);
+  await dialog().getByLabel("User name").fill("ci");
+  await dialog().getByLabel("Password or token").fill("sesame");
+  await confirm("Log in");
+  await page.getByRole("row", { name: host }).waitFor();
+  await audit("registry-logins");
+
+  await press("Remove…");
+  await confirm("Remove");
+  await expectText("A namespace needs a login");
+  await open("tokens");
 });
 
 test("an invitation is listed until it is revoked, and so is a token", async () => {

@@ -19,10 +19,22 @@ var (
 	secretRead = regexp.MustCompile(`(?:nomadVar|droverSecretEnv) ("(?:[^"\\]|\\.)*")`)
 )
 
+// MaxPassword limits a password, in bytes. Those of cloud registries are tokens or key files.
+const MaxPassword = 16 << 10
+
+// maxExpressions keeps a small job from expanding to a huge password on the leader.
+const maxExpressions = 4
+
 // auth evaluates a task's auth block. It reports false if a value is missing, or known only on a node. Nothing of such
 // a block may be sent, because registries lock accounts after wrong logins.
 func (r *Resolver) auth(j *state.Job, g *state.TaskGroup, t *state.Task) (_ taskconfig.Credentials, complete bool) {
 	complete = true
+	fromEnv := func(m string) string { // its values may refer to secrets
+		if value, ok := t.Env[expression.FindStringSubmatch(m)[1]]; ok && !strings.HasPrefix(m, "$$") {
+			return value
+		}
+		return m
+	}
 	replace := func(m string) string {
 		parts := expression.FindStringSubmatch(m)
 		value, known := r.value(j, g, t, strings.TrimSuffix(parts[1]+"."+parts[2], "."))
@@ -31,8 +43,15 @@ func (r *Resolver) auth(j *state.Job, g *state.TaskGroup, t *state.Task) (_ task
 	}
 
 	auth := taskconfig.AuthOf(t.Config)
-	auth.Username = expression.ReplaceAllStringFunc(auth.Username, replace)
-	auth.Password = expression.ReplaceAllStringFunc(auth.Password, replace)
+	for _, field := range []*string{&auth.Username, &auth.Password} {
+		for _, step := range []func(string) string{fromEnv, replace} {
+			if strings.Count(*field, "${") > maxExpressions {
+				return taskconfig.Credentials{}, false
+			}
+			*field = expression.ReplaceAllStringFunc(*field, step)
+		}
+		complete = complete && len(*field) <= MaxPassword
+	}
 	if !complete {
 		return taskconfig.Credentials{}, false
 	}

@@ -34,6 +34,7 @@ type queryKey struct {
 	namespace, image string
 	auth             taskconfig.Credentials
 	incomplete       bool // the task's node may have other credentials
+	isLogin          bool // auth is the namespace's
 }
 
 // query is a question to a registry, on behalf of the first group that has it.
@@ -42,6 +43,8 @@ type query struct {
 	job    *state.Job
 	group  *state.TaskGroup
 	answer api.ImageAnswer
+
+	loginRefused bool // the tag was resolved without auth
 }
 
 // tag is a task whose image has no digest.
@@ -66,7 +69,7 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 	for _, q := range queries {
 		g.Go(func() error {
 			return panics.FromContext(ctx).Do(panics.API, func() error {
-				q.answer = r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image, Auth: q.auth.Block()})
+				r.ask(ctx, q)
 				return nil
 			})
 		})
@@ -86,7 +89,35 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 	}
 	slices.Sort(out.Warnings)
 	out.Warnings = slices.Compact(out.Warnings)
-	return out, nil
+	return out, r.checkEffect(req, tags)
+}
+
+// ask answers a query. A login that has expired or is limited to other repositories must not block the images that are
+// public, or that the agents have credentials for.
+func (r *Resolver) ask(ctx context.Context, q *query) {
+	q.answer = r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image, Auth: q.auth.Block()})
+	if !q.isLogin || q.answer.Code == "" {
+		return
+	}
+
+	if without := r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image}); without.Digest != "" {
+		q.answer, q.loginRefused = without, true
+	}
+}
+
+// checkEffect returns an error if a request that changes nothing has an unresolved tag. A newer build is then the only
+// thing that it can have been meant to deploy.
+func (r *Resolver) checkEffect(req *api.JobPinRequest, tags [][]tag) error {
+	all := slices.Concat(tags...)
+	i := slices.IndexFunc(all, func(x tag) bool { return x.query != nil && x.query.answer.Digest == "" })
+	if i < 0 || req.OtherChanges || slices.ContainsFunc(req.Jobs, r.changes) {
+		return nil
+	}
+
+	q := all[i].query
+	return api.NewError(api.CodeInvalid, q.remedy(storedDigest(r.Snapshot.Job(q.namespace, q.job.ID), all[i].ImagePin)),
+		"job %q: cannot tell whether image %s has a newer build, and nothing else has changed: %s", q.job.ID, q.image,
+		q.reason())
 }
 
 // tags returns the tasks to pin, and adds what they need to queries.
@@ -109,12 +140,13 @@ func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryK
 			}
 
 			auth, complete := r.auth(j, g, t)
+			key := queryKey{namespace: j.Namespace, image: image, auth: auth, incomplete: !complete}
 			if auth.Empty() {
-				if auth, err = r.Login(j.Namespace, taskconfig.RegistryOf(image)); err != nil {
+				if key.auth, err = r.Login(j.Namespace, taskconfig.RegistryOf(image)); err != nil {
 					return nil, err
 				}
+				key.isLogin = !key.auth.Empty()
 			}
-			key := queryKey{namespace: j.Namespace, image: image, auth: auth, incomplete: !complete}
 			queries[key] = cmp.Or(queries[key], &query{queryKey: key, job: j, group: g})
 			x.query = queries[key]
 			tags = append(tags, x)
@@ -138,22 +170,24 @@ func (r *Resolver) decide(
 	req *api.JobPinRequest, j *state.Job, tags []tag,
 ) (pins []api.ImagePin, warnings []string, err error) {
 	stored := r.Snapshot.Job(j.Namespace, j.ID)
-	var unresolved *query
 	for _, x := range tags {
 		q := x.query
 		if q != nil {
 			x.Digest = q.answer.Digest
+		}
+		if q != nil && q.loginRefused {
+			warnings = append(warnings, fmt.Sprintf("the registry refuses the namespace's login for image %s, and "+
+				"serves it without; if the login has expired, repeat %s", q.image, q.loginCommand()))
 		}
 		if x.Digest != "" {
 			pins = append(pins, x.ImagePin)
 			continue
 		}
 
-		unresolved = q
 		x.Digest, x.Kept = storedDigest(stored, x.ImagePin), true
 		switch denied := q.answer.Code != "" && !q.incomplete; {
 		case denied, req.Pin == api.PinRequired, req.Task != "" && x.Digest != "":
-			return nil, nil, api.NewError(api.CodeInvalid, q.remedy(),
+			return nil, nil, api.NewError(api.CodeInvalid, q.remedy(x.Digest),
 				"job %q: cannot resolve the digest of image %s: %s", j.ID, q.image, q.reason())
 		case x.Digest != "":
 			pins = append(pins, x.ImagePin)
@@ -162,11 +196,6 @@ func (r *Resolver) decide(
 	}
 
 	api.ApplyPins(j, pins)
-	if q := unresolved; q != nil && r.unchanged(stored, j) {
-		return nil, nil, api.NewError(api.CodeInvalid, q.remedy(),
-			"job %q: cannot tell whether image %s has a newer build, and nothing else has changed: %s", j.ID, q.image,
-			q.reason())
-	}
 	return pins, warnings, nil
 }
 
@@ -192,18 +221,19 @@ func storedDigest(stored *state.Job, pin api.ImagePin) (digest string) {
 	return digest
 }
 
-// unchanged reports whether registering j would have no effect.
-func (r *Resolver) unchanged(stored, j *state.Job) bool {
+// changes reports whether registering j would have an effect.
+func (r *Resolver) changes(j *state.Job) bool {
+	stored := r.Snapshot.Job(j.Namespace, j.ID)
 	if stored == nil || stored.Stop {
-		return false
+		return true
 	}
 
 	cmd := state.RegisterJob{Job: j, Time: stored.SubmitTime}
 	_, result := r.Snapshot.With(r.Snapshot.Index()+1, r.Snapshot.LeadTerm(), cmd)
 	if registered, ok := result.(state.RegisterJobResult); ok {
-		return !registered.Changed
+		return registered.Changed
 	}
-	return stored.SpecEqual(j)
+	return !stored.SpecEqual(j)
 }
 
 // warning explains an unresolved tag. kept is the digest that it keeps, or "".
@@ -224,16 +254,28 @@ func (q *query) reason() string {
 	return q.answer.Error
 }
 
-func (q *query) remedy() string {
-	const local = "use `drover image import` for an image that is in no registry, or --no-pin to keep the tag"
-	login := suggest.Inline("registry login", q.namespace, taskconfig.RegistryOf(q.image))
+func (q *query) loginCommand() string {
+	return suggest.Inline("registry login", q.namespace, taskconfig.RegistryOf(q.image))
+}
+
+// remedy returns the advice for an unresolved tag. stored is its digest in the stored job, or "".
+func (q *query) remedy(stored string) string {
+	otherwise := "; use `drover image import` for an image that is in no registry, or --no-pin to keep the tag"
+	if stored != "" {
+		otherwise = "; to keep the current build, name it " + q.image + "@" + stored
+	}
+
 	switch {
 	case q.answer.Code == "":
-		return "try again when the registry responds, or name the image by digest; " + local
+		return "try again when the registry responds" + otherwise
+	case q.incomplete:
+		return "store the credentials with " + q.loginCommand() + otherwise
 	case q.auth.Empty():
-		return "check the name and the tag, and log in with " + login + " if the image is private; " + local
-	case q.answer.Code == api.CodeForbidden:
-		return "check the name, and renew the credentials in the task's auth block, or else with " + login
+		return "check the name and the tag, and use " + q.loginCommand() + " if the image is private" + otherwise
+	case q.answer.Code == api.CodeNotFound:
+		return "check the name and the tag" + otherwise
+	case q.isLogin:
+		return "check the name, or repeat " + q.loginCommand() + otherwise
 	}
-	return "check the name and the tag; " + local
+	return "check the name, and the credentials in the task's auth block" + otherwise
 }

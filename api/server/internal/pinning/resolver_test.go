@@ -22,6 +22,8 @@ type submission struct {
 	cluster *statetest.Cluster
 	task    *state.Task
 	answer  api.ImageAnswer
+	public  bool // the registry serves digest("2") without credentials
+	policy  *state.ACLPolicy
 	sent    []any // passwords
 }
 
@@ -43,8 +45,14 @@ func (s *submission) pin(t *testing.T) (*api.JobPinResponse, error) {
 		},
 		Query: func(_ context.Context, _ *state.Job, _ *state.TaskGroup, q api.ImageQuestion) api.ImageAnswer {
 			s.sent = append(s.sent, q.Auth["password"])
+			if s.public && q.Auth == nil {
+				return api.ImageAnswer{Digest: digest("2")}
+			}
 			return s.answer
 		},
+	}
+	if s.policy != nil {
+		r.Snapshot = s.cluster.After(state.PutACLPolicy{Policy: s.policy})
 	}
 	return r.Pin(t.Context(), &s.JobPinRequest)
 }
@@ -74,6 +82,13 @@ func TestOutcomes(t *testing.T) {
 		"outage, deploy": {func(s *submission) {
 			s.Group, s.Task = s.Jobs[0].TaskGroups[0].Name, s.task.Name
 		}, failed, 0},
+		"outage, pruning": {func(s *submission) { s.task.Env, s.OtherChanges = nil, true }, kept, 1},
+		"outage, another job changes": {func(s *submission) {
+			s.task.Env, s.Jobs = nil, append(s.Jobs, &state.Job{ID: "new"})
+		}, kept, 1},
+		"expired login, public image": {func(s *submission) {
+			s.answer.Code, s.public = api.CodeForbidden, true
+		}, image + "@" + digest("2"), 1},
 		"refused without the node's password": {func(s *submission) {
 			s.setPassword("${FROM_TEMPLATE}")
 			s.answer.Code = api.CodeForbidden
@@ -94,19 +109,22 @@ func TestOutcomes(t *testing.T) {
 
 func TestCredentials(t *testing.T) {
 	for password, want := range map[string]string{
-		"literal":                     "literal",
-		"${secret.plain.password}":    "from a/plain",
-		`${secret.other["password"]}`: "from a/other",
-		"${secret.plain.missing}":     "for ghcr.io",
-		"${secret.denied.password}":   "for ghcr.io",
-		"${FROM_TEMPLATE}":            "for ghcr.io",
+		"literal":                        "literal",
+		"${secret.plain.password}":       "from a/plain",
+		`${secret.other["password"]}`:    "from a/other",
+		"${secret.plain.missing}":        "for ghcr.io",
+		"${secret.denied.password}":      "for ghcr.io",
+		"${FROM_ENV}":                    "from a/plain",
+		strings.Repeat("${FROM_ENV}", 5): "for ghcr.io",
+		"${FROM_TEMPLATE}":               "for ghcr.io",
 	} {
 		s := newSubmission(t)
-		s.cluster.Add(&state.ACLPolicy{
-			Name: "p", WrittenAtLevel: state.MaxLevel, JobACL: &state.JobACL{Namespace: "default", JobID: s.Jobs[0].ID},
+		s.policy = &state.ACLPolicy{
+			Name: "p", JobACL: &state.JobACL{Namespace: "default", JobID: s.Jobs[0].ID},
 			Namespaces: []state.NamespaceRule{{Name: "default",
 				Variables: []state.VariableRule{{Path: "a/denied", Capabilities: []string{state.AccessDeny}}}}},
-		})
+		}
+		s.task.Env = map[string]string{"FROM_ENV": "${secret.plain.password}"}
 		s.setPassword(password)
 		s.task.Templates = []state.Template{
 			{DestPath: "secrets/.plain.env", EmbeddedTmpl: `{{ range $item, $value := nomadVar "a/plain" }}`},

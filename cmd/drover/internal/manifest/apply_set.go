@@ -38,7 +38,9 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		return nil, err
 	}
 
-	req := &api.JobPinRequest{Variables: s.secrets.pendingLogins()}
+	req := &api.JobPinRequest{
+		Variables: s.secrets.pendingLogins(), OtherChanges: len(s.Stops) > 0 || s.secrets.hasWrites(),
+	}
 	for _, f := range files {
 		req.Jobs = append(req.Jobs, f.job)
 	}
