@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -13,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -89,13 +91,26 @@ func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) a
 		config["auth"] = []any{q.Auth}
 	}
 
-	digest, err := r.resolveTag(ctx, config)
+	digest, err := r.resolveWithRetries(ctx, config)
 	out := answerFor(err)
 	out.Image, out.Digest = q.Image, digest
 	if err != nil && interpolated {
 		out.Error = "its credentials are in a secret, which this request cannot use; without them: " + out.Error
 	}
 	return out
+}
+
+// resolveWithRetries waits about three seconds for a registry that is restarting. A tag that stays unpinned makes the
+// next submission replace the job's tasks.
+func (r ImageResolver) resolveWithRetries(ctx context.Context, config map[string]any) (digest string, err error) {
+	const attempts = 7
+	for attempt := 1; ; attempt++ {
+		digest, err = r.resolveTag(ctx, config)
+		restarting := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
+		if !restarting || attempt == attempts || pause.For(ctx, time.Second/2) != nil {
+			return digest, err
+		}
+	}
 }
 
 var errNoResolver = errors.New("this agent has no driver that can query the registry")

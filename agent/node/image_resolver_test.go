@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"syscall"
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -28,4 +31,29 @@ func TestSecretReferenceIsNotSentAsPassword(t *testing.T) {
 			t.Errorf("%s: got %+v, logged in: %t", password, got, driver.loggedIn)
 		}
 	}
+}
+
+// failingRegistry returns each error once.
+type failingRegistry struct {
+	runtime.Driver
+	errs []error
+}
+
+func (d *failingRegistry) ResolveImage(context.Context, map[string]any) (_ string, err error) {
+	err, d.errs = d.errs[0], d.errs[1:]
+	return "", err
+}
+
+func TestRestartingRegistryIsAskedAgain(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		for want, err := range map[string]error{
+			api.CodeNotFound: taskconfig.ErrUnknownImage, api.CodeForbidden: taskconfig.ErrRefused,
+		} {
+			driver := &failingRegistry{errs: []error{syscall.ECONNREFUSED, err}}
+			r := ImageResolver{Drivers: map[string]runtime.Driver{"docker": driver}}
+			if got := r.queryRegistry(t.Context(), api.ImageQuestion{Image: "a"}); got.Code != want {
+				t.Errorf("got %+v, want %s", got, want)
+			}
+		}
+	})
 }
