@@ -13,7 +13,7 @@ const (
 	MinInterval = 2 * time.Second
 )
 
-// ImageCopy is a pulled image that is complete on a node, for the node's platform.
+// ImageCopy is a pulled image on a node, for the node's platform.
 type ImageCopy struct {
 	ID        string   // see ID
 	MediaType string   // of the index or manifest
@@ -21,6 +21,7 @@ type ImageCopy struct {
 	Size      int64    // bytes of all blobs
 	Tenants   []string // those that may use it
 	Key       string   // see BlobAlias
+	Partial   bool     // blobs are missing, so it is no source for other nodes
 }
 
 // CopyReport lists all copies on a node.

@@ -30,8 +30,8 @@ type Store interface {
 	FetchCopy(ctx context.Context, use ImageUse) error
 	// KeepCopy sets whether a copy is protected from garbage collection. The setting survives a restart.
 	KeepCopy(ctx context.Context, name string, keep bool) error
-	// VerifyCopy reads the blobs of a copy, and removes those that are damaged.
-	VerifyCopy(ctx context.Context, c LocalCopy) error
+	// VerifyBlobs reads blobs, and removes those that are damaged.
+	VerifyBlobs(ctx context.Context, digests []string) error
 	// OpenCopyBlob opens any blob. The caller decides who may read it.
 	OpenCopyBlob(ctx context.Context, digest string) (Blob, error)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/google/uuid"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/sources"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
@@ -60,9 +61,14 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
 	for retried := false; ; retried = true {
 		img, err := d.findImage(ctx, s, o, refresh)
-		if err == nil {
-			err = d.checkImage(ctx, s, img)
+		if err != nil {
+			return nil, err
 		}
+		if refresh && o.ForcePull {
+			d.checks.invalidate(img)
+		}
+
+		err = d.checkImage(ctx, s, img)
 		if retried || !errors.Is(err, errDamaged) {
 			return img, err
 		}
@@ -70,7 +76,7 @@ func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, re
 }
 
 // findImage returns the local image, or fetches it from other nodes or its registry. If refresh is set, a floating tag
-// ("latest" or none) or force_pull queries the registry again.
+// ("latest" or none) or a tag with force_pull queries the registry again.
 func (d *Driver) findImage(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
 	d.sweepOnce(ctx, s)
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
@@ -97,7 +103,13 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Opt
 	}
 	tagged, _ := named.(reference.Tagged)
 	floating := tagged != nil && tagged.Tag() == "latest"
+	pinned := imageshare.Name(ref) != ""
+	o.ForcePull = o.ForcePull && !pinned // a digest has no newer image
+
 	access := d.taskAccess(ctx, local, o)
+	if access == always && pinned && refresh {
+		d.completeCopy(ctx, s, local, named, o)
+	}
 	if access == always && !(refresh && (o.ForcePull || floating)) {
 		return local, nil
 	}

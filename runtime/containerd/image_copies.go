@@ -4,19 +4,23 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/state"
 )
 
 var _ imageshare.Store = (*Driver)(nil)
@@ -50,16 +54,16 @@ func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
 			continue
 		}
 		c, err := d.describeCopy(ctx, s, row)
-		if err == nil {
-			out = append(out, c)
-		} else if daemonerr.IsUnavailable(err) {
+		if err != nil && daemonerr.IsUnavailable(err) {
 			return nil, daemonerr.Wrap(err, "verify image %s", row.Target.Digest)
 		}
+		c.Partial = err != nil
+		out = append(out, c)
 	}
 	return out, ctx.Err()
 }
 
-// describeCopy fails if the image is incomplete.
+// describeCopy also returns an error if the image is incomplete.
 func (d *Driver) describeCopy(ctx context.Context, s *session, row c8dimages.Image) (imageshare.LocalCopy, error) {
 	blobs, size, err := images.PlatformBlobs(ctx, s.ContentStore(), row.Target)
 	c := imageshare.ImageCopy{
@@ -71,6 +75,18 @@ func (d *Driver) describeCopy(ctx context.Context, s *session, row c8dimages.Ima
 		}
 	}
 	return imageshare.LocalCopy{ImageCopy: c, Name: row.Name, Blobs: blobs, Kept: isKept(row)}, err
+}
+
+// completeCopy fetches the missing blobs of a usable image in the background. Only a task has the credentials for that.
+func (d *Driver) completeCopy(ctx context.Context, s *session, img client.Image, named reference.Named,
+	o taskconfig.Options) {
+	if _, _, err := images.PlatformBlobs(ctx, s.ContentStore(), img.Target()); !errdefs.IsNotFound(err) {
+		return
+	}
+
+	go func() { // ends with the pull; FetchCopy reports an image that stays incomplete
+		_, _ = d.pullShared(context.WithoutCancel(ctx), s, named, o)
+	}()
 }
 
 func isKept(img c8dimages.Image) bool { return img.Labels[labelKept] != "" }
@@ -115,9 +131,13 @@ func (d *Driver) FetchCopy(ctx context.Context, use imageshare.ImageUse) error {
 	p := &pullState{ref: use.Name, user: runtime.ImageUser{Tenant: use.Tenant}}
 	p.lease = d.pullLeasePrefix() + imageshare.ID(use.Name)
 	defer d.pulls.add(&p.transfer, p.lease)()
-	_, err = d.withPullLease(ctx, s, p, func(ctx context.Context) (client.Image, error) {
+	img, err := d.withPullLease(ctx, s, p, func(ctx context.Context) (client.Image, error) {
 		return d.newPeerPull(s, p).lastResort(ctx)
 	})
+	if img == nil && err == nil {
+		return fmt.Errorf("no node has all layers of image %s; restart a task that uses it to pull them again",
+			state.ShortDigest(use.Name[strings.IndexByte(use.Name, '@')+1:]))
+	}
 	return err
 }
 
@@ -144,14 +164,14 @@ func (s *session) flagImage(ctx context.Context, name, label string, set bool) e
 	return daemonerr.Wrap(err, "set the label %s of an image", label)
 }
 
-// VerifyCopy implements imageshare.Store.
-func (d *Driver) VerifyCopy(ctx context.Context, c imageshare.LocalCopy) error {
+// VerifyBlobs implements imageshare.Store.
+func (d *Driver) VerifyBlobs(ctx context.Context, digests []string) error {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return err
 	}
 	defer d.copiesChanged()
-	return s.removeDamagedBlobs(ctx, c.Blobs)
+	return s.removeDamagedBlobs(ctx, digests)
 }
 
 // OpenCopyBlob implements imageshare.Store.

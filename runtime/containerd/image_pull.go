@@ -68,8 +68,7 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		key += " confined"
 	}
 	leaseOwner := owner
-	fromPeers := !o.ForcePull && imageshare.Name(ref) != ""
-	if fromPeers { // other nodes may give this tenant an image that another one must not get
+	if imageshare.Name(ref) != "" { // other nodes may give this tenant an image that another one must not get
 		key += " for " + o.ImageUser.Tenant
 		leaseOwner = o.ImageUser.Tenant
 	}
@@ -91,7 +90,7 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		p.Delivery = d.unfinished.Take(key)
 		img, err := d.withPullLease(ctx, s, p, func(ctx context.Context) (client.Image, error) {
 			pull := func() (client.Image, error) { return d.pull(ctx, s, p, limit) }
-			if peers := d.newPeerPull(s, p); fromPeers && peers != nil {
+			if peers := d.newPeerPull(s, p); peers != nil {
 				return peers.run(ctx, limit, pull)
 			}
 			return pull()

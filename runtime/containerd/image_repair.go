@@ -32,8 +32,11 @@ const (
 	labelDamaged = "drover.damaged"
 	// labelVerified holds the measurements of a snapshot after it was last compared with its layer.
 	labelVerified = "drover.verified"
-	// checkPauseFactor limits the checks of an image to a twentieth of the time while many tasks start.
-	checkPauseFactor = 20
+	// A check that takes longer than quickCheck is valid for checkInterval, because it would delay every start.
+	quickCheck    = 100 * time.Millisecond
+	checkInterval = 24 * time.Hour
+	// earlyFailure is how long after a task's start its failure may be due to a damaged image.
+	earlyFailure = time.Minute
 )
 
 // errDamaged means that an image cannot be repaired from the blobs on this node.
@@ -42,7 +45,22 @@ var errDamaged = errors.New("the image is damaged on this node's disk")
 // imageChecks coordinates the checks of unpacked images.
 type imageChecks struct {
 	locks  keylock.Set // by the digest of an image, and by the name of a snapshot
-	recent sync.Map    // set of the digests that need no check yet
+	recent sync.Map    // the time of each check that is still valid, by digest
+	starts sync.Map    // the client.Image of each container that has just been started, by its ID
+}
+
+func (c *imageChecks) invalidate(img client.Image) { c.recent.Delete(img.Target().Digest.String()) }
+
+func (c *imageChecks) taskStarts(container string, img client.Image) {
+	c.starts.Store(container, img)
+	time.AfterFunc(earlyFailure, func() { c.starts.CompareAndDelete(container, img) })
+}
+
+// taskFailed makes the next start check the image of a container that has failed early.
+func (c *imageChecks) taskFailed(container string) {
+	if img, ok := c.starts.LoadAndDelete(container); ok {
+		c.invalidate(img.(client.Image))
+	}
 }
 
 // durably makes an unpack write each layer to disk before containerd records its snapshot.
@@ -73,9 +91,12 @@ func (d *Driver) checkImage(ctx context.Context, s *session, img client.Image) e
 		d.log.Warn("cannot check an image for damage", "digest", id, "error", err)
 	}
 
-	d.checks.recent.Store(id, true)
-	validFor := min(max(checkPauseFactor*time.Since(start), time.Second), time.Minute)
-	time.AfterFunc(validFor, func() { d.checks.recent.Delete(id) })
+	d.checks.recent.Store(id, start)
+	validFor := time.Second
+	if time.Since(start) > quickCheck {
+		validFor = checkInterval
+	}
+	time.AfterFunc(validFor, func() { d.checks.recent.CompareAndDelete(id, start) })
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -24,7 +25,8 @@ import (
 const (
 	// maxClaimants is how many nodes in turn a node waits for. If they all fail, it contacts the registry itself.
 	maxClaimants = 2
-	// minClaimProgress is how many bytes a node must receive to renew its claim.
+	// A node renews its claim while it receives minClaimProgress bytes per claimStall.
+	claimStall       = 20 * time.Second
 	minClaimProgress = 256 << 10
 )
 
@@ -35,6 +37,7 @@ type peerPull struct {
 	p       *pullState
 	cluster imageshare.Cluster
 	use     imageshare.ImageUse
+	waiting atomic.Bool // for a node of the site; that time is no stall of the download
 }
 
 // newPeerPull returns nil if the image can come only from its registry.
@@ -43,12 +46,15 @@ func (d *Driver) newPeerPull(s *session, p *pullState) *peerPull {
 	if !ok || imageshare.Name(p.ref) != p.ref {
 		return nil
 	}
-	return &peerPull{d, s, p, cluster, imageshare.ImageUse{Name: p.ref, Tenant: p.user.Tenant}}
+	return &peerPull{d: d, s: s, p: p, cluster: cluster, use: imageshare.ImageUse{Name: p.ref, Tenant: p.user.Tenant}}
 }
 
 // fromSite fetches the image from a node of this site, and waits while one of them is fetching it. If it returns no
 // image, this node must fetch the image for the site, preferably from the returned holders in other sites.
 func (f *peerPull) fromSite(ctx context.Context) (_ client.Image, remote []imageshare.CopyHolder) {
+	f.waiting.Store(true)
+	defer f.waiting.Store(false)
+
 	failed, claimants := map[string]bool{}, map[string]bool{}
 	backoff := pause.Backoff{Initial: 100 * time.Millisecond, Max: time.Second}
 	for {
@@ -108,13 +114,16 @@ func (f *peerPull) run(ctx context.Context, timeout time.Duration, pull func() (
 // holdClaim makes the other nodes of the site wait while the download progresses, until ctx is canceled. It ignores
 // errors, because a claim expires, and losing one costs only another download.
 func (f *peerPull) holdClaim(ctx context.Context) {
-	var renewedAt int64
-	for pause.For(ctx, imageshare.ClaimTTL/4) == nil {
+	var received int64
+	for progressAt := time.Now(); pause.For(ctx, imageshare.ClaimTTL/4) == nil; {
 		done, total := f.p.progress(ctx, f.s)
 		unpacking := total > 0 && done == total
-		renewedAt = min(renewedAt, done) // the download may have started over
-		if unpacking || done >= renewedAt+minClaimProgress {
-			renewedAt = done
+		received = min(received, done) // the download may have started over
+		if f.waiting.Load() || unpacking || done >= received+minClaimProgress {
+			received, progressAt = done, time.Now()
+		}
+
+		if time.Since(progressAt) < claimStall {
 			_, _ = f.cluster.Locate(ctx, f.use, imageshare.Acquire)
 		}
 	}

@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -59,6 +61,7 @@ func TestPulledImages(t *testing.T) {
 	h := embeddedHost(t)
 	t.Run("from another node", func(t *testing.T) { testPulledFromPeer(t, h) })
 	t.Run("damaged", func(t *testing.T) { testDamagedImage(t, h) })
+	t.Run("failed task", func(t *testing.T) { testCheckAfterFailure(t, h) })
 	t.Run("refused blob", func(t *testing.T) { testRefusedBlob(t, h) })
 }
 
@@ -75,8 +78,26 @@ func testPulledFromPeer(t *testing.T, h *host) {
 
 	copies, err := reader.Copies(t.Context())
 	if err != nil || len(copies) != 1 || !slices.Equal(copies[0].Tenants, []string{"bank/7"}) {
-		t.Errorf("the reader's copies: %+v, %v", copies, err)
+		t.Fatalf("the reader's copies: %+v, %v", copies, err)
 	}
+
+	if _, err := ensure(t, reader, map[string]any{"image": image, "force_pull": true}); err != nil {
+		t.Errorf("force_pull of a pinned image: %v", err)
+	}
+
+	sess, ctx, err := reader.session(t.Context())
+	if err == nil {
+		err = sess.removeBlob(ctx, digest.Digest(copies[0].Blobs[2])) // the first layer
+	}
+	complete := func() bool {
+		copies, err := reader.Copies(t.Context())
+		return err == nil && !copies[0].Partial && reader.pulls.find(copies[0].Name) == nil
+	}
+	if err != nil || complete() {
+		t.Fatalf("the copy is complete without a layer: %v", err)
+	}
+	tryImage(t, reader, image, imageUse{tenant: "bank/7", works: true})
+	eventually(t, "the layer is fetched again", complete)
 
 	reader.forgetGrants(imageshare.Name(image)) // it must not look like an operator's image
 	tryImage(t, reader, image, imageUse{tenant: "shop/8"})
@@ -159,4 +180,37 @@ func TestOnlyTheRegistryDeniesAnImage(t *testing.T) {
 			t.Errorf("status %d: got %v, want permanent = %t", status, err, permanent)
 		}
 	}
+}
+
+func testCheckAfterFailure(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	run(t, d, h.task(t, d, "exit", "3"))
+	for id := range d.checks.recent.Range {
+		t.Errorf("the check of %s is still valid", id)
+	}
+}
+
+// claimants is a cluster that names each of them in turn as the node that is fetching an image.
+type claimants struct {
+	imageshare.Cluster
+	left []string
+}
+
+func (c *claimants) Locate(context.Context, imageshare.ImageUse, imageshare.ClaimAction) (*imageshare.ImageSources,
+	error) {
+	next := c.left[0]
+	c.left = c.left[1:]
+	return &imageshare.ImageSources{Claimant: next}, nil
+}
+
+func TestPullWaitsForTwoClaimantsAtMost(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		for _, turns := range [][]string{{""}, {"a", "a", "a", ""}, {"a", "b", "b", "c"}} {
+			cluster := &claimants{left: append(turns, "")}
+			(&peerPull{cluster: cluster}).fromSite(t.Context())
+			if len(cluster.left) != 1 {
+				t.Errorf("%q: the node stopped waiting before %q", turns, cluster.left)
+			}
+		}
+	})
 }

@@ -57,8 +57,10 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 	}
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
+	d.checks.taskStarts(id, img)
 	started, err := d.create(ctx, s, id, spec, o, img)
 	if err != nil {
+		d.checks.taskFailed(id)
 		err = explainStart(err, spec, o)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()

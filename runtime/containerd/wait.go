@@ -36,6 +36,9 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 		if ctx.Err() != nil {
 			return runtime.Exit{}, ctx.Err()
 		}
+		if exit.Code != 0 {
+			d.checks.taskFailed(containerID(id))
+		}
 		if err == nil || isNotFound(err) {
 			return exit, err
 		}

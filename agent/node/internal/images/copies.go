@@ -46,12 +46,16 @@ type sharer struct {
 
 	mu       sync.Mutex
 	blobs    map[string]string    // digests by alias
+	served   map[string]bool      // digests of the blobs that were read since the last verification
 	fetching map[string]bool      // by image ID
 	failedAt map[string]time.Time // by image ID
 }
 
 func newSharer(store runtime.ImageStore, cfg Config) *sharer {
-	s := &sharer{cfg: cfg, secret: rand.Text(), fetching: map[string]bool{}, failedAt: map[string]time.Time{}}
+	s := &sharer{
+		cfg: cfg, secret: rand.Text(),
+		served: map[string]bool{}, fetching: map[string]bool{}, failedAt: map[string]time.Time{},
+	}
 	s.store, _ = store.(imageshare.Store)
 	return s
 }
@@ -191,27 +195,44 @@ func (s *sharer) recentFailures() []string {
 	return slices.Collect(maps.Keys(s.failedAt))
 }
 
-// verify checks the kept copies until ctx is canceled. A damaged one is no longer reported, so the leader replaces it.
+// verify checks the kept copies, and the blobs that other nodes have read, until ctx is canceled. A damaged copy
+// becomes partial, so the leader replaces it.
 func (s *sharer) verify(ctx context.Context) {
-	for wait := verifyDelay; pause.For(ctx, wait) == nil; wait = verifyInterval {
-		s.reporting.Lock()
-		copies := s.copies
-		s.reporting.Unlock()
+	for next := time.Now().Add(verifyDelay); pause.For(ctx, relistInterval) == nil; {
+		s.mu.Lock()
+		blobs := slices.Collect(maps.Keys(s.served))
+		clear(s.served)
+		s.mu.Unlock()
 
-		var errs []error
-		for _, c := range copies {
-			if c.Kept {
-				errs = append(errs, s.store.VerifyCopy(ctx, c))
-			}
+		if time.Now().After(next) {
+			blobs, next = append(blobs, s.keptBlobs()...), time.Now().Add(verifyInterval)
 		}
-		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "verify spare images", errors.Join(errs...))
+		if len(blobs) > 0 {
+			slices.Sort(blobs)
+			err := s.store.VerifyBlobs(ctx, slices.Compact(blobs))
+			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "verify spare images", err)
+		}
 	}
+}
+
+func (s *sharer) keptBlobs() (blobs []string) {
+	s.reporting.Lock()
+	defer s.reporting.Unlock()
+	for _, c := range s.copies {
+		if c.Kept {
+			blobs = append(blobs, c.Blobs...)
+		}
+	}
+	return blobs
 }
 
 // openBlob opens a blob of a pulled image by its alias, or a blob of an imported image by its digest.
 func (m *Manager) openBlob(ctx context.Context, id string) (runtime.Blob, error) {
 	m.pulled.mu.Lock()
 	digest, ok := m.pulled.blobs[id]
+	if ok {
+		m.pulled.served[digest] = true
+	}
 	m.pulled.mu.Unlock()
 
 	if ok {

@@ -75,6 +75,10 @@ func (d *Directory) Report(snap *state.Snapshot, req *imageshare.CopyReport, now
 	d.refresh(snap, now)
 
 	orders := d.orders[req.NodeID]
+	orders.Fetch = slices.DeleteFunc(slices.Clone(orders.Fetch), func(use imageshare.ImageUse) bool {
+		c := d.copies[imageshare.ID(use.Name)][req.NodeID]
+		return !c.Partial && grants(c, use.Tenant) // fetched since the plan was made
+	})
 	orders.Interval, orders.Incomplete = interval(snap), !d.complete
 	return &orders
 }
@@ -164,12 +168,15 @@ func (d *Directory) Locate(snap *state.Snapshot, q *imageshare.SourceQuery, now 
 	return out
 }
 
+func grants(c imageshare.ImageCopy, tenant string) bool {
+	return slices.Contains(c.Tenants, tenant) || slices.Contains(c.Tenants, imageshare.EveryTenant)
+}
+
 // holders returns the ready nodes with a copy that the tenant may use.
 func (d *Directory) holders(snap *state.Snapshot, use imageshare.ImageUse) (nodes []*state.Node) {
 	for id, c := range d.copies[imageshare.ID(use.Name)] {
 		n := snap.Node(id)
-		granted := slices.Contains(c.Tenants, use.Tenant) || slices.Contains(c.Tenants, imageshare.EveryTenant)
-		if granted && d.demands.byUse[use].allows(n) && n.Status == state.NodeStatusReady {
+		if !c.Partial && grants(c, use.Tenant) && d.demands.byUse[use].allows(n) && n.Status == state.NodeStatusReady {
 			nodes = append(nodes, n)
 		}
 	}

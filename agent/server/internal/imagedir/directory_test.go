@@ -115,6 +115,7 @@ func TestSpares(t *testing.T) {
 		"no room":            {func(f *fixture) { f.reports["b"].Room = 9 }, "a keeps, c fetches"},
 		"other pool":         {func(f *fixture) { f.Node("b").NodePool = "edge" }, "a keeps, c fetches"},
 		"other architecture": {otherArch, "a keeps, c fetches"},
+		"partial":            {func(f *fixture) { f.reports["a"].Copies[0].Partial = true }, "a fetches"},
 		"stopped":            {func(f *fixture) { f.Job.Stop = true }, ""},
 		"batch":              {func(f *fixture) { f.Job.Type = state.JobTypeBatch }, ""},
 		"failed": {func(f *fixture) {

@@ -28,7 +28,26 @@ func (d *Directory) planSpares(snap *state.Snapshot) {
 		for _, holders := range byArch {
 			d.planImage(snap, use, holders)
 		}
+		if len(byArch) == 0 {
+			d.planRepair(use)
+		}
 	}
+}
+
+// planRepair orders the nodes with a partial copy to complete it. They raise a condition while they find no source.
+func (d *Directory) planRepair(use imageshare.ImageUse) {
+	id := imageshare.ID(use.Name)
+	for nodeID, c := range d.copies[id] {
+		if c.Partial && grants(c, use.Tenant) && !slices.Contains(d.reports[nodeID].Failed, id) {
+			d.orderFetch(nodeID, use)
+		}
+	}
+}
+
+func (d *Directory) orderFetch(nodeID string, use imageshare.ImageUse) {
+	orders := d.orders[nodeID]
+	orders.Fetch = append(orders.Fetch, use)
+	d.orders[nodeID] = orders
 }
 
 func (d *Directory) planImage(snap *state.Snapshot, use imageshare.ImageUse, holders []*state.Node) {
@@ -46,9 +65,7 @@ func (d *Directory) planImage(snap *state.Snapshot, use imageshare.ImageUse, hol
 	}
 
 	if n := d.spareNode(snap, use, holders[0]); n != nil {
-		orders := d.orders[n.ID]
-		orders.Fetch = append(orders.Fetch, use)
-		d.orders[n.ID] = orders
+		d.orderFetch(n.ID, use)
 	}
 }
 
