@@ -45,7 +45,7 @@ type alloc struct {
 	skipDelay chan struct{} // closed to skip any shutdown_delay
 	restored  bool          // the allocation was already on the node when the Runner was opened
 
-	placeholder bool // it belongs to a preparation
+	preparation *preparation // set if the allocation is a placeholder
 
 	// Guarded by Runner.mu.
 	busy          bool // a goroutine is running the allocation

@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -49,7 +50,7 @@ func (r *Runner) Prepare(orders []PrepareOrder) {
 
 		p := r.preparations[o.Alloc.ID]
 		if p == nil {
-			p = &preparation{a: newPlaceholder(r, o.Assigned), status: o.Status}
+			p = newPreparation(r, o)
 			r.wake()
 		}
 		next[p.a.id], p.stored = p, o.Status
@@ -80,13 +81,13 @@ func (r *Runner) Prepared() map[string]state.PreparationStatus {
 	return changed
 }
 
-func newPlaceholder(r *Runner, as Assigned) *alloc {
-	a := newAlloc(r, as.Alloc.ID)
-	a.placeholder, a.rec = true, newRecord(as, r.cfg.BootID)
+func newPreparation(r *Runner, o PrepareOrder) *preparation {
+	a := newAlloc(r, o.Alloc.ID)
+	a.preparation, a.rec = &preparation{a: a, status: o.Status}, newRecord(o.Assigned, r.cfg.BootID)
 	for name := range a.rec.Tasks {
 		a.rec.setTask(name, func(tr *taskRecord) { tr.APISocket = r.taskAPI != nil })
 	}
-	return a
+	return a.preparation
 }
 
 // dispatchPreparations starts a goroutine for each new preparation. The caller must hold r.mu.
@@ -117,7 +118,7 @@ func (p *preparation) run(ctx context.Context) {
 		if errors.Is(err, templates.ErrMissing) {
 			grace = missingGrace
 		}
-		persists := attempt > 0 && time.Since(start) >= grace
+		persists := time.Since(start) >= grace
 		p.setStatus(state.PreparationStatus{
 			Error: truncateMessage(err.Error(), maxMessage), Failed: persists || errors.Is(err, ErrNotRetryable),
 		})
@@ -142,6 +143,27 @@ func (p *preparation) attempt(ctx context.Context) error {
 	}
 	wg.Wait()
 	return context.Cause(ctx)
+}
+
+// reportRetries reports the first error of a pull that the driver retries, until stop is called.
+func (p *preparation) reportRetries(ctx context.Context, driver PullRetrier, spec TaskSpec) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		var err error
+		for err == nil && pause.For(ctx, pullPollInterval) == nil {
+			err = driver.PullError(spec)
+		}
+
+		p.a.r.mu.Lock()
+		defer p.a.r.mu.Unlock()
+		if err != nil && p.status == (state.PreparationStatus{}) {
+			text := fmt.Sprintf("task %q: cannot pull image %v, retrying: %v", spec.ID.Task, spec.Config["image"], err)
+			p.status.Error = truncateMessage(p.a.secrets.hide(text), maxMessage)
+			p.a.r.signalReport()
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 func (p *preparation) setStatus(status state.PreparationStatus) {

@@ -141,6 +141,48 @@ func TestPreparedStartNeedsNoRegistry(t *testing.T) {
 	})
 }
 
+func TestPreparationAcceptsItemThatWasMissing(t *testing.T) {
+	typo := strings.Replace(plainSecretEnv, `"key"`, `"typo"`, 1)
+	for running, want := range map[string]bool{typo: true, plainSecretEnv: false} {
+		withStartInputs(t, func(t *testing.T, h *harness, _ *startInputs) {
+			h.run(withSecretBlock(running, nil))
+			next := withSecretBlock(typo, nil)
+			next.Alloc.ID, next.Alloc.PreviousAllocation = "next", allocID
+			h.runner.Prepare([]runtime.PrepareOrder{{Assigned: next}})
+			h.sleep(time.Second)
+			if got := h.runner.Prepared()["next"]; got.Ready != want {
+				t.Errorf("got %+v, want Ready = %t", got, want)
+			}
+		})
+	}
+}
+
+// retryingPuller retries its pulls for ever. It needs a network namespace, as a container with sysctls does.
+type retryingPuller struct{ runtime.Driver }
+
+func (retryingPuller) PullError(runtime.TaskSpec) error { return errors.New("refused") }
+
+func (retryingPuller) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string, error) {
+	if spec.NetNS != "" {
+		<-ctx.Done()
+	}
+	return "", runtime.ErrNotRetryable
+}
+
+func TestPreparationReportsRetries(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.configure = func(c *runtime.Config) { c.Drivers["fake"] = retryingPuller{h.driver} }
+		h.reopen()
+		as := service(task("a", nil))
+		as.Job.TaskGroups[1].Networks = []state.Network{{Mode: "bridge"}}
+		h.runner.Prepare([]runtime.PrepareOrder{{Assigned: as}})
+		h.sleep(time.Minute)
+		if got := h.runner.Prepared()[allocID]; got.Failed || !strings.Contains(got.Error, "retrying: refused") {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
 func TestRestartNeedsImage(t *testing.T) {
 	withStartInputs(t, func(t *testing.T, h *harness, s *startInputs) {
 		as := withSecretBlock(plainSecretEnv, conf{"image": "app"})

@@ -45,7 +45,7 @@ func (a *alloc) addSecrets(variables []templates.Variable) {
 			grown = a.secrets.set.Add(value, state.PlainText(value, 3*len(value))) || grown
 		}
 	}
-	if !grown || a.placeholder {
+	if !grown || a.preparation != nil {
 		return
 	}
 	if err := a.secrets.save(a.dir, a.r.cfg.HoldSecrets); err != nil {

@@ -148,11 +148,19 @@ func (r *renderer) affectsTask(i int, text []byte) bool {
 
 // checkEnv returns an error if new contents of an environment file lack a value that the task needs and now has.
 func (r *renderer) checkEnv(i int, text []byte) error {
-	old, err := r.files[i].read()
+	if r.a.preparation != nil {
+		old, err := r.a.r.alloc(r.rec.Alloc.PreviousAllocation)
+		if err != nil || old.record() == nil {
+			return nil // an item may always have been missing
+		}
+		return r.checkItems(i, text, old)
+	}
+
+	_, err := r.files[i].read()
 	if err != nil || r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
 		return nil
 	}
-	if err := r.checkItems(i, text); err != nil && r.checkItems(i, old) == nil {
+	if err := r.checkItems(i, text, r.a); err != nil {
 		return err
 	}
 
@@ -164,21 +172,38 @@ func (r *renderer) checkEnv(i int, text []byte) error {
 	return err
 }
 
-// checkItems returns an error if the env of a secret block names a missing item, which its template renders as "".
-func (r *renderer) checkItems(i int, text []byte) error {
-	use := r.secretUse(i)
-	if use == nil {
-		return nil
+// checkItems returns an error if the env of a secret block names a missing item, which its template renders as "". It
+// accepts an item that the running allocation lacks too.
+func (r *renderer) checkItems(i int, text []byte, running *alloc) error {
+	file, rec := r.files[i].Path, running.record()
+	var accepted []string
+	if t := rec.task(r.task.Name); t != nil {
+		old, _ := TaskFile{Root: running.dir, Path: file}.read() // a missing file has no items
+		accepted = secretUseOf(rec.group(), t, r.task.Templates[i].DestPath).missingItems(old, file)
 	}
 
-	env, _ := readEnv(text, r.files[i].Path) // a damaged file has no values
-	for _, m := range secretBlockItem.FindAllStringSubmatch(use.template, -1) {
-		item, _ := strconv.Unquote(m[2]) // the parser has quoted it
-		if _, ok := env[use.prefix()+item]; !ok {
-			return fmt.Errorf("item %q of variable %s %w; add it with `drover var set`", item, m[1], templates.ErrMissing)
+	for _, item := range r.secretUse(i).missingItems(text, file) {
+		if !slices.Contains(accepted, item) {
+			return fmt.Errorf("%s %w; add it with `drover var set`", item, templates.ErrMissing)
 		}
 	}
 	return nil
+}
+
+// missingItems names the items in the block's env that its environment file lacks. u may be nil.
+func (u *secretUse) missingItems(text []byte, file string) (missing []string) {
+	if u == nil {
+		return nil
+	}
+
+	env, _ := readEnv(text, file) // a damaged file has no values
+	for _, m := range secretBlockItem.FindAllStringSubmatch(u.template, -1) {
+		item, _ := strconv.Unquote(m[2]) // the parser has quoted it
+		if _, ok := env[u.prefix()+item]; !ok {
+			missing = append(missing, fmt.Sprintf("item %q of variable %s", item, m[1]))
+		}
+	}
+	return missing
 }
 
 // withhold keeps the rendering of a secret that only pulls use in memory, and returns what the task sees instead. That

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -46,7 +47,7 @@ func (t *task) checkInputs(ctx context.Context) error {
 
 	var texts map[int][]byte
 	complete := true
-	if !t.a.placeholder {
+	if t.a.preparation == nil {
 		texts = r.renderForRestart(ctx)
 	} else if texts, complete, err = r.renderForPlaceholder(ctx); err != nil {
 		return err
@@ -82,16 +83,18 @@ func (r *renderer) renderForRestart(ctx context.Context) map[int][]byte {
 }
 
 // renderForPlaceholder renders all templates but those that need the files or services of the real allocation. complete
-// is false if the environment depends on one of those.
+// is false if the environment depends on one of those, or on devices.
 func (r *renderer) renderForPlaceholder(ctx context.Context) (texts map[int][]byte, complete bool, err error) {
-	texts, complete = map[int][]byte{}, true
+	texts, complete = map[int][]byte{}, len(r.task.Resources.Devices) == 0
+	followsMain := r.task.Hook() == state.HookPoststart || r.task.Hook() == state.HookPoststop
 	for i, tpl := range r.task.Templates {
 		out, err := r.render(ctx, i)
+		missing := errors.Is(err, templates.ErrMissing)
 		needsAlloc := tpl.SourcePath != "" || out.readsFiles || out.readsServices
 		switch {
 		case err == nil:
 			texts[i] = out.Text
-		case needsAlloc && !errors.Is(err, templates.ErrMissing) && !out.refused:
+		case needsAlloc && !missing && !out.refused, missing && followsMain: // a main task may write the variable
 			complete = complete && !tpl.Envvars
 		default:
 			return nil, false, err
@@ -129,8 +132,8 @@ func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
 	}
 
 	rec := t.a.record()
-	if complete := t.a.r.cfg.Complete; complete != nil {
-		complete(t.a.stepInput(rec), &spec)
+	if rec.group().Shares(rec.task(t.name)) {
+		spec.NetNS = os.DevNull // to validate the config, drivers need to know only that there will be one
 	}
 	owner := t.networkOwner()
 	ctx, err := owner.confineDownloads(ctx, t.name)
@@ -138,8 +141,11 @@ func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
 		return err
 	}
 
+	if retrier, ok := puller.(PullRetrier); ok && t.a.preparation != nil {
+		defer t.a.preparation.reportRetries(ctx, retrier, spec)()
+	}
 	name, err := t.a.ensureImage(ctx, puller, spec)
-	if errors.Is(err, netguard.ErrInternal) && owner.placeholder && rec.group().HasAddress() {
+	if errors.Is(err, netguard.ErrInternal) && owner.preparation != nil && rec.group().HasAddress() {
 		return nil // only the allocation's own network can show whether it may use this registry
 	}
 	if err == nil {
@@ -153,7 +159,7 @@ func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
 func (t *task) networkOwner() *alloc {
 	own := t.a.record()
 	old, err := t.a.r.alloc(own.Alloc.PreviousAllocation)
-	if err != nil || !t.a.placeholder || !own.confined() {
+	if err != nil || t.a.preparation == nil || !own.confined() {
 		return t.a
 	}
 

@@ -91,7 +91,7 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 		if rec.Volumes.Type(key) != "" { // the path is known whenever the task is about to start
 			volume, exists = state.HostVolume{Path: a.mountedVolumes()[key]}, true
 		}
-		if !exists && !a.placeholder {
+		if !exists && a.preparation == nil {
 			return nil, fmt.Errorf("volume %q is no longer on this node: see %s, or host_volume in the agent's "+
 				"configuration", name, suggest.Inline("volume status", rec.Job.Namespace, name))
 		}

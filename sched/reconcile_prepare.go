@@ -39,16 +39,20 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 	}
 }
 
-// needsPreparation reports whether old may stop for a request only once that is prepared. An allocation that does not
-// work, or that a user has stopped, never waits. A dry run shows the steps that follow the preparation.
+// needsPreparation reports whether old may stop for a request only once that is prepared. An allocation that a user has
+// stopped never waits, and one that does not work waits only if the preparation has begun: it may just be restarting.
+// A dry run shows the steps that follow the preparation.
 func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.Migrate || d.unreachable[old] {
 		return false
 	}
 
-	works := d.healthy(old) || p.snap.Ready(old) || len(p.snap.ReadyServices(old)) > 0
+	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
+		return row.Replaces == old.ID && row.JobVersion == r.spec.job.Version
+	})
+	works := d.healthy(old) || p.snap.Ready(old) || p.snap.Updating(old) || len(p.snap.ReadyServices(old)) > 0
 	updates := r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
-	return works && updates && slices.ContainsFunc(r.spec.group.Tasks, hasInputs)
+	return (works || begun) && updates && slices.ContainsFunc(r.spec.group.Tasks, hasInputs)
 }
 
 // hasInputs reports whether a task has an image, templates or expressions, which a node may be unable to provide.
@@ -117,7 +121,8 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 		g.undo(placed[0])
 		return placed[0].pos
 	}
-	if s.eligible(home) && p.mayPreempt(d.job) {
+	stopsAnyway := p.mayPreempt(d.job) || s.spec.group.Update.Recreate || s.spec.group.Singleton
+	if stopsAnyway && s.eligible(home) {
 		return home
 	}
 	return -1

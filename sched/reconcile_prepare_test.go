@@ -64,7 +64,7 @@ func (w preparingWorld) wantOnlyVersion(version uint64) {
 	w.t.Helper()
 	for a := range w.snap().Allocs() {
 		if a.IsToRun() != (a.JobVersion == version) {
-			w.t.Fatalf("%s of version %d should %s, want only version %d", a.Name, a.JobVersion, a.DesiredStatus, version)
+			w.t.Fatalf("%s of version %d should %s, want only %d", a.Name, a.JobVersion, a.DesiredStatus, version)
 		}
 	}
 }
@@ -135,7 +135,12 @@ func TestUpdateWaitsForPreparation(t *testing.T) {
 
 func TestUpdateNeedsNoPreparation(t *testing.T) {
 	for name, change := range map[string]func(preparingWorld, *state.Alloc){
-		"broken":    func(w preparingWorld, a *state.Alloc) { w.reportHealth(a, state.ClientPending, state.HealthUnhealthy) },
+		"broken": func(w preparingWorld, a *state.Alloc) {
+			w.reportHealth(a, state.ClientPending, state.HealthUnhealthy)
+			w.converge()
+			w.wantOnlyVersion(0) // its replacement cannot start either
+			w.deploy("v3")
+		},
 		"old agent": func(w preparingWorld, a *state.Alloc) { w.node(a.NodeID) },
 		"stopped":   func(w preparingWorld, a *state.Alloc) { w.must(state.StopAlloc{AllocID: a.ID}) },
 	} {
@@ -144,7 +149,7 @@ func TestUpdateNeedsNoPreparation(t *testing.T) {
 			w.deploy("v2")
 			change(w, w.latest("web.web[0]"))
 			w.settle()
-			w.wantOnlyVersion(1)
+			w.wantOnlyVersion(w.web().Version)
 		})
 	}
 }
