@@ -51,8 +51,8 @@ func withStartInputs(t *testing.T, test func(*testing.T, *harness, *startInputs)
 		s.variable.Store(&templates.Variable{Path: "app", Index: 1, Items: map[string]string{"key": "first"}})
 		h.configure = func(c *runtime.Config) {
 			s.Driver, c.Drivers["fake"] = h.driver, s
-			c.Variables = func(_ context.Context, _ *state.Alloc, _, path string, _ bool) ([]templates.Variable, error) {
-				if path != "app" {
+			c.Variables = func(_ context.Context, _ *state.Alloc, _, p string, _ bool) ([]templates.Variable, error) {
+				if p != "app" {
 					return nil, nil
 				}
 				return []templates.Variable{*s.variable.Load()}, nil
@@ -65,7 +65,8 @@ func withStartInputs(t *testing.T, test func(*testing.T, *harness, *startInputs)
 
 // The templates of the environment files of secret blocks, without and with options.
 const (
-	plainSecret    = "{{ range $item, $value := nomadVar \"app\" }}secret.s.{{ $item }}={{ $value | toJSON }}\n{{ end }}"
+	plainSecret = "{{ range $item, $value := nomadVar \"app\" }}" +
+		"secret.s.{{ $item }}={{ $value | toJSON }}\n{{ end }}"
 	plainSecretEnv = plainSecret + "KEY={{ index (nomadVar \"app\") \"key\" | toJSON }}\n"
 	optionalSecret = `{{ droverSecretEnv "app" true "s" }}`
 )
@@ -259,7 +260,8 @@ func TestPullSecretIsWithheld(t *testing.T) {
 			h.reopen()
 			h.run(granted(as, s.variable.Load().Index))
 			err := h.runner.RestartAlloc(t.Context(), allocID, "")
-			if second := s.auth.Load(); err != nil || first != "map[password:first]" || second != "map[password:second]" {
+			second := s.auth.Load()
+			if err != nil || first != "map[password:first]" || second != "map[password:second]" {
 				t.Errorf("pulled with %v and %v (%v)", first, second, err)
 			}
 		})

@@ -47,7 +47,8 @@ type planBuilder struct {
 }
 
 func (b *planBuilder) empty() bool {
-	return len(b.plan.Records)+len(b.plan.Blocked)+len(b.plan.Rollouts)+len(b.plan.Updates)+len(b.plan.Preparations) == 0
+	p := &b.plan
+	return len(p.Records)+len(p.Blocked)+len(p.Rollouts)+len(p.Updates)+len(p.Preparations) == 0
 }
 
 // nearlyEmpty reports whether the plan changes no allocation yet and is small.

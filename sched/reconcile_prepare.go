@@ -72,8 +72,8 @@ func (p *pass) preparedOn(g *groupOutcome, r *request, old *state.Alloc, pos int
 	}
 	g.needed[r.index] = true
 
-	ready := false
-	if j := r.spec.job; g.searchFor(r.spec).preparedNode(r.index) == pos {
+	j, ready := r.spec.job, false
+	if g.searchFor(r.spec).preparedNode(r.index) == pos {
 		ready = g.stored[r.index].Status.Ready
 	} else {
 		p.builder.setPreparation(state.Preparation{

@@ -51,6 +51,7 @@ func (s *Server) reportPreparations(ctx context.Context, t *term, req *api.Repor
 		return nil
 	}
 
-	_, _, err := s.commit(ctx, state.ReportPreparations{NodeID: req.Report.NodeID, Status: changed, Time: t.clock.Now()})
+	cmd := state.ReportPreparations{NodeID: req.Report.NodeID, Status: changed, Time: t.clock.Now()}
+	_, _, err := s.commit(ctx, cmd)
 	return err
 }
