@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/task/jobcheck"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -67,6 +68,7 @@ func (a *Agent) backend() apiserver.Backend {
 			return slices.Concat(schedulerWarnings(snap, job), prereq.CatalogWarnings(snap, job),
 				prereq.AccessWarnings(snap, job))
 		}
+		b.Render = a.renderTemplate()
 		b.Catalog = s.Catalog
 		b.Wake, b.RenewSingletons = s.Wake, s.RenewSingletons
 		b.CSISnapshots = s.CSISnapshots()
@@ -90,6 +92,22 @@ func (a *Agent) backend() apiserver.Backend {
 	}
 	b.ResolveImages = resolver.Resolve
 	return b
+}
+
+// renderTemplate returns the function with which a server renders templates. It is nil unless they can be confined.
+func (a *Agent) renderTemplate() func(
+	context.Context, templates.Owner, templates.Template, templates.Read,
+) (templates.Rendered, error) {
+	if !a.opts.ConfineTemplates {
+		return nil
+	}
+
+	pool := &templates.Pool{}
+	a.closers = append(a.closers, func() error {
+		pool.Close()
+		return nil
+	})
+	return pool.Render
 }
 
 // uiHandler returns the handler that serves the web UI.

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
@@ -63,6 +64,8 @@ type Backend struct {
 	Meets func(snap *state.Snapshot, r *state.IngressRoute, q *http.Request) (allocID string)
 	// ResolveImages resolves tags to digests. Every agent, optional.
 	ResolveImages func(ctx context.Context, images []api.ImageQuestion) []api.ImageAnswer
+	// Render renders a template that an auth block uses. Servers only, optional.
+	Render func(context.Context, templates.Owner, templates.Template, templates.Read) (templates.Rendered, error)
 
 	// ParseFile parses a job file and the contents of a variable file. The job is nil if the notes are errors. Every
 	// agent, optional.

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -53,12 +55,18 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
+	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
+	defer cancel()
 	resolver := pinning.Resolver{
 		Snapshot: snap, Variable: c.authVariables(snap, body.Variables), Login: c.s.registryLogin,
 		Query: c.queryRegistry,
+		Render: func(j *state.Job, t templates.Template, read templates.Read) (templates.Rendered, error) {
+			if c.s.b.Render == nil {
+				return templates.Rendered{}, errors.ErrUnsupported
+			}
+			return c.s.b.Render(ctx, templates.Owner{Namespace: j.Namespace, Job: j.ID}, t, read)
+		},
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
-	defer cancel()
 	return resolver.Pin(ctx, req)
 }
 

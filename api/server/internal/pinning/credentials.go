@@ -1,14 +1,21 @@
 package pinning
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+
+	"github.com/hashicorp/go-envparse"
 
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -29,16 +36,24 @@ const maxExpressions = 4
 // a block may be sent, because registries lock accounts after wrong logins.
 func (r *Resolver) auth(j *state.Job, g *state.TaskGroup, t *state.Task) (_ taskconfig.Credentials, complete bool) {
 	complete = true
+	rendered := sync.OnceValue(func() map[string]string { return r.renderEnv(j, g, t) })
 	fromEnv := func(m string) string { // its values may refer to secrets
-		if value, ok := t.Env[expression.FindStringSubmatch(m)[1]]; ok && !strings.HasPrefix(m, "$$") {
+		name := expression.FindStringSubmatch(m)[1]
+		if value, ok := t.Env[name]; ok && rendered()[name] == "" && !strings.HasPrefix(m, "$$") {
 			return value
 		}
 		return m
 	}
 	replace := func(m string) string {
 		parts := expression.FindStringSubmatch(m)
-		value, known := r.value(j, g, t, strings.TrimSuffix(parts[1]+"."+parts[2], "."))
-		complete = complete && known && !strings.HasPrefix(m, "$$")
+		name, isSecret := strings.CutPrefix(strings.TrimSuffix(parts[1]+"."+parts[2], "."), state.SecretPrefix)
+		var value string
+		if isSecret {
+			value = r.secret(j, g, t, name)
+		} else {
+			value = cmp.Or(rendered()[name], j.StaticEnv(g, t)[name])
+		}
+		complete = complete && value != "" && !strings.HasPrefix(m, "$$")
 		return value
 	}
 
@@ -58,21 +73,49 @@ func (r *Resolver) auth(j *state.Job, g *state.TaskGroup, t *state.Task) (_ task
 	return auth, true
 }
 
-// value returns what a name in a task's config stands for.
-func (r *Resolver) value(j *state.Job, g *state.TaskGroup, t *state.Task, name string) (value string, known bool) {
-	name, isSecret := strings.CutPrefix(name, state.SecretPrefix)
-	if !isSecret {
-		value, known = j.StaticEnv(g, t)[name]
-		return value, known
-	}
-
+// secret returns the value of LABEL.ITEM, or "".
+func (r *Resolver) secret(j *state.Job, g *state.TaskGroup, t *state.Task, name string) string {
 	label, item, _ := strings.Cut(name, ".")
 	path := secretPath(t, label)
 	if path == "" || !r.Snapshot.TemplateAccess(j, g, t).Reads(j.Namespace, path) {
-		return "", false
+		return ""
 	}
-	value, known = r.Variable(j.Namespace, path)[item]
-	return value, known
+	return r.Variable(j.Namespace, path)[item]
+}
+
+var errOnlyOnNode = errors.New("only the task's node can read this")
+
+// renderEnv returns the environment that a task's templates set from the job and the variables of its namespace. It
+// skips templates that fail: the node reports their errors, which may quote secrets.
+func (r *Resolver) renderEnv(j *state.Job, g *state.TaskGroup, t *state.Task) map[string]string {
+	static, access := j.StaticEnv(g, t), r.Snapshot.TemplateAccess(j, g, t)
+	read := func(function string, args ...string) (any, error) {
+		switch {
+		case len(args) != 1:
+		case function == "env" && static[args[0]] != "":
+			return static[args[0]], nil
+		case function == "variable" && access.Reads(j.Namespace, args[0]):
+			if items := r.Variable(j.Namespace, args[0]); items != nil {
+				return &templates.Variable{Namespace: j.Namespace, Path: args[0], Items: items}, nil
+			}
+			return nil, nil
+		}
+		return nil, errOnlyOnNode
+	}
+
+	env := map[string]string{}
+	for _, tpl := range t.Templates {
+		if !tpl.Envvars {
+			continue
+		}
+		text := templates.Template{Text: tpl.EmbeddedTmpl, Left: tpl.LeftDelim, Right: tpl.RightDelim}
+		text.Strict = tpl.ErrMissingKey
+		if out, err := r.Render(j, text, read); err == nil {
+			own, _ := envparse.Parse(bytes.NewReader(out.Text))
+			maps.Copy(env, own)
+		}
+	}
+	return env
 }
 
 // secretPath returns the variable of a task's secret block, or "".

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -23,6 +24,8 @@ type Resolver struct {
 	Snapshot *state.Snapshot
 	// Variable returns the items of a variable, or nil.
 	Variable func(namespace, path string) map[string]string
+	// Render renders a template of a job.
+	Render func(j *state.Job, t templates.Template, read templates.Read) (templates.Rendered, error)
 	// Login returns a namespace's login for a registry, which is empty if there is none.
 	Login func(namespace, host string) (taskconfig.Credentials, error)
 	// Query asks a registry on behalf of a group. It is called concurrently.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -40,6 +41,9 @@ func (s *submission) pin(t *testing.T) (*api.JobPinResponse, error) {
 	r := Resolver{
 		Snapshot: s.cluster.Snapshot(),
 		Variable: func(_, path string) map[string]string { return map[string]string{"password": "from " + path} },
+		Render: func(_ *state.Job, tpl templates.Template, read templates.Read) (templates.Rendered, error) {
+			return tpl.Render(t.Context(), read)
+		},
 		Login: func(_, host string) (taskconfig.Credentials, error) {
 			return taskconfig.Credentials{Username: "ci", Password: "for " + host}, nil
 		},
@@ -90,7 +94,7 @@ func TestOutcomes(t *testing.T) {
 			s.answer.Code, s.public = api.CodeForbidden, true
 		}, image + "@" + digest("2"), 1},
 		"refused without the node's password": {func(s *submission) {
-			s.setPassword("${FROM_TEMPLATE}")
+			s.setPassword("${FROM_NODE}")
 			s.answer.Code = api.CodeForbidden
 		}, kept, 1},
 	} {
@@ -116,7 +120,9 @@ func TestCredentials(t *testing.T) {
 		"${secret.denied.password}":      "for ghcr.io",
 		"${FROM_ENV}":                    "from a/plain",
 		strings.Repeat("${FROM_ENV}", 5): "for ghcr.io",
-		"${FROM_TEMPLATE}":               "for ghcr.io",
+		"${RENDERED}":                    "from a/plain",
+		"${DENIED}":                      "for ghcr.io",
+		"${FROM_NODE}":                   "for ghcr.io",
 	} {
 		s := newSubmission(t)
 		s.policy = &state.ACLPolicy{
@@ -127,6 +133,9 @@ func TestCredentials(t *testing.T) {
 		s.task.Env = map[string]string{"FROM_ENV": "${secret.plain.password}"}
 		s.setPassword(password)
 		s.task.Templates = []state.Template{
+			{Envvars: true, EmbeddedTmpl: `RENDERED={{ with nomadVar "a/plain" }}{{ .password }}{{ end }}`},
+			{Envvars: true, EmbeddedTmpl: `DENIED={{ with nomadVar "a/denied" }}{{ .password }}{{ end }}`},
+			{Envvars: true, EmbeddedTmpl: `FROM_NODE=a{{ env "meta.password" }}`},
 			{DestPath: "secrets/.plain.env", EmbeddedTmpl: `{{ range $item, $value := nomadVar "a/plain" }}`},
 			{DestPath: "secrets/.other.env", EmbeddedTmpl: `{{ droverSecretEnv "a/other" true "other" }}`},
 			{DestPath: "secrets/.denied.env", EmbeddedTmpl: `{{ nomadVar "a/denied" }}`},
