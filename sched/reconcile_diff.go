@@ -291,7 +291,9 @@ func newer(a, b *state.Alloc) bool {
 }
 
 // healthy reports whether an allocation is healthy and its node is reachable.
-func (d *jobDiff) healthy(a *state.Alloc) bool { return !d.unreachable[a] && d.snap.Healthy(a) }
+func (d *jobDiff) healthy(a *state.Alloc) bool {
+	return !d.unreachable[a] && d.snap.Healthy(a) && !d.onProbation(a)
+}
 
 // equivalent reports whether a group has the same tasks and checks in two versions.
 func (d *jobDiff) equivalent(a, b *state.Job, group string) bool {

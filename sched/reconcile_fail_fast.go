@@ -17,14 +17,23 @@ func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
 	return d.now >= due
 }
 
-// proven reports whether an allocation counts as healthy for the deployment. One that the deployment has placed must
-// also have outlasted its crashes.
-func (d *jobDiff) proven(a *state.Alloc) bool {
-	g, healthy := d.job.Group(a.TaskGroup), d.healthy(a)
-	if !healthy || g == nil || a.CreateIndex < d.job.JobModifyIndex || a.TaskStates.Restarts() == 0 {
-		return healthy
+// onProbation reports whether an allocation of an unfinished deployment has yet to outlast its crashes, or those of the
+// allocation that it replaces.
+func (d *jobDiff) onProbation(a *state.Alloc) bool {
+	r := d.job.Rollout
+	if r == nil || r.Status == state.RolloutSuccessful || r.Proven || a.CreateIndex < d.job.JobModifyIndex {
+		return false
 	}
-	return d.hasLasted(a.ClientModifyTime, failfast.Probation(g, a.TaskStates.Map()))
+	g := d.job.Group(a.TaskGroup)
+	if g == nil || a.TaskStates.Restarts()+len(a.RescheduleEvents) == 0 {
+		return false
+	}
+
+	probation := failfast.Probation(g, a.TaskStates.Map())
+	if previous := d.snap.Alloc(a.PreviousAllocation); previous != nil && previous.JobVersion == a.JobVersion {
+		probation = max(probation, failfast.Probation(g, previous.TaskStates.Map()))
+	}
+	return probation > 0 && !d.hasLasted(a.ClientModifyTime, probation)
 }
 
 // failsFast reports whether update.fail_fast applies. A rollback has no version left to return to.

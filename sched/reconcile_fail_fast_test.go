@@ -85,6 +85,24 @@ func TestCrashedAllocationMustOutlastItsRun(t *testing.T) {
 	w.task(w.latest("web.web[0]"), state.HealthHealthy, task)
 
 	w.wantRolloutAfter(23*time.Second, state.RolloutRunning, "")
+	if old := w.allocsNamed("web.web[0]")[0]; !old.IsToRun() {
+		t.Error("the old allocation was stopped")
+	}
+	w.wantRolloutAfter(time.Second, state.RolloutSuccessful, "")
+}
+
+func TestRescheduledAllocationMustOutlastTheCrashedRun(t *testing.T) {
+	w := newHealthWorld(t, 1, func(j *state.Job) {
+		u := &j.TaskGroups[0].Update
+		u.HealthyDeadline, u.ProgressDeadline = 5*time.Minute, 10*time.Minute
+	})
+	task := crashedTask(1, state.TaskDead)
+	task.Failed, task.Events[2].Type = true, state.TaskEventNotRestarting
+	w.task(w.latest("web.web[0]"), state.HealthUnhealthy, task)
+	w.wantRolloutAfter(time.Minute, state.RolloutRunning, "")
+
+	w.allHealthy()
+	w.wantRolloutAfter(23*time.Second, state.RolloutRunning, "")
 	w.wantRolloutAfter(time.Second, state.RolloutSuccessful, "")
 }
 

@@ -216,7 +216,7 @@ func (p *groupProgress) observe(d *jobDiff, a *state.Alloc) bool {
 	case d.unreachable[a]:
 		p.unreachable++
 	case !d.runsVersion(a, d.job):
-	case d.proven(a):
+	case d.healthy(a):
 		p.since = max(p.since, a.ClientModifyTime)
 		return true
 	case a.ResizeError() != "":
@@ -234,7 +234,7 @@ func (p *groupProgress) observeCanary(d *jobDiff, g *groupDiff, sl *slot) {
 	case c == nil && sl.terminalCanary != nil && g.rollout.Canarying():
 		p.failed = sl.terminalCanary
 	case c == nil || !d.runsVersion(c, d.job):
-	case d.proven(c):
+	case d.healthy(c):
 		p.healthyCanaries++
 		p.since = max(p.since, c.ClientModifyTime)
 	case c.Health == state.HealthUnhealthy:

@@ -124,12 +124,17 @@ func DescribeCheck(c state.CheckState) string {
 // crashed: twice as long as they had run. Otherwise a task that crashes every few seconds would pass in between.
 func Probation(g *state.TaskGroup, tasks map[string]state.TaskState) (d time.Duration) {
 	for _, t := range tasks {
+		if t.State == state.TaskDead && !t.Failed {
+			continue
+		}
+
 		var started int64
-		for i, e := range t.Events {
-			crashed := e.Type == state.TaskEventTerminated && i+1 < len(t.Events) && RestartsByPolicy(t.Events[i+1])
+		for i := 1; i < len(t.Events); i++ {
+			e, decision := t.Events[i-1], t.Events[i]
+			unwanted := RestartsByPolicy(decision) || decision.Type == state.TaskEventNotRestarting
 			if e.Type == state.TaskEventStarted {
 				started = e.Time
-			} else if crashed && started != 0 && t.State != state.TaskDead {
+			} else if e.Type == state.TaskEventTerminated && unwanted && started != 0 {
 				d = max(d, 2*time.Duration(e.Time-started))
 			}
 		}
