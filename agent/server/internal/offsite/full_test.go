@@ -69,5 +69,6 @@ func TestOnlyTheOwnLocationMayBeFull(t *testing.T) {
 	c.fails(c.configure(1), "read-only")
 
 	pauseBackups(c)
+	c.ok(c.configure(1))
 	c.fails(c.Resume(t.Context()), "deletes nothing there")
 }
