@@ -76,10 +76,11 @@ func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*S
 // addStandby prepares the restore of a volume, or of the data of a named volume on one node.
 func (t *tx) addStandby(b *Backup, key, origin string) {
 	s := t.next
-	b = s.backupOfUnit(b, key, origin)
+	b, whole := s.backupOfUnit(b, key, origin)
 	r := &VolumeRestore{Key: key, Origin: origin, NodeID: origin, Backup: b.ID, Standby: true}
 	if !s.VolumeOwner(key).DataLost {
 		r.From = s.newestSaved(b, key, origin)
+		r.Unmatched = !whole && r.From.Error != "" && s.Level() >= feature.BackupContents
 	}
 
 	if s.lacksRestoredData(key, origin) { // that restore continues

@@ -52,6 +52,9 @@ type VolumeRestore struct {
 	New bool `json:",omitempty"`
 	// For is the key of the requested volume of a unit, until this one is replaced again. From level 6 on.
 	For string `json:",omitempty"`
+	// Unmatched is set in a restored cluster if From is of another time than the rest of its unit, so that its jobs
+	// wait for a user once it is complete. From level 6 on.
+	Unmatched bool `json:",omitempty"`
 }
 
 // RestoreRef identifies a VolumeRestore.

@@ -363,7 +363,11 @@ func (t *tx) completeRestore(r *VolumeRestore) {
 		t.putOwner(&o)
 	}
 	t.outdateCopies(r.Key)
-	if !t.next.VolumeOwner(r.Key).pendingElsewhere(r) {
+	switch o := t.next.VolumeOwner(r.Key); {
+	case r.Unmatched:
+		t.setPending(r.Key, PendingRestore{Unmatched: true})
+	case o.Pending.Unmatched && !r.Requested: // because of another node's data
+	case !o.pendingElsewhere(r):
 		t.setPending(r.Key, PendingRestore{})
 	}
 

@@ -20,6 +20,8 @@ type PendingRestore struct {
 	// For a named volume, Origin is VolumeRestore.Origin and SavedOn is BackupVolume.NodeID.
 	Origin  string `json:",omitempty"`
 	SavedOn string `json:",omitempty"`
+	// Unmatched replaces the other fields if no backup has matching data; see VolumeRestore.Unmatched.
+	Unmatched bool `json:",omitempty"`
 }
 
 // IsZero reports whether no restore is pending.
@@ -34,6 +36,9 @@ func (o *VolumeOwner) pendingOn(nodeID string) bool {
 // PendingCommand returns the command that carries out the volume's PendingRestore.
 func (o *VolumeOwner) PendingCommand() string {
 	p := o.Pending
+	if p.Unmatched {
+		return suggest.Command("volume allow-empty", o.Namespace, o.Name)
+	}
 	if p.Backup != "" {
 		return restoreCommand(o.Namespace, o.Name, p.Backup, p.SavedOn)
 	}
@@ -49,6 +54,10 @@ func (s *Snapshot) pendingTrouble(key, nodeID string) *VolumeTrouble {
 	o := s.VolumeOwner(key)
 	if !o.pendingOn(nodeID) {
 		return nil
+	}
+	if o.Pending.Unmatched {
+		return &VolumeTrouble{fmt.Sprintf("volume %q is from another time than the others of its allocation", o.Name),
+			"check its contents, and keep them: " + o.PendingCommand()}
 	}
 	return &VolumeTrouble{fmt.Sprintf("volume %q has not been restored with the others of its allocation", o.Name),
 		"run `" + o.PendingCommand() + "` or, if its current contents match theirs, keep them: " +
@@ -180,25 +189,49 @@ func (t *tx) outdateCopies(key string) {
 }
 
 // backupOfUnit returns b, unless it has a volume's unit from different times and an earlier backup saved all of it.
-func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) *Backup {
+// whole is false if the result has the unit from different times.
+func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole bool) {
+	if !b.Partial() {
+		return b, true
+	}
+
 	own := s.newestSaved(b, key, origin)
-	unitIn := func(b *Backup) []BackupVolume {
-		return slices.DeleteFunc(slices.Clone(b.Volumes), func(v BackupVolume) bool {
-			otherNode := v.NodeID != own.NodeID
-			return own.Unit == "" || v.Unit != own.Unit || otherNode || v.Snapshot == ""
-		})
-	}
-
-	unit := unitIn(b)
+	unit := s.unitInBackup(b, own)
 	if !slices.ContainsFunc(unit, func(v BackupVolume) bool { return !v.SavedWith(own) }) {
-		return b
+		return b, true
 	}
 
-	saved := func(old, v BackupVolume) bool { return old.Key == v.Key && old.Error == "" }
 	for _, earlier := range slices.Backward(s.OwnBackups()) {
-		if earlier.ID < b.ID && slices.EqualFunc(unitIn(earlier), unit, saved) {
-			return earlier
+		lacks := func(v BackupVolume) bool {
+			old := s.newestSaved(earlier, v.Key, s.originOf(v))
+			return old.Snapshot == "" || old.Error != ""
+		}
+		if earlier.ID < b.ID && !slices.ContainsFunc(unit, lacks) {
+			return earlier, true
 		}
 	}
-	return b
+	return b, false
+}
+
+// originOf returns the node of a named volume's entry, or "" for other volumes.
+func (s *Snapshot) originOf(v BackupVolume) string {
+	if s.Volume(v.Key) != nil {
+		return ""
+	}
+	return v.NodeID
+}
+
+// unitInBackup returns the entries with data of own's unit. The jobs determine it, because an entry that is repeated
+// from an earlier backup, or was written before level 6, may lack BackupVolume.Unit.
+func (s *Snapshot) unitInBackup(b *Backup, own BackupVolume) []BackupVolume {
+	nodeID := own.NodeID
+	if v := s.Volume(own.Key); v != nil {
+		nodeID = v.NodeID
+	}
+
+	keys := s.VolumeUnits(nodeID, s.BacksUp)[own.Key]
+	return slices.DeleteFunc(slices.Clone(b.Volumes), func(v BackupVolume) bool {
+		otherNode := s.originOf(v) != "" && v.NodeID != nodeID
+		return !slices.Contains(keys, v.Key) || otherNode || v.Snapshot == ""
+	})
 }

@@ -137,14 +137,31 @@ func TestAwaitsNamedVolume(t *testing.T) {
 }
 
 func TestClusterRestoreTakesAUnitFromOneBackup(t *testing.T) {
-	partial := &state.Backup{ID: "2", Volumes: []state.BackupVolume{savedVolume("data"), savedVolume("wal")}}
-	partial.Volumes[0].Error, partial.Volumes[1].Time = "unreadable", 2
-
-	s := st.New(t, st.SecondVolume(nil), directory, backedUp, st.Row(partial)).Snapshot()
-	s, err := s.WithRestores(partial, state.TrustedNode{NodeID: "new"}, false)
-	if all := s.VolumeRestores(); err != nil || all[0].Backup != "1" || all[1].Backup != "1" {
-		t.Errorf("got %+v and %+v, %v; want backup 1", all[0], all[1], err)
+	partial := &state.Backup{ID: "2", Volumes: []state.BackupVolume{ // without Unit, as before level 6
+		{Key: "data", NodeID: "a", Snapshot: "old", Error: "unreadable"},
+		{Key: "wal", NodeID: "a", Snapshot: "new", Time: 2},
+	}}
+	restore := func(c *st.Cluster) (outcome string) {
+		s, err := c.Snapshot().WithRestores(partial, state.TrustedNode{NodeID: "new"}, false)
+		if err != nil {
+			return err.Error()
+		}
+		for _, r := range s.VolumeRestores() {
+			s = applied(c.T, s, state.UpdateRestore{Term: st.Term, Restore: r.Ref(), Op: state.RestoreComplete,
+				Target: s.RestoreTarget(r)})
+			outcome += r.Backup + " "
+		}
+		if s.AwaitsDataOn("data", "a") {
+			return outcome + "waits"
+		}
+		return outcome + "starts"
 	}
+
+	st.Check(t, st.All(st.SecondVolume(nil), directory), restore, st.Cases[string]{
+		"1 1 starts": {"earlier backup": backedUp},
+		"2 2 waits":  {"no earlier backup": nil},
+		"2 2 starts": {"no unit": st.ReadOnly},
+	})
 }
 
 func TestCompletedUnitCoversOnlyAPromptRequest(t *testing.T) {

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ const noteTimeout = 30 * time.Second
 // returns nothing if v is alone, or is catching up with the others. snapshot is "" for an import.
 func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []string {
 	pending := snap.VolumeOwner(v.Key()).Pending.Snapshot
-	bothUndo := strings.HasPrefix(pending, beforeRestore+"-") && strings.HasPrefix(snapshot, beforeRestore+"-")
+	bothUndo := undoSameRestore(snap, v.Key(), snapshot, pending)
 	if snapshot == "" || snapshot == pending || bothUndo || strings.HasPrefix(snapshot, beforeImport+"-") {
 		return nil
 	}
@@ -45,6 +46,21 @@ func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []str
 		return nil
 	}
 	return unit
+}
+
+// undoSameRestore reports whether a snapshot of a volume and one of another volume may have what one restore replaced.
+// The state knows these names only for the latest restore from a backup.
+func undoSameRestore(snap *state.Snapshot, key, own, other string) bool {
+	kept := func(r *state.VolumeRestore) bool { return r.Previous == other }
+	for _, r := range snap.VolumeRestores() {
+		if r.Key != key {
+			continue
+		}
+		if unit := snap.RestoredWith(r); len(unit) > 0 && slices.ContainsFunc(unit, kept) != (r.Previous == own) {
+			return false
+		}
+	}
+	return strings.HasPrefix(own, beforeRestore+"-") && strings.HasPrefix(other, beforeRestore+"-")
 }
 
 // recordReplacement calls replace. It keeps jobs off a pool volume's unit until all of it is restored, and failovers

@@ -22,6 +22,7 @@ const backupLength = 2 * time.Second
 type backups struct {
 	enabled   bool
 	disturbed bool            // there has been a fault since the cluster last converged
+	compared  bool            // cancelAndCompare has run
 	requested chan error      // has the result of the backup that startBackup has requested; nil if there is none
 	partial   map[string]bool // by the ID of each backup that has been checked
 	variables []entry         // the paths of variables that never change
@@ -104,12 +105,38 @@ func (m *model) backupsRecover(ctx context.Context) error {
 			return fmt.Errorf("take a backup after the faults: %w", err)
 		}
 	}
+	if !b.compared { // only once, because it reads all stored data
+		b.compared = true
+		if err := m.cancelAndCompare(ctx); err != nil {
+			return err
+		}
+	}
 	if _, err := m.checkBackups(ctx); err != nil {
 		return err
 	}
 
 	b.disturbed = false
 	return m.eventually(ctx, func() error { return healthIsOK(ctx, m, nil) })
+}
+
+// cancelAndCompare cancels a backup unless it finishes first, and checks that the next one equals its snapshots.
+func (m *model) cancelAndCompare(ctx context.Context) error {
+	m.log("backup create, backup cancel, backup verify --compare")
+	c := m.cluster.API(m.nextNode())
+
+	var canceled bool
+	_, err := c.CreateBackup(ctx, func(api.BackupProgress) {
+		canceled = canceled || errOf(c.CancelBackup(ctx)) == nil
+	})
+	if err != nil && !canceled {
+		return err
+	}
+
+	v, err := c.CompareBackup(ctx, nil)
+	if err == nil && len(v.Errors) > 0 {
+		return fmt.Errorf("the comparison has failed: %+v", v.Errors)
+	}
+	return err
 }
 
 // wait returns the result of startBackup's request, once.

@@ -59,6 +59,13 @@ func (i inspector) inspectPending(o *state.VolumeOwner) {
 		return
 	}
 
+	if o.Pending.Unmatched {
+		i.problem("volume is from another time than the others of its allocation",
+			"No backup has saved all of them together, so no job may use it.",
+			i.suggest("If the application can use these contents, keep them", "allow-empty"))
+		return
+	}
+
 	choices := []state.Suggested{
 		{Text: "Restore it", Command: o.PendingCommand()},
 		i.suggest("If its current contents match theirs, keep them", "allow-empty"),
