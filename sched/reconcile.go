@@ -128,6 +128,7 @@ func (p *pass) planJob(job *state.Job) outcome {
 	if d.rollout != nil {
 		p.builder.setRollout(d.rollout)
 	}
+	p.holdRemovedGroups(&out)
 	if n := p.builder.admitStops(d.stops); n < len(d.stops) {
 		d.stops, out.complete = d.stops[:n], false
 	}

@@ -196,6 +196,54 @@ func (p *pass) preparedToDisplace(d *jobDiff, g *groupOutcome, r *request, victi
 	return true
 }
 
+// holdRemovedGroups handles a group that is renamed without a deployment, and so is not retained. Its allocations keep
+// running until the groups that have none yet are prepared.
+func (p *pass) holdRemovedGroups(out *outcome) {
+	d := out.diff
+	removed := func(s stop) bool { return d.job.Group(s.alloc.TaskGroup) == nil && !s.alloc.Migrate }
+	if !d.hasRemovedGroup || len(d.job.Predecessors()) > 0 || !slices.ContainsFunc(d.stops, removed) {
+		return
+	}
+
+	var added []*groupOutcome
+	waits := false
+	for i := range out.groups {
+		if g := &out.groups[i]; g.empty == len(g.slots) {
+			p.prepareAddedGroup(d, g)
+			added, waits = append(added, g), waits || g.preparing
+		}
+	}
+	if !waits {
+		return
+	}
+
+	d.stops = slices.DeleteFunc(d.stops, func(s stop) bool {
+		return removed(s) && d.evacuations.drains[s.alloc.NodeID] == nil
+	})
+	for _, g := range added {
+		g.deferred, g.requests = append(g.deferred, g.requests...), nil
+	}
+}
+
+// prepareAddedGroup prepares each request whose slot runs in a removed group, preferably on the same node.
+func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome) {
+	for _, r := range g.requests[:min(len(g.requests), maxPreparations)] {
+		all := d.counterpartsAt(g.position(&r))
+		i := slices.IndexFunc(all, func(a *state.Alloc) bool {
+			return d.job.Group(a.TaskGroup) == nil && d.snap.Live(a) && p.needsPreparation(d, &r, a)
+		})
+		if i < 0 {
+			continue
+		}
+
+		pos := p.capacity.fleet.position(all[i].NodeID)
+		if pos < 0 || !g.searchFor(r.spec).eligible(pos) {
+			pos = g.nodeWithout(&r, nil)
+		}
+		p.preparedOn(g, &r, all[i], pos)
+	}
+}
+
 // prunePreparations deletes the job's preparations that are no longer needed.
 func (p *pass) prunePreparations(out *outcome) {
 	for _, row := range out.diff.preparations {
@@ -225,7 +273,7 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 	if old := d.snap.Alloc(row.Replaces); old != nil && d.snap.Live(old) {
 		return !row.Status.Ready
 	}
-	return row.Status.Ready && len(g.slots[i].live) == 0
+	return len(g.slots[i].live) == 0 && (row.Status.Ready || g.slots[i].terminal != nil)
 }
 
 // setPreparation adds a preparation, or its deletion. If the plan is full, a later pass adds it.
@@ -239,6 +287,12 @@ func (b *planBuilder) setPreparation(row state.Preparation) {
 // unprepared returns the preparation that best explains why the group's new version is not placed, or nil.
 func (g *groupDiff) unprepared(d *jobDiff) *state.Preparation {
 	return jobcondition.Unprepared(d.snap, d.job, g.spec.group.Name)
+}
+
+// knownUnstartable reports whether a slot has lost its allocation while a node fails to prepare the new version.
+func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot) bool {
+	row := g.unprepared(d)
+	return s.terminal != nil && row != nil && row.Status.Error != ""
 }
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".

@@ -90,6 +90,9 @@ func updatesThatStopFirst() map[string]groupEdit {
 		"renamed": func(_ *state.Job, g *state.TaskGroup) {
 			g.Name, g.Singleton = g.Tasks[0].Config["image"].(string), true
 		},
+		"renamed together": func(_ *state.Job, g *state.TaskGroup) {
+			g.Name, g.Count, g.Update.MaxParallel = g.Tasks[0].Config["image"].(string), 2, 0
+		},
 		"other node": func(_ *state.Job, g *state.TaskGroup) {
 			node := strings.Replace(g.Tasks[0].Config["image"].(string), "v", "n", 1)
 			g.Singleton = true
@@ -179,5 +182,17 @@ func TestFailedPreparationFailsDeployment(t *testing.T) {
 		if r := w.web().Rollout; !r.Failed() || !strings.Contains(r.Description, "cannot prepare web.web[0]: refused") {
 			t.Errorf("the deployment is %s: %s", r.Status, r.Description)
 		}
+	}
+}
+
+func TestLostNodeAvoidsUnpreparedVersion(t *testing.T) {
+	w := newPreparingWorld(t, withoutSurge)
+	w.deploy("v2")
+	w.respond(state.PreparationStatus{Error: "refused"})
+	old := w.latest("web.web[0]")
+	w.status(old.NodeID, state.NodeStatusDown)
+	w.settle()
+	if a := w.latest("web.web[0]"); a.ID == old.ID || a.JobVersion != 0 || !a.IsToRun() {
+		t.Errorf("version %d should %s on %s, want version 0 on another node", a.JobVersion, a.DesiredStatus, a.NodeID)
 	}
 }

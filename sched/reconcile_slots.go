@@ -247,7 +247,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	}
 	// the rollout reaches this slot
 	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
-		if g.mayAdvance(false) && !g.sparesNewNode(s) {
+		if g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s) {
 			g.inFlight++
 		} else {
 			to = g.stable

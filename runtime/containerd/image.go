@@ -113,9 +113,24 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Opt
 	if access == always && !(refresh && (o.ForcePull || floating)) {
 		return local, nil
 	}
-	img, err := d.pullShared(ctx, s, named, o)
-	if err != nil && access != afterPull && !o.ForcePull && !errors.Is(err, runtime.ErrNotRetryable) &&
-		ctx.Err() == nil {
+	if access == afterPull || o.ForcePull {
+		return d.pullShared(ctx, s, named, o)
+	}
+
+	return d.refreshImage(ctx, s, named, o, local, access == always)
+}
+
+// refreshImage pulls an image again, and returns the local one if the registry is unavailable.
+func (d *Driver) refreshImage(ctx context.Context, s *session, named reference.Named, o taskconfig.Options,
+	local client.Image, authorized bool) (client.Image, error) {
+	ref := named.String()
+	limited, stop := d.pulls.limitRefresh(ctx, ownedName(ref, pullOwner(ctx, o)))
+	defer stop()
+	if !authorized { // a slow refusal must not count as an outage
+		limited = ctx
+	}
+	img, err := d.pullShared(limited, s, named, o)
+	if err != nil && !errors.Is(err, runtime.ErrNotRetryable) && ctx.Err() == nil {
 		d.log.Warn("cannot check the registry for a newer image, using the local one", "image", ref, "error", err)
 		return local, nil
 	}
