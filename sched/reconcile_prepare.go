@@ -40,7 +40,7 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 }
 
 // needsPreparation reports whether old may stop for a request only once that is prepared. An allocation that a user has
-// stopped never waits, and one that does not work waits only if the preparation has begun: it may just be restarting.
+// stopped never waits, and one that does not work waits only if its group is preparing: it may just be restarting.
 // A dry run shows the steps that follow the preparation.
 func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.Migrate || d.unreachable[old] {
@@ -48,7 +48,7 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 	}
 
 	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
-		return row.Replaces == old.ID && row.JobVersion == r.spec.job.Version
+		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
 	works := d.healthy(old) || p.snap.Ready(old) || p.snap.Updating(old) || len(p.snap.ReadyServices(old)) > 0
 	updates := r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
@@ -267,13 +267,19 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 	}
 
 	i := slices.IndexFunc(g.slots, func(s slot) bool { return s.index == row.Index })
-	if i < 0 || slices.ContainsFunc(g.placed, func(p placement) bool { return p.index == row.Index }) {
+	if i < 0 {
 		return false
 	}
-	if old := d.snap.Alloc(row.Replaces); old != nil && d.snap.Live(old) {
-		return !row.Status.Ready
+
+	places := func(p placement) bool { return p.index == row.Index && p.spec.job.Version == row.JobVersion }
+	runs := func(a *state.Alloc) bool { return a.JobVersion == row.JobVersion }
+	if slices.ContainsFunc(g.placed, places) || slices.ContainsFunc(g.slots[i].live, runs) {
+		return false
 	}
-	return len(g.slots[i].live) == 0 && (row.Status.Ready || g.slots[i].terminal != nil)
+
+	old := d.snap.Alloc(row.Replaces)
+	vacated := len(g.slots[i].live) == 0 && (old == nil || !d.snap.Live(old))
+	return vacated || !row.Status.Ready
 }
 
 // setPreparation adds a preparation, or its deletion. If the plan is full, a later pass adds it.

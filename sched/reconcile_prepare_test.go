@@ -196,3 +196,12 @@ func TestLostNodeAvoidsUnpreparedVersion(t *testing.T) {
 		t.Errorf("version %d should %s on %s, want version 0 on another node", a.JobVersion, a.DesiredStatus, a.NodeID)
 	}
 }
+
+func TestRestartingReplicaWaitsForItsGroup(t *testing.T) {
+	w := newPreparingWorld(t, updatesThatStopFirst()["static port"])
+	w.deploy("v2")
+	w.respond(state.PreparationStatus{Error: "refused"})
+	w.reportHealth(w.latest("web.web[2]"), state.ClientPending, state.HealthStarting)
+	w.settle()
+	w.wantOnlyVersion(0)
+}
