@@ -16,12 +16,15 @@ import (
 func TestBackendIsComplete(t *testing.T) {
 	serverOnly := strings.Fields(`State Writer Operator Recovery Nodes Servers Trust Audit Alerts Decider CSISnapshots
 		ImageNodes Seal Unseal ExplainName Meets CheckJob RaisesLevel Issuer CheckQuorum Responds ScalingLoad SyncPool
-		RenewSingletons Wake Catalog Advice StoreLogs LogCopies Backups BackupGateway Upgrades Calls Regions`)
+		RenewSingletons Wake Catalog Advice StoreLogs LogCopies Backups BackupGateway Upgrades Calls Regions
+		Render`)
 	clientOnly := strings.Fields(`Owner Inside Images Volumes VolumeData NodeLevel SendPoolDelta CallCSI Load Usage
 		VolumeBackups`)
 
 	for role, absent := range map[string][]string{"server": clientOnly, "client": serverOnly} {
-		b := openWithRole(t, role).backend()
+		a := openWithRole(t, role)
+		a.opts.ConfineTemplates = true
+		b := a.backend()
 		for field, value := range reflect.ValueOf(b).Fields() {
 			if got, want := !value.IsZero(), !slices.Contains(absent, field.Name); got != want {
 				t.Errorf("%s: %s is set: %t, want %t", role, field.Name, got, want)

@@ -139,7 +139,7 @@ func TestBetterLiveAllocIsKept(t *testing.T) {
 		{"the older allocation", alloc("1", "running", 0, 5), alloc("2", "running", 0, 9)},
 		{"the allocation with the lower ID", alloc("1", "running", 0, 5), alloc("2", "running", 0, 5)},
 	} {
-		d := &jobDiff{snap: w.snap(), unreachable: map[*state.Alloc]bool{far: true}}
+		d := &jobDiff{snap: w.snap(), job: &state.Job{}, unreachable: map[*state.Alloc]bool{far: true}}
 		if d.better(c.a, c.b) != c.a || d.better(c.b, c.a) != c.a {
 			t.Errorf("%s is not kept", c.name)
 		}

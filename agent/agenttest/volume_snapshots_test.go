@@ -187,10 +187,11 @@ func TestRestoreWritesThatAFailoverLost(t *testing.T) {
 			Policy: &state.VolumePolicy{Replicas: 1, ReplicationInterval: 20 * time.Second}})
 		v.must(v.load(archiveWith("replicated")))
 		v.expect(api.VolumeExportRequest{NodeID: v.replica()}, "replicated")
+		to := api.VolumeFailoverRequest{NodeID: v.replica()} // a replica from before an import must be named
 		v.must(v.load(archiveWith("lost")))
 		old.Crash()
 		c.Eventually(5*time.Minute, func() error {
-			_, err := v.via.API.FailoverVolume(ctx, "pg", api.VolumeFailoverRequest{}, api.WriteOptions{})
+			_, err := v.via.API.FailoverVolume(ctx, "pg", to, api.WriteOptions{})
 			return err
 		})
 		lost := c.waitVolume(v.via, "pg").Pool.LastFailover.Snapshot
