@@ -27,7 +27,7 @@ export function RegistryLogins() {
   return (
     <Panel title="Registry logins">
       <List<RegistryLoginView>
-        path={query("v1/registries", { namespace: namespace.value })}
+        path={query("v1/registries", { namespace: namespace.value, sort: "Host" })}
         columns={[...columns, actionColumn("120px", (l) => <Logout login={l} />)]}
         id={(l) => `${l.Namespace}/${l.Host}`}
         empty="A namespace needs a login to run images from a private registry."
