@@ -172,9 +172,11 @@ func (r *restore) removeLostNodes(ctx context.Context, c *api.Client) error {
 	if len(lost.Names) == 0 {
 		return r.print(lost, "No machine had to be removed. `drover health` shows whether singletons still wait.")
 	}
-	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.\n"+
-		"No machine returns to a passive cluster. If one of these has survived a real loss, restore the cluster\n"+
-		"again, and run `drover backup resume` before this command.")
+	if o, _, err := c.Overview(ctx, api.QueryOptions{}); err == nil && o.Cluster.Passive {
+		fmt.Fprintln(r.app.Err, "No machine returns to a passive cluster. If one has survived a real loss, restore "+
+			"the cluster again,\nand run `drover backup resume` before this command.")
+	}
+	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.")
 }
 
 // wait returns the restore once it is complete. It tolerates an election, and a failure that a retry overcomes.
