@@ -195,6 +195,7 @@ func (h *storyCluster) idOf(name string) string {
 
 // testedElsewhere maps the commands that cannot succeed in a story to the tests that cover them.
 var testedElsewhere = map[string]string{
+	"drover backup cancel":      "the tests of agent/server/internal/offsite",
 	"drover registry login":     "TestRegistryLogin",
 	"drover registry logout":    "TestRegistryLogin",
 	"drover volume failover":    "TestProcedures/volume-failover in e2e/manual",

@@ -104,7 +104,8 @@ func (r *Registry) Start(ctx context.Context) error {
 	r.running.Go(func() {
 		runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 		defer runtime.UnlockOSThread()
-		if output, err := cmd.CombinedOutput(); ctx.Err() == nil {
+		output, err := cmd.CombinedOutput()
+		if ctx.Err() == nil {
 			fmt.Fprintf(os.Stderr, "docker-registry has exited: %v\n%s", err, output)
 		}
 	})

@@ -45,7 +45,7 @@ func Pipe(log io.WriteCloser) (w *os.File, stop func(), err error) {
 	}
 
 	r, done := os.NewFile(uintptr(ends[0]), "output"), make(chan struct{})
-	go func() {
+	go func() { // ends with the last writer, or with stop
 		defer close(done)
 		defer log.Close()
 		defer r.Close()
