@@ -224,6 +224,7 @@ func TestRegionAfterRestore(t *testing.T) {
 		server.Die()
 		c.nextMembership = restored
 		c.Nodes[2].Start()
+		c.resume(c.Nodes[2])
 		c.awaitRegion("eu")
 	}, createdInEU)
 }

@@ -172,7 +172,7 @@ func (r *restore) removeLostNodes(ctx context.Context, c *api.Client) error {
 	if len(lost.Names) == 0 {
 		return r.print(lost, "No machine had to be removed. `drover health` shows whether singletons still wait.")
 	}
-	if o, _, err := c.Overview(ctx, api.QueryOptions{}); err == nil && o.Cluster.Passive {
+	if o, err := c.Overview(ctx); err == nil && o.Cluster.Passive {
 		fmt.Fprintln(r.app.Err, "No machine returns to a passive cluster. If one has survived a real loss, restore "+
 			"the cluster again,\nand run `drover backup resume` before this command.")
 	}
