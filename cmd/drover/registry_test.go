@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 )
 
@@ -32,4 +33,17 @@ func TestRegistryLogin(t *testing.T) {
 	h.pipe("", "registry logout "+host, 0, "Removed")
 	h.pipe(pullSecret("carol"), "apply -f - --update-secrets", 0, "is logged in")
 	h.pipe("", "registry list", 0, "carol")
+}
+
+func TestUnresolvedTagIsNotReportedAsUnchanged(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	web := kubeSecret("password: sesame") + kubeConfigMap("a") +
+		strings.Replace(kubeWorkload("Deployment", "web"), kubeImage, "localhost:1/app:1", 1)
+	h.pipe(web, "apply -f -", 0, "is not pinned")
+	h.pipe(web, "apply -f -", 1, "nothing else has changed")
+
+	for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
+		h.pipe(web+kubeWorkload("Deployment", "new"), line, 0, "but localhost:1/app:1 could not be checked")
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -163,6 +164,20 @@ func writePins(w io.Writer, pins []api.ImagePin) {
 		}
 		fmt.Fprintf(w, "Pinned image %s to %s (%s).\n", p.Image, state.ShortDigest(p.Digest), source)
 	}
+}
+
+// UncheckedImages names the tags that could not be resolved, or returns "".
+func UncheckedImages(pins []api.ImagePin) string {
+	var images []string
+	for _, p := range pins {
+		if p.Kept && !slices.Contains(images, p.Image) {
+			images = append(images, p.Image)
+		}
+	}
+	if len(images) == 0 {
+		return ""
+	}
+	return strings.Join(images, " and ") + " could not be checked for a newer build"
 }
 
 // imageDiff formats an image change with short digests. It returns "" if d does not change a pinned image.

@@ -45,8 +45,16 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		req.Jobs = append(req.Jobs, f.job)
 	}
 	s.Pin = o.pin.Mode()
-	s.pins, err = o.pin.Pin(ctx, a, c, req)
-	return s, err
+	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil || s.Pin == api.PinOff {
+		return s, err
+	}
+
+	for i, j := range req.Jobs {
+		for _, unresolved := range api.ImageQuestions(j) {
+			s.pins[i] = append(s.pins[i], api.ImagePin{Image: unresolved.Image, Kept: true})
+		}
+	}
+	return s, nil
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
@@ -126,6 +134,9 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 		case view.JobModifyIndex == 0:
 			added++
 			fmt.Fprintf(a.Out, "Job %q would be created.\n", id)
+		case len(view.Diff) == 0 && job.UncheckedImages(s.pins[i]) != "":
+			unchanged++
+			fmt.Fprintf(a.Out, "Job %q would stay as it is, but %s.\n", id, job.UncheckedImages(s.pins[i]))
 		case len(view.Diff) == 0:
 			unchanged++
 			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
