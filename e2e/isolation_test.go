@@ -205,7 +205,7 @@ func (s *isolation) tenant(t *testing.T, wantCode int, args ...string) string {
 func (s *isolation) fails(t *testing.T, c container) string {
 	t.Helper()
 	c.Type, c.Group = "batch", c.Group+noRetries
-	out, code := s.try(t, "job", "run", s.file(t, c))
+	out, code := s.try(t, "job", "run", "--no-pin", s.file(t, c)) // the node must refuse, not only the leader
 	if code == 0 {
 		t.Errorf("job %s has run:\n%s", c.ID, out)
 	}
