@@ -96,7 +96,7 @@ type taskRecord struct {
 	NoShutdownDelay   bool           `json:",omitempty"` // of the restart in progress
 	VoluntaryRestarts int            `json:",omitempty"`
 	RestartCause      cause.Code     `json:",omitempty"` // the code for Restart; read it with restartCause
-	RestartError      string         `json:",omitempty"` // why a user's restart was refused
+	RestartError      string         `json:",omitempty"` // why a restart for a user or a token was refused
 	TemplateError     string         `json:",omitempty"` // why a template that restarts the task is not applied
 }
 

@@ -292,6 +292,13 @@ func (t *task) keepRenewed(ctx context.Context, w *state.WorkloadIdentity) {
 // renews it again and the task misses no notification.
 func (t *task) renew(ctx context.Context, w *state.WorkloadIdentity) error {
 	old := t.a.secrets.tokens.get(t.name, w)
+	restartBy := old.Issued.Add(w.TTL - w.TTL/10)
+	if w.ChangeMode == state.ChangeRestart {
+		if err := t.awaitRestartable(ctx, restartBy); err != nil {
+			return err
+		}
+	}
+
 	k, err := t.sign(ctx, w)
 	if err != nil {
 		return err
@@ -304,7 +311,7 @@ func (t *task) renew(ctx context.Context, w *state.WorkloadIdentity) error {
 	case state.ChangeSignal:
 		err = t.sendChangeSignal(ctx, subject, w.ChangeSignal)
 	case state.ChangeRestart: // within the disruption budget, but before the old token expires
-		request := restartRequest{Until: old.Issued.Add(w.TTL - w.TTL/10).UnixNano(), Reason: subject + " changed"}
+		request := restartRequest{Until: restartBy.UnixNano(), Reason: subject + " changed"}
 		if old.JWT == "" || !t.a.r.budgeted() {
 			request.Until = 0
 		}

@@ -51,6 +51,7 @@ func withStartInputs(t *testing.T, test func(*testing.T, *harness, *startInputs)
 		s.variable.Store(&templates.Variable{Path: "app", Index: 1, Items: map[string]string{"key": "first"}})
 		h.configure = func(c *runtime.Config) {
 			s.Driver, c.Drivers["fake"] = h.driver, s
+			c.SignIdentity = new(signer).sign
 			c.Variables = func(_ context.Context, _ *state.Alloc, _, p string, _ bool) ([]templates.Variable, error) {
 				if p != "app" {
 					return nil, nil
@@ -266,4 +267,25 @@ func TestPullSecretIsWithheld(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTokenRestartWaitsForImageUntilExpiry(t *testing.T) {
+	withStartInputs(t, func(t *testing.T, h *harness, s *startInputs) {
+		a := task("a", conf{"image": "app"})
+		a.Identities = []state.WorkloadIdentity{{Name: "id", TTL: time.Hour, ChangeMode: state.ChangeRestart}}
+		h.run(service(a))
+
+		s.down.Store(true)
+		h.sleep(40*time.Minute + time.Second)
+		h.wantStartsAndError(1, "registry is down")
+		s.down.Store(false)
+		h.sleep(time.Minute)
+		h.wantStartsAndError(2, "")
+
+		s.down.Store(true)
+		h.sleep(53 * time.Minute)
+		h.wantStartsAndError(2, "registry is down")
+		h.sleep(time.Minute)
+		h.wantRunning(0)
+	})
 }

@@ -233,6 +233,17 @@ func (a *alloc) checkRestart(ctx context.Context, tasks []*task) error {
 	return nil
 }
 
+// awaitRestartable waits until the task could start again, or until a deadline. It fails only if ctx is canceled.
+func (t *task) awaitRestartable(ctx context.Context, deadline time.Time) error {
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+
+	for limited.Err() == nil && t.a.checkRestart(limited, []*task{t}) != nil {
+		_ = pause.For(limited, restartRecheck) // the loop tests the context
+	}
+	return ctx.Err()
+}
+
 // watchRestartError clears the error of a refused restart once the task could start again.
 func (t *task) watchRestartError(ctx context.Context) {
 	for ctx.Err() == nil {
