@@ -272,18 +272,18 @@ func TestPullSecretIsWithheld(t *testing.T) {
 func TestTokenRestartWaitsForImageUntilExpiry(t *testing.T) {
 	withStartInputs(t, func(t *testing.T, h *harness, s *startInputs) {
 		a := task("a", conf{"image": "app"})
-		a.Identities = []state.WorkloadIdentity{{Name: "id", TTL: time.Hour, ChangeMode: state.ChangeRestart}}
+		a.Identities = []state.WorkloadIdentity{{Name: "id", TTL: 5 * time.Minute, ChangeMode: state.ChangeRestart}}
 		h.run(service(a))
 
 		s.down.Store(true)
-		h.sleep(40*time.Minute + time.Second)
+		h.sleep(3*time.Minute + time.Second)
 		h.wantStartsAndError(1, "registry is down")
 		s.down.Store(false)
 		h.sleep(time.Minute)
 		h.wantStartsAndError(2, "")
 
 		s.down.Store(true)
-		h.sleep(53 * time.Minute)
+		h.sleep(230 * time.Second)
 		h.wantStartsAndError(2, "registry is down")
 		h.sleep(time.Minute)
 		h.wantRunning(0)
