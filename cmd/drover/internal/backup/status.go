@@ -121,6 +121,9 @@ func ago(at int64, now time.Time) string {
 }
 
 func verified(at int64, failed bool, now time.Time) string {
+	if failed && at == 0 { // a backup or an unfinished verification found the damage
+		return "failed"
+	}
 	if failed {
 		return "failed " + ago(at, now)
 	}
