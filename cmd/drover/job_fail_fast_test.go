@@ -53,7 +53,9 @@ func testFailFast(t *testing.T, flag string, setting bool) {
 		h.must("job", "wait", "--for", "healthy", "web")
 		x := h.run("job", "run", flag, failFastJob(h, setting, c.task))
 		restored := strings.Contains(x.out, "was restored") && strings.Contains(x.out, "2 healthy allocations")
-		if x.code != 1 || !restored || strings.Count(x.out, c.once) != 1 {
+		times := strings.Count(x.out, c.once)
+		overtaken := setting && times == 0 && strings.Contains(x.out, c.reason) // the leader decided between two polls
+		if x.code != 1 || !restored || times != 1 && !overtaken {
 			t.Errorf("want exit code 1, a rollback and %q once; got %d:\n%s", c.once, x.code, x.all())
 		}
 		h.wantOutput("deployment list --json", 0, c.reason)

@@ -87,7 +87,7 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 		if err != nil {
 			return nil, err
 		}
-		out.Pins = append(out.Pins, pins)
+		out.Pins = append(out.Pins, append([]api.ImagePin{}, pins...)) // never null in JSON
 		out.Warnings = append(out.Warnings, warnings...)
 	}
 	slices.Sort(out.Warnings)
