@@ -131,7 +131,10 @@ describe("a team runs a site without the CLI", () => {
     await follow("Edit");
     const editor = field("Job file").last();
     await page.getByRole("heading", { name: "Edit guestbook" }).waitFor();
-    await editor.fill((await editor.inputValue()).replace("guestbook:1", "guestbook:2"));
+    const file = await editor.inputValue();
+    const failFast = /fail_fast += true/; // with it, the cluster would roll back before the user can
+    assert.match(file, failFast);
+    await editor.fill(file.replace("guestbook:1", "guestbook:2").replace(failFast, "fail_fast = false"));
     await press("Plan");
     await press("Run");
     await page.waitForURL(/jobs\/guestbook@default/);
