@@ -104,9 +104,13 @@ test("10,000 jobs scroll smoothly", async () => {
       await new Promise(requestAnimationFrame);
       peak = Math.max(peak, document.querySelectorAll("main *").length);
     }
-    scrollTo(0, document.documentElement.scrollHeight);
     return peak;
   });
-  await expectText("many-9999");
+  // The list grows while its later pages load.
+  const showsLast = () => {
+    scrollTo(0, document.documentElement.scrollHeight);
+    return document.querySelector("main").textContent.includes("many-9999");
+  };
+  await waitUntil("the last job is shown", () => page.evaluate(showsLast), 60_000);
   assert.ok(elements < 4_000, `${elements} elements`);
 });
