@@ -63,7 +63,7 @@ func (n *Node) checkRegion(want string) error {
 
 func (c *Cluster) awaitRegion(want string) {
 	c.t.Helper()
-	c.Eventually(2*time.Minute, func() (err error) {
+	c.Eventually(30*time.Second, func() (err error) {
 		for _, n := range c.Nodes {
 			if n.Running() {
 				err = errors.Join(err, n.checkRegion(want))
@@ -219,6 +219,7 @@ func TestRegionAfterRestore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(time.Second) // generations count seconds, and the worker follows only a higher one
 		c.awaitRegion("paris")
 
 		server.Die()
