@@ -32,15 +32,7 @@ func (s *Snapshot) untrustedNamespaces() (names []string) {
 		return nil
 	}
 
-	created := func(n *Namespace) uint64 {
-		if n.Name == NamespaceDefault { // it exists before it has a row
-			return 0
-		}
-		return n.CreateIndex
-	}
-	byAge := func(a, b *Namespace) int { return cmp.Compare(created(a), created(b)) }
-
-	for _, n := range slices.SortedStableFunc(s.Namespaces(), byAge) {
+	for _, n := range slices.SortedStableFunc(s.Namespaces(), byDNSPrecedence) {
 		if !n.MayShadowPublicNames() {
 			names = append(names, n.Name)
 		}
@@ -48,8 +40,52 @@ func (s *Snapshot) untrustedNamespaces() (names []string) {
 	return names
 }
 
-// checkDistinctInDNS returns an error if a new namespace would get the DNS names of an existing one that has no
-// services: STAGING those of staging, or staging.bank those that bank's tasks search for in staging.
+// byDNSPrecedence orders namespaces from the oldest, but those that users created after the others.
+func byDNSPrecedence(a, b *Namespace) int {
+	class := func(n *Namespace) int {
+		switch {
+		case n.Name == NamespaceDefault: // it exists before it has a row
+			return 0
+		case n.Origin != originUser:
+			return 1
+		}
+		return 2
+	}
+	return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(a.CreateIndex, b.CreateIndex))
+}
+
+// AmbiguousNamespaces returns the untrusted namespaces that share DNS names with one that has precedence. Their names
+// resolve only for their own tasks, or they would answer for the services that the other one has stopped.
+func (s *Snapshot) AmbiguousNamespaces() (names []string) {
+	taken := map[string]bool{}
+	for n := range s.Namespaces() {
+		if n.MayShadowPublicNames() {
+			taken[strings.ToLower(n.Name)] = true
+		}
+	}
+
+	for _, name := range s.untrustedNamespaces() {
+		if name != NamespaceDefault && sharesDNSNames(name, taken) {
+			names = append(names, name)
+		}
+		taken[strings.ToLower(name)] = true
+	}
+	return names
+}
+
+// sharesDNSNames reports whether a namespace would get the DNS names of one of others, which are in lower case: STAGING
+// those of staging, or staging.bank those that bank's tasks search for in staging.
+func sharesDNSNames(name string, others map[string]bool) bool {
+	name = strings.ToLower(name)
+	for i, c := range name {
+		if c == '.' && others[name[:i]] && others[name[i+1:]] {
+			return true
+		}
+	}
+	return others[name]
+}
+
+// checkDistinctInDNS returns an error if a new namespace would share DNS names with an existing one.
 func (s *Snapshot) checkDistinctInDNS(name string) error {
 	if s.meta.Level < feature.ShortNames || s.Namespace(name) != nil {
 		return nil
@@ -60,14 +96,7 @@ func (s *Snapshot) checkDistinctInDNS(name string) error {
 		existing[strings.ToLower(n.Name)] = true
 	}
 
-	lower := strings.ToLower(name)
-	ambiguous := existing[lower]
-	for i, c := range lower {
-		if c == '.' && existing[lower[:i]] && existing[lower[i+1:]] {
-			ambiguous = true
-		}
-	}
-	if !ambiguous {
+	if !sharesDNSNames(name, existing) {
 		return nil
 	}
 	return fmt.Errorf("the new namespace %q would share DNS names with an existing one; check its spelling, or have "+

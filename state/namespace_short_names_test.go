@@ -55,3 +55,29 @@ func TestUntrustedNamespaces(t *testing.T) {
 	h.reportVolumes("n1", "shop/data") // recreates the namespace from its tombstone
 	after(runIn("dev"), "default prod shop dev")
 }
+
+func TestAmbiguousNamespaces(t *testing.T) {
+	h := newTestStore(t)
+	h.must(RaiseLevel{Term: testTerm, Level: feature.ShortNames})
+	for _, name := range []string{"STAGING", "BANK", "staging.shop"} {
+		j := testJob("web", 1)
+		j.Namespace = name
+		h.must(RegisterJob{Job: j})
+	}
+
+	for _, c := range []struct {
+		put  Namespace
+		want string
+	}{
+		{Namespace{Name: "staging"}, "STAGING"},
+		{Namespace{Name: "bank", Capabilities: RestrictedCapabilities()}, "STAGING BANK"},
+		{Namespace{Name: "shop"}, "STAGING BANK staging.shop"},
+		{Namespace{Name: "STAGING", ShortNames: new(true)}, "BANK staging.shop"},
+	} {
+		before := h.snap().NetIsolation().Digest
+		h.must(PutNamespace{Namespace: &c.put})
+		if got := h.snap().NetIsolation(); strings.Join(got.Ambiguous, " ") != c.want || got.Digest == before {
+			t.Errorf("after %s: got %+v, want %s and a new digest", c.put.Name, got, c.want)
+		}
+	}
+}

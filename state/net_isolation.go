@@ -17,8 +17,10 @@ type NetIsolation struct {
 	Pods   map[string][]IsolatedPod `json:",omitempty"` // has a key for every isolated namespace
 	Digest uint64                   // 0 if the other fields are empty
 
-	// Untrusted lists the namespaces that may not shadow public DNS names, oldest first. Level 5 agents ignore it.
+	// Untrusted lists the namespaces that may not shadow public DNS names, by precedence. Level 5 agents ignore it.
 	Untrusted []string `json:",omitempty"`
+	// Ambiguous lists those of them whose names resolve only for their own tasks.
+	Ambiguous []string `json:",omitempty"`
 }
 
 // IsolatedPod is an allocation that has its own IP address in an isolated namespace.
@@ -41,17 +43,17 @@ func (s *Snapshot) NetIsolation() *NetIsolation {
 			all[n.Name] = s.isolatedPods(n.Name)
 		}
 	}
-	untrusted := s.untrustedNamespaces()
+	untrusted, ambiguous := s.untrustedNamespaces(), s.AmbiguousNamespaces()
 	if len(all)+len(untrusted) == 0 {
 		return &NetIsolation{}
 	}
 
 	digest := newHasher()
 	_ = json.NewEncoder(digest).Encode(all) // never fails
-	for _, name := range untrusted {
+	for _, name := range slices.Concat(untrusted, ambiguous) {
 		digest.texts(name)
 	}
-	return &NetIsolation{Pods: all, Digest: digest.Sum64(), Untrusted: untrusted}
+	return &NetIsolation{Pods: all, Digest: digest.Sum64(), Untrusted: untrusted, Ambiguous: ambiguous}
 }
 
 func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {

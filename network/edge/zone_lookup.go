@@ -117,6 +117,10 @@ func (z *Zone) namespacesIn(name, client string) (all []string) {
 		all = append(all, z.namespaces[name]...)
 	}
 
+	if i := z.table.Isolation; i != nil {
+		all = slices.DeleteFunc(all, func(n string) bool { return n != client && slices.Contains(i.Ambiguous, n) })
+	}
+
 	rank := func(namespace string) int {
 		if namespace == client {
 			return trusted - 1
@@ -130,7 +134,7 @@ func (z *Zone) namespacesIn(name, client string) (all []string) {
 // trusted is the rank of the namespaces that may shadow public names.
 const trusted = -1
 
-// rank orders namespaces by their claim to a name: trusted ones first, then the others from the oldest.
+// rank orders namespaces by their claim to a name: trusted ones first, then the others by precedence.
 func (z *Zone) rank(namespace string) int {
 	if z.table.Isolation == nil {
 		return trusted

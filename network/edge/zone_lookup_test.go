@@ -124,3 +124,20 @@ func TestNewerNamespaceCannotTakeNamesOfAnother(t *testing.T) {
 		}
 	}
 }
+
+func TestAmbiguousNamespaceAnswersOnlyItsTasks(t *testing.T) {
+	for _, namespace := range []string{"STAGING", "staging.bank"} {
+		table := zoneWith(namespace, "app", namespace).table
+		table.Isolation.Ambiguous = []string{namespace}
+		z := View{}.apply(diff(View{}, View{Table: table})).snapshot(nil).zone
+
+		for _, name := range []string{"app.staging", "app.staging.svc", "app.staging." + Domain} {
+			if resolves(z, name, "bank", "bank") || resolves(z, name, "", "bank") {
+				t.Errorf("%s answers for %s", namespace, name)
+			}
+		}
+		if !resolves(z, "app."+namespace+"."+Domain, namespace, namespace) {
+			t.Errorf("%s cannot resolve its service", namespace)
+		}
+	}
+}

@@ -26,17 +26,35 @@ func (o *overview) checkShortNames() {
 			o.warn(state.Problem{
 				Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name},
 				What: what, Why: sentence.From(shortnames.Describe(o.snap, n)),
-				Suggestions: []state.Suggested{
-					{Text: allow, Command: shortnames.AllowCommand(n)},
-					{Text: "Or leave them off", Command: suggest.Command("namespace apply --short-names=false", "",
-						n.Name)},
-				},
+				Suggestions: shortNameChoices(n, allow),
 			})
 		}
 	}
 
 	if enforced && withheld {
 		o.checkOldDNSServers()
+	}
+	o.checkAmbiguousNamespaces()
+}
+
+// checkAmbiguousNamespaces warns about the namespaces whose DNS names belong to another, until an operator decides.
+func (o *overview) checkAmbiguousNamespaces() {
+	for _, name := range o.snap.AmbiguousNamespaces() {
+		if n := o.snap.Namespace(name); o.visible(name) && n.ShortNames == nil {
+			o.warn(state.Problem{
+				Kind: state.ProblemNetwork, Subject: state.Subject{Type: "namespace", ID: name, Name: name},
+				What:        "DNS names do not resolve outside the namespace",
+				Why:         "Its name differs from another namespace's only in case, or joins the names of two with a dot.",
+				Suggestions: shortNameChoices(n, "Allow them"),
+			})
+		}
+	}
+}
+
+func shortNameChoices(n *state.Namespace, allow string) []state.Suggested {
+	return []state.Suggested{
+		{Text: allow, Command: shortnames.AllowCommand(n)},
+		{Text: "Or leave them off", Command: suggest.Command("namespace apply --short-names=false", "", n.Name)},
 	}
 }
 

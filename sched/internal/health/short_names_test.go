@@ -35,6 +35,10 @@ func TestShortNameWarnings(t *testing.T) {
 			"upgraded":      existing,
 			"not finalized": st.All(existing, oldAgent, func(c *st.Cluster) { c.Level = 5 }),
 		},
+		"QA: drover namespace apply --short-names QA": {
+			"ambiguous": st.All(st.Row(&state.Namespace{Name: "qa"}),
+				withService(state.Namespace{Name: "QA", Origin: "user"})),
+		},
 		"b": {"old agent": st.All(created, oldAgent)},
 		"": {
 			"new":          created,
