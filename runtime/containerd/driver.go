@@ -85,9 +85,9 @@ type Driver struct {
 	appArmor *appArmor
 
 	removed     removedAllocs
-	outputErr   atomic.Pointer[error] // see outputResumer.check
-	sweptDaemon atomic.Int64          // PID, see sweepSnapshots
-	background  sync.WaitGroup        // the watchdog and the sweep; they exit when ctx is canceled
+	output      outputResumer
+	sweptDaemon atomic.Int64   // PID, see sweepSnapshots
+	background  sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled
 }
 
 var (
@@ -138,6 +138,7 @@ func newDriver(cfg Config) (*Driver, error) {
 		discardLog: discardLogger(), appArmor: hostAppArmor()}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.conn.init(cfg, d.log)
+	d.output.d = d
 	return d, nil
 }
 
@@ -256,6 +257,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 		return daemonerr.Wrap(err, "look up container %s", id)
 	}
 	defer d.removed.add(allocOf(id))
+	d.output.beforeRemoval(ctx, s, id)
 	if err := removeTask(ctx, s, cc); err != nil {
 		return daemonerr.Wrap(err, "delete task of container %s", id)
 	}

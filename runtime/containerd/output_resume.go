@@ -8,8 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -31,12 +33,12 @@ const lowSpaceResumeInterval = 2 * time.Second
 // host and of earlier releases.
 type outputResumer struct {
 	d       *Driver
-	copying sync.Map // the names of the pipes that it reads
+	copying sync.Map              // the names of the pipes that it reads
+	err     atomic.Pointer[error] // of the last check
 }
 
 func (d *Driver) resumeOutputLoop(ctx context.Context) {
 	ctx = namespaces.WithNamespace(ctx, d.cfg.Namespace)
-	r := &outputResumer{d: d}
 
 	var due time.Time
 	for pause.Aligned(ctx, lowSpaceResumeInterval) == nil {
@@ -50,7 +52,7 @@ func (d *Driver) resumeOutputLoop(ctx context.Context) {
 		if full { // also check once after space is freed
 			due = time.Time{}
 		}
-		r.check(ctx, s)
+		d.output.check(ctx, s)
 	}
 }
 
@@ -63,11 +65,11 @@ func (r *outputResumer) check(ctx context.Context, s *session) {
 	if err != nil {
 		err = fmt.Errorf("copy the output of containers: %w", err)
 	}
-	r.d.outputErr.Store(&err)
+	r.err.Store(&err)
 }
 
 func (d *Driver) outputFailure() error {
-	if err := d.outputErr.Load(); err != nil {
+	if err := d.output.err.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -77,17 +79,38 @@ func (r *outputResumer) resumeAll(ctx context.Context, s *session) error {
 	listCtx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	list, err := s.TaskService().List(listCtx, &tasks.ListTasksRequest{})
-	if err != nil || len(list.Tasks) == 0 {
+	if err != nil {
 		return daemonerr.Wrap(err, "list tasks")
+	}
+	return r.resumeTasks(s, list.Tasks...)
+}
+
+// beforeRemoval saves the output that waits in a container's pipes, which would be lost with its shim.
+func (r *outputResumer) beforeRemoval(ctx context.Context, s *session, id string) {
+	task, err := s.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: id})
+	if err != nil { // it has no task, or the removal reports the error
+		return
+	}
+	if err := r.resumeTasks(s, task.Process); err != nil {
+		r.d.log.Warn("cannot copy the last output of a container", "container", id, "error", err)
+	}
+}
+
+func (r *outputResumer) resumeTasks(s *session, all ...*tasktypes.Process) error {
+	all = slices.DeleteFunc(all, func(t *tasktypes.Process) bool {
+		toleratesErrors := strings.HasPrefix(t.Stdout, "/proc/self/") // a pipe within the built-in shim
+		return toleratesErrors || t.Terminal || t.Status == tasktypes.Status_CREATED
+	})
+	if len(all) == 0 {
+		return nil
 	}
 
 	shims, err := findShims(s.address, r.d.cfg.Namespace)
 	for _, shim := range shims {
-		files := openFilesOf(shim.pid)
-		for _, t := range list.Tasks {
-			if t.Status == tasktypes.Status_RUNNING && !t.Terminal && allocOf(t.ID) == allocOf(shim.container) {
-				err = errors.Join(err, r.resume(ctx, t.ID, 1, t.Stdout, files))
-				err = errors.Join(err, r.resume(ctx, t.ID, 2, t.Stderr, files))
+		for _, t := range all {
+			if allocOf(t.ID) == allocOf(shim.container) {
+				files := openFilesOf(shim.pid)
+				err = errors.Join(err, r.resume(t.ID, 1, t.Stdout, files), r.resume(t.ID, 2, t.Stderr, files))
 			}
 		}
 	}
@@ -107,9 +130,8 @@ func openFilesOf(pid int) map[string]string {
 }
 
 // resume starts to copy one stream of a container if its shim has closed the log file.
-func (r *outputResumer) resume(ctx context.Context, id string, fd int, log string, shimFiles map[string]string) error {
-	toleratesErrors := strings.HasPrefix(log, "/proc/self/") // a pipe within the built-in shim
-	if log == "" || toleratesErrors || shimFiles[filepath.Base(log)] != "" {
+func (r *outputResumer) resume(id string, fd int, log string, shimFiles map[string]string) error {
+	if log == "" || shimFiles[filepath.Base(log)] != "" {
 		return nil
 	}
 	pipe, err := r.d.outputPipe(id, fd)
@@ -118,6 +140,9 @@ func (r *outputResumer) resume(ctx context.Context, id string, fd int, log strin
 	}
 
 	from, err := os.OpenFile(shimFiles[pipe], os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrNotExist) { // the container has just been removed
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -130,12 +155,14 @@ func (r *outputResumer) resume(ctx context.Context, id string, fd int, log strin
 		return errors.Join(err, from.Close())
 	}
 
-	r.copying.Store(pipe, true)
+	if _, copying := r.copying.LoadOrStore(pipe, true); copying {
+		return errors.Join(from.Close(), to.Close())
+	}
 	r.d.background.Go(func() {
 		defer r.copying.Delete(pipe)
 		defer to.Close()
 		defer from.Close()
-		defer context.AfterFunc(ctx, func() { _ = from.Close() })()
+		defer context.AfterFunc(r.d.ctx, func() { _ = from.Close() })()
 		_ = lossy.Copy(to, from) // after a read error, the next check starts again
 	})
 	return nil

@@ -22,12 +22,13 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 		}
 		d := h.driver(t, "n-output")
 		spec := h.task(t, d, "sleep")
-		spec.Stdout = privateLog(spec.Stdout)
-		stdout := fmt.Sprintf("/proc/%d/fd/1", start(t, d, spec).PID)
+		spec.Stdout, spec.Stderr = privateLog(spec.Stdout), privateLog(spec.Stderr)
+		pid := start(t, d, spec).PID
+		stdout, stderr := fmt.Sprintf("/proc/%d/fd/1", pid), fmt.Sprintf("/proc/%d/fd/2", pid)
 		s, ctx, err := d.session(t.Context())
 		must(err)
 
-		r := &outputResumer{d: d}
+		r := &d.output
 		must(r.resumeAll(ctx, s))
 		for pipe := range r.copying.Range {
 			t.Errorf("%s has a second reader", pipe)
@@ -49,10 +50,13 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 			return
 		}
 
-		must(os.WriteFile(stdout, []byte("lost\n"), 0))
-		name := filepath.Base(spec.Stdout)
-		eventually(t, "the shim closes the log", func() bool { return openFilesOf(shim.pid)[name] == "" })
-		must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
+		failWrite := func(pipe, log string) {
+			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Max: unix.RLIM_INFINITY}, nil))
+			must(os.WriteFile(pipe, []byte("lost\n"), 0))
+			eventually(t, "the log is closed", func() bool { return openFilesOf(shim.pid)[filepath.Base(log)] == "" })
+			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
+		}
+		failWrite(stdout, spec.Stdout)
 
 		must(os.Rename(spec.Stdout, spec.Stdout+".moved"))
 		r.check(ctx, s)
@@ -64,6 +68,13 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 		r.check(ctx, s)
 		must(errors.Join(os.WriteFile(stdout, []byte("kept\n"), 0), d.Tidy(ctx)))
 		eventually(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
+
+		t.Log("the task exits before the next check")
+		failWrite(stderr, spec.Stderr)
+		must(errors.Join(os.WriteFile(stderr, []byte("last\n"), 0), unix.Kill(pid, unix.SIGKILL)))
+		_, err = d.Wait(ctx, spec.ID)
+		must(errors.Join(err, d.Remove(ctx, spec.ID)))
+		eventually(t, "its last output is copied", func() bool { return read(t, spec.Stderr) == "last\n" })
 	})
 }
 
