@@ -27,7 +27,7 @@ func registryDrills() []drill {
 	}}
 }
 
-// registryJob is a job with a repository of its own, so that no other job brings its image to a node.
+// registryJob is a job with a separate repository, so that no other job brings its image to a node.
 type registryJob struct {
 	name  string
 	count int
