@@ -43,8 +43,11 @@ func (b bucket) path(name string) string {
 }
 
 // size returns the total size of the objects.
-func (b bucket) size() (bytes int64) {
-	b.lab.check(filepath.Walk(b.path(""), func(_ string, info fs.FileInfo, err error) error {
+func (b bucket) size() int64 { return b.sizeOf(b.path("")) }
+
+// sizeOf returns the size of the objects below a directory of the host.
+func (b bucket) sizeOf(dir string) (bytes int64) {
+	b.lab.check(filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() {
 			bytes += info.Size()
 		}

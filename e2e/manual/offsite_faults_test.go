@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -60,40 +61,50 @@ func (f backupFaults) interrupt(script, verb, victim string) {
 	crashes := map[string]*machine{"node": f.worker, "leader": f.leader()}[victim]
 	offset := len(f.admin.output("interrupted.log", 0))
 	command := f.admin.start("interrupted.log", "exec "+script)
-	f.kill(crashes, f.awaitRestic(f.worker, verb, func(pid int) bool {
-		var read int
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // empty if it has exited
-		_, err := fmt.Sscanf(string(text), "rchar: %d", &read)
-		return err == nil && read > ledgerMB<<20/2
-	}))
+	f.kill(crashes, f.awaitRestic(f.worker, verb, hasRead(ledgerMB/2)))
 
 	code, err := f.admin.wait(command)
 	f.check(err)
 	f.t.Logf("killed %s during a %s; exit code %d:\n%s", victim, verb, code, f.admin.output("interrupted.log", offset))
 }
 
-// killPruning kills restic and the leader during pruning.
+// hasRead returns a function that reports whether a process has read some megabytes from files and sockets.
+func hasRead(megabytes int) func(pid int) bool {
+	return func(pid int) bool {
+		var read int
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // empty if it has exited
+		_, err := fmt.Sscanf(string(text), "rchar: %d", &read)
+		return err == nil && read > megabytes<<20
+	}
+}
+
+// killPruning kills restic and the leader while they rewrite the packs of a volume.
 func killPruning(l *lab, _ section) {
 	f := newBackupFaults(l)
-	started := func(int) bool { return true }
+	repacking := hasRead(2) // far more than the index and the trees
+	ledger, err := filepath.Glob(f.bucket.path("volumes/*"))
+	l.check(err)
 
 	// Only a scheduled backup expires at once. This one has data that no other has.
 	leader := f.leader()
 	fillLedger(f.admin, ledgerMB)
 	f.admin.sh("drover backup configure --every 1m --keep-hourly 1 --keep-daily 0 --keep-monthly 0")
 	f.admin.shows("drover backup list -t '{{.Manual}}'", "false")
-	fillLedger(f.admin, 1)
 
-	f.kill(nil, f.awaitRestic(leader, "prune", started))
+	// The next backup needs a part of each pack, so pruning must download and rewrite them.
+	f.admin.sh(`split -b 10M report.txt part- && head -qc 7M part-* >report.txt &&
+		tar -c report.txt | drover volume import ledger`)
+
+	f.kill(nil, f.awaitRestic(leader, "prune", repacking))
 	f.admin.shows("! drover health", "expired backups")
 	f.admin.sh("drover backup restore --volume ledger --as copy && drover volume update --backup=false copy")
 	hasReport(f.admin, "copy")
 
-	f.kill(leader, f.awaitRestic(leader, "prune", started))
+	f.kill(leader, f.awaitRestic(leader, "prune", repacking))
 	f.admin.sh("drover backup verify")
-	_, err := waitfor.Poll(l.t.Context(), pruneTimeout, time.Second, func(context.Context) error {
-		if mb := f.bucket.size() >> 20; mb > ledgerMB*3/2 {
-			return fmt.Errorf("the bucket has %d MB", mb)
+	_, err = waitfor.Poll(l.t.Context(), pruneTimeout, time.Second, func(context.Context) error {
+		if mb := f.bucket.sizeOf(ledger[0]) >> 20; mb >= 2*ledgerMB { // the manual backup and all of the expired one
+			return fmt.Errorf("the repository has %d MB", mb)
 		}
 		return nil
 	})
