@@ -49,7 +49,7 @@ type Backup struct {
 	Time     int64
 	Finished int64
 	Manual   bool // a user requested it
-	Partial  bool // one of Volumes or Images could not be saved
+	Partial  bool // it is not complete: one of Volumes or Images could not be saved, or it is Damaged
 	Bytes    int64
 	Uploaded int64 // bytes that its volumes added to the location
 	Volumes  []state.BackupVolume
@@ -57,6 +57,9 @@ type Backup struct {
 
 	Writer  string `json:",omitempty"` // identifies the copy of the cluster that wrote it
 	Foreign bool   `json:",omitempty"` // that was another copy, so it is never restored by default
+
+	// Damaged lists its repositories with known damage.
+	Damaged []string `json:",omitempty"`
 }
 
 // BackupStatus describes the backups of the cluster and of each volume.
@@ -67,6 +70,7 @@ type BackupStatus struct {
 	Last       int64 `json:",omitempty"` // time of the newest backup
 	Complete   int64 `json:",omitempty"` // time of the newest complete backup
 	Next       int64 `json:",omitempty"` // time of the next scheduled backup
+	Damaged    bool  `json:",omitempty"` // the newest backup has data in a damaged repository
 	Volumes    []BackupVolumeStatus
 
 	// The remaining fields require operator:read.

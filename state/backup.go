@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -96,6 +97,21 @@ type BackupImage struct {
 func (b *Backup) Partial() bool {
 	return slices.ContainsFunc(b.Volumes, func(v BackupVolume) bool { return v.Error != "" }) ||
 		slices.ContainsFunc(b.Images, func(i BackupImage) bool { return i.Error != "" })
+}
+
+// DamagedRepositories returns the repositories that have data of a backup and are known to be damaged.
+func (s *Snapshot) DamagedRepositories(b *Backup) (damaged []string) {
+	found := s.BackupSettings().Verification.Errors
+	if repository := cmp.Or(b.Repository, "cluster"); found[repository] != "" {
+		damaged = append(damaged, repository)
+	}
+
+	for _, v := range b.Volumes {
+		if v.Snapshot != "" && found[v.Repository] != "" {
+			damaged = append(damaged, v.Repository)
+		}
+	}
+	return damaged
 }
 
 func backupTable() tableSpec[Backup] {

@@ -26,6 +26,9 @@ func (s *Snapshot) restoreCommandOn(namespace, name, nodeID string) (command str
 			v.NodeID = ""
 		}
 		snapshot, command = v.Snapshot, restoreCommand(namespace, name, b.ID, v.NodeID)
+		if s.BackupSettings().Verification.Errors[v.Repository] != "" { // the user may be about to give up the data
+			command += " # this backup is damaged and may not be restorable"
+		}
 		if v.Error == "" {
 			break
 		}

@@ -35,6 +35,11 @@ type BackupSettings struct {
 
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// MarkerPending is set while the location has been too full to store Writer. From level 6 on.
+	MarkerPending bool `json:",omitempty"`
+	// FormerDamage has Verification.Errors of the locations that the cluster has left. From level 6 on.
+	FormerDamage map[string]map[string]string `json:",omitempty"`
 }
 
 // The names under which the secrets of BackupSettings are encrypted. The credentials are JSON.
@@ -91,7 +96,7 @@ type SetBackupSettings struct {
 
 func (c SetBackupSettings) info() commandInfo {
 	level := feature.Backups
-	if len(c.Settings.Verification.Suspects) > 0 {
+	if s := c.Settings; len(s.Verification.Suspects) > 0 || s.MarkerPending || len(s.FormerDamage) > 0 {
 		level = feature.BackupRepair
 	}
 	return commandInfo{kind: "SetBackupSettings", level: level, at: c.Time, request: c.RequestID,

@@ -139,13 +139,11 @@ func (s *Server) registerOffsiteGauges(m *metrics.Registry) {
 		all := snapshot().OwnBackups()
 		return metrics.Bool(len(all) > 0 && all[len(all)-1].Partial())
 	})
-	m.Gauge("drover_backup_last_success_timestamp_seconds", func() (seconds float64) {
-		for _, b := range snapshot().OwnBackups() {
-			if !b.Partial() {
-				seconds = float64(b.Time) / 1e9
-			}
+	m.Gauge("drover_backup_last_success_timestamp_seconds", func() float64 {
+		if b := offsite.LastComplete(snapshot()); b != nil {
+			return float64(b.Time) / 1e9
 		}
-		return seconds
+		return 0
 	})
 	m.Gauge("drover_backup_last_verification_timestamp_seconds", func() float64 {
 		return float64(snapshot().BackupSettings().Verification.Time) / 1e9

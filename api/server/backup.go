@@ -81,7 +81,7 @@ func listBackups(c *call, snap *state.Snapshot) ([]*api.Backup, error) {
 
 	out := []*api.Backup{}
 	for _, b := range snap.Backups() {
-		out = append(out, viewer.Backup(b))
+		out = append(out, viewer.Backup(snap, b))
 	}
 	return out, nil
 }
@@ -165,7 +165,7 @@ func createBackup(ctx context.Context, b *Backend) (api.BackupUpdate, error) {
 	if err != nil {
 		return api.BackupUpdate{}, err
 	}
-	return api.BackupUpdate{Backup: backupapi.Everything().Backup(backup)}, nil
+	return api.BackupUpdate{Backup: backupapi.Everything().Backup(b.State.Snapshot(), backup)}, nil
 }
 
 func verifyBackups(ctx context.Context, b *Backend) (api.BackupUpdate, error) {

@@ -63,7 +63,7 @@ func TestBackupsShowOnlyWhatTheCallerMayRead(t *testing.T) {
 		for token, want := range map[string]*api.BackupStatus{
 			"elsewhere": {Configured: true, Last: 5, Complete: 5, Next: 9, Volumes: []api.BackupVolumeStatus{}},
 			"viewer": {
-				Configured: true, Last: 5, Next: 9, Error: "the bucket is full",
+				Configured: true, Last: 5, Next: 9, Damaged: true, Error: "the bucket is full",
 				Settings: &api.BackupSettings{Location: "/mnt"}, Progress: &api.BackupProgress{Operation: "backup"},
 				Volumes: []api.BackupVolumeStatus{{Key: "db", Namespace: "default", Name: "db", Type: "pool",
 					Coverage: api.BackupDeleted, Time: 3, Bytes: 100, VerifiedAt: 6, VerifyError: "damaged"}},

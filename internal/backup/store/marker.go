@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"time"
 
 	"github.com/drover-io/drover/internal/errs"
@@ -64,6 +65,17 @@ func WriteMarker(ctx context.Context, s Store, m Marker) error {
 		return err
 	}
 	return promptly(ctx, s, func(ctx context.Context) error { return Write(ctx, s, markerName, data) })
+}
+
+// RevokeMarker leaves a location without a writer, which needs no free space. A directory keeps an empty file, which
+// shows that it is mounted.
+func RevokeMarker(ctx context.Context, s Store) error {
+	return promptly(ctx, s, func(ctx context.Context) error {
+		if d, isDirectory := s.(directory); isDirectory {
+			return d.explainWrite(markerName, os.WriteFile(d.path(markerName), nil, 0o600))
+		}
+		return s.Remove(ctx, markerName)
+	})
 }
 
 // Probe writes, reads and deletes a test object.

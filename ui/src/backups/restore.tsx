@@ -24,7 +24,10 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
   const isSaved = (s: BackupVolume) => s.Key === volume.Key && s.Namespace === volume.Namespace && Boolean(s.Snapshot);
   const choices = backups.flatMap((b) => {
     const saved = b.Volumes?.find(isSaved);
-    return saved ? [{ id: b.ID, at: b.Time, label: formatDate(saved.Time ?? b.Time) }] : [];
+    if (!saved) return [];
+
+    const note = b.Damaged?.includes(saved.Repository) ? " (damaged)" : "";
+    return [{ id: b.ID, at: b.Time, label: formatDate(saved.Time ?? b.Time) + note }];
   });
   const deleted = volume.Coverage === "deleted";
   const { values: v, bind } = useForm({

@@ -114,7 +114,9 @@ function StatusPanel({ status: s }: { status: BackupStatus }) {
       <div role="status">
         {s.Paused && <Summary state="blocked">Backups are paused, because this cluster was restored.</Summary>}
         {s.Error && <Summary state="failed">{capitalize(s.Error)}</Summary>}
-        {s.Last !== s.Complete && <Summary state="failed">The newest backup is partial.</Summary>}
+        {s.Last !== s.Complete && (
+          <Summary state="failed">The newest backup is {s.Damaged ? "damaged" : "partial"}.</Summary>
+        )}
         {s.Verification?.Errors?.map((e) => (
           <Summary key={e.Repository} state="failed">
             {e.Volume ? `Volume ${e.Volume}` : `Repository ${e.Repository}`} failed verification: {e.Error}
@@ -236,6 +238,9 @@ const backupColumns: Column<Backup>[] = [
   {
     title: "Status",
     width: "120px",
-    cell: (b) => <Status state={b.Partial ? "failed" : "complete"}>{b.Partial ? "partial" : "complete"}</Status>,
+    cell: (b) => {
+      const fault = b.Damaged?.length ? "damaged" : b.Partial && "partial";
+      return <Status state={fault ? "failed" : "complete"}>{fault || "complete"}</Status>;
+    },
   },
 ];

@@ -24,6 +24,10 @@ const maxNodes = 4
 
 // take writes a backup and records it.
 func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Backup, error) {
+	if err := s.finishTakeover(ctx, l); err != nil {
+		return nil, err
+	}
+
 	snap, now := s.cfg.Store.Snapshot(), s.cfg.Clock()
 	b := &state.Backup{ID: newID(snap.Backups(), now), Time: now.UnixNano(), Manual: manual}
 	b.Writer = l.settings.Writer

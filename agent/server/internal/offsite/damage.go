@@ -42,17 +42,50 @@ func Damaged(snap *state.Snapshot) []string {
 	return slices.DeleteFunc(all, func(repository string) bool { return needed[repository] == nil })
 }
 
-// deletable returns the expired backups, except for one with each snapshot of a damaged repository that has not been
-// replaced yet. Any of those snapshots may be the last that can be restored.
+// LastComplete returns the cluster's newest backup that is neither partial nor damaged, or nil.
+func LastComplete(snap *state.Snapshot) *state.Backup {
+	for _, b := range slices.Backward(snap.OwnBackups()) {
+		if !b.Partial() && len(snap.DamagedRepositories(b)) == 0 {
+			return b
+		}
+	}
+	return nil
+}
+
+// repairDue returns the time of the backup that stores damaged data again, or the zero time if none is needed.
+func repairDue(snap *state.Snapshot, now time.Time) time.Time {
+	settings, backups := snap.BackupSettings(), backupsUntil(snap.OwnBackups(), now)
+	if len(backups) == 0 {
+		return time.Time{}
+	}
+	newest := backups[len(backups)-1]
+	damaged := snap.DamagedRepositories(newest)
+
+	// Do not repeat a backup that knew of the damage and could not save those volumes.
+	if settings.ModifyIndex < newest.ModifyIndex {
+		for _, v := range newest.Volumes {
+			if v.Error != "" {
+				damaged = without(damaged, []string{v.Repository})
+			}
+		}
+	}
+	if len(damaged) == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, max(newest.Finished, settings.Verification.Time, settings.Since)).Add(partialRetry)
+}
+
+// deletable returns the expired backups, except for the last complete one, and for one with each snapshot of a damaged
+// repository that has not been replaced yet. Any of those snapshots may be the last that can be restored.
 func deletable(snap *state.Snapshot, now time.Time) []*state.Backup {
-	damaged, kept := Damaged(snap), references{}
+	damaged, complete, kept := Damaged(snap), LastComplete(snap), references{}
 	var all []*state.Backup
 	for _, b := range withoutNeeded(snap, expired(snap.Backups(), snap.BackupSettings().Retention, now)) {
 		own := references{}
 		own.addBackup(b)
 		adds := func(repository string) bool { return len(without(own[repository], kept[repository])) > 0 }
 
-		if slices.ContainsFunc(damaged, adds) {
+		if b == complete || slices.ContainsFunc(damaged, adds) {
 			kept.addBackup(b)
 		} else {
 			all = append(all, b)
@@ -87,6 +120,37 @@ func (s *Service) suspect(ctx context.Context, l *location, repository string, e
 	if err != nil && ctx.Err() == nil && !ofLocation(err) && l.level >= feature.BackupRepair {
 		_ = s.setSuspect(ctx, l, repository, true) // the operation that has failed is repeated
 	}
+}
+
+// suspectAll has every repository read before it is reused. Another copy of the cluster may have found damage, and a
+// full or read-only location could not have recorded that.
+func (l *location) suspectAll(ctx context.Context, next *state.BackupSettings) (err error) {
+	if l.level >= feature.BackupRepair {
+		next.Verification.Suspects, err = l.repositories(ctx)
+	}
+	return err
+}
+
+// mayBeSuspect replaces suspectAll at a feature level that cannot store suspects. It reports whether no backup has
+// written to a repository since backups were configured or resumed.
+func mayBeSuspect(snap *state.Snapshot, repository string) bool {
+	saved := func(v state.BackupVolume) bool { return v.Repository == repository && v.Error == "" }
+	return snap.Level() < feature.BackupRepair && !slices.ContainsFunc(snap.Backups(), func(b *state.Backup) bool {
+		wrote := ofCluster(repository) || slices.ContainsFunc(b.Volumes, saved)
+		return wrote && b.Time >= snap.BackupSettings().Since
+	})
+}
+
+// switchDamage sets aside the known damage of the current location, and recalls that of another.
+func switchDamage(s *state.BackupSettings, to string) {
+	all := map[string]map[string]string{}
+	maps.Copy(all, s.FormerDamage)
+	if s.Location != "" && len(s.Verification.Errors) > 0 {
+		all[s.Location] = s.Verification.Errors
+	}
+
+	s.Verification, s.FormerDamage = state.BackupVerification{Errors: all[to]}, all
+	delete(all, to)
 }
 
 func (s *Service) isSuspect(repository string) bool {
@@ -145,7 +209,7 @@ func (s *Service) prepare(ctx context.Context, l *location, repository, parent s
 }
 
 // inspect creates a repository, or checks that it opens and has all the data that its index lists. It reads that data
-// only after a failure.
+// only after a failure or a takeover.
 func (s *Service) inspect(ctx context.Context, l *location, repository, parent string, failed bool) error {
 	stored, err := l.snapshots(ctx, repository)
 	if err == nil && parent != "" {
@@ -165,9 +229,10 @@ func (s *Service) inspect(ctx context.Context, l *location, repository, parent s
 		return err
 	}
 
-	needed := referenced(s.cfg.Store.Snapshot())[repository]
+	snap := s.cfg.Store.Snapshot()
+	needed := referenced(snap)[repository]
 	switch {
-	case s.isSuspect(repository):
+	case s.isSuspect(repository) || mayBeSuspect(snap, repository):
 		if err := l.verify(ctx, repository, needed, 1, 1); err != nil {
 			return err
 		}

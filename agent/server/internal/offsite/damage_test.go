@@ -9,11 +9,27 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
+	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
+
+func leaveAndReturn(c *stubbedCluster) {
+	c.resticRuns(`case $1 in snapshots) echo [];; *) echo {}; esac`)
+	c.ok(c.Configure(c.t.Context(), api.BackupSettings{Location: c.t.TempDir()}, nil))
+	if v := c.snap().BackupSettings().Verification; len(v.Errors)+len(v.Suspects) > 0 {
+		c.t.Errorf("an empty location has %+v", v)
+	}
+
+	failedVerification(newManifest)(c)
+	c.ok(c.configureDir())
+	if c.isDamaged(clusterRepository) {
+		c.t.Error("the location has the damage of another")
+	}
+}
 
 func TestDamagedRepositoryIsReplaced(t *testing.T) {
 	first := repositoryWith(newData)
@@ -35,6 +51,21 @@ func TestDamagedRepositoryIsReplaced(t *testing.T) {
 			c.ok(err)
 			c.suspect(t.Context(), l, first, io.ErrUnexpectedEOF)
 			c.Service = New(c.cfg) // a new leader
+		}, "", true},
+		"restored cluster": {func(c *stubbedCluster) {
+			pauseBackups(c)
+			c.resticRuns("echo []")
+			c.ok(c.Resume(t.Context()))
+			unreadable(c)
+		}, "", true},
+		"used location": {func(c *stubbedCluster) {
+			leaveAndReturn(c)
+			unreadable(c)
+		}, "", true},
+		"intact location": {leaveAndReturn, "", false},
+		"moved and back": {func(c *stubbedCluster) {
+			failedVerification(newData)(c)
+			leaveAndReturn(c)
 		}, "", true},
 		"configured again": {func(c *stubbedCluster) {
 			failedVerification(newData)(c)
@@ -94,11 +125,68 @@ func TestDamageIsReportedUntilItExpires(t *testing.T) {
 
 func TestInterruptedVerificationKeepsItsFindings(t *testing.T) {
 	c := newStubbedCluster(t)
+	c.edit(func(s *state.BackupSettings) { s.Every = time.Hour })
 	c.ok(os.Remove(c.pathOf(newManifest)))
 	c.resticRuns("kill -9 $$")
 
 	c.fails(c.perform(t.Context(), opVerify, c.verifyAll), "killed")
 	c.wantHealth("cannot verify", "is missing")
+	if wait := c.next().Sub(c.cfg.Clock()); wait != partialRetry {
+		t.Errorf("the next backup starts in %s", wait)
+	}
+}
+
+func TestRepairIsTriedOnce(t *testing.T) {
+	settings := &state.BackupSettings{ModifyIndex: 2}
+	settings.Verification.Errors = map[string]string{repositoryWith(newData): "bad"}
+	backup := func(index uint64, file, failure string) st.Change {
+		v := savedAs(file)
+		v.Error = failure
+		return st.Row(&state.Backup{ID: "1", ModifyIndex: index, Volumes: []state.BackupVolume{v}})
+	}
+
+	due := func(c *st.Cluster) bool { return !repairDue(c.Snapshot(), noon).IsZero() }
+	st.Check(t, st.Row(settings), due, st.Cases[bool]{
+		true:  {"failed before": backup(1, newData, "down"), "imported": backup(3, newData, "")},
+		false: {"failed since": backup(3, newData, "down"), "replaced": backup(1, deletedData, "")},
+	})
+}
+
+func TestLastCompleteBackupHasNoDamage(t *testing.T) {
+	c := newStubbedCluster(t)
+	intact := &state.Backup{ID: "0", Time: noon.UnixNano(), Repository: "cluster-2"}
+	c.apply(state.ChangeBackups{Term: 1, Location: c.dir, Add: intact})
+
+	for _, file := range []string{newData, newManifest} {
+		failedVerification(file)(c)
+		if b := LastComplete(c.snap()); b.ID != intact.ID || slices.Contains(deletable(c.snap(), c.cfg.Clock()), b) {
+			t.Errorf("got backup %s, want %s, which must not expire", b.ID, intact.ID)
+		}
+	}
+}
+
+func TestVerificationReadsAllOfASuspect(t *testing.T) {
+	c, suspect := newStubbedCluster(t), repositoryWith(deletedData)
+	c.edit(func(s *state.BackupSettings) { s.Verification.Suspects = []string{suspect} })
+	c.resticRuns(`case "$*" in *subset=1/1*) exit 1; esac`)
+
+	c.ok(c.perform(t.Context(), opVerify, c.verifyPart))
+	if !c.isDamaged(suspect) || c.isSuspect(suspect) {
+		t.Errorf("got %+v", c.snap().BackupSettings().Verification)
+	}
+}
+
+func TestSuspectsAreDerivedAtLevel5(t *testing.T) {
+	base := st.All(st.Row(&state.BackupSettings{Since: 2}), func(c *st.Cluster) { c.Level = 5 })
+	backup := func(at int64, file string) st.Change {
+		return st.Row(&state.Backup{ID: "1", Time: at, Volumes: []state.BackupVolume{savedAs(file)}})
+	}
+
+	suspect := func(c *st.Cluster) bool { return mayBeSuspect(c.Snapshot(), repositoryWith(newData)) }
+	st.Check(t, base, suspect, st.Cases[bool]{
+		true:  {"saved before": backup(1, newData), "another saved since": backup(3, deletedData)},
+		false: {"saved since": backup(3, newData), "level 6": func(c *st.Cluster) { c.Level = 6 }},
+	})
 }
 
 func TestLostPackIsDamage(t *testing.T) {

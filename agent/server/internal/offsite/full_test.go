@@ -70,5 +70,4 @@ func TestOnlyTheOwnLocationMayBeFull(t *testing.T) {
 
 	pauseBackups(c)
 	c.ok(c.configure(1))
-	c.fails(c.Resume(t.Context()), "deletes nothing there")
 }

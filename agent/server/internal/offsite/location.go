@@ -140,10 +140,13 @@ func ofLocation(err error) bool {
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// writer returns the ID of the location's writer, or "" if it has no marker. It fails for another cluster's location.
+// writer returns the ID of the location's writer, or "" if it has none. It fails for another cluster's location.
 func (l *location) writer(ctx context.Context) (string, error) {
 	m, err := store.ReadMarker(ctx, l.store)
+	unmarked := errors.Is(err, fs.ErrNotExist) || errors.Is(err, store.ErrMarker)
 	switch {
+	case unmarked && l.settings.MarkerPending && l.hasClusterRepository(ctx):
+		return l.settings.Writer, nil
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil
 	case errors.Is(err, store.ErrMarker) && l.hasClusterRepository(ctx): // findPassword shows whose it is
@@ -170,7 +173,8 @@ func (l *location) checkMarker(ctx context.Context) error {
 }
 
 func (l *location) errEmptied() error {
-	return fmt.Errorf("%w: %s has no drover.json that is readable, so it is not mounted or has been emptied; "+
+	return fmt.Errorf("%w: %s has no drover.json that is readable, so it is not mounted or has been emptied, "+
+		"unless another copy of this cluster has taken it over while it was full; "+
 		"if only that file is lost, run `drover backup resume`; to start again there, "+
 		"run `drover backup disable` and configure it again", store.ErrLocation, l.store)
 }

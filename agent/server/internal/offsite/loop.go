@@ -94,9 +94,8 @@ func (s *Service) next() time.Time {
 		return due
 	}
 
-	verified := settings.Verification.Time
-	if n := len(backups); n > 0 && verified > backups[n-1].Finished && len(Damaged(snap)) > 0 {
-		due = time.Unix(0, min(due.UnixNano(), verified+int64(partialRetry)))
+	if repair := repairDue(snap, s.cfg.Clock()); !repair.IsZero() && repair.Before(due) {
+		due = repair
 	}
 	if retry, failed := s.retryAt(opBackup); failed {
 		due = retry
@@ -205,7 +204,7 @@ func (s *Service) perform(term context.Context, operation string, work func(cont
 	s.applyLimit()
 	l, err := s.open(snap)
 	if err == nil {
-		err = l.checkMarker(ctx)
+		err = s.checkWriter(ctx, l)
 	}
 	if err == nil {
 		err = work(ctx, l)

@@ -178,7 +178,7 @@ func (s *Service) pruneAll(ctx context.Context, l *location) (failures error) {
 
 	for i, repository := range repositories {
 		s.advance(func(p *api.BackupProgress) { p.Done, p.Total = i, len(repositories) })
-		if err := l.checkMarker(ctx); err != nil {
+		if err := s.checkWriter(ctx, l); err != nil {
 			return err
 		}
 		if err := s.pruneOrDestroy(ctx, l, repository); err != nil {

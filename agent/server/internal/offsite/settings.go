@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -54,14 +55,17 @@ func (s *Service) abandon() {
 }
 
 // leave removes what belongs to the current location. The secrets and the known damage stay, so that the cluster can
-// return to it.
-func leave(s *state.BackupSettings) {
+// return to it. to is the next location, or "".
+func leave(s *state.BackupSettings, to string, level int) {
+	if level >= feature.BackupRepair {
+		switchDamage(s, to)
+	}
 	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
 		s.Writer = backupmanifest.Successor(s.Writer)
 	}
 	s.Location, s.Region, s.CACert = "", "", ""
 	s.Credentials = state.SealedKey{}
-	s.Paused, s.PrunedAt = false, 0
+	s.Paused, s.MarkerPending, s.PrunedAt = false, false, 0
 	s.Verification.Time, s.Verification.Part = 0, 0
 }
 
@@ -72,7 +76,7 @@ func (s *Service) Disable(ctx context.Context) error {
 	}
 
 	err := s.change(ctx, func(next *state.BackupSettings) error {
-		leave(next)
+		leave(next, "", s.cfg.Store.Snapshot().Level())
 		return nil
 	})
 	if err == nil {
@@ -97,18 +101,17 @@ func (s *Service) Resume(ctx context.Context) error {
 		if err := s.findPassword(ctx, l, next); err != nil { // fail before displacing the other cluster
 			return err
 		}
+		if err := l.suspectAll(ctx, next); err != nil {
+			return err
+		}
 
 		resumed = l
 		if next.Paused { // the original keeps its ID when it takes the location back
 			next.Writer = backupmanifest.Successor(next.Writer)
 		}
 		next.Paused, next.Since = false, s.cfg.Clock().UnixNano()
-		return l.writeMarker(ctx, next.Writer)
+		return l.takeOver(ctx, next)
 	})
-	if errors.Is(err, store.ErrFull) { // pruning could damage a backup that the current writer is taking
-		return api.NewError(api.CodeConflict, "raise its quota and check that the key may write, or configure another",
-			"%s, and this cluster deletes nothing there until it has stored drover.json", store.ErrFull)
-	}
 	if err == nil && resumed != nil {
 		s.startAt(ctx, resumed)
 	}
@@ -145,7 +148,7 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 		}
 
 		if moved {
-			leave(next)
+			leave(next, parsed.String(), s.cfg.Store.Snapshot().Level())
 		}
 		if moved || next.Every != wanted.Every {
 			next.Since = s.cfg.Clock().UnixNano()
@@ -203,10 +206,15 @@ func (s *Service) accept(ctx context.Context, l *location, next *state.BackupSet
 		return nil
 	}
 
-	if err := l.probe(ctx, writer != ""); err != nil || !moved {
+	used := writer != "" || l.hasClusterRepository(ctx)
+	if err := l.probe(ctx, used); err != nil || !moved {
 		return err
 	}
-	if writer == "" && !l.hasClusterRepository(ctx) {
+	if err := l.suspectAll(ctx, next); err != nil {
+		return err
+	}
+	if !used {
+		next.Verification.Suspects = without(next.Verification.Suspects, []string{clusterRepository})
 		return s.initialize(ctx, l, next)
 	}
 
@@ -232,7 +240,7 @@ func (s *Service) initialize(ctx context.Context, l *location, next *state.Backu
 		}
 	}
 
-	next.Verification = state.BackupVerification{}
+	next.Verification.Errors = nil
 	l.code, next.OldKeys = s.cfg.Store.Snapshot().RecoveryCode(), false
 	if next.Password, err = s.cfg.Seal(ctx, state.SealedBackupPassword, []byte(l.code)); err != nil {
 		return err
@@ -254,7 +262,7 @@ func (s *Service) reuse(ctx context.Context, l *location, next *state.BackupSett
 	}
 
 	if writer == "" {
-		return l.writeMarker(ctx, next.Writer)
+		return l.takeOver(ctx, next)
 	}
 	next.Paused = writer != next.Writer
 	return nil

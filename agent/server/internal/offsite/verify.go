@@ -43,7 +43,8 @@ func (s *Service) verify(ctx context.Context, l *location, all bool) error {
 		s.advance(func(p *api.BackupProgress) { p.Done, p.Total = i, len(wanted) })
 
 		part, parts := result.Part, verifyParts
-		if all || last.Errors[repository] != "" { // another part would not show that the damage is gone
+		suspect := s.isSuspect(repository)
+		if all || suspect || last.Errors[repository] != "" { // a part would not show that there is no damage
 			part, parts = 1, 1
 		}
 
@@ -55,6 +56,12 @@ func (s *Service) verify(ctx context.Context, l *location, all bool) error {
 				return err
 			}
 			result.Errors[repository] = shorten(err.Error())
+		}
+
+		if suspect {
+			if err := s.setSuspect(ctx, l, repository, false); err != nil {
+				return err
+			}
 		}
 	}
 

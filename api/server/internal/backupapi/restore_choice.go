@@ -167,6 +167,12 @@ func (c chooser) choose(b *state.Backup, unit []state.BackupVolume, skipped stri
 	for _, v := range unit {
 		choice.Restores = append(choice.Restores, state.StartRestore{Namespace: c.namespace,
 			Name: cmp.Or(c.req.As, v.Name), Copy: c.req.As != "", Backup: b.ID, From: v})
+
+		// The damage may not affect this snapshot, and earlier backups usually share its repository.
+		if slices.Contains(c.snap.DamagedRepositories(b), v.Repository) {
+			choice.Warnings = append(choice.Warnings, fmt.Sprintf("backup %s has volume %s in a damaged repository; "+
+				"if the restore fails, cancel it and select another backup with --at", b.ID, v.Name))
+		}
 	}
 
 	if skipped != "" {

@@ -33,7 +33,8 @@ func TestTeamInheritsNoBackups(t *testing.T) {
 		}
 
 		w := Viewer{Operator: operator, Namespace: Everything().Namespace, Inherited: snap.OfDeletedNamespace}
-		if listed, status := w.Backup(saved).Volumes, w.volumes(snap, nil); len(listed) != want || len(status) != want {
+		listed, status := w.Backup(snap, saved).Volumes, w.volumes(snap, nil)
+		if len(listed) != want || len(status) != want {
 			t.Errorf("operator %t sees %+v and %+v", operator, listed, status)
 		}
 	}

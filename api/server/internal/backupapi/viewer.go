@@ -34,23 +34,27 @@ func namespaceOf(v state.BackupVolume) string { return cmp.Or(v.Namespace, api.D
 func (w Viewer) hides(v state.BackupVolume) bool { return !w.Operator && w.Inherited(v) }
 
 // Backup returns the visible part of a backup.
-func (w Viewer) Backup(b *state.Backup) *api.Backup {
+func (w Viewer) Backup(snap *state.Snapshot, b *state.Backup) *api.Backup {
 	out := &api.Backup{ID: b.ID, Time: b.Time, Finished: b.Finished, Manual: b.Manual,
 		Volumes: []state.BackupVolume{}, Images: []state.BackupImage{}, Writer: b.Writer, Foreign: b.Foreign}
 
+	damaged := snap.DamagedRepositories(b)
 	for _, v := range b.Volumes {
 		if v.Namespace = namespaceOf(v); w.Namespace(v.Namespace) && !w.hides(v) {
 			out.Volumes = append(out.Volumes, v)
 			out.Bytes += v.Size()
 			out.Uploaded += v.Uploaded
 			out.Partial = out.Partial || v.Error != ""
+			if slices.Contains(damaged, v.Repository) {
+				out.Partial, out.Damaged = true, append(out.Damaged, v.Repository)
+			}
 		}
 	}
 	if !w.Operator {
 		return out
 	}
 
-	out.Partial = b.Partial()
+	out.Partial, out.Damaged = b.Partial() || len(damaged) > 0, damaged
 	for _, image := range b.Images {
 		out.Images = append(out.Images, image)
 		out.Bytes += image.Bytes
@@ -58,9 +62,9 @@ func (w Viewer) Backup(b *state.Backup) *api.Backup {
 	return out
 }
 
-// Verification names the volumes of the repositories that failed a verification. It returns nil if there was none.
+// Verification names the volumes of the damaged repositories. It returns nil if nothing is known yet.
 func (w Viewer) Verification(snap *state.Snapshot, v state.BackupVerification) *api.BackupVerification {
-	if v.Time == 0 {
+	if v.Time == 0 && len(v.Errors) == 0 {
 		return nil
 	}
 
@@ -93,8 +97,11 @@ func (w Viewer) Status(snap *state.Snapshot, volumes []Volume) *api.BackupStatus
 
 	out.Paused = settings.Paused
 	for _, b := range slices.Backward(snap.OwnBackups()) {
-		out.Last = cmp.Or(out.Last, b.Time)
-		if !w.Backup(b).Partial {
+		visible := w.Backup(snap, b)
+		if out.Last == 0 {
+			out.Last, out.Damaged = b.Time, len(visible.Damaged) > 0
+		}
+		if !visible.Partial {
 			out.Complete = b.Time
 			break
 		}

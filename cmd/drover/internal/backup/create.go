@@ -72,7 +72,10 @@ func printCreated(w io.Writer, b *api.Backup) error {
 }
 
 func completeness(b api.Backup) string {
-	if b.Partial {
+	switch {
+	case len(b.Damaged) > 0:
+		return "damaged"
+	case b.Partial:
 		return "partial"
 	}
 	return "complete"

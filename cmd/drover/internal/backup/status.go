@@ -91,9 +91,12 @@ func settingsFields(s *api.BackupSettings) []string {
 func statusFields(status *api.BackupStatus, now time.Time) []string {
 	fields := settingsFields(status.Settings)
 	last := ago(status.Last, now)
-	if status.Complete == status.Last {
+	switch {
+	case status.Complete == status.Last:
 		fields = append(fields, "Last Backup", last)
-	} else {
+	case status.Damaged:
+		fields = append(fields, "Last Backup", last+" (damaged)", "Last Complete", ago(status.Complete, now))
+	default:
 		fields = append(fields, "Last Backup", last+" (partial)", "Last Complete", ago(status.Complete, now))
 	}
 
