@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -24,6 +25,7 @@ type fleet struct {
 	shrunk    []int          // positions of nodes whose allocations no longer fit
 
 	hasIsolated bool
+	lacksLogins bool // some agent is too old for registry logins
 }
 
 // fleetNode holds the static properties of a node. Nodes share a class if they have the same size and differ only in
@@ -88,8 +90,10 @@ func (f *fleet) indexSpecialNodes() {
 	f.shrunk = nil
 	f.draining = nil
 	f.hasIsolated = false
+	f.lacksLogins = false
 	for pos, n := range f.nodes {
 		f.hasIsolated = f.hasIsolated || n.isolated
+		f.lacksLogins = f.lacksLogins || n.node.Level < feature.RegistryLogins
 		if n.node.Drain != nil {
 			f.draining = append(f.draining, pos)
 		}

@@ -176,8 +176,13 @@ func (s *search) improvement(a *state.Alloc, from, to int) string {
 
 // balances reports whether a scorer's result is a reason to move an allocation.
 func (s *search) balances(sc scorer) bool {
-	_, isFit := sc.(fitScorer)
-	return !isFit || s.algorithm != BinPack
+	switch sc.(type) {
+	case fitScorer:
+		return s.algorithm != BinPack
+	case loginScorer: // a running allocation has its image
+		return false
+	}
+	return true
 }
 
 // balanceScore returns the part of a node's score that is a reason to move an allocation.

@@ -114,7 +114,7 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	}()
 
 	indifferent := s.spec.affinities == nil && len(s.spec.spreads) == 0 && s.preparedNode(r.index) < 0
-	if indifferent && s.feasible(home) {
+	if indifferent && s.feasible(home) && !s.lacksLogin(home) {
 		return home
 	}
 	if placed, _ := s.place([]request{{index: r.index, spec: r.spec}}, p.salt); len(placed) > 0 {

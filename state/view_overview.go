@@ -113,6 +113,7 @@ const (
 	ProblemScaling     = "scaling"     // the autoscaler cannot follow a group's load
 	ProblemResize      = "resize"      // running tasks do not get their new CPU or memory limits
 	ProblemRestart     = "restart"     // running tasks are not restarted, because they could not start again
+	ProblemRegistry    = "registry"    // a registry login cannot be decrypted, or does not reach all nodes
 	ProblemQuota       = "quota"       // a namespace has no effective quota, or no space for snapshots
 	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
 	ProblemBackup      = "backup"      // off-site backups are overdue, partial or damaged

@@ -43,3 +43,21 @@ func (c Credentials) Block() map[string]any {
 	}
 	return map[string]any{"username": c.Username, "password": c.Password}
 }
+
+// MayUseLogin reports whether a task with this config may pull with its namespace's login for a registry. An auth block
+// with expressions does not rule that out, because those of an optional secret can be empty.
+func MayUseLogin(config map[string]any, host string) bool {
+	auth := AuthOf(config)
+	mayBeEmpty := func(value string) bool { return value == "" || strings.HasPrefix(value, "${") }
+	if !mayBeEmpty(auth.Username) || !mayBeEmpty(auth.Password) {
+		return false
+	}
+
+	image, _ := config["image"].(string)
+	fixed, _, interpolated := strings.Cut(ImageName(image), "${")
+	if !interpolated {
+		return RegistryOf(image) == host
+	}
+	first, _, hostIsFixed := strings.Cut(fixed, "/")
+	return !hostIsFixed || RegistryOf(first+"/image") == host
+}

@@ -48,6 +48,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.VolumeRestore](f, "volume-restores")
 	writeTable[state.Upgrade](f, "upgrade")
 	writeTable[state.Peer](f, "peers")
+	writeTable[state.RegistryLogin](f, "registry-logins")
 	if f.records != preamble+len(c.rows) {
 		c.T.Fatal("a row belongs to a table that Cluster.Store does not list")
 	}

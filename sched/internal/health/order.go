@@ -13,7 +13,8 @@ func severityOrder() []string {
 		state.ProblemNoLeader, state.ProblemSite, state.ProblemHeld, state.ProblemNode, state.ProblemServer,
 		state.ProblemVoters, state.ProblemVolume, state.ProblemPlugin, state.ProblemUnplaced, state.ProblemFailing,
 		state.ProblemService, state.ProblemFailover, state.ProblemUpgrade, state.ProblemRollout, state.ProblemResize,
-		state.ProblemStop, state.ProblemVariable, state.ProblemRestart, state.ProblemPromote, state.ProblemScaling,
+		state.ProblemStop, state.ProblemVariable, state.ProblemRestart, state.ProblemRegistry,
+		state.ProblemPromote, state.ProblemScaling,
 		state.ProblemQuota, state.ProblemCertificate, state.ProblemBackup, state.ProblemRegion, state.ProblemDriver,
 		state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS,
 	}

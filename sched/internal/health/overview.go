@@ -89,6 +89,7 @@ func (in Input) Overview(
 	o.checkTransport()
 	o.checkJobs()
 	o.checkQuotas()
+	o.checkRegistryLogins()
 	o.checkPoolVolumes()
 	o.checkVolumeNames()
 	o.checkRoutes()

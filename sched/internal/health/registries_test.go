@@ -1,0 +1,28 @@
+package health
+
+import (
+	"testing"
+
+	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+func TestUnusableLoginsAreReported(t *testing.T) {
+	type reported struct{ problems, warnings int }
+	check := func(c *st.Cluster) reported {
+		o := newOverview(Input{Snap: c.Snapshot()})
+		o.out, o.visible = new(state.Overview), func(namespace string) bool { return namespace == "default" }
+		o.checkRegistryLogins()
+		return reported{len(o.out.Problems), len(o.out.Warnings)}
+	}
+	login := func(namespace, key string) st.Change {
+		return st.Row(&state.RegistryLogin{Namespace: namespace, Host: "ghcr.io", DataKey: key})
+	}
+	older := func(c *st.Cluster) { c.Node("a").Level, c.Node("b").Level = 5, 5 }
+
+	st.Check(t, st.Row(&state.DataKey{ID: "own"}), check, st.Cases[reported]{
+		{}:            {"usable": login("default", "own"), "hidden": login("other", "lost"), "no logins": older},
+		{problems: 1}: {"without its key": login("default", "lost")},
+		{warnings: 1}: {"older agents": st.All(older, login("default", "own"))},
+	})
+}
