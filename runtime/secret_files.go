@@ -1,13 +1,11 @@
 package runtime
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,29 +14,6 @@ import (
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 )
-
-// secretEnvFile matches the path of a secret block's environment file.
-var secretEnvFile = regexp.MustCompile(`(^|/)secrets/\.[^/]+\.env$`)
-
-// readSecretEnv parses the environment file of a secret block, whose values are JSON strings. Unlike envparse, it
-// accepts dashes in names, and lines of any length. It returns false for other files.
-func readSecretEnv(text []byte, file string) (map[string]string, bool) {
-	if !secretEnvFile.MatchString(file) {
-		return nil, false
-	}
-
-	env := map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		var value string
-		name, quoted, _ := strings.Cut(line, "=")
-		isString := strings.HasPrefix(quoted, `"`) && json.Unmarshal([]byte(quoted), &value) == nil
-		if !isString || !templates.IsEnvName(name) {
-			return nil, false
-		}
-		env[name] = value
-	}
-	return env, true
-}
 
 // listedFiles returns the directory and the files of a rendered templates.FileList, relative to the allocation's
 // directory. It omits the files that templates write.

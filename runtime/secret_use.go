@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -77,7 +78,17 @@ func secretUseOf(g *state.TaskGroup, t *state.Task, file string) *secretUse {
 // stringsOf returns a text that contains the expressions in a part of a job.
 func stringsOf(v any) string {
 	data, _ := json.Marshal(v) // a job is plain data
-	return strings.ReplaceAll(string(data), `\"`, `"`)
+
+	var all []string
+	for decoder := json.NewDecoder(bytes.NewReader(data)); ; {
+		token, err := decoder.Token()
+		if err != nil {
+			return strings.Join(all, "\x00")
+		}
+		if text, ok := token.(string); ok {
+			all = append(all, text)
+		}
+	}
 }
 
 func (u *secretUse) prefix() string { return state.SecretPrefix + u.label + "." }

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/hashicorp/go-envparse"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/task/templates"
@@ -101,7 +100,7 @@ func (in *envInput) readTemplates(root string) error {
 			text, err = given, nil
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			secretsPending = secretsPending || secretEnvFile.MatchString(files[i].Path)
+			secretsPending = secretsPending || templates.IsSecretEnvFile(files[i].Path)
 			continue // not rendered yet
 		}
 		if err != nil {
@@ -126,11 +125,7 @@ func (in *envInput) readTemplates(root string) error {
 
 // readEnv parses lines of NAME=value.
 func readEnv(text []byte, name string) (map[string]string, error) {
-	if env, ok := readSecretEnv(text, name); ok {
-		return env, nil
-	}
-
-	env, err := envparse.Parse(bytes.NewReader(text))
+	env, err := templates.ParseEnv(text, name)
 	if err != nil {
 		return nil, fmt.Errorf("%s: lines must have the form NAME=value (use toJSON to quote a value): %w: %w", name,
 			err,
