@@ -40,8 +40,15 @@ type JobPinRequest struct {
 	Task  string `json:",omitempty"`
 	// Variables will be stored together with the jobs. For auth blocks, they take precedence over the stored ones.
 	Variables []Variable `json:",omitempty"`
-	// OtherChanges is set if the jobs are applied together with changes to other objects.
-	OtherChanges bool `json:",omitempty"`
+	// Logins will be stored together with the jobs, except where a namespace is logged in as another user.
+	Logins []PendingLogin `json:",omitempty"`
+}
+
+// PendingLogin is a login that has not been stored yet.
+type PendingLogin struct {
+	Namespace string
+	Host      string
+	RegistryCredentials
 }
 
 // JobPinResponse holds the pins of each job, in the order of the request. ApplyPins writes them into a job.

@@ -27,6 +27,11 @@ type RemovalPlan struct {
 	WantedServers   int    // see RaftConfiguration
 	Refusal         *Error `json:",omitempty"` // why it cannot be removed now
 
+	// Logins lists the registry logins that the node could read and that the caller may list. HiddenLogins counts the
+	// rest.
+	Logins       []RegistryLoginView `json:",omitempty"`
+	HiddenLogins int                 `json:",omitempty"`
+
 	RemovalStatus
 }
 

@@ -120,6 +120,11 @@ type NodeRemoval struct {
 	Variables []VariableMetadata
 	Hidden    int
 	Server    bool // the node was a server, so it had all of the cluster's keys
+
+	// Logins lists the registry logins that the node could read and that the caller may list. HiddenLogins counts the
+	// rest.
+	Logins       []RegistryLoginView `json:",omitempty"`
+	HiddenLogins int                 `json:",omitempty"`
 }
 
 // NewInvitation is a newly created invitation. Its token cannot be retrieved again.

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -27,11 +26,11 @@ const (
 
 // pinEnvelope is api.JobPinRequest with the jobs still in JSON.
 type pinEnvelope struct {
-	Jobs         []json.RawMessage
-	Pin          string
-	Group, Task  string
-	Variables    []api.Variable
-	OtherChanges bool
+	Jobs        []json.RawMessage
+	Pin         string
+	Group, Task string
+	Variables   []api.Variable
+	Logins      []api.PendingLogin
 }
 
 // pinJobs resolves tags for a caller who may submit the jobs. It sends a registry only what their nodes would send.
@@ -40,7 +39,7 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 		return nil, err
 	}
 
-	req := &api.JobPinRequest{Pin: body.Pin, Group: body.Group, Task: body.Task, OtherChanges: body.OtherChanges}
+	req := &api.JobPinRequest{Pin: body.Pin, Group: body.Group, Task: body.Task, Logins: body.Logins}
 	var size state.ApplySize
 	for _, raw := range body.Jobs {
 		job, _, err := c.parseJob(raw, "")
@@ -58,11 +57,11 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
 	defer cancel()
 	resolver := pinning.Resolver{
-		Snapshot: snap, Variable: c.authVariables(snap, body.Variables), Login: c.s.registryLogin,
+		Snapshot: snap, Variable: c.authVariables(snap, body.Variables), Login: c.s.usableLogin,
 		Query: c.queryRegistry,
 		Render: func(j *state.Job, t templates.Template, read templates.Read) (templates.Rendered, error) {
-			if c.s.b.Render == nil {
-				return templates.Rendered{}, errors.ErrUnsupported
+			if c.s.b.Render == nil { // the agent does not confine templates
+				return t.Render(ctx, read)
 			}
 			return c.s.b.Render(ctx, templates.Owner{Namespace: j.Namespace, Job: j.ID}, t, read)
 		},
@@ -81,7 +80,7 @@ func (c *call) authVariables(snap *state.Snapshot, pending []api.Variable) func(
 	return func(namespace, path string) map[string]string {
 		name := namespace + "/" + path
 		if v := snap.Variable(namespace, path); v != nil && known[name] == nil {
-			if plain, err := c.s.decryptVariable(snap, v); err == nil { // drover health reports the others
+			if plain, err := c.s.decryptVariable(snap, v); err == nil { // the node reports the others
 				c.audit("variable "+name, nil)
 				known[name] = plain.Items
 			}
@@ -181,7 +180,7 @@ func (c *call) resolveQuestions(questions []api.ImageQuestion) ([]api.ImageAnswe
 		if !hasLogins || len(q.Auth) > 0 || q.Login != "" {
 			continue
 		}
-		login, err := c.s.registryLogin(c.opts.namespace, taskconfig.RegistryOf(q.Image))
+		login, err := c.s.usableLogin(c.opts.namespace, taskconfig.RegistryOf(q.Image))
 		if err != nil {
 			return nil, err
 		}

@@ -48,6 +48,7 @@ func removeNode(c *call) (*api.NodeRemoval, error) {
 	}
 	out := &api.NodeRemoval{WriteResponse: *done, Server: m.server && snap.Secured()}
 	out.Variables, out.Hidden = c.exposedVariables(snap, m)
+	out.Logins, out.HiddenLogins = c.exposedLogins(snap, m)
 	return out, nil
 }
 

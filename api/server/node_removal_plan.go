@@ -119,6 +119,7 @@ func planRemoval(c *call, snap *state.Snapshot) (*api.RemovalPlan, error) {
 	}
 	plan.Volumes, plan.HiddenVolumes = c.volumesOnlyOn(snap, m.id)
 	plan.Variables, plan.HiddenVariables = c.exposedVariables(snap, m)
+	plan.Logins, plan.HiddenLogins = c.exposedLogins(snap, m)
 	if plan.Removed {
 		return plan, nil
 	}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -53,17 +54,44 @@ func (s *Server) registryLogin(namespace, host string) (login taskconfig.Credent
 	return taskconfig.Credentials{Username: l.Username, Password: string(password)}, nil
 }
 
+// usableLogin is like registryLogin, but skips a login whose key is missing, so that public images still resolve.
+// `drover health` reports that login.
+func (s *Server) usableLogin(namespace, host string) (taskconfig.Credentials, error) {
+	snap := s.b.State.Snapshot()
+	if l := snap.RegistryLogin(namespace, host); l != nil && snap.DataKey(l.DataKey) == nil {
+		return taskconfig.Credentials{}, nil
+	}
+	return s.registryLogin(namespace, host)
+}
+
 func listRegistryLogins(c *call, snap *state.Snapshot) ([]api.RegistryLoginView, error) {
 	rows := filtered(snap.RegistryLogins(c.opts.namespace), func(l *state.RegistryLogin) bool {
 		return c.canSee(l.Namespace) && strings.HasPrefix(l.Host, c.opts.prefix)
 	})
 	key := func(l *state.RegistryLogin) string { return l.Namespace + "\x00" + l.Host }
-	return page(c, rows, key, func(l *state.RegistryLogin) api.RegistryLoginView {
-		return api.RegistryLoginView{
-			Namespace: l.Namespace, Host: l.Host, Username: l.Username, ModifyTime: snap.Date(l.ModifyTime),
-			Locked: snap.DataKey(l.DataKey) == nil,
+	return page(c, rows, key, func(l *state.RegistryLogin) api.RegistryLoginView { return loginView(snap, l) })
+}
+
+func loginView(snap *state.Snapshot, l *state.RegistryLogin) api.RegistryLoginView {
+	return api.RegistryLoginView{
+		Namespace: l.Namespace, Host: l.Host, Username: l.Username, ModifyTime: snap.Date(l.ModifyTime),
+		Locked: snap.DataKey(l.DataKey) == nil,
+	}
+}
+
+// exposedLogins lists the logins that an agent was able to read.
+func (c *call) exposedLogins(snap *state.Snapshot, m *knownAgent) (shown []api.RegistryLoginView, hidden int) {
+	exposed := slices.Collect(snap.RegistryLogins(api.AllNamespaces))
+	if n := snap.Node(m.id); n != nil && !m.server {
+		exposed = pinning.LoginsOn(snap, n)
+	}
+
+	for _, l := range exposed {
+		if c.grant.Allows(api.CapReadJob, l.Namespace) {
+			shown = append(shown, loginView(snap, l))
 		}
-	})
+	}
+	return shown, len(exposed) - len(shown)
 }
 
 func checkRegistryHost(host string) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -75,6 +76,14 @@ func TestLoginIsTriedAndUsed(t *testing.T) {
 			if _, err := c.PinJobs(ctx, &api.JobPinRequest{Jobs: []*state.Job{job}}); (err == nil) != want {
 				t.Errorf("%v in %s: got %v", job.TaskGroups[0].Tasks[0].Config, job.Namespace, err)
 			}
+		}
+
+		pending := &api.JobPinRequest{
+			Jobs: []*state.Job{elsewhere}, Pin: api.PinRequired,
+			Logins: []api.PendingLogin{{Namespace: "other", Host: "docker.io", RegistryCredentials: testLogin()}},
+		}
+		if _, err := c.PinJobs(ctx, pending); err != nil {
+			t.Errorf("with a pending login: %v", err)
 		}
 
 		for policy, want := range map[string]bool{"deployer": true, "viewer": false} {
@@ -152,4 +161,28 @@ func TestLoginsOfNodes(t *testing.T) {
 			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}}}}})
 		want("c1", "ghcr.io", api.CodeForbidden)
 	})
+}
+
+func TestRemovalListsLogins(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.logIn("ghcr.io")
+		h.placeJob(imageJob("ghcr.io/app"), "c1")
+		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "nodes", Node: state.AccessRead}})
+		h.token("nodes")
+
+		for token, shown := range map[string]int{"management": 1, "nodes": 0} {
+			plan, err := h.as("s1", token).PlanRemoval(t.Context(), "c1")
+			if err != nil || len(plan.Logins) != shown || plan.HiddenLogins != 1-shown {
+				t.Errorf("as %s: got %+v, %v", token, plan, err)
+			}
+		}
+	})
+}
+
+func TestLockedLoginIsSkipped(t *testing.T) {
+	c := statetest.New(t, statetest.Row(&state.RegistryLogin{Namespace: "default", Host: "ghcr.io", DataKey: "lost"}))
+	s := &Server{b: Backend{State: c.Store()}}
+	if login, err := s.usableLogin("default", "ghcr.io"); err != nil || !login.Empty() {
+		t.Errorf("got %+v, %v", login, err)
+	}
 }

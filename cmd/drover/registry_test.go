@@ -41,9 +41,8 @@ func TestUnresolvedTagIsNotReportedAsUnchanged(t *testing.T) {
 	web := kubeSecret("password: sesame") + kubeConfigMap("a") +
 		strings.Replace(kubeWorkload("Deployment", "web"), kubeImage, "localhost:1/app:1", 1)
 	h.pipe(web, "apply -f -", 0, "is not pinned")
-	h.pipe(web, "apply -f -", 1, "nothing else has changed")
 
 	for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
-		h.pipe(web+kubeWorkload("Deployment", "new"), line, 0, "but localhost:1/app:1 could not be checked")
+		h.pipe(web, line, 0, "but localhost:1/app:1 could not be checked")
 	}
 }

@@ -61,7 +61,11 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 	queries := map[queryKey]*query{}
 	tags := make([][]tag, len(req.Jobs))
 	for i, j := range req.Jobs {
-		var err error
+		// A job that could not run must not reach the variables, or the nodes of a forbidden pool.
+		err := r.Snapshot.CheckNamespace(j)
+		if err != nil {
+			return nil, err
+		}
 		if tags[i], err = r.tags(req, j, queries); err != nil {
 			return nil, err
 		}
@@ -92,7 +96,7 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 	}
 	slices.Sort(out.Warnings)
 	out.Warnings = slices.Compact(out.Warnings)
-	return out, r.checkEffect(req, tags)
+	return out, nil
 }
 
 // ask answers a query. A login that has expired or is limited to other repositories must not block the images that are
@@ -106,21 +110,6 @@ func (r *Resolver) ask(ctx context.Context, q *query) {
 	if without := r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image}); without.Digest != "" {
 		q.answer, q.loginRefused = without, true
 	}
-}
-
-// checkEffect returns an error if a request that changes nothing has an unresolved tag. A newer build is then the only
-// thing that it can have been meant to deploy.
-func (r *Resolver) checkEffect(req *api.JobPinRequest, tags [][]tag) error {
-	all := slices.Concat(tags...)
-	i := slices.IndexFunc(all, func(x tag) bool { return x.query != nil && x.query.answer.Digest == "" })
-	if i < 0 || req.OtherChanges || slices.ContainsFunc(req.Jobs, r.changes) {
-		return nil
-	}
-
-	q := all[i].query
-	return api.NewError(api.CodeInvalid, q.remedy(storedDigest(r.Snapshot.Job(q.namespace, q.job.ID), all[i].ImagePin)),
-		"job %q: cannot tell whether image %s has a newer build, and nothing else has changed: %s", q.job.ID, q.image,
-		q.reason())
 }
 
 // tags returns the tasks to pin, and adds what they need to queries.
@@ -145,7 +134,7 @@ func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryK
 			auth, complete := r.auth(j, g, t)
 			key := queryKey{namespace: j.Namespace, image: image, auth: auth, incomplete: !complete}
 			if auth.Empty() {
-				if key.auth, err = r.Login(j.Namespace, taskconfig.RegistryOf(image)); err != nil {
+				if key.auth, err = r.login(req, j.Namespace, taskconfig.RegistryOf(image)); err != nil {
 					return nil, err
 				}
 				key.isLogin = !key.auth.Empty()
@@ -188,8 +177,10 @@ func (r *Resolver) decide(
 		}
 
 		x.Digest, x.Kept = storedDigest(stored, x.ImagePin), true
+		// A request for one task asks for the tag's current build, so it must not succeed with the one that runs.
+		keepsBuild := req.Task != "" && (x.Digest != "" || !r.changes(j))
 		switch denied := q.answer.Code != "" && !q.incomplete; {
-		case denied, req.Pin == api.PinRequired, req.Task != "" && x.Digest != "":
+		case denied, req.Pin == api.PinRequired, keepsBuild:
 			return nil, nil, api.NewError(api.CodeInvalid, q.remedy(x.Digest),
 				"job %q: cannot resolve the digest of image %s: %s", j.ID, q.image, q.reason())
 		case x.Digest != "":

@@ -2,6 +2,7 @@ package pinning
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -65,6 +66,13 @@ func (s *submission) setPassword(password string) {
 	s.task.Config["auth"] = []any{map[string]any{"username": "ci", "password": password}}
 }
 
+func (s *submission) deploy() { s.Group, s.Task = s.Jobs[0].TaskGroups[0].Name, s.task.Name }
+
+func (s *submission) deployUnpinned() {
+	s.deploy()
+	s.cluster.Job.TaskGroups[0].Tasks[0].Config["image"] = image
+}
+
 func TestOutcomes(t *testing.T) {
 	const failed = ""
 	kept := image + "@" + digest("0")
@@ -80,16 +88,15 @@ func TestOutcomes(t *testing.T) {
 		"other task":        {func(s *submission) { s.Task = "other" }, image, 0},
 		"outage":            {func(*submission) {}, kept, 1},
 		"outage, required":  {func(s *submission) { s.Pin = api.PinRequired }, failed, 0},
-		"outage, unchanged": {func(s *submission) { s.task.Env = nil }, failed, 0},
-		"outage, stopped":   {func(s *submission) { s.task.Env, s.cluster.Job.Stop = nil, true }, kept, 1},
+		"outage, unchanged": {func(s *submission) { s.task.Env = nil }, kept, 1},
 		"outage, new tag":   {func(s *submission) { s.task.Config["image"] = image + "2" }, image + "2", 1},
-		"outage, deploy": {func(s *submission) {
-			s.Group, s.Task = s.Jobs[0].TaskGroups[0].Name, s.task.Name
+
+		"outage, deploy":                    {(*submission).deploy, failed, 0},
+		"outage, deploy of an unpinned tag": {(*submission).deployUnpinned, image, 1},
+		"outage, deploy without effect": {func(s *submission) {
+			s.deployUnpinned()
+			s.task.Env = nil
 		}, failed, 0},
-		"outage, pruning": {func(s *submission) { s.task.Env, s.OtherChanges = nil, true }, kept, 1},
-		"outage, another job changes": {func(s *submission) {
-			s.task.Env, s.Jobs = nil, append(s.Jobs, &state.Job{ID: "new"})
-		}, kept, 1},
 		"expired login, public image": {func(s *submission) {
 			s.answer.Code, s.public = api.CodeForbidden, true
 		}, image + "@" + digest("2"), 1},
@@ -120,6 +127,13 @@ func TestCredentials(t *testing.T) {
 		"${secret.denied.password}":      "for ghcr.io",
 		"${FROM_ENV}":                    "from a/plain",
 		strings.Repeat("${FROM_ENV}", 5): "for ghcr.io",
+		"${env.FROM_ENV}":                "from a/plain",
+		"$${FROM_ENV}":                   "$${FROM_ENV}",
+		"${INDIRECT}":                    "for ghcr.io",
+		"${ALL_password}":                "from a/all",
+		"${NAMED}":                       "from a/all",
+		"${secret.qualified.password}":   "from a/plain",
+		"${secret.foreign.password}":     "for ghcr.io",
 		"${RENDERED}":                    "from a/plain",
 		"${DENIED}":                      "for ghcr.io",
 		"${FROM_NODE}":                   "for ghcr.io",
@@ -130,15 +144,22 @@ func TestCredentials(t *testing.T) {
 			Namespaces: []state.NamespaceRule{{Name: "default",
 				Variables: []state.VariableRule{{Path: "a/denied", Capabilities: []string{state.AccessDeny}}}}},
 		}
-		s.task.Env = map[string]string{"FROM_ENV": "${secret.plain.password}"}
+		s.task.Env = map[string]string{
+			"FROM_ENV": "${secret.plain.password}", "FROM_NODE": "default", "RENDERED": "default",
+			"INDIRECT": "${RENDERED}",
+		}
 		s.setPassword(password)
 		s.task.Templates = []state.Template{
 			{Envvars: true, EmbeddedTmpl: `RENDERED={{ with nomadVar "a/plain" }}{{ .password }}{{ end }}`},
 			{Envvars: true, EmbeddedTmpl: `DENIED={{ with nomadVar "a/denied" }}{{ .password }}{{ end }}`},
 			{Envvars: true, EmbeddedTmpl: `FROM_NODE=a{{ env "meta.password" }}`},
-			{DestPath: "secrets/.plain.env", EmbeddedTmpl: `{{ range $item, $value := nomadVar "a/plain" }}`},
-			{DestPath: "secrets/.other.env", EmbeddedTmpl: `{{ droverSecretEnv "a/other" true "other" }}`},
-			{DestPath: "secrets/.denied.env", EmbeddedTmpl: `{{ nomadVar "a/denied" }}`},
+			secretBlock("plain", `{{ range $k, $v := nomadVar "a/plain" }}secret.plain.{{ $k }}="{{ $v }}"{{ end }}`),
+			secretBlock("other", `{{ droverSecretEnv "a/other" true "other" }}`),
+			secretBlock("denied", `{{ droverSecretEnv "a/denied" false "denied" }}`),
+			secretBlock("qualified", `{{ droverSecretEnv "a/plain@default" false "qualified" }}`),
+			secretBlock("foreign", `{{ droverSecretEnv "a/plain@other" false "foreign" }}`),
+			secretBlock("a-b", `{{ droverSecretEnv "a/all" false "a-b" "NAMED" "password" }}`+
+				`{{ droverSecretEnvAll "a/all" false "ALL_" }}`),
 		}
 		s.Jobs = append(s.Jobs, s.Jobs[0]) // shares the query
 		s.answer.Digest = digest("1")
@@ -147,6 +168,70 @@ func TestCredentials(t *testing.T) {
 			t.Errorf("%s: sent %q, %v; want %q", password, s.sent, err, want)
 		}
 	}
+}
+
+func secretBlock(label, text string) state.Template {
+	return state.Template{DestPath: "secrets/." + label + ".env", EmbeddedTmpl: text, Envvars: true}
+}
+
+func TestCredentialsWithoutExpandEnv(t *testing.T) {
+	for password, want := range map[string]string{"${A}": "${A}", "${env.A}": "a", "e${U+0301}": "for ghcr.io"} {
+		s := newSubmission(t)
+		s.task.ExpandEnv, s.task.Env = new(false), map[string]string{"A": "a"}
+		s.setPassword(password)
+		if _, err := s.pin(t); err != nil || s.sent[0] != want {
+			t.Errorf("%s: sent %q, %v; want %q", password, s.sent, err, want)
+		}
+	}
+}
+
+func onlyOtherPool() statetest.Change {
+	pools := &state.NamespaceNodePools{Default: "other", Allowed: []string{"other"}}
+	return statetest.Row(&state.Namespace{Name: "default", NodePoolConfiguration: pools})
+}
+
+func storedLogin(user string) *state.RegistryLogin {
+	return &state.RegistryLogin{Namespace: "default", Host: "ghcr.io", Username: user}
+}
+
+func TestForbiddenJobSendsNothing(t *testing.T) {
+	s := newSubmission(t)
+	onlyOtherPool()(s.cluster)
+	if _, err := s.pin(t); !errors.Is(err, state.ErrConflict) || len(s.sent) > 0 {
+		t.Errorf("sent %q, %v", s.sent, err)
+	}
+}
+
+func TestPendingLogin(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*submission)
+		used   bool
+	}{
+		"first":           {func(*submission) {}, true},
+		"same user":       {func(s *submission) { s.cluster.Add(storedLogin("ci")) }, true},
+		"other user":      {func(s *submission) { s.cluster.Add(storedLogin("bob")) }, false},
+		"other registry":  {func(s *submission) { s.Logins[0].Host = "quay.io" }, false},
+		"other namespace": {func(s *submission) { s.Logins[0].Namespace = "other" }, false},
+		"level 5":         {func(s *submission) { s.cluster.Level = 5 }, false},
+	} {
+		s := newSubmission(t)
+		login := api.RegistryCredentials{Username: "ci", Password: "pending"}
+		s.Logins = []api.PendingLogin{{Namespace: "default", Host: "ghcr.io", RegistryCredentials: login}}
+		tt.change(s)
+		if _, err := s.pin(t); err != nil || (s.sent[0] == "pending") != tt.used {
+			t.Errorf("%s: sent %q, %v", name, s.sent, err)
+		}
+	}
+}
+
+func TestLoginsOn(t *testing.T) {
+	ranThere := func(c *statetest.Cluster) { c.AddAlloc(c.AddJob("web"), "b") }
+	statetest.Check(t, statetest.Row(storedLogin("ci")), func(c *statetest.Cluster) int {
+		return len(LoginsOn(c.Snapshot(), c.Node("b")))
+	}, statetest.Cases[int]{
+		0: {"forbidden pool": onlyOtherPool()},
+		1: {"may be asked": nil, "has pulled": statetest.All(onlyOtherPool(), ranThere)},
+	})
 }
 
 func TestUsesRegistry(t *testing.T) {

@@ -170,7 +170,7 @@ func (o *deployOptions) register(
 		if err != nil {
 			return err
 		}
-		pins = all[0]
+		pins = append(all[0], o.pin.Unresolved(result.ChangedTask())...)
 	}
 
 	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{

@@ -92,6 +92,18 @@ func (p *PinOptions) Pin(
 	return resp.Pins, nil
 }
 
+// Unresolved returns the tags that Pin has left in a job, for UncheckedImages.
+func (p *PinOptions) Unresolved(job *state.Job) (pins []api.ImagePin) {
+	if p.Mode() == api.PinOff {
+		return nil
+	}
+
+	for _, q := range api.ImageQuestions(job) {
+		pins = append(pins, api.ImagePin{Image: q.Image, Kept: true})
+	}
+	return pins
+}
+
 // selectedTasks returns the part of a job that a request pins.
 func selectedTasks(req *api.JobPinRequest, job *state.Job) *state.Job {
 	if req.Task == "" {

@@ -125,6 +125,7 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 	if o.out.MachineReadable() {
 		return o.out.Print(a.Out, resp, nil)
 	}
+	resp.Pins = append(resp.Pins, o.pin.Unresolved(job)...)
 	WriteRegistration(a.Out, resp)
 	return o.monitor.Monitor(ctx, a, c, resp, started)
 }

@@ -38,21 +38,17 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		return nil, err
 	}
 
-	req := &api.JobPinRequest{
-		Variables: s.secrets.pendingLogins(), OtherChanges: len(s.Stops) > 0 || s.secrets.hasWrites(),
-	}
+	req := &api.JobPinRequest{Variables: s.secrets.pullSecrets(), Logins: s.secrets.pendingLogins()}
 	for _, f := range files {
 		req.Jobs = append(req.Jobs, f.job)
 	}
 	s.Pin = o.pin.Mode()
-	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil || s.Pin == api.PinOff {
-		return s, err
+	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil {
+		return nil, err
 	}
 
 	for i, j := range req.Jobs {
-		for _, unresolved := range api.ImageQuestions(j) {
-			s.pins[i] = append(s.pins[i], api.ImagePin{Image: unresolved.Image, Kept: true})
-		}
+		s.pins[i] = append(s.pins[i], o.pin.Unresolved(j)...)
 	}
 	return s, nil
 }
@@ -195,6 +191,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if err := s.secrets.write(ctx, c); err != nil {
 		return err
 	}
+	s.secrets.logIn(ctx, a, c) // a node may pull as soon as the jobs are registered
 
 	started := time.Now()
 	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
@@ -206,7 +203,6 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	}
 
 	s.secrets.print(a, false)
-	s.secrets.logIn(ctx, a, c)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

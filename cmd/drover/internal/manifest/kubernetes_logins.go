@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/internal/convert/kubernetes"
 )
 
-// pendingLogins returns the variables of the pull secrets that the apply will write.
-func (all secretChanges) pendingLogins() (pending []api.Variable) {
+// pullSecrets returns the variables of the pull secrets that the apply will write.
+func (all secretChanges) pullSecrets() (pending []api.Variable) {
 	for _, s := range all {
 		if s.needsWrite() && len(kubernetes.Logins(s.path, s.after)) > 0 {
 			name := api.VariableMetadata{Namespace: s.namespace, Path: s.path}
@@ -21,16 +21,24 @@ func (all secretChanges) pendingLogins() (pending []api.Variable) {
 	return pending
 }
 
+// pendingLogins returns the credentials in those pull secrets.
+func (all secretChanges) pendingLogins() (pending []api.PendingLogin) {
+	for _, v := range all.pullSecrets() {
+		for _, l := range kubernetes.Logins(v.Path, v.Items) {
+			login := api.RegistryCredentials{Username: l.Username, Password: l.Password}
+			pending = append(pending,
+				api.PendingLogin{Namespace: v.Namespace, Host: l.Server, RegistryCredentials: login})
+		}
+	}
+	return pending
+}
+
 // logIn stores new and changed pull secrets as the logins of their namespaces. A failure is only a warning, because the
 // workloads that name a pull secret have it in their auth blocks.
 func (all secretChanges) logIn(ctx context.Context, a *cli.App, c *api.Client) {
-	for _, v := range all.pendingLogins() {
-		for _, l := range kubernetes.Logins(v.Path, v.Items) {
-			login := api.RegistryCredentials{Username: l.Username, Password: l.Password}
-			if err := logIn(ctx, a, c, v.Namespace, l.Server, login); err != nil {
-				fmt.Fprintf(a.Err, "Warning: only workloads that name the pull secret use it for %s: %v\n", l.Server,
-					err)
-			}
+	for _, l := range all.pendingLogins() {
+		if err := logIn(ctx, a, c, l.Namespace, l.Host, l.RegistryCredentials); err != nil {
+			fmt.Fprintf(a.Err, "Warning: only workloads that name the pull secret use it for %s: %v\n", l.Host, err)
 		}
 	}
 }

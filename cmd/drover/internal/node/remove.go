@@ -232,6 +232,7 @@ func (r *remover) runOnOldServers(ctx context.Context, name string) error {
 	p := &api.RemovalPlan{
 		NodeID: n.ID, Name: n.Name, Server: result.Server, Client: true, Secure: true, Allocations: n.Allocs,
 		Variables: result.Variables, HiddenVariables: result.Hidden, RemovalStatus: api.RemovalStatus{Removed: true},
+		Logins: result.Logins, HiddenLogins: result.HiddenLogins,
 	}
 	return r.output.Print(r.Out, p, func(w io.Writer) error { return writeRemoved(w, p, false) })
 }

@@ -163,4 +163,15 @@ func writeExposed(w io.Writer, p *api.RemovalPlan) {
 	if p.HiddenVariables > 0 {
 		fmt.Fprintf(w, "  %d that you are not permitted to list\n", p.HiddenVariables)
 	}
+
+	if n := len(p.Logins) + p.HiddenLogins; n > 0 {
+		fmt.Fprintf(w, "The node could read %s. If it was stolen, change the passwords and log in again:\n",
+			humanize.Plural(n, "registry login"))
+	}
+	for _, l := range p.Logins {
+		fmt.Fprintf(w, "  %s at %s (namespace %s)\n", l.Username, l.Host, l.Namespace)
+	}
+	if p.HiddenLogins > 0 {
+		fmt.Fprintf(w, "  %d that you are not permitted to list\n", p.HiddenLogins)
+	}
 }

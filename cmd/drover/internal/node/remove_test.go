@@ -60,3 +60,15 @@ func TestRemovalPlanSaysThatADrainMovesPoolVolumes(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoveListsLogins(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	logins := []api.RegistryLoginView{{Namespace: "shop", Host: "ghcr.io", Username: "ci"}}
+	writeExposed(&out, &api.RemovalPlan{Logins: logins, HiddenLogins: 2})
+	for _, want := range []string{"3 registry logins", "ci at ghcr.io (namespace shop)", "2 that you are not"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("missing %q in:\n%s", want, out.String())
+		}
+	}
+}
