@@ -222,7 +222,11 @@ func (a *Agent) forgetFormerMembers(backup *state.Snapshot) error {
 	if !backup.Passive() {
 		return nil
 	}
-	return writeMembers(a.self.dir.Path(membersFile), savedMembers{})
+
+	if known := a.sites.known.Load(); known != nil {
+		a.sites.known.Store(&savedSite{Location: known.Location})
+	}
+	return errors.Join(a.saveSite(), writeMembers(a.self.dir.Path(membersFile), savedMembers{}))
 }
 
 // passive reports whether this agent is a server of a passive cluster.

@@ -21,11 +21,35 @@ func TestPassiveFilter(t *testing.T) {
 		return passiveFilter{}.rejects(spec, n) != nil
 	}
 	forced := func(c *st.Cluster) { c.Job.SubmitTime += int64(time.Second) }
+	share := func(kind string) st.Change {
+		return func(c *st.Cluster) {
+			c.Volume.NodeID, c.Volume.Pool, c.Volume.Network = "", nil, &state.NetworkVolume{Type: kind}
+		}
+	}
+	inlineShare := func(c *st.Cluster) {
+		block := map[string]any{"type": "nfs"}
+		for _, key := range []string{"options", "driver_config", "volume_options", "mount"} {
+			block = map[string]any{key: []any{block}}
+		}
+		c.Job.TaskGroups[0].Tasks[0].Config = block
+	}
+	byName := func(c *st.Cluster) {
+		g := &c.Job.TaskGroups[0]
+		g.Volumes, g.Tasks[0].VolumeMounts = nil, nil
+		g.Tasks[0].Config = map[string]any{"volumes": []any{"data:/data"}}
+	}
+	nfs, smb := share(state.VolumeTypeNFS), share(state.VolumeTypeSMB)
 
 	st.Check(t, st.Restored, waits, st.Cases[bool]{
-		true: {"CSI volume": st.All(st.Passive, st.CSIVolume), "unfinished run": st.All(st.Passive, periodicParent)},
+		true: {
+			"CSI volume": st.All(st.Passive, st.CSIVolume), "unfinished run": st.All(st.Passive, periodicParent),
+			"NFS": st.All(st.Passive, nfs), "SMB": st.All(st.Passive, smb),
+			"inline share": st.All(st.Passive, inlineShare), "share by name": st.All(st.Passive, nfs, byName),
+		},
 		false: {
-			"active": st.CSIVolume, "pool volume": st.Passive, "forced run": st.All(st.Passive, periodicParent, forced),
+			"active with shares": st.All(nfs, inlineShare),
+			"active":             st.CSIVolume, "pool volume": st.Passive,
+			"forced run": st.All(st.Passive, periodicParent, forced),
 		},
 	})
 }

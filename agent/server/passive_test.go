@@ -49,3 +49,31 @@ func TestPassiveServer(t *testing.T) {
 		}
 	})
 }
+
+func TestPassiveServerWaitsForActivation(t *testing.T) {
+	withLeader(t, "snapshots, logs and joins", "", func(l *testLeader) {
+		l.load(st.Passive, st.Row(&state.Keyring{}))
+		apply := func(cmd state.Command) {
+			err, _ := l.store.ApplyCommand(l.store.Snapshot().Index()+1, st.Term, cmd).(error)
+			l.ok(err)
+		}
+
+		join := &api.EnrolRequest{Invitation: "i", NodeID: "b"}
+		apply(state.SetLogSettings{Settings: state.LogSettings{Endpoint: "https://logs.example.com"}})
+		apply(state.Invite{Time: l.Now(),
+			Invitation: state.Invitation{ID: "i", SecretHash: trust.SecretHash(join.Secret), Uses: 1, TTL: time.Hour}})
+
+		for _, active := range []bool{false, true} {
+			for what, got := range map[string]bool{
+				"takes snapshots":    l.newBackupScheduler().UpToDate(),
+				"forwards logs":      l.withClusterInfo(l.store.Snapshot(), new(api.PollResponse)).LogDestination != 0,
+				"admits an old node": l.checkEnrollment(l.t.Context(), join) == nil,
+			} {
+				if got != active {
+					l.t.Errorf("active %t: it %s: %t", active, what, got)
+				}
+			}
+			apply(state.ActivateCluster{})
+		}
+	})
+}
