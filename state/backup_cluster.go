@@ -55,14 +55,22 @@ func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*S
 
 	for v := range s.Volumes() {
 		if !v.Deleted && !v.Remote() && v.location() != "" {
-			t.addStandby(b, v.Key(), "")
+			t.addStandby(s, b, v.Key(), "")
 		}
 	}
 	for o := range s.VolumeOwners() {
 		for _, id := range o.Nodes {
 			if s.Volume(o.Key) == nil {
-				t.addStandby(b, o.Key, id)
+				t.addStandby(s, b, o.Key, id)
 			}
+		}
+	}
+
+	// Older servers could not keep jobs off a unit from different times.
+	if slices.ContainsFunc(t.next.VolumeRestores(), func(r *VolumeRestore) bool { return r.Unmatched }) {
+		t.term = s.LeadTerm()
+		if _, err := t.run(RaiseLevel{Term: t.term, Level: feature.BackupContents}); err != nil {
+			return nil, err
 		}
 	}
 
@@ -73,22 +81,26 @@ func (s *Snapshot) WithRestores(b *Backup, self TrustedNode, lostNodes bool) (*S
 	return t.next, err
 }
 
-// addStandby prepares the restore of a volume, or of the data of a named volume on one node.
-func (t *tx) addStandby(b *Backup, key, origin string) {
-	s := t.next
+// addStandby prepares the restore of a volume, or of the data of a named volume on one node. s is the saved state.
+func (t *tx) addStandby(s *Snapshot, b *Backup, key, origin string) {
 	b, whole := s.backupOfUnit(b, key, origin)
 	r := &VolumeRestore{Key: key, Origin: origin, NodeID: origin, Backup: b.ID, Standby: true}
 	if !s.VolumeOwner(key).DataLost {
 		r.From = s.newestSaved(b, key, origin)
-		r.Unmatched = !whole && r.From.Error != "" && s.Level() >= feature.BackupContents
+		r.Unmatched = !whole && r.From.Error != ""
 	}
 
-	if s.lacksRestoredData(key, origin) { // that restore continues
+	if old := s.unfinishedRestore(key, origin); old != nil { // it continues
+		if !whole {
+			unmatched := *old
+			unmatched.Unmatched = true
+			t.putRestore(&unmatched)
+		}
 		return
 	}
 
 	v := s.Volume(key)
-	neverCreated := v != nil && v.Dir == "" && (v.Pool == nil || !v.Pool.Created)
+	neverCreated := v != nil && v.neverCreated()
 	lostEarlier := origin != "" && s.nodeGone(origin)
 	if r.From.Snapshot == "" && (neverCreated || lostEarlier) {
 		return
@@ -102,6 +114,8 @@ func (t *tx) addStandby(b *Backup, key, origin string) {
 	}
 }
 
+func (v *Volume) neverCreated() bool { return v.Dir == "" && (v.Pool == nil || !v.Pool.Created) }
+
 // newestSaved returns the data to restore for a volume. If b lacks it because it has not been saved since it was
 // restored onto another node or under another name, that is the source of that restore.
 func (s *Snapshot) newestSaved(b *Backup, key, origin string) (newest BackupVolume) {
@@ -114,18 +128,23 @@ func (s *Snapshot) newestSaved(b *Backup, key, origin string) (newest BackupVolu
 
 	for r := range tableOf[VolumeRestore](s).prefixed(rowKey(key, "")) {
 		if newest.Error != "" && newest.Snapshot == "" && r.Complete && r.NodeID == origin {
-			return r.From
+			older := r.From
+			older.Error = newest.Error
+			return older
 		}
 	}
 	return newest
 }
 
-// lacksRestoredData reports whether a volume has yet to get its data back from an earlier backup.
-func (s *Snapshot) lacksRestoredData(key, origin string) bool {
-	return slices.ContainsFunc(s.activeRestores(key), func(r *VolumeRestore) bool {
+// unfinishedRestore returns the restore by which a volume has yet to get its data back from an earlier backup, or nil.
+func (s *Snapshot) unfinishedRestore(key, origin string) *VolumeRestore {
+	for _, r := range s.activeRestores(key) {
 		same := r.Origin == origin || r.NodeID == origin
-		return same && (r.Empty || r.Standby)
-	})
+		if same && (r.Empty || r.Standby) {
+			return r
+		}
+	}
+	return nil
 }
 
 // NoteNodeReturn records that the agent of an AwaitedNode has responded.

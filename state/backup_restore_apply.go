@@ -219,6 +219,9 @@ func (c PlaceRestores) apply(t *tx) (any, error) {
 		}
 
 		r, needsNode := *old, t.next.RestoreNeedsNode(old)
+		if r.Standby && t.next.Level() >= feature.BackupContents && t.next.joinsSurvivor(old, c.NodeID) {
+			r.Unmatched = true
+		}
 		r.Standby, r.Empty, r.Generation = false, true, t.next.Generation()
 		r.Copied, r.Problem, r.Failing = 0, "", false
 		r.Tried = append(without(r.Tried, c.NodeID), c.NodeID)

@@ -3,9 +3,9 @@ package state
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
@@ -20,8 +20,11 @@ type PendingRestore struct {
 	// For a named volume, Origin is VolumeRestore.Origin and SavedOn is BackupVolume.NodeID.
 	Origin  string `json:",omitempty"`
 	SavedOn string `json:",omitempty"`
-	// Unmatched replaces the other fields if no backup has matching data; see VolumeRestore.Unmatched.
+	// Unmatched replaces the fields above if no backup or snapshot is known to have matching data.
 	Unmatched bool `json:",omitempty"`
+	// KeepAs names the snapshot that will keep the current contents of a pool volume. The volumes of a unit get the
+	// same name only for contents that match. If it is "", the node chooses one.
+	KeepAs string `json:",omitempty"`
 }
 
 // IsZero reports whether no restore is pending.
@@ -41,10 +44,6 @@ func (o *VolumeOwner) PendingCommand() string {
 	}
 	if p.Backup != "" {
 		return restoreCommand(o.Namespace, o.Name, p.Backup, p.SavedOn)
-	}
-
-	if strings.HasPrefix(p.Snapshot, "before-restore-") { // each volume has its own time in that name
-		p.Snapshot = "before-restore-TIME"
 	}
 	return suggest.Command("volume restore", o.Namespace, o.Name, p.Snapshot)
 }
@@ -105,11 +104,15 @@ func (c StartRestores) apply(t *tx) (any, error) {
 			return nil, err
 		}
 
-		pending := PendingRestore{Backup: r.Backup, Origin: r.Origin}
+		o := t.next.VolumeOwner(r.Key)
+		pending := PendingRestore{Backup: r.Backup, Origin: r.Origin, KeepAs: o.Pending.KeepAs}
+		if o.Pending.IsZero() && !t.next.RestoreNeedsNode(r) {
+			pending.KeepAs = undoname.ForBackup(t.next.Date(t.now), t.index)
+		}
 		if r.Origin != "" {
 			pending.SavedOn = r.From.NodeID
 		}
-		if o := t.next.VolumeOwner(r.Key); o.pendingElsewhere(r) {
+		if o.pendingElsewhere(r) {
 			return nil, volumeError("restore", r.Key)(fmt.Errorf("its restore on node %s is incomplete; first run "+
 				"`%s`: %w", t.next.nodeName(o.Pending.Origin), o.PendingCommand(), ErrConflict))
 		}
@@ -166,7 +169,9 @@ func (c NoteReplacement) info() commandInfo {
 
 func (c NoteReplacement) apply(t *tx) (any, error) {
 	for _, key := range sortedKeys(c.Pending) {
-		if v := t.next.Volume(key); v != nil && !v.Deleted && !t.next.restoreRequested(key) {
+		v := t.next.Volume(key)
+		deleted := !t.next.VolumeExists(key) || v != nil && v.Deleted
+		if !deleted && !t.next.restoreRequested(key) {
 			t.setPending(key, c.Pending[key])
 		}
 	}
@@ -188,6 +193,13 @@ func (t *tx) outdateCopies(key string) {
 	}
 }
 
+// unitSource is the data that a cluster restore would give to one volume of a unit.
+type unitSource struct {
+	key, origin string
+	from        BackupVolume
+	fixed       bool // an earlier restore continues with this data
+}
+
 // backupOfUnit returns b, unless it has a volume's unit from different times and an earlier backup saved all of it.
 // whole is false if the result has the unit from different times.
 func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole bool) {
@@ -195,16 +207,16 @@ func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole
 		return b, true
 	}
 
-	own := s.newestSaved(b, key, origin)
-	unit := s.unitInBackup(b, own)
-	if !slices.ContainsFunc(unit, func(v BackupVolume) bool { return !v.SavedWith(own) }) {
+	unit := s.unitSources(b, key, origin)
+	if s.savedTogether(unit) {
 		return b, true
 	}
 
 	for _, earlier := range slices.Backward(s.OwnBackups()) {
-		lacks := func(v BackupVolume) bool {
-			old := s.newestSaved(earlier, v.Key, s.originOf(v))
-			return old.Snapshot == "" || old.Error != ""
+		lacks := func(u unitSource) bool {
+			old := s.newestSaved(earlier, u.key, u.origin)
+			differs := u.fixed && old.Snapshot != u.from.Snapshot
+			return old.Snapshot == "" || old.Error != "" || differs
 		}
 		if earlier.ID < b.ID && !slices.ContainsFunc(unit, lacks) {
 			return earlier, true
@@ -213,25 +225,65 @@ func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole
 	return b, false
 }
 
-// originOf returns the node of a named volume's entry, or "" for other volumes.
-func (s *Snapshot) originOf(v BackupVolume) string {
-	if s.Volume(v.Key) != nil {
-		return ""
+// savedTogether reports whether one backup has saved all the data.
+func (s *Snapshot) savedTogether(unit []unitSource) bool {
+	if !slices.ContainsFunc(unit, func(u unitSource) bool { return !u.from.SavedWith(unit[0].from) }) {
+		return true
 	}
-	return v.NodeID
+
+	return slices.ContainsFunc(s.Backups(), func(b *Backup) bool {
+		return !slices.ContainsFunc(unit, func(u unitSource) bool {
+			saved := func(v BackupVolume) bool { return v.Error == "" && v.Snapshot == u.from.Snapshot }
+			return !slices.ContainsFunc(b.Volumes, saved)
+		})
+	})
 }
 
-// unitInBackup returns the entries with data of own's unit. The jobs determine it, because an entry that is repeated
-// from an earlier backup, or was written before level 6, may lack BackupVolume.Unit.
-func (s *Snapshot) unitInBackup(b *Backup, own BackupVolume) []BackupVolume {
-	nodeID := own.NodeID
-	if v := s.Volume(own.Key); v != nil {
+// unitSources returns the sources of a volume's unit in b, without the volumes that have no data.
+func (s *Snapshot) unitSources(b *Backup, key, nodeID string) (unit []unitSource) {
+	own := s.newestSaved(b, key, nodeID)
+	if v := s.Volume(key); v != nil {
 		nodeID = v.NodeID
 	}
 
-	keys := s.VolumeUnits(nodeID, s.BacksUp)[own.Key]
-	return slices.DeleteFunc(slices.Clone(b.Volumes), func(v BackupVolume) bool {
-		otherNode := s.originOf(v) != "" && v.NodeID != nodeID
-		return !slices.Contains(keys, v.Key) || otherNode || v.Snapshot == ""
+	units := s.VolumeUnits(nodeID, s.BacksUp)
+	keys := units[key]
+	if keys == nil && own.Unit != "" { // its job has been purged
+		for _, v := range b.Volumes {
+			if v.Unit == own.Unit && v.NodeID == own.NodeID && units[v.Key] == nil {
+				keys = append(keys, v.Key)
+			}
+		}
+	}
+
+	for _, key := range keys {
+		u := unitSource{key: key}
+		if s.Volume(key) == nil {
+			u.origin = nodeID
+		}
+
+		u.from = s.newestSaved(b, key, u.origin)
+		if r := s.unfinishedRestore(key, u.origin); r != nil {
+			u.from, u.fixed = r.From, true
+			u.from.Error = "it was being restored"
+		}
+		if u.from.Snapshot != "" {
+			unit = append(unit, u)
+		}
+	}
+	return unit
+}
+
+// joinsSurvivor reports whether a restore on standby would put the data of a backup alongside the newer data of a
+// volume of its unit, such as a surviving replica.
+func (s *Snapshot) joinsSurvivor(r *VolumeRestore, nodeID string) bool {
+	return slices.ContainsFunc(s.VolumeUnits(nodeID, s.BacksUp)[r.Key], func(key string) bool {
+		v := s.Volume(key)
+		if v == nil || v.Deleted || v.neverCreated() {
+			return false
+		}
+
+		other := tableOf[VolumeRestore](s).get(rowKey(key, ""))
+		return other == nil || other.Standby && other.Ended == 0 && !s.RestoreNeedsNode(other)
 	})
 }

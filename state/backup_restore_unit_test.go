@@ -137,10 +137,13 @@ func TestAwaitsNamedVolume(t *testing.T) {
 }
 
 func TestClusterRestoreTakesAUnitFromOneBackup(t *testing.T) {
-	partial := &state.Backup{ID: "2", Volumes: []state.BackupVolume{ // without Unit, as before level 6
-		{Key: "data", NodeID: "a", Snapshot: "old", Error: "unreadable"},
-		{Key: "wal", NodeID: "a", Snapshot: "new", Time: 2},
-	}}
+	partial := &state.Backup{ID: "2"}
+	base := st.All(st.SecondVolume(nil), directory, func(*st.Cluster) {
+		partial.Volumes = []state.BackupVolume{ // without Unit, as before level 6
+			{Key: "data", NodeID: "a", Snapshot: "old", Error: "unreadable"},
+			{Key: "wal", NodeID: "a", Snapshot: "new", Time: 2},
+		}
+	})
 	restore := func(c *st.Cluster) (outcome string) {
 		s, err := c.Snapshot().WithRestores(partial, state.TrustedNode{NodeID: "new"}, false)
 		if err != nil {
@@ -151,16 +154,55 @@ func TestClusterRestoreTakesAUnitFromOneBackup(t *testing.T) {
 				Target: s.RestoreTarget(r)})
 			outcome += r.Backup + " "
 		}
-		if s.AwaitsDataOn("data", "a") {
+		if s.AwaitsDataOn("data", "a") && s.Level() > 5 {
 			return outcome + "waits"
 		}
 		return outcome + "starts"
 	}
 
-	st.Check(t, st.All(st.SecondVolume(nil), directory), restore, st.Cases[string]{
-		"1 1 starts": {"earlier backup": backedUp},
-		"2 2 waits":  {"no earlier backup": nil},
-		"2 2 starts": {"no unit": st.ReadOnly},
+	level5 := func(c *st.Cluster) { c.Level = 5 }
+	purged := func(c *st.Cluster) {
+		c.Delete(c.Job)
+		partial.Volumes[0].Unit, partial.Volumes[1].Unit = "u", "u"
+	}
+	unfinished := func(backup, snapshot string) st.Change {
+		from := state.BackupVolume{Snapshot: snapshot}
+		return st.Row(&state.VolumeRestore{Key: "data", Backup: backup, From: from, Empty: true})
+	}
+	movedAndUnsaved := st.All(dockerVolume, func(c *st.Cluster) {
+		c.Job.TaskGroups[0].Tasks[0].Config["volumes"] = []any{"data:/data", "wal:/wal"}
+		c.Add(&state.VolumeRestore{Key: "data", Origin: "b", NodeID: "a", Backup: "0", Ended: 1, Complete: true,
+			From: state.BackupVolume{Key: "data", NodeID: "b", Snapshot: "old"}})
+		partial.Volumes[0].Snapshot = ""
+	})
+
+	st.Check(t, base, restore, st.Cases[string]{
+		"1 1 starts": {
+			"earlier backup": backedUp, "earlier backup at level 5": st.All(backedUp, level5),
+			"purged job": st.All(backedUp, purged), "being restored": st.All(backedUp, unfinished("1", "data")),
+		},
+		"2 2 waits":   {"no earlier backup": nil, "no earlier backup at level 5": level5},
+		"0 2 waits":   {"being restored from another backup": st.All(backedUp, unfinished("0", "oldest"))},
+		"2 0 2 waits": {"not saved since its restore": movedAndUnsaved},
+		"2 2 starts":  {"no unit": st.ReadOnly},
+	})
+}
+
+func TestBackupDoesNotMatchASurvivor(t *testing.T) {
+	standby := func(key string) st.Change { return st.Row(&state.VolumeRestore{Key: key, Standby: true}) }
+	unmatched := func(c *st.Cluster) bool {
+		s := c.Snapshot()
+		refs := []state.RestoreRef{s.VolumeRestores()[0].Ref()}
+		return applied(c.T, s, state.PlaceRestores{Term: st.Term, NodeID: "c", Restores: refs}).
+			VolumeRestores()[0].Unmatched
+	}
+
+	st.Check(t, st.All(st.SecondVolume(nil), directory, st.Removed("a"), standby("data")), unmatched, st.Cases[bool]{
+		true: {"replica": standby("wal"), "its restore was dropped": nil},
+		false: {
+			"no survivor": st.All(standby("wal"), st.Removed("b")), "no unit": st.ReadOnly,
+			"level 5": func(c *st.Cluster) { c.Level = 5 },
+		},
 	})
 }
 

@@ -56,6 +56,7 @@ type Server struct {
 	firstSigningKey      chan struct{} // capacity 1; held while the cluster's first signing key is created
 	routeChanges         keylock.Set   // by namespace; see admitRoutes
 	variablePatches      keylock.Set   // by namespace and path
+	snapshotRestores     keylock.Set   // by namespace and node
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	limitedLog           limit.Log            // rate-limits log entries that clients can trigger

@@ -241,7 +241,7 @@ func deleteVolumeSnapshot(c *call) (*api.VolumeSnapshot, error) {
 
 // replaceContents calls replace for a volume's primary node if the volume is unused and not moving. The node checks
 // that again.
-func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, snapshot string,
+func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
 	replace func(*volumeNode) (*api.VolumeReplaced, error)) (*api.VolumeReplaced, error) {
 	moving := func(v *state.Volume) bool { return v.Copy != nil || v.Pool != nil && v.Pool.Move != nil }
 	on, err := c.volumeOn(snap, v.Key(), v, v.NodeID)
@@ -259,7 +259,8 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, snapshot s
 	}
 
 	var res *api.VolumeReplaced
-	err = c.recordReplacement(snap, v, snapshot, func() (err error) {
+	err = c.recordReplacement(snap, v, from, func(keepAs string) (err error) {
+		on.req.KeepAs = keepAs
 		res, err = replace(on)
 		return err
 	})
@@ -268,7 +269,7 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, snapshot s
 		err = api.NewError(api.CodeConflict, "check its contents, and try again",
 			"volume %s was moved, failed over or deleted while its contents were being replaced", c.id())
 	}
-	c.auditVolume(v.Key(), snapshot, err)
+	c.auditVolume(v.Key(), from.Name, err)
 	return res, err
 }
 
@@ -282,8 +283,7 @@ func restoreVolume(c *call, req *api.VolumeSnapshotRequest) (*api.VolumeReplaced
 	if err != nil {
 		return nil, err
 	}
-	return c.replaceContents(snap, v, s.Name, func(primary *volumeNode) (*api.VolumeReplaced, error) {
-		primary.req.KeepAs = beforeRestore
+	return c.replaceContents(snap, v, *s, func(primary *volumeNode) (*api.VolumeReplaced, error) {
 		if !slices.Contains(s.NodeIDs, v.NodeID) {
 			return c.restoreFromNode(snap, v, s, primary)
 		}
@@ -410,8 +410,8 @@ func importVolume(c *call) (*api.VolumeReplaced, error) {
 	if err != nil {
 		return nil, err
 	}
-	res, err := c.replaceContents(snap, e.row, "", func(on *volumeNode) (*api.VolumeReplaced, error) {
-		on.req.KeepAs = beforeImport
+	var none api.VolumeSnapshot
+	res, err := c.replaceContents(snap, e.row, none, func(on *volumeNode) (*api.VolumeReplaced, error) {
 		body := &relayedBody{r: c.in}
 		res, err := on.client.NodeImportVolume(c.ctx, &on.req, body)
 		if readErr := body.stop(nil); err != nil && readErr != nil {

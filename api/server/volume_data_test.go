@@ -7,20 +7,27 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
 
-// volumeDataFake has the snapshots "monday" and "broken", whose export fails partway through.
+// volumeDataFake has the snapshots "monday", "friday" and "broken", whose export fails partway through.
 type volumeDataFake struct{}
 
 func (volumeDataFake) Snapshots(_ context.Context, req *api.VolumeDataRequest) ([]api.VolumeSnapshot, error) {
 	if req.Action == api.VolumeListSnapshots {
-		return []api.VolumeSnapshot{{ID: "1", Name: "monday"}, {ID: "2", Name: "broken"}}, nil
+		return []api.VolumeSnapshot{
+			{ID: "1", Name: "monday"}, {ID: "2", Name: "broken"}, {ID: "4", Name: "friday"},
+		}, nil
 	}
 	if req.Action == api.VolumeRestoreSnapshot && req.Snapshot == "broken" {
 		return nil, api.NewError(api.CodeConflict, "", "too many snapshots")
+	}
+	if req.Action == api.VolumeRestoreSnapshot {
+		<-time.After(time.Millisecond) // lets concurrent requests overlap
+		return []api.VolumeSnapshot{{ID: "3", Name: req.KeepAs}}, nil
 	}
 	return []api.VolumeSnapshot{{ID: "3", Name: "new"}}, nil
 }

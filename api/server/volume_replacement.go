@@ -1,37 +1,41 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
-// The snapshots with the replaced contents of a volume have these prefixes, followed by the time.
-const beforeRestore, beforeImport = "before-restore", "before-import"
+// beforeImport and the time name the snapshot with the contents that an import has replaced.
+const beforeImport = "before-import"
 
 // noteTimeout limits recording a replacement, which continues if the client has left.
 const noteTimeout = 30 * time.Second
 
 // unitToRestore returns the keys of the volumes that have to be restored from a snapshot if v is, including v. It
-// returns nothing if v is alone, or is catching up with the others. snapshot is "" for an import.
+// returns nothing if v is alone. snapshot is "" for an import.
 func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []string {
-	pending := snap.VolumeOwner(v.Key()).Pending.Snapshot
-	bothUndo := undoSameRestore(snap, v.Key(), snapshot, pending)
-	if snapshot == "" || snapshot == pending || bothUndo || strings.HasPrefix(snapshot, beforeImport+"-") {
+	if snapshot == "" {
 		return nil
 	}
 
 	include := func(key string) bool {
 		other := snap.Volume(key)
-		return other != nil && other.Pool != nil && !other.Deleted && other.Namespace == v.Namespace &&
-			other.NodeID == v.NodeID
+		if other == nil {
+			return snap.BacksUp(key) && slices.Contains(snap.VolumeOwner(key).Nodes, v.NodeID)
+		}
+
+		alongside := !other.Deleted && other.NodeID == v.NodeID
+		return alongside && (other.Pool != nil || snap.BacksUp(key))
 	}
 	unit := snap.VolumeUnits(v.NodeID, include)[v.Key()]
 	if unit == nil { // its job has been purged
@@ -48,50 +52,110 @@ func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []str
 	return unit
 }
 
-// undoSameRestore reports whether a snapshot of a volume and one of another volume may have what one restore replaced.
-// The state knows these names only for the latest restore from a backup.
-func undoSameRestore(snap *state.Snapshot, key, own, other string) bool {
-	kept := func(r *state.VolumeRestore) bool { return r.Previous == other }
-	for _, r := range snap.VolumeRestores() {
-		if r.Key != key {
-			continue
-		}
-		if unit := snap.RestoredWith(r); len(unit) > 0 && slices.ContainsFunc(unit, kept) != (r.Previous == own) {
-			return false
-		}
-	}
-	return strings.HasPrefix(own, beforeRestore+"-") && strings.HasPrefix(other, beforeRestore+"-")
+// replacementPlan has the values of VolumeOwner.Pending, by key, around the replacement of one volume's contents.
+type replacementPlan struct {
+	before, during, after map[string]state.PendingRestore
 }
 
-// recordReplacement calls replace. It keeps jobs off a pool volume's unit until all of it is restored, and failovers
-// off the replicas that have the former contents.
-func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, snapshot string, replace func() error) error {
-	if v.Pool == nil || snap.Level() < feature.BackupContents {
-		return replace()
+// planReplacement makes the volumes of a unit wait for the snapshot that the one with key own is restored from. lacks
+// reports whether another one is known not to have a matching snapshot.
+func planReplacement(snap *state.Snapshot, unit []string, own, snapshot string, now int64,
+	lacks func(key string) bool) replacementPlan {
+	type byKey = map[string]state.PendingRestore
+	plan := replacementPlan{before: byKey{}, during: byKey{}, after: byKey{own: {}}}
+	if snap.VolumeOwner(own).Pending.Snapshot == snapshot { // it is catching up with the others
+		return plan
 	}
 
-	before, during := map[string]state.PendingRestore{}, map[string]state.PendingRestore{}
-	for _, key := range unitToRestore(snap, v, snapshot) {
+	for _, key := range unit {
+		if snap.VolumeOwner(key).Namespaces()[0] != snap.VolumeOwner(own).Namespaces()[0] {
+			plan.after[own] = state.PendingRestore{Unmatched: true} // the caller may not block that volume
+			continue
+		}
+
+		old := snap.VolumeOwner(key).Pending
+		next := state.PendingRestore{Snapshot: snapshot, KeepAs: old.KeepAs}
+		if old.IsZero() {
+			next.KeepAs = undoname.ForSnapshot(snap.Date(now), snap.Index())
+		}
+
+		if key != own && lacks(key) {
+			next.Snapshot, next.Unmatched = "", true
+			neverReplaced := old.KeepAs == snapshot && !undoname.IsForBackup(snapshot) // a cancel can come too late
+			if neverReplaced {
+				plan.after[key] = state.PendingRestore{}
+			}
+		}
+		plan.before[key], plan.during[key] = old, next
+	}
+	return plan
+}
+
+// snapshotsMatch reports whether the snapshots of two volumes belong together. Volumes that had no common job may have
+// got the same name at different times, or from a script that took one after the other.
+func snapshotsMatch(a, b api.VolumeSnapshot) bool {
+	inTurn := time.Duration(a.Time-b.Time).Abs() < time.Minute
+	return a.Name == b.Name && (inTurn || undoname.IsComplete(a.Name))
+}
+
+// lacksSnapshot reports whether a volume is known to have no snapshot that matches one of another volume.
+func (c *call) lacksSnapshot(snap *state.Snapshot, key string, other api.VolumeSnapshot) bool {
+	v := snap.Volume(key)
+	if v == nil || v.Pool == nil {
+		return true
+	}
+
+	all := c.snapshotsOf(snap, v)
+	matches := func(s api.VolumeSnapshot) bool { return snapshotsMatch(s, other) }
+	onPrimary := func(s api.VolumeSnapshot) bool { return slices.Contains(s.NodeIDs, v.NodeID) }
+	listed := len(all.Warnings) == 0 || slices.ContainsFunc(all.Snapshots, onPrimary)
+	return listed && !slices.ContainsFunc(all.Snapshots, matches)
+}
+
+// recordReplacement calls replace with VolumeDataRequest.KeepAs. It keeps jobs off a pool volume's unit until all of it
+// is restored, and failovers off the replicas that have the former contents. from is zero for an import.
+func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
+	replace func(keepAs string) error) error {
+	keepAs := undoname.Prefix
+	if from.Name == "" {
+		keepAs = beforeImport
+	}
+	if v.Pool == nil || snap.Level() < feature.BackupContents {
+		return replace(keepAs)
+	}
+
+	unit := unitToRestore(snap, v, from.Name)
+	if len(unit) > 0 { // concurrent restores of different snapshots would each release their own volume
+		unlock, err := c.s.snapshotRestores.LockContext(c.ctx, v.Namespace+"/"+v.NodeID)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		snap = c.s.b.State.Snapshot()
+	}
+
+	lacks := func(key string) bool { return c.lacksSnapshot(snap, key, from) }
+	plan := planReplacement(snap, unit, v.Key(), from.Name, c.s.b.Now(), lacks)
+	for _, key := range slices.Sorted(maps.Keys(plan.during)) {
 		if len(snap.VolumeUsersOn(key, v.NodeID)) > 0 || snap.AwaitsRestore(key) {
 			name := snap.VolumeOwner(key).Name
 			return api.NewError(api.CodeConflict, "stop its jobs; see "+c.command("volume status", name),
 				"volume %s must be restored together with %s, but is in use", name, v.Name)
 		}
-		before[key], during[key] = snap.VolumeOwner(key).Pending, state.PendingRestore{Snapshot: snapshot}
 	}
-	if err := c.noteReplacement(during, ""); err != nil {
+	if err := c.noteReplacement(plan.during, ""); err != nil {
 		return err
 	}
 
-	err := replace()
+	err := replace(cmp.Or(plan.during[v.Key()].KeepAs, snap.VolumeOwner(v.Key()).Pending.KeepAs, keepAs))
 	switch {
 	case leavesUnchanged(err):
-		return errs.First(err, c.noteReplacement(before, ""))
+		return errs.First(err, c.noteReplacement(plan.before, ""))
 	case err != nil:
 		return errs.First(err, c.noteReplacement(nil, v.Key()))
 	}
 
-	if err := c.noteReplacement(map[string]state.PendingRestore{v.Key(): {}}, v.Key()); err != nil {
+	if err := c.noteReplacement(plan.after, v.Key()); err != nil {
 		return api.NewError(api.CodeConflict, "repeat the command",
 			"the contents of volume %s were replaced, but the cluster has not recorded that: %s", v.Name, err)
 	}

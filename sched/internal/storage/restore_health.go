@@ -61,7 +61,7 @@ func (i inspector) inspectPending(o *state.VolumeOwner) {
 
 	if o.Pending.Unmatched {
 		i.problem("volume is from another time than the others of its allocation",
-			"No backup has saved all of them together, so no job may use it.",
+			"No backup or snapshot of it is known to match them, so no job may use it.",
 			i.suggest("If the application can use these contents, keep them", "allow-empty"))
 		return
 	}
@@ -69,10 +69,6 @@ func (i inspector) inspectPending(o *state.VolumeOwner) {
 	choices := []state.Suggested{
 		{Text: "Restore it", Command: o.PendingCommand()},
 		i.suggest("If its current contents match theirs, keep them", "allow-empty"),
-	}
-	if o.Pending.Snapshot != "" {
-		choices[0].Text += ", if it has that snapshot"
-		choices = append(choices, i.suggest("List its snapshots", "snapshot list"))
 	}
 	i.problem("volume has not been restored with the others of its allocation",
 		"Their contents may be from different times, so no job may use it.", choices...)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
@@ -130,9 +131,13 @@ func (m *Manager) create(ctx context.Context, req *api.VolumeDataRequest) (s poo
 	return m.take(ctx, req, manualPrefix, pool.Snapshot{Name: req.Snapshot, Kind: pool.Manual})
 }
 
-// unusedName returns a name that consists of a prefix and a time.
+// unusedName returns a name that consists of a prefix and a time, unless the leader has chosen the whole name.
 func unusedName(prefix string, now time.Time, taken []pool.Snapshot) string {
 	base := prefix + now.UTC().Format("-20060102-150405")
+	if undoname.IsComplete(prefix) {
+		base = prefix
+	}
+
 	name := base
 	for n := 2; slices.ContainsFunc(taken, func(s pool.Snapshot) bool { return s.Name == name }); n++ {
 		name = fmt.Sprintf("%s-%d", base, n)

@@ -155,3 +155,17 @@ func TestScheduleDeletesOnlyExpiredSnapshots(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreKeepsContentsUnderTheLeadersName(t *testing.T) {
+	const name = "before-restore-20270101-000000-7"
+	m := newManager(t)
+	req := &api.VolumeDataRequest{Action: api.VolumeRestoreSnapshot, PoolID: "a", Snapshot: "s", KeepAs: name}
+	_, err := m.create(t.Context(), req)
+	must(t, err)
+
+	for _, want := range []string{name, name + "-2"} { // a repetition replaces other contents
+		if got, err := m.Snapshots(t.Context(), req); err != nil || got[0].Name != want {
+			t.Errorf("got %v and %v, want %s", got, err, want)
+		}
+	}
+}

@@ -149,9 +149,9 @@ func historyOf(backups []*state.Backup) history {
 
 // fallback returns the entry of a volume that could not be saved, which names its previous snapshot.
 func (h history) fallback(v state.BackupVolume, reason string) state.BackupVolume {
-	v = cmp.Or(h[backupmanifest.Original(v.Repository)], v)
-	v.Uploaded, v.Error = 0, shorten(reason)
-	return v
+	old := cmp.Or(h[backupmanifest.Original(v.Repository)], v)
+	old.Uploaded, old.Error, old.Unit = 0, shorten(reason), cmp.Or(v.Unit, old.Unit)
+	return old
 }
 
 // awaited returns entries for the lost volumes that saved lacks. Their last backup must not expire while jobs wait.

@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/rest"
+	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -304,7 +306,7 @@ func restoreRequest(snap *state.Snapshot, r *state.VolumeRestore) *api.NodeResto
 	to, from := snap.RestoreTarget(r), r.From
 	req := &api.NodeRestoreRequest{
 		Volume: api.VolumeDataRequest{Key: r.Key, Dir: to.Dir, PoolID: to.PoolID, Generation: to.Generation,
-			KeepAs: "before-restore"},
+			KeepAs: cmp.Or(snap.VolumeOwner(r.Key).Pending.KeepAs, undoname.Prefix)},
 		From: api.SavedVolume{Snapshot: from.Snapshot, Bytes: from.Bytes, Mode: from.Mode, UID: from.UID,
 			GID: from.GID, Allocated: from.Allocated},
 		IfEmpty: r.Generation != snap.Generation(), // it may have completed, and jobs may have written since
