@@ -137,7 +137,7 @@ func allocRoutes() []Route {
 		{
 			Name: "alloc.stop", Method: put, Path: "/v1/allocation/{id}/stop",
 			Capability: CapAllocLifecycle, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
-			Query:    []string{"no_shutdown_delay"},
+			Query:    []string{"no_shutdown_delay", "prepare_first"},
 			Response: reflect.TypeFor[WriteResponse](), Doc: "stop an allocation; a new one replaces it",
 		},
 		{
@@ -181,6 +181,14 @@ func (c *Client) Allocation(ctx context.Context, id string, q QueryOptions) (*Al
 // StopAllocation stops an allocation; a new one replaces it.
 func (c *Client) StopAllocation(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "alloc.stop", id, w, w.stopQuery(), nil)
+}
+
+// RescheduleAllocation is like StopAllocation, but a working allocation keeps running until a node has the images and
+// secrets of its replacement. Below feature level 6 it does not wait.
+func (c *Client) RescheduleAllocation(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
+	query := w.stopQuery()
+	query.Set("prepare_first", "true")
+	return writeInto[WriteResponse](ctx, c, "alloc.stop", id, w, query, nil)
 }
 
 // RestartAllocation restarts one task of an allocation in place, or all of them when task is "".

@@ -123,7 +123,7 @@ func sentRow(a *state.Alloc) *state.Alloc {
 	row.ReportSeq = 0
 	row.ClientModifyTime = 0
 	row.ModifyIndex = 0
-	row.NextAllocation, row.Migrate = "", false
+	row.NextAllocation, row.Migrate, row.PrepareFirst = "", false, false
 	return &row
 }
 

@@ -19,7 +19,11 @@ type VariablesRequest struct {
 }
 
 // VariablesResponse holds the variables as of the allocation's read index. Variables that do not exist are omitted.
-type VariablesResponse struct{ Variables []Variable }
+type VariablesResponse struct {
+	Variables []Variable
+	// Awaited lists, by path, the missing items without which the task must not replace a running one.
+	Awaited map[string][]string `json:",omitempty"`
+}
 
 func peerVariableRoutes() []Route {
 	return []Route{{

@@ -143,20 +143,24 @@ func TestPreparedStartNeedsNoRegistry(t *testing.T) {
 	})
 }
 
-func TestPreparationAcceptsItemThatWasMissing(t *testing.T) {
-	typo := strings.Replace(plainSecretEnv, `"key"`, `"typo"`, 1)
-	for running, want := range map[string]bool{typo: true, plainSecretEnv: false} {
-		withStartInputs(t, func(t *testing.T, h *harness, _ *startInputs) {
-			h.run(withSecretBlock(running, nil))
-			next := withSecretBlock(typo, nil)
-			next.Alloc.ID, next.Alloc.PreviousAllocation = "next", allocID
-			h.runner.Prepare([]runtime.PrepareOrder{{Assigned: next}})
-			h.sleep(time.Second)
-			if got := h.runner.Prepared()["next"]; got.Ready != want {
-				t.Errorf("got %+v, want Ready = %t", got, want)
-			}
-		})
-	}
+func TestReplacementWaitsForAwaitedItem(t *testing.T) {
+	withStartInputs(t, func(t *testing.T, h *harness, s *startInputs) {
+		s.variable.Store(&templates.Variable{Path: "app", Index: 1, Awaited: []string{"key"}})
+		as := withSecretBlock(plainSecretEnv, nil)
+		h.runner.Prepare([]runtime.PrepareOrder{{Assigned: as}})
+		h.sleep(10 * time.Second)
+		if got := h.runner.Prepared()[allocID]; !got.Failed || !strings.Contains(got.Error, `item "key"`) {
+			t.Errorf("got %+v", got)
+		}
+
+		h.runner.Prepare(nil)
+		h.run(as)
+		h.wantRunning(0)
+
+		s.variable.Store(&templates.Variable{Path: "app", Index: 1}) // the old allocation is gone
+		h.sleep(2 * time.Minute)
+		h.wantRunning(1)
+	})
 }
 
 // retryingPuller retries its pulls for ever. It needs a network namespace, as a container with sysctls does.

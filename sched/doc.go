@@ -17,7 +17,7 @@
 //	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
 //	rollouts     track progress, promotion and failure    reconcile_rollout.go
 //	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
-//	preparations delay stops until a node is prepared     reconcile_prepare.go
+//	preparations delay stops until a node is prepared     reconcile_prepare*.go
 //	succession   keeps renamed groups until replaced      reconcile_predecessors.go, reconcile_displace.go
 //	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
 //	held         orders starts, and separates singletons  reconcile_order.go

@@ -80,6 +80,8 @@ type pass struct {
 
 	quotas map[string]*quotaLedger // by name, created on demand
 	pools  poolLedger
+
+	unprepared map[state.JobKey]bool // cache of isUnprepared
 }
 
 // run plans the jobs in order until the plan is full, and records in requeue which jobs to evaluate again. It reports
@@ -128,7 +130,8 @@ func (p *pass) planJob(job *state.Job) outcome {
 	if d.rollout != nil {
 		p.builder.setRollout(d.rollout)
 	}
-	p.holdRemovedGroups(&out)
+	p.holdRenamed(&out)
+	p.holdCanaries(&out)
 	if n := p.builder.admitStops(d.stops); n < len(d.stops) {
 		d.stops, out.complete = d.stops[:n], false
 	}
@@ -182,6 +185,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	p.holdSingletons(out, g)
 	p.holdCounterparts(out, g)
 	g.holdForPruned(out.diff)
+	g.holdForPreparedNode(out.diff)
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
 	}

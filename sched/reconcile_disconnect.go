@@ -49,8 +49,8 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 
 // keepsUnreachable reports whether an allocation on the unreachable node n must not be replaced yet. rule may be nil.
 func (d *jobDiff) keepsUnreachable(a *state.Alloc, n *state.Node, rule *state.Disconnect) bool {
-	keep := rule != nil && !rule.Replace && !a.Migrate
-	if until := d.expectedUntil(n); until > d.now && !a.Fenced && !a.Migrate {
+	keep := rule != nil && !rule.Replace && !a.MustMigrate()
+	if until := d.expectedUntil(n); until > d.now && !a.Fenced && !a.MustMigrate() {
 		keep, d.due = true, earlier(d.due, until)
 	}
 	if rule != nil && rule.StopOnClientAfter > 0 {

@@ -236,8 +236,9 @@ func (d *jobDiff) isStopping(a *state.Alloc) bool {
 	return a.TerminalDesired() || slices.ContainsFunc(d.stops, func(s stop) bool { return s.alloc == a })
 }
 
-// nodeWithout returns the position of a node that could take a request once the victims have stopped, or -1.
-func (g *groupOutcome) nodeWithout(r *request, victims []displaceable) int {
+// nodeWithout returns the position of a node that could take a request once the victims have stopped, or -1. It
+// tries the preferred positions first.
+func (g *groupOutcome) nodeWithout(r *request, victims []displaceable, preferred ...int) int {
 	s := g.searchFor(r.spec)
 	if r.kind != requestMissing { // the slot's own allocation can stop first too
 		victims = append(slices.Clip(victims), displaceable{alloc: cmp.Or(r.alongside, r.stop), group: g.groupDiff})
@@ -263,16 +264,22 @@ func (g *groupOutcome) nodeWithout(r *request, victims []displaceable) int {
 		byNode[v.alloc.NodeID] = append(byNode[v.alloc.NodeID], v.alloc)
 	}
 
-	for pos := range s.free {
-		if g.system != nil && pos != g.position(r) || !s.eligible(pos) {
-			continue
+	fits := func(pos int) bool {
+		if pos < 0 || g.system != nil && pos != g.position(r) || !s.eligible(pos) {
+			return false
 		}
 		n := new(*s.candidateAt(pos))
 		for _, a := range byNode[n.node.ID] {
 			n = n.without(a)
 		}
 		n.slot, n.stopped, n.replaces = r.index+1, stopped, nil
-		if r.spec.fits(n) {
+		return r.spec.fits(n)
+	}
+	if i := slices.IndexFunc(preferred, fits); i >= 0 {
+		return preferred[i]
+	}
+	for pos := range s.free {
+		if fits(pos) {
 			return pos
 		}
 	}

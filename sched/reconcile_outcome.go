@@ -21,6 +21,7 @@ func (o *outcome) requeueEntry(changed bool) requeueEntry {
 	entry.rolling, entry.minHealthy = o.rolloutWait()
 	// A system job's rollout also completes if other jobs take the resources that it is waiting for.
 	entry.pending = !o.complete || o.waitsForStop() || o.diff.awaitsDrain || changed || entry.system && entry.rolling
+	entry.pending = entry.pending || o.awaitsRename
 	return entry
 }
 
@@ -30,6 +31,8 @@ type outcome struct {
 	layout   *jobLayout
 	groups   []groupOutcome
 	complete bool // everything that can be done now is in the plan
+
+	awaitsRename bool // a step waits for another job or group, see holdRenamed
 }
 
 // groupOutcome is the result of a pass for one group.

@@ -162,12 +162,12 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stop
 }
 
 // stopHelps reports whether a replacement fits once the old allocation has stopped: on the same node or, if anywhere is
-// set because no other node has been tried, on any node. It is always true for a migration that a user requested.
+// set because no other node has been tried, on any node. It is always true for an allocation that a user stopped.
 func (p *pass) stopHelps(g *groupOutcome, rep *replacement, anywhere bool) bool {
 	s, name := g.searchFor(rep.to), rep.to.group.Name
 	pos := s.fleet.position(rep.old.NodeID)
 	s.layout.add(name, pos, -1)
-	if g.fitsInPlaceOf(rep.to, rep.old) || rep.old.Migrate {
+	if g.fitsInPlaceOf(rep.to, rep.old) || rep.old.MustMigrate() {
 		return true
 	}
 	if (anywhere || s.layout.quota.blocks(rep.to, rep.old)) && g.fitsAfterStop(rep.to, rep.old, p.salt) {

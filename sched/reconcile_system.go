@@ -162,7 +162,7 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 			d.due = earlier(d.due, n.StatusUpdatedAt+int64(garbageNodeAfter))
 		}
 		return stopReason{}
-	case a.Migrate:
+	case a.MustMigrate():
 		return because("stopped at a user's request")
 	case n.Drain != nil:
 		return d.drainStopReason(a, n.Drain)

@@ -42,6 +42,8 @@ type Alloc struct {
 	Slot uint16 `json:",omitempty"`
 	// Fenced is set by the leader once the lease of a singleton has expired, see Snapshot.Fenced. From level 4 on.
 	Fenced bool `json:",omitempty"`
+	// PrepareFirst makes Migrate wait for a Preparation of the replacement. From level 6 on.
+	PrepareFirst bool `json:",omitempty"`
 
 	ClientStatus      string
 	ClientDescription string     `json:",omitempty"`

@@ -47,6 +47,9 @@ func (a *Alloc) hash() uint64 {
 	if a.Slot > 0 {
 		b = hashNumber(b, -int64(a.Slot))
 	}
+	if a.PrepareFirst {
+		b = hashText(b, "prepare")
+	}
 	if a.Fenced {
 		b = hashText(b, "fenced")
 	}

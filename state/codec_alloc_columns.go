@@ -81,7 +81,7 @@ func sameOutsideColumns(a, b *Alloc) bool {
 		a.DesiredStatus == b.DesiredStatus && a.DesiredDescription == b.DesiredDescription && a.Migrate == b.Migrate &&
 		a.NoShutdownDelay == b.NoShutdownDelay && a.DesiredTime == b.DesiredTime && a.RestartTime == b.RestartTime &&
 		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription && a.Fenced == b.Fenced &&
-		sameStopCause(a.DesiredCause, b.DesiredCause)
+		a.PrepareFirst == b.PrepareFirst && sameStopCause(a.DesiredCause, b.DesiredCause)
 }
 
 func sameStopCause(a, b *StopCause) bool { return a == b || a != nil && b != nil && *a == *b }

@@ -82,7 +82,7 @@ type Job struct {
 	// on.
 	Scaled map[string]GroupScale `json:",omitempty"`
 
-	// Replaces lists the pruned jobs whose singletons or data this job takes over. Set by the cluster. From level 5 on.
+	// Replaces lists the pruned jobs whose work this job takes over. Set by the cluster. From level 5 on.
 	Replaces []string `json:",omitempty"`
 
 	// Cause is the code for Reason, if it has one. Set by the cluster. From level 5 on.
@@ -95,6 +95,10 @@ type Job struct {
 	// Multiregion is set only until the CLI has expanded the job, which sets RegionalCopy instead.
 	Multiregion  *Multiregion  `json:",omitempty"`
 	RegionalCopy *RegionalCopy `json:",omitempty" diff:"regional_copy"`
+
+	// ReplacedBy lists the jobs that take over from this pruned job. Although it is stopped, its allocations run until
+	// those jobs are prepared. Set by the cluster. From level 6 on.
+	ReplacedBy []string `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -409,7 +413,7 @@ func (j *Job) ClearClusterFields() {
 	j.SubmittedBy = ""
 	j.restoreDeclaredCounts()
 	j.Scaled = nil
-	j.Replaces = nil
+	j.Replaces, j.ReplacedBy = nil, nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -70,11 +70,12 @@ type StopAlloc struct {
 	Time      int64
 	// NoShutdownDelay skips shutdown_delay, including a delay that is in progress. From level 3 on.
 	NoShutdownDelay bool `json:",omitempty"`
+	PrepareFirst    bool `json:",omitempty"` // see Alloc.PrepareFirst
 }
 
 func (c StopAlloc) info() commandInfo {
-	return commandInfo{kind: "StopAlloc", level: levelIf(false, c.NoShutdownDelay), at: c.Time, request: c.RequestID,
-		object: "alloc " + c.AllocID}
+	level := levelIf(false, c.NoShutdownDelay, false, false, c.PrepareFirst)
+	return commandInfo{kind: "StopAlloc", level: level, at: c.Time, request: c.RequestID, object: "alloc " + c.AllocID}
 }
 
 // JobKey identifies a job.
@@ -330,7 +331,7 @@ func (t *tx) restartJob(old *Job) RegisterJobResult {
 		j.restoreDeclaredCounts()
 		j.Scaled, j.Replaces = nil, nil
 	}
-	j.Stop, j.Purge = false, false
+	j.Stop, j.Purge, j.ReplacedBy = false, false, nil
 	j.PurgeIndex = t.purgeIndex(old)
 	j.Runs = t.nextRuns(old, old)
 	j.JobModifyIndex = t.index
@@ -388,12 +389,12 @@ func (c StopJob) apply(t *tx) (any, error) {
 	if c.NoShutdownDelay {
 		t.skipJobShutdownDelay(c.Namespace, c.JobID)
 	}
-	if old.Stop && (old.Purge || !c.Purge) {
+	if old.Stop && (old.Purge || !c.Purge) && len(old.ReplacedBy) == 0 {
 		return Done{Index: t.index}, nil
 	}
 	j := *old
 	j.Stop = true
-	j.Purge = c.Purge
+	j.Purge, j.ReplacedBy = c.Purge, nil
 	j.Blocked = nil
 	j.JobModifyIndex = t.index
 	if j.Runs != nil {
@@ -416,11 +417,11 @@ func (c StopAlloc) apply(t *tx) (any, error) {
 	if c.NoShutdownDelay {
 		old = t.skipShutdownDelay(old)
 	}
-	if old.TerminalDesired() || old.Migrate {
+	if old.TerminalDesired() || old.MustMigrate() {
 		return Done{Index: t.index}, nil
 	}
 	a := *old
-	a.Migrate = true
+	a.Migrate, a.PrepareFirst = true, c.PrepareFirst
 	t.putAlloc(&a)
 	return Done{Index: t.index}, nil
 }
@@ -452,7 +453,7 @@ func (c RunAgain) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	j := *old
-	j.Stop, j.Purge = false, false
+	j.Stop, j.Purge, j.ReplacedBy = false, false, nil
 	j.PurgeIndex = t.purgeIndex(old)
 	j.JobModifyIndex = t.index
 	j.Runs = t.nextRuns(old, old)

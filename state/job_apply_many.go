@@ -189,6 +189,7 @@ func (t *tx) replaceJobs(stack string, jobs []AppliedJob, stops []JobAt) error {
 	for i, a := range jobs {
 		replaced[i] = t.next.replacedJobs(a.Job, pruned)
 	}
+	renames := t.next.findRenames(jobs, stops)
 
 	if err := t.stopAll(stops); err != nil {
 		return err
@@ -197,6 +198,12 @@ func (t *tx) replaceJobs(stack string, jobs []AppliedJob, stops []JobAt) error {
 		return err
 	}
 
+	for _, r := range renames {
+		t.recordRename(r, jobs)
+		for _, i := range r.successors {
+			replaced[i] = append(replaced[i], r.old.ID)
+		}
+	}
 	for i, a := range jobs {
 		t.recordReplaced(a.Job, replaced[i])
 	}

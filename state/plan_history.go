@@ -35,7 +35,7 @@ func (n unplannedChanges) clone() unplannedChanges {
 // trackAllocChange records an unplanned change, unless the update only reports on a running allocation.
 func (t *tx) trackAllocChange(old, a *Alloc) {
 	if !old.TerminalClient() && !a.TerminalClient() && old.DesiredStatus == a.DesiredStatus &&
-		old.Migrate == a.Migrate && old.Size == a.Size {
+		old.Migrate == a.Migrate && old.PrepareFirst == a.PrepareFirst && old.Size == a.Size {
 		return
 	}
 	t.markUnplanned(a)

@@ -171,3 +171,6 @@ func (a *Alloc) RestartError() (reason string) {
 	})
 	return reason
 }
+
+// MustMigrate reports whether a user has stopped the allocation, whether or not its replacement can start.
+func (a *Alloc) MustMigrate() bool { return a.Migrate && !a.PrepareFirst }

@@ -43,6 +43,7 @@ func (c *Client) readVariables(
 		all[i] = templates.Variable{
 			Path: v.Path, Namespace: v.Namespace, Items: v.Items, Index: v.ModifyIndex,
 			Version: v.Version, CreateIndex: v.CreateIndex, CreateTime: v.CreateTime, ModifyTime: v.ModifyTime,
+			Awaited: resp.Awaited[v.Path],
 		}
 		if version != 0 && v.Version != version {
 			return nil, fmt.Errorf("the server must be upgraded to read an earlier version: %w", runtime.ErrUnavailable)

@@ -22,7 +22,7 @@ var fieldsNotSent = []string{
 	// These become entries of PollResponse.Stop and Rush.
 	"DesiredStatus", "DesiredDescription", "NoShutdownDelay", "Fenced",
 	// Only servers read these.
-	"Migrate", "NextAllocation", "CreateTime", "DesiredTime", "DesiredCause", "ModifyIndex",
+	"Migrate", "PrepareFirst", "NextAllocation", "CreateTime", "DesiredTime", "DesiredCause", "ModifyIndex",
 	// The node derives these.
 	"AllocNode", "Name",
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,12 +52,13 @@ func readAlloc(c *call, snap *state.Snapshot) (*api.AllocView, error) {
 
 func stopAlloc(c *call) (*api.WriteResponse, error) {
 	p := parser{values: c.query}
-	noDelay := p.flag("no_shutdown_delay")
+	noDelay, prepare := p.flag("no_shutdown_delay"), p.flag("prepare_first")
 	if p.err != nil {
 		return nil, p.err
 	}
 	return c.commit(state.StopAlloc{RequestID: c.requestID, AllocID: c.id(), Time: c.s.b.Now(),
-		NoShutdownDelay: noDelay && c.supportsShutdownDelay()})
+		NoShutdownDelay: noDelay && c.supportsShutdownDelay(),
+		PrepareFirst:    prepare && c.s.b.State.Snapshot().Level() >= feature.PrepareFirst})
 }
 
 // supportsShutdownDelay reports whether the feature level supports shutdown_delay. Below that level there is no delay

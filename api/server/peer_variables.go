@@ -24,7 +24,7 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 	if err != nil {
 		return nil, err
 	}
-	resp, size := &api.VariablesResponse{}, 0
+	resp, size := &api.VariablesResponse{Awaited: map[string][]string{}}, 0
 	for _, v := range found {
 		v = snap.VariableAt(v.Namespace, v.Path, max(a.ReadsAt(), req.Index))
 		if req.Version != 0 {
@@ -48,6 +48,10 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		}
 		decrypted.ModifyIndex = v.ModifyIndex // tasks depend on the items, not on the lock
 		resp.Variables = append(resp.Variables, *decrypted)
+
+		if items := c.s.awaitedItems(snap, a, decrypted); len(items) > 0 {
+			resp.Awaited[v.Path] = items
+		}
 	}
 	return resp, nil
 }

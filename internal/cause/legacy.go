@@ -122,6 +122,9 @@ func LacksRestartOptions(message string) bool {
 	return strings.Contains(message, "Queue") || strings.Contains(message, "no_shutdown_delay")
 }
 
+// LacksPreparation reports whether an older agent rejected a stop because it cannot prepare the replacement.
+func LacksPreparation(message string) bool { return strings.Contains(message, `"prepare_first"`) }
+
 // orIf returns derived if c is empty and the text matches, and otherwise c.
 func orIf(c, derived Code, matches bool) Code {
 	if c == "" && matches {

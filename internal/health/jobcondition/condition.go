@@ -39,6 +39,12 @@ func (d *deriver) condition(j *state.Job) (c state.JobCondition) {
 
 func (d *deriver) stopped(j *state.Job) state.JobCondition {
 	for a := range d.snap.AllocsByJob(j.Namespace, j.ID) {
+		if len(j.ReplacedBy) > 0 && d.snap.Live(a) {
+			summary := "running until replaced by " + strings.Join(j.ReplacedBy, ", ")
+			return state.JobCondition{Code: state.JobIsStopped, Severity: state.JobSeverityInfo, Summary: summary}
+		}
+	}
+	for a := range d.snap.AllocsByJob(j.Namespace, j.ID) {
 		if d.snap.Holds(a) {
 			return state.JobCondition{Code: state.JobIsStopped, Severity: state.JobSeverityInfo, Summary: "stopping"}
 		}
@@ -52,6 +58,7 @@ func (s *survey) service() state.JobCondition {
 	for i := range groups {
 		s.countGroup(&groups[i])
 	}
+	s.countRemovedGroups()
 
 	c := state.JobCondition{Ready: s.ready, Wanted: s.wanted, Fault: s.fault}
 	deployment, progress := s.deployment()

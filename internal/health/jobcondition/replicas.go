@@ -179,6 +179,7 @@ func (s *survey) countGroup(g *state.TaskGroup) {
 	takesOver := s.job.AddsSuccessor(g.Name) && slices.ContainsFunc(s.serving, func(v groupVersion) bool {
 		return s.job.Predecessor(v.group) != nil
 	})
+	takesOver = takesOver || s.awaitsRemovedGroup(g.Name)
 
 	ready, faulty := 0, s.unplacedIn(g.Name) > 0
 	for _, r := range s.wantedIn(g) {

@@ -23,6 +23,8 @@ type Variable struct {
 
 	Version, CreateIndex   uint64
 	CreateTime, ModifyTime int64 // in Unix nanoseconds
+
+	Awaited []string `json:"-"` // missing items for which the first start of the task waits
 }
 
 // versionSeparator cannot occur in the path of a variable.

@@ -250,6 +250,9 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 			counts.recordProblem(a, c)
 		}
 	}
+	if placed == 0 && o.awaitsPreparation(j, g) {
+		return
+	}
 	o.countMissing(j, g, allocs, placed, counts)
 	outage := counts.unhealthy() > before.unhealthy() || counts.unplaced > before.unplaced || restarted ||
 		allocs.replaced ||

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
@@ -10,18 +11,26 @@ import (
 
 // checkPreparations reports an update that a node cannot prepare. checkRollout reports it once its deployment failed.
 func (o *overview) checkPreparations(j *state.Job) {
-	row := jobcondition.Unprepared(o.snap, j, "")
+	row := jobcondition.Awaited(o.snap, j)
 	if row == nil || row.Status.Error == "" || o.hasProblem(state.ProblemRollout, j) {
 		return
 	}
 
 	o.add(state.Problem{
 		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime, NodeIDs: []string{row.NodeID},
-		What: fmt.Sprintf("version %d cannot start, so the old allocations keep running", j.Version),
+		What: fmt.Sprintf("version %d cannot start, so the old allocations keep running", row.JobVersion),
 		Why:  sentence.From(jobcondition.DescribePreparation(o.snap, row)),
 		Suggestions: []state.Suggested{{
 			Text: "Fix the cause, or revert to an earlier version", Command: jobCommand("history --diff", j),
 		}},
+	})
+}
+
+// awaitsPreparation reports whether a ready allocation serves in the place of a group while that is being prepared.
+func (o *overview) awaitsPreparation(j *state.Job, g *state.TaskGroup) bool {
+	return j.Blocked == nil && slices.ContainsFunc(o.snap.Preparations(j), func(row *state.Preparation) bool {
+		old := o.snap.Alloc(row.Replaces)
+		return row.TaskGroup == g.Name && old != nil && o.snap.Ready(old)
 	})
 }
 

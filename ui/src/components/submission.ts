@@ -39,6 +39,7 @@ const nonSpecFields = new Set([
   "Warnings",
   "Scaled",
   "Replaces",
+  "ReplacedBy",
   "PurgeIndex",
   "Cause",
 ]);

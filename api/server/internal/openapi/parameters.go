@@ -67,6 +67,7 @@ func commonParameters() map[string]queryParameter {
 		"every":             {text, "interval between lines, at most 1m; each line lists every changed object once"},
 		"force":             {flag, "proceed even if the object is in use"},
 		"no_shutdown_delay": {flag, "skip shutdown_delay and send the kill signal immediately"},
+		"prepare_first":     {flag, "stop only once a node has the images and secrets of the replacement"},
 		"format":            {text, "json or prometheus"},
 		"id":                {text, "ID of a server"},
 		"idempotency_token": {text, "equivalent to the header " + api.HeaderRequestID},

@@ -155,7 +155,10 @@ func (m *versionMonitor) awaitsPruned(ctx context.Context) bool {
 
 	for _, k := range m.pruned {
 		w := newJobWatcher(m.app, m.client, k.Namespace, k.ID)
-		if w.read(ctx) == nil && slices.ContainsFunc(w.allocs, isActive) {
+		leaving := func(x api.AllocListItem) bool { // the others keep running while this job cannot be placed
+			return isActive(x) && (x.DesiredStatus != state.DesiredRun || !slices.Contains(w.job.ReplacedBy, m.id))
+		}
+		if w.read(ctx) == nil && slices.ContainsFunc(w.allocs, leaving) {
 			return true
 		}
 	}

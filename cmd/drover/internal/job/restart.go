@@ -268,7 +268,12 @@ func (r *Restarter) restartAlloc(ctx context.Context, x api.AllocListItem) error
 func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
 	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.noShutdownDelay}
 	if r.reschedule {
-		_, err := r.Client.StopAllocation(ctx, x.ID, w)
+		_, err := r.Client.RescheduleAllocation(ctx, x.ID, w)
+		if errors.Is(err, api.ErrInvalid) && cause.LacksPreparation(err.Error()) {
+			r.logf("%s  %s  the agent runs an older version; stopping without preparing the replacement",
+				humanize.ShortID(x.ID, r.verbose), x.Name)
+			_, err = r.Client.StopAllocation(ctx, x.ID, w)
+		}
 		return err
 	}
 	tasks := r.tasks
@@ -327,7 +332,19 @@ func (r *Restarter) pendingPlacement(ctx context.Context, x api.AllocListItem) (
 	if g := j.Group(x.TaskGroup); g == nil || !state.OnEveryNode(j.Type) && x.Index >= j.CountInForce(g) {
 		return "", nil
 	}
-	return "no replacement allocation has been placed yet", nil
+	return pendingPreparation(j.JobSummary.Condition.Preparation, x)
+}
+
+// pendingPreparation returns why x has no replacement yet, or an error if that cannot be prepared. p may be nil.
+func pendingPreparation(p *state.Preparation, x api.AllocListItem) (string, error) {
+	switch {
+	case p == nil || p.TaskGroup != x.TaskGroup:
+		return "no replacement allocation has been placed yet", nil
+	case p.Status.Failed:
+		return "", fmt.Errorf("the allocation keeps running until its replacement can start: %s",
+			cli.OneLine(p.Status.Error))
+	}
+	return cmp.Or(p.Status.Error, "a node is fetching the images and secrets of the replacement"), nil
 }
 
 // pendingTasks returns why the selected tasks have not restarted yet, or "" if they have.

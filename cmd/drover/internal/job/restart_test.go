@@ -1,6 +1,11 @@
 package job
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
 
 func TestBatchSizes(t *testing.T) {
 	for _, c := range []struct {
@@ -12,6 +17,19 @@ func TestBatchSizes(t *testing.T) {
 		o := restartOptions{batchSize: c.text}
 		if got, err := o.size(c.n); got != c.want || (err == nil) != (c.want > 0) {
 			t.Errorf("%s of %d: %d, %v", c.text, c.n, got, err)
+		}
+	}
+}
+
+func TestRescheduleFailsWithItsPreparation(t *testing.T) {
+	for _, c := range []struct {
+		group        string
+		failed, want bool
+	}{{"web", true, true}, {"web", false, false}, {"other", true, false}} {
+		p := &state.Preparation{TaskGroup: c.group, Status: state.PreparationStatus{Error: "down", Failed: c.failed}}
+		reason, err := pendingPreparation(p, api.AllocListItem{TaskGroup: "web"})
+		if (err != nil) != c.want || err == nil && reason == "" {
+			t.Errorf("%+v: got %q, %v", c, reason, err)
 		}
 	}
 }
