@@ -7,11 +7,11 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/internal/task/varref"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,8 +25,6 @@ var (
 	secretBlockEnv = regexp.MustCompile(
 		`^(\{\{ range \$item, \$value := nomadVar "[^"]*" }}secret\..*\n\{\{ end }}|` +
 			`\{\{ droverSecretEnv "[^"]*" \w+ "[^"]*"( }})?)`)
-	// secretBlockItem matches an item that the first form assigns to an environment variable.
-	secretBlockItem = regexp.MustCompile(`=\{\{ index \(nomadVar "([^"]*)"\) (".*") \| toJSON }}`)
 )
 
 // secretUse describes how a task uses a secret block.
@@ -159,19 +157,19 @@ func (r *renderer) affectsTask(i int, text []byte) bool {
 
 // checkEnv returns an error if new contents of an environment file lack a value that the task needs and now has.
 func (r *renderer) checkEnv(i int, text []byte) error {
-	if r.a.preparation != nil {
-		old, err := r.a.r.alloc(r.rec.Alloc.PreviousAllocation)
-		if err != nil || old.record() == nil {
-			return nil // an item may always have been missing
-		}
-		return r.checkItems(i, text, old)
+	use, file := r.secretUse(i), r.files[i].Path
+	missing := use.missingItems(text, file)
+	if r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
+		return requireItems(missing, r.t.variables.awaits)
 	}
 
-	_, err := r.files[i].read()
-	if err != nil || r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
+	old, err := r.files[i].read()
+	if err != nil {
 		return nil
 	}
-	if err := r.checkItems(i, text, r.a); err != nil {
+	accepted := use.missingItems(old, file)
+	removed := func(item varref.Item) bool { return !slices.Contains(accepted, item) }
+	if err := requireItems(missing, removed); err != nil {
 		return err
 	}
 
@@ -183,35 +181,35 @@ func (r *renderer) checkEnv(i int, text []byte) error {
 	return err
 }
 
-// checkItems returns an error if the env of a secret block names a missing item, which its template renders as "". It
-// accepts an item that the running allocation lacks too.
-func (r *renderer) checkItems(i int, text []byte, running *alloc) error {
-	file, rec := r.files[i].Path, running.record()
-	var accepted []string
-	if t := rec.task(r.task.Name); t != nil {
-		old, _ := TaskFile{Root: running.dir, Path: file}.read() // a missing file has no items
-		accepted = secretUseOf(rec.group(), t, r.task.Templates[i].DestPath).missingItems(old, file)
-	}
-
-	for _, item := range r.secretUse(i).missingItems(text, file) {
-		if !slices.Contains(accepted, item) {
-			return fmt.Errorf("%s %w; add it with `drover var set`", item, templates.ErrMissing)
+// requireItems returns an error if one of the missing items is required.
+func requireItems(missing []varref.Item, required func(varref.Item) bool) error {
+	for _, item := range missing {
+		if required(item) {
+			return fmt.Errorf("item %q of variable %s %w; add it with `drover var set`", item.Name, item.Path,
+				templates.ErrMissing)
 		}
 	}
 	return nil
 }
 
+// awaits reports whether the server that returned a variable has told the task to wait for a missing item.
+func (v *variableReader) awaits(item varref.Item) bool {
+	q := variableQuery{path: item.Path}
+	return slices.ContainsFunc(slices.Concat(v.results[q], v.listed(q)), func(found templates.Variable) bool {
+		return slices.Contains(found.Awaited, item.Name)
+	})
+}
+
 // missingItems names the items in the block's env that its environment file lacks. u may be nil.
-func (u *secretUse) missingItems(text []byte, file string) (missing []string) {
+func (u *secretUse) missingItems(text []byte, file string) (missing []varref.Item) {
 	if u == nil {
 		return nil
 	}
 
 	env, _ := readEnv(text, file) // a damaged file has no values
-	for _, m := range secretBlockItem.FindAllStringSubmatch(u.template, -1) {
-		item, _ := strconv.Unquote(m[2]) // the parser has quoted it
-		if _, ok := env[u.prefix()+item]; !ok {
-			missing = append(missing, fmt.Sprintf("item %q of variable %s", item, m[1]))
+	for _, item := range varref.EnvItems(u.template) {
+		if _, ok := env[u.prefix()+item.Name]; !ok {
+			missing = append(missing, item)
 		}
 	}
 	return missing

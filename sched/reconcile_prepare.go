@@ -43,7 +43,7 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 // stopped never waits, and one that does not work waits only if its group is preparing: it may just be restarting.
 // A dry run shows the steps that follow the preparation.
 func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
-	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.Migrate || d.unreachable[old] {
+	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.MustMigrate() || d.unreachable[old] {
 		return false
 	}
 
@@ -51,7 +51,7 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
 	works := d.healthy(old) || p.snap.Ready(old) || p.snap.Updating(old) || len(p.snap.ReadyServices(old)) > 0
-	updates := r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
+	updates := old.PrepareFirst || r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
 	return (works || begun) && updates && slices.ContainsFunc(r.spec.group.Tasks, hasInputs)
 }
 
@@ -94,7 +94,8 @@ func (s *search) preparedNode(index int) int {
 }
 
 // nodeToPrepare returns the position of the node that will run a request after old has stopped, or -1 if the stop need
-// not wait. It prefers the node of old, which has most layers, unless the group has other preferences.
+// not wait. It prefers the node of old, which has most layers, unless the group has other preferences or a user
+// reschedules it.
 func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state.Alloc) int {
 	s := g.searchFor(r.spec)
 	home := s.fleet.position(old.NodeID)
@@ -114,7 +115,7 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	}()
 
 	indifferent := s.spec.affinities == nil && len(s.spec.spreads) == 0 && s.preparedNode(r.index) < 0
-	if indifferent && s.feasible(home) && !s.lacksLogin(home) {
+	if indifferent && !old.Migrate && s.feasible(home) && !s.lacksLogin(home) {
 		return home
 	}
 	if placed, _ := s.place([]request{{index: r.index, spec: r.spec}}, p.salt); len(placed) > 0 {
@@ -196,51 +197,35 @@ func (p *pass) preparedToDisplace(d *jobDiff, g *groupOutcome, r *request, victi
 	return true
 }
 
-// holdRemovedGroups handles a group that is renamed without a deployment, and so is not retained. Its allocations keep
-// running until the groups that have none yet are prepared.
-func (p *pass) holdRemovedGroups(out *outcome) {
+// holdCanaries withdraws the stop of a canary that a user reschedules, until its replacement is prepared.
+func (p *pass) holdCanaries(out *outcome) {
 	d := out.diff
-	removed := func(s stop) bool { return d.job.Group(s.alloc.TaskGroup) == nil && !s.alloc.Migrate }
-	if !d.hasRemovedGroup || len(d.job.Predecessors()) > 0 || !slices.ContainsFunc(d.stops, removed) {
-		return
-	}
-
-	var added []*groupOutcome
-	waits := false
 	for i := range out.groups {
-		if g := &out.groups[i]; g.empty == len(g.slots) {
-			p.prepareAddedGroup(d, g)
-			added, waits = append(added, g), waits || g.preparing
-		}
-	}
-	if !waits {
-		return
-	}
-
-	d.stops = slices.DeleteFunc(d.stops, func(s stop) bool {
-		return removed(s) && d.evacuations.drains[s.alloc.NodeID] == nil
-	})
-	for _, g := range added {
-		g.deferred, g.requests = append(g.deferred, g.requests...), nil
-	}
-}
-
-// prepareAddedGroup prepares each request whose slot runs in a removed group, preferably on the same node.
-func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome) {
-	for _, r := range g.requests[:min(len(g.requests), maxPreparations)] {
-		all := d.counterpartsAt(g.position(&r))
-		i := slices.IndexFunc(all, func(a *state.Alloc) bool {
-			return d.job.Group(a.TaskGroup) == nil && d.snap.Live(a) && p.needsPreparation(d, &r, a)
-		})
-		if i < 0 {
+		g := &out.groups[i]
+		if !g.rollout.Canarying() {
 			continue
 		}
 
-		pos := p.capacity.fleet.position(all[i].NodeID)
-		if pos < 0 || !g.searchFor(r.spec).eligible(pos) {
-			pos = g.nodeWithout(&r, nil)
-		}
-		p.preparedOn(g, &r, all[i], pos)
+		g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
+			at := slices.IndexFunc(d.stops, func(s stop) bool {
+				a := s.alloc
+				return r.canary && a.Canary && a.PrepareFirst && a.TaskGroup == r.spec.group.Name && a.Index == r.index
+			})
+			if at < 0 || !d.mayKeepRunning(d.stops[at].alloc) {
+				return false
+			}
+
+			// The slot has one preparation, and its other allocation may need that first.
+			old := d.stops[at].alloc
+			taken := slices.ContainsFunc(g.slots[r.index].live, func(a *state.Alloc) bool { return a.PrepareFirst })
+			out.layout.add(old.TaskGroup, p.capacity.fleet.position(old.NodeID), 1)
+			if !taken && p.preparedOn(g, &r, old, p.nodeToPrepare(d, g, &r, old)) {
+				out.layout.add(old.TaskGroup, p.capacity.fleet.position(old.NodeID), -1)
+				return false
+			}
+			d.stops, g.deferred = slices.Delete(d.stops, at, at+1), append(g.deferred, r)
+			return true
+		})
 	}
 }
 
@@ -272,7 +257,7 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 	}
 
 	places := func(p placement) bool { return p.index == row.Index && p.spec.job.Version == row.JobVersion }
-	runs := func(a *state.Alloc) bool { return a.JobVersion == row.JobVersion }
+	runs := func(a *state.Alloc) bool { return a.JobVersion == row.JobVersion && a.ID != row.Replaces }
 	if slices.ContainsFunc(g.placed, places) || slices.ContainsFunc(g.slots[i].live, runs) {
 		return false
 	}

@@ -131,7 +131,7 @@ func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome, olds []displaceabl
 	for _, s := range slots[:min(len(slots), maxPreparations)] {
 		r := template
 		r.index = s.index
-		old := g.closestTo(&r, working)
+		old := g.closestTo(d, &r, working)
 
 		pos := g.search.preparedNode(r.index)
 		if pos < 0 || g.nodeWithout(&r, olds, pos) != pos {
@@ -151,11 +151,13 @@ func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome, olds []displaceabl
 }
 
 // closestTo returns the allocation that a request most likely replaces. olds must not be empty.
-func (g *groupOutcome) closestTo(r *request, olds []displaceable) (closest *state.Alloc) {
+func (g *groupOutcome) closestTo(d *jobDiff, r *request, olds []displaceable) (closest *state.Alloc) {
 	best := -1
 	for _, v := range olds {
 		a, rank := v.alloc, 0
 		if a.TaskGroup == r.spec.group.Name {
+			rank += 4
+		} else if old := d.snap.JobGroupOf(a).Group; old != nil && old.Task(r.spec.group.Tasks[0].Name) != nil {
 			rank += 2
 		}
 

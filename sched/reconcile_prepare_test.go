@@ -67,6 +67,14 @@ func (w preparingWorld) wantOnlyVersion(version uint64) {
 			w.t.Fatalf("%s of version %d should %s, want only %d", a.Name, a.JobVersion, a.DesiredStatus, version)
 		}
 	}
+
+	want := w.web().TaskGroups[0].Count
+	if w.web().Type == state.JobTypeSystem {
+		want = 3
+	}
+	if got := len(w.toRun()); got != want {
+		w.t.Fatalf("%d allocations should run, want %d", got, want)
+	}
 }
 
 func withoutSurge(_ *state.Job, g *state.TaskGroup) { g.Update.MaxSurge = new(0) }

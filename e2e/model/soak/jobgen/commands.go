@@ -40,7 +40,7 @@ func commands() []command {
 	return []command{
 		{"break", 9, breakTask}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
 		{"prune", 3, renameJob}, {"misbind", 12, misbind}, {"deploy", 6, deploy},
-		{"unreachable-image", 5, withhold(NoImage)}, {"missing-secret", 5, withhold(NoVariable, NoItem)},
+		{"unreachable-image", 5, withhold(NoImage)}, {"missing-secret", 5, withhold(NoVariable, NoItem, NoEnvItem)},
 	}
 }
 
@@ -83,6 +83,9 @@ func withhold(faults ...string) func(*editor, []Step) []Step {
 		}
 
 		t.Broken = oneOf(e, faults...)
+		if t.Broken == NoEnvItem && e.group.Scaling == ToZero { // without a running allocation, the item is ""
+			return nil
+		}
 		if t.Broken == NoImage && t.Driver != "docker" {
 			return nil
 		}

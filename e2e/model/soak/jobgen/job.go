@@ -108,11 +108,12 @@ const (
 	NoImage    = "image"    // its registry is unreachable
 	NoVariable = "variable" // the variable of a secret does not exist
 	NoItem     = "item"     // it refers to an item that the variable lacks
+	NoEnvItem  = "env-item" // the env of its secret block names such an item
 )
 
 // CannotStart reports whether the task lacks its image or a secret.
 func (t *Task) CannotStart() bool {
-	return t.Broken == NoImage || t.Broken == NoVariable || t.Broken == NoItem
+	return t.Broken == NoImage || t.Broken == NoVariable || t.Broken == NoItem || t.Broken == NoEnvItem
 }
 
 // Template is a template block. It renders the allocation's ID, unless it reads the variable or a service.

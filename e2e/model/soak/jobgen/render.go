@@ -220,6 +220,7 @@ func (f *file) task(g *Group, t *Task) {
 	f.secret(t.Secret)
 	f.lineIf(t.Broken == NoVariable, `secret "needed" { path = "app/absent" }`)
 	f.lineIf(t.Broken == NoItem, `secret "needed" { path = %q }`, VariablePath)
+	f.lineIf(t.Broken == NoEnvItem, "secret \"needed\" {\npath = %q\nenv = { NEEDED = \"absent\" }\n}", VariablePath)
 
 	for _, name := range g.Volumes {
 		f.line("volume_mount {\nvolume = %q\ndestination = %q\n}", name, t.MountPoint(name))
