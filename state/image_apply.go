@@ -7,8 +7,8 @@ import (
 	"github.com/drover-io/drover/internal/feature"
 )
 
-// UpsertImage stores an image that an agent imported, and moves its names over from other images. An image that is left
-// without a name is removed unless a job uses it.
+// UpsertImage stores an image that an agent imported, and moves its names over from other images. Below level 6, an
+// image that is left without a name is removed unless a job uses it.
 type UpsertImage struct {
 	RequestID string `json:",omitempty"`
 	Image     *Image
@@ -143,7 +143,7 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 		img.Holders = append(slices.Clone(old.Holders), img.Holders...)
 	case t.next.ImageCount() >= maxImages:
 		return nil,
-			fmt.Errorf("store image %s: the cluster already has %d images; remove some with `drover image remove`: %w",
+			fmt.Errorf("store image %s: the cluster already has %d images; remove some with `drover image prune`: %w",
 				img.Digest, maxImages, ErrLimit)
 	}
 	if len(img.Names) > maxImageNames {
@@ -171,15 +171,17 @@ func (t *tx) takeNames(img *Image) {
 	}
 }
 
-// pruneImages removes unnamed images that no stored job version uses, since nothing refers to them any more.
+// pruneImages removes unnamed images that no stored job version uses. From level 6 on, only users remove images.
 func (t *tx) pruneImages() {
+	if t.next.Level() >= feature.ImageSharing {
+		return
+	}
+
 	for _, img := range slices.Collect(t.next.Images()) {
 		if len(img.Names) > 0 || img.Removed {
 			continue
 		}
-		users := t.next.imageUsers(img, func(_, current *Job) bool {
-			return current != nil && (!current.Stop || t.next.Level() >= feature.ImageSharing)
-		})
+		users := t.next.imageUsers(img, func(_, current *Job) bool { return current != nil && !current.Stop })
 		if len(users) == 0 {
 			t.retireImage(img)
 		}

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/imagebackup"
+	"github.com/drover-io/drover/internal/imageprune"
 	"github.com/drover-io/drover/state"
 )
 
@@ -39,7 +39,7 @@ func watchImages(*call) watchFor {
 
 func listImages(c *call, snap *state.Snapshot) ([]api.ImageListItem, error) {
 	rows := filtered(snap.Images(), func(img *state.Image) bool {
-		return !img.Removed && imageHasPrefix(img, c.opts.prefix)
+		return !img.Removed && imageprune.HasPrefix(img, c.opts.prefix)
 	})
 	return page(c, rows, func(img *state.Image) string { return img.Digest }, func(img *state.Image) api.ImageListItem {
 		return api.ImageListItem{
@@ -51,15 +51,8 @@ func listImages(c *call, snap *state.Snapshot) ([]api.ImageListItem, error) {
 	})
 }
 
-// imageHasPrefix reports whether the digest, with or without its algorithm, or a name, full or familiar, has the
-// prefix.
-func imageHasPrefix(img *state.Image, prefix string) bool {
-	if strings.HasPrefix(img.Digest, prefix) || strings.HasPrefix(strings.TrimPrefix(img.Digest, "sha256:"), prefix) {
-		return true
-	}
-	return slices.ContainsFunc(img.Names, func(n string) bool {
-		return strings.HasPrefix(n, prefix) || strings.HasPrefix(state.FamiliarImage(n), prefix)
-	})
+func listUnusedImages(_ *call, snap *state.Snapshot) ([]*state.Image, error) {
+	return imageprune.Unused(snap), nil
 }
 
 // image returns the image named in the path.

@@ -62,6 +62,9 @@ func newImageList(a *cli.App) *cobra.Command {
 			if q.Filter != "" || q.Prefix != "" {
 				l.Empty = "No imported images match. List all images with `drover image list`."
 			}
+			if len(images) > 0 && !s.MachineReadable() {
+				defer suggestPrune(ctx, a, c)
+			}
 			return cli.PrintList(a.Out, s, l)
 		}),
 		ValidArgsFunction: completeImages(a),

@@ -49,11 +49,26 @@ func pruneImages(ctx context.Context, a *cli.App, c *api.Client, dryRun bool) er
 		if !dryRun {
 			verb = "Removed"
 			_, err := c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{})
-			if err != nil && !errors.Is(err, api.ErrNotFound) { // the first removal includes all unnamed images
+			if err != nil && !errors.Is(err, api.ErrNotFound) { // below level 6, a removal includes all unnamed images
 				return err
 			}
 		}
 		fmt.Fprintf(a.Out, "%s image %s, %s.\n", verb, label, humanize.Bytes(img.Size))
 	}
 	return nil
+}
+
+// suggestPrune mentions the unused images on stderr, so that scripts can still parse a table on stdout.
+func suggestPrune(ctx context.Context, a *cli.App, c *api.Client) {
+	unused, _, err := c.UnusedImages(ctx, api.QueryOptions{Stale: true})
+	if err != nil || len(unused) == 0 { // an older server cannot prune
+		return
+	}
+
+	var size int64
+	for _, img := range unused {
+		size += img.Size
+	}
+	fmt.Fprintf(a.Err, "Unused images: %d (%s). Remove them with `drover image prune`.\n", len(unused),
+		humanize.Bytes(size))
 }

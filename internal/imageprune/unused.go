@@ -1,4 +1,4 @@
-package server
+package imageprune
 
 import (
 	"slices"
@@ -8,8 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// listUnusedImages returns the imported images that no stored job version can refer to, even of a stopped job.
-func listUnusedImages(_ *call, snap *state.Snapshot) ([]*state.Image, error) {
+// Unused returns the imported images that no stored job version can refer to, even of a stopped job.
+func Unused(snap *state.Snapshot) []*state.Image {
 	unused := []*state.Image{}
 	for img := range snap.Images() {
 		if !img.Removed {
@@ -20,7 +20,7 @@ func listUnusedImages(_ *call, snap *state.Snapshot) ([]*state.Image, error) {
 	for image := range imagesOfJobs(snap) {
 		unused = slices.DeleteFunc(unused, imageMatcher(image))
 	}
-	return unused, nil
+	return unused
 }
 
 func imagesOfJobs(snap *state.Snapshot) map[string]bool {
@@ -53,7 +53,7 @@ func imageMatcher(image string) func(*state.Image) bool {
 	if interpolated {
 		anyDigest := strings.Contains(image, "@")
 		known = strings.TrimPrefix(state.FamiliarImage(strings.TrimPrefix(known, "index.")), "library/")
-		return func(img *state.Image) bool { return anyDigest || imageHasPrefix(img, known) }
+		return func(img *state.Image) bool { return anyDigest || HasPrefix(img, known) }
 	}
 
 	ref, _ := state.ParseImage(known) // the zero value matches nothing
@@ -63,4 +63,15 @@ func imageMatcher(image string) func(*state.Image) bool {
 		}
 		return slices.Contains(img.Names, ref.Name)
 	}
+}
+
+// HasPrefix reports whether the digest, with or without its algorithm, or a name, full or familiar, has the
+// prefix.
+func HasPrefix(img *state.Image, prefix string) bool {
+	if strings.HasPrefix(img.Digest, prefix) || strings.HasPrefix(strings.TrimPrefix(img.Digest, "sha256:"), prefix) {
+		return true
+	}
+	return slices.ContainsFunc(img.Names, func(n string) bool {
+		return strings.HasPrefix(n, prefix) || strings.HasPrefix(state.FamiliarImage(n), prefix)
+	})
 }
