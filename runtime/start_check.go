@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/templates"
@@ -141,6 +142,9 @@ func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
 		return err
 	}
 
+	if t.a.preparation != nil {
+		ctx = imageshare.WithStart(ctx, rec.Alloc)
+	}
 	if retrier, ok := puller.(PullRetrier); ok && t.a.preparation != nil {
 		defer t.a.preparation.reportRetries(ctx, retrier, spec)()
 	}

@@ -3,10 +3,12 @@ package runtime
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
 
@@ -29,7 +31,7 @@ func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) erro
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		name, err := t.a.ensureImage(ctx, p, spec)
+		name, err := t.a.ensureImage(imageshare.WithStart(ctx, t.a.record().Alloc), p, spec)
 		if err == nil {
 			t.a.r.mu.Lock()
 			t.a.images[t.name] = name
@@ -110,4 +112,32 @@ func updateLastEvent(e state.TaskEvent) func(*taskRecord) {
 		}
 		tr.State.Events = addEvents(events, e)
 	}
+}
+
+// PullImage pulls an image with the credentials and the network access of a task, and leaves the task unchanged.
+func (r *Runner) PullImage(ctx context.Context, id TaskID, image string) error {
+	a, err := r.alloc(id.AllocID)
+	if err != nil {
+		return err
+	}
+	rec := a.record()
+	if rec == nil || rec.task(id.Task) == nil {
+		return fmt.Errorf("allocation %s has no task %q", id.AllocID, id.Task)
+	}
+
+	t := newTask(ctx, a, id.Task, r.drivers[CanonicalDriver(rec.task(id.Task).Driver)])
+	defer t.cancel(nil)
+	renderer, err := t.renderer()
+	if err != nil {
+		return a.redact(err)
+	}
+	t.variables.useLatest(rec)
+	spec, err := renderer.specWith(renderer.renderForRestart(ctx))
+	if err != nil {
+		return a.redact(err)
+	}
+
+	spec.Config = maps.Clone(spec.Config)
+	spec.Config["image"] = image
+	return a.redact(t.pullAhead(ctx, spec))
 }

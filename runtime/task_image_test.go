@@ -3,6 +3,7 @@ package runtime_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -175,6 +177,38 @@ func TestTaskWaitsForRestoreOfImage(t *testing.T) {
 		h.sleep(20*time.Minute + 15*time.Second)
 		if a := h.view(allocID); a.Status != "running" || a.Tasks["a"].Restarts != 0 {
 			t.Errorf("want a running task without restarts: %s", describe(a))
+		}
+	})
+}
+
+// lookupRecorder records each image that is looked up, and whether that is for an allocation's start.
+type lookupRecorder struct {
+	*slowPeer
+	lookups chan string
+}
+
+func (r lookupRecorder) FindImage(ctx context.Context, name string) (*runtime.ClusterImage, error) {
+	r.lookups <- fmt.Sprint(name, " ", imageshare.StartFrom(ctx) != imageshare.Start{})
+	return r.image, nil
+}
+
+func TestPullImageForRunningTask(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		source := lookupRecorder{newSlowPeer(t, 100, 0), make(chan string, 8)}
+		h.driver.UseImages(source)
+		h.run(service(task("a", conf{"image": "app:1"})))
+		downloadMessages(t, h, "running")
+
+		for name, exists := range map[string]bool{"a": true, "unknown": false} {
+			err := h.runner.PullImage(t.Context(), runtime.TaskID{AllocID: allocID, Task: name}, "app:2")
+			if (err == nil) != exists {
+				t.Errorf("task %s: %v", name, err)
+			}
+		}
+		for _, want := range []string{"app:1 true", "app:2 false"} {
+			if got := <-source.lookups; got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
 		}
 	})
 }

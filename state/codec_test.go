@@ -56,6 +56,7 @@ func everyCommand() []Command {
 		SetLogSettings{RequestID: "r", After: 3, Settings: LogSettings{RetentionOff: true}, Time: 16},
 		PutRegistryLogin{Login: RegistryLogin{Namespace: "shop", Host: "ghcr.io", Sealed: []byte("x")}, Time: 16},
 		DeleteRegistryLogin{RequestID: "r", Namespace: "shop", Host: "ghcr.io", Time: 16},
+		UpdateTagDigests{Term: 1, Put: []TagDigest{{Key: "a", Digest: digestOf("a")}}, Delete: []string{"b"}, Time: 16},
 		NameRegion{RequestID: "r", Name: "eu", IfUnset: true, Time: 16},
 		PairRegion{RequestID: "r", Self: "eu", Name: "us", ClusterID: "c", Servers: []string{"a:1"}, Time: 16},
 		UnpairRegion{RequestID: "r", Name: "us", Time: 16},

@@ -283,17 +283,36 @@ func FuzzParseImage(f *testing.F) {
 	})
 }
 
-func TestStoppedJobKeepsItsUnnamedImage(t *testing.T) {
+func TestUnnamedImageIsKept(t *testing.T) {
 	h := newTestStore(t)
 	for h.snap().Level() < MaxLevel {
 		h.must(RaiseLevel{Term: testTerm, Level: h.snap().Level() + 1, Time: 3})
 	}
 	h.must(UpsertImage{Image: testImage("a", app1)})
-	h.job(withImage(testJob("pinned", 1), "app:1@"+digestOf("a")))
-	h.must(StopJob{Namespace: "default", JobID: "pinned"})
 
 	h.must(UpsertImage{Image: testImage("b", app1)})
+	h.must(RemoveImage{Ref: ImageRef{Name: app1}})
 	if h.snap().FindImage(ImageRef{Digest: digestOf("a")}) == nil {
 		t.Error("the image was removed")
+	}
+}
+
+func TestTagDigests(t *testing.T) {
+	h := newTestStore(t)
+	put := UpdateTagDigests{Term: testTerm, Put: []TagDigest{{Key: "k", Digest: digestOf("a")}}}
+	for h.snap().Level() < 6 {
+		h.mustFail(put, ErrLevel)
+		h.must(RaiseLevel{Term: testTerm, Level: h.snap().Level() + 1, Time: 3})
+	}
+
+	h.must(put)
+	h.mustFail(UpdateTagDigests{Term: testTerm, Put: []TagDigest{{Key: "k", Digest: "a"}}}, ErrInvalid)
+	if row := h.snap().TagDigest("k"); row == nil || row.Digest != digestOf("a") {
+		t.Errorf("got %+v", row)
+	}
+
+	h.must(UpdateTagDigests{Term: testTerm, Delete: []string{"k", "unknown"}})
+	for row := range h.snap().TagDigests() {
+		t.Errorf("%+v was not deleted", row)
 	}
 }

@@ -121,6 +121,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"alerts":             "the webhook receives them",
 		"alert-receivers":    "secret",
 		"upgrade":            "only operators may read it",
+		"tag-digests":        "bookkeeping",
 		"registry-logins":    "secret",
 		"log-settings":       "secret",
 		"region":             "the nodes change with it",

@@ -60,6 +60,7 @@ func tables() []anyTable {
 		newTable(peerTable()),
 		newTable(preparationTable()),
 		newTable(registryLoginTable()),
+		newTable(tagDigestTable()),
 	}
 }
 

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+
 	"github.com/drover-io/drover/agent/node/internal/images"
 	"github.com/drover-io/drover/runtime"
 )
@@ -22,6 +24,9 @@ func (c *Client) openImages() *images.Manager {
 			Node:      c.current,
 			Peers:     c.peers,
 			Logger:    c.cfg.Logger.Named("images"),
+			Pull: func(ctx context.Context, task runtime.TaskID, image string) error {
+				return c.runner.PullImage(ctx, task, image)
+			},
 		})
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/load"
 	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/internal/imageprune"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/sched/autoscale"
@@ -145,7 +146,9 @@ func (s *Server) overview(
 	if t := s.term.Load(); t != nil {
 		out.Warnings = append(out.Warnings, t.pools.LossWarnings(snap, visible)...)
 		out.Warnings = append(out.Warnings, t.upgrades.RestoreWarnings(snap)...)
+		out.Warnings = append(out.Warnings, t.images.Warnings(visible)...)
 	}
+	out.Warnings = append(out.Warnings, imageprune.Warnings(snap)...)
 	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible)...)
 	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)
 	return out

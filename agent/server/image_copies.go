@@ -1,13 +1,18 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/pause"
 )
 
-// ReportImageCopies records a node's pulled images, and returns those that it should keep or fetch.
-func (s *Server) ReportImageCopies(req *imageshare.CopyReport) (*imageshare.CopyOrders, error) {
+// ReportImageCopies records a node's pulled images, and returns those that it should keep or fetch. The leader
+// later calls resolve for the unpinned tags among them.
+func (s *Server) ReportImageCopies(
+	req *imageshare.CopyReport, resolve imageshare.TagResolver,
+) (*imageshare.CopyOrders, error) {
 	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
@@ -15,6 +20,8 @@ func (s *Server) ReportImageCopies(req *imageshare.CopyReport) (*imageshare.Copy
 	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
 		return nil, err
 	}
+
+	t.images.UseResolver(resolve)
 	return t.images.Report(s.store.Snapshot(), req, time.Now()), nil
 }
 
@@ -28,4 +35,17 @@ func (s *Server) ImageSources(req *imageshare.SourceQuery) (*imageshare.ImageSou
 		return nil, err
 	}
 	return t.images.Locate(s.store.Snapshot(), req, time.Now()), nil
+}
+
+// recordTags records the digests of unpinned tags until ctx is canceled.
+func (t *term) recordTags(ctx context.Context) error {
+	for pause.For(ctx, imageshare.MinInterval) == nil {
+		var err error
+		if cmd := t.images.ResolveTags(ctx, t.s.store.Snapshot(), time.Now()); len(cmd.Put)+len(cmd.Delete) > 0 {
+			cmd.Term, cmd.Time = t.number, t.clock.Now()
+			_, _, err = t.s.commit(ctx, cmd)
+		}
+		t.observe(ctx, "record the digests of image tags", err)
+	}
+	return context.Cause(ctx)
 }

@@ -110,6 +110,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.manageCertificates(ctx) })
 	g.Go(func() error { return t.manageBackups(ctx) })
 	g.Go(func() error { return t.manageUpgrades(ctx) })
+	g.Go(func() error { return t.recordTags(ctx) })
 	g.Go(func() error { return t.followPeers(ctx) })
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)

@@ -22,6 +22,8 @@ type ImageCopy struct {
 	Tenants   []string // those that may use it
 	Key       string   // see BlobAlias
 	Partial   bool     // blobs are missing, so it is no source for other nodes
+	Tag       string   `json:",omitempty"` // the ID of the fully qualified tag, if it was pulled by one
+	Digest    string   `json:",omitempty"` // set with Tag
 }
 
 // CopyReport lists all copies on a node.
@@ -39,6 +41,13 @@ type CopyOrders struct {
 	Incomplete bool          // a new leader is waiting for reports, so the previous orders remain valid
 	Keep       []string      // IDs of the copies to protect from garbage collection
 	Fetch      []ImageUse    // spare copies to fetch
+	Pull       []PullOrder   // images that no node has
+}
+
+// PullOrder makes a node pull an image with the credentials of one of its tasks.
+type PullOrder struct {
+	Name          string // see Name
+	AllocID, Task string
 }
 
 // ImageUse is an image as one tenant uses it.
@@ -62,6 +71,7 @@ type SourceQuery struct {
 	ClusterID string
 	Use       ImageUse
 	Claim     ClaimAction
+	Tag       *TagQuery `json:",omitempty"` // set if Use.Name is a tag; the response then has only Pinned
 }
 
 // ImageSources is the response to a SourceQuery.
@@ -69,6 +79,7 @@ type ImageSources struct {
 	Holders    []CopyHolder // best first
 	Claimant   string       // ID of another node that is fetching the image for the site
 	Incomplete bool         // a new leader is waiting for reports, so there may be more holders
+	Pinned     string       `json:",omitempty"` // the image to use if the registry does not deliver the tag
 }
 
 // CopyHolder is a node with a copy that the tenant may use.

@@ -32,6 +32,8 @@ type Store interface {
 	KeepCopy(ctx context.Context, name string, keep bool) error
 	// VerifyBlobs reads blobs, and removes those that are damaged.
 	VerifyBlobs(ctx context.Context, digests []string) error
+	// RecheckImages repeats the checks for damage that have failed, and returns their errors.
+	RecheckImages(ctx context.Context) error
 	// OpenCopyBlob opens any blob. The caller decides who may read it.
 	OpenCopyBlob(ctx context.Context, digest string) (Blob, error)
 }
@@ -40,6 +42,8 @@ type Store interface {
 type Cluster interface {
 	// Locate asks the leader where to fetch an image.
 	Locate(ctx context.Context, use ImageUse, claim ClaimAction) (*ImageSources, error)
+	// PinTag returns ImageSources.Pinned for a fully qualified tag, or "".
+	PinTag(ctx context.Context, tag ImageUse, q TagQuery) (string, error)
 	// CopiesChanged makes the next report list the copies again. It does not block.
 	CopiesChanged()
 }

@@ -101,17 +101,22 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Opt
 	if err != nil {
 		return nil, err
 	}
-	tagged, _ := named.(reference.Tagged)
-	floating := tagged != nil && tagged.Tag() == "latest"
-	pinned := imageshare.Name(ref) != ""
-	o.ForcePull = o.ForcePull && !pinned // a digest has no newer image
 
 	access := d.taskAccess(ctx, local, o)
-	if access == always && pinned && refresh {
-		d.completeCopy(ctx, s, local, named, o)
+	if access == always && refresh {
+		d.completeCopy(ctx, s, local, o)
 	}
-	if access == always && !(refresh && (o.ForcePull || floating)) {
+	if access == always && !(refresh && wantsNewest(named, o)) {
 		return local, nil
+	}
+
+	if imageshare.Name(ref) != "" {
+		o.ForcePull = false // a digest has no newer image
+		if img, err := d.adoptTagged(ctx, s, ref, o.ImageUser.Tenant); img != nil || err != nil {
+			return img, err
+		}
+	} else if img, err := d.pullOrUseSpare(ctx, s, named, o); img != nil || err != nil {
+		return img, err
 	}
 	if access == afterPull || o.ForcePull {
 		return d.pullShared(ctx, s, named, o)

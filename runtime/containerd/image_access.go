@@ -109,8 +109,9 @@ func (d *Driver) taskAccess(ctx context.Context, img client.Image, o taskconfig.
 func (d *Driver) access(ctx context.Context, img client.Image, user runtime.ImageUser) cacheAccess {
 	g := d.grants(img.Name())
 	digest := img.Target().Digest.String()
+	inherited := user.Inherited && img.Labels()[labelSubstitute] == ""
 	switch {
-	case user.Tenant == "" || user.Inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
+	case user.Tenant == "" || inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
 		return always
 	case strings.HasPrefix(img.Name(), fileImagePrefix) || strings.HasPrefix(img.Name(), unverifiedImagePrefix):
 		return afterPull

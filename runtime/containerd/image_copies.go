@@ -50,7 +50,7 @@ func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
 
 	var out []imageshare.LocalCopy
 	for _, row := range rows {
-		if imageshare.Name(row.Name) != row.Name {
+		if pinnedName(row) == "" || d.grants(row.Name) == nil {
 			continue
 		}
 		c, err := d.describeCopy(ctx, s, row)
@@ -67,7 +67,10 @@ func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
 func (d *Driver) describeCopy(ctx context.Context, s *session, row c8dimages.Image) (imageshare.LocalCopy, error) {
 	blobs, size, err := images.PlatformBlobs(ctx, s.ContentStore(), row.Target)
 	c := imageshare.ImageCopy{
-		ID: imageshare.ID(row.Name), MediaType: row.Target.MediaType, RootSize: row.Target.Size, Size: size,
+		ID: imageshare.ID(pinnedName(row)), MediaType: row.Target.MediaType, RootSize: row.Target.Size, Size: size,
+	}
+	if pinnedName(row) != row.Name {
+		c.Tag, c.Digest = imageshare.ID(row.Name), row.Target.Digest.String()
 	}
 	for tenant, granted := range d.grants(row.Name) {
 		if granted == row.Target.Digest.String() {
@@ -78,8 +81,11 @@ func (d *Driver) describeCopy(ctx context.Context, s *session, row c8dimages.Ima
 }
 
 // completeCopy fetches the missing blobs of a usable image in the background. Only a task has the credentials for that.
-func (d *Driver) completeCopy(ctx context.Context, s *session, img client.Image, named reference.Named,
-	o taskconfig.Options) {
+func (d *Driver) completeCopy(ctx context.Context, s *session, img client.Image, o taskconfig.Options) {
+	named, err := reference.ParseDockerRef(pinnedName(img.Metadata()))
+	if err != nil || d.grants(img.Name()) == nil { // it is not shared
+		return
+	}
 	if _, _, err := images.PlatformBlobs(ctx, s.ContentStore(), img.Target()); !errdefs.IsNotFound(err) {
 		return
 	}

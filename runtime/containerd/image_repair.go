@@ -25,6 +25,7 @@ import (
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -47,6 +48,7 @@ type imageChecks struct {
 	locks  keylock.Set // by the digest of an image, and by the name of a snapshot
 	recent sync.Map    // the time of each check that is still valid, by digest
 	starts sync.Map    // the client.Image of each container that has just been started, by its ID
+	failed sync.Map    // the error of each image whose last check has failed, by name
 }
 
 func (c *imageChecks) invalidate(img client.Image) { c.recent.Delete(img.Target().Digest.String()) }
@@ -79,6 +81,9 @@ func (d *Driver) checkImage(ctx context.Context, s *session, img client.Image) e
 
 	start := time.Now()
 	err := d.checkLayers(ctx, s, img)
+	if ctx.Err() == nil {
+		d.checks.failed.Delete(img.Name())
+	}
 	switch {
 	case errors.Is(err, errDamaged):
 		d.log.Warn("an image is damaged, fetching it again", "digest", id, "error", err)
@@ -87,8 +92,11 @@ func (d *Driver) checkImage(ctx context.Context, s *session, img client.Image) e
 		return errors.Join(err, s.flagImage(ctx, img.Name(), labelDamaged, true))
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case errors.Is(err, errors.ErrUnsupported):
+		d.log.Debug("cannot check an image for damage", "digest", id, "error", err)
 	case err != nil: // a full disk, for example, must not prevent the use of an image that may be intact
 		d.log.Warn("cannot check an image for damage", "digest", id, "error", err)
+		d.checks.failed.Store(img.Name(), fmt.Errorf("image %s: %w", state.ShortDigest(id), err))
 	}
 
 	d.checks.recent.Store(id, start)
@@ -98,6 +106,36 @@ func (d *Driver) checkImage(ctx context.Context, s *session, img client.Image) e
 	}
 	time.AfterFunc(validFor, func() { d.checks.recent.CompareAndDelete(id, start) })
 	return nil
+}
+
+// RecheckImages implements imageshare.Store.
+func (d *Driver) RecheckImages(ctx context.Context) error {
+	var errs []error
+	for name := range d.checks.failed.Range {
+		errs = append(errs, d.recheckImage(ctx, name.(string)))
+	}
+	return errors.Join(errs...)
+}
+
+func (d *Driver) recheckImage(ctx context.Context, name string) error {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return err
+	}
+	img, err := s.GetImage(ctx, name)
+	if errdefs.IsNotFound(err) {
+		d.checks.failed.Delete(name)
+		return nil
+	}
+	if err != nil {
+		return daemonerr.Wrap(err, "look up an image")
+	}
+
+	d.checks.invalidate(img)
+	_ = d.checkImage(ctx, s, img) // it marks a damaged image, and stores any other error
+	failure, _ := d.checks.failed.Load(name)
+	err, _ = failure.(error)
+	return err
 }
 
 // unpackedLayer is a layer and its snapshot.
@@ -150,7 +188,8 @@ func (s *session) snapshotDirs(ctx context.Context, chain []digest.Digest) (dirs
 
 		found := lowerDirs(mounts)
 		if len(found) == 0 {
-			return nil, fmt.Errorf("the snapshotter %s does not store layers as directories", s.snapshotter)
+			return nil, fmt.Errorf("the snapshotter %s does not store layers as directories: %w", s.snapshotter,
+				errors.ErrUnsupported)
 		}
 		dirs = append(dirs, found...)
 	}

@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/containerd/containerd/v2/client"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 
@@ -25,16 +27,21 @@ import (
 type oneHolder struct {
 	fakeCluster
 	holder *Driver
+	pinned string // for every tag
 }
 
 func (*oneHolder) CopiesChanged() {}
+
+func (o *oneHolder) PinTag(context.Context, imageshare.ImageUse, imageshare.TagQuery) (string, error) {
+	return o.pinned, nil
+}
 
 func (o *oneHolder) Locate(ctx context.Context, use imageshare.ImageUse,
 	_ imageshare.ClaimAction) (*imageshare.ImageSources, error) {
 	out := &imageshare.ImageSources{}
 	copies, err := o.holder.Copies(ctx)
 	for _, c := range copies {
-		if c.Name == use.Name && slices.Contains(c.Tenants, use.Tenant) {
+		if c.ID == imageshare.ID(use.Name) && slices.Contains(c.Tenants, use.Tenant) {
 			out.Holders = []imageshare.CopyHolder{{NodeID: "dead", Copy: c.ImageCopy}, {Copy: c.ImageCopy}}
 		}
 	}
@@ -60,6 +67,8 @@ func (o *oneHolder) ReadBlob(ctx context.Context, from runtime.ImageHolder, alia
 func TestPulledImages(t *testing.T) {
 	h := embeddedHost(t)
 	t.Run("from another node", func(t *testing.T) { testPulledFromPeer(t, h) })
+	t.Run("unpinned tag", func(t *testing.T) { testUnpinnedTag(t, h) })
+	t.Run("failed check", func(t *testing.T) { testFailedCheck(t, h) })
 	t.Run("damaged", func(t *testing.T) { testDamagedImage(t, h) })
 	t.Run("failed task", func(t *testing.T) { testCheckAfterFailure(t, h) })
 	t.Run("refused blob", func(t *testing.T) { testRefusedBlob(t, h) })
@@ -101,6 +110,64 @@ func testPulledFromPeer(t *testing.T, h *host) {
 
 	reader.forgetGrants(imageshare.Name(image)) // it must not look like an operator's image
 	tryImage(t, reader, image, imageUse{tenant: "shop/8"})
+}
+
+func testUnpinnedTag(t *testing.T, h *host) {
+	s, down := privateRegistry(t)
+	holder, reader := embeddedHost(t).driver(t, "holder"), h.driver(t, "tag-reader")
+	latest, pinned := s.host+"/t/probe:latest", imageshare.Name(s.name()+"@"+s.digest(t))
+	reader.UseImages(&oneHolder{holder: holder, pinned: pinned})
+	tryImage(t, holder, latest, bankLogin)
+	tryImage(t, reader, latest, imageUse{tenant: "bank/7", password: "wrong"})
+
+	down.Store(true)
+	tryImage(t, reader, latest, shopRefused, bankLogin, shopRefused)
+	tryImage(t, holder, pinned, shopRefused, bankLogin)
+	reader.UseImages(&oneHolder{holder: holder})
+	tryImage(t, reader, latest, imageUse{tenant: "shop/8", inherited: true})
+
+	down.Store(false)
+	s.publish(t, randomImage(t, "newer", 1000))
+	reader.UseImages(&oneHolder{holder: holder, pinned: pinned})
+	tryImage(t, reader, latest, bankLogin)
+	if got := reader.grants(latest)["bank/7"]; got != s.digest(t) || strings.HasSuffix(pinned, got) {
+		t.Errorf("the node uses %s although the registry has a newer build", got)
+	}
+}
+
+func testFailedCheck(t *testing.T, h *host) {
+	registry := newStubRegistry(t, randomImage(t, "", 1000), noFaults)
+	d := pullDriver(t, h, PullConfig{})
+	d.UseImages(&oneHolder{holder: d})
+	s, ctx, err := d.session(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	img, err := d.image(ctx, s, taskconfig.Options{Image: registry.name()}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	config := manifestOf(t, registry.img).Config.Digest
+	file := filepath.Join(filepath.Dir(s.root), "io.containerd.content.v1.content/blobs/sha256", config.Hex)
+	d.checks.invalidate(img)
+	if err := errors.Join(os.Truncate(file, 0), d.VerifyBlobs(ctx, []string{config.String()})); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.checkImage(ctx, s, client.NewImage(s.Client, img.Metadata())); err != nil {
+		t.Fatal(err)
+	}
+	if d.RecheckImages(ctx) == nil {
+		t.Error("the failed check is not reported")
+	}
+	if d.FetchCopy(ctx, imageshare.ImageUse{Name: pinnedName(img.Metadata())}) == nil {
+		t.Error("the partial copy without a source is not reported")
+	}
+
+	tryImage(t, d, registry.name(), shopAllowed)
+	if err := d.RecheckImages(ctx); err != nil {
+		t.Errorf("after another pull: %v", err)
+	}
 }
 
 func testDamagedImage(t *testing.T, h *host) {

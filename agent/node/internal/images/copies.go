@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -84,9 +85,23 @@ func (s *sharer) run(ctx context.Context) {
 
 		err = s.keep(ctx, copies, orders.Keep)
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "keep spare images", err)
-		for _, use := range orders.Fetch {
-			s.startFetch(ctx, &fetches, use)
-		}
+		s.startFetches(ctx, &fetches, orders)
+	}
+}
+
+func (s *sharer) startFetches(ctx context.Context, fetches *errgroup.Group, orders *imageshare.CopyOrders) {
+	for _, p := range orders.Pull {
+		task := runtime.TaskID{AllocID: p.AllocID, Task: p.Task}
+		s.startFetch(ctx, fetches, p.Name, func() error {
+			if err := s.cfg.Pull(ctx, task, p.Name); err != nil { // readers of the node may not see the job
+				s.cfg.Logger.Warn("cannot pull a spare image", "alloc_id", p.AllocID, "error", err)
+				return fmt.Errorf("the registry does not deliver it for allocation %.8s", p.AllocID)
+			}
+			return nil
+		})
+	}
+	for _, use := range orders.Fetch {
+		s.startFetch(ctx, fetches, use.Name, func() error { return s.store.FetchCopy(ctx, use) })
 	}
 }
 
@@ -162,8 +177,8 @@ func (s *sharer) keep(ctx context.Context, copies []imageshare.LocalCopy, ids []
 }
 
 // startFetch fetches a spare copy in the background. If too many fetches are running, the leader repeats its order.
-func (s *sharer) startFetch(ctx context.Context, fetches *errgroup.Group, use imageshare.ImageUse) {
-	id := imageshare.ID(use.Name)
+func (s *sharer) startFetch(ctx context.Context, fetches *errgroup.Group, name string, fetch func() error) {
+	id := imageshare.ID(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fetching[id] {
@@ -171,14 +186,14 @@ func (s *sharer) startFetch(ctx context.Context, fetches *errgroup.Group, use im
 	}
 
 	started := fetches.TryGo(func() error {
-		err := s.store.FetchCopy(ctx, use)
+		err := fetch()
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "fetch a spare image", err)
 
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.fetching, id)
 		if err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("cannot fetch a spare image", "image", use.Name, "error", err)
+			s.cfg.Logger.Warn("cannot fetch a spare image", "image", name, "error", err)
 			s.failedAt[id] = time.Now()
 		}
 		return nil
@@ -198,9 +213,13 @@ func (s *sharer) recentFailures() []string {
 // verify checks the kept copies, and the blobs that other nodes have read, until ctx is canceled. A damaged copy
 // becomes partial, so the leader replaces it.
 func (s *sharer) verify(ctx context.Context) {
+	var blobs []string // they remain after a failure, so that a lasting one raises the condition
 	for next := time.Now().Add(verifyDelay); pause.For(ctx, relistInterval) == nil; {
+		err := s.store.RecheckImages(ctx)
+		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "check images for damage", err)
+
 		s.mu.Lock()
-		blobs := slices.Collect(maps.Keys(s.served))
+		blobs = slices.AppendSeq(blobs, maps.Keys(s.served))
 		clear(s.served)
 		s.mu.Unlock()
 
@@ -209,7 +228,10 @@ func (s *sharer) verify(ctx context.Context) {
 		}
 		if len(blobs) > 0 {
 			slices.Sort(blobs)
-			err := s.store.VerifyBlobs(ctx, slices.Compact(blobs))
+			blobs = slices.Compact(blobs)
+			if err = s.store.VerifyBlobs(ctx, blobs); err == nil {
+				blobs = nil
+			}
 			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "verify spare images", err)
 		}
 	}
@@ -247,7 +269,7 @@ func (m *Manager) CopiesChanged() { m.pulled.stale.Store(true) }
 // Locate implements imageshare.Cluster.
 func (m *Manager) Locate(
 	ctx context.Context, use imageshare.ImageUse, claim imageshare.ClaimAction,
-) (sources *imageshare.ImageSources, err error) {
+) (*imageshare.ImageSources, error) {
 	if m.cfg.Level() < feature.ImageSharing {
 		return &imageshare.ImageSources{}, nil
 	}
@@ -257,7 +279,26 @@ func (m *Manager) Locate(
 		}
 	}
 
-	req := &imageshare.SourceQuery{NodeID: m.cfg.NodeID, ClusterID: m.cfg.ClusterID(), Use: use, Claim: claim}
+	return m.query(ctx, &imageshare.SourceQuery{Use: use, Claim: claim})
+}
+
+// PinTag implements imageshare.Cluster.
+func (m *Manager) PinTag(ctx context.Context, tag imageshare.ImageUse, q imageshare.TagQuery) (string, error) {
+	if m.cfg.Level() < feature.ImageSharing {
+		return "", nil
+	}
+
+	sources, err := m.query(ctx, &imageshare.SourceQuery{Use: tag, Tag: &q})
+	if err != nil {
+		return "", err
+	}
+	return sources.Pinned, nil
+}
+
+func (m *Manager) query(
+	ctx context.Context, req *imageshare.SourceQuery,
+) (sources *imageshare.ImageSources, err error) {
+	req.NodeID, req.ClusterID = m.cfg.NodeID, m.cfg.ClusterID()
 	err = m.pulled.askLeader(ctx, func(ctx context.Context, peer *api.Client) (err error) {
 		sources, err = peer.ImageSources(ctx, req)
 		return err

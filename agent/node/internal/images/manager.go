@@ -51,6 +51,8 @@ type Config struct {
 	Node             func() *state.Node // returns the latest fingerprint
 	Peers            *peers.Peers
 	Logger           hclog.Logger
+	// Pull pulls an image with the credentials of a task.
+	Pull func(ctx context.Context, task runtime.TaskID, image string) error
 }
 
 // Manager manages a node's share of the cluster's images. It imports archives, reports local images to the servers,

@@ -1,7 +1,10 @@
 package imagedir
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -22,17 +25,20 @@ func (d demand) allows(n *state.Node) bool {
 	return slices.Contains(d.pools, state.NodePoolAll) || slices.Contains(d.pools, state.PoolOf(n.NodePool))
 }
 
-// versionImage is a pinned image of one job version.
+// versionImage is an image of one job version.
 type versionImage struct {
-	use  imageshare.ImageUse
-	pool string
-	keep bool
+	imageshare.TaskImage
+	use    imageshare.ImageUse
+	tagKey string // of its state.TagDigest; "" if the image is pinned
+	pool   string
+	keep   bool
 }
 
 // demandIndex holds the demands of a snapshot.
 type demandIndex struct {
 	index uint64
 	byUse map[imageshare.ImageUse]demand
+	byTag map[string][]versionImage     // by tagKey
 	byJob map[*state.Job][]versionImage // rows are immutable, so only changed jobs are read again
 }
 
@@ -42,7 +48,9 @@ func (x *demandIndex) update(snap *state.Snapshot) {
 	}
 
 	previous := x.byJob
-	*x = demandIndex{snap.Index(), map[imageshare.ImageUse]demand{}, map[*state.Job][]versionImage{}}
+	*x = demandIndex{
+		snap.Index(), map[imageshare.ImageUse]demand{}, map[string][]versionImage{}, map[*state.Job][]versionImage{},
+	}
 	for j := range snap.Jobs() {
 		images, ok := previous[j]
 		if !ok {
@@ -51,6 +59,15 @@ func (x *demandIndex) update(snap *state.Snapshot) {
 		x.byJob[j] = images
 
 		for _, img := range images {
+			if img.tagKey != "" {
+				x.byTag[img.tagKey] = append(x.byTag[img.tagKey], img)
+				row := snap.TagDigest(img.tagKey)
+				if row == nil {
+					continue
+				}
+				img.use = pin(img.use, row.Digest)
+			}
+
 			d := x.byUse[img.use]
 			d.keep = d.keep || img.keep
 			if !slices.Contains(d.pools, img.pool) {
@@ -70,9 +87,15 @@ func jobImages(snap *state.Snapshot, j *state.Job) (out []versionImage) {
 	tenant := imageshare.Tenant(j.Namespace, scope.NamespaceIndex)
 	kept := keptVersions(snap, j)
 	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
-		for _, name := range pinnedImages(v) {
-			use := imageshare.ImageUse{Name: name, Tenant: tenant}
-			out = append(out, versionImage{use, state.PoolOf(v.NodePool), slices.Contains(kept, v.Version)})
+		for _, task := range taskImages(v) {
+			img := versionImage{
+				TaskImage: task, use: imageshare.ImageUse{Name: task.Name, Tenant: tenant},
+				pool: state.PoolOf(v.NodePool), keep: slices.Contains(kept, v.Version),
+			}
+			if imageshare.Name(task.Name) == "" {
+				img.tagKey = tagKey(img.use, img.pool)
+			}
+			out = append(out, img)
 		}
 	}
 	return out
@@ -101,24 +124,46 @@ func keptVersions(snap *state.Snapshot, j *state.Job) []uint64 {
 
 // previousRelease returns the newest stable version whose images differ from the current ones, or nil.
 func previousRelease(j *state.Job, versions []*state.Job) *state.Job {
-	current := pinnedImages(j)
+	sameName := func(a, b imageshare.TaskImage) bool { return a.Name == b.Name }
+	current := taskImages(j)
 	for _, v := range versions {
 		stable := v.Rollout == nil || v.Rollout.Status == state.RolloutSuccessful || v.Rollout.Proven
-		if stable && !v.Stop && v.CreateIndex == j.CreateIndex && !slices.Equal(pinnedImages(v), current) {
+		if stable && !v.Stop && v.CreateIndex == j.CreateIndex && !slices.EqualFunc(taskImages(v), current, sameName) {
 			return v
 		}
 	}
 	return nil
 }
 
-func pinnedImages(j *state.Job) (names []string) {
-	for _, g := range j.TaskGroups {
-		for i := range g.Tasks {
-			image, _ := g.Tasks[i].TaskImage()
-			if name := imageshare.Name(taskconfig.NormalizeImage(image)); name != "" {
-				names = append(names, name)
+// taskImages returns the images of a job that may come from a registry.
+func taskImages(j *state.Job) (images []imageshare.TaskImage) {
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		for k := range g.Tasks {
+			if name := imageName(j, g, &g.Tasks[k]); name != "" {
+				images = append(images, imageshare.TaskImage{Name: name, Job: j, Group: g, Task: &g.Tasks[k]})
 			}
 		}
 	}
-	return names
+	return images
+}
+
+// maxReferences keeps a small job from expanding to a huge name on the leader.
+const maxReferences = 8
+
+var reference = regexp.MustCompile(`\$\{[^}]*\}`)
+
+// imageName returns imageshare.TaskImage.Name, or "" if the name does not follow from the job alone.
+func imageName(j *state.Job, g *state.TaskGroup, t *state.Task) string {
+	image, _ := t.TaskImage()
+	if n := strings.Count(image, "${"); n > 0 && n <= maxReferences {
+		env := j.StaticEnv(g, t)
+		image = reference.ReplaceAllStringFunc(image, func(m string) string {
+			return cmp.Or(env[strings.Trim(m, "${ }")], m)
+		})
+	}
+
+	image = taskconfig.NormalizeImage(image)
+	ref, _ := state.ParseImage(image) // zero if it is invalid
+	return cmp.Or(imageshare.Name(image), ref.Name)
 }

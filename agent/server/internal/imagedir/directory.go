@@ -31,6 +31,9 @@ type Directory struct {
 	demands demandIndex
 	orders  map[string]imageshare.CopyOrders // by node ID
 
+	resolve imageshare.TagResolver
+	tags    map[string]*tagStatus // by tagKey
+
 	startedAt time.Time
 	plannedAt time.Time
 	complete  bool // all nodes have reported, or have had the time to
@@ -70,6 +73,7 @@ func (d *Directory) Report(snap *state.Snapshot, req *imageshare.CopyReport, now
 		if d.copies[c.ID] == nil {
 			d.copies[c.ID] = map[string]imageshare.ImageCopy{}
 		}
+		c.Tenants = slices.Concat(c.Tenants, d.copies[c.ID][req.NodeID].Tenants) // it may have several names
 		d.copies[c.ID][req.NodeID] = c
 	}
 	d.refresh(snap, now)
@@ -127,6 +131,7 @@ func (d *Directory) refresh(snap *state.Snapshot, now time.Time) {
 	d.orders = map[string]imageshare.CopyOrders{}
 	if d.complete && len(d.copies) > 0 {
 		d.planSpares(snap)
+		d.planPulls(snap)
 	}
 }
 
@@ -148,6 +153,9 @@ func (d *Directory) Locate(snap *state.Snapshot, q *imageshare.SourceQuery, now 
 	d.refresh(snap, now)
 
 	to := snap.Node(q.NodeID)
+	if q.Tag != nil && to != nil {
+		return &imageshare.ImageSources{Pinned: d.pinTag(snap, q, to)}
+	}
 	if !d.demands.byUse[q.Use].allows(to) {
 		d.demands.update(snap) // the job may be new
 	}
@@ -201,7 +209,7 @@ func (d *Directory) sources(snap *state.Snapshot, use imageshare.ImageUse, to *s
 			grant = imageshare.EveryTenant
 		}
 
-		c.Tenants = []string{grant}
+		c.Tenants, c.Tag = []string{grant}, ""
 		out = append(out, imageshare.CopyHolder{
 			NodeID: n.ID, Name: n.Name, Addr: n.PeerAddr, Remote: n.Site != to.Site, Copy: c,
 		})

@@ -1,0 +1,110 @@
+package imagedir
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/state"
+)
+
+// pinTag returns imageshare.ImageSources.Pinned.
+func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *state.Node) string {
+	inPool := func(pool string) *state.TagDigest { return snap.TagDigest(tagKey(q.Use, pool)) }
+	row := cmp.Or(inPool(state.PoolOf(to.NodePool)), inPool(state.NodePoolAll))
+	if j := snap.JobVersion(q.Tag.Start.Namespace, q.Tag.Start.JobID, q.Tag.Start.Version); j != nil {
+		row = inPool(state.PoolOf(j.NodePool))
+	}
+	if row == nil || q.Tag.Newest && !hasRun(snap, q.Tag.Start) {
+		return ""
+	}
+
+	d.demands.update(snap)
+	use := pin(q.Use, row.Digest)
+	sameArch := func(n *state.Node) bool { return archOf(n) == archOf(to) }
+	mayExist := !d.complete || slices.ContainsFunc(d.holders(snap, use), sameArch)
+	if !mayExist || !d.demands.byUse[use].allows(to) {
+		return ""
+	}
+	return use.Name
+}
+
+// hasRun reports whether a start is a failover or a rollback. An update that asks for the newest build must not succeed
+// with an older one.
+func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
+	j := snap.JobVersion(start.Namespace, start.JobID, start.Version)
+	if j == nil {
+		return false
+	}
+
+	sameTasks := func(a, b state.TaskGroup) bool {
+		return maps.Equal(a.Meta, b.Meta) && reflect.DeepEqual(a.Tasks, b.Tasks)
+	}
+	return slices.ContainsFunc(snap.JobVersions(j.Namespace, j.ID), func(v *state.Job) bool {
+		return maps.Equal(v.Meta, j.Meta) && slices.EqualFunc(v.TaskGroups, j.TaskGroups, sameTasks) && worked(snap, v)
+	})
+}
+
+// worked reports whether a job version has been deployed.
+func worked(snap *state.Snapshot, v *state.Job) bool {
+	current := snap.Job(v.Namespace, v.ID)
+	if current != nil && current.Version == v.Version {
+		v = current // it has the latest status
+	}
+	if r := v.Rollout; r != nil {
+		return r.Status == state.RolloutSuccessful || r.Proven || r.Worked
+	}
+
+	for a := range snap.AllocsByJob(v.Namespace, v.ID) {
+		started := a.ClientStatus == state.ClientRunning || a.ClientStatus == state.ClientComplete
+		if a.JobVersion == v.Version && started {
+			return true
+		}
+	}
+	return v != current
+}
+
+// planPulls orders the first copy of each recorded digest that no node has, because the tag had moved before the leader
+// resolved it.
+func (d *Directory) planPulls(snap *state.Snapshot) {
+	for key, images := range d.demands.byTag {
+		row := snap.TagDigest(key)
+		if row == nil || !row.Confirmed || len(d.holders(snap, pin(images[0].use, row.Digest))) > 0 {
+			continue
+		}
+
+		for _, img := range images {
+			if img.keep && d.orderPull(snap, img, row.Digest) {
+				break
+			}
+		}
+	}
+}
+
+// orderPull looks for a running task of the job that uses the image's repository, because it has the credentials.
+func (d *Directory) orderPull(snap *state.Snapshot, img versionImage, digest string) bool {
+	use := pin(img.use, digest)
+	for _, other := range d.demands.byJob[snap.Job(img.Job.Namespace, img.Job.ID)] {
+		other.use.Name, _, _ = strings.Cut(other.use.Name, "@")
+		if pin(other.use, digest) != use || other.pool != img.pool {
+			continue
+		}
+
+		for _, a := range runningAllocs(snap, other) {
+			r, reported := d.reports[a.NodeID]
+			if !reported || r.Room == 0 || slices.Contains(r.Failed, imageshare.ID(use.Name)) {
+				continue
+			}
+
+			pull := imageshare.PullOrder{Name: use.Name, AllocID: a.ID, Task: other.Task.Name}
+			orders := d.orders[a.NodeID]
+			orders.Pull = append(orders.Pull, pull)
+			d.orders[a.NodeID] = orders
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,148 @@
+package imagedir
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+const tag = "example.com/app:1"
+
+func digest(digit string) string { return "sha256:" + strings.Repeat(digit, 64) }
+
+// tagFixture is a fixture whose service runs an unpinned tag on a.
+type tagFixture struct {
+	*fixture
+	snap    *state.Snapshot
+	answer  imageshare.TagAnswer
+	queries int
+}
+
+func newTagFixture(t *testing.T) *tagFixture {
+	f := &tagFixture{fixture: newFixture(t), answer: imageshare.TagAnswer{Digest: digest("1")}}
+	statetest.Running(f.Cluster)
+	f.Job.Meta = map[string]string{"version": "1"}
+	f.Job.TaskGroups[0].Tasks[0].Config["image"] = "example.com/app:${NOMAD_META_version}"
+	f.pull("a", "1")
+	return f
+}
+
+func (f *tagFixture) pull(nodeID, digit string) {
+	f.reports[nodeID].Copies = []imageshare.ImageCopy{{
+		ID: imageshare.ID(imageshare.Name(pinned(digit))), Tenants: []string{"default"},
+		Tag: imageshare.ID(tag), Digest: digest(digit),
+	}}
+}
+
+// settle runs the leader for a few rounds, and returns the last digit of the recorded digest.
+func (f *tagFixture) settle() (digit string) {
+	if f.snap == nil {
+		f.snap = f.Snapshot()
+	}
+	f.dir.UseResolver(func(context.Context, imageshare.TaskImage) imageshare.TagAnswer {
+		f.queries++
+		return f.answer
+	})
+
+	for range 3 {
+		f.now = f.now.Add(imageshare.MinInterval)
+		for _, r := range f.reports {
+			f.dir.Report(f.snap, r, f.now)
+		}
+		cmd := f.dir.ResolveTags(context.Background(), f.snap, f.now)
+		cmd.Term = f.snap.LeadTerm()
+		f.snap, _ = f.snap.With(f.snap.Index()+1, cmd.Term, cmd)
+	}
+	for row := range f.snap.TagDigests() {
+		digit += row.Digest[len(row.Digest)-1:]
+	}
+	return digit
+}
+
+func (f *tagFixture) outage() { f.answer = imageshare.TagAnswer{} }
+
+func TestRecordedDigest(t *testing.T) {
+	type result struct {
+		digit                    string
+		queries, pulls, warnings int
+	}
+	for name, tt := range map[string]struct {
+		change func(*tagFixture)
+		want   result
+	}{
+		"confirmed": {func(*tagFixture) {}, result{"1", 1, 0, 0}},
+		"moved":     {func(f *tagFixture) { f.answer.Digest = digest("2") }, result{"2", 1, 1, 0}},
+		"denied":    {func(f *tagFixture) { f.answer = imageshare.TagAnswer{Denied: true} }, result{"", 1, 0, 1}},
+		"batch":     {func(f *tagFixture) { f.Job.Type = state.JobTypeBatch }, result{}},
+		"passive":   {func(f *tagFixture) { statetest.Passive(f.Cluster) }, result{}},
+		"never reachable, and an idle node differs": {func(f *tagFixture) {
+			f.outage()
+			f.pull("b", "0")
+		}, result{"1", 1, 0, 0}},
+		"updated": {func(f *tagFixture) {
+			f.settle()
+			f.pull("a", "2")
+			f.answer.Digest = digest("2")
+		}, result{"2", 2, 0, 0}},
+		"changed during an outage": {func(f *tagFixture) {
+			f.settle()
+			f.outage()
+			f.pull("a", "2")
+			f.hold("b", "default")
+		}, result{"1", 2, 0, 1}},
+		"new leader": {func(f *tagFixture) {
+			f.settle()
+			f.dir, f.answer.Digest = Directory{}, digest("2")
+		}, result{"1", 1, 0, 0}},
+		"purged": {func(f *tagFixture) {
+			f.settle()
+			purge := state.StopJob{Namespace: "default", JobID: f.Job.ID, Purge: true}
+			f.snap, _ = f.snap.With(f.snap.Index()+1, f.snap.LeadTerm(), purge)
+		}, result{"", 1, 0, 0}},
+	} {
+		f := newTagFixture(t)
+		tt.change(f)
+		digit := f.settle()
+
+		if got := (result{digit, f.queries, len(f.dir.orders["a"].Pull), len(f.dir.Warnings(nil))}); got != tt.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
+		}
+		if hidden := f.dir.Warnings(func(string) bool { return false }); len(hidden) > 0 {
+			t.Errorf("%s: another namespace sees %+v", name, hidden)
+		}
+	}
+}
+
+func TestPinTag(t *testing.T) {
+	type query = imageshare.SourceQuery
+	deploying := &state.Rollout{Status: state.RolloutRunning}
+	for name, tt := range map[string]struct {
+		change func(*tagFixture, *query)
+		want   bool
+	}{
+		"failover":     {func(*tagFixture, *query) {}, true},
+		"restart":      {func(_ *tagFixture, q *query) { q.Tag.Start = imageshare.Start{} }, false},
+		"update":       {func(f *tagFixture, _ *query) { f.Job.Rollout = deploying }, false},
+		"any build":    {func(f *tagFixture, q *query) { f.Job.Rollout, q.Tag.Newest = deploying, false }, true},
+		"other tenant": {func(_ *tagFixture, q *query) { q.Use.Tenant = "bank/7" }, false},
+		"other pool":   {func(f *tagFixture, _ *query) { f.Node("b").NodePool = "edge" }, false},
+		"no holder":    {func(f *tagFixture, _ *query) { f.answer.Digest = digest("2") }, false},
+	} {
+		f := newTagFixture(t)
+		q := &query{NodeID: "b", Use: imageshare.ImageUse{Name: tag, Tenant: "default"}}
+		q.Tag = &imageshare.TagQuery{Newest: true, Start: imageshare.Start{Namespace: "default", JobID: f.Job.ID}}
+		tt.change(f, q)
+		f.settle()
+
+		if got := f.dir.Locate(f.snap, q, f.now).Pinned; (got != "") != tt.want || tt.want && got != f.use.Name {
+			t.Errorf("%s: got %q, want pinned = %t", name, got, tt.want)
+		}
+		if spares := len(f.dir.orders["b"].Fetch) + len(f.dir.orders["c"].Fetch); tt.want && spares != 1 {
+			t.Errorf("%s: %d nodes fetch a spare copy", name, spares)
+		}
+	}
+}
