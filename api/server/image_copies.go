@@ -45,7 +45,7 @@ func (s *Server) resolveTag(ctx context.Context, tag imageshare.TaskImage) image
 
 	snap := s.b.State.Snapshot()
 	resolver := pinning.Resolver{
-		Snapshot: snap, Login: s.registryLogin,
+		Snapshot: snap, Login: s.usableLogin,
 		Variable: func(namespace, path string) map[string]string {
 			if v := snap.Variable(namespace, path); v != nil {
 				if plain, err := s.decryptVariable(snap, v); err == nil { // drover health reports the others
