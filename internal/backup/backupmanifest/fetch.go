@@ -69,7 +69,9 @@ func (f *Fetched) fetch(ctx context.Context, s store.Store, at time.Time) error 
 	case len(found.snapshots) == 0:
 		return fmt.Errorf("%s has no backup", s)
 	case unmarked && len(found.entries) > 0:
-		marker.Writer = found.entries[len(found.entries)-1].Writer
+		if marker.Writer, err = inferWriter(found.entries, at); err != nil {
+			return err
+		}
 	}
 
 	chosen, err := choose(selectable(found.entries, marker.Writer, at), at, found.incomplete)

@@ -2,6 +2,8 @@ package backupmanifest
 
 import (
 	"crypto/rand"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,4 +24,24 @@ func selectable(entries []Entry, writer string, at time.Time) []Entry {
 	return slices.DeleteFunc(entries, func(e Entry) bool {
 		return !Inherits(writer, e.Writer) && e.Time.Unix() != at.Unix()
 	})
+}
+
+// inferWriter returns the writer of a location without a marker. If there have been several, the newest backup may be
+// that of a rehearsal, so at must name a backup. entries are ordered oldest first, and not empty.
+func inferWriter(entries []Entry, at time.Time) (string, error) {
+	newest := map[string]string{}
+	for _, e := range entries {
+		if e.Time.Unix() == at.Unix() {
+			return e.Writer, nil
+		}
+		_, restores, _ := strings.Cut(e.Writer, ".") // "" for the original, at any feature level
+		newest[restores] = e.ID
+	}
+
+	if len(newest) > 1 {
+		return "", fmt.Errorf("several copies of the cluster have written backups, and no drover.json names the "+
+			"current one; add --at with an ID, such as that of a copy's newest backup: %s",
+			strings.Join(slices.Sorted(maps.Values(newest)), ", "))
+	}
+	return entries[len(entries)-1].Writer, nil
 }

@@ -29,3 +29,22 @@ func TestAnotherWritersBackupMustBeNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestWriterIsInferredOnlyIfUnambiguous(t *testing.T) {
+	for _, tc := range []struct {
+		first, second string
+		at            time.Time
+		want          string
+	}{
+		{"", "a", time.Time{}, "a"},
+		{"a.b", "a.b", time.Time{}, "a.b"},
+		{"a", "a.b", time.Time{}, ""},
+		{"", "a.b", time.Unix(3, 0), ""},
+		{"a", "a.b", time.Unix(1, 0), "a"},
+	} {
+		entries := []Entry{{Writer: tc.first, Time: time.Unix(1, 0)}, {Writer: tc.second, Time: time.Unix(2, 0)}}
+		if got, err := inferWriter(entries, tc.at); got != tc.want || (err != nil) != (got == "") {
+			t.Errorf("%+v: got %q, %v", tc, got, err)
+		}
+	}
+}
