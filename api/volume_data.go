@@ -45,6 +45,8 @@ type VolumeReplaced struct {
 	Previous string `json:",omitempty"` // the snapshot that has the volume's former contents
 	Entries  int64  `json:",omitempty"` // number of imported files, directories and links
 	Bytes    int64  `json:",omitempty"` // their size, without holes
+	// Warning has a line for each volume of the same allocation that may not match after a restore.
+	Warning string `json:",omitempty"`
 }
 
 // VolumeExportRequest selects what to export.

@@ -269,6 +269,9 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.V
 		err = api.NewError(api.CodeConflict, "check its contents, and try again",
 			"volume %s was moved, failed over or deleted while its contents were being replaced", c.id())
 	}
+	if err == nil && from.Name != "" {
+		res.Warning = restoreWarning(c.s.b.State.Snapshot(), v, from.Name)
+	}
 	c.auditVolume(v.Key(), from.Name, err)
 	return res, err
 }

@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,13 +24,28 @@ const beforeImport = "before-import"
 // noteTimeout limits recording a replacement, which continues if the client has left.
 const noteTimeout = 30 * time.Second
 
-// unitToRestore returns the keys of the volumes that have to be restored from a snapshot if v is, including v. It
-// returns nothing if v is alone. snapshot is "" for an import.
+// unitToRestore returns the keys of the volumes that wait if v is restored from a snapshot, including v. It returns
+// nothing if v is alone. snapshot is "" for an import.
 func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []string {
-	if snapshot == "" {
+	undoesImport := strings.HasPrefix(snapshot, beforeImport+"-") && snap.VolumeOwner(v.Key()).Pending.IsZero()
+	if snapshot == "" || undoesImport {
 		return nil
 	}
 
+	// Only the restore of a backup replaces the volumes without snapshots.
+	unit := slices.DeleteFunc(writtenWith(snap, v), func(key string) bool {
+		other := snap.Volume(key)
+		hasSnapshots := other != nil && other.Pool != nil
+		return !hasSnapshots && !undoname.IsForBackup(snapshot)
+	})
+	if len(unit) < 2 {
+		return nil
+	}
+	return unit
+}
+
+// writtenWith returns the keys of the volumes in a pool volume's unit that have snapshots or backups.
+func writtenWith(snap *state.Snapshot, v *state.Volume) []string {
 	include := func(key string) bool {
 		other := snap.Volume(key)
 		if other == nil {
@@ -45,11 +63,25 @@ func unitToRestore(snap *state.Snapshot, v *state.Volume, snapshot string) []str
 			}
 		}
 	}
-
-	if len(unit) < 2 {
-		return nil
-	}
 	return unit
+}
+
+// restoreWarning returns VolumeReplaced.Warning for the state after the restore of a snapshot.
+func restoreWarning(snap *state.Snapshot, v *state.Volume, snapshot string) string {
+	var lines []string
+	unit := unitToRestore(snap, v, snapshot)
+	for _, key := range writtenWith(snap, v) {
+		matches := slices.Contains(unit, key) && snap.Level() >= feature.BackupContents
+		switch o := snap.VolumeOwner(key); {
+		case o.Namespaces()[0] != v.Namespace:
+		case !o.Pending.IsZero():
+			lines = append(lines, fmt.Sprintf("volume %s may not match the others of its allocation, so its jobs "+
+				"wait for `%s`", o.Name, o.PendingCommand()))
+		case key != v.Key() && !matches:
+			lines = append(lines, fmt.Sprintf("volume %s of the same allocation keeps its contents", o.Name))
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // replacementPlan has the values of VolumeOwner.Pending, by key, around the replacement of one volume's contents.
@@ -57,10 +89,11 @@ type replacementPlan struct {
 	before, during, after map[string]state.PendingRestore
 }
 
-// planReplacement makes the volumes of a unit wait for the snapshot that the one with key own is restored from. lacks
+// planReplacement makes the volumes of a unit wait for the snapshot that v is restored from. lacks
 // reports whether another one is known not to have a matching snapshot.
-func planReplacement(snap *state.Snapshot, unit []string, own, snapshot string, now int64,
+func planReplacement(snap *state.Snapshot, unit []string, v *state.Volume, snapshot string, now int64,
 	lacks func(key string) bool) replacementPlan {
+	own := v.Key()
 	type byKey = map[string]state.PendingRestore
 	plan := replacementPlan{before: byKey{}, during: byKey{}, after: byKey{own: {}}}
 	if snap.VolumeOwner(own).Pending.Snapshot == snapshot { // it is catching up with the others
@@ -79,6 +112,10 @@ func planReplacement(snap *state.Snapshot, unit []string, own, snapshot string, 
 			next.KeepAs = undoname.ForSnapshot(snap.Date(now), snap.Index())
 		}
 
+		if snap.Volume(key) == nil { // other nodes have their own data of a named volume
+			next.Origin = v.NodeID
+		}
+
 		if key != own && lacks(key) {
 			next.Snapshot, next.Unmatched = "", true
 			neverReplaced := old.KeepAs == snapshot && !undoname.IsForBackup(snapshot) // a cancel can come too late
@@ -89,6 +126,23 @@ func planReplacement(snap *state.Snapshot, unit []string, own, snapshot string, 
 		plan.before[key], plan.during[key] = old, next
 	}
 	return plan
+}
+
+// check returns an error if a volume cannot wait for the restore of v.
+func (p replacementPlan) check(snap *state.Snapshot, v *state.Volume) error {
+	for _, key := range slices.Sorted(maps.Keys(p.during)) {
+		o := snap.VolumeOwner(key)
+		if len(snap.VolumeUsersOn(key, v.NodeID)) > 0 || snap.AwaitsRestore(key) {
+			status := suggest.Inline("volume status", v.Namespace, o.Name)
+			return api.NewError(api.CodeConflict, "stop its jobs; see "+status,
+				"volume %s must be restored together with %s, but is in use", o.Name, v.Name)
+		}
+		if !o.Pending.IsZero() && o.Pending.Origin != p.during[key].Origin {
+			return api.NewError(api.CodeConflict, "first run `"+o.PendingCommand()+"`",
+				"volume %s must be restored together with %s, but has another incomplete restore", o.Name, v.Name)
+		}
+	}
+	return nil
 }
 
 // snapshotsMatch reports whether the snapshots of two volumes belong together. Volumes that had no common job may have
@@ -135,13 +189,9 @@ func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, from api
 	}
 
 	lacks := func(key string) bool { return c.lacksSnapshot(snap, key, from) }
-	plan := planReplacement(snap, unit, v.Key(), from.Name, c.s.b.Now(), lacks)
-	for _, key := range slices.Sorted(maps.Keys(plan.during)) {
-		if len(snap.VolumeUsersOn(key, v.NodeID)) > 0 || snap.AwaitsRestore(key) {
-			name := snap.VolumeOwner(key).Name
-			return api.NewError(api.CodeConflict, "stop its jobs; see "+c.command("volume status", name),
-				"volume %s must be restored together with %s, but is in use", name, v.Name)
-		}
+	plan := planReplacement(snap, unit, v, from.Name, c.s.b.Now(), lacks)
+	if err := plan.check(snap, v); err != nil {
+		return err
 	}
 	if err := c.noteReplacement(plan.during, ""); err != nil {
 		return err

@@ -29,14 +29,14 @@ func newModelUnit(t *testing.T) modelUnit {
 		snapshots: map[[2]string]string{
 			{"data", "monday"}: "monday", {"wal", "monday"}: "monday",
 			{"data", "before-restore-1"}: "may", {"wal", "before-restore-2"}: "june",
-			{"data", "before-import-1"}: "july",
 		},
 	}
 }
 
 func (u modelUnit) restored(key, name string) (_ modelUnit, previous string) {
 	lacks := func(other string) bool { return u.snapshots[[2]string{other, name}] == "" }
-	plan := planReplacement(u.snap, unitToRestore(u.snap, u.snap.Volume(key), name), key, name, 0, lacks)
+	v := u.snap.Volume(key)
+	plan := planReplacement(u.snap, unitToRestore(u.snap, v, name), v, name, 0, lacks)
 	previous = cmp.Or(plan.during[key].KeepAs, u.snap.VolumeOwner(key).Pending.KeepAs)
 
 	u.contents, u.snapshots = maps.Clone(u.contents), maps.Clone(u.snapshots)
@@ -92,34 +92,42 @@ func TestUndoReleasesTheJob(t *testing.T) {
 	}
 }
 
-func TestSnapshotRestoreHoldsVolumesWithoutThatSnapshot(t *testing.T) {
+func TestUndoOfABackupRestoreHoldsVolumesWithoutSnapshots(t *testing.T) {
 	from := api.VolumeSnapshot{Name: undoname.ForBackup(1, 1)}
 	held := func(c *st.Cluster) (keys string) {
 		snap := c.Snapshot()
 		lacks := func(key string) bool { return new(call).lacksSnapshot(snap, key, from) }
-		plan := planReplacement(snap, unitToRestore(snap, snap.Volume("wal"), from.Name), "wal", from.Name, 0, lacks)
+		v := snap.Volume("wal")
+		plan := planReplacement(snap, unitToRestore(snap, v, from.Name), v, from.Name, 0, lacks)
+		if plan.check(snap, v) != nil {
+			return "refused"
+		}
+
 		maps.Copy(plan.during, plan.after)
 		for o := range c.After(state.NoteReplacement{Pending: plan.during}).VolumeOwners() {
 			if o.Pending.Unmatched {
-				keys += o.Key
+				keys = strings.TrimSpace(keys + o.Key + " " + o.Pending.Origin)
 			}
 		}
 		return keys
 	}
 	directory := func(c *st.Cluster) { c.Volume.Pool, c.Volume.Dir = nil, "data-1" }
-	named := func(c *st.Cluster) {
-		c.Add(&state.VolumeOwner{Key: "logs", Name: "logs", Nodes: []string{"a"}})
-		c.Job.TaskGroups[0].Tasks[0].Config = map[string]any{"volumes": []any{"logs:/logs"}}
+	named := func(p state.PendingRestore) st.Change {
+		return st.All(st.ReadOnly, func(c *st.Cluster) {
+			c.Add(&state.VolumeOwner{Key: "logs", Name: "logs", Nodes: []string{"a"}, Pending: p})
+			c.Job.TaskGroups[0].Tasks[0].Config = map[string]any{"volumes": []any{"logs:/logs"}}
+		})
 	}
 	canceled := st.Row(&state.VolumeOwner{Key: "data", Name: "data",
 		Pending: state.PendingRestore{Backup: "1", KeepAs: from.Name}})
 	foreign := st.Row(&state.VolumeOwner{Key: "data", Name: "data", Namespace: "team", SharedWith: []string{"default"}})
 
-	st.Check(t, st.All(st.SecondVolume(nil), directory), held, st.Cases[string]{
-		"data": {"directory": nil, "canceled restore": canceled},
-		"logs": {"named": st.All(st.ReadOnly, named)},
-		"wal":  {"another namespace": foreign},
-		"":     {"not backed up": func(c *st.Cluster) { c.Volume.NoBackup = true }},
+	st.Check(t, st.All(st.SecondVolume(nil), st.Exited, directory), held, st.Cases[string]{
+		"data":    {"directory": nil, "canceled restore": canceled},
+		"logs a":  {"named": named(state.PendingRestore{})},
+		"refused": {"in use": st.Running, "pending elsewhere": named(state.PendingRestore{Backup: "1", Origin: "b"})},
+		"wal":     {"another namespace": foreign},
+		"":        {"not backed up": func(c *st.Cluster) { c.Volume.NoBackup = true }},
 	})
 }
 
@@ -160,5 +168,34 @@ func TestConcurrentSnapshotRestores(t *testing.T) {
 		if _, waits := restore("monday", "friday"); !waits {
 			t.Error("the job starts on two snapshots")
 		}
+	})
+}
+
+func TestRestoreWarning(t *testing.T) {
+	const keeps = "volume data of the same allocation keeps its contents"
+	pending := func(key string) st.Change {
+		return st.Row(&state.VolumeOwner{Key: key, Name: key, Pending: state.PendingRestore{Snapshot: "s"}})
+	}
+	warning := func(snapshot string) func(*st.Cluster) string {
+		return func(c *st.Cluster) string {
+			snap := c.Snapshot()
+			return restoreWarning(snap, snap.Volume("wal"), snapshot)
+		}
+	}
+	waits := func(key string) string {
+		return "volume " + key + " may not match the others of its allocation, so its jobs wait for " +
+			"`drover volume restore " + key + " s`"
+	}
+
+	st.Check(t, st.SecondVolume(nil), warning("s"), st.Cases[string]{
+		"":            {"complete": nil},
+		waits("data"): {"incomplete": pending("data")},
+		keeps: {
+			"directory": func(c *st.Cluster) { c.Volume.Pool = nil },
+			"level 5":   func(c *st.Cluster) { c.Level = 5 },
+		},
+	})
+	st.Check(t, st.SecondVolume(nil), warning("before-import-1"), st.Cases[string]{
+		keeps: {"undo of an import": nil}, waits("wal"): {"not while it waits": pending("wal")},
 	})
 }
