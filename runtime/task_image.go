@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,7 +23,12 @@ const (
 )
 
 // pullImage makes the task's image available. A slow pull gets a single event, which is updated with the progress.
-func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) error {
+func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) (err error) {
+	defer func() {
+		if err == nil {
+			t.reportSubstitute(spec)
+		}
+	}()
 	if t.usePulledImage(spec) {
 		return nil
 	}
@@ -49,12 +55,24 @@ func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) erro
 	}
 	t.a.saveBestEffort(t.change(nil, newEvent(EventDownloading, "downloading image %v", spec.Config["image"])))
 	shown, total := t.reportPullProgress(ctx, p, spec, done)
-	err := <-done
+	err = <-done
 	if err == nil && shown >= 0 {
 		t.a.updateInMemory(t.change(updateLastEvent(newEvent(EventDownloading, "downloaded image %v, %s in %s",
 			spec.Config["image"], megabytes(total), time.Since(start).Round(time.Second)))))
 	}
 	return err
+}
+
+// reportSubstitute adds an event if the task's tag was resolved without its registry.
+func (t *task) reportSubstitute(spec TaskSpec) {
+	t.a.r.mu.Lock()
+	name := t.a.images[t.name]
+	t.a.r.mu.Unlock()
+
+	if tag, _ := spec.Config["image"].(string); imageshare.IsSubstitute(name, taskconfig.NormalizeImage(tag)) {
+		t.a.saveBestEffort(t.change(nil, newEvent(EventDownloading,
+			"the registry does not deliver image %s; using its last known build, %s", tag, name)))
+	}
 }
 
 // reportPullProgress updates the download event until the pull finishes, and leaves the result in done. shown is the

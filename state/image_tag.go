@@ -11,7 +11,8 @@ import (
 type TagDigest struct {
 	Key         string // identifies the namespace, the node pool and the tag
 	Digest      string
-	Confirmed   bool // the registry gave the digest to a leader; otherwise, a node reported it
+	Confirmed   bool  // the registry gave the digest to a leader; otherwise, a node reported it
+	Since       int64 // the leader's wall clock when it recorded this digest, in nanoseconds
 	CreateIndex uint64
 	ModifyIndex uint64
 }

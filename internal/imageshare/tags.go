@@ -2,14 +2,24 @@ package imageshare
 
 import (
 	"context"
+	"strings"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
 
 // TagQuery describes the task that needs an unpinned tag.
 type TagQuery struct {
-	Newest bool  // the task asks for the newest build, with force_pull or the tag latest
-	Start  Start // zero for a task that is still running
+	Newest    bool          // the task asks for the newest build, with force_pull or the tag latest
+	Start     Start         // zero for a task that is still running
+	Cached    string        // the digest that the tag has on the node, if the task may use it
+	CachedFor time.Duration // since the node downloaded it
+}
+
+// IsSubstitute reports whether a driver has provided the image with the given name in place of an unpinned tag.
+func IsSubstitute(name, tag string) bool {
+	_, digest, pinned := strings.Cut(name, "@")
+	return pinned && Name(tag+"@"+digest) == name
 }
 
 // Start identifies the job version of a task that is about to start.

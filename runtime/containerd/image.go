@@ -115,7 +115,7 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Opt
 		if img, err := d.adoptTagged(ctx, s, ref, o.ImageUser.Tenant); img != nil || err != nil {
 			return img, err
 		}
-	} else if img, err := d.pullOrUseSpare(ctx, s, named, o); img != nil || err != nil {
+	} else if img, err := d.pullOrUseSpare(ctx, s, named, o, local); img != nil || err != nil {
 		return img, err
 	}
 	if access == afterPull || o.ForcePull {

@@ -118,7 +118,6 @@ func testUnpinnedTag(t *testing.T, h *host) {
 	latest, pinned := s.host+"/t/probe:latest", imageshare.Name(s.name()+"@"+s.digest(t))
 	reader.UseImages(&oneHolder{holder: holder, pinned: pinned})
 	tryImage(t, holder, latest, bankLogin)
-	tryImage(t, reader, latest, imageUse{tenant: "bank/7", password: "wrong"})
 
 	down.Store(true)
 	tryImage(t, reader, latest, shopRefused, bankLogin, shopRefused)
@@ -129,7 +128,7 @@ func testUnpinnedTag(t *testing.T, h *host) {
 	down.Store(false)
 	s.publish(t, randomImage(t, "newer", 1000))
 	reader.UseImages(&oneHolder{holder: holder, pinned: pinned})
-	tryImage(t, reader, latest, bankLogin)
+	tryImage(t, reader, latest, imageUse{tenant: "bank/7", password: "expired", works: true}, bankLogin)
 	if got := reader.grants(latest)["bank/7"]; got != s.digest(t) || strings.HasSuffix(pinned, got) {
 		t.Errorf("the node uses %s although the registry has a newer build", got)
 	}
@@ -251,7 +250,19 @@ func TestOnlyTheRegistryDeniesAnImage(t *testing.T) {
 
 func testCheckAfterFailure(t *testing.T, h *host) {
 	d := pullDriver(t, h, PullConfig{})
-	run(t, d, h.task(t, d, "exit", "3"))
+	spec := h.task(t, d, "exit", "3")
+	s, ctx, err := d.session(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, _ := d.options(spec) // the next call fails without them
+	img, err := d.image(ctx, s, o, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.checks.recent.Store(img.Target().Digest.String(), time.Time{}) // never expires
+
+	run(t, d, spec)
 	for id := range d.checks.recent.Range {
 		t.Errorf("the check of %s is still valid", id)
 	}

@@ -3,8 +3,8 @@ package containerd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
+	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/taskconfig"
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
@@ -30,16 +29,20 @@ func pinnedName(row c8dimages.Image) string {
 	return cmp.Or(imageshare.Name(row.Name), imageshare.Name(row.Name+"@"+row.Target.Digest.String()))
 }
 
-// pullOrUseSpare pulls a tag, or uses the digest that the leader has recorded for it if the registry fails. It returns
-// nil and no error if there is no such image.
+// pullOrUseSpare pulls a tag, or uses the digest that the leader has recorded for it if the registry fails. That image
+// has its pinned name. It returns nil and no error if there is none. local may be nil.
 func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference.Named,
-	o taskconfig.Options) (client.Image, error) {
+	o taskconfig.Options, local client.Image) (client.Image, error) {
 	cluster, ok := d.imageSource().(imageshare.Cluster)
 	if !ok {
 		return nil, nil
 	}
 	tag := imageshare.ImageUse{Name: named.String(), Tenant: o.ImageUser.Tenant}
 	q := imageshare.TagQuery{Newest: wantsNewest(named, o), Start: imageshare.StartFrom(ctx)}
+	if d.taskAccess(ctx, local, o) == always {
+		info, _ := s.ContentStore().Info(ctx, local.Target().Digest) // on failure, it counts as not cached
+		q.Cached, q.CachedFor = info.Digest.String(), time.Since(info.CreatedAt)
+	}
 	pinned, err := cluster.PinTag(ctx, tag, q)
 	if err != nil {
 		d.log.Warn("cannot find the nodes that have an image, trying its registry", "error", err)
@@ -51,8 +54,7 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 	limited, stop := d.pulls.limitRefresh(ctx, ownedName(tag.Name, pullOwner(ctx, o)))
 	defer stop()
 	img, err := d.pullShared(limited, s, named, o)
-	denied := q.Newest && errors.Is(err, runtime.ErrNotRetryable)
-	if err == nil || denied || ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil {
 		return img, err
 	}
 
@@ -63,14 +65,18 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 		d.log.Warn("cannot fetch the last known digest of a tag", "image", pinned, "error", err)
 		return nil, nil
 	}
+	if spare.Target().Digest.String() == q.Cached {
+		return spare, nil
+	}
+
 	if err := d.grant(tag.Name, tag.Tenant, spare.Target().Digest.String()); err != nil {
 		return nil, err
 	}
 
 	defer d.copiesChanged()
 	labels := map[string]string{labelSubstitute: "true"}
-	img, err = s.saveImage(ctx, c8dimages.Image{Name: tag.Name, Target: spare.Target(), Labels: labels})
-	return img, daemonerr.Wrap(err, "tag image %s", pinned)
+	_, err = s.saveImage(ctx, c8dimages.Image{Name: tag.Name, Target: spare.Target(), Labels: labels})
+	return spare, daemonerr.Wrap(err, "tag image %s", pinned)
 }
 
 // adoptTagged returns a pinned image that this node has pulled by a tag, or nil.

@@ -154,7 +154,7 @@ func (d *Directory) Locate(snap *state.Snapshot, q *imageshare.SourceQuery, now 
 
 	to := snap.Node(q.NodeID)
 	if q.Tag != nil && to != nil {
-		return &imageshare.ImageSources{Pinned: d.pinTag(snap, q, to)}
+		return &imageshare.ImageSources{Pinned: d.pinTag(snap, q, to, now)}
 	}
 	if !d.demands.byUse[q.Use].allows(to) {
 		d.demands.update(snap) // the job may be new

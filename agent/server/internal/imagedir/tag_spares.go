@@ -6,13 +6,14 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
 
 // pinTag returns imageshare.ImageSources.Pinned.
-func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *state.Node) string {
+func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *state.Node, now time.Time) string {
 	inPool := func(pool string) *state.TagDigest { return snap.TagDigest(tagKey(q.Use, pool)) }
 	row := cmp.Or(inPool(state.PoolOf(to.NodePool)), inPool(state.NodePoolAll))
 	if j := snap.JobVersion(q.Tag.Start.Namespace, q.Tag.Start.JobID, q.Tag.Start.Version); j != nil {
@@ -20,6 +21,10 @@ func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *
 	}
 	if row == nil || q.Tag.Newest && !hasRun(snap, q.Tag.Start) {
 		return ""
+	}
+
+	if q.Tag.Cached != "" && now.Add(-q.Tag.CachedFor).UnixNano() > row.Since { // the node has a newer build
+		return pin(q.Use, q.Tag.Cached).Name
 	}
 
 	d.demands.update(snap)
@@ -43,9 +48,15 @@ func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
 	sameTasks := func(a, b state.TaskGroup) bool {
 		return maps.Equal(a.Meta, b.Meta) && reflect.DeepEqual(a.Tasks, b.Tasks)
 	}
-	return slices.ContainsFunc(snap.JobVersions(j.Namespace, j.ID), func(v *state.Job) bool {
-		return maps.Equal(v.Meta, j.Meta) && slices.EqualFunc(v.TaskGroups, j.TaskGroups, sameTasks) && worked(snap, v)
-	})
+	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
+		if v.Stop || v.CreateIndex != j.CreateIndex { // running a stopped job again is an update
+			break
+		}
+		if maps.Equal(v.Meta, j.Meta) && slices.EqualFunc(v.TaskGroups, j.TaskGroups, sameTasks) && worked(snap, v) {
+			return true
+		}
+	}
+	return false
 }
 
 // worked reports whether a job version has been deployed.

@@ -84,6 +84,9 @@ func (d *Directory) ResolveTags(ctx context.Context, snap *state.Snapshot, now t
 		old := storedDigest(snap, key)
 		row := t.decide(old)
 		t.unprotected = t.answer.Digest == "" && !slices.Contains(t.running, row.Digest)
+		if row.Digest != old.Digest {
+			row.Since = now.UnixNano()
+		}
 		if row != old {
 			cmd.Put = append(cmd.Put, row)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/testing/statetest"
@@ -55,12 +56,16 @@ func (f *tagFixture) settle() (digit string) {
 		}
 		cmd := f.dir.ResolveTags(context.Background(), f.snap, f.now)
 		cmd.Term = f.snap.LeadTerm()
-		f.snap, _ = f.snap.With(f.snap.Index()+1, cmd.Term, cmd)
+		f.apply(cmd)
 	}
 	for row := range f.snap.TagDigests() {
 		digit += row.Digest[len(row.Digest)-1:]
 	}
 	return digit
+}
+
+func (f *tagFixture) apply(cmd state.Command) {
+	f.snap, _ = f.snap.With(f.snap.Index()+1, f.snap.LeadTerm(), cmd)
 }
 
 func (f *tagFixture) outage() { f.answer = imageshare.TagAnswer{} }
@@ -100,8 +105,7 @@ func TestRecordedDigest(t *testing.T) {
 		}, result{"1", 1, 0, 0}},
 		"purged": {func(f *tagFixture) {
 			f.settle()
-			purge := state.StopJob{Namespace: "default", JobID: f.Job.ID, Purge: true}
-			f.snap, _ = f.snap.With(f.snap.Index()+1, f.snap.LeadTerm(), purge)
+			f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID, Purge: true})
 		}, result{"", 1, 0, 0}},
 	} {
 		f := newTagFixture(t)
@@ -124,7 +128,11 @@ func TestPinTag(t *testing.T) {
 		change func(*tagFixture, *query)
 		want   bool
 	}{
-		"failover":     {func(*tagFixture, *query) {}, true},
+		"failover": {func(*tagFixture, *query) {}, true},
+		"stopped": {func(f *tagFixture, q *query) {
+			f.settle()
+			f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+		}, false},
 		"restart":      {func(_ *tagFixture, q *query) { q.Tag.Start = imageshare.Start{} }, false},
 		"update":       {func(f *tagFixture, _ *query) { f.Job.Rollout = deploying }, false},
 		"any build":    {func(f *tagFixture, q *query) { f.Job.Rollout, q.Tag.Newest = deploying, false }, true},
@@ -143,6 +151,19 @@ func TestPinTag(t *testing.T) {
 		}
 		if spares := len(f.dir.orders["b"].Fetch) + len(f.dir.orders["c"].Fetch); tt.want && spares != 1 {
 			t.Errorf("%s: %d nodes fetch a spare copy", name, spares)
+		}
+	}
+}
+
+func TestNewerCachedBuildIsKept(t *testing.T) {
+	f := newTagFixture(t)
+	f.settle()
+
+	q := &imageshare.SourceQuery{NodeID: "b", Use: imageshare.ImageUse{Name: tag, Tenant: "default"}}
+	for age, want := range map[time.Duration]string{time.Second: "2", time.Hour: "1"} {
+		q.Tag = &imageshare.TagQuery{Cached: digest("2"), CachedFor: age}
+		if got := f.dir.Locate(f.snap, q, f.now).Pinned; got != imageshare.Name(pinned(want)) {
+			t.Errorf("cached for %s: got %s, want build %s", age, got, want)
 		}
 	}
 }
