@@ -80,10 +80,8 @@ func (d *jobDiff) prunedAllocs() (all []*state.Alloc) {
 	return all
 }
 
-// prepareAddedGroups prepares the groups that have no allocations, and reports whether the old allocations must wait.
-func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
-	d := out.diff
-	var olds []displaceable
+// renamedAllocs returns the allocations that wait for the job's new groups, starting with those of other jobs.
+func (d *jobDiff) renamedAllocs() (olds []displaceable) {
 	for _, a := range d.prunedAllocs() {
 		olds = append(olds, displaceable{alloc: a})
 	}
@@ -92,6 +90,20 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 			olds = append(olds, displaceable{alloc: s.alloc})
 		}
 	}
+	return olds
+}
+
+// hasStarted reports whether one of the group's live allocations has started a task.
+func (g *groupDiff) hasStarted() bool {
+	return slices.ContainsFunc(g.slots, func(s slot) bool {
+		return slices.ContainsFunc(s.live, (*state.Alloc).HasStarted)
+	})
+}
+
+// prepareAddedGroups prepares the groups that have no allocations, and reports whether the old allocations must wait.
+func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
+	d := out.diff
+	olds := d.renamedAllocs()
 	if len(olds) == 0 {
 		return false
 	}
@@ -99,7 +111,9 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 	var added []*groupOutcome
 	for i := range out.groups {
 		switch g := &out.groups[i]; {
-		case g.retained || g.empty < len(g.slots) || g.finished > 0:
+		case g.retained || g.finished > g.givenUp:
+		case g.empty < len(g.slots):
+			waits = waits || !g.hasStarted() && olds[0].alloc.JobID != d.job.ID
 		case p.prepareAddedGroup(d, g, olds):
 			added, waits = append(added, g), waits || g.preparing
 		default:

@@ -116,6 +116,30 @@ func TestRenamedJobWaitsForPreparation(t *testing.T) {
 	}
 }
 
+func TestJobThatWasAppliedBeforeThePruneIsAwaited(t *testing.T) {
+	for _, count := range []int{1, 3} { // it is pending on another node, or blocked
+		w := newPreparingWorld(t, func(j *state.Job, g *state.TaskGroup) {
+			updatesThatStopFirst()["static port"](j, g)
+			g.Count = count
+		})
+		next := w.renamed("web", "two")
+		w.register(next)
+		w.converge()
+
+		before := w.toRun()
+		w.must(state.ApplyJobs{
+			Jobs:  []state.AppliedJob{{Job: next, JobModifyIndex: w.snap().Job("default", "two").JobModifyIndex}},
+			Stops: []state.JobAt{{Namespace: "default", ID: "web", JobModifyIndex: w.web().JobModifyIndex}},
+		})
+		w.converge()
+		w.wantToRun(before)
+
+		w.respondTo("two", state.PreparationStatus{Ready: true})
+		w.wantSummary("web", "stopped")
+		w.wantSummary("two", "serving")
+	}
+}
+
 func TestRenamedJobWaitsForCapacity(t *testing.T) {
 	w := newPreparingWorld(t, withoutSurge)
 	before, next := w.toRun(), w.renamed("web", "two")

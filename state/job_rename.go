@@ -38,17 +38,30 @@ func renameKeys(namespace string, g *TaskGroup) (strong, weak []string) {
 	return strong, weak
 }
 
-// indexNewGroups returns the indexes of the jobs that start a long-running group, by its renameKeys.
+// indexNewGroups returns the indexes of the jobs that start a long-running group, by its renameKeys. A stored group
+// that does not run counts too, because an earlier apply may have left it waiting for the old job.
 func (s *Snapshot) indexNewGroups(jobs []AppliedJob) map[string][]int {
 	index := map[string][]int{}
 	for i, a := range jobs {
 		stored := s.Job(a.Job.Namespace, a.Job.ID)
+		running := map[string]bool{}
+		for alloc := range s.AllocsByJob(a.Job.Namespace, a.Job.ID) {
+			if alloc.IsToRun() && alloc.ClientStatus == ClientRunning {
+				running[alloc.TaskGroup] = true
+			}
+		}
+
 		for _, g := range a.Job.TaskGroups {
 			exists := stored != nil && !stored.Stop && stored.Group(g.Name) != nil
-			if exists || RunsToEnd(a.Job.Type) {
+			if exists && running[g.Name] || RunsToEnd(a.Job.Type) {
 				continue
 			}
-			for _, key := range slices.Concat(renameKeys(a.Job.Namespace, &g)) {
+
+			keys, weak := renameKeys(a.Job.Namespace, &g)
+			if !exists {
+				keys = append(keys, weak...)
+			}
+			for _, key := range keys {
 				if len(index[key]) < maxReplacedBy && !slices.Contains(index[key], i) {
 					index[key] = append(index[key], i)
 				}

@@ -15,7 +15,8 @@ import (
 func Find(snap *state.Snapshot, namespace, path string) []api.VariableUser {
 	users := []api.VariableUser{}
 	for j := range snap.JobsByPrefix(namespace, "") {
-		if j.Stop {
+		awaitsReplacement := len(j.ReplacedBy) > 0 && snap.JobStatus(j) != state.JobStatusDead
+		if j.Stop && !awaitsReplacement {
 			continue
 		}
 		modes := map[string]bool{}
