@@ -2,11 +2,20 @@ package agent
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"net"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/server"
+	"github.com/drover-io/drover/internal/testing/simnet"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -50,4 +59,59 @@ func TestPassiveAgentContactsNoFormerAddress(t *testing.T) {
 		}
 		store.ApplyCommand(store.Snapshot().Index()+1, st.Term, state.ActivateCluster{})
 	}
+}
+
+func TestPassiveAgentHasNoConnectionToASurvivor(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		network := simnet.New(simnet.Options{})
+		defer time.Sleep(time.Minute) // for gossip to end
+		defer network.Close()
+
+		cfg := config.Default()
+		cfg.Name, cfg.DataDir = "c", t.TempDir()
+		cfg.BindAddr, cfg.Insecure = "10.0.0.1", true
+		cfg.Server.Enabled, cfg.Client.Enabled, cfg.Server.BootstrapExpect = true, false, 1
+		dir, err := OpenDataDir(cfg.DataDir)
+		must(err)
+		must(dir.Close())
+
+		c := st.New(t, st.Passive, st.Row(&state.Keyring{}))
+		c.Node("a").HostIP = "10.0.0.2"
+		must(server.Refound(cfg.DataDir, c.Snapshot(), state.TrustedNode{NodeID: "c"}, "10.0.0.1:4647"))
+		a, err := prepare(cfg, Options{Network: network.Host(cfg.BindAddr), Drivers: map[string]runtime.Driver{}})
+		must(err)
+		defer a.Close()
+
+		pipe, _ := net.Pipe()
+		early := &inboundConn{peekedConn: &peekedConn{Conn: pipe}, owner: a.peerTLS}
+		early.claimed.NodeID, a.peerTLS.inbound[early] = "a", struct{}{}
+		must(a.open(t.Context()))
+		if len(a.peerTLS.inbound) > 0 {
+			t.Error("a connection from before the state was open remains")
+		}
+
+		survivor, err := network.Host("10.0.0.2").Listen(t.Context(), "10.0.0.2:4648")
+		must(err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		context.AfterFunc(ctx, func() { _ = survivor.Close() })
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+
+		wg.Go(func() { _ = a.members.rejoin(ctx) })
+		wg.Go(func() {
+			time.Sleep(3 * rejoinInterval)
+			store := a.server.Store()
+			store.ApplyCommand(store.Snapshot().Index()+1, st.Term, state.ActivateCluster{})
+		})
+		if _, err := survivor.Accept(); err != nil || a.passive() {
+			t.Errorf("the survivor must be contacted only after the activation: passive %t, %v", a.passive(), err)
+		}
+	})
 }
