@@ -74,7 +74,8 @@ export function Restore({ volume: v, snapshot: s }: { volume: VolumeView; snapsh
     >
       <p>
         The volume and its replicas lose all changes since {formatDate(s.Time)}. The current contents are kept as a new
-        snapshot, so you can undo this.
+        snapshot, so you can undo this. Other volumes keep their contents. A job with several pool volumes waits until
+        you restore each.
       </p>
       {jobs.length > 0 && (
         <p class="failed">

@@ -208,14 +208,16 @@ waits until then.`,
 			if err != nil {
 				return err
 			}
-			before, _, _ := c.Volume(ctx, args[0], api.QueryOptions{}) // the restore reports the error
 			res, err := c.RestoreVolume(ctx, args[0], req, api.WriteOptions{})
 			if err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(a.Out, "Restored volume %q from snapshot %q.\n%s", args[0], args[1],
 				describePrevious(res))
-			suggestUnitRestore(ctx, a, c, args[0], args[1], before != nil && before.RestoreCommand != "")
+			for line := range strings.Lines(res.Warning) {
+				fmt.Fprintf(a.Err, "Warning: %s.\n", strings.TrimSpace(line))
+			}
+			suggestUnitRestore(ctx, a, c, args[0], args[1])
 			return err
 		}),
 	}

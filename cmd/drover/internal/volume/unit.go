@@ -7,25 +7,26 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
-// suggestUnitRestore prints the commands that restore the volumes which are written together with a restored one.
-// wasPending means that the cluster knows which of them remain.
-func suggestUnitRestore(ctx context.Context, a *cli.App, c *api.Client, name, snapshot string, wasPending bool) {
+// suggestUnitRestore prints the commands that restore the volumes which are written together with a restored one,
+// unless the cluster keeps track of them.
+func suggestUnitRestore(ctx context.Context, a *cli.App, c *api.Client, name, snapshot string) {
 	v, _, err := c.Volume(ctx, name, api.QueryOptions{})
 	if err != nil || v.Pool == nil || v.Pool.Primary() == nil || len(v.Pool.Primary().Status.Unit) == 0 {
 		return // the restore has succeeded in any case
+	}
+	if info, err := c.AccessInfo(ctx); err == nil && info.Level >= feature.BackupContents {
+		return
 	}
 
 	others, _, _ := c.Volumes(ctx, api.QueryOptions{}) // only adds details
 	others = slices.DeleteFunc(others, func(o api.VolumeView) bool {
 		inUnit := o.Pool != nil && o.Pool.ID != v.Pool.ID && slices.Contains(v.Pool.Primary().Status.Unit, o.Pool.ID)
-		return !inUnit || wasPending && o.RestoreCommand == ""
+		return !inUnit
 	})
-	if wasPending && len(others) == 0 {
-		return
-	}
 
 	fmt.Fprintln(a.Err, "It is written together with other volumes. Restore them too before you start the job, "+
 		"unless you already have.")
