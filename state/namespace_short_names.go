@@ -26,12 +26,8 @@ func (n *Namespace) MayShadowPublicNames() bool {
 	return !restricted && n.Origin != originUser && n.Name != NamespaceDefault
 }
 
-// untrustedNamespaces returns NetIsolation.Untrusted. It is empty until an operator is able to allow short names.
+// untrustedNamespaces returns NetIsolation.Untrusted.
 func (s *Snapshot) untrustedNamespaces() (names []string) {
-	if s.meta.Level < feature.ShortNames {
-		return nil
-	}
-
 	for _, n := range slices.SortedStableFunc(s.Namespaces(), byDNSPrecedence) {
 		if !n.MayShadowPublicNames() {
 			names = append(names, n.Name)
@@ -40,49 +36,54 @@ func (s *Snapshot) untrustedNamespaces() (names []string) {
 	return names
 }
 
-// byDNSPrecedence orders namespaces from the oldest, but those that users created after the others.
+// byDNSPrecedence orders namespaces by their claim to a DNS name, and those with equal claims from the oldest.
 func byDNSPrecedence(a, b *Namespace) int {
 	class := func(n *Namespace) int {
 		switch {
 		case n.Name == NamespaceDefault: // it exists before it has a row
 			return 0
-		case n.Origin != originUser:
-			return 1
+		case n.Origin == originUser:
+			return 3
+		case n.Name != strings.ToLower(n.Name):
+			return 2
 		}
-		return 2
+		return 1
 	}
 	return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(a.CreateIndex, b.CreateIndex))
 }
 
-// AmbiguousNamespaces returns the untrusted namespaces that share DNS names with one that has precedence. Their names
-// resolve only for their own tasks, or they would answer for the services that the other one has stopped.
+// AmbiguousNamespaces returns the namespaces that would answer for another's services without an operator's consent:
+// STAGING for staging, or staging.bank when bank's tasks search in staging. From level 6 on, their names resolve only
+// for their own tasks.
 func (s *Snapshot) AmbiguousNamespaces() (names []string) {
-	taken := map[string]bool{}
-	for n := range s.Namespaces() {
-		if n.MayShadowPublicNames() {
-			taken[strings.ToLower(n.Name)] = true
+	all, taken := s.lowerCaseNamespaces(), map[string]bool{}
+	for _, n := range slices.SortedStableFunc(s.Namespaces(), byDNSPrecedence) {
+		lower := strings.ToLower(n.Name)
+		allowed := n.MayShadowPublicNames() && (n.ShortNames != nil || n.Origin == originOperator)
+		if !allowed && (taken[lower] || joinsTwo(lower, all)) {
+			names = append(names, n.Name)
 		}
-	}
-
-	for _, name := range s.untrustedNamespaces() {
-		if name != NamespaceDefault && sharesDNSNames(name, taken) {
-			names = append(names, name)
-		}
-		taken[strings.ToLower(name)] = true
+		taken[lower] = true
 	}
 	return names
 }
 
-// sharesDNSNames reports whether a namespace would get the DNS names of one of others, which are in lower case: STAGING
-// those of staging, or staging.bank those that bank's tasks search for in staging.
-func sharesDNSNames(name string, others map[string]bool) bool {
-	name = strings.ToLower(name)
+func (s *Snapshot) lowerCaseNamespaces() map[string]bool {
+	all := map[string]bool{}
+	for n := range s.Namespaces() {
+		all[strings.ToLower(n.Name)] = true
+	}
+	return all
+}
+
+// joinsTwo reports whether a name consists of two of the others and a dot.
+func joinsTwo(name string, others map[string]bool) bool {
 	for i, c := range name {
 		if c == '.' && others[name[:i]] && others[name[i+1:]] {
 			return true
 		}
 	}
-	return others[name]
+	return false
 }
 
 // checkDistinctInDNS returns an error if a new namespace would share DNS names with an existing one.
@@ -91,12 +92,14 @@ func (s *Snapshot) checkDistinctInDNS(name string) error {
 		return nil
 	}
 
-	existing := map[string]bool{}
-	for n := range s.Namespaces() {
-		existing[strings.ToLower(n.Name)] = true
-	}
+	lower, existing := strings.ToLower(name), s.lowerCaseNamespaces()
+	ambiguous := existing[lower] || joinsTwo(lower, existing)
 
-	if !sharesDNSNames(name, existing) {
+	existing[lower] = true
+	for other := range existing { // the new one must not make an existing one ambiguous either
+		ambiguous = ambiguous || existing[lower+"."+other] || existing[other+"."+lower]
+	}
+	if !ambiguous {
 		return nil
 	}
 	return fmt.Errorf("the new namespace %q would share DNS names with an existing one; check its spelling, or have "+

@@ -17,11 +17,6 @@ func TestUntrustedNamespaces(t *testing.T) {
 		}
 	}
 	put := func(n Namespace) Command { return PutNamespace{Namespace: &n} }
-	runIn := func(namespace string) Command {
-		j := testJob("web", 1)
-		j.Namespace = namespace
-		return RegisterJob{Job: j}
-	}
 	restricted := RestrictedCapabilities()
 
 	h.must(RaiseLevel{Term: testTerm, Level: feature.ShortNames - 1})
@@ -58,26 +53,35 @@ func TestUntrustedNamespaces(t *testing.T) {
 
 func TestAmbiguousNamespaces(t *testing.T) {
 	h := newTestStore(t)
-	h.must(RaiseLevel{Term: testTerm, Level: feature.ShortNames})
-	for _, name := range []string{"STAGING", "BANK", "staging.shop"} {
-		j := testJob("web", 1)
-		j.Namespace = name
-		h.must(RegisterJob{Job: j})
-	}
-
-	for _, c := range []struct {
-		put  Namespace
-		want string
-	}{
-		{Namespace{Name: "staging"}, "STAGING"},
-		{Namespace{Name: "bank", Capabilities: RestrictedCapabilities()}, "STAGING BANK"},
-		{Namespace{Name: "shop"}, "STAGING BANK staging.shop"},
-		{Namespace{Name: "STAGING", ShortNames: new(true)}, "BANK staging.shop"},
-	} {
-		before := h.snap().NetIsolation().Digest
-		h.must(PutNamespace{Namespace: &c.put})
-		if got := h.snap().NetIsolation(); strings.Join(got.Ambiguous, " ") != c.want || got.Digest == before {
-			t.Errorf("after %s: got %+v, want %s and a new digest", c.put.Name, got, c.want)
+	after := func(cmd Command, want string) {
+		t.Helper()
+		old := h.snap().NetIsolation()
+		h.must(cmd)
+		got := h.snap().NetIsolation()
+		unnoticed := got.Digest == old.Digest && len(got.Ambiguous) != len(old.Ambiguous)
+		if strings.Join(got.Ambiguous, " ") != want || unnoticed {
+			t.Errorf("got %+v after %+v, want %q", got, old, want)
 		}
 	}
+	put := func(n Namespace) Command { return PutNamespace{Namespace: &n} }
+
+	h.must(RaiseLevel{Term: testTerm, Level: feature.ShortNames - 1})
+	after(runIn("Bank"), "")
+	after(put(Namespace{Name: "bank", Capabilities: RestrictedCapabilities()}), "")
+	after(RaiseLevel{Term: testTerm, Level: feature.ShortNames}, "Bank")
+	after(put(Namespace{Name: "Bank", ShortNames: new(true)}), "")
+
+	after(runIn("qa"), "")
+	after(put(Namespace{Name: "QA"}), "qa")
+
+	after(runIn("staging.bank"), "qa")
+	h.mustFail(runIn("staging"), ErrConflict)
+	after(put(Namespace{Name: "staging"}), "qa staging.bank")
+	after(put(Namespace{Name: "bank.staging"}), "qa staging.bank")
+}
+
+func runIn(namespace string) Command {
+	j := testJob("web", 1)
+	j.Namespace = namespace
+	return RegisterJob{Job: j}
 }

@@ -19,7 +19,7 @@ type NetIsolation struct {
 
 	// Untrusted lists the namespaces that may not shadow public DNS names, by precedence. Level 5 agents ignore it.
 	Untrusted []string `json:",omitempty"`
-	// Ambiguous lists those of them whose names resolve only for their own tasks.
+	// Ambiguous lists the namespaces whose names resolve only for their own tasks.
 	Ambiguous []string `json:",omitempty"`
 }
 
@@ -43,14 +43,18 @@ func (s *Snapshot) NetIsolation() *NetIsolation {
 			all[n.Name] = s.isolatedPods(n.Name)
 		}
 	}
-	untrusted, ambiguous := s.untrustedNamespaces(), s.AmbiguousNamespaces()
-	if len(all)+len(untrusted) == 0 {
+
+	var untrusted, ambiguous []string
+	if s.meta.Level >= feature.ShortNames { // until then, an operator cannot allow their names
+		untrusted, ambiguous = s.untrustedNamespaces(), s.AmbiguousNamespaces()
+	}
+	if len(all)+len(untrusted)+len(ambiguous) == 0 {
 		return &NetIsolation{}
 	}
 
 	digest := newHasher()
 	_ = json.NewEncoder(digest).Encode(all) // never fails
-	for _, name := range slices.Concat(untrusted, ambiguous) {
+	for _, name := range slices.Concat(untrusted, []string{""}, ambiguous) {
 		digest.texts(name)
 	}
 	return &NetIsolation{Pods: all, Digest: digest.Sum64(), Untrusted: untrusted, Ambiguous: ambiguous}

@@ -95,7 +95,7 @@ func diff(prev, next View) update {
 	}
 	rest := netdiff.WithoutServices(next.Table)
 	rest.Isolation, rest.Relays, rest.Access = nil, nil, nil // the edge does not use them
-	if i := next.Table.Isolation; i != nil && len(i.Untrusted) > 0 {
+	if i := next.Table.Isolation; i != nil && len(i.Untrusted)+len(i.Ambiguous) > 0 {
 		rest.Isolation = &state.NetIsolation{Untrusted: i.Untrusted, Ambiguous: i.Ambiguous}
 	}
 	u.Rest = rest

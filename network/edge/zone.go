@@ -67,6 +67,11 @@ func NewZone(table *state.NetTable, direct bool) *Zone {
 			z.namespaces[lower] = append(z.namespaces[lower], s.Namespace)
 		}
 	}
+
+	for _, variants := range z.namespaces { // the one in lower case comes first
+		slices.Sort(variants)
+		slices.Reverse(variants)
+	}
 	return z
 }
 

@@ -141,3 +141,10 @@ func TestAmbiguousNamespaceAnswersOnlyItsTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestLowerCaseNamespaceHasPrecedence(t *testing.T) {
+	table := &state.NetTable{Services: []state.NetService{{Namespace: "QA", Name: "db"}, {Namespace: "qa", Name: "db"}}}
+	if got, found := NewZone(table, false).lookup("db.qa", "shop"); !found || got.service.Namespace != "qa" {
+		t.Errorf("got %+v", got.service)
+	}
+}

@@ -11,9 +11,9 @@ import (
 // checkShortNames warns about the namespaces that lose their short DNS names at level 6, until an operator decides.
 func (o *overview) checkShortNames() {
 	enforced, withheld := o.snap.Level() >= feature.ShortNames, false
-	what, allow := "short DNS names no longer resolve outside the namespace", "Allow them"
+	what, allow := "DNS names no longer resolve outside the namespace", "Allow them"
 	if !enforced {
-		what, allow = "short DNS names will stop resolving outside the namespace", "After finalizing, allow them"
+		what, allow = "DNS names will stop resolving outside the namespace", "After finalizing, allow them"
 	}
 
 	for n := range o.snap.Namespaces() {
@@ -25,7 +25,7 @@ func (o *overview) checkShortNames() {
 		if predatesLevel := n.Origin == ""; predatesLevel && n.ShortNames == nil {
 			o.warn(state.Problem{
 				Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name},
-				What: what, Why: sentence.From(shortnames.Describe(o.snap, n)),
+				What: "short " + what, Why: sentence.From(shortnames.Describe(o.snap, n)),
 				Suggestions: shortNameChoices(n, allow),
 			})
 		}
@@ -34,18 +34,18 @@ func (o *overview) checkShortNames() {
 	if enforced && withheld {
 		o.checkOldDNSServers()
 	}
-	o.checkAmbiguousNamespaces()
+	o.checkAmbiguousNamespaces(what, allow)
 }
 
 // checkAmbiguousNamespaces warns about the namespaces whose DNS names belong to another, until an operator decides.
-func (o *overview) checkAmbiguousNamespaces() {
+func (o *overview) checkAmbiguousNamespaces(what, allow string) {
 	for _, name := range o.snap.AmbiguousNamespaces() {
 		if n := o.snap.Namespace(name); o.visible(name) && n.ShortNames == nil {
 			o.warn(state.Problem{
 				Kind: state.ProblemNetwork, Subject: state.Subject{Type: "namespace", ID: name, Name: name},
-				What:        "DNS names do not resolve outside the namespace",
-				Why:         "Its name differs from another namespace's only in case, or joins the names of two with a dot.",
-				Suggestions: shortNameChoices(n, "Allow them"),
+				What:        what,
+				Why:         "Its name differs from another only in case, or joins two others with a dot.",
+				Suggestions: shortNameChoices(n, allow),
 			})
 		}
 	}
