@@ -257,7 +257,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 		return daemonerr.Wrap(err, "look up container %s", id)
 	}
 	defer d.removed.add(allocOf(id))
-	d.output.beforeRemoval(ctx, s, id)
+	d.output.checkTask(ctx, s, id) // its pipes are about to be closed
 	if err := removeTask(ctx, s, cc); err != nil {
 		return daemonerr.Wrap(err, "delete task of container %s", id)
 	}

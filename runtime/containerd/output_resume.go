@@ -19,14 +19,13 @@ import (
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/logs/lossy"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// lowSpaceResumeInterval is how often the shims are checked while the disk is nearly full.
-const lowSpaceResumeInterval = 2 * time.Second
+// closedLogInterval is how often the shims' log descriptors are checked.
+const closedLogInterval = time.Second
 
 // outputResumer copies the output that shims no longer copy. After one failed write, as on a full disk, a shim closes
 // the log file but not the pipe, so the container would block forever. This concerns the shims of the
@@ -34,6 +33,7 @@ const lowSpaceResumeInterval = 2 * time.Second
 type outputResumer struct {
 	d       *Driver
 	copying sync.Map              // the names of the pipes that it reads
+	open    sync.Map              // the base names of the logs that shims write, by the path of the descriptor
 	err     atomic.Pointer[error] // of the last check
 }
 
@@ -41,19 +41,23 @@ func (d *Driver) resumeOutputLoop(ctx context.Context) {
 	ctx = namespaces.WithNamespace(ctx, d.cfg.Namespace)
 
 	var due time.Time
-	for pause.Aligned(ctx, lowSpaceResumeInterval) == nil {
-		space, _ := diskspace.Stat(filepath.Join(d.cfg.DataDir, "client", "allocs")) // if unknown, it is not full
-		full, s := space.Exhausted(), d.conn.current()
-		if s == nil || !full && time.Now().Before(due) {
-			continue
+	for pause.Aligned(ctx, closedLogInterval) == nil {
+		if s := d.conn.current(); s != nil && (d.output.forgetClosedLogs() || time.Now().After(due)) {
+			due = time.Now().Add(sweepInterval)
+			d.output.check(ctx, s)
 		}
-
-		due = time.Now().Add(sweepInterval)
-		if full { // also check once after space is freed
-			due = time.Time{}
-		}
-		d.output.check(ctx, s)
 	}
+}
+
+// forgetClosedLogs reports whether a shim has closed a log since the last call. It is much cheaper than check.
+func (r *outputResumer) forgetClosedLogs() (found bool) {
+	for descriptor, log := range r.open.Range {
+		if fileNameOf(descriptor.(string)) != log {
+			r.open.CompareAndDelete(descriptor, log)
+			found = true
+		}
+	}
+	return found
 }
 
 // check resumes what has stopped, and leaves the result for Tidy to report.
@@ -85,14 +89,14 @@ func (r *outputResumer) resumeAll(ctx context.Context, s *session) error {
 	return r.resumeTasks(s, list.Tasks...)
 }
 
-// beforeRemoval saves the output that waits in a container's pipes, which would be lost with its shim.
-func (r *outputResumer) beforeRemoval(ctx context.Context, s *session, id string) {
+// checkTask starts to watch a container's logs, or saves the output that waits in its pipes.
+func (r *outputResumer) checkTask(ctx context.Context, s *session, id string) {
 	task, err := s.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: id})
-	if err != nil { // it has no task, or the removal reports the error
+	if err != nil { // it has no task, or the caller gets the same error
 		return
 	}
 	if err := r.resumeTasks(s, task.Process); err != nil {
-		r.d.log.Warn("cannot copy the last output of a container", "container", id, "error", err)
+		r.d.log.Warn("cannot copy the output of a container", "container", id, "error", err)
 	}
 }
 
@@ -122,18 +126,32 @@ func openFilesOf(pid int) map[string]string {
 	paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid
 	files := map[string]string{}
 	for _, path := range paths {
-		if target, err := os.Readlink(path); err == nil {
-			files[filepath.Base(strings.TrimSuffix(target, " (deleted)"))] = path
+		if name := fileNameOf(path); name != "" {
+			files[name] = path
 		}
 	}
 	return files
 }
 
+// fileNameOf returns the base name of a descriptor's file, or "" if it is closed.
+func fileNameOf(descriptor string) string {
+	target, err := os.Readlink(descriptor)
+	if err != nil {
+		return ""
+	}
+	return filepath.Base(strings.TrimSuffix(target, " (deleted)"))
+}
+
 // resume starts to copy one stream of a container if its shim has closed the log file.
 func (r *outputResumer) resume(id string, fd int, log string, shimFiles map[string]string) error {
-	if log == "" || shimFiles[filepath.Base(log)] != "" {
+	if log == "" {
 		return nil
 	}
+	if descriptor := shimFiles[filepath.Base(log)]; descriptor != "" {
+		r.open.Store(descriptor, filepath.Base(log))
+		return nil
+	}
+
 	pipe, err := r.d.outputPipe(id, fd)
 	if _, copying := r.copying.Load(pipe); copying || shimFiles[pipe] == "" {
 		return err

@@ -56,24 +56,27 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 			eventually(t, "the log is closed", func() bool { return openFilesOf(shim.pid)[filepath.Base(log)] == "" })
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
 		}
-		failWrite(stdout, spec.Stdout)
 
-		must(os.Rename(spec.Stdout, spec.Stdout+".moved"))
-		r.check(ctx, s)
+		moved := filepath.Join(spec.Dirs.Local, filepath.Base(spec.Stdout))
+		must(os.Rename(spec.Stdout, moved))
+		failWrite(stdout, spec.Stdout)
+		eventually(t, "the driver notices", func() bool { return d.outputFailure() != nil })
 		if err := d.Tidy(ctx); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("without the log file, Tidy returned %v", err)
 		}
-		must(os.Rename(spec.Stdout+".moved", spec.Stdout))
+		must(os.Rename(moved, spec.Stdout))
 
-		r.check(ctx, s)
-		must(errors.Join(os.WriteFile(stdout, []byte("kept\n"), 0), d.Tidy(ctx)))
+		eventually(t, "the failure ends", func() bool {
+			r.check(ctx, s)
+			return d.Tidy(ctx) == nil
+		})
+		must(os.WriteFile(stdout, []byte("kept\n"), 0))
 		eventually(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
 
 		t.Log("the task exits before the next check")
 		failWrite(stderr, spec.Stderr)
 		must(errors.Join(os.WriteFile(stderr, []byte("last\n"), 0), unix.Kill(pid, unix.SIGKILL)))
-		_, err = d.Wait(ctx, spec.ID)
-		must(errors.Join(err, d.Remove(ctx, spec.ID)))
+		must(d.Remove(ctx, spec.ID))
 		eventually(t, "its last output is copied", func() bool { return read(t, spec.Stderr) == "last\n" })
 	})
 }

@@ -78,6 +78,8 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 	if err != nil {
 		return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
 	}
+
+	d.output.checkTask(ctx, s, name)
 	select {
 	case <-ctx.Done():
 		return runtime.Exit{}, ctx.Err()
@@ -88,6 +90,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 		}
 		exit := exitOf(code, at)
 		exit.OOM = d.wasOOMKilled(ctx, task)
+		d.output.checkTask(ctx, s, name)
 		return exit, nil
 	}
 }
