@@ -21,11 +21,11 @@ func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
 // allocation that it replaces.
 func (d *jobDiff) onProbation(a *state.Alloc) bool {
 	r := d.job.Rollout
-	if r == nil || r.Status == state.RolloutSuccessful || r.Proven || a.CreateIndex < d.job.JobModifyIndex {
+	if r == nil || r.Status == state.RolloutSuccessful || r.Proven {
 		return false
 	}
 	g := d.job.Group(a.TaskGroup)
-	if g == nil || a.TaskStates.Restarts()+len(a.RescheduleEvents) == 0 {
+	if g == nil || a.TaskStates.Restarts()+len(a.RescheduleEvents) == 0 || !d.isBeingDeployed(a) {
 		return false
 	}
 
@@ -34,6 +34,18 @@ func (d *jobDiff) onProbation(a *state.Alloc) bool {
 		probation = max(probation, failfast.Probation(g, previous.TaskStates.Map()))
 	}
 	return probation > 0 && !d.hasLasted(a.ClientModifyTime, probation)
+}
+
+// isBeingDeployed reports whether the current deployment has created an allocation, or has taken it over from an
+// unfinished one, as after scaling.
+func (d *jobDiff) isBeingDeployed(a *state.Alloc) bool {
+	if a.CreateIndex >= d.job.JobModifyIndex {
+		return true
+	}
+
+	stable := d.snap.StableVersion(d.job, a.TaskGroup)
+	proven := stable != nil && !stable.Rollout.Worked && d.runsVersion(a, stable)
+	return !proven && d.runsVersion(a, d.job)
 }
 
 // failsFast reports whether update.fail_fast applies. A rollback has no version left to return to.

@@ -115,3 +115,37 @@ func TestFailingFastWaitsForOldAllocationsToStop(t *testing.T) {
 	w.report(w.allocsNamed("web.web[0]")[0], state.ClientComplete)
 	w.wantRolloutAfter(0, state.RolloutSuccessful, "")
 }
+
+func TestLeaderFailsNewJobFast(t *testing.T) {
+	w := newHealthWorld(t, 1, func(j *state.Job) {
+		u := &j.TaskGroups[0].Update
+		u.FailFast, u.HealthyDeadline, u.ProgressDeadline = true, 5*time.Minute, 10*time.Minute
+	})
+	w.wantRolloutAfter(time.Second, state.RolloutRunning, "")
+
+	w.task(w.latest("web.web[0]"), state.HealthStarting, crashedTask(2, state.TaskPending))
+	w.wantRolloutAfter(time.Second, state.RolloutFailed, "keeps exiting")
+}
+
+func TestScalingDoesNotProveACrashedVersion(t *testing.T) {
+	w := newUpdate(t, false, 64)
+	crashed := crashedTask(1, state.TaskRunning)
+	crashed.Checks = []state.CheckState{{Status: state.CheckPassing}}
+	w.task(w.latest("web.web[0]"), state.HealthHealthy, crashed)
+	w.wantRolloutAfter(time.Second, state.RolloutRunning, "")
+
+	group := w.snap().Job("default", "web").TaskGroups[0]
+	group.Count = 2
+	w.register(checkedJob(2, func(j *state.Job) { j.TaskGroups[0] = group }))
+	w.converge()
+	passing := state.TaskState{State: state.TaskRunning, Checks: crashed.Checks}
+	w.task(w.latest("web.web[1]"), state.HealthHealthy, passing)
+
+	w.wantRolloutAfter(time.Second, state.RolloutRunning, "")
+	if v := w.snap().StableVersion(w.snap().Job("default", "web"), ""); v.Version != 0 {
+		t.Errorf("version %d is stable, want 0", v.Version)
+	}
+	if old := w.allocsNamed("web.web[0]")[0]; !old.IsToRun() {
+		t.Error("the old allocation was stopped")
+	}
+}

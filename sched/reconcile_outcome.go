@@ -129,7 +129,7 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 		g := &o.groups[i]
 		busy = busy || len(g.deferred)+len(g.held)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() ||
 			g.rollout.Canarying() ||
-			g.inRollout && g.spec.group.Update.ProgressDeadline == 0
+			g.inRollout && (g.spec.group.Update.ProgressDeadline == 0 || active && g.failsFast(o.diff))
 		if g.inRollout {
 			minHealthy += len(g.slots)
 		}

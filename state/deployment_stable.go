@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+)
 
 // StableVersion returns the newest version of a job whose allocations were all healthy at some time and that had
 // allocations of the group ("" means any). The scheduler places it while a newer version is unproven, and a failed
@@ -178,7 +182,7 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 		}
 		for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 			if a.TaskGroup == name && !a.Canary && a.Serves() && t.next.Live(a) && t.next.WantsSlot(j, a) &&
-				current(a) && !a.Resizing() {
+				current(a) && !a.Resizing() && !t.next.mayBeUnproven(a, group) {
 				healthy[a.Index] = true
 			}
 		}
@@ -193,6 +197,12 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 		return nil
 	}
 	return r
+}
+
+// mayBeUnproven reports whether a deployment may still wait for a healthy allocation. Only the scheduler knows.
+func (s *Snapshot) mayBeUnproven(a *Alloc, g *TaskGroup) bool {
+	restarted := a.TaskStates.Restarts()+len(a.RescheduleEvents) > 0
+	return s.meta.Level >= feature.FailFast && (restarted || g.Update.FailFast)
 }
 
 // runsVersion returns a function that reports whether an allocation of a group runs j or an equivalent version.

@@ -32,14 +32,15 @@ func newJobWait(a *cli.App) *cobra.Command {
   running   all allocations are running; for a batch job, they are running or
             complete, except those queued behind the group's max_parallel
   healthy   all allocations run the current version and have been ready for
-            min_healthy_time, and none is stopping; health checks excluded by
-            health_check or on_update are ignored
+            min_healthy_time, and no deployment is running; health checks
+            excluded by health_check or on_update are ignored
   complete  all allocations of a batch job have completed
   dead      no allocation is running or will run again
   stopped   the job was stopped and all its allocations have stopped
 
 With --for healthy, the command keeps waiting while health checks fail. If the
 timeout expires, it prints why allocations are not ready and exits with code 1.
+It also exits with 1 if the job is rolled back automatically while it waits.
 
 Exit codes:
   0  the job reached the state
@@ -78,7 +79,8 @@ Exit codes:
 // waiter waits until a job reaches a state.
 type waiter struct {
 	versionMonitor
-	goal string
+	goal         string
+	sawSubmitted bool // it has waited for a version other than an automatic rollback
 }
 
 func (w *waiter) wait(ctx context.Context) error {
@@ -92,6 +94,7 @@ func (w *waiter) wait(ctx context.Context) error {
 			return w.fail(ctx, err)
 		}
 		w.version = w.job.Version
+		w.sawSubmitted = w.sawSubmitted || !w.job.AutoReverted()
 		if err := w.loadVersions(ctx, allocs); err != nil {
 			return w.fail(ctx, err)
 		}
@@ -108,7 +111,7 @@ func (w *waiter) wait(ctx context.Context) error {
 			return w.printf("Job %q is %s after %.1f s%s.\n", w.id, w.goal, w.elapsed(), w.unconfirmedSuffix(allocs))
 		}
 		pause = 0
-		if total.Stabilizing > 0 {
+		if total.Stabilizing > 0 || w.deploying() {
 			pause = stableAfter / 4
 		}
 	}
@@ -157,8 +160,14 @@ func (w *waiter) unattainable() string {
 		return "it is a " + w.job.Type + " job, which does not run to completion"
 	case w.job.Stop && w.goal != "dead" && w.goal != "stopped":
 		return "the job is stopped; start it with " + w.command("start")
+	case w.goal == "healthy" && w.sawSubmitted && w.job.AutoReverted():
+		return "its deployment failed and is being rolled back; see " + w.command("status")
 	}
 	return ""
+}
+
+func (w *waiter) deploying() bool {
+	return w.job.Rollout != nil && w.job.Rollout.Status == state.RolloutRunning
 }
 
 // reached reports whether the job is in the requested state.
@@ -168,6 +177,9 @@ func (w *waiter) reached(t groupProgress, o outcome, allocs []api.AllocListItem)
 	case "running":
 		return t.Running+t.Stabilizing+t.Complete+t.Queued >= t.Wanted
 	case "healthy":
+		if w.deploying() {
+			return false
+		}
 		return o == outcomeReady || t.batch && t.Running+t.Complete+t.Queued >= t.Wanted && t.Failed+t.Stopping == 0
 	case "complete":
 		return t.Complete >= t.Wanted
