@@ -59,8 +59,9 @@ func (s *Snapshot) AmbiguousNamespaces() (names []string) {
 	all, taken := s.lowerCaseNamespaces(), map[string]bool{}
 	for _, n := range slices.SortedStableFunc(s.Namespaces(), byDNSPrecedence) {
 		lower := strings.ToLower(n.Name)
-		allowed := n.MayShadowPublicNames() && (n.ShortNames != nil || n.Origin == originOperator)
-		if !allowed && (taken[lower] || joinsTwo(lower, all)) {
+		trusted, creatorUnknown := n.MayShadowPublicNames(), n.Origin == "" && n.ShortNames == nil
+		caseVariant := taken[lower] && (!trusted || creatorUnknown)
+		if caseVariant || !trusted && joinsTwo(lower, all) {
 			names = append(names, n.Name)
 		}
 		taken[lower] = true

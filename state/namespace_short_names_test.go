@@ -67,6 +67,7 @@ func TestAmbiguousNamespaces(t *testing.T) {
 
 	h.must(RaiseLevel{Term: testTerm, Level: feature.ShortNames - 1})
 	after(runIn("Bank"), "")
+	after(runIn("bank.default"), "")
 	after(put(Namespace{Name: "bank", Capabilities: RestrictedCapabilities()}), "")
 	after(RaiseLevel{Term: testTerm, Level: feature.ShortNames}, "Bank")
 	after(put(Namespace{Name: "Bank", ShortNames: new(true)}), "")

@@ -36,8 +36,8 @@ func TestShortNameWarnings(t *testing.T) {
 			"not finalized": st.All(existing, oldAgent, func(c *st.Cluster) { c.Level = 5 }),
 		},
 		"QA: drover namespace apply --short-names QA": {
-			"ambiguous": st.All(st.Row(&state.Namespace{Name: "qa"}),
-				withService(state.Namespace{Name: "QA", Origin: "user"})),
+			"ambiguous": st.All(withService(state.Namespace{Name: "QA", Origin: "user"}),
+				st.Row(&state.Namespace{Name: "qa"})),
 		},
 		"b": {"old agent": st.All(created, oldAgent)},
 		"": {
