@@ -185,7 +185,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	p.holdSingletons(out, g)
 	p.holdCounterparts(out, g)
 	g.holdForPruned(out.diff)
-	g.holdForPreparedNode(out.diff)
+	p.holdForPreparedNode(out.diff, g)
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
 	}

@@ -201,7 +201,7 @@ func (p *pass) nodeInPlaceOf(g *groupOutcome, r *request, old *state.Alloc, olds
 
 // holdForPreparedNode removes the requests that need the resources of a renamed allocation on their prepared node. They
 // would otherwise be placed on a node that is not prepared.
-func (g *groupOutcome) holdForPreparedNode(d *jobDiff) {
+func (p *pass) holdForPreparedNode(d *jobDiff, g *groupOutcome) {
 	if len(g.stored) == 0 {
 		return
 	}
@@ -218,7 +218,7 @@ func (g *groupOutcome) holdForPreparedNode(d *jobDiff) {
 			return false
 		}
 		renamed := old.JobID != d.job.ID || d.job.Group(old.TaskGroup) == nil
-		leaves := old.TerminalDesired() || g.needed[r.index]
+		leaves := old.TerminalDesired() || g.needed[r.index] || p.builder.unlimited
 		if !renamed || !leaves || g.nodeWithout(&r, nil, pos) == pos {
 			return false
 		}

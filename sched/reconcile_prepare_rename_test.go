@@ -102,6 +102,9 @@ func TestRenamedJobWaitsForPreparation(t *testing.T) {
 			w.wantToRun(before)
 			w.wantSummary("two", "cannot start: refused")
 			w.wantSummary("web", "running until replaced by two")
+			if e := Explain(w.snap(), "default", "two", w.now); e.Groups[0].Unplaced > 0 {
+				t.Errorf("the explanation blames the old job's resources: %+v", e.Groups[0])
+			}
 
 			w.prune("two", w.renamed("two", "web"))
 			w.wantToRun(before)

@@ -237,7 +237,7 @@ func (s *Snapshot) usedByOthers(namespace string, ports []int) int {
 	}
 	slices.Sort(ports)
 	for other := range s.Jobs() {
-		if other.Namespace == namespace || other.Stop {
+		if other.Namespace == namespace || !other.InService() {
 			continue
 		}
 		used := other.staticPorts()
@@ -258,7 +258,7 @@ func (s *Snapshot) usedByOthers(namespace string, ports []int) int {
 // othersRoute reports whether a job of another namespace has HTTP routes.
 func (s *Snapshot) othersRoute(namespace string) bool {
 	for other := range s.Jobs() {
-		if other.Namespace != namespace && !other.Stop && s.usesProxy(other) {
+		if other.Namespace != namespace && other.InService() && s.usesProxy(other) {
 			return true
 		}
 	}

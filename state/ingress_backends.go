@@ -84,7 +84,7 @@ func (s *Snapshot) selectors(row *ServiceName, offers []Offer) []Endpoint {
 
 	var all []string
 	for _, id := range row.Jobs {
-		if j := s.Job(row.Namespace, id); j != nil && !j.Stop {
+		if j := s.Job(row.Namespace, id); j != nil && j.InService() {
 			all = append(all, j.routeIDs(j.writtenName(row.Name, offers))...)
 		}
 	}

@@ -53,10 +53,10 @@ func (s *Snapshot) hasClaimed(namespace, job, name string) bool {
 	return s.meta.Level < 4 || s.ingressClaim(namespace, job).has(name)
 }
 
-// claimActive reports whether the claim's job exists and is not stopped.
+// claimActive reports whether the claim's job exists and is in service.
 func (s *Snapshot) claimActive(c *ingressClaim) bool {
 	j := s.Job(c.Namespace, c.JobID)
-	return j != nil && !j.Stop
+	return j != nil && j.InService()
 }
 
 // updateJobClaim updates the claim of a job whose row was just written.

@@ -142,7 +142,7 @@ func (r readiness) count(selects func(*Endpoint) bool) (sum int) {
 func (r *Routing) tcpRoutes(row *ServiceName, ports []NetPort, ready readiness) (out []IngressRoute) {
 	for _, id := range row.Jobs {
 		j := r.snap.Job(row.Namespace, id)
-		if j == nil || j.Stop {
+		if j == nil || !j.InService() {
 			continue
 		}
 		for _, def := range j.servicesNamed(j.writtenName(row.Name, r.offersOf(row.Namespace, row.Name))) {

@@ -173,7 +173,7 @@ func (s *Snapshot) versionsInUse(j *Job) []*Job {
 
 func (p *portUsers) add(j *Job, uses []portUse) {
 	for _, use := range uses {
-		if use.kind.isCatchAll() && (j.Stop || !p.mayTake(j.Namespace, use.port)) {
+		if use.kind.isCatchAll() && (!j.InService() || !p.mayTake(j.Namespace, use.port)) {
 			continue
 		}
 		if p.since[use.port] == nil {

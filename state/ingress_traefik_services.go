@@ -140,6 +140,11 @@ func (r *Routing) backend(namespace, name string) *backend {
 			r.backends[namespace].add(r.planned, r.rules.config)
 		}
 		for j := range r.snap.JobsByPrefix(namespace, "") {
+			if len(j.ReplacedBy) > 0 { // it serves, so it takes precedence over its replacement
+				r.backends[namespace].add(j, r.rules.config)
+			}
+		}
+		for j := range r.snap.JobsByPrefix(namespace, "") {
 			if !j.Stop && (r.planned == nil || j.ID != r.planned.ID) {
 				r.backends[namespace].add(j, r.rules.config)
 			}

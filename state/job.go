@@ -97,7 +97,7 @@ type Job struct {
 	RegionalCopy *RegionalCopy `json:",omitempty" diff:"regional_copy"`
 
 	// ReplacedBy lists the jobs that take over from this pruned job. Although it is stopped, its allocations run until
-	// those jobs are prepared. Set by the cluster. From level 6 on.
+	// those jobs are prepared. Set by the cluster, and cleared once none is left. From level 6 on.
 	ReplacedBy []string `json:",omitempty"`
 }
 

@@ -88,7 +88,7 @@ func (s *Snapshot) findRenames(jobs []AppliedJob, stops []JobAt) (all []rename) 
 		for _, id := range append([]string{old.ID}, old.Replaces...) { // an earlier rename may be unfinished
 			j := s.Job(old.Namespace, id)
 			waits := j == old || j != nil && slices.Contains(j.ReplacedBy, old.ID)
-			if waits && len(successors) > 0 && s.jobAlive(j) {
+			if waits && len(successors) > 0 && s.anyToRun(j) {
 				all = append(all, rename{JobKey{j.Namespace, id}, successors})
 			}
 		}
@@ -135,8 +135,32 @@ func (t *tx) recordRename(r rename, jobs []AppliedJob) {
 	t.putJob(&j)
 }
 
-// keepsRoutes reports whether a job's routes to a service are in effect, given the service's offers.
-func (j *Job) keepsRoutes(offers []Offer) bool {
-	serves := func(o Offer) bool { return o.JobID == j.ID && o.IsToRun() && o.Why == "" }
-	return !j.Stop || len(j.ReplacedBy) > 0 && slices.ContainsFunc(offers, serves)
+func (s *Snapshot) anyToRun(j *Job) bool {
+	for a := range s.AllocsByJob(j.Namespace, j.ID) {
+		if a.IsToRun() {
+			return true
+		}
+	}
+	return false
 }
+
+// finishRenames clears the ReplacedBy of the jobs whose last allocation this entry has stopped.
+func (t *tx) finishRenames() {
+	var last JobKey
+	for _, a := range t.changes.allocs {
+		if a.IsToRun() || last == (JobKey{a.Namespace, a.JobID}) {
+			continue
+		}
+
+		last = JobKey{a.Namespace, a.JobID}
+		if old := t.next.Job(a.Namespace, a.JobID); old != nil && len(old.ReplacedBy) > 0 && !t.next.anyToRun(old) {
+			j := *old
+			j.ReplacedBy = nil
+			t.putJob(&j)
+		}
+	}
+}
+
+// InService reports whether the job is not stopped, or runs until it is replaced. Its routes, middlewares and exports
+// are then in effect.
+func (j *Job) InService() bool { return !j.Stop || len(j.ReplacedBy) > 0 }

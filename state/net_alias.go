@@ -78,7 +78,7 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 
 // aliasesOf returns the aliases of each service block that has the name.
 func (j *Job) aliasesOf(service string) (out [][]string) {
-	if !j.hasAliases() || j.Stop {
+	if !j.hasAliases() || !j.InService() {
 		return nil
 	}
 	for i := range j.TaskGroups {

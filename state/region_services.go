@@ -118,7 +118,7 @@ func (r *NetRegions) FailoversOf(k ServiceKey) []NetFailover {
 // RegionPorts returns the exports and the failovers of the job's service blocks, with the regions as they are written.
 // It does not set their Backend. j may be nil.
 func (j *Job) RegionPorts() (exports []NetExport, failovers []NetFailover) {
-	if j == nil || j.Stop || !slices.ContainsFunc(j.TaskGroups, TaskGroup.crossesRegions) {
+	if j == nil || !j.InService() || !slices.ContainsFunc(j.TaskGroups, TaskGroup.crossesRegions) {
 		return nil, nil
 	}
 

@@ -47,6 +47,7 @@ func (t *tx) run(cmd Command) (any, error) {
 		return nil, err
 	}
 	t.storeResult(&info, result)
+	t.finishRenames()
 	t.updateChangedNames()
 	t.updateAllocClaims()
 	t.finishPurges()

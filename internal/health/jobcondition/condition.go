@@ -38,12 +38,11 @@ func (d *deriver) condition(j *state.Job) (c state.JobCondition) {
 }
 
 func (d *deriver) stopped(j *state.Job) state.JobCondition {
-	for a := range d.snap.AllocsByJob(j.Namespace, j.ID) {
-		if len(j.ReplacedBy) > 0 && d.snap.Live(a) {
-			summary := "running until replaced by " + strings.Join(j.ReplacedBy, ", ")
-			return state.JobCondition{Code: state.JobIsStopped, Severity: state.JobSeverityInfo, Summary: summary}
-		}
+	if j.InService() {
+		summary := "running until replaced by " + strings.Join(j.ReplacedBy, ", ")
+		return state.JobCondition{Code: state.JobIsStopped, Severity: state.JobSeverityInfo, Summary: summary}
 	}
+
 	for a := range d.snap.AllocsByJob(j.Namespace, j.ID) {
 		if d.snap.Holds(a) {
 			return state.JobCondition{Code: state.JobIsStopped, Severity: state.JobSeverityInfo, Summary: "stopping"}

@@ -15,8 +15,7 @@ import (
 func Find(snap *state.Snapshot, namespace, path string) []api.VariableUser {
 	users := []api.VariableUser{}
 	for j := range snap.JobsByPrefix(namespace, "") {
-		awaitsReplacement := len(j.ReplacedBy) > 0 && snap.JobStatus(j) != state.JobStatusDead
-		if j.Stop && !awaitsReplacement {
+		if !j.InService() {
 			continue
 		}
 		modes := map[string]bool{}

@@ -18,7 +18,7 @@ func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 
 	name, reason := state.CopyName(p.JobID, p.TaskGroup, p.Index), cli.OneLine(p.Status.Error)
 	if m.firstReport("preparation", p.TaskGroup) {
-		_ = m.printf("  %5.1fs  %s keeps running, because its replacement cannot start: %s\n",
+		_ = m.printf("  %5.1fs  %s cannot start, so the old allocation keeps running: %s\n",
 			m.elapsed(), name, reason)
 	}
 

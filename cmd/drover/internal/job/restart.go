@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -311,12 +312,22 @@ func (r *Restarter) PendingReplacement(ctx context.Context, x api.AllocListItem)
 		if candidate.ClientStatus == state.ClientRunning && candidate.NotReady == "" {
 			return "", nil
 		}
-		reason = "the replacement allocation is not ready: " + cmp.Or(candidate.NotReady, candidate.ClientStatus)
+		reason = "the replacement allocation is not ready: " + whyNotReady(candidate)
 	}
 	if reason != "" || err != nil {
 		return reason, err
 	}
 	return r.pendingPlacement(ctx, x)
+}
+
+// whyNotReady describes an allocation that is not ready, preferably by the fault of a task.
+func whyNotReady(x api.AllocListItem) string {
+	for _, name := range slices.Sorted(maps.Keys(x.TaskStates)) {
+		if faults := failfast.OfTask(name, x.TaskStates[name], true); len(faults) > 0 {
+			return cli.OneLine(faults[0].Reason)
+		}
+	}
+	return cmp.Or(x.NotReady, x.ClientStatus)
 }
 
 // pendingPlacement returns the reason to keep waiting for a replacement of x to be placed, or "" if the job no longer

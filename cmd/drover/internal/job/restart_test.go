@@ -33,3 +33,12 @@ func TestRescheduleFailsWithItsPreparation(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacementNamesWhatIsMissing(t *testing.T) {
+	x := api.AllocListItem{TaskStates: map[string]state.TaskState{
+		"a": {State: state.TaskPending, Events: []state.TaskEvent{{Type: state.TaskEventMissing, Message: "no item"}}},
+	}}
+	if got, want := whyNotReady(x), `task "a" cannot start: no item`; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
