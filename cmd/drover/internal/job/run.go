@@ -162,7 +162,8 @@ func WriteRegistration(w io.Writer, resp *api.JobRegisterResponse) {
 	writePins(w, resp.Pins)
 	switch {
 	case !resp.Changed && UncheckedImages(resp.Pins) != "":
-		fmt.Fprintf(w, "Job %q stays at version %d, but %s.\n", resp.ID, resp.Version, UncheckedImages(resp.Pins))
+		fmt.Fprintf(w, "Job %q is unchanged at version %d, but %s.\n", resp.ID, resp.Version,
+			UncheckedImages(resp.Pins))
 	case !resp.Changed:
 		fmt.Fprintf(w, "Job %q is unchanged at version %d.\n", resp.ID, resp.Version)
 	case resp.Version == 0:

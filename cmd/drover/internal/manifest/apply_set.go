@@ -132,7 +132,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 			fmt.Fprintf(a.Out, "Job %q would be created.\n", id)
 		case len(view.Diff) == 0 && job.UncheckedImages(s.pins[i]) != "":
 			unchanged++
-			fmt.Fprintf(a.Out, "Job %q would stay as it is, but %s.\n", id, job.UncheckedImages(s.pins[i]))
+			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, job.UncheckedImages(s.pins[i]))
 		case len(view.Diff) == 0:
 			unchanged++
 			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
