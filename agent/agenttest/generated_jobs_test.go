@@ -72,6 +72,7 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,time-limit,script-probe,run",
 		"nodes:1,add-route,add-volume,run,unreachable-image,revert",
 		"nodes:1,add-route,publish-port:00002,secret,run,missing-secret,release",
+		"nodes:1,add-route,add-volume,run,missing-secret:00002,release,prune",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

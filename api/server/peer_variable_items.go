@@ -37,7 +37,8 @@ func (s *Server) itemsNeverReceived(snap *state.Snapshot, a *state.Alloc, path s
 		if err != nil {
 			break // like a version that is no longer stored
 		}
-		if items = itemsMissingIn(v, items); version.ModifyIndex <= a.CreateIndex {
+		items = itemsMissingIn(v, items)
+		if version.ModifyIndex <= a.CreateIndex {
 			return items
 		}
 	}
