@@ -221,7 +221,11 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if o.yes || len(s.Stops) == 0 { // otherwise the plan already listed them
 		s.printPruned(a.Out)
 	}
+	failed := err != nil
 	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
+	if failed {
+		printAwaitingReplacement(ctx, a.Out, c, resp.Stopped)
+	}
 
 	if o.converted != nil && !o.wait {
 		s.printOtherNamespaces(a)
@@ -235,6 +239,16 @@ func printStopped(w io.Writer, jobs []state.JobKey) (err error) {
 		_, err = fmt.Fprintf(w, "Stopping job %q.\n", j.ID)
 	}
 	return err
+}
+
+// printAwaitingReplacement lists the pruned jobs that keep running. It omits those that it cannot read.
+func printAwaitingReplacement(ctx context.Context, w io.Writer, c *api.Client, pruned []state.JobKey) {
+	for _, k := range pruned {
+		j, _, err := c.Job(ctx, k.ID, api.QueryOptions{Namespace: k.Namespace})
+		if err == nil && len(j.ReplacedBy) > 0 {
+			fmt.Fprintf(w, "Job %q keeps running until %s can start.\n", k.ID, strings.Join(j.ReplacedBy, ", "))
+		}
+	}
 }
 
 // applyEach applies a set one job at a time, for clusters whose feature level does not support an atomic apply.
