@@ -176,9 +176,10 @@ func (r *Resolver) decide(
 			continue
 		}
 
-		x.Digest, x.Kept = storedDigest(stored, x.ImagePin), true
+		digest, hasTag := storedDigest(stored, x.ImagePin)
+		x.Digest, x.Kept = digest, true
 		// A request for one task asks for the tag's current build, so it must not succeed with the one that runs.
-		keepsBuild := req.Task != "" && (x.Digest != "" || !r.changes(j))
+		keepsBuild := req.Task != "" && hasTag
 		switch denied := q.answer.Code != "" && !q.incomplete; {
 		case denied, req.Pin == api.PinRequired, keepsBuild:
 			return nil, nil, api.NewError(api.CodeInvalid, q.remedy(x.Digest),
@@ -194,11 +195,11 @@ func (r *Resolver) decide(
 }
 
 // storedDigest returns the digest to which a stored job, which may be nil, has pinned the same tag. It prefers that of
-// the same task.
-func storedDigest(stored *state.Job, pin api.ImagePin) (digest string) {
+// the same task. hasTag reports whether the job names the tag, pinned or not.
+func storedDigest(stored *state.Job, pin api.ImagePin) (digest string, hasTag bool) {
 	wanted, err := state.ParseImage(pin.Image)
 	if stored == nil || err != nil {
-		return ""
+		return "", false
 	}
 
 	for _, g := range stored.TaskGroups {
@@ -206,28 +207,13 @@ func storedDigest(stored *state.Job, pin api.ImagePin) (digest string) {
 			switch _, ref := imageOf(&g.Tasks[i]); {
 			case ref.Name != wanted.Name:
 			case g.Name == pin.TaskGroup && g.Tasks[i].Name == pin.Task:
-				return ref.Digest
+				return ref.Digest, true
 			default:
-				digest = cmp.Or(digest, ref.Digest)
+				digest, hasTag = cmp.Or(digest, ref.Digest), true
 			}
 		}
 	}
-	return digest
-}
-
-// changes reports whether registering j would have an effect.
-func (r *Resolver) changes(j *state.Job) bool {
-	stored := r.Snapshot.Job(j.Namespace, j.ID)
-	if stored == nil || stored.Stop {
-		return true
-	}
-
-	cmd := state.RegisterJob{Job: j, Time: stored.SubmitTime}
-	_, result := r.Snapshot.With(r.Snapshot.Index()+1, r.Snapshot.LeadTerm(), cmd)
-	if registered, ok := result.(state.RegisterJobResult); ok {
-		return registered.Changed
-	}
-	return !stored.SpecEqual(j)
+	return digest, hasTag
 }
 
 // warning explains an unresolved tag. kept is the digest that it keeps, or "".

@@ -92,11 +92,11 @@ func TestOutcomes(t *testing.T) {
 		"outage, new tag":   {func(s *submission) { s.task.Config["image"] = image + "2" }, image + "2", 1},
 
 		"outage, deploy":                    {(*submission).deploy, failed, 0},
-		"outage, deploy of an unpinned tag": {(*submission).deployUnpinned, image, 1},
-		"outage, deploy without effect": {func(s *submission) {
-			s.deployUnpinned()
-			s.task.Env = nil
-		}, failed, 0},
+		"outage, deploy of an unpinned tag": {(*submission).deployUnpinned, failed, 0},
+		"outage, deploy of a new tag": {func(s *submission) {
+			s.deploy()
+			s.task.Config["image"] = image + "2"
+		}, image + "2", 1},
 		"expired login, public image": {func(s *submission) {
 			s.answer.Code, s.public = api.CodeForbidden, true
 		}, image + "@" + digest("2"), 1},
