@@ -39,6 +39,11 @@ func Problems(snap *state.Snapshot, visible func(namespace string) bool, now tim
 		p.Since = due.UnixNano()
 		all = append(all, p)
 	}
+	if settings.MarkerPending {
+		all = append(all, clusterProblem("full", "the location was full when this cluster took it over",
+			"It has accepted no upload since. The next backup deletes expired data to free space.",
+			"Take a backup", "backup create"))
+	}
 	if codeLags(snap) { // `recovery-code --rotate` waits for the problem with this ID
 		all = append(all, clusterProblem("code", "the new recovery code has not replaced the old one yet",
 			"Keep both codes until the leader has changed the key at the location.", "See why", "backup status"))

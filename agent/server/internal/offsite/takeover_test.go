@@ -30,10 +30,11 @@ func TestResumeAtAFullLocationStopsTheOriginal(t *testing.T) {
 	c.ok(original.checkMarker(ctx))
 
 	c.ok(c.Resume(ctx))
+	c.wantHealth("was full")
 	c.fails(original.checkMarker(ctx), "taken it over")
 	c.ok(c.configure(1))
 	c.fails(c.tryBackup(), "is full")
-	c.wantHealth("cannot take a backup")
+	c.wantHealth("cannot take a backup", "was full")
 
 	c.ok(c.Disable(ctx))
 	c.ok(c.configure(1))
