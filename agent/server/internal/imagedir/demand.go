@@ -104,7 +104,8 @@ func jobImages(snap *state.Snapshot, j *state.Job) (out []versionImage) {
 // keptVersions returns the versions of a running service that the scheduler may place or a rollback would restore.
 func keptVersions(snap *state.Snapshot, j *state.Job) []uint64 {
 	longRunning := j.Type == state.JobTypeService || j.Type == state.JobTypeSystem
-	if j.Stop || !longRunning {
+	stopped := j.Stop && len(j.ReplacedBy) == 0 // a renamed job runs until its successor is prepared
+	if stopped || !longRunning {
 		return nil
 	}
 

@@ -118,6 +118,9 @@ func TestSpares(t *testing.T) {
 		"partial":            {func(f *fixture) { f.reports["a"].Copies[0].Partial = true }, "a fetches"},
 		"stopped":            {func(f *fixture) { f.Job.Stop = true }, ""},
 		"batch":              {func(f *fixture) { f.Job.Type = state.JobTypeBatch }, ""},
+		"renamed": {func(f *fixture) {
+			f.Job.Stop, f.Job.ReplacedBy = true, []string{"next"}
+		}, "a keeps, b fetches"},
 		"failed": {func(f *fixture) {
 			f.reports["b"].Failed = []string{imageshare.ID(f.use.Name)}
 		}, "a keeps, c fetches"},

@@ -41,7 +41,7 @@ func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *
 // with an older one.
 func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
 	j := snap.JobVersion(start.Namespace, start.JobID, start.Version)
-	if j == nil {
+	if j == nil || isResuming(snap, j) {
 		return false
 	}
 
@@ -49,14 +49,35 @@ func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
 		return maps.Equal(a.Meta, b.Meta) && reflect.DeepEqual(a.Tasks, b.Tasks)
 	}
 	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
-		if v.Stop || v.CreateIndex != j.CreateIndex { // running a stopped job again is an update
+		if v.CreateIndex != j.CreateIndex {
 			break
 		}
 		if maps.Equal(v.Meta, j.Meta) && slices.EqualFunc(v.TaskGroups, j.TaskGroups, sameTasks) && worked(snap, v) {
 			return true
 		}
+		if v.Rollout != nil && v.Rollout.Fresh { // running a stopped job again is an update
+			break
+		}
 	}
 	return false
+}
+
+// isResuming reports whether a job version was stopped and run again, and has started no task since.
+func isResuming(snap *state.Snapshot, v *state.Job) bool {
+	current := snap.Job(v.Namespace, v.ID)
+	if current == nil || current.Version != v.Version || current.JobModifyIndex == v.JobModifyIndex {
+		return false
+	}
+
+	for a := range snap.AllocsByJob(v.Namespace, v.ID) {
+		stoppedBefore := a.CreateIndex < current.JobModifyIndex && a.ClientStatus == state.ClientComplete
+		for _, task := range a.TaskStates.Map() {
+			if !stoppedBefore && task.StartedAt != 0 {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // worked reports whether a job version has been deployed.

@@ -103,10 +103,10 @@ func TestRecordedDigest(t *testing.T) {
 			f.settle()
 			f.dir, f.answer.Digest = Directory{}, digest("2")
 		}, result{"1", 1, 0, 0}},
-		"purged": {func(f *tagFixture) {
-			f.settle()
-			f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID, Purge: true})
-		}, result{"", 1, 0, 0}},
+		"unused row": {func(f *tagFixture) {
+			unused := []state.TagDigest{{Key: "purged", Digest: digest("2")}}
+			f.snap = f.After(state.UpdateTagDigests{Term: statetest.Term, Put: unused})
+		}, result{"1", 1, 0, 0}},
 	} {
 		f := newTagFixture(t)
 		tt.change(f)
@@ -128,11 +128,7 @@ func TestPinTag(t *testing.T) {
 		change func(*tagFixture, *query)
 		want   bool
 	}{
-		"failover": {func(*tagFixture, *query) {}, true},
-		"stopped": {func(f *tagFixture, q *query) {
-			f.settle()
-			f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
-		}, false},
+		"failover":     {func(*tagFixture, *query) {}, true},
 		"restart":      {func(_ *tagFixture, q *query) { q.Tag.Start = imageshare.Start{} }, false},
 		"update":       {func(f *tagFixture, _ *query) { f.Job.Rollout = deploying }, false},
 		"any build":    {func(f *tagFixture, q *query) { f.Job.Rollout, q.Tag.Newest = deploying, false }, true},
@@ -166,4 +162,31 @@ func TestNewerCachedBuildIsKept(t *testing.T) {
 			t.Errorf("cached for %s: got %s, want build %s", age, got, want)
 		}
 	}
+}
+
+func TestRollbackHasRunButUpdateHasNot(t *testing.T) {
+	f := newTagFixture(t)
+	f.Job.Rollout = &state.Rollout{Status: state.RolloutSuccessful}
+	f.Job.TaskGroups[0].Update = state.UpdateStrategy{MaxParallel: 1}
+	statetest.Exited(f.Cluster)
+	f.snap = f.Snapshot()
+	check := func(build string, version uint64, want bool) {
+		t.Helper()
+		j := *f.Job
+		j.Meta = map[string]string{"version": build}
+		f.apply(state.RegisterJob{Job: &j})
+
+		start := imageshare.Start{Namespace: j.Namespace, JobID: j.ID, Version: f.snap.Job(j.Namespace, j.ID).Version}
+		if got := hasRun(f.snap, start); got != want || start.Version != version {
+			t.Errorf("got %t for version %d, want %t for %d", got, start.Version, want, version)
+		}
+	}
+
+	check("2", 1, false)
+	check("1", 2, true)
+	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+	check("1", 2, false)
+	check("2", 3, false)
+	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+	check("1", 4, false)
 }

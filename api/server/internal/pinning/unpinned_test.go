@@ -24,6 +24,7 @@ func TestResolveUnpinned(t *testing.T) {
 	} {
 		s := newSubmission(t)
 		r := Resolver{
+			Snapshot: s.cluster.Snapshot(),
 			Login: func(string, string) (taskconfig.Credentials, error) {
 				return taskconfig.Credentials{Username: tt.login, Password: tt.login}, nil
 			},
