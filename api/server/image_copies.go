@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
@@ -59,7 +58,7 @@ func (s *Server) resolveTag(ctx context.Context, tag imageshare.TaskImage) image
 		},
 		Render: func(j *state.Job, t templates.Template, read templates.Read) (templates.Rendered, error) {
 			if s.b.Render == nil {
-				return templates.Rendered{}, errors.ErrUnsupported
+				return t.Render(ctx, read)
 			}
 			return s.b.Render(ctx, templates.Owner{Namespace: j.Namespace, Job: j.ID}, t, read)
 		},

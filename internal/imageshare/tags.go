@@ -26,13 +26,14 @@ func IsSubstitute(name, tag string) bool {
 type Start struct {
 	Namespace, JobID string
 	Version          uint64
+	Replaces         string // the ID of the previous allocation, or ""
 }
 
 type startKey struct{}
 
 // WithStart returns the context for pulling an image that an allocation needs in order to start.
 func WithStart(ctx context.Context, a *state.Alloc) context.Context {
-	return context.WithValue(ctx, startKey{}, Start{a.Namespace, a.JobID, a.JobVersion})
+	return context.WithValue(ctx, startKey{}, Start{a.Namespace, a.JobID, a.JobVersion, a.PreviousAllocation})
 }
 
 // StartFrom returns what WithStart has stored, or the zero value.

@@ -41,7 +41,7 @@ func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *
 // with an older one.
 func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
 	j := snap.JobVersion(start.Namespace, start.JobID, start.Version)
-	if j == nil || isResuming(snap, j) {
+	if j == nil || isResuming(snap, j) || isRestart(snap, start) {
 		return false
 	}
 
@@ -60,6 +60,18 @@ func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
 		}
 	}
 	return false
+}
+
+// isRestart reports whether a user is replacing an allocation that works, and that runs on until this one is prepared.
+func isRestart(snap *state.Snapshot, start imageshare.Start) bool {
+	old := snap.Alloc(start.Replaces)
+	if old == nil || !old.PrepareFirst || old.JobVersion != start.Version {
+		return false
+	}
+
+	n := snap.Node(old.NodeID)
+	reachable := n != nil && n.Status == state.NodeStatusReady
+	return reachable && old.IsToRun() && old.ClientStatus == state.ClientRunning
 }
 
 // isResuming reports whether a job version was stopped and run again, and has started no task since.

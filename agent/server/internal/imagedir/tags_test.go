@@ -123,12 +123,19 @@ func TestRecordedDigest(t *testing.T) {
 
 func TestPinTag(t *testing.T) {
 	type query = imageshare.SourceQuery
+	reschedule := func(f *tagFixture, q *query) { f.Alloc.PrepareFirst, q.Tag.Start.Replaces = true, f.Alloc.ID }
 	deploying := &state.Rollout{Status: state.RolloutRunning}
 	for name, tt := range map[string]struct {
 		change func(*tagFixture, *query)
 		want   bool
 	}{
-		"failover":     {func(*tagFixture, *query) {}, true},
+		"failover":              {func(*tagFixture, *query) {}, true},
+		"rescheduled by a user": {reschedule, false},
+		"and then stopped": {func(f *tagFixture, q *query) {
+			reschedule(f, q)
+			statetest.Stopping(f.Cluster)
+		}, true},
+
 		"restart":      {func(_ *tagFixture, q *query) { q.Tag.Start = imageshare.Start{} }, false},
 		"update":       {func(f *tagFixture, _ *query) { f.Job.Rollout = deploying }, false},
 		"any build":    {func(f *tagFixture, q *query) { f.Job.Rollout, q.Tag.Newest = deploying, false }, true},
@@ -167,7 +174,7 @@ func TestNewerCachedBuildIsKept(t *testing.T) {
 func TestRollbackHasRunButUpdateHasNot(t *testing.T) {
 	f := newTagFixture(t)
 	f.Job.Rollout = &state.Rollout{Status: state.RolloutSuccessful}
-	f.Job.TaskGroups[0].Update = state.UpdateStrategy{MaxParallel: 1}
+	f.Job.TaskGroups[0].Update = state.UpdateStrategy{MaxParallel: 1, HealthCheck: "checks"}
 	statetest.Exited(f.Cluster)
 	f.snap = f.Snapshot()
 	check := func(build string, version uint64, want bool) {
@@ -182,11 +189,11 @@ func TestRollbackHasRunButUpdateHasNot(t *testing.T) {
 		}
 	}
 
+	stop := state.StopJob{Namespace: "default", JobID: f.Job.ID}
+	f.apply(stop)
+	check("1", 0, false)
 	check("2", 1, false)
 	check("1", 2, true)
-	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
-	check("1", 2, false)
-	check("2", 3, false)
-	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
-	check("1", 4, false)
+	f.apply(stop)
+	check("1", 3, false)
 }
