@@ -255,7 +255,7 @@ func (q *query) remedy(stored string) string {
 	case q.answer.Code == api.CodeNotFound:
 		return "check the name and the tag" + otherwise
 	case q.isLogin:
-		return "check the name, or repeat " + q.loginCommand() + otherwise
+		return "check the name and any pull secret in the files, or repeat " + q.loginCommand() + otherwise
 	}
 	return "check the name, and the credentials in the task's auth block" + otherwise
 }
