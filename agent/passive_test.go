@@ -96,22 +96,28 @@ func TestPassiveAgentHasNoConnectionToASurvivor(t *testing.T) {
 			t.Error("a connection from before the state was open remains")
 		}
 
-		survivor, err := network.Host("10.0.0.2").Listen(t.Context(), "10.0.0.2:4648")
+		survivor, err := network.Host("10.0.0.2").GossipTransport("10.0.0.2:4648")
 		must(err)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		context.AfterFunc(ctx, func() { _ = survivor.Close() })
+		defer func() { must(survivor.Shutdown()) }()
+
+		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
-
 		wg.Go(func() { _ = a.members.rejoin(ctx) })
-		wg.Go(func() {
-			time.Sleep(3 * rejoinInterval)
+
+		for _, active := range []bool{false, true} {
+			var stream net.Conn
+			select {
+			case stream = <-survivor.StreamCh():
+			case <-time.After(3 * rejoinInterval):
+			}
+			if contacted := stream != nil; contacted != active {
+				t.Errorf("active %t: the survivor is contacted: %t", active, contacted)
+			}
+
 			store := a.server.Store()
 			store.ApplyCommand(store.Snapshot().Index()+1, st.Term, state.ActivateCluster{})
-		})
-		if _, err := survivor.Accept(); err != nil || a.passive() {
-			t.Errorf("the survivor must be contacted only after the activation: passive %t, %v", a.passive(), err)
 		}
 	})
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
+// aboutToSend is the panic that stops a notifier before its first request.
+const aboutToSend = "about to send"
+
 // readOnlyCluster panics at a commit, which precedes each heartbeat.
 type readOnlyCluster struct {
 	Cluster
@@ -21,6 +24,8 @@ type readOnlyCluster struct {
 
 func (c readOnlyCluster) Snapshot() *state.Snapshot        { return c.snap }
 func (readOnlyCluster) Observe(state.ConditionCode, error) {}
+
+func (readOnlyCluster) Commit(context.Context, state.UpdateAlerts) error { panic(aboutToSend) }
 
 func TestPassiveClusterSendsNothing(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
@@ -32,18 +37,34 @@ func TestPassiveClusterSendsNothing(t *testing.T) {
 		}
 		heartbeat.URL = state.SealedKey{DataKey: key.ID, Sealed: sealed}
 
-		n := New(Config{
-			URL: func() string { return "http://pager.invalid" }, Leads: func() bool { return true },
-			Overview: func() *state.Overview { panic("a passive cluster looks for alerts") },
-			Cluster:  readOnlyCluster{snap: st.New(t, st.Row(key), st.Row(heartbeat), st.Passive).Snapshot()},
-		})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-
-		n.check(ctx)
-		n.sendHeartbeats(ctx)
-		if _, err := n.Test(t.Context()); !errors.Is(err, api.ErrConflict) {
-			t.Errorf("Test returned %v, want a conflict", err)
+		for name, act := range map[string]func(*Notifier, context.Context){
+			"alerts":     (*Notifier).check,
+			"heartbeats": (*Notifier).sendHeartbeats,
+			"a test": func(n *Notifier, ctx context.Context) {
+				if _, err := n.Test(ctx); !errors.Is(err, api.ErrConflict) {
+					t.Errorf("Test returned %v, want a conflict", err)
+				}
+			},
+		} {
+			for want, change := range map[any]st.Change{aboutToSend: nil, nil: st.Passive} {
+				snap := st.New(t, st.Row(key), st.Row(heartbeat), change).Snapshot()
+				if got := panicOf(t, snap, act); got != want {
+					t.Errorf("%s, passive %t: got %v, want %v", name, snap.Passive(), got, want)
+				}
+			}
 		}
 	})
+}
+
+func panicOf(t *testing.T, snap *state.Snapshot, act func(*Notifier, context.Context)) (value any) {
+	defer func() { value = recover() }()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	act(New(Config{
+		URL: func() string { return "http://pager.invalid" }, Leads: func() bool { return true },
+		Label: func() string { return "" }, Overview: func() *state.Overview { panic(aboutToSend) },
+		Cluster: readOnlyCluster{snap: snap},
+	}), ctx)
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/api"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
@@ -53,6 +54,7 @@ func TestPassiveServer(t *testing.T) {
 func TestPassiveServerWaitsForActivation(t *testing.T) {
 	withLeader(t, "snapshots, logs and joins", "", func(l *testLeader) {
 		l.load(st.Passive, st.Row(&state.Keyring{}))
+		l.counters = newCounters(metrics.New("test"))
 		apply := func(cmd state.Command) {
 			err, _ := l.store.ApplyCommand(l.store.Snapshot().Index()+1, st.Term, cmd).(error)
 			l.ok(err)

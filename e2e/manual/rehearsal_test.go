@@ -88,6 +88,9 @@ func rehearse(l *lab, _ section) {
 	server.follow(readSection(l.t, backupSetUp)...)
 	server.sh("drover backup configure --every 0 && drover backup verify && drover var put app/newer key=value")
 	before := r.observe()
+	for _, m := range r.watched() {
+		m.shows(receivedPackets, `^packets 0\b`)
+	}
 
 	s := readSection(l.t, backupCluster)
 	l.values["10.0.0.1"] = first.IP.String()

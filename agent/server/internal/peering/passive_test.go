@@ -38,7 +38,8 @@ func TestPassiveClusterContactsNoRegion(t *testing.T) {
 				dialed.Store(true)
 				return nil, net.ErrClosed
 			}
-			s := New(Config{NodeID: "c", Store: store, Dial: dial, Logger: hclog.NewNullLogger()})
+			table := func() (*state.NetTable, <-chan struct{}) { return new(state.NetTable), nil }
+			s := New(Config{NodeID: "c", Store: store, Table: table, Dial: dial, Logger: hclog.NewNullLogger()})
 
 			for _, active := range []bool{false, true} {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
