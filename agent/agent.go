@@ -475,8 +475,8 @@ func (a *Agent) serverAddrs() []string {
 	for _, m := range a.members.AliveServers() {
 		add(m.Tags.PeerAddr)
 	}
-	for _, addr := range a.cfg.Client.Servers { // checked by Validate; in a passive cluster, they may be the original's
-		if full, err := config.JoinAddr(addr, a.cfg.Ports.RPC); err == nil && !a.passive() {
+	for _, addr := range a.cfg.Client.Servers { // checked by Validate
+		if full, err := config.JoinAddr(addr, a.cfg.Ports.RPC); err == nil && a.usesConfiguredServers() {
 			add(full)
 		}
 	}

@@ -212,6 +212,7 @@ func applyKeys(m *trust.Member, got *api.MemberKeys) {
 	m.Clear = trust.Clear(got.Clear)
 	m.WebCertificate = got.WebCertificate
 	m.Pool, m.RecoveryCode = got.Pool, got.RecoveryCode
+	m.Passive = got.Passive
 }
 
 func (a *Agent) writeKeys(m *trust.Member) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/server"
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	st "github.com/drover-io/drover/internal/testing/statetest"
@@ -120,4 +121,14 @@ func TestPassiveAgentHasNoConnectionToASurvivor(t *testing.T) {
 			store.ApplyCommand(store.Snapshot().Index()+1, st.Term, state.ActivateCluster{})
 		}
 	})
+}
+
+func TestPassiveWorkerIgnoresConfiguredServers(t *testing.T) {
+	a := &Agent{peerTLS: newPeerTLS(new(trust.Member))}
+	for _, passive := range []bool{true, false} {
+		applyKeys(a.peerTLS.keys(), &api.MemberKeys{Passive: passive})
+		if got := a.usesConfiguredServers(); got == passive {
+			t.Errorf("passive %t: it uses them: %t", passive, got)
+		}
+	}
 }

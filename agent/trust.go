@@ -167,11 +167,17 @@ func (a *Agent) Secured() bool {
 	return m != nil && m.Clear == trust.ClearRefused
 }
 
+// usesConfiguredServers is false in a passive cluster, whose configuration may be a copy of the original's. Workers and
+// new servers have no state, so they rely on their keys.
+func (a *Agent) usesConfiguredServers() bool {
+	m := a.peerTLS.keys()
+	return !a.passive() && (m == nil || !m.Passive)
+}
+
 // retryJoin returns the configured retry_join addresses, or else those that the servers have listed.
 func (a *Agent) retryJoin() []string {
 	m := a.peerTLS.keys()
-	// The configuration of a passive cluster may be a copy of the original's.
-	if configured := a.Config().Server.RetryJoin; len(configured) > 0 && !a.passive() || m == nil {
+	if configured := a.Config().Server.RetryJoin; len(configured) > 0 && a.usesConfiguredServers() || m == nil {
 		return configured
 	}
 	if known := a.sites.known.Load(); known != nil {

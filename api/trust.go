@@ -50,6 +50,7 @@ type MemberKeys struct {
 	Date           int64  // the leader's wall clock, in nanoseconds since the Unix epoch
 	RecoveryCode   string `json:",omitempty"` // sent to servers, which store it in case they lose their log
 	Sites          bool   `json:",omitempty"` // EnrolRequest.Site was accepted, and Servers lists only that site
+	Passive        bool   `json:",omitempty"` // the cluster is passive
 }
 
 // BelongsRequest asks whether a node is still a member.

@@ -39,6 +39,8 @@ type Member struct {
 	// log.
 	Authority *Authority `json:",omitempty"`
 	Founding  []byte     `json:",omitempty"` // bootstrap secret of the initial servers; see Founding
+
+	Passive bool `json:",omitempty"` // a passive cluster has issued these keys
 }
 
 // Clear is the extent to which a member still uses plaintext connections while an open cluster is being secured.

@@ -70,6 +70,7 @@ func (s *Server) issueKeys(node *state.TrustedNode, public []byte) (*api.MemberK
 	if ring.Turn != nil {
 		addRotationKeys(out, ring.Turn)
 	}
+	out.Passive = snap.Passive()
 	for i, key := range out.GossipKeys {
 		out.GossipKeys[i] = snap.MemberGossipKey(key)
 	}

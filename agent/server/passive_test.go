@@ -53,7 +53,14 @@ func TestPassiveServer(t *testing.T) {
 
 func TestPassiveServerWaitsForActivation(t *testing.T) {
 	withLeader(t, "snapshots, logs and joins", "", func(l *testLeader) {
-		l.load(st.Passive, st.Row(&state.Keyring{}))
+		founder, err := trust.Founder("c")
+		l.ok(err)
+		public, err := founder.PublicKey()
+		l.ok(err)
+
+		ca := founder.Authority
+		l.load(st.Passive, st.Row(&state.Keyring{Certificate: ca.Certificate, Key: ca.Key}))
+		l.cfg.Clock = time.Now
 		l.counters = newCounters(metrics.New("test"))
 		apply := func(cmd state.Command) {
 			err, _ := l.store.ApplyCommand(l.store.Snapshot().Index()+1, st.Term, cmd).(error)
@@ -66,9 +73,12 @@ func TestPassiveServerWaitsForActivation(t *testing.T) {
 			Invitation: state.Invitation{ID: "i", SecretHash: trust.SecretHash(join.Secret), Uses: 1, TTL: time.Hour}})
 
 		for _, active := range []bool{false, true} {
+			keys, err := l.issueKeys(&state.TrustedNode{NodeID: "c"}, public)
+			l.ok(err)
 			for what, got := range map[string]bool{
 				"takes snapshots":    l.newBackupScheduler().UpToDate(),
 				"forwards logs":      l.withClusterInfo(l.store.Snapshot(), new(api.PollResponse)).LogDestination != 0,
+				"has active keys":    !keys.Passive,
 				"admits an old node": l.checkEnrollment(l.t.Context(), join) == nil,
 			} {
 				if got != active {

@@ -43,7 +43,8 @@ func TestPassiveClusterContactsNoRegion(t *testing.T) {
 
 			for _, active := range []bool{false, true} {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				if err := contact(ctx, s); dialed.Load() != active {
+				err := contact(ctx, s)
+				if dialed.Load() != active {
 					t.Errorf("%s, active %t: dialed %t: %v", name, active, dialed.Load(), err)
 				}
 				cancel()
