@@ -58,6 +58,11 @@ type tag struct {
 
 // Pin writes digests into the jobs of a request, and returns them.
 func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPinResponse, error) {
+	if c := r.Snapshot.SchedulerConfig(); c != nil && c.RejectJobRegistration {
+		// No new job can obtain a variable. This is not an error, because unchanged jobs are accepted.
+		r.Variable = func(string, string) map[string]string { return nil }
+	}
+
 	queries := map[queryKey]*query{}
 	tags := make([][]tag, len(req.Jobs))
 	for i, j := range req.Jobs {

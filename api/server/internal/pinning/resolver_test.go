@@ -26,6 +26,7 @@ type submission struct {
 	answer  api.ImageAnswer
 	public  bool // the registry serves digest("2") without credentials
 	policy  *state.ACLPolicy
+	paused  bool  // the cluster rejects registrations
 	sent    []any // passwords
 }
 
@@ -58,6 +59,10 @@ func (s *submission) pin(t *testing.T) (*api.JobPinResponse, error) {
 	}
 	if s.policy != nil {
 		r.Snapshot = s.cluster.After(state.PutACLPolicy{Policy: s.policy})
+	}
+	if s.paused {
+		config := state.SchedulerConfig{SchedulerAlgorithm: "spread", RejectJobRegistration: true}
+		r.Snapshot = s.cluster.After(state.SetSchedulerConfig{Config: config})
 	}
 	return r.Pin(t.Context(), &s.JobPinRequest)
 }
@@ -167,6 +172,17 @@ func TestCredentials(t *testing.T) {
 		if _, err := s.pin(t); err != nil || len(s.sent) != 1 || s.sent[0] != want {
 			t.Errorf("%s: sent %q, %v; want %q", password, s.sent, err, want)
 		}
+	}
+}
+
+func TestNoVariableIsSentWhileRegistrationIsPaused(t *testing.T) {
+	s := newSubmission(t)
+	s.paused = true
+	s.setPassword("${secret.a.password}")
+	s.task.Templates = []state.Template{secretBlock("a", `{{ droverSecretEnv "a" true "a" }}`)}
+
+	if _, err := s.pin(t); err != nil || len(s.sent) != 1 || s.sent[0] != "for ghcr.io" {
+		t.Errorf("sent %q, %v; want only the registry's own login", s.sent, err)
 	}
 }
 
