@@ -50,6 +50,7 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
+	begun = begun || old.JobID != d.job.ID && old.HasStarted() // a successor without a node has no preparation
 	works := d.healthy(old) || p.snap.Ready(old) || p.snap.Updating(old) || len(p.snap.ReadyServices(old)) > 0
 	updates := old.PrepareFirst || r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
 	return (works || begun) && updates && slices.ContainsFunc(r.spec.group.Tasks, hasInputs)

@@ -150,6 +150,26 @@ func TestRenamedJobWaitsForCapacity(t *testing.T) {
 	w.prune("web", next)
 	w.wantToRun(before)
 	w.wantSummary("two", "cannot be placed")
+
+	for _, id := range before { // its tasks restart
+		w.reportHealth(w.snap().Alloc(id), state.ClientPending, state.HealthStarting)
+	}
+	w.converge()
+	w.wantToRun(before)
+}
+
+func TestRenamedJobReceivesVariables(t *testing.T) {
+	base, put, renew := variableWorld(t)
+	w := preparingWorld{world: base}
+	w.must(state.ApplyJobs{
+		Jobs:  []state.AppliedJob{{Job: w.renamed("web", "two")}},
+		Stops: []state.JobAt{{Namespace: "default", ID: "web", JobModifyIndex: w.web().JobModifyIndex}},
+	})
+
+	put("app/db")
+	if got := renew(); len(got) != 1 {
+		t.Errorf("got grants for %q, want one", got)
+	}
 }
 
 func TestRenamedJobWaitsForItsDependency(t *testing.T) {

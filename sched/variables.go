@@ -56,7 +56,7 @@ func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (
 	unchanged []state.JobKey) {
 	seen := map[state.JobKey]bool{}
 	add := func(j *state.Job) {
-		if j == nil || j.Stop || seen[keyOf(j)] {
+		if j == nil || !j.InService() || seen[keyOf(j)] {
 			return
 		}
 		if snap.RestartsPending(keyOf(j)) > 0 || next.variables > 0 && mayReadVariables(j) {

@@ -78,7 +78,9 @@ func envItemsOf(snap *state.Snapshot, a *state.Alloc, path string) (names []stri
 // runningPredecessor returns the allocation that runs until a can replace it, or nil.
 func runningPredecessor(snap *state.Snapshot, a *state.Alloc) *state.Alloc {
 	waits := func(old *state.Alloc) bool {
-		return snap.Live(old) && !old.MustMigrate() && snap.ClientStatus(old) == state.ClientRunning
+		status := snap.ClientStatus(old)
+		restarting := status == state.ClientPending && old.HasStarted()
+		return snap.Live(old) && !old.MustMigrate() && (status == state.ClientRunning || restarting)
 	}
 	if old := snap.Alloc(a.PreviousAllocation); old != nil && waits(old) {
 		return old

@@ -56,6 +56,12 @@ func TestReplacementAwaitsMissingItems(t *testing.T) {
 			wantAwaited("n1", id, "removed", "typo")
 		}
 
+		restarting := state.AllocReport{ID: old.ID, Status: state.ClientPending,
+			Tasks: map[string]state.TaskState{"server": {State: state.TaskPending, StartedAt: 1, Restarts: 1}}}
+		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 2,
+			Allocs: []state.AllocReport{restarting}}}})
+		wantAwaited("n1", id, "removed", "typo")
+
 		h.must(state.StopAlloc{AllocID: old.ID})
 		wantAwaited("n1", id)
 	})
