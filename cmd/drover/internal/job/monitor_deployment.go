@@ -32,6 +32,9 @@ func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
 		return outcomeFailed
 	}
 	if !m.replacesOlderVersion() {
+		if r := m.job.Rollout; m.untilHealthy && observed == outcomeReady && r != nil && !r.Ended() {
+			return outcomeInProgress // the allocations may be between two crashes
+		}
 		return observed
 	}
 	if m.defaultTimeout {

@@ -32,8 +32,8 @@ func newJobWait(a *cli.App) *cobra.Command {
   running   all allocations are running; for a batch job, they are running or
             complete, except those queued behind the group's max_parallel
   healthy   all allocations run the current version and have been ready for
-            min_healthy_time, and no deployment is running; health checks
-            excluded by health_check or on_update are ignored
+            min_healthy_time, and its deployment has succeeded or recovered;
+            health checks excluded by health_check or on_update are ignored
   complete  all allocations of a batch job have completed
   dead      no allocation is running or will run again
   stopped   the job was stopped and all its allocations have stopped
@@ -111,7 +111,7 @@ func (w *waiter) wait(ctx context.Context) error {
 			return w.printf("Job %q is %s after %.1f s%s.\n", w.id, w.goal, w.elapsed(), w.unconfirmedSuffix(allocs))
 		}
 		pause = 0
-		if total.Stabilizing > 0 || w.deploying() {
+		if total.Stabilizing > 0 || w.goal == "healthy" && w.unproven() {
 			pause = stableAfter / 4
 		}
 	}
@@ -166,8 +166,10 @@ func (w *waiter) unattainable() string {
 	return ""
 }
 
-func (w *waiter) deploying() bool {
-	return w.job.Rollout != nil && w.job.Rollout.Status == state.RolloutRunning
+// unproven reports whether the leader has yet to accept the version. It may still do so after a failed deployment.
+func (w *waiter) unproven() bool {
+	r := w.job.Rollout
+	return r != nil && !r.Ended() || r.Failed()
 }
 
 // reached reports whether the job is in the requested state.
@@ -177,7 +179,7 @@ func (w *waiter) reached(t groupProgress, o outcome, allocs []api.AllocListItem)
 	case "running":
 		return t.Running+t.Stabilizing+t.Complete+t.Queued >= t.Wanted
 	case "healthy":
-		if w.deploying() {
+		if w.unproven() {
 			return false
 		}
 		return o == outcomeReady || t.batch && t.Running+t.Complete+t.Queued >= t.Wanted && t.Failed+t.Stopping == 0

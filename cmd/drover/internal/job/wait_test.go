@@ -10,7 +10,8 @@ import (
 
 func TestWaitForHealthyFollowsTheDeployment(t *testing.T) {
 	job := &state.Job{Type: state.JobTypeService, Rollout: &state.Rollout{Status: state.RolloutRunning}}
-	w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{app: &cli.App{}, job: job}}, goal: "healthy"}
+	app := &cli.App{Getenv: func(string) string { return "" }}
+	w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{app: app, job: job}}, goal: "healthy"}
 	if w.reached(groupProgress{}, outcomeReady, nil) {
 		t.Error("the job is healthy while its deployment runs")
 	}
@@ -23,5 +24,34 @@ func TestWaitForHealthyFollowsTheDeployment(t *testing.T) {
 	w.sawSubmitted = true
 	if w.unattainable() == "" {
 		t.Error("the rollback of the awaited version counts as success")
+	}
+}
+
+// Between two crashes, every allocation can be healthy.
+func TestWaitForHealthyNeedsAProvenVersion(t *testing.T) {
+	for rollout, want := range map[*state.Rollout]bool{
+		nil:                           true,
+		{Status: state.RolloutPaused}: false,
+		{Status: state.RolloutFailed}: false,
+		{Status: state.RolloutFailed, Proven: true}: true,
+	} {
+		job := &state.Job{Type: state.JobTypeService, Rollout: rollout}
+		w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{job: job}}, goal: "healthy"}
+		if got := w.reached(groupProgress{}, outcomeReady, nil); got != want {
+			t.Errorf("with the deployment %+v, healthy is %t, want %t", rollout, got, want)
+		}
+	}
+}
+
+func TestNextRegionWaitsForTheFirstDeployment(t *testing.T) {
+	job := &state.Job{Type: state.JobTypeService, Rollout: &state.Rollout{Status: state.RolloutRunning, Fresh: true}}
+	m := versionMonitor{jobWatcher: &jobWatcher{job: job}, untilHealthy: true}
+	if m.deploymentOutcome(outcomeReady) != outcomeInProgress {
+		t.Error("the region is done while its deployment runs")
+	}
+
+	job.Rollout.Status = state.RolloutSuccessful
+	if m.deploymentOutcome(outcomeReady) != outcomeReady {
+		t.Error("the region is not done after its deployment")
 	}
 }
