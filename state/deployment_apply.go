@@ -106,9 +106,12 @@ func (c SteerRollout) promote(t *tx, j *Job) error {
 			continue
 		}
 		groups = append(groups, name)
-		if !g.Ready {
-			unhealthy = append(unhealthy, fmt.Sprintf("%d of %d healthy in group %q", t.healthyCanaries(j, name),
-				g.Canaries, name))
+		switch healthy := t.healthyCanaries(j, name); {
+		case g.Ready:
+		case healthy >= g.Canaries && j.Rollout.Status == RolloutRunning:
+			unhealthy = append(unhealthy, fmt.Sprintf("those of group %q have not been healthy for long enough", name))
+		default:
+			unhealthy = append(unhealthy, fmt.Sprintf("%d of %d healthy in group %q", healthy, g.Canaries, name))
 		}
 	}
 	switch {
