@@ -83,8 +83,9 @@ func isResuming(snap *state.Snapshot, v *state.Job) bool {
 
 	for a := range snap.AllocsByJob(v.Namespace, v.ID) {
 		stoppedBefore := a.CreateIndex < current.JobModifyIndex && a.ClientStatus == state.ClientComplete
+		lostBefore := a.ModifyIndex < current.JobModifyIndex && !a.IsToRun() // or failed
 		for _, task := range a.TaskStates.Map() {
-			if !stoppedBefore && task.StartedAt != 0 {
+			if !stoppedBefore && !lostBefore && task.StartedAt != 0 {
 				return false
 			}
 		}

@@ -197,3 +197,25 @@ func TestRollbackHasRunButUpdateHasNot(t *testing.T) {
 	f.apply(stop)
 	check("1", 3, false)
 }
+
+func TestEarlierFailureDoesNotMakeResumingAFailover(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change statetest.Change
+		want   bool
+	}{
+		"lost":          {statetest.Stopping, false},
+		"failed":        {func(c *statetest.Cluster) { c.Alloc.ClientStatus = state.ClientFailed }, false},
+		"never stopped": {statetest.Running, true},
+	} {
+		f := newTagFixture(t)
+		f.Job.Rollout = &state.Rollout{Status: state.RolloutSuccessful}
+		tt.change(f.Cluster)
+		f.snap = f.Snapshot()
+		f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+		f.apply(state.RegisterJob{Job: f.Job})
+
+		if got := hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID}); got != tt.want {
+			t.Errorf("%s: got %t, want %t", name, got, tt.want)
+		}
+	}
+}
