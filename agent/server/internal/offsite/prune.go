@@ -198,12 +198,12 @@ func (s *Service) pruneOrDestroy(ctx context.Context, l *location, repository st
 	case needed && s.isDamaged(repository):
 		return nil // pruning could delete what a repair needs
 	case needed:
-		err := l.prune(ctx, repository, keep)
+		err := l.whileWriter().prune(ctx, repository, keep)
 		s.suspect(ctx, l, repository, err)
 		return s.recordDamage(ctx, l, repository, err)
 	}
 
-	if err := l.destroy(ctx, repository); err != nil {
+	if err := l.whileWriter().destroy(ctx, repository); err != nil {
 		return err
 	}
 	if err := s.setSuspect(ctx, l, repository, false); err != nil || !s.isDamaged(repository) {

@@ -3,6 +3,7 @@ package offsite
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -111,4 +112,23 @@ func TestRestoredClusterRecoversAFullAndDamagedBucket(t *testing.T) {
 	c.ok(c.tryBackup())
 	c.wantContent(c.newest().Volumes[0], []byte("second"))
 	original.fails(original.tryBackup(), "has taken over")
+}
+
+func TestPruningStopsAtATakeover(t *testing.T) {
+	c, ctx := newBackedUpCluster(t), t.Context()
+	c.addVolume("ledger", []byte("first"))
+	c.ok(c.tryBackup())
+	l, err := c.open(c.snap())
+	c.ok(err)
+
+	// The new writer has uploaded packs since the pruning began, one of them to a new repository.
+	c.ok(l.writeMarker(ctx, "copy"))
+	for _, repository := range []string{c.newest().Volumes[0].Repository, "cluster-2"} {
+		pack := repository + "/data/aa/" + strings.Repeat("a", 64)
+		c.ok(store.Write(ctx, l.store, pack, []byte("new")))
+
+		c.fails(c.pruneOrDestroy(ctx, l, repository), "has taken over")
+		_, err := l.store.Size(ctx, pack)
+		c.ok(err)
+	}
 }
