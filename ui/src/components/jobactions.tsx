@@ -65,7 +65,7 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
           They keep their files, and lose what they hold in memory and their open connections.
         </Action>
       )}
-      {job.Stop ? (
+      {job.Stop && !job.ReplacedBy?.length ? (
         <Action
           label="Start"
           capability="submit-job"

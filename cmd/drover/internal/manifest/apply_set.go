@@ -221,9 +221,9 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if o.yes || len(s.Stops) == 0 { // otherwise the plan already listed them
 		s.printPruned(a.Out)
 	}
-	failed := err != nil
+	replaced := o.wait && err == nil
 	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
-	if failed {
+	if !replaced {
 		printAwaitingReplacement(ctx, a.Out, c, resp.Stopped)
 	}
 

@@ -2,9 +2,11 @@ variable "job" { default = "old" }
 variable "group" { default = "app" }
 variable "canary" { default = 0 }
 variable "port" { default = 8080 }
+variable "datacenter" { default = "*" }
 
 job "site" {
-  id = var.job
+  id          = var.job
+  datacenters = [var.datacenter]
 
   dynamic "group" {
     for_each = [var.group]
