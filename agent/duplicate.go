@@ -243,6 +243,11 @@ func (a *Agent) reportDuplicate(ctx context.Context, reason string) error {
 func (a *Agent) savedServers() (addrs []string) {
 	const maxMembers = 3 // the list starts with the servers
 
+	var retryJoin, configured []string
+	if a.usesConfiguredServers() {
+		retryJoin, configured = a.cfg.Server.RetryJoin, a.cfg.Client.Servers
+	}
+
 	var candidates []string
 	record, _ := machineid.Load(a.cfg.DataDir) // checkMachine has read it
 	if a.cfg.Server.Enabled {
@@ -252,11 +257,11 @@ func (a *Agent) savedServers() (addrs []string) {
 		candidates = append(candidates, m.Peers...)
 	}
 	saved, _ := readMembers(a.self.dir.Path(membersFile)) // only one of the sources
-	for _, addr := range slices.Concat(saved.Members[:min(len(saved.Members), maxMembers)], a.cfg.Server.RetryJoin) {
+	for _, addr := range slices.Concat(saved.Members[:min(len(saved.Members), maxMembers)], retryJoin) {
 		candidates = append(candidates, cmp.Or(hostOf(addr), addr))
 	}
 
-	for _, candidate := range append(candidates, a.cfg.Client.Servers...) {
+	for _, candidate := range append(candidates, configured...) {
 		addr, err := config.JoinAddr(candidate, a.cfg.Ports.RPC)
 		if err == nil && addr != a.addrs.peer && !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)

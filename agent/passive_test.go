@@ -51,6 +51,7 @@ func TestPassiveAgentContactsNoFormerAddress(t *testing.T) {
 			"a public node":  len(a.publicContacts()) > 0,
 			"client.servers": slices.Contains(a.serverAddrs(), "10.0.0.3:4647"),
 			"saved servers":  slices.Contains(a.serverAddrs(), "10.0.0.2:4647"),
+			"as a copy":      slices.Contains(a.savedServers(), "10.0.0.3:4647"),
 			"saved seeds":    len(a.siteSeeds()) > 0,
 			"saved members":  len(saved.Members) > 0,
 		} {
