@@ -104,7 +104,7 @@ func (s *Snapshot) checkDistinctInDNS(name string) error {
 		return nil
 	}
 	return fmt.Errorf("the new namespace %q would share DNS names with an existing one; check its spelling, or have "+
-		"an operator create it with `drover namespace apply`: %w", name, ErrConflict)
+		"an operator create it from a file with `drover namespace apply`: %w", name, ErrConflict)
 }
 
 // withStoredTrust returns the row that PutNamespace stores for n.
