@@ -43,7 +43,8 @@ func TestApplyDuringAnUpgrade(t *testing.T) {
 	if err := o.commit(t.Context(), cli.NewApp(nil, io.Discard, io.Discard), c, set); err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"PUT /v1/jobs/apply", "PUT /v1/jobs", "DELETE /v1/job/gone"}; !slices.Equal(requests, want) {
+	want := []string{"PUT /v1/jobs/apply", "PUT /v1/jobs", "DELETE /v1/job/gone", "GET /v1/job/gone"}
+	if !slices.Equal(requests, want) {
 		t.Errorf("got requests %q, want %q", requests, want)
 	}
 	set.Stack = "shop"
