@@ -31,15 +31,7 @@ func (c *converter) task(g *group, s *service, b *body) {
 	}
 	c.config(g, s, b.Block("config"))
 	b.SetMap("env", c.env(s))
-	for _, f := range c.files[s.Name] {
-		f.template(b)
-	}
-	for _, m := range s.mounts.shared {
-		v := b.Block("volume_mount")
-		v.Set("volume", m.source)
-		v.Set("destination", m.target)
-		v.SetNonEmpty("read_only", m.readOnly)
-	}
+	c.taskMounts(s, b)
 	restart(s, b)
 	c.resources(s, b.Block("resources"))
 	c.logs(s, b)
@@ -81,7 +73,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	b.Set("image", c.image(s))
 	c.command(s, b)
 	b.SetNonEmpty("work_dir", s.WorkingDir)
-	b.SetNonEmpty("volumes", s.mounts.entries)
+	c.configMounts(s, b)
 	c.networkOptions(g, s, b)
 	b.SetNonEmpty("init", s.Init != nil && *s.Init)
 	b.SetNonEmpty("tty", s.Tty)
@@ -90,12 +82,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	b.SetNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
 	c.privileges(s, b)
 	c.limits(s, b)
-	for _, m := range s.mounts.named {
-		m.write("volume", b)
-	}
-	for _, m := range s.mounts.tmpfs {
-		m.write("tmpfs", b)
-	}
+	c.tmpfs(s, b)
 }
 
 // image returns the image name. If the service has a build section, it adds a note with the commands to build the

@@ -8,9 +8,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/docker/go-units"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
@@ -18,14 +16,12 @@ import (
 type mountSet struct {
 	entries []string // entries of config.volumes: task files, named volumes and host paths
 	named   []mount  // named volumes whose names would be mistaken for file names
-	tmpfs   []mount
 	shared  []mount // group volumes that other groups also use
 }
 
 type mount struct {
 	source, target string
 	readOnly       bool
-	size           int64
 }
 
 // addNamed adds a named volume, which the node creates when the container starts.
@@ -53,7 +49,7 @@ func (c *converter) volumes(s *service) mountSet {
 	for _, v := range s.Volumes {
 		m := mount{source: v.Source, target: v.Target, readOnly: v.ReadOnly}
 		switch {
-		case c.isEmbedded(s, v):
+		case c.isEmbedded(s, v), v.Type == types.VolumeTypeTmpfs:
 		case v.Type == types.VolumeTypeVolume && v.Source == "":
 			c.note(s.Name+".volumes", v.Target+
 				" is an anonymous volume, which is deleted with the container; give it a name to keep its data")
@@ -65,27 +61,12 @@ func (c *converter) volumes(s *service) mountSet {
 			} else {
 				ms.addNamed(m)
 			}
-		case v.Type == types.VolumeTypeTmpfs:
-			if v.Tmpfs != nil {
-				m.size = int64(v.Tmpfs.Size)
-			}
-			ms.tmpfs = append(ms.tmpfs, m)
 		case v.Type == types.VolumeTypeBind:
 			c.bind(s, m, &ms)
 		default:
 			c.note(s.Name+".volumes", fmt.Sprintf("%s is ignored: volumes of type %s are not supported", v.Target,
 				v.Type))
 		}
-	}
-	for _, entry := range s.Tmpfs {
-		target, options, _ := strings.Cut(entry, ":")
-		m := mount{target: target}
-		for _, o := range strings.Split(options, ",") {
-			if text, ok := strings.CutPrefix(o, "size="); ok {
-				m.size, _ = units.RAMInBytes(text) // 0 selects the default size
-			}
-		}
-		ms.tmpfs = append(ms.tmpfs, m)
 	}
 	return ms
 }
@@ -186,13 +167,27 @@ func (c *converter) sharedVolumes(g *group, b *body) {
 	}
 }
 
-func (m mount) write(kind string, config *body) {
-	b := config.Block("mount")
-	b.Set("type", kind)
-	b.SetNonEmpty("source", m.source)
-	b.Set("target", m.target)
-	b.SetNonEmpty("readonly", m.readOnly)
-	if m.size > 0 {
-		b.Block("tmpfs_options").Set("size", hclgen.Mebibytes(m.size))
+// configMounts writes the mounts that belong in the config block of a task.
+func (c *converter) configMounts(s *service, config *body) {
+	config.SetNonEmpty("volumes", s.mounts.entries)
+	for _, m := range s.mounts.named {
+		b := config.Block("mount")
+		b.Set("type", "volume")
+		b.Set("source", m.source)
+		b.Set("target", m.target)
+		b.SetNonEmpty("readonly", m.readOnly)
+	}
+}
+
+// taskMounts writes the templates and the volume_mount blocks of a task.
+func (c *converter) taskMounts(s *service, task *body) {
+	for _, f := range c.files[s.Name] {
+		f.template(task)
+	}
+	for _, m := range s.mounts.shared {
+		v := task.Block("volume_mount")
+		v.Set("volume", m.source)
+		v.Set("destination", m.target)
+		v.SetNonEmpty("read_only", m.readOnly)
 	}
 }
