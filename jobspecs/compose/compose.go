@@ -29,6 +29,13 @@ type Input struct {
 	Profiles []string // profiles to enable
 	OneGroup bool     // put all services in one group, so that they share a node as in Compose
 
+	// HostPaths selects what data directories outside the project become: "volumes", or "node" for the same paths on
+	// the node. It is empty if the user has not chosen.
+	HostPaths string
+	// Apply is set if the caller runs the job, stores its secrets and fills its volumes, so that notes need not ask
+	// the user to.
+	Apply bool
+
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 }
 
@@ -39,6 +46,13 @@ type Result struct {
 	Job   []byte
 	Notes []Note
 	Agent []byte // agent configuration that the job requires, if any
+	Fills []Fill
+}
+
+// Fill is the initial content of a volume.
+type Fill struct {
+	Volume string
+	Source string // absolute path of a file or directory on this machine
 }
 
 // Note describes a difference between the Compose files and the job file.
@@ -79,6 +93,9 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	c.declare(top)
 	c.job(top.Block("job", p.Name))
 	c.noteProject()
+	if err := c.refusal(); err != nil {
+		return nil, err
+	}
 
 	var notes []Note
 	for _, n := range c.notes.List() {
@@ -86,7 +103,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	return &Result{
 		Name: p.Name, Vars: v.secrets, Job: top.Bytes(),
-		Notes: notes, Agent: c.prereqs.Config(in.DefaultCaps),
+		Notes: notes, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills,
 	}, nil
 }
 
@@ -98,7 +115,9 @@ type converter struct {
 	groups    []*group
 	files     map[string][]embeddedFile // by service
 	links     []link
+	fills     []Fill
 	notes     hclgen.Notes
+	refusals  hclgen.Notes
 	prereqs   *hclgen.Prerequisites
 }
 

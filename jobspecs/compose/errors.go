@@ -2,10 +2,12 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -135,4 +137,37 @@ func lineOf(n *yaml.Node, path []string) int {
 		}
 	}
 	return 0
+}
+
+// refuse makes the conversion fail because of a key, such as "web.pid". The conversion continues, so that all refusals
+// are reported together. Identical ones for several keys are merged.
+func (c *converter) refuse(at, problem, fix string) { c.refusals.Add(at, problem+"; "+fix) }
+
+// refusal returns an error that lists the refused keys, or nil if there are none.
+func (c *converter) refusal() error {
+	var errs []error
+	for _, n := range c.refusals.List() {
+		first, _, _ := strings.Cut(n.At, ", ")
+		errs = append(errs, fmt.Errorf("%s: %s: %s", c.in.position(first), n.At, n.Text))
+	}
+	return errors.Join(errs...)
+}
+
+// position returns the file and line that last set a key, or the closest key above it.
+func (in Input) position(key string) string {
+	docs := make([]yaml.Node, len(in.Files))
+	for i, f := range in.Files {
+		_ = yaml.Unmarshal(f.Text, &docs[i]) // an empty node has no lines
+	}
+
+	for path := strings.Split(key, "."); len(path) > 0; path = path[:len(path)-1] {
+		for i, doc := range slices.Backward(docs) {
+			for _, root := range doc.Content {
+				if line := cmp.Or(lineOf(root, append([]string{"services"}, path...)), lineOf(root, path)); line > 0 {
+					return fmt.Sprintf("%s:%d", in.Files[i].Name, line)
+				}
+			}
+		}
+	}
+	return in.Files[0].Name
 }

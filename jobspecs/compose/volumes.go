@@ -16,7 +16,7 @@ import (
 type mountSet struct {
 	entries []string // entries of config.volumes: task files, named volumes and host paths
 	named   []mount  // named volumes whose names would be mistaken for file names
-	shared  []mount // group volumes that other groups also use
+	shared  []mount  // group volumes that other groups also use
 }
 
 type mount struct {
