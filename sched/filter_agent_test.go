@@ -11,8 +11,8 @@ import (
 // level's other settings are detected in the same way.
 func TestAgentFilterCoversEveryLevel(t *testing.T) {
 	groups := map[int]*state.TaskGroup{
-		feature.Pods:       {FailOnTimeout: true},
-		feature.ShortNames: nil,
+		feature.Pods:   {FailOnTimeout: true},
+		feature.Docker: {Tasks: []state.Task{{Config: map[string]any{"docker_defaults": true}}}},
 	}
 
 	for level := feature.Pods; level <= state.MaxLevel; level++ {

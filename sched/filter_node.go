@@ -66,6 +66,9 @@ type agentFilter struct{}
 
 func (agentFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	switch {
+	case n.node.Level >= feature.Docker:
+	case spec.group.DockerFeature() != "":
+		return []reason{oldAgent{spec.group.DockerFeature()}}
 	case n.node.Level >= feature.Pods:
 	case spec.group.PodFeature() != "":
 		return []reason{oldAgent{spec.group.PodFeature()}}

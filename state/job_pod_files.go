@@ -19,7 +19,7 @@ func (t *Task) fileFeature() string {
 		return "memory_hard_limit = -1"
 	case t.Config["mount_task_dirs"] != nil:
 		return "mount_task_dirs"
-	case slices.ContainsFunc(slices.Concat(configList(t.Config["mount"]), configList(t.Config["mounts"])), setsExec):
+	case t.setsTmpfsOption("exec"):
 		return "tmpfs_options.exec"
 	case slices.ContainsFunc(t.mountTargets(), isTaskDirectory) && DriverOf(t) == "containerd":
 		return "a mount over /alloc, /local or /secrets"
@@ -27,12 +27,16 @@ func (t *Task) fileFeature() string {
 	return ""
 }
 
-func setsExec(mount any) bool {
-	block, _ := mount.(map[string]any)
-	return slices.ContainsFunc(configList(block["tmpfs_options"]), func(entry any) bool {
-		options, _ := entry.(map[string]any)
-		return options["exec"] != nil
-	})
+func (t *Task) setsTmpfsOption(key string) bool {
+	for _, mount := range slices.Concat(configList(t.Config["mount"]), configList(t.Config["mounts"])) {
+		block, _ := mount.(map[string]any)
+		for _, entry := range configList(block["tmpfs_options"]) {
+			if options, _ := entry.(map[string]any); options[key] != nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isScratchMount reports whether a mount block only gives a container without /alloc a part of that directory. In other

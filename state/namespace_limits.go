@@ -159,7 +159,7 @@ func (n *Namespace) taskViolations(level int, t *Task) (violations []string) {
 	}
 	if n.Quota != "" && t.growsBeyondResources() {
 		violations = append(violations, fmt.Sprintf("memory_hard_limit of task %q, which its quota does not count "+
-			"(use resources.memory_max)", t.Name))
+			"(use resources.memory_max; in a Compose file, set mem_limit and no lower reservation)", t.Name))
 	}
 	return violations
 }

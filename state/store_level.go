@@ -60,8 +60,10 @@ func (j *Job) needsLevel5() bool {
 }
 
 func (j *Job) needsLevel6() bool {
-	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.Update.FailFast })
+	return j != nil && slices.ContainsFunc(j.TaskGroups, groupNeedsLevel6)
 }
+
+func groupNeedsLevel6(g TaskGroup) bool { return g.Update.FailFast || g.DockerFeature() != "" }
 
 func groupNeedsLevel5(g TaskGroup) bool {
 	for _, v := range g.Volumes {

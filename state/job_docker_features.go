@@ -1,0 +1,27 @@
+package state
+
+// DockerFeature returns the name of a setting of the group that only agents from feature.Docker on implement, or "".
+func (g *TaskGroup) DockerFeature() string {
+	for i := range g.Tasks {
+		if name := g.Tasks[i].dockerOption(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// dockerOption is the part of DockerFeature that is in a task's config block.
+func (t *Task) dockerOption() string {
+	for _, key := range []string{"docker_defaults", "domainname", "cpu_cfs_quota"} {
+		if t.Config[key] != nil {
+			return key
+		}
+	}
+
+	for _, key := range []string{"uid", "gid"} {
+		if t.setsTmpfsOption(key) {
+			return "tmpfs_options." + key
+		}
+	}
+	return ""
+}
