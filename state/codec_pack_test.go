@@ -244,7 +244,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 }
 
 const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped
-Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy
+Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
@@ -264,7 +264,7 @@ LogConfig: MaxFiles MaxFileSizeMB Disabled
 Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript Splay Perms Uid Gid LeftDelim RightDelim Envvars Once ErrMissingKey Wait Directory
 TemplateScript: Command Args Timeout FailOnError RunOnFirstRender
 TemplateQuiescence: Min Max
-VolumeMount: Volume Destination ReadOnly PropagationMode SubPath
+VolumeMount: Volume Destination ReadOnly PropagationMode SubPath CopyFromImage
 Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export Headless PublishNotReady
 ServiceCheck: Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout InitialStatus OnUpdate Notes SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning CheckRestart
 CheckRestart: Limit Grace IgnoreWarnings

@@ -99,6 +99,10 @@ type Job struct {
 	// ReplacedBy lists the jobs that take over from this pruned job. Although it is stopped, its allocations run until
 	// those jobs are prepared. Set by the cluster, and cleared once none is left. From level 6 on.
 	ReplacedBy []string `json:",omitempty"`
+
+	// Defaults is the feature level whose defaults the job's containers use, or 0 for those before level 6. Set by the
+	// cluster for a new job, and kept by its later versions and runs. From level 6 on.
+	Defaults int `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -414,6 +418,7 @@ func (j *Job) ClearClusterFields() {
 	j.restoreDeclaredCounts()
 	j.Scaled = nil
 	j.Replaces, j.ReplacedBy = nil, nil
+	j.Defaults = 0
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

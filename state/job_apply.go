@@ -231,6 +231,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.ClearClusterFields()
 	j.Reason = truncate(spec.Reason, maxTextBytes)
 	j.SubmittedBy = t.actor
+	j.Defaults = t.next.defaultsFor(old, &j)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1

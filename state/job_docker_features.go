@@ -6,6 +6,11 @@ func (g *TaskGroup) DockerFeature() string {
 		if name := g.Tasks[i].dockerOption(); name != "" {
 			return name
 		}
+		for _, m := range g.Tasks[i].VolumeMounts {
+			if m.CopyFromImage != nil {
+				return "volume_mount.copy_from_image"
+			}
+		}
 	}
 	return ""
 }

@@ -39,7 +39,7 @@ var jobFields = []struct {
 	{"Job", 3, setByCluster, "Rollout Reason VersionTag Runs StartIndex Stack SubmittedBy"},
 	{"Job", 4, setByCluster, "Scaled"},
 	{"Job", 5, setByCluster, "Replaces Cause PurgeIndex"},
-	{"Job", 6, setByCluster, "ReplacedBy"},
+	{"Job", 6, setByCluster, "ReplacedBy Defaults"},
 	{"Job", 5, leaderOnly, "Multiregion RegionalCopy"},
 	{"Multiregion", 5, likeParent, "Strategy Regions"},
 	{"MultiregionStrategy", 5, likeParent, "MaxParallel OnFailure"},
@@ -121,6 +121,7 @@ var jobFields = []struct {
 	{"TemplateQuiescence", 3, likeParent, "Min Max"},
 	{"VolumeMount", 3, likeParent, "Volume Destination ReadOnly PropagationMode"},
 	{"VolumeMount", 5, likeParent, "SubPath"},
+	{"VolumeMount", feature.ImageDefaults, likeParent, "CopyFromImage"},
 	{"Lifecycle", 3, likeParent, "Hook Sidecar"},
 	{"Lifecycle", 5, likeParent, "After"},
 	{"DispatchPayload", 3, likeParent, "File"},
@@ -155,7 +156,8 @@ var companionFields = map[string]string{
 // agentFeatures has, for each level, the method with which the scheduler's agentFilter keeps a group off the agents
 // below that level.
 var agentFeatures = map[int]func(*TaskGroup) string{
-	feature.Pods: (*TaskGroup).PodFeature,
+	feature.Pods:   (*TaskGroup).PodFeature,
+	feature.Docker: (*TaskGroup).DockerFeature,
 }
 
 // networkTableFields reach all nodes through the network table, so it does not matter which agent runs the allocation.

@@ -80,6 +80,10 @@ type VolumeMount struct {
 	ReadOnly        bool   `json:",omitempty"`
 	PropagationMode string `json:",omitempty"` // a Propagation constant; "" means private
 	SubPath         string `json:",omitempty"` // path in the volume to mount instead of its root; from level 5 on
+
+	// CopyFromImage says whether an empty volume gets the image's files at Destination. If it is nil,
+	// Job.UsesImageDefaults decides. From level 6 on.
+	CopyFromImage *bool `json:",omitempty"`
 }
 
 // Propagation modes, for mounts that are later created below a volume.

@@ -68,7 +68,7 @@ func (s *Snapshot) published(o *Offer) bool {
 func (s *Snapshot) hostname(o *Offer) string {
 	name := o.Group.network().Hostname
 	if name == "" && o.Slot > 0 {
-		name = "${NOMAD_SHORT_ALLOC_ID}"
+		name = s.JobVersion(o.Namespace, o.JobID, o.JobVersion).DefaultHostname(o.Group, o.Alloc)
 	}
 
 	name = interpolate(name, o.tagVariables(s, s.Node(o.NodeID)))

@@ -83,6 +83,7 @@ const (
 	Docker         = 6 // the settings that state.TaskGroup.DockerFeature lists
 	PassiveCluster = 6 // a restored cluster is passive until it is declared the replacement
 	FailFast       = 6 // the leader fails a deployment whose tasks crash
+	ImageDefaults  = 6 // the containers of new jobs get volumes and host names as images expect from Docker
 	ImageSharing   = 6 // nodes fetch pulled images from each other, and keep spare copies
 	PrepareFirst   = 6 // an allocation is stopped for an update only once its replacement is prepared
 	RegistryLogins = 6 // namespaces store registry logins, and the leader pins tags

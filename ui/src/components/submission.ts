@@ -40,6 +40,7 @@ const nonSpecFields = new Set([
   "Scaled",
   "Replaces",
   "ReplacedBy",
+  "Defaults",
   "PurgeIndex",
   "Cause",
 ]);

@@ -17,7 +17,7 @@ func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	t := in.Group.Task(spec.ID.Task)
 	name := ""
 	if hasNetwork(in) && in.Group.Shares(t) {
-		spec.NetNS, name = p.NetNS(in.Alloc.ID), in.Alloc.ID[:8]
+		spec.NetNS, name = p.NetNS(in.Alloc.ID), in.Job.DefaultHostname(in.Group, in.Alloc)
 		if in.Alloc.Slot > 0 {
 			spec.Address, spec.Domain = p.Addr(in.Alloc), domainOf(in.Group, in.Alloc.Namespace)
 		}
