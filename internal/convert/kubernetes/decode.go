@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/drover-io/drover/internal/convert/fieldtable"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/suggest"
 )
@@ -133,21 +134,21 @@ func (c *converter) decodeStruct(at position, v reflect.Value) {
 
 	// The struct's fields follow its position, in the order of the table.
 	index := 0
-	for _, r := range table.rows {
-		if r.treatment != converted {
+	for _, r := range table.Rows {
+		if r.Treatment != fieldtable.Converted {
 			continue
 		}
-		for _, f := range r.fields {
+		for _, f := range r.Fields {
 			index++
-			child, found := children[f.name]
-			if !found && !f.required && v.Field(index).Kind() != reflect.Struct {
+			child, found := children[f.Name]
+			if !found && !f.Required && v.Field(index).Kind() != reflect.Struct {
 				continue
 			}
 
 			if !found {
-				child = at.child(f.name, nil, nil)
+				child = at.child(f.Name, nil, nil)
 			}
-			if f.required && isMapping && isEmpty(child.node) {
+			if f.Required && isMapping && isEmpty(child.node) {
 				c.fail(child, "is required", "set it")
 			}
 			c.decode(child, v.Field(index))
@@ -156,11 +157,11 @@ func (c *converter) decodeStruct(at position, v reflect.Value) {
 }
 
 // classify reports a field as its row demands.
-func (c *converter) classify(at position, name string, table *section) {
-	f := table.fields[name]
+func (c *converter) classify(at position, name string, table *fieldtable.Section) {
+	f := table.ByName[name]
 	isExtended := strings.Contains(name, "/") || strings.HasPrefix(name, "hugepages-")
-	if f == nil && isExtended && table.name == "ResourceList" {
-		f = table.fields["amd.com/gpu"]
+	if f == nil && isExtended && table.Name == "ResourceList" {
+		f = table.ByName["amd.com/gpu"]
 	}
 	if f == nil {
 		c.refuseUnknown(at, name, table)
@@ -168,44 +169,44 @@ func (c *converter) classify(at position, name string, table *section) {
 	}
 
 	switch {
-	case f.treatment == ignored || f.isHarmless(at.node):
-	case f.treatment == reported:
-		c.note(at, "omitted: "+f.text)
-	case f.treatment == refused:
-		c.refuse(at, "not supported: "+f.text, f.remedy)
-	case f.values != nil:
-		c.fail(at, "invalid or unsupported value", "write one of "+strings.Join(f.values, ", "))
+	case f.Treatment == fieldtable.Ignored || isHarmless(f, at.node):
+	case f.Treatment == fieldtable.Reported:
+		c.note(at, "omitted: "+f.Text)
+	case f.Treatment == fieldtable.Refused:
+		c.refuse(at, "not supported: "+f.Text, f.Remedy)
+	case f.Values != nil:
+		c.fail(at, "invalid or unsupported value", "write one of "+strings.Join(f.Values, ", "))
 	}
 }
 
-func (c *converter) refuseUnknown(at position, name string, table *section) {
+func (c *converter) refuseUnknown(at position, name string, table *fieldtable.Section) {
 	if len(c.errors) > maxErrors { // suggestions are expensive
 		at.object.failed = true
 		return
 	}
 
 	alternative := "check its spelling and indentation"
-	if near := nearest.Name(shorten(name), sorted(table.fields)); near != "" {
+	if near := nearest.Name(shorten(name), sorted(table.ByName)); near != "" {
 		alternative = "write " + near
 	}
 
 	// Skipping a misplaced field by its name would also omit valid ones, such as the annotations of a route.
 	skip := at.shortPath()
-	if slices.ContainsFunc(sections(), func(s *section) bool { return s.fields[name] != nil }) {
+	if slices.ContainsFunc(sections(), func(s *fieldtable.Section) bool { return s.ByName[name] != nil }) {
 		skip = at.address()
 	}
 	c.fail(at, "unknown field", alternative+", or omit it with --skip "+suggest.Quote(skip))
 }
 
 // isHarmless reports whether a value is empty, or among those that the row lists.
-func (f *field) isHarmless(n *yaml.Node) bool {
+func isHarmless(f *fieldtable.Field, n *yaml.Node) bool {
 	if n = resolve(n); isEmpty(n) {
 		return true
 	}
-	if n.Kind == yaml.SequenceNode && f.values != nil {
-		return !slices.ContainsFunc(n.Content, func(element *yaml.Node) bool { return !f.isHarmless(element) })
+	if n.Kind == yaml.SequenceNode && f.Values != nil {
+		return !slices.ContainsFunc(n.Content, func(element *yaml.Node) bool { return !isHarmless(f, element) })
 	}
-	return slices.Contains(f.values, n.Value)
+	return slices.Contains(f.Values, n.Value)
 }
 
 func (c *converter) decodeList(at position, v reflect.Value) {

@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"path"
 	"reflect"
@@ -10,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/drover-io/drover/internal/convert/fieldtable"
 )
 
 var rewrite = flag.Bool("rewrite", false, "accept the generated files")
@@ -38,7 +39,7 @@ func readFile(t testing.TB, file string) string {
 
 // The decoder pairs rows and struct fields by their order.
 func TestTableMatchesStructs(t *testing.T) {
-	visited := map[*section]bool{sectionOf(kindsSection): true}
+	visited := map[*fieldtable.Section]bool{sectionOf(kindsSection): true}
 
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
@@ -72,16 +73,16 @@ func TestTableMatchesStructs(t *testing.T) {
 
 	for _, s := range sections() {
 		if !visited[s] {
-			t.Errorf("no kind uses the section %s", s.name)
+			t.Errorf("no kind uses the section %s", s.Name)
 		}
 	}
 }
 
-func convertedNames(s *section) (names []string) {
-	for _, r := range s.rows {
-		for _, f := range r.fields {
-			if r.treatment == converted {
-				name, _, _ := strings.Cut(path.Base(f.name), "DuringScheduling")
+func convertedNames(s *fieldtable.Section) (names []string) {
+	for _, r := range s.Rows {
+		for _, f := range r.Fields {
+			if r.Treatment == fieldtable.Converted {
+				name, _, _ := strings.Cut(path.Base(f.Name), "DuringScheduling")
 				names = append(names, strings.ToLower(name))
 			}
 		}
@@ -108,17 +109,6 @@ is refused. Sections are named after the types of the Kubernetes API.
 The values in parentheses are the supported ones. Neither they nor empty values are reported or refused.
 `)
 
-	for _, s := range sections() {
-		fmt.Fprintf(&page, "\n## %s\n\n| Name | Treatment | In Drover |\n|---|---|---|\n", s.name)
-		for _, r := range s.rows {
-			var names []string
-			for _, f := range r.fields {
-				names = append(names,
-					strings.TrimSuffix(fmt.Sprintf("`%s` (%s)", f.name, strings.Join(f.values, ", ")), " ()"))
-			}
-			fmt.Fprintf(&page, "| %s | %s | %s |\n", strings.Join(names, ", "), r.treatment,
-				strings.TrimSuffix(r.text+"; "+r.remedy, "; "))
-		}
-	}
+	page.WriteString(fieldtable.Markdown(sections()))
 	golden(t, "../../../docs/reference/kubernetes-fields.md", page.String())
 }

@@ -104,7 +104,7 @@ func (t *task) items(p projection) (all []keyToPath) {
 	}
 
 	for _, item := range p.Items {
-		if isVariable := p.kind != "" && p.inline == nil; isVariable && !survivesHCL(item.Path) {
+		if isVariable := p.kind != "" && p.inline == nil; isVariable && !hclgen.CanContain(item.Path) {
 			t.fail(item.field("path"), "is not in Unicode normalization form C", "normalize the name")
 		}
 
@@ -176,7 +176,7 @@ func (t *task) writeFiles(parent *hclgen.Body) {
 			b.Set("data", fmt.Sprintf("{{ %+q }}", f.data))
 		case f.isTemplate:
 			b.Set("data", f.data)
-		case !survivesHCL(f.data):
+		case !hclgen.CanContain(f.data):
 			b.Set("data", encodedTemplate(f.data))
 		default:
 			b.SetDelimiters(f.data)

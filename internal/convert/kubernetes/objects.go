@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/convert/fieldtable"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/suggest"
 )
@@ -133,7 +134,7 @@ func (c *converter) reasonToOmit(o *object, present map[objectKey]bool) string {
 	case o.objectKey == objectKey{"Service", defaultNamespace, "kubernetes"}:
 		return "omitted, because Drover has no Kubernetes API"
 	case o.kind == "Secret" && isEncrypted(o):
-		return "omitted: " + sectionOf(kindsSection).fields["SealedSecret"].text
+		return "omitted: " + sectionOf(kindsSection).ByName["SealedSecret"].Text
 	case o.kind == "Secret" && isClusterSecret(o):
 		return "omitted, because it belongs to Kubernetes or Helm"
 	case isOwned(o, present):
@@ -159,7 +160,7 @@ func isOwned(o *object, present map[objectKey]bool) bool {
 
 // checkKind classifies the kind of an object, and reports whether to decode it.
 func (c *converter) checkKind(o *object) bool {
-	kinds := sectionOf(kindsSection).fields
+	kinds := sectionOf(kindsSection).ByName
 	f := kinds[o.kind]
 	isChart := o.kind == "" && textAt(o.root.node, "name") != "" && textAt(o.root.node, "version") != ""
 
@@ -177,13 +178,13 @@ func (c *converter) checkKind(o *object) bool {
 		}
 		c.fail(o.root.field("kind"), "Drover has no equivalent of this kind, and runs no controllers for custom "+
 			"resources", alternative+", or "+o.skipHint())
-	case f.values != nil && !slices.Contains(f.values, o.apiVersion):
+	case f.Values != nil && !slices.Contains(f.Values, o.apiVersion):
 		c.fail(o.root.field("apiVersion"), shorten(o.apiVersion)+" is not supported for this kind",
-			"rewrite the object for "+f.values[0]+", or "+o.skipHint())
-	case f.treatment == refused:
-		c.fail(o.root.field("kind"), "not supported: "+f.text, f.remedy+", and "+o.skipHint())
-	case f.treatment == reported:
-		c.note(o.root, "omitted: "+f.text)
+			"rewrite the object for "+f.Values[0]+", or "+o.skipHint())
+	case f.Treatment == fieldtable.Refused:
+		c.fail(o.root.field("kind"), "not supported: "+f.Text, f.Remedy+", and "+o.skipHint())
+	case f.Treatment == fieldtable.Reported:
+		c.note(o.root, "omitted: "+f.Text)
 	}
 	return !o.failed
 }

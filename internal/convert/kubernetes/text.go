@@ -5,10 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf8"
-
-	"github.com/zclconf/go-cty/cty"
-	"golang.org/x/text/unicode/norm"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 )
@@ -29,13 +25,8 @@ func variable(name string) text { return text(separator + name + separator) }
 // parts returns literals at even indexes, and the names of variables at odd ones.
 func (t text) parts() []string { return strings.Split(string(t), separator) }
 
-var (
-	// interpolated matches what a node replaces in a task with expand_env = false, unless another $ precedes it.
-	interpolated = regexp.MustCompile(`\$\{\s*(?:(?:NOMAD_|DROVER_|(?:node|attr|meta|env|secret)\.)[\w.-]*\s*` +
-		`(?:\[\s*"[^"\]]*"\s*])?|(?:node|attr|meta|env|secret)\s*\[\s*"[^"\]]*"\s*])\s*}`)
-	// traversal matches the names that are valid HCL expressions.
-	traversal = regexp.MustCompile(`^[A-Za-z_][\w-]*(\.[A-Za-z_][\w-]*)*$`)
-)
+// traversal matches the names that are valid HCL expressions.
+var traversal = regexp.MustCompile(`^[A-Za-z_][\w-]*(\.[A-Za-z_][\w-]*)*$`)
 
 // reference returns a runtime variable as part of a string of the job file.
 func reference(name string) string {
@@ -43,11 +34,6 @@ func reference(name string) string {
 		return hclgen.Interpolate(name)
 	}
 	return "${" + name + "}" // escaped for HCL, but not for the node
-}
-
-// survivesHCL reports whether a job file can contain s. HCL converts all strings to Unicode normalization form C.
-func survivesHCL(s string) bool {
-	return utf8.ValidString(s) && !strings.Contains(s, "\x00") && cty.NormalizeString(s) == s
 }
 
 // value returns t as a string of the job file, so that the task receives its literals unchanged.
@@ -58,37 +44,19 @@ func (c *converter) value(at position, t text) string {
 
 	parts := t.parts()
 	for i, part := range parts {
-		escapesNext := i < len(parts)-1 && strings.HasSuffix(part, "$")
 		switch {
 		case i%2 == 1:
 			parts[i] = reference(part)
 		case strings.Contains(part, "\x00"):
 			c.fail(at, "cannot contain NUL", "move the value to a file")
-		case escapesNext || !survivesHCL(part) || strings.Contains(part, codePointPrefix):
-			parts[i] = withCodePoints(part)
-			c.spend(at, len(parts[i]))
-		case strings.Contains(part, "${"):
-			parts[i] = interpolated.ReplaceAllString(part, "$$$0")
+		default:
+			parts[i] = hclgen.Literal(part, i < len(parts)-1)
+			if parts[i] != part {
+				c.spend(at, len(parts[i]))
+			}
 		}
 	}
 	return strings.Join(parts, "")
-}
-
-// codePointPrefix starts ${U+0301}, which a node replaces with that character.
-const codePointPrefix = "${U+"
-
-// withCodePoints escapes the dollar signs of a literal, and the characters that normalization may change.
-func withCodePoints(s string) string {
-	var out strings.Builder
-	for _, r := range s {
-		isStable := survivesHCL(string(r)) && norm.NFC.PropertiesString(string(r)).BoundaryBefore()
-		if isStable && r != '$' {
-			out.WriteRune(r)
-		} else {
-			fmt.Fprintf(&out, "%s%04X}", codePointPrefix, r)
-		}
-	}
-	return out.String()
 }
 
 // expand replaces $(NAME) and $$ as Kubernetes does. A name that lookup does not know stays as it is.
@@ -132,7 +100,7 @@ func (t text) template() string {
 	for i, part := range parts {
 		if i%2 == 1 {
 			parts[i] = fmt.Sprintf("{{ env %q }}", part)
-		} else if strings.Contains(part, "{") || !survivesHCL(part) {
+		} else if strings.Contains(part, "{") || !hclgen.CanContain(part) {
 			parts[i] = encodedTemplate(part)
 		}
 	}
