@@ -136,6 +136,9 @@ func tmpfs(m taskconfig.MountOption, access string) specs.Mount {
 	if m.Size > 0 {
 		opts = append(opts, "size="+strconv.FormatInt(m.Size, 10))
 	}
+	if m.UID != 0 || m.GID != 0 {
+		opts = append(opts, fmt.Sprintf("uid=%d", m.UID), fmt.Sprintf("gid=%d", m.GID))
+	}
 	return specs.Mount{Type: "tmpfs", Source: "tmpfs", Destination: m.Target, Options: opts}
 }
 

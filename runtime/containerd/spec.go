@@ -63,6 +63,7 @@ func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfi
 	}
 	opts := []oci.SpecOpts{
 		oci.WithProcessArgs(append(env.init, args...)...),
+		oci.WithEnv(dockerEnv(o)),
 		oci.WithEnv(ic.Env),
 		withEnv(spec.Env),
 		oci.WithProcessCwd(cmp.Or(o.WorkDir, path.Join("/", ic.WorkingDir))),
@@ -176,15 +177,7 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.S
 	if env.swap {
 		opts = append(opts, withoutSwap)
 	}
-	if shares := spec.Limits.CPUShares; shares > 0 {
-		opts = append(opts, oci.WithCPUShares(uint64(max(shares, 2)))) // the kernel's minimum
-		if env.cgroup2 {
-			opts = append(opts, withWeight(shares))
-		}
-		if o.CPUHardLimit {
-			opts = append(opts, oci.WithCPUCFS(cpuQuota(shares, o.CPUPeriod)))
-		}
-	}
+	opts = append(opts, cpuOpts(spec.Limits.CPUShares, o, env)...)
 	opts = append(opts, reservedOpts(spec)...)
 	if spec.Cgroup != "" {
 		opts = append(opts, oci.WithCgroup(spec.Cgroup))
@@ -194,6 +187,23 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.S
 	}
 	if o.ShmSize > 0 && o.IPCMode != "host" {
 		opts = append(opts, oci.WithDevShmSize(max(1, o.ShmSize>>10)))
+	}
+	return opts
+}
+
+func cpuOpts(shares int64, o taskconfig.Options, env nodeEnv) (opts []oci.SpecOpts) {
+	if shares > 0 {
+		opts = append(opts, oci.WithCPUShares(uint64(max(shares, 2)))) // the kernel's minimum
+		if env.cgroup2 {
+			opts = append(opts, withWeight(shares))
+		}
+	}
+
+	switch {
+	case o.CPUQuota > 0:
+		opts = append(opts, oci.WithCPUCFS(o.CPUQuota, uint64(cmp.Or(o.CPUPeriod, defaultPeriod))))
+	case o.CPUHardLimit && shares > 0:
+		opts = append(opts, oci.WithCPUCFS(cpuQuota(shares, o.CPUPeriod)))
 	}
 	return opts
 }
@@ -270,9 +280,9 @@ func isolationOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []o
 	case "none":
 		opts = append(opts, oci.WithoutMounts("/dev/shm"))
 	}
-	if len(o.Sysctl) > 0 {
+	if all := sysctls(spec, o); len(all) > 0 {
 		opts = append(opts, func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
-			s.Linux.Sysctl = o.Sysctl
+			s.Linux.Sysctl = all
 			return nil
 		})
 	}

@@ -40,7 +40,7 @@ func (d *Driver) filesDir(id string) string {
 func (d *Driver) etcFiles(id string, spec runtime.TaskSpec, o taskconfig.Options) ([]specs.Mount, error) {
 	generated := map[string]string{}
 	if len(o.ExtraHosts) > 0 || o.Hostname != "" || spec.Address != "" {
-		generated[hostsFile] = hostsText(readText(hostsFile), spec.Address, spec.Domain, o)
+		generated[hostsFile] = hostsText(readText(hostsFile), spec.Address, cmp.Or(o.Domainname, spec.Domain), o)
 	}
 	switch {
 	case spec.ResolvConf != "" && o.DNS.Servers == nil:
@@ -89,11 +89,12 @@ func readText(path string) string {
 // loopback entries are replaced.
 func hostsText(host, address, domain string, o taskconfig.Options) string {
 	var b strings.Builder
+	own := cmp.Or(address, "127.0.1.1")
 	if address != "" {
 		b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n")
 	}
 	if o.Hostname != "" && domain != "" { // the first name of the first matching line is the full host name
-		fmt.Fprintf(&b, "%s\t%s.%s %[2]s\n", address, o.Hostname, domain)
+		fmt.Fprintf(&b, "%s\t%s.%s %[2]s\n", own, o.Hostname, domain)
 	}
 	for line := range strings.Lines(host) {
 		entry, _, _ := strings.Cut(strings.TrimSpace(line), "#")
@@ -107,7 +108,7 @@ func hostsText(host, address, domain string, o taskconfig.Options) string {
 		fmt.Fprintf(&b, "%s\t%s\n", h.Address, h.Name)
 	}
 	if o.Hostname != "" && domain == "" { // programs resolve their own host name
-		fmt.Fprintf(&b, "%s\t%s\n", cmp.Or(address, "127.0.1.1"), o.Hostname)
+		fmt.Fprintf(&b, "%s\t%s\n", own, o.Hostname)
 	}
 	return b.String()
 }

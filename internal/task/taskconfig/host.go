@@ -54,11 +54,12 @@ var (
 	namespacedSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+|net\.[a-zA-Z0-9_.-]+)$`)
 )
 
-func (o *Options) readHostname(v any) (err error) {
-	if o.Hostname, err = text(v); err == nil && o.Hostname != "" && !hostName().MatchString(o.Hostname) {
-		err = fmt.Errorf("%q is not a valid host name: use up to 63 letters, digits, '-' and '.'", o.Hostname)
+func hostNameText(v any) (string, error) {
+	name, err := text(v)
+	if err == nil && name != "" && !hostName().MatchString(name) {
+		err = fmt.Errorf("%q is not a valid host name: use up to 63 letters, digits, '-' and '.'", name)
 	}
-	return err
+	return name, err
 }
 
 // readExtraHosts decodes "name:address" entries. An IPv6 address may contain more colons and be enclosed in brackets.

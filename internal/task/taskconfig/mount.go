@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"regexp"
 	"slices"
@@ -37,6 +38,7 @@ type MountOption struct {
 	Labels      bool   // volume: the job specified labels
 	Size        int64  // tmpfs, bytes; 0 means half of the node's memory
 	Mode        uint32 // tmpfs; 0 means 1777
+	UID, GID    int64  // tmpfs: its owner
 	Exec        bool   // tmpfs: programs in it can be executed
 	Ignored     string // options of a volumes entry that have no effect, each after a space
 
@@ -194,6 +196,8 @@ func readMount(key string, block map[string]any) (MountOption, error) {
 		"tmpfs_options": oneBlock(map[string]reader{
 			"size": into(&m.Size, size),
 			"mode": into(&mode, text),
+			"uid":  into(&m.UID, number(0, math.MaxInt32)),
+			"gid":  into(&m.GID, number(0, math.MaxInt32)),
 			"exec": into(&m.Exec, values.Bool),
 		}),
 		"volume_options": oneBlock(map[string]reader{
@@ -277,10 +281,12 @@ func (m *MountOption) check() error {
 	if err := m.CheckTarget(); err != nil {
 		return err
 	}
+
+	hasTmpfsOptions := m.Size != 0 || m.Mode != 0 || m.UID != 0 || m.GID != 0 || m.Exec
 	switch {
 	case m.Propagation != "" && m.Type != MountBind:
 		return errors.New("bind_options requires type = \"bind\"")
-	case (m.Size != 0 || m.Mode != 0 || m.Exec) && m.Type != MountTmpfs:
+	case hasTmpfsOptions && m.Type != MountTmpfs:
 		return errors.New("tmpfs_options requires type = \"tmpfs\"")
 	case (m.NoCopy || m.Share != nil) && m.Type != MountVolume:
 		return errors.New("volume_options requires type = \"volume\"")

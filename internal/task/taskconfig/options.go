@@ -28,6 +28,7 @@ type Options struct {
 	Entrypoint  []string // overrides the image's if HasEntrypoint is set
 	WorkDir     string
 	Hostname    string
+	Domainname  string
 	Labels      map[string]string
 	Ports       []string
 	NetworkMode string // "host", "none", "bridge", or "" for the group's mode
@@ -44,7 +45,8 @@ type Options struct {
 	ShmSize  int64 // bytes; 0 means 64 MiB
 	ReadOnly bool  // read-only root file system
 
-	NoTaskDirs bool // /alloc, /local and /secrets are not mounted
+	NoTaskDirs     bool // /alloc, /local and /secrets are not mounted
+	DockerDefaults bool
 
 	ExtraHosts []hostEntry
 	DNS        DNSOption
@@ -64,6 +66,7 @@ type Options struct {
 
 	PidsLimit     int64
 	CPUHardLimit  bool
+	CPUQuota      int64 // microseconds per period; 0 means no limit
 	CPUPeriod     int64 // microseconds; 0 means 100 ms
 	MemoryHardMiB int64 // 0 means that resources.memory is the hard limit, and -1 that there is none
 
@@ -309,7 +312,7 @@ func (o *Options) warnings() []Problem {
 	if o.IPCMode == "host" && o.ShmSize != 0 {
 		add("shm_size", "ignored: ipc_mode = \"host\" uses the node's /dev/shm")
 	}
-	if o.CPUPeriod != 0 && !o.CPUHardLimit {
+	if o.CPUPeriod != 0 && !o.CPUHardLimit && o.CPUQuota == 0 {
 		add("cpu_cfs_period", "has no effect without cpu_hard_limit = true")
 	}
 	for _, m := range o.Volumes {

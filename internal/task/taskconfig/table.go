@@ -45,6 +45,10 @@ func programOptions() []optionEntry {
 			func(o *Options) reader { return o.readLabels }},
 		{"init", "true or false", "false", "", "Run a small init as PID 1, which forwards signals and reaps orphaned processes", `init = true`,
 			func(o *Options) reader { return into(&o.Init, values.Bool) }},
+		{"docker_defaults", "true or false", "false", "", "As in Docker: HOSTNAME is set; /etc/hosts, /etc/hostname " +
+			"and /etc/resolv.conf are writable copies; any user can ping, except in the node's network; and a user " +
+			"with a group, such as 1000:1000, gets no further groups from the image", `docker_defaults = true`,
+			func(o *Options) reader { return into(&o.DockerDefaults, values.Bool) }},
 	}
 }
 
@@ -131,7 +135,9 @@ func networkOptions() []optionEntry {
 			`network_mode = "none"`,
 			func(o *Options) reader { return o.readNetworkMode }},
 		{"hostname", "string", "the node's name", "", "Host name of the container", `hostname = "box"`,
-			func(o *Options) reader { return o.readHostname }},
+			func(o *Options) reader { return into(&o.Hostname, hostNameText) }},
+		{"domainname", "string", "none", "", "Domain of the container's full host name", `domainname = "example.com"`,
+			func(o *Options) reader { return into(&o.Domainname, hostNameText) }},
 		{"extra_hosts", "list of name:address", "none", "", "Entries to add to the container's /etc/hosts; the " +
 			"address host-gateway stands for the node",
 			`extra_hosts = ["db.internal:10.0.0.7"]`,
@@ -198,8 +204,13 @@ func limitOptions() []optionEntry {
 		{"cpu_hard_limit", "true or false", "false", "",
 			"Limit the task to its CPU reservation, even if the node has idle CPU", `cpu_hard_limit = true`,
 			func(o *Options) reader { return into(&o.CPUHardLimit, values.Bool) }},
+		{"cpu_cfs_quota", "microseconds, at least 1000", "none", "",
+			"CPU time that the task may use in each period, whatever it reserves: 150000 is 1.5 cores with the " +
+				"default period. Overrides cpu_hard_limit",
+			`cpu_cfs_quota = 150000`,
+			func(o *Options) reader { return into(&o.CPUQuota, number(1000, math.MaxInt32)) }},
 		{"cpu_cfs_period", "microseconds, 1000 to 1000000", "100000", "",
-			"Period over which cpu_hard_limit is enforced", `cpu_cfs_period = 50000`,
+			"Period over which the CPU limit is enforced", `cpu_cfs_period = 50000`,
 			func(o *Options) reader { return into(&o.CPUPeriod, number(1000, 1_000_000)) }},
 		{"memory_hard_limit", "MiB", "resources.memory_max, or resources.memory", "",
 			"Hard memory limit; resources.memory is then the scheduler's reservation and the soft limit. Use -1 for no limit", `memory_hard_limit = 512`,
