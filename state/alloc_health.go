@@ -115,6 +115,7 @@ type measuredUpdate struct {
 	Recreate         bool          `json:",omitempty"`
 	ImmediateAccess  bool          `json:",omitempty"`
 	FailFast         bool          `json:",omitempty"`
+	NoFallback       bool          `json:",omitempty"`
 }
 
 // measuredMigrate is a MigrateStrategy whose zero durations are encoded.

@@ -180,7 +180,7 @@ func (t *tx) stoppedBeforeRestore(old, a *Alloc) bool {
 	if !recentRestore || !firstReport || !a.TerminalClient() || a.DesiredStatus != DesiredRun {
 		return false
 	}
-	return a.ClientStatus == ClientFailed || !RunsToEnd(a.JobType) || a.wasInterrupted()
+	return a.ClientStatus == ClientFailed || !RunsToEnd(a.JobType) && !t.next.Exited(a) || a.wasInterrupted()
 }
 
 // wasInterrupted reports whether a complete allocation was stopped before its tasks had finished their work.

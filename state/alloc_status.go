@@ -126,7 +126,7 @@ func (s *Snapshot) allSlotsFinished(j *Job) bool {
 func (s *Snapshot) slotFinishedFunc(j *Job, g *TaskGroup) func(a *Alloc) bool {
 	same := map[uint64]bool{j.Version: true} // versions that are equivalent to the current one
 	return func(a *Alloc) bool {
-		if a == nil || !finishedPermanently(j, g, a) {
+		if a == nil || !s.finishedPermanently(j, g, a) {
 			return false
 		}
 		if _, known := same[a.JobVersion]; !known {
@@ -154,11 +154,11 @@ func (s *Snapshot) JobFinished(j *Job) int64 {
 }
 
 // finishedPermanently reports whether the latest allocation of a slot will not be replaced unless the job changes.
-func finishedPermanently(j *Job, g *TaskGroup, a *Alloc) bool {
+func (s *Snapshot) finishedPermanently(j *Job, g *TaskGroup, a *Alloc) bool {
 	switch {
 	case a.DesiredStatus != DesiredRun || !a.TerminalClient():
 		return false
-	case a.ClientStatus == ClientComplete && RunsToEnd(j.Type):
+	case a.ClientStatus == ClientComplete && RunsToEnd(j.Type), s.Exited(a):
 		return true
 	}
 	return g.ReschedulePolicy.Exhausted(a)

@@ -253,9 +253,9 @@ TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy
 Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom Subdomain
 Port: Label Value To HostNetwork
 DNSConfig: Servers Searches Options
-RestartPolicy: Attempts Interval Delay Mode RenderTemplates
+RestartPolicy: Attempts Interval Delay Mode RenderTemplates OnFailure
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited
-UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate ImmediateAccess FailFast
+UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate ImmediateAccess FailFast NoFallback
 EphemeralDisk: SizeMB Sticky Migrate
 Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities Probes PreStop ExpandEnv
 Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices Resize
@@ -281,13 +281,13 @@ Action: Name Command Args
 TaskScaling: Type Min Max Enabled
 CSIPluginConfig: ID Type MountDir StagePublishBaseDir HealthTimeout
 WorkloadIdentity: Name Audience Env File Filepath TTL ChangeMode ChangeSignal
-Probe: Kind Type PortLabel Path Protocol Header GRPCService Command Args InitialDelay Interval Timeout SuccessThreshold FailureThreshold
+Probe: Kind Type PortLabel Path Protocol Header GRPCService Command Args InitialDelay Interval Timeout SuccessThreshold FailureThreshold StartPeriod StartInterval FromImage
 PreStop: Command Args Sleep
 VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup Group
 CSIMountOptions: FSType MountFlags
 SnapshotSchedule: Every Cron Keep
 MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline
-Dependency: Job Group Condition
+Dependency: Job Group Condition Ordered
 Disconnect: LostAfter StopOnClientAfter Replace Reconcile
 Scaling: Min Max Enabled Policy
 ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle

@@ -202,7 +202,7 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 // mayBeUnproven reports whether a deployment may still wait for a healthy allocation. Only the scheduler knows.
 func (s *Snapshot) mayBeUnproven(a *Alloc, g *TaskGroup) bool {
 	restarted := a.TaskStates.Restarts()+len(a.RescheduleEvents) > 0
-	return s.meta.Level >= feature.FailFast && (restarted || g.Update.FailFast)
+	return s.meta.Level >= feature.FailFast && (restarted || g.Update.FailFast || g.MayComplete())
 }
 
 // runsVersion returns a function that reports whether an allocation of a group runs j or an equivalent version.

@@ -266,6 +266,8 @@ type RestartPolicy struct {
 	Mode     string        // RestartModeFail or RestartModeDelay
 	// RenderTemplates renders the task's templates again on each restart. From level 3 on.
 	RenderTemplates bool `json:",omitempty"`
+	// OnFailure restarts a main task only after a failure, and makes its last exit final. From level 6 on.
+	OnFailure bool `json:",omitempty"`
 }
 
 // Delay functions of a ReschedulePolicy.
@@ -318,6 +320,8 @@ type UpdateStrategy struct {
 	ImmediateAccess bool `json:",omitempty"`
 	// FailFast fails the deployment at a fault that waiting does not fix. From level 6 on.
 	FailFast bool `json:",omitempty"`
+	// NoFallback keeps a failed deployment's version where the older one has already stopped. From level 6 on.
+	NoFallback bool `json:",omitempty"`
 }
 
 // MigrateStrategy controls how allocations are moved off a draining node. If HealthCheck is "", they are moved one at a

@@ -191,6 +191,10 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 
 // register stores a job that has passed all checks. It creates a version only if needed.
 func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
+	if old != nil && !c.Scales {
+		t.retryFailedExits(old)
+	}
+
 	switch same := old != nil && old.SpecEqual(c.Job); {
 	case same && c.Stopped:
 		return registerResult(old, false)
@@ -462,15 +466,16 @@ func (c RunAgain) apply(t *tx) (any, error) {
 		j.StartIndex = t.index
 	}
 	t.putJob(&j)
-	t.releaseTerminalAllocs(&j)
+	t.releaseTerminalAllocs(&j, false)
 	return registerResult(&j, false), nil
 }
 
 // releaseTerminalAllocs marks the job's terminal allocations as stopped, so that they are replaced immediately. The
 // description is stored, so its wording must not change.
-func (t *tx) releaseTerminalAllocs(j *Job) {
+func (t *tx) releaseTerminalAllocs(j *Job, keepCompleted bool) {
 	for _, old := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
-		if old.TerminalClient() && !old.TerminalDesired() {
+		kept := keepCompleted && old.ClientStatus == ClientComplete && t.next.Exited(old)
+		if old.TerminalClient() && !old.TerminalDesired() && !kept {
 			a := *old
 			a.DesiredStatus = DesiredStop
 			a.DesiredDescription = "the job runs again"
@@ -489,6 +494,6 @@ func (t *tx) retryVersion(old, spec *Job) RegisterJobResult {
 	}
 	j.Reason = fmt.Sprintf("version %d %s and is tried again", old.Version, outcome)
 	result := t.registerVersion(old, &j, false, "")
-	t.releaseTerminalAllocs(&j)
+	t.releaseTerminalAllocs(&j, true)
 	return result
 }

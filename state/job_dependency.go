@@ -18,6 +18,8 @@ type Dependency struct {
 	Job       string `json:",omitempty"` // job ID in the same namespace; "" means the same job
 	Group     string `json:",omitempty"` // "" means all groups
 	Condition string // one of the Depends constants
+	// Ordered applies a dependency within a job to updates too, and in reverse when the job stops. From level 6 on.
+	Ordered bool `json:",omitempty"`
 }
 
 // maxDependencies limits the depends_on blocks of a job or group.
@@ -34,6 +36,10 @@ func (j *Job) Dependencies(g *TaskGroup) []Dependency {
 func (j *Job) hasDependencies() bool {
 	return len(j.DependsOn) > 0 ||
 		slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return len(g.DependsOn) > 0 })
+}
+
+func hasOrder(all []Dependency) bool {
+	return slices.ContainsFunc(all, func(d Dependency) bool { return d.Ordered })
 }
 
 // On returns the ID of the job that a dependency of j refers to.
@@ -68,7 +74,10 @@ func (v validation) dependency(j *Job, d Dependency) {
 		v.errorf("depends_on.job", "refers to the job itself; set group")
 	case d.On(j) == j.ID && j.Group(d.Group) == nil:
 		v.errorf("depends_on.group", "the job has no group %q", truncate(d.Group, maxNameBytes))
-	case d.On(j) == j.ID && d.Condition == DependsCompleted && j.Type == JobTypeService:
+	case d.On(j) != j.ID && d.Ordered:
+		v.errorf("depends_on.ordered", "applies only to a group of the same job; remove it")
+	case d.On(j) == j.ID && d.Condition == DependsCompleted && j.Type == JobTypeService &&
+		!j.Group(d.Group).MayComplete():
 		v.errorf("depends_on.condition",
 			"a group of a service job never completes; use %q, or move the one-off work to a batch job", DependsHealthy)
 	}

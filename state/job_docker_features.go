@@ -2,7 +2,14 @@ package state
 
 // DockerFeature returns the name of a setting of the group that only agents from feature.Docker on implement, or "".
 func (g *TaskGroup) DockerFeature() string {
+	if g.RestartPolicy.OnFailure {
+		return "restart.on_failure"
+	}
+
 	for i := range g.Tasks {
+		if name := g.Tasks[i].supervisionFeature(); name != "" {
+			return name
+		}
 		if name := g.Tasks[i].dockerOption(); name != "" {
 			return name
 		}
@@ -10,6 +17,25 @@ func (g *TaskGroup) DockerFeature() string {
 			if m.CopyFromImage != nil {
 				return "volume_mount.copy_from_image"
 			}
+		}
+	}
+	return ""
+}
+
+// supervisionFeature is the part of DockerFeature that is in a task's restart and probe blocks.
+func (t *Task) supervisionFeature() string {
+	if t.RestartPolicy.OnFailure {
+		return "restart.on_failure"
+	}
+
+	for _, p := range t.Probes {
+		switch {
+		case p.StartPeriod != 0:
+			return "probe.start_period"
+		case p.StartInterval != 0:
+			return "probe.start_interval"
+		case p.FromImage:
+			return "probe.from_image"
 		}
 	}
 	return ""

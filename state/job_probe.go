@@ -32,6 +32,11 @@ type Probe struct {
 	Timeout          time.Duration
 	SuccessThreshold int
 	FailureThreshold int
+
+	// From level 6 on.
+	StartPeriod   time.Duration `json:",omitempty"` // failures do not count in this time, until the first success
+	StartInterval time.Duration `json:",omitempty"` // replaces Interval for as long
+	FromImage     bool          `json:",omitempty"` // run the command of the image's HEALTHCHECK
 }
 
 // PreStop is what a task does before it receives its kill signal. It counts toward KillTimeout. From level 5 on.
@@ -91,9 +96,9 @@ func (t *Task) StartupTime() time.Duration {
 	for i := range t.Probes {
 		switch p := &t.Probes[i]; p.Kind {
 		case ProbeStartup:
-			startup = p.InitialDelay + p.intervals(p.FailureThreshold)
+			startup = p.InitialDelay + p.StartPeriod + p.intervals(p.FailureThreshold)
 		case ProbeReadiness:
-			delay, confirmation = p.InitialDelay, p.intervals(p.SuccessThreshold-1)
+			delay, confirmation = p.InitialDelay+p.StartPeriod, p.intervals(p.SuccessThreshold-1)
 		}
 	}
 	return max(startup, delay) + confirmation
@@ -157,7 +162,14 @@ func (v validation) probeTarget(at string, p *Probe, g *TaskGroup) {
 	only("grpc_service", p.GRPCService != "", CheckGRPC)
 	only("command", p.Command != "", CheckScript)
 	only("args", len(p.Args) > 0, CheckScript)
+	only("from_image", p.FromImage, CheckScript)
 
+	if p.FromImage {
+		if p.Command != "" || len(p.Args) > 0 {
+			v.errorf(at+".from_image", "cannot be combined with command or args; remove one of them")
+		}
+		return
+	}
 	if p.Type == CheckScript {
 		v.commandLine(at, p.Command, p.Args)
 		return
@@ -186,6 +198,10 @@ func (v validation) probeTimes(at string, p *Probe) {
 	duration("initial_delay", p.InitialDelay, 0)
 	duration("interval", p.Interval, minCheck)
 	duration("timeout", p.Timeout, minCheck)
+	duration("start_period", p.StartPeriod, 0)
+	if p.StartInterval != 0 {
+		duration("start_interval", p.StartInterval, minCheck)
+	}
 
 	v.between(at+".failure_threshold", p.FailureThreshold, 1, maxProbeFailures, "")
 	v.between(at+".success_threshold", p.SuccessThreshold, 1, maxThreshold, "")

@@ -60,10 +60,12 @@ func (j *Job) needsLevel5() bool {
 }
 
 func (j *Job) needsLevel6() bool {
-	return j != nil && slices.ContainsFunc(j.TaskGroups, groupNeedsLevel6)
+	return j != nil && (hasOrder(j.DependsOn) || slices.ContainsFunc(j.TaskGroups, groupNeedsLevel6))
 }
 
-func groupNeedsLevel6(g TaskGroup) bool { return g.Update.FailFast || g.DockerFeature() != "" }
+func groupNeedsLevel6(g TaskGroup) bool {
+	return g.Update.FailFast || g.Update.NoFallback || hasOrder(g.DependsOn) || g.DockerFeature() != ""
+}
 
 func groupNeedsLevel5(g TaskGroup) bool {
 	for _, v := range g.Volumes {

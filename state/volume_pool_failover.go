@@ -120,7 +120,7 @@ func (s *Snapshot) PoolUnit(v *Volume) []*Volume {
 // poolIDsOf returns the IDs of the pool volumes that a replacement for an allocation would mount.
 func (s *Snapshot) poolIDsOf(a *Alloc) (ids []string) {
 	j := s.Job(a.Namespace, a.JobID)
-	if j == nil || j.Group(a.TaskGroup) == nil || RunsToEnd(j.Type) && a.TerminalClient() {
+	if j == nil || j.Group(a.TaskGroup) == nil || RunsToEnd(j.Type) && a.TerminalClient() || s.Exited(a) {
 		return nil
 	}
 

@@ -1,0 +1,126 @@
+package state
+
+import (
+	"slices"
+	"time"
+)
+
+// resumeTime is how long a task must run after an interruption before its failure is attributed to the task itself.
+const resumeTime = time.Minute
+
+// MayExit reports whether the task is a main task with restart.on_failure, which stays stopped after its last exit.
+func (t *Task) MayExit() bool { return t.RestartPolicy.OnFailure && t.Hook() == "" }
+
+// MayComplete reports whether an allocation of the group ends when its tasks exit, even in a service or system job.
+func (g *TaskGroup) MayComplete() bool {
+	for i := range g.Tasks {
+		if t := &g.Tasks[i]; !t.MayExit() && !t.OneShot() {
+			return false
+		}
+	}
+	return len(g.Tasks) > 0
+}
+
+// AwaitsCompletion reports whether a group may complete and another group of the job waits until it has.
+func (j *Job) AwaitsCompletion(group string) bool {
+	if g := j.Group(group); g == nil || !g.MayComplete() {
+		return false
+	}
+
+	for i := range j.TaskGroups {
+		for _, d := range j.TaskGroups[i].DependsOn {
+			if d.Group == group && d.Condition == DependsCompleted && d.On(j) == j.ID {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Exited reports whether the task is dead because its process exited, with any code. It is false for a task that was
+// stopped, could not start or has vanished.
+func (t *TaskState) Exited() bool {
+	for _, e := range slices.Backward(t.Events) {
+		switch e.Type {
+		case TaskEventTerminated:
+			return t.State == TaskDead && !e.Unknown
+		case TaskEventKilled, TaskEventRestarting, TaskEventRebooted, TaskEventSetupFailure, TaskEventDriverFailure:
+			return false
+		}
+	}
+	return false
+}
+
+// Exited reports whether an allocation of a group that may complete has a final result, complete or failed, and is
+// therefore not rescheduled. An allocation that ended because of its node has none.
+func (s *Snapshot) Exited(a *Alloc) bool {
+	return s.tasksExited(a) && !s.failedToResume(a)
+}
+
+// Completed reports whether an allocation has finished its work successfully.
+func (s *Snapshot) Completed(a *Alloc) bool {
+	return a.ClientStatus == ClientComplete && (RunsToEnd(a.JobType) || s.Exited(a))
+}
+
+func (s *Snapshot) tasksExited(a *Alloc) bool {
+	if !a.TerminalClient() {
+		return false
+	}
+	g := s.groupOf(a)
+	if g == nil || !g.MayComplete() {
+		return false
+	}
+
+	all := true
+	for i := range g.Tasks {
+		task := &g.Tasks[i]
+		t := a.TaskStates.withoutTimes(task.Name)
+		exited := t != nil && t.Exited()
+		if exited && (task.Leader || task.OneShot() && task.RestartPolicy.OnFailure && t.Failed) {
+			return true // it has stopped the others
+		}
+		all = all && (exited || task.OneShot())
+	}
+	return all
+}
+
+// failedToResume reports whether an allocation with dependencies failed soon after a reboot or a move. Those do not
+// follow the start order, so the dependencies may not have been back yet.
+func (s *Snapshot) failedToResume(a *Alloc) bool {
+	j, version := s.Job(a.Namespace, a.JobID), s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if j == nil || a.ClientStatus != ClientFailed || len(version.Dependencies(version.Group(a.TaskGroup))) == 0 {
+		return false
+	}
+
+	moved := false
+	if prev := s.Alloc(a.PreviousAllocation); prev != nil && prev.CreateIndex > j.StartIndex {
+		rescheduled := slices.ContainsFunc(a.RescheduleEvents, func(e RescheduleEvent) bool {
+			return e.PrevAllocID == prev.ID
+		})
+		moved = rescheduled || !s.tasksExited(prev) && s.runsVersion(version, a.TaskGroup)(prev)
+	}
+
+	for _, t := range a.TaskStates.Map() {
+		rebooted := slices.ContainsFunc(t.Events, func(e TaskEvent) bool { return e.Type == TaskEventRebooted })
+		if t.Failed && (moved || rebooted) && t.FinishedAt-t.StartedAt < int64(resumeTime) {
+			return true
+		}
+	}
+	return false
+}
+
+// retryFailedExits frees the slots whose allocations have exited with a failure, so that submitting a job tries them
+// again. The description is stored, so its wording must not change.
+func (t *tx) retryFailedExits(j *Job) {
+	if !slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.MayComplete() }) {
+		return
+	}
+
+	for _, old := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
+		if old.ClientStatus == ClientFailed && !old.TerminalDesired() && t.next.tasksExited(old) {
+			a := *old
+			a.DesiredStatus, a.DesiredDescription = DesiredStop, "the job runs again"
+			t.putAlloc(&a)
+		}
+	}
+}
