@@ -136,6 +136,8 @@ type AllocPort struct {
 	AllocIP  string `json:",omitempty"` // the allocation's IP address, if the port is forwarded to it
 	// To is the port to bind inside the allocation. It equals HostPort unless the job sets it.
 	To int
+	// Protocol is that of the Port. From level 6 on.
+	Protocol string `json:",omitempty"`
 }
 
 // RescheduleEvent records the replacement of a failed allocation.
@@ -187,6 +189,8 @@ type TaskState struct {
 	RestartCause cause.Code `json:",omitempty"`
 	// RestartError is why the task keeps running although a user or a template should restart it. From level 6 on.
 	RestartError string `json:",omitempty"`
+	// ExposedPort is the lowest TCP port that the task's image exposes, or 0. From level 6 on.
+	ExposedPort uint16 `json:",omitempty"`
 }
 
 // MaxTaskEvents limits the length of TaskState.Events.

@@ -20,6 +20,9 @@ func (a *Alloc) hash() uint64 {
 		p := &a.Ports[i]
 		b = hashText(b, p.Label, p.HostIP, p.AllocIP)
 		b = hashNumber(b, int64(p.HostPort), int64(p.To))
+		if p.Protocol != "" {
+			b = hashText(b, p.Protocol)
+		}
 	}
 	b = hashText(b, a.DesiredStatus, a.DesiredDescription)
 	b = hashFlag(b, a.Migrate)

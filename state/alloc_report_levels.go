@@ -159,7 +159,7 @@ func (r ReportRun) needsLevel6() bool { return tasksNeedLevel6(r.Tasks) }
 
 func tasksNeedLevel6(tasks map[string]TaskState) bool {
 	for _, ts := range tasks {
-		if ts.RestartError != "" {
+		if ts.RestartError != "" || ts.ExposedPort != 0 {
 			return true
 		}
 	}
@@ -169,6 +169,7 @@ func tasksNeedLevel6(tasks map[string]TaskState) bool {
 func tasksWithoutLevel6(tasks map[string]TaskState) map[string]TaskState {
 	out := maps.Clone(tasks)
 	for name, ts := range out {
+		ts.ExposedPort = 0
 		ts.RestartError = ""
 		out[name] = ts
 	}

@@ -250,8 +250,8 @@ Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
 SpreadTarget: Value Percent
 TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered FailOnTimeout
-Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom Subdomain
-Port: Label Value To HostNetwork
+Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom Subdomain DockerDNS
+Port: Label Value To HostNetwork Protocol
 DNSConfig: Servers Searches Options
 RestartPolicy: Attempts Interval Delay Mode RenderTemplates OnFailure
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited

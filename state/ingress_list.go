@@ -19,6 +19,7 @@ type IngressRoute struct {
 	Notes       []string `json:",omitempty"` // hosts or nodes that the route does not apply to
 	Sleeping    bool     `json:",omitempty"` // the service is scaled to zero, and a request wakes it
 	Inactive    bool     `json:",omitempty"` // a TCP or UDP router that may not have its port; see Why
+	NoPort      bool     `json:",omitempty"` // its backends are ready, but have no port; see Why
 }
 
 // Closed returns the reason why the route rejects all requests, or "" if it does not.
@@ -92,6 +93,10 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 			entry.Why = "network.allow_from does not allow ingress traffic"
 		case route.Tags == noBackend:
 			entry.Why = "the route only redirects"
+		case ready[route.to].lacksPort(&route.Route):
+			entry.NoPort = true
+			entry.Why = "the service has no port and its image exposes none; set the service's port, or the label " +
+				"traefik.http.services.NAME.loadbalancer.server.port"
 		case entry.Serving == 0 && r.snap.ServiceSleeps(ServiceKey{row.Namespace, entry.ServiceName}):
 			entry.Sleeping = true
 		case entry.Serving == 0:

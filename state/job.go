@@ -234,6 +234,9 @@ type Network struct {
 	AllowFrom []string `json:",omitempty"`
 	// Subdomain makes HOSTNAME.SUBDOMAIN.NAMESPACE.svc.cluster.local the containers' full host name. From level 5 on.
 	Subdomain string `json:",omitempty"`
+	// DockerDNS makes aliases resolve to a stable address for each replica, and serves DNS at 127.0.0.11 too. From
+	// level 6 on.
+	DockerDNS bool `json:",omitempty" diff:"docker_dns"`
 }
 
 // DNSConfig is the content of the containers' resolv.conf.
@@ -250,6 +253,8 @@ type Port struct {
 	To    int    `json:",omitempty"`               // the port inside the allocation; 0 or -1 means the host port
 	// HostNetwork selects the node address to bind; "" means the node's main address. From level 3 on.
 	HostNetwork string `json:",omitempty"`
+	// Protocol is PortTCP or PortUDP; "" publishes both. From level 6 on.
+	Protocol string `json:",omitempty"`
 }
 
 // Restart modes, which apply when the attempts of an interval are exhausted.

@@ -2,6 +2,13 @@ package state
 
 // DockerFeature returns the name of a setting of the group that only agents from feature.Docker on implement, or "".
 func (g *TaskGroup) DockerFeature() string {
+	switch n := g.network(); {
+	case n.DockerDNS:
+		return "network.docker_dns"
+	case n.setsProtocol():
+		return "port.protocol"
+	}
+
 	if g.RestartPolicy.OnFailure {
 		return "restart.on_failure"
 	}

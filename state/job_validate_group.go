@@ -71,6 +71,7 @@ func (v validation) networks(networks []Network) {
 		v.oneOf("network.mode", n.Mode, "", NetworkHost, NetworkBridge, NetworkNone)
 		v.dns(n)
 		v.subdomain(n)
+		v.dockerDNS(n)
 		v.allowFrom(n)
 		ports := len(n.ReservedPorts) + len(n.DynamicPorts)
 		if n.Mode == NetworkNone && ports > 0 {
@@ -80,17 +81,16 @@ func (v validation) networks(networks []Network) {
 		if ports > maxPorts {
 			return
 		}
-		labels, static := map[string]bool{}, map[Port]bool{}
+		labels := map[string]bool{}
 		for _, p := range slices.Concat(n.ReservedPorts, n.DynamicPorts) {
 			v.port(p, labels)
+			v.portProtocol(n, p)
 		}
-		for _, p := range n.ReservedPorts {
+		for k, p := range n.ReservedPorts {
 			v.between("network.port."+p.Label+".static", p.Value, 1, 65535, "")
-			bound := Port{Value: p.Value, HostNetwork: cmp.Or(p.HostNetwork, "default")}
-			if static[bound] {
+			if slices.ContainsFunc(n.ReservedPorts[:k], p.collides) {
 				v.errorf("network.port."+p.Label+".static", "port %d is defined more than once", p.Value)
 			}
-			static[bound] = true
 		}
 		for _, p := range n.DynamicPorts {
 			if p.Value != 0 {

@@ -46,6 +46,9 @@ func (v validation) services(services []Service, g *TaskGroup) {
 		v.pairs(at+".canary_meta", s.CanaryMeta, maxMetaBytes)
 		v.connect(at, s, g)
 		v.aliases(at+".aliases", s.Aliases)
+		if g.UsesDockerDNS() && len(s.Aliases) > 0 && isInterpolated(s.Name) {
+			v.errorf(at+".name", "must not contain runtime interpolation with aliases and network.docker_dns")
+		}
 		v.atMost(at+".check", len(s.Checks), maxChecks)
 		for k := range s.Checks[:min(len(s.Checks), maxChecks)] {
 			v.check(fmt.Sprintf("%s.check[%d]", at, k), &s.Checks[k], s, g)

@@ -75,7 +75,8 @@ func (s *Snapshot) NetAccess(k JobKey) (all []NetAccess) {
 func addAccess(all []NetAccess, old *Job, before, current *TaskGroup) []NetAccess {
 	closed := slices.DeleteFunc(slices.Clone(before.network().ReservedPorts), func(p Port) bool {
 		return slices.ContainsFunc(current.network().ReservedPorts, func(kept Port) bool {
-			return kept.Value == p.Value && kept.HostNetwork == p.HostNetwork
+			return kept.Value == p.Value && kept.HostNetwork == p.HostNetwork &&
+				protocolsOverlap(kept.Protocol, p.Protocol)
 		})
 	})
 	if len(closed) == 0 && slices.Equal(before.AllowFrom(), current.AllowFrom()) {

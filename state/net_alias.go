@@ -12,6 +12,8 @@ type NetAliases struct {
 	Names   []string
 	Ready   []NetPod `json:",omitempty"`
 	Unready []NetPod `json:",omitempty"` // placed and not stopping, but not ready
+	// Replicas is set with Network.DockerDNS. Level 5 agents ignore it, so it is part of NetCatalog.Digest.
+	Replicas []NetReplica `json:",omitempty"`
 }
 
 // aliasSyntax matches the container names that Docker accepts.
@@ -46,26 +48,33 @@ func (j *Job) hasAliases() bool {
 // netAliases returns the aliases of a service, given its offers. Aliases without allocations are listed too, so that
 // they do not resolve to another job's service of the same name.
 func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliases) {
-	entry := func(job string, names []string) *NetAliases {
+	entry := func(job string, g *TaskGroup, names []string) *NetAliases {
 		i := slices.IndexFunc(out, func(a NetAliases) bool { return a.Job == job && slices.Equal(a.Names, names) })
 		if i < 0 {
 			i = len(out)
 			out = append(out, NetAliases{Job: job, Names: names})
 		}
+		if g.UsesDockerDNS() && out[i].Replicas == nil {
+			out[i].Replicas = s.netReplicas(row, job, offers)
+		}
 		return &out[i]
 	}
 	for _, id := range row.Jobs {
-		for _, names := range s.Job(row.Namespace, id).aliasesOf(row.Name) {
-			entry(id, names)
-		}
+		s.Job(row.Namespace, id).eachAliases(row.Name, func(g *TaskGroup, names []string) { entry(id, g, names) })
 	}
 	for i := range offers {
 		o := &offers[i]
-		if len(o.Service.Aliases) == 0 || o.Slot == 0 || o.TerminalDesired() || !s.nodeMayBeUp(o.NodeID) ||
-			!o.Group.ListensInside(o.Service.TaskName) {
+		if !s.hasAliasedPod(o) {
 			continue
 		}
-		a := entry(o.JobID, o.Service.Aliases)
+		if o.TerminalDesired() {
+			if o.Group.UsesDockerDNS() {
+				entry(o.JobID, o.Group, o.Service.Aliases)
+			}
+			continue
+		}
+
+		a := entry(o.JobID, o.Group, o.Service.Aliases)
 		pod := NetPod{s.Node(o.NodeID).Number, int(o.Slot)}
 		if o.Why == "" {
 			a.Ready = append(a.Ready, pod)
@@ -76,19 +85,29 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 	return out
 }
 
-// aliasesOf returns the aliases of each service block that has the name.
-func (j *Job) aliasesOf(service string) (out [][]string) {
-	if !j.hasAliases() || !j.InService() {
-		return nil
+// hasAliasedPod reports whether an instance has aliases and an address that they can resolve to.
+func (s *Snapshot) hasAliasedPod(o *Offer) bool {
+	return len(o.Service.Aliases) > 0 && o.Slot > 0 && s.nodeMayBeUp(o.NodeID) &&
+		o.Group.ListensInside(o.Service.TaskName)
+}
+
+// eachAliases visits the aliases of each service block that has the name. With Network.DockerDNS, that includes a
+// stopped job, whose last tasks must not reach another job's service.
+func (j *Job) eachAliases(service string, visit func(g *TaskGroup, names []string)) {
+	if !j.hasAliases() {
+		return
 	}
 	for i := range j.TaskGroups {
-		for _, s := range j.TaskGroups[i].sharedServices() {
+		g := &j.TaskGroups[i]
+		if !j.InService() && !g.UsesDockerDNS() {
+			continue
+		}
+		for _, s := range g.sharedServices() {
 			if s.Name == service && len(s.Aliases) > 0 {
-				out = append(out, s.Aliases)
+				visit(g, s.Aliases)
 			}
 		}
 	}
-	return out
 }
 
 func aliasDigest(k ServiceKey, all []NetAliases) uint64 {

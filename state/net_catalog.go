@@ -14,6 +14,9 @@ type NetCatalog struct {
 
 	// Headless is set if the service's name resolves to its endpoints. Level 4 agents ignore it.
 	Headless bool `json:",omitempty"`
+	// Stopping lists the instances with Service.PublishNotReady that are about to stop. They receive no traffic of
+	// the service, but keep their own DNS names. Level 5 agents ignore it.
+	Stopping []Endpoint `json:",omitempty"`
 }
 
 // InstanceDetails is the part of a service instance that the allocations of a group usually have in common.
@@ -61,11 +64,48 @@ type catalogBuilder struct {
 	noLocality bool
 }
 
-// add adds an instance, and sets the fields of its endpoint that belong to the catalog.
-func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
+// start prepares the builder for its first entry.
+func (b *catalogBuilder) start() {
 	if b.sum == nil {
 		b.sum, b.known, b.checks = newHasher(), map[uint64]int{}, map[*TaskGroup][]GroupCheck{}
 	}
+}
+
+// addStopping sets NetCatalog.Stopping.
+func (b *catalogBuilder) addStopping(offers []Offer) {
+	for i := range offers {
+		o := &offers[i]
+		if !o.Service.PublishNotReady || !o.TerminalDesired() {
+			continue
+		}
+
+		e := o.endpoint(b.snap.Node(o.NodeID))
+		e.Details = -1 // it has none
+		if b.headless {
+			e.Hostname = b.snap.hostname(o)
+		}
+		b.start()
+		b.sum.texts("stopping", e.AllocID, e.Hostname)
+		b.catalog.Stopping = append(b.catalog.Stopping, e)
+	}
+}
+
+// addReplicas adds NetAliases.Replicas to the digest.
+func (b *catalogBuilder) addReplicas(all []NetAliases) {
+	for _, a := range all {
+		for _, r := range a.Replicas {
+			b.start()
+			b.sum.numbers(r.Index, r.Number, len(r.Pods))
+			for _, p := range r.Pods {
+				b.sum.numbers(p.Node, p.Slot)
+			}
+		}
+	}
+}
+
+// add adds an instance, and sets the fields of its endpoint that belong to the catalog.
+func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
+	b.start()
 	d := b.details(o, e)
 	hash := d.hash()
 	if _, ok := b.known[hash]; !ok {
@@ -152,7 +192,7 @@ func (d *InstanceDetails) hash() uint64 {
 	return h.Sum64()
 }
 
-// finish returns the catalog, or nil if it has no instances and the service is not headless.
+// finish returns the catalog, or nil if nothing was added and the service is not headless.
 func (b *catalogBuilder) finish(k ServiceKey) *NetCatalog {
 	if b.sum == nil {
 		if !b.headless {

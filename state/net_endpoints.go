@@ -222,7 +222,7 @@ func (o *Offer) Listen() int {
 		return o.Service.Listen
 	}
 	if n, err := strconv.Atoi(o.Service.PortLabel); err == nil || o.Service.PortLabel == "" {
-		return n
+		return cmp.Or(n, o.exposedPort())
 	}
 	for _, network := range o.Group.Networks {
 		for _, p := range slices.Concat(network.ReservedPorts, network.DynamicPorts) {
@@ -240,7 +240,7 @@ func (o *Offer) Where() (ip string, port int) {
 		return p.HostIP, p.HostPort
 	}
 	port, _ = strconv.Atoi(o.Service.PortLabel)
-	return "", port
+	return "", cmp.Or(port, o.exposedPort())
 }
 
 // JobGroup is a task group with its job.

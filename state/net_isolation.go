@@ -27,6 +27,8 @@ type NetIsolation struct {
 type IsolatedPod struct {
 	NetPod
 	Ports map[netip.AddrPort]int `json:",omitempty"` // the pod's ports, by the address that publishes them
+	// UDPPorts overrides Ports for the ports that are published only for UDP. Level 5 agents ignore it.
+	UDPPorts map[netip.AddrPort]int `json:",omitempty"`
 }
 
 // IsIsolated reports whether a namespace denies connections from other namespaces by default.
@@ -64,7 +66,8 @@ func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {
 	for j := range s.JobsByPrefix(namespace, "") {
 		for a := range s.AllocsByJob(namespace, j.ID) {
 			if n := s.Node(a.NodeID); n != nil && n.Number > 0 && a.Slot > 0 && !a.TerminalClient() {
-				pods = append(pods, IsolatedPod{NetPod{n.Number, int(a.Slot)}, publishedPorts(n, a)})
+				all, udp := publishedPorts(n, a)
+				pods = append(pods, IsolatedPod{NetPod{n.Number, int(a.Slot)}, all, udp})
 			}
 		}
 	}
@@ -73,8 +76,8 @@ func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {
 }
 
 // publishedPorts returns the ports that a node forwards to an allocation and that other nodes can reach.
-func publishedPorts(n *Node, a *Alloc) map[netip.AddrPort]int {
-	ports := map[netip.AddrPort]int{}
+func publishedPorts(n *Node, a *Alloc) (all, udp map[netip.AddrPort]int) {
+	all = map[netip.AddrPort]int{}
 	for _, p := range a.Ports {
 		ip, err := netip.ParseAddr(p.HostIP)
 		if err != nil || !ip.Unmap().Is4() {
@@ -82,12 +85,22 @@ func publishedPorts(n *Node, a *Alloc) map[netip.AddrPort]int {
 		}
 		ip = ip.Unmap()
 
-		busy := strings.Contains(","+n.Attributes[AttrBusyPorts], ","+strconv.Itoa(p.HostPort)+"/")
-		if p.AllocIP != "" && ip.Is4() && ip.IsGlobalUnicast() && !busy {
-			ports[netip.AddrPortFrom(ip, uint16(p.HostPort))] = p.To
+		busy := strings.Contains(","+n.Attributes[AttrBusyPorts], ","+strconv.Itoa(p.HostPort)+"/"+p.Protocol)
+		if p.AllocIP == "" || !ip.Is4() || !ip.IsGlobalUnicast() || busy {
+			continue
 		}
+
+		at := netip.AddrPortFrom(ip, uint16(p.HostPort))
+		if p.Protocol != PortUDP {
+			all[at] = p.To
+			continue
+		}
+		if udp == nil {
+			udp = map[netip.AddrPort]int{}
+		}
+		all[at], udp[at] = cmp.Or(all[at], p.To), p.To
 	}
-	return ports
+	return all, udp
 }
 
 // UnisolatedGroups returns a warning for each group of a job that the isolation of its namespace cannot protect.

@@ -51,7 +51,7 @@ func (s *Snapshot) ServiceNames(namespace, prefix string) iter.Seq[*ServiceName]
 	}
 	return func(yield func(*ServiceName) bool) {
 		for row := range rows {
-			if len(row.Jobs) > 0 && strings.HasPrefix(row.Name, prefix) && !yield(row) {
+			if len(row.Jobs) > 0 && !row.isReplica() && strings.HasPrefix(row.Name, prefix) && !yield(row) {
 				return
 			}
 		}
@@ -76,7 +76,12 @@ func (j *Job) serviceNames() (names []string) {
 
 // checkServices rejects a job whose services would get no address.
 func (t *tx) checkServices(j *Job) error {
-	names, taken := j.serviceNames(), 0
+	if len(j.replicaNames()) > maxReplicaAddresses {
+		return fmt.Errorf("register job %q: network.docker_dns allows %d replicas of services with aliases; lower "+
+			"count or scaling.max: %w", j.ID, maxReplicaAddresses, ErrLimit)
+	}
+
+	names, taken := j.addressNames(), 0
 	if table := tableOf[ServiceName](t.next); len(names) == 0 || table.count()+len(names) <= MaxServices {
 		return nil
 	}
@@ -98,7 +103,7 @@ func (t *tx) expired(s *ServiceName) bool {
 }
 
 // registerServices records that a job defines its services, and assigns numbers to new ones.
-func (t *tx) registerServices(j *Job) { t.registerNames(j, j.serviceNames()) }
+func (t *tx) registerServices(j *Job) { t.registerNames(j, j.addressNames()) }
 
 func (t *tx) registerNames(j *Job, names []string) {
 	table := tableOf[ServiceName](t.next)
@@ -135,7 +140,7 @@ func (t *tx) releaseNames(namespace, id string, keep []string) {
 		offered[name] = true
 	}
 	for _, v := range t.next.JobVersions(namespace, id) {
-		for _, name := range v.serviceNames() {
+		for _, name := range v.addressNames() {
 			offered[name] = true
 		}
 	}

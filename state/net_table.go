@@ -94,7 +94,7 @@ type NetService struct {
 	// Aliases are not part of Digest either.
 	Aliases []NetAliases `json:",omitempty"`
 	// Catalog is what only templates and DNS need. It is nil from a level 3 server, and without instances unless the
-	// service is headless. It is not part of Digest.
+	// service is headless or has replica addresses. It is not part of Digest.
 	Catalog *NetCatalog `json:",omitempty"`
 	// OnDemand is set if a group that scales to zero provides the service, whether or not it is sleeping. The ingress
 	// then holds the requests that no endpoint accepts. It is not part of Digest.
@@ -424,8 +424,10 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 			v.WithRestarting = append(v.WithRestarting, e)
 		}
 	}
-	v.Catalog, v.NoLocality = catalog.finish(v.Key()), catalog.noLocality
 	v.Aliases = s.netAliases(row, offers)
+	catalog.addStopping(offers)
+	catalog.addReplicas(v.Aliases)
+	v.Catalog, v.NoLocality = catalog.finish(v.Key()), catalog.noLocality
 	v.TCP = r.effectivePorts(row, offers)
 	v.OnDemand = len(s.OnDemandGroups(v.Key())) > 0
 	if !s.ingressDenied(v.Key(), offers) {

@@ -19,6 +19,7 @@ func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort 
 			to = hostPort
 		}
 		given := AllocPort{Label: p.Label, HostIP: n.AddressIn(p.HostNetwork), HostPort: hostPort, To: to}
+		given.Protocol = p.Protocol
 		if addr != "" && g.forwardsPort(p.Label) {
 			given.AllocIP = addr
 		}

@@ -394,9 +394,12 @@ func (v *planVerifier) checkPorts(n *Node, taken *PortSet, given []AllocPort, dy
 		if slices.Contains(resources.ReservedPorts, p.HostPort) {
 			return fmt.Sprintf("port %d is reserved on the node", p.HostPort)
 		}
-		// Static ports come first. Two of them may have the same number on different addresses.
+		// Static ports come first. Two of them may have the same number for different addresses or protocols.
 		repeats := v.tx.next.meta.Level >= 4 && i < len(given)-len(dynamic)
-		collides := func(q AllocPort) bool { return q.HostPort == p.HostPort && (!repeats || q.HostIP == p.HostIP) }
+		collides := func(q AllocPort) bool {
+			sameTraffic := q.HostIP == p.HostIP && protocolsOverlap(q.Protocol, p.Protocol)
+			return q.HostPort == p.HostPort && (!repeats || sameTraffic)
+		}
 		if slices.ContainsFunc(given[:i], collides) {
 			return fmt.Sprintf("port %d is assigned twice", p.HostPort)
 		}
