@@ -106,7 +106,8 @@ func (f File) WrongKind(actual string) hcl.Diagnostics {
 		if name == "<stdin>" {
 			name = "compose.yml"
 		}
-		help = "To convert it, run: drover convert " + suggest.Quote(name) + " -o job.nomad.hcl"
+		help = "Run it with `drover apply -f " + suggest.Quote(name) + "`. To convert it, run: drover convert " +
+			suggest.Quote(name) + " -o job.nomad.hcl"
 	}
 	if actual == manifest && f.Kind == JobFile {
 		name := suggest.Quote(f.Name)

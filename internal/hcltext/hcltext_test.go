@@ -66,8 +66,8 @@ func TestOneDiagnosticPerMistake(t *testing.T) {
 	const badEscape = `Invalid escape sequence: To write a literal backslash, double it: "\\d".`
 	const markerHint = "Write <<EOT at the end of the line, without spaces, quotes or trailing text."
 	for text, want := range map[string]string{
-		"services:\n  web:\n    image: x\n": "This is a Compose file, not a job file: To " +
-			"convert it, run: drover convert f -o job.nomad.hcl",
+		"services:\n  web:\n    image: x\n": "This is a Compose file, not a job file: Run it with " +
+			"`drover apply -f f`. To convert it, run: drover convert f -o job.nomad.hcl",
 		"---\n# x\napiVersion: v1\nkind: Pod\n": "This is a Kubernetes manifest, not a job file: Run it with " +
 			"`drover apply -f f`, or check it with `drover convert -f f`.",
 		"- hosts: all\n  tasks: []\n":                            wrongKind("a YAML file"),

@@ -33,10 +33,15 @@ const compose = "a Compose file"
 // manifest is the kind of file that `drover apply` accepts besides job files.
 const manifest = "a Kubernetes manifest"
 
+// yaml matches the first significant line of a YAML file in block style.
+const yaml = `^(---|- |["'\w./-]+\s*:(\s|$))`
+
+// IsYAML reports whether text starts like a YAML file in block style, which no HCL file does.
+func IsYAML(text []byte) bool { return regexp.MustCompile(yaml).MatchString(firstLine(text)) }
+
 // kinds returns the formats that users mistake for HCL, most specific first. Detection relies on the first line,
 // because an HCL file may embed any of these formats in a string.
 func kinds() []kind {
-	const yaml = `^(---|- |["'\w./-]+\s*:(\s|$))`
 	const yamlOrJSON = yaml + `|^\{`
 	return []kind{
 		{"a Markdown code block (```)", "^```", ""},

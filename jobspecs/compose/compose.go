@@ -11,6 +11,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/internal/hcltext"
 )
 
 // Source is the content of a Compose file and its name for errors.
@@ -47,6 +48,9 @@ type Result struct {
 	Notes []Note
 	Agent []byte // agent configuration that the job requires, if any
 	Fills []Fill
+
+	// Secrets holds the items of the cluster variables that the job reads, by path. Only Input.Apply produces them.
+	Secrets map[string]map[string]string
 }
 
 // Fill is the initial content of a volume.
@@ -64,47 +68,68 @@ type Note struct {
 
 // Convert generates a job file from a Compose project.
 func Convert(ctx context.Context, in Input) (*Result, error) {
-	v := &variables{unset: map[string]bool{}, secrets: map[string]string{}}
+	in.Files = slices.Clone(in.Files)
+	for i := range in.Files {
+		in.Files[i].Text = hcltext.ToUTF8(in.Files[i].Text)
+	}
+
+	v := newVariables(in.Apply)
 	p, err := in.load(ctx, v)
 	if err != nil {
 		return nil, err
 	}
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
+		secrets: map[string]map[string]string{},
 	}
 	names := in.order(p)
 	if len(names) == 0 {
 		return nil, c.noServicesError()
 	}
-	if len(v.unset) > 0 {
-		fix := "set it in .env or in the environment, and convert again"
-		if in.standalone() {
-			fix = "fill it in there, or read it from a secret block"
-		}
-		c.note("variables", "no value for "+strings.Join(sorted(v.unset), ", ")+": it is empty in the job file; "+fix)
-	}
+
+	c.noteUnset()
 	for _, name := range names {
 		c.files[name] = c.embeddedFiles(p.Services[name])
 	}
 	c.findLinks(names)
+	if in.Apply {
+		for _, name := range names {
+			c.storePasswords(name)
+		}
+	}
 	c.assignGroups(names)
-	top := &body{Rewrite: withVariables}
-	top.Comment("Converted from " + c.sources() + " by `drover convert`.")
-	c.declare(top)
+
+	top := c.header()
 	c.job(top.Block("job", p.Name))
 	c.noteProject()
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
 
-	var notes []Note
-	for _, n := range c.notes.List() {
-		notes = append(notes, Note(n))
+	r := &Result{
+		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
 	}
-	return &Result{
-		Name: p.Name, Vars: v.secrets, Job: top.Bytes(),
-		Notes: notes, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills,
-	}, nil
+	if !in.Apply {
+		r.Vars = v.secrets
+	}
+	for _, n := range c.notes.List() {
+		r.Notes = append(r.Notes, Note(n))
+	}
+	return r, nil
+}
+
+// header starts the job file.
+func (c *converter) header() *body {
+	if c.in.Apply {
+		top := &body{Rewrite: withSecrets}
+		top.Comment("Converted from " + c.sources() + " by `drover apply`.")
+		return top
+	}
+
+	top := &body{Rewrite: withVariables}
+	top.Comment("Converted from " + c.sources() + " by `drover convert`.")
+	c.declare(top)
+	return top
 }
 
 // converter holds the state of one conversion.
@@ -116,13 +141,20 @@ type converter struct {
 	files     map[string][]embeddedFile // by service
 	links     []link
 	fills     []Fill
+	secrets   map[string]map[string]string // see Result
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
 	prereqs   *hclgen.Prerequisites
 }
 
 // note adds a note. Identical notes for several keys are merged.
-func (c *converter) note(at, text string, run ...string) { c.notes.Add(at, text, run...) }
+func (c *converter) note(at, text string, run ...string) {
+	var commands []string
+	for _, command := range run {
+		commands = append(commands, masked(command))
+	}
+	c.notes.Add(at, masked(text), commands...)
+}
 
 // noServicesError explains why the project has no service to convert.
 func (c *converter) noServicesError() error {

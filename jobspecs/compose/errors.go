@@ -28,6 +28,8 @@ func (s Source) check() error {
 		return fmt.Errorf("%s: the file is empty", s.Name)
 	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
 		return fmt.Errorf("%s: the file is not UTF-8 text, so it is not a Compose file", s.Name)
+	case hcltext.IsYAML(text) && servicesKey.Match(text): // it may embed another format
+		return nil
 	case kind != "" && kind != "a Compose file" && kind != "a YAML file":
 		return fmt.Errorf("%s: this is %s, not a Compose file", s.Name, kind)
 	case kind != "":
@@ -48,17 +50,19 @@ func (s Source) check() error {
 }
 
 var (
-	unknownKey = regexp.MustCompile(`^validating (.+?):\s+(?:(\S+) false schema|(\S*) ?additional properties '([^']+)'.*)$`)
-	noEnvFile  = regexp.MustCompile(`env file (.+?) not found: `)
-	tabbed     = regexp.MustCompile(`(?m)^ *\t`)
-	yamlLine   = regexp.MustCompile(`^failed to parse (.+?): yaml: (?:construct errors:\s+line \d+: )?(?:while .* at )?` +
+	unknownKey  = regexp.MustCompile(`^validating (.+?):\s+(?:(\S+) false schema|(\S*) ?additional properties '([^']+)'.*)$`)
+	servicesKey = regexp.MustCompile(`(?m)^services:`)
+	badEnvLine  = regexp.MustCompile(`(?s)failed to read (.+?): (?:line (\d+): |(?i:invalid template))`)
+	noEnvFile   = regexp.MustCompile(`env file (.+?) not found: `)
+	tabbed      = regexp.MustCompile(`(?m)^ *\t`)
+	yamlLine    = regexp.MustCompile(`^failed to parse (.+?): yaml: (?:construct errors:\s+line \d+: )?(?:while .* at )?` +
 		`line (\d+)(?:, column \d+)?: (.*)$`)
 )
 
 // explain rewrites an error of the Compose library in the style of Drover's other file errors, with a position and a
 // suggested fix.
 func (in Input) explain(err error) error {
-	text := strings.TrimSuffix(err.Error(), ": invalid compose project")
+	text := strings.TrimSuffix(masked(withoutEnvLine(err).Error()), ": invalid compose project")
 	for _, f := range in.Files {
 		if at := tabbed.FindIndex(f.Text); at != nil && strings.HasPrefix(text, "failed to parse "+f.Name) {
 			return fmt.Errorf("%s:%d: the line is indented with a tab; YAML allows only spaces", f.Name,
@@ -84,6 +88,16 @@ func (in Input) explain(err error) error {
 		text = name + ": " + text
 	}
 	return errors.New(text)
+}
+
+// withoutEnvLine replaces the syntax error of an env file, in which the library quotes what may be a password.
+func withoutEnvLine(err error) error {
+	m := badEnvLine.FindStringSubmatch(err.Error())
+	if m == nil {
+		return err
+	}
+	return fmt.Errorf("%s: invalid line; write NAME=value in UTF-8, close all quotes, and put a value that contains $ "+
+		"in single quotes", strings.TrimSuffix(m[1]+":"+m[2], ":"))
 }
 
 // missingEnvFileError returns the error for an env_file that does not exist. It points to a sample file if the project
@@ -148,7 +162,7 @@ func (c *converter) refusal() error {
 	var errs []error
 	for _, n := range c.refusals.List() {
 		first, _, _ := strings.Cut(n.At, ", ")
-		errs = append(errs, fmt.Errorf("%s: %s: %s", c.in.position(first), n.At, n.Text))
+		errs = append(errs, fmt.Errorf("%s: %s: %s", c.in.position(first), n.At, masked(n.Text)))
 	}
 	return errors.Join(errs...)
 }

@@ -20,7 +20,7 @@ import (
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
 func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) {
 	logrus.SetOutput(io.Discard) // silence the library; variables reports the warnings that matter
-	env, err := in.environment()
+	env, err := in.environment(v)
 	if err != nil {
 		return nil, err
 	}
@@ -36,12 +36,20 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Text})
 	}
 	p, err := loadProject(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
+		o.SkipResolveEnvironment = true
 		o.Interpolate.Substitute = v.substitute
 		o.SetProjectName(loader.NormalizeProjectName(filepath.Base(dir)), false)
 		if name := env["COMPOSE_PROJECT_NAME"]; name != "" {
 			o.SetProjectName(name, true)
 		}
 	})
+	if err == nil {
+		p, err = v.resolveEnvironment(p)
+	}
+	if err != nil && len(v.unset) > 0 {
+		return nil, fmt.Errorf("%w\n  These variables are not set, so they are empty: %s", in.explain(err),
+			strings.Join(sorted(v.unset), ", "))
+	}
 	if err != nil {
 		return nil, in.explain(err)
 	}
@@ -60,20 +68,36 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 
 // environment returns the values for interpolation. The process environment takes precedence over .env or the given env
 // files.
-func (in Input) environment() (types.Mapping, error) {
+func (in Input) environment(v *variables) (types.Mapping, error) {
 	env := types.NewMapping(in.Environ)
-	files := in.EnvFiles
-	defaultFile := filepath.Join(in.Dir, ".env")
-	if len(files) == 0 {
-		if info, err := os.Stat(defaultFile); err == nil && info.Mode().IsRegular() {
-			files = []string{defaultFile}
+	fromFiles, err := dotenv.GetEnvFromFile(env, in.envFiles())
+	if err != nil {
+		return nil, withoutEnvLine(err)
+	}
+	if !in.Apply {
+		return env.Merge(fromFiles), nil
+	}
+
+	// Read the files again, so that values that are built from a password contain its placeholder.
+	all := env.Clone().Merge(fromFiles)
+	for _, name := range sorted(all) {
+		if hasPassword(name, all[name]) {
+			env[name] = v.hide(name, all[name])
 		}
 	}
-	fromFiles, err := dotenv.GetEnvFromFile(env, files)
-	if err != nil {
-		return nil, err
+	if fromFiles, err = dotenv.GetEnvFromFile(env, in.envFiles()); err != nil {
+		return nil, withoutEnvLine(err)
 	}
 	return env.Merge(fromFiles), nil
+}
+
+// envFiles returns the files with the values for interpolation.
+func (in Input) envFiles() []string {
+	defaultFile := filepath.Join(in.Dir, ".env")
+	if info, err := os.Stat(defaultFile); len(in.EnvFiles) == 0 && err == nil && info.Mode().IsRegular() {
+		return []string{defaultFile}
+	}
+	return in.EnvFiles
 }
 
 func (in Input) profiles(env types.Mapping) []string {

@@ -1,37 +1,92 @@
 package compose
 
 import (
+	"cmp"
+	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
 )
 
 // variables tracks the variables that the Compose files use. Job files are stored and shared, so secret values are not
-// written to them. Each secret becomes an input variable instead.
+// written to them. Each secret becomes an input variable instead, or with Input.Apply, an item of a cluster variable.
 type variables struct {
+	apply   bool
 	unset   map[string]bool
-	secrets map[string]string // values by input variable name
+	secrets map[string]string // values by the name in their placeholder
+
+	expanded map[string]bool    // the results of interpolations that inserted a value
+	imported map[[2]string]bool // the services and environment variables whose values are not in the Compose files
 }
 
-// secretMarker matches the placeholder for a secret, which stays in a string until the string is written.
-var secretMarker = regexp.MustCompile("\ue000([^\ue001]*)\ue001")
+func newVariables(apply bool) *variables {
+	return &variables{
+		apply: apply, unset: map[string]bool{}, secrets: map[string]string{},
+		expanded: map[string]bool{}, imported: map[[2]string]bool{},
+	}
+}
+
+var (
+	// secretMarker matches the placeholder for a secret, which stays in a string until the string is written.
+	secretMarker = regexp.MustCompile("\ue000(\\w+)\ue001")
+	// shownMarker also matches a placeholder that a message has quoted.
+	shownMarker = regexp.MustCompile(`(?:\x{e000}|\\ue000)(\w+)(?:\x{e001}|\\ue001)`)
+
+	notIdentifier = regexp.MustCompile(`\W|^\d`)
+)
+
+func placeholder(name string) string { return "\ue000" + name + "\ue001" }
+func identifier(name string) string  { return notIdentifier.ReplaceAllString(name, "_") }
+
+// masked replaces the placeholders in a message with the names of their variables.
+func masked(text string) string { return shownMarker.ReplaceAllString(text, "$${$1}") }
+
+// addUnique adds a value under a name, which gets a number if it has another value. It returns the name.
+func addUnique(values map[string]string, base, value string) string {
+	name := base
+	for n := 2; values[name] != "" && values[name] != value; n++ {
+		name = fmt.Sprintf("%s_%d", base, n)
+	}
+	values[name] = value
+	return name
+}
 
 // mark records a secret's value and returns its placeholder.
 func (v *variables) mark(name, value string) string {
-	name = strings.ToLower(name)
-	v.secrets[name] = value
-	return "\ue000" + name + "\ue001"
+	if !v.apply {
+		name = strings.ToLower(name)
+	}
+	return placeholder(addUnique(v.secrets, identifier(name), v.reveal(value)))
+}
+
+// reveal replaces the placeholders in text with their secrets.
+func (v *variables) reveal(text string) string {
+	return secretMarker.ReplaceAllStringFunc(text, func(marked string) string {
+		return cmp.Or(v.secrets[secretMarker.FindStringSubmatch(marked)[1]], marked)
+	})
+}
+
+// hide returns a variable's value with placeholders for its secrets.
+func (v *variables) hide(name, value string) string {
+	switch {
+	case v.apply:
+		return replacePasswords(name, value, func(password string) string { return v.mark(name, password) })
+	case isSecret(name) && isPassword(value):
+		return v.mark(name, value)
+	}
+	return value
 }
 
 // substitute interpolates variables as the library does, but replaces secrets with placeholders and records unset
 // variables.
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
+	inserted := false
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
-		if found && value != "" && isSecret(name) {
-			value = v.mark(name, value)
-		}
+		value = v.hide(name, value)
+		inserted = inserted || value != ""
 		return value, found
 	}
 	replace := func(expr string, values template.Mapping, cfg *template.Config) (string, error) {
@@ -41,24 +96,47 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 		}
 		return value, err
 	}
-	return template.SubstituteWithOptions(text, lookup, template.WithReplacementFunction(replace),
+
+	out, err := template.SubstituteWithOptions(text, lookup, template.WithReplacementFunction(replace),
 		template.WithoutLogging)
+	if inserted {
+		v.expanded[out] = true
+	}
+	return out, err
 }
 
-// isSecret reports whether a variable's name suggests a secret.
-func isSecret(name string) bool {
-	name = strings.ToUpper(name)
-	for _, end := range []string{"PASSWORD", "PASSWD", "PASS", "SECRET", "TOKEN", "_KEY", "_PW"} {
-		if strings.HasSuffix(name, end) {
-			return true
+// resolveEnvironment reads the env_file entries of the services, and records which variables are imported.
+func (v *variables) resolveEnvironment(p *types.Project) (*types.Project, error) {
+	resolved, err := p.WithServicesEnvironmentResolved(false)
+	if err != nil {
+		return nil, err
+	}
+
+	for service, s := range resolved.Services {
+		for name := range s.Environment {
+			written := p.Services[service].Environment[name]
+			imported := written == nil || *written == p.Environment[name]
+			if !imported && !secretMarker.MatchString(*written) { // as in POSTGRES_PASSWORD: ${PG}
+				imported = hasPassword(name, *written) && (v.expanded[*written] || v.expanded[name+"="+*written])
+			}
+			v.imported[[2]string{service, name}] = imported
 		}
 	}
-	return false
+	return resolved, nil
 }
 
-// isPassword reports whether a value could be a password, as opposed to a flag or the path of a password file.
-func isPassword(value string) bool {
-	return len(value) > 3 && value[0] != '/' && value != "true" && value != "false"
+// noteUnset adds a note for the variables that have neither a value nor a default.
+func (c *converter) noteUnset() {
+	if len(c.variables.unset) == 0 {
+		return
+	}
+
+	fix := "to set a value, use .env or the environment"
+	if c.in.standalone() {
+		fix = "set it in the job file, or read it from a secret block"
+	}
+	c.note("variables", "no value for "+strings.Join(sorted(c.variables.unset), ", ")+
+		": an empty string is used, as in Compose; "+fix)
 }
 
 // declare writes an input variable for each secret, and adds a note on how to set them.
@@ -79,9 +157,6 @@ func (c *converter) declare(top *body) {
 		run+" "+c.project.Name+".nomad.hcl")
 }
 
-// urlWithPassword matches a URL that contains a password.
-var urlWithPassword = regexp.MustCompile(`://[^/\s:@]*:[^/\s@\x{e000}]+@`)
-
 // notePlainSecrets adds a note for passwords that appear literally in the Compose files, and therefore in the job file.
 func (c *converter) notePlainSecrets() {
 	var names []string
@@ -89,19 +164,18 @@ func (c *converter) notePlainSecrets() {
 		for _, s := range g.services {
 			for _, name := range sorted(s.Environment) {
 				v := s.Environment[name]
-				if v != nil && !secretMarker.MatchString(*v) && (isSecret(name) && isPassword(*v) ||
-					urlWithPassword.MatchString(*v)) {
+				if v != nil && !secretMarker.MatchString(*v) && hasPassword(name, *v) {
 					names = append(names, s.Name+"."+name)
 				}
 			}
 		}
 	}
 	if len(names) > 0 {
-		fix := "use ${NAME_PASSWORD} in the Compose file, put the value in .env, and convert again"
+		fix := "use ${NAME_PASSWORD} in the Compose file, put the value in .env, and use `drover apply`"
 		if c.in.standalone() {
 			fix = "store them as variables, and read them from a secret block"
 		}
-		c.note("environment", "the job file contains the same plaintext passwords as the Compose file: "+
+		c.note("environment", "the job contains the same plaintext passwords as the Compose file: "+
 			strings.Join(names, ", ")+"; to remove them, "+fix)
 	}
 }

@@ -32,7 +32,7 @@ func ForeignCommands() map[string]string {
 		"network": network, "networks": network,
 
 		"swarm": bootstrap, "bootstrap": bootstrap,
-		"compose":   "`drover convert compose.yml -o job.nomad.hcl` converts a Compose file to a job file",
+		"compose":   "`drover apply -f compose.yml` runs a Compose project, and `drover convert` writes its job file",
 		"helm":      "`helm template <name> <chart> | drover apply -f - --stack <name>` runs a Helm chart",
 		"kustomize": "`kubectl kustomize <directory> | drover apply -f - --stack <name>` runs a kustomization",
 

@@ -55,6 +55,9 @@ func (f *FileOptions) AddFlags(cmd *cobra.Command) {
 		"reject values for input variables that the job file does not declare")
 }
 
+// HasVariables reports whether a flag sets input variables.
+func (f *FileOptions) HasVariables() bool { return len(f.vars)+len(f.varFiles) > 0 }
+
 // Parse reads a job file, or standard input if path is "-", and prints its warnings and errors.
 func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 	src, dir, err := f.readSource(a, path)

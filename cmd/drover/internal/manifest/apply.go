@@ -8,9 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/state"
 )
 
 // applyOptions holds the flags of `apply`.
@@ -29,7 +30,15 @@ type applyOptions struct {
 	skip          []string
 	updateSecrets bool
 	converted     *kubernetes.Result // nil if the input has no manifests
+
+	compose    composeOptions
+	project    *compose.Result // nil if the input has no Compose files
+	projectJob *state.Job
+	orphans    []string // services of the stored job that the project lacks
 }
+
+// converts reports whether the input has manifests or a Compose project.
+func (o *applyOptions) converts() bool { return o.converted != nil || o.project != nil }
 
 // NewApplyCommand returns the `apply` command.
 func NewApplyCommand(a *cli.App) *cobra.Command {
@@ -45,6 +54,12 @@ Kubernetes manifests (*.yaml, *.yml, *.json) run as the jobs that "drover conver
 writes for them. In a directory, they are read only if it has no job files. Each
 Secret is stored as the variable secrets/NAME. Later applies add new items, but
 change or remove stored ones only with --update-secrets.
+
+A Compose project runs as one job, in a stack of the same name. Later files
+override earlier ones. In a directory without job files or manifests, compose.yml
+and compose.override.yml are read. Secrets, and passwords from env files, are
+stored as variables below compose/PROJECT, and follow the files. Removing a
+service requires --prune, which stops no other job unless --stack is given.
 
 With --dry-run, the command checks every file, shows the plan, and ends with a
 checklist of what the jobs need and the cluster lacks: variables, volumes,
@@ -66,6 +81,7 @@ Exit codes:
   drover apply -f jobs/ --prune
   drover apply -f web.hcl -f db.hcl --wait
   drover apply -f shop/ --stack shop --prune
+  drover apply -f compose.yml -f compose.prod.yml --profile mail
   helm template shop ./chart | drover apply -f - --stack shop`,
 		Args: cli.RangeArgs(0, 100),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -82,7 +98,7 @@ Exit codes:
 	fs.StringArrayVarP(&o.paths, "filename", "f", nil,
 		"`file` or directory to apply, or - for standard input (repeatable)")
 	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include subdirectories")
-	fs.BoolVar(&o.prune, "prune", false, "stop jobs that have no file")
+	fs.BoolVar(&o.prune, "prune", false, "stop jobs that have no file, and removed Compose services")
 	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
@@ -90,16 +106,20 @@ Exit codes:
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
 	addSkipFlag(cmd, &o.skip)
+	o.compose.addFlags(cmd)
 	return cmd
 }
 
 func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
-	files, err := o.loadFiles(a)
+	files, err := o.loadFiles(ctx, a)
 	if err != nil {
 		return err
 	}
 	if len(files.valid)+len(files.invalid) == 0 {
 		return o.applyOnlySecrets(ctx, a)
+	}
+	if err := o.compareProject(ctx, a); err != nil {
+		return err
 	}
 	if o.dryRun {
 		return o.check(ctx, a, files)
@@ -118,16 +138,16 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err := o.checkRemoved(ctx, a, c, s); err != nil {
 		return err
 	}
-	if err := o.planManifests(ctx, c, s); err != nil {
+	if err := o.planConverted(ctx, c, s); err != nil {
 		return err
 	}
 
-	if len(s.Stops) > 0 && !o.yes {
+	if s.stopped() != "" && !o.yes {
 		s.secrets.print(a, true)
 		if _, err := s.printPlan(ctx, a, c); err != nil {
 			return err
 		}
-		if err := a.Confirm(fmt.Sprintf("Stop %s?", humanize.Plural(len(s.Stops), "job"))); err != nil {
+		if err := a.Confirm("Stop " + s.stopped() + "?"); err != nil {
 			return fmt.Errorf("%w; nothing was applied", err)
 		}
 	}

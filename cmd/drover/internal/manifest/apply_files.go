@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -75,12 +76,17 @@ func (f *jobFiles) err() error {
 }
 
 // loadFiles parses every job file. It continues after an invalid file so that all errors are reported together.
-func (o *applyOptions) loadFiles(a *cli.App) (*jobFiles, error) {
+func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, error) {
 	in, err := findInputs(a, o.paths, o.recursive, true)
 	if err != nil {
 		return nil, err
 	}
 	o.file.Piped = in.piped
+
+	files := &jobFiles{paths: map[state.JobKey]string{}}
+	if err := o.loadProject(ctx, a, in, files); err != nil {
+		return nil, err
+	}
 
 	paths, err := o.findFiles(a, in.others)
 	if err != nil {
@@ -92,7 +98,6 @@ func (o *applyOptions) loadFiles(a *cli.App) (*jobFiles, error) {
 			o.file.SharedVariables = append(o.file.SharedVariables, names...)
 		}
 	}
-	files := &jobFiles{paths: map[state.JobKey]string{}}
 	for _, path := range paths {
 		job, err := o.parseFile(a, path)
 		if err != nil {
@@ -182,13 +187,16 @@ func (o *applyOptions) jobFilesIn(a *cli.App, dir string) ([]string, error) {
 		}
 	}
 	if len(found) == 0 {
-		return nil, errors.New(strings.TrimSpace(
-			fmt.Sprintf("%s contains no job files (*.hcl, *.nomad, *.json) or Kubernetes manifests\n  %s", dir, hint)))
+		return nil, errors.New(strings.TrimSpace(fmt.Sprintf(
+			"%s contains no job files (*.hcl, *.nomad, *.json), compose.yml or Kubernetes manifests\n  %s", dir, hint)))
 	}
 	if hint != "" {
 		fmt.Fprintln(a.Err, hint+".")
 	}
 	reportManifests(a, dir, o.recursive)
+	if project := composeFilesIn(dir); len(project) > 0 && o.project == nil {
+		fmt.Fprintf(a.Err, "Skipped %s, because its directory has job files; to run it, name it with -f.\n", project[0])
+	}
 	return found, nil
 }
 

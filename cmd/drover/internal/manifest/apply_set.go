@@ -22,7 +22,8 @@ type jobSet struct {
 	pins  [][]api.ImagePin // image pins of each job
 	prune bool
 
-	// Only for manifests.
+	// Only for manifests and Compose projects.
+	orphans   []string // Compose services to stop
 	secrets   secretChanges
 	checklist checklist
 }
@@ -56,7 +57,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
 // which other jobs to stop.
 func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
-	s := &jobSet{prune: o.prune, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
+	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
 	namespaces := map[string]bool{}
 	var jobs []*state.Job
 	for _, f := range files {
@@ -156,8 +157,8 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 		}
 	}
 	s.printPruned(a.Out)
-	if len(s.Stops) > 0 {
-		fmt.Fprintf(a.Out, "%s would be stopped.\n", humanize.Plural(len(s.Stops), "job"))
+	if s.stopped() != "" {
+		fmt.Fprintf(a.Out, "%s would be stopped.\n", s.stopped())
 	}
 	placement := "All allocations can be placed"
 	if unplaced > 0 {
@@ -176,8 +177,23 @@ func runsNowhere(j *state.Job, g state.GroupPlan) bool {
 	return state.OnEveryNode(j.Type) && !j.Stop && group != nil && group.Count > 0 && g.Place+g.Held+g.Unplaced == 0
 }
 
-// printPruned lists the jobs that have no file.
+// stopped counts what the set prunes, as in "2 jobs". It returns "" for nothing.
+func (s *jobSet) stopped() string {
+	var parts []string
+	if len(s.Stops) > 0 {
+		parts = append(parts, humanize.Plural(len(s.Stops), "job"))
+	}
+	if len(s.orphans) > 0 {
+		parts = append(parts, humanize.Plural(len(s.orphans), "service"))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// printPruned lists the jobs and services that have no file.
 func (s *jobSet) printPruned(w io.Writer) {
+	for _, name := range s.orphans {
+		fmt.Fprintf(w, "Service %q is no longer in the project.\n", name)
+	}
 	if s.prune && len(s.Stops) == 0 {
 		fmt.Fprintln(w, "No jobs to prune.")
 	}
@@ -218,7 +234,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 			job.WriteRegistration(a.Out, &resp.Jobs[i])
 		}
 	}
-	if o.yes || len(s.Stops) == 0 { // otherwise the plan already listed them
+	if o.yes || s.stopped() == "" { // otherwise the plan already listed them
 		s.printPruned(a.Out)
 	}
 	replaced := o.wait && err == nil
@@ -227,7 +243,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		printAwaitingReplacement(ctx, a.Out, c, resp.Stopped)
 	}
 
-	if o.converted != nil && !o.wait {
+	if o.converts() && !o.wait {
 		s.printOtherNamespaces(a)
 		s.checklist.write(a.Out)
 	}

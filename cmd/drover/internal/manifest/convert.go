@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,17 +14,16 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/task/jobcheck"
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
 )
 
 // convertOptions holds the flags of `convert`.
 type convertOptions struct {
-	files, envFiles, profiles, skip []string
+	files, skip []string
+	compose     composeOptions
 
 	output    string
-	oneGroup  bool
 	recursive bool
 }
 
@@ -39,7 +37,8 @@ func NewConvertCommand(a *cli.App) *cobra.Command {
 without contacting a cluster. Differences in behavior, and the steps needed to
 resolve them, are printed to standard error. Existing files are never replaced.
 
-Compose files become one job; later files override earlier ones.
+Compose files become one job; later files override earlier ones. Passwords from
+.env become input variables. To run a project directly, use "drover apply".
 
 Manifests become one NAME.nomad.hcl per workload, in the directory that -o names.
 Objects without a namespace get that of --namespace, the environment or the
@@ -68,11 +67,7 @@ compose.yml and compose.override.yml, or their alternative names.`,
 		"`file` or directory of manifests to read, or - for standard input (repeatable)")
 	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include the manifests in subdirectories")
 	addSkipFlag(cmd, &o.skip)
-	fs.StringArrayVar(&o.envFiles, "env-file", nil,
-		"read environment variables from this `file` instead of .env (repeatable)")
-	fs.StringArrayVar(&o.profiles, "profile", nil, "include the services of a `profile` (repeatable)")
-	fs.BoolVar(&o.oneGroup, "one-group", false,
-		"put all services in one task group, so that they run on one node as with Compose")
+	o.compose.addFlags(cmd)
 	return cmd
 }
 
@@ -105,50 +100,28 @@ func (o *convertOptions) run(ctx context.Context, a *cli.App) error {
 
 func (o *convertOptions) input(a *cli.App, found *inputs) (in compose.Input, err error) {
 	if len(o.files) == 0 {
-		if o.files = defaultComposeFiles(); len(o.files) == 0 {
+		if o.files = composeFilesIn("."); len(o.files) == 0 {
 			return in, errors.New("no compose.yml found in the current directory; specify the file: drover convert " +
 				"path/compose.yml")
 		}
 	}
+
+	var paths []string
 	for _, path := range o.files {
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
+		files := []string{path}
+		if isDir(path) {
+			files = composeFilesIn(path)
+		}
+		if len(files) == 0 {
 			return in, fmt.Errorf("%s contains no Kubernetes manifests (*.yaml, *.yml, *.json); to convert a Compose "+
 				"project, name its file", path)
 		}
+		paths = append(paths, files...)
+	}
 
-		text, err := found.read(a, path, jobspecs.MaxSource)
-		if err != nil {
-			return in, err
-		}
-		in.Files = append(in.Files, compose.Source{Name: sourceName(path), Text: text})
-	}
-	in.Dir, in.JobDir = ".", filepath.Dir(o.output)
-	if o.files[0] != "-" {
-		in.Dir = filepath.Dir(o.files[0])
-	}
-	in.Environ = os.Environ()
-	in.EnvFiles = o.envFiles
-	in.Profiles = o.profiles
-	in.OneGroup = o.oneGroup
-	in.DefaultCaps = taskconfig.DefaultCaps()
-	return in, nil
-}
-
-// defaultComposeFiles returns the files that Docker Compose reads when none is specified.
-func defaultComposeFiles() []string {
-	var found []string
-	for _, names := range [][]string{
-		{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"},
-		{"compose.override.yaml", "compose.override.yml", "docker-compose.override.yml",
-			"docker-compose.override.yaml"},
-	} {
-		if i := slices.IndexFunc(names, isFile); i >= 0 {
-			found = append(found, names[i])
-		} else if len(found) == 0 {
-			return nil
-		}
-	}
-	return found
+	in, err = o.compose.input(a, found, paths)
+	in.JobDir = filepath.Dir(o.output)
+	return in, err
 }
 
 func isFile(path string) bool {

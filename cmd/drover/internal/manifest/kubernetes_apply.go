@@ -12,7 +12,8 @@ import (
 // loadManifests converts the manifests of an apply, and adds their jobs to files.
 func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) error {
 	if len(in.manifests) == 0 {
-		if len(o.skip) > 0 || o.updateSecrets {
+		noSecrets := o.updateSecrets && o.project == nil
+		if len(o.skip) > 0 || noSecrets {
 			return errors.New("--skip and --update-secrets apply only to Kubernetes manifests, and none were read")
 		}
 		return nil
@@ -75,10 +76,10 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 	return nil
 }
 
-// planManifests adds the checklist to a set. It fails if the cluster would refuse the jobs for
+// planConverted adds the checklist to a set. It fails if the cluster would refuse the jobs for
 // which Secrets are written.
-func (o *applyOptions) planManifests(ctx context.Context, c *api.Client, s *jobSet) error {
-	if o.converted == nil {
+func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobSet) error {
+	if !o.converts() {
 		return nil
 	}
 

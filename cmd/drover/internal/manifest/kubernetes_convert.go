@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -52,8 +51,8 @@ func (o *convertOptions) runManifests(a *cli.App, in *inputs) error {
 
 // rejectCompose returns an error if manifests are combined with other files, or with the flags for Compose.
 func (o *convertOptions) rejectCompose(in *inputs) error {
-	if len(o.envFiles) > 0 || len(o.profiles) > 0 || o.oneGroup {
-		return errors.New("--env-file, --profile and --one-group apply only to Compose files")
+	if err := o.compose.rejectFlags(); err != nil {
+		return err
 	}
 	if len(in.others) == 0 {
 		return nil

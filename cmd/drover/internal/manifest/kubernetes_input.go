@@ -173,7 +173,7 @@ func manifestsIn(dir string, recursive bool) ([]string, error) {
 	if slices.ContainsFunc(paths, isManifestFile) {
 		return paths, nil
 	}
-	if recursive || hasJobFiles(dir, true) {
+	if recursive || len(composeFilesIn(dir)) > 0 || hasJobFiles(dir, true) {
 		return nil, nil
 	}
 

@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
 )
@@ -20,14 +19,16 @@ import (
 // undoTimeout limits the time for restoring variables after a failed apply.
 const undoTimeout = 30 * time.Second
 
-// secretChange is what an apply does to the variable of a Secret.
+// secretChange is what an apply does to the variable of a Kubernetes Secret or a Compose project.
 type secretChange struct {
 	namespace, path string
 	before, after   map[string]string
 	kept            []string // items that the manifest would change or remove
 	unreadable      bool     // the variable exists, and the token may only list it
-	readIndex       uint64   // ModifyIndex of before; 0 if the variable does not exist
-	writtenIndex    uint64   // ModifyIndex of after; 0 until it is written
+	compose         bool
+	readVersion     uint64 // of an unreadable variable
+	readIndex       uint64 // ModifyIndex of before; 0 if the variable does not exist
+	writtenIndex    uint64 // ModifyIndex of after; 0 until it is written
 }
 
 // secretChanges has one entry for each Secret of an apply.
@@ -41,35 +42,43 @@ func (all secretChanges) hasWrites() bool {
 	return slices.ContainsFunc(all, (*secretChange).needsWrite)
 }
 
-// planSecrets compares the Secrets of the manifests with the stored variables. It writes nothing.
+// planSecrets compares the secrets of the input with the stored variables. It writes nothing.
 func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretChanges, error) {
-	if o.converted == nil {
-		return nil, nil
+	var all secretChanges
+	if o.converted != nil {
+		for _, v := range o.converted.Variables {
+			all = append(all, &secretChange{namespace: v.Namespace, path: v.Path, after: maps.Clone(v.Items)})
+		}
+	}
+	if o.project != nil {
+		for _, path := range cli.SortedKeys(o.project.Secrets) {
+			items := maps.Clone(o.project.Secrets[path])
+			all = append(all, &secretChange{namespace: o.projectJob.Namespace, path: path, after: items, compose: true})
+		}
 	}
 
-	var all secretChanges
-	for _, v := range o.converted.Variables {
-		s, err := planSecret(ctx, c, v, o.updateSecrets)
-		if err != nil {
+	for _, s := range all {
+		if err := s.plan(ctx, c, o.updateSecrets); err != nil {
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
-		all = append(all, s)
 	}
 	return all, nil
 }
 
-func planSecret(ctx context.Context, c *api.Client, v kubernetes.Variable, update bool) (*secretChange, error) {
-	s := &secretChange{namespace: v.Namespace, path: v.Path, after: maps.Clone(v.Items)}
-	info, _, err := c.VariableInfo(ctx, v.Path, api.QueryOptions{Namespace: v.Namespace})
+// plan reads the stored variable, and decides which of its items stay.
+func (s *secretChange) plan(ctx context.Context, c *api.Client, update bool) error {
+	info, _, err := c.VariableInfo(ctx, s.path, api.QueryOptions{Namespace: s.namespace})
 	if err == nil {
 		err = s.read(ctx, c, slices.Contains(info.Capabilities, state.VariableRead))
 	}
 
 	switch {
-	case errors.Is(err, api.ErrForbidden), s.unreadable && update:
-		return nil, s.denied(state.VariableRead)
+	case errors.Is(err, api.ErrForbidden), s.unreadable && update && !s.compose:
+		return s.denied(state.VariableRead)
 	case err != nil:
-		return nil, err
+		return err
+	case s.compose: // unlike a chart, a project generates no passwords, so a changed one is intended
+		s.keepUnused()
 	case s.unreadable:
 		s.after = nil
 	case !update:
@@ -77,9 +86,18 @@ func planSecret(ctx context.Context, c *api.Client, v kubernetes.Variable, updat
 	}
 
 	if s.needsWrite() && !slices.Contains(info.Capabilities, state.VariableWrite) {
-		return nil, s.denied(state.VariableWrite)
+		return s.denied(state.VariableWrite)
 	}
-	return s, nil
+	return nil
+}
+
+// keepUnused keeps the items that the input lacks, because running and earlier versions of the job may read them.
+func (s *secretChange) keepUnused() {
+	for name, value := range s.before {
+		if _, replaced := s.after[name]; !replaced {
+			s.after[name] = value
+		}
+	}
 }
 
 // keepStored reduces the change to adding keys.
@@ -113,8 +131,10 @@ func (s *secretChange) read(ctx context.Context, c *api.Client, mayRead bool) (e
 			s.before, s.readIndex = stored.Items, stored.ModifyIndex
 		}
 	} else {
-		_, _, err = c.VariableHistory(ctx, s.path, q)
-		s.unreadable = err == nil
+		var history []api.VariableMetadata
+		if history, _, err = c.VariableHistory(ctx, s.path, q); len(history) > 0 {
+			s.unreadable, s.readIndex, s.readVersion = true, history[0].ModifyIndex, history[0].Version
+		}
 	}
 
 	if cli.IsNotFound(err) {
@@ -124,6 +144,10 @@ func (s *secretChange) read(ctx context.Context, c *api.Client, mayRead bool) (e
 }
 
 func (s *secretChange) denied(action string) error {
+	if s.compose {
+		return fmt.Errorf("permission denied: the token may not %s %s\n  Use a token that may list and write the "+
+			"variables below compose/", action, s)
+	}
 	return fmt.Errorf("permission denied: the token may not %s %s\n  Use a token that may read and write it, or add "+
 		"--skip Secret/%s", action, s, strings.TrimPrefix(s.path, "secrets/"))
 }
@@ -153,13 +177,42 @@ func (all secretChanges) write(ctx context.Context, c *api.Client) error {
 			continue
 		}
 
-		v, err := c.PutVariable(ctx, s.path, s.after, &s.readIndex, api.WriteOptions{Namespace: s.namespace})
-		if err != nil {
+		if err := s.write(ctx, c); err != nil {
 			return errors.Join(fmt.Errorf("no job was applied: write %s: %w", s, err), all.undo(ctx, c))
 		}
-		s.writtenIndex = v.ModifyIndex
 	}
 	return nil
+}
+
+func (s *secretChange) write(ctx context.Context, c *api.Client) error {
+	w := api.WriteOptions{Namespace: s.namespace}
+	if s.unreadable {
+		v, err := c.PatchVariable(ctx, s.path, api.VariablePatch{Set: s.after}, &s.readIndex, w)
+		if err == nil {
+			s.writtenIndex = v.ModifyIndex
+		}
+		return err
+	}
+
+	v, err := c.PutVariable(ctx, s.path, s.after, &s.readIndex, w)
+	if err == nil {
+		s.writtenIndex = v.ModifyIndex
+	}
+	return err
+}
+
+// revert restores an unreadable variable from its history, unless it has changed since it was written.
+func (s *secretChange) revert(ctx context.Context, c *api.Client) error {
+	history, _, err := c.VariableHistory(ctx, s.path, api.QueryOptions{Namespace: s.namespace})
+	if err != nil {
+		return err
+	}
+	if len(history) == 0 || history[0].ModifyIndex != s.writtenIndex {
+		return errors.New("it has changed again")
+	}
+
+	_, err = c.RevertVariable(ctx, s.path, &s.readVersion, api.WriteOptions{Namespace: s.namespace})
+	return err
 }
 
 // undo restores the variables that write has stored, unless they have changed again.
@@ -175,6 +228,8 @@ func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
 		case s.writtenIndex == 0:
 		case s.readIndex == 0:
 			_, err = c.DeleteVariable(ctx, s.path, &s.writtenIndex, w)
+		case s.unreadable:
+			err = s.revert(ctx, c)
 		default:
 			_, err = c.PutVariable(ctx, s.path, s.before, &s.writtenIndex, w)
 		}
@@ -222,6 +277,8 @@ func (all secretChanges) print(a *cli.App, dryRun bool) {
 	for _, s := range all {
 		name := humanize.UpperFirst(s.String())
 		switch {
+		case s.unreadable && s.compose:
+			fmt.Fprintf(a.Out, "%s %s written without comparing: the token may not read it.\n", name, verb)
 		case s.unreadable:
 			fmt.Fprintf(a.Out, "%s is kept without comparing or adding items: the token may not read it.\n", name)
 		case !s.needsWrite():

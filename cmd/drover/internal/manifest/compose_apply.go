@@ -1,0 +1,144 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/state"
+)
+
+// loadProject converts the Compose project of an apply, if it has one, and adds its job to files.
+func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, files *jobFiles) error {
+	paths, err := in.takeProject(o.recursive)
+	if err != nil {
+		return err
+	}
+	if len(paths) == 0 {
+		return o.compose.rejectFlags()
+	}
+	if err := o.checkProjectFlags(a, in); err != nil {
+		return err
+	}
+
+	project, err := o.compose.input(a, in, paths)
+	if err != nil {
+		return err
+	}
+	project.JobDir, project.Apply = project.Dir, true
+	if all := composeFilesIn(project.Dir); len(paths) == 1 && len(all) > 1 && all[0] == filepath.Clean(paths[0]) {
+		fmt.Fprintf(a.Err, "Skipped %s, as `docker compose -f` does; to include it, name it or its directory "+
+			"with -f.\n", all[1])
+	}
+
+	if o.project, err = compose.Convert(ctx, project); err != nil {
+		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
+	}
+	if len(o.project.Notes)+len(o.project.Agent) > 0 {
+		explainConversion(a, o.project)
+		fmt.Fprintln(a.Err)
+	}
+
+	f, err := parseProject(a, project, o.project)
+	if err != nil {
+		return err
+	}
+	o.projectJob = f.job
+	files.add(f)
+	return nil
+}
+
+func (o *applyOptions) checkProjectFlags(a *cli.App, in *inputs) error {
+	switch {
+	case selectedNamespace(a) == api.AllNamespaces:
+		return errors.New("a job must be in a single namespace; '*' is only valid for listing")
+	case len(in.others)+len(in.manifests) > 0 && o.stack == "":
+		return fmt.Errorf("%s is not part of the Compose project\n  Apply it separately, or add --stack NAME to "+
+			"apply both as one stack", slices.Concat(in.others, in.manifests)[0])
+	case len(in.others) == 0 && o.file.HasVariables():
+		return errors.New("--var and --var-file apply only to job files\n  Set the variables of a Compose project in " +
+			"the environment, in .env or with --env-file")
+	}
+	return nil
+}
+
+// parseProject parses the job file of a project, which may read the project's files.
+func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, error) {
+	name := in.Files[0].Name
+	job, diags := jobspecs.Parse(jobspecs.Source{Data: r.Job}, jobspecs.Inputs{BaseDir: in.JobDir, Check: a.CheckJob})
+
+	var errs []error
+	for _, d := range diags {
+		if d.Severity == jobspecs.Error {
+			errs = append(errs, fmt.Errorf("%s: %s", name, d.Message))
+		}
+	}
+	if len(errs) > 0 {
+		return jobFile{}, fmt.Errorf("nothing was applied because the project's job is invalid:\n%w\n  To see the "+
+			"job and the position of each error, run `drover convert`", errors.Join(errs...))
+	}
+
+	job.Namespace = selectedNamespace(a)
+	source := &state.Submission{Source: string(r.Job), Format: state.FormatHCL}
+	return jobFile{path: name, job: job, submission: source}, nil
+}
+
+// compareProject compares the project with its stored job. It finds the services that would stop, and chooses the stack
+// unless the user has.
+func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
+	j := o.projectJob
+	if j == nil {
+		return nil
+	}
+
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	stored, _, err := c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace})
+	if err != nil && !cli.IsNotFound(err) {
+		return err
+	}
+
+	stack := j.ID
+	if err == nil && !stored.Stop {
+		stack = cmp.Or(stored.Stack, stack)
+		kept := taskNames(j.TaskGroups)
+		o.orphans = slices.DeleteFunc(taskNames(stored.TaskGroups), func(name string) bool {
+			return slices.Contains(kept, name)
+		})
+	}
+	if len(o.orphans) > 0 && !o.prune {
+		return fmt.Errorf("nothing was applied because job %q has %s that the project lacks: %s\n"+
+			"  To stop removed or renamed services, add --prune. Their volumes are kept\n"+
+			"  To keep them, add the --profile or the -f that defines them\n"+
+			"  If the job is another application, choose a name with --project-name",
+			j.ID, humanize.Plural(len(o.orphans), "service"), strings.Join(o.orphans, ", "))
+	}
+
+	// Other jobs are pruned only from a stack that the user has named.
+	if o.stack == "" {
+		o.stack, o.prune = stack, false
+	}
+	return nil
+}
+
+// taskNames returns the sorted names of all tasks, which are those of the Compose services.
+func taskNames(groups []state.TaskGroup) []string {
+	names := map[string]bool{}
+	for _, g := range groups {
+		for _, t := range g.Tasks {
+			names[t.Name] = true
+		}
+	}
+	return cli.SortedKeys(names)
+}

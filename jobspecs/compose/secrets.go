@@ -1,0 +1,160 @@
+package compose
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/state"
+)
+
+// With Input.Apply, the job reads its secrets from cluster variables. Each service has its own, because a task can read
+// all items of a variable.
+
+// secretLabel is the label of a task's secret block.
+const secretLabel = "env"
+
+// minCopiedSecret is the length from which a secret is searched for in other values.
+const minCopiedSecret = 4
+
+// variablePath returns the path of a variable of the project.
+func (c *converter) variablePath(parts ...string) string {
+	return "compose/" + c.project.Name + "/" + strings.Join(parts, "/")
+}
+
+// store adds an item to a variable, and returns its name, which differs from name if that has another value.
+func (c *converter) store(at, path, name, value string) string {
+	if c.secrets[path] == nil {
+		c.secrets[path] = map[string]string{}
+	}
+	name = addUnique(c.secrets[path], name, value)
+
+	size := 0
+	for name, value := range c.secrets[path] {
+		size += len(name) + len(value)
+	}
+	if size > state.MaxVariableBytes {
+		c.refuse(at, fmt.Sprintf("the variable %s would exceed %d KiB", path, state.MaxVariableBytes>>10),
+			"put large files in a volume")
+	}
+	if err := state.CheckVariablePath(path); err != nil {
+		c.refuse(at, "its secrets cannot be stored: "+err.Error(), "rename it")
+	}
+	return name
+}
+
+// storePasswords moves the passwords of a service to its variable. Afterward, its placeholders name the items.
+func (c *converter) storePasswords(name string) {
+	s := c.project.Services[name]
+	c.storeEnvironment(&s)
+
+	commands := [][]string{s.Entrypoint, s.Command}
+	if s.HealthCheck != nil {
+		commands = append(commands, s.HealthCheck.Test)
+	}
+	for _, hook := range s.PreStop {
+		commands = append(commands, hook.Command)
+	}
+	for _, words := range commands {
+		for i := range words {
+			words[i] = c.storeMarked(name, words[i])
+		}
+	}
+
+	c.omitSecretLabels(&s)
+	c.refuseVisibleSecrets(s)
+}
+
+// markerAfterDollars includes the dollar signs before a placeholder, which would escape the reference to the item.
+var markerAfterDollars = regexp.MustCompile(`\$*` + secretMarker.String())
+
+// storeMarked stores the secrets whose placeholders are in text.
+func (c *converter) storeMarked(service, text string) string {
+	return markerAfterDollars.ReplaceAllStringFunc(text, func(marked string) string {
+		name := secretMarker.FindStringSubmatch(marked)[1]
+		return placeholder(c.store(service, c.variablePath(service), name, c.variables.reveal(marked)))
+	})
+}
+
+// storeEnvironment stores the passwords in a service's environment, except those that the Compose files spell out.
+func (c *converter) storeEnvironment(s *types.ServiceConfig) {
+	// An env_file can build a value from one of its own passwords, which have no placeholders.
+	var known []string
+	for name, value := range s.Environment {
+		if value != nil && c.variables.imported[[2]string{s.Name, name}] && holdsPassword(name, *value) {
+			known = append(known, *value)
+		}
+	}
+
+	for _, name := range sorted(s.Environment) {
+		if s.Environment[name] == nil {
+			continue
+		}
+
+		value := *s.Environment[name]
+		plain := c.variables.reveal(value)
+		copies := slices.ContainsFunc(known, func(secret string) bool {
+			return len(secret) >= minCopiedSecret && strings.Contains(plain, secret)
+		})
+		secret := copies || hasPassword(name, plain)
+		if secret && c.variables.imported[[2]string{s.Name, name}] {
+			value = placeholder(c.store(s.Name, c.variablePath(s.Name), identifier(name), plain))
+		} else {
+			value = c.storeMarked(s.Name, value)
+		}
+		s.Environment[name] = &value
+	}
+}
+
+// omitSecretLabels removes the labels that contain secrets, except those that may protect a route.
+func (c *converter) omitSecretLabels(s *types.ServiceConfig) {
+	for _, name := range sorted(s.Labels) {
+		forProxy := strings.HasPrefix(name, "traefik.") || strings.HasPrefix(name, "caddy")
+		if !forProxy && secretMarker.MatchString(s.Labels[name]) {
+			delete(s.Labels, name)
+			c.note(s.Name+".labels", name+" is omitted: it contains a secret, and labels are visible in the job")
+		}
+	}
+}
+
+// refuseVisibleSecrets refuses secrets in the keys that a node does not interpolate.
+func (c *converter) refuseVisibleSecrets(s types.ServiceConfig) {
+	const storedOrUnused = "environment entrypoint command healthcheck pre_stop post_start pre_start build develop " +
+		"logging annotations"
+
+	var keys map[string]any
+	text, err := yaml.Marshal(s)
+	if err == nil {
+		err = yaml.Unmarshal(text, &keys)
+	}
+	if err != nil {
+		c.refuse(s.Name, "cannot be checked for secrets", "convert the project with `drover convert`")
+	}
+
+	for _, key := range sorted(keys) {
+		found := secretMarker.FindString(fmt.Sprint(keys[key]))
+		if found != "" && !slices.Contains(strings.Fields(storedOrUnused), key) && !strings.HasPrefix(key, "x-") {
+			c.refuse(s.Name+"."+key, found+" looks like a secret, and this key is visible in the job",
+				"if the value is not secret, rename the variable or write the value in the Compose file")
+		}
+	}
+}
+
+// secretBlock gives a task the variable with its passwords.
+func (c *converter) secretBlock(s *service, task *body) {
+	if path := c.variablePath(s.Name); c.secrets[path] != nil {
+		b := task.Block("secret", secretLabel)
+		b.Set("path", path)
+		b.Set("optional", false)
+	}
+}
+
+// withSecrets replaces the placeholders for secrets with the items of the task's secret block.
+func withSecrets(text string) string {
+	return secretMarker.ReplaceAllString(text, hclgen.Interpolate(state.SecretPrefix+secretLabel+".${1}"))
+}
