@@ -242,6 +242,7 @@ const (
 	TaskEventCheckFailing       = "Check Failing"
 	TaskEventCheckPassing       = "Check Passing"
 	TaskEventDisk               = "Ephemeral Disk"
+	TaskEventWarning            = "Warning"
 	TaskEventDiskExceeded       = "Disk Resources Exceeded"
 	TaskEventResized            = "Resized"
 	TaskEventResizeFailure      = "Resize Failure"
