@@ -64,7 +64,7 @@ func (s *Snapshot) DeploymentGroup(d *Deployment, group string) (c DeploymentCou
 			c.Canaries = append(c.Canaries, a.ID)
 		}
 		switch {
-		case s.Healthy(a) && s.ClientStatus(a) == ClientRunning:
+		case s.Healthy(a) && s.ClientStatus(a) == ClientRunning, s.Completed(a) && !a.TerminalDesired():
 			c.Healthy++
 		case a.Health == HealthUnhealthy || a.ClientStatus == ClientFailed:
 			c.Unhealthy++
@@ -79,7 +79,7 @@ func (s *Snapshot) inDeployment(d *Deployment, a *Alloc, equivalent map[uint64]b
 	if a.JobVersion == d.Job.Version {
 		return true
 	}
-	if !d.Current || a.TerminalDesired() || a.TerminalClient() {
+	if !d.Current || a.TerminalDesired() || a.TerminalClient() && !s.Exited(a) {
 		return false
 	}
 	matches, known := equivalent[a.JobVersion]

@@ -79,7 +79,7 @@ func (v validation) dependency(j *Job, d Dependency) {
 	case d.On(j) == j.ID && d.Condition == DependsCompleted && j.Type == JobTypeService &&
 		!j.Group(d.Group).MayComplete():
 		v.errorf("depends_on.condition",
-			"a group of a service job never completes; use %q, or move the one-off work to a batch job", DependsHealthy)
+			"a group of a service job never completes without restart.on_failure; set that, or use %q", DependsHealthy)
 	}
 }
 
