@@ -117,7 +117,7 @@ func (in Input) unknownKeyError(file, keyPath string) error {
 	block := strings.Join(parts[:len(parts)-1], ".")
 	known := []string{"name", "services", "networks", "volumes", "configs", "secrets", "include"}
 	if len(parts) == 3 && parts[0] == "services" {
-		known = keysOf(serviceType)
+		known = sorted(sectionOf("services").ByName)
 	}
 	message := fmt.Sprintf("unknown key %q", key)
 	if block != "" {

@@ -72,7 +72,6 @@ func (c *converter) group(g *group, b *body) {
 	}
 	for _, s := range g.services {
 		c.task(g, s, b.Block("task", s.Name))
-		c.noteUnsupported(s)
 	}
 }
 

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"regexp"
 	"strconv"
 	"strings"
@@ -9,6 +10,9 @@ import (
 )
 
 var placementRule = regexp.MustCompile(`^\s*(\S+?)\s*(==|!=)\s*(.*?)\s*$`)
+
+// nodeLabel matches the labels that can be part of an expression.
+var nodeLabel = regexp.MustCompile(`^[\w.-]+$`)
 
 // placement writes the constraints and spreads of a service.
 func (c *converter) placement(s *service, b *body) {
@@ -25,6 +29,9 @@ func (c *converter) placement(s *service, b *body) {
 		if m[2] == "!=" {
 			constraint.Set("operator", "!=")
 		}
+		if m[1] == "node.platform.arch" {
+			m[3] = architecture(m[3])
+		}
 		constraint.Set("value", m[3])
 		if strings.Contains(m[1], "labels.") {
 			c.note(at, "node labels correspond to the meta of agents",
@@ -32,11 +39,7 @@ func (c *converter) placement(s *service, b *body) {
 					strings.TrimSuffix(strings.TrimPrefix(attribute(m[1]), "${meta."), "}")+"="+m[3]))
 		}
 	}
-	if os, arch, _ := strings.Cut(s.Platform, "/"); arch != "" && os == "linux" {
-		constraint := b.Block("constraint")
-		constraint.SetExpr("attribute", `"${attr.cpu.arch}"`)
-		constraint.Set("value", strings.Split(arch, "/")[0])
-	}
+	c.platform(s, b)
 	switch n := int(min(p.MaxReplicas, 10_000)); { // capped by min
 	case n == 1:
 		b.Block("constraint").Set("distinct_hosts", true)
@@ -48,14 +51,35 @@ func (c *converter) placement(s *service, b *body) {
 	for _, preference := range p.Preferences {
 		if a := attribute(preference.Spread); a != "" {
 			b.Block("spread").SetExpr("attribute", `"`+a+`"`)
+		} else {
+			c.note(at, "the spread over "+preference.Spread+" is ignored: nodes have no such attribute")
 		}
 	}
+}
+
+// platform writes the constraint for a platform such as linux/arm64/v8.
+func (c *converter) platform(s *service, b *body) {
+	os, rest, _ := strings.Cut(s.Platform, "/")
+	arch, _, _ := strings.Cut(rest, "/")
+	switch {
+	case os != "" && os != "linux":
+		c.note(s.Name+".platform", s.Platform+" is ignored: write a platform such as linux/amd64")
+	case arch != "":
+		constraint := b.Block("constraint")
+		constraint.SetExpr("attribute", `"${attr.cpu.arch}"`)
+		constraint.Set("value", architecture(arch))
+	}
+}
+
+// architecture returns the name by which nodes report an architecture. Docker also accepts the kernel's names.
+func architecture(name string) string {
+	return cmp.Or(map[string]string{"x86_64": "amd64", "x86-64": "amd64", "aarch64": "arm64"}[name], name)
 }
 
 // attribute returns the Drover attribute for a Swarm node property, or "".
 func attribute(name string) string {
 	for _, prefix := range []string{"node.labels.", "engine.labels."} {
-		if label, ok := strings.CutPrefix(name, prefix); ok {
+		if label, ok := strings.CutPrefix(name, prefix); ok && nodeLabel.MatchString(label) {
 			return "${meta." + label + "}"
 		}
 	}

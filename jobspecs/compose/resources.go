@@ -11,14 +11,47 @@ import (
 	"github.com/drover-io/drover/internal/convert/hclgen"
 )
 
-// defaultMemory is the memory of a task that has no limit in Compose. Drover requires one for scheduling.
-const defaultMemory = 512 << 20
+const (
+	defaultMemory = 128 << 20 // reserved for a service with neither a limit nor a reservation
+	minMemory     = 10 << 20
 
-// memory returns a service's memory limit and reservation, each 0 if unset.
+	defaultCPUPeriod = 100_000 // microseconds
+	minCPUQuota      = 1000
+)
+
+// memory returns a service's memory limit, or 0 if it has none, and the memory that the scheduler reserves for it.
 func memory(s *service) (limit, reservation int64) {
 	limits, reserved := resourcesOf(s)
-	return cmp.Or(int64(limits.MemoryBytes), int64(s.MemLimit)), cmp.Or(int64(reserved.MemoryBytes),
-		int64(s.MemReservation))
+	limit = max(0, int64(cmp.Or(limits.MemoryBytes, s.MemLimit)))
+	reservation = cmp.Or(int64(reserved.MemoryBytes), int64(s.MemReservation), limit, defaultMemory)
+	if limit > 0 {
+		reservation = min(reservation, limit)
+	}
+	return limit, max(reservation, minMemory)
+}
+
+// memoryLimit writes the container's memory limit, unless it equals the reservation.
+func memoryLimit(s *service, config *body) {
+	switch limit, reservation := memory(s); {
+	case limit == 0:
+		config.Set("memory_hard_limit", -1, "no limit")
+	case limit > reservation:
+		config.Set("memory_hard_limit", (limit-1)>>20+1)
+	}
+}
+
+// cpuLimit writes the container's CPU limit. It reserves nothing, because the limits of a project often add up to more
+// than its machine has.
+func cpuLimit(s *service, config *body) {
+	limits, _ := resourcesOf(s)
+	switch cores := cmp.Or(float32(limits.NanoCPUs), s.CPUS); {
+	case cores > 0:
+		quota := max(minCPUQuota, int64(math.Round(float64(cores)*defaultCPUPeriod)))
+		config.Set("cpu_cfs_quota", quota, fmt.Sprintf("cpus: %g", cores))
+	case s.CPUQuota > 0:
+		config.Set("cpu_cfs_quota", s.CPUQuota)
+		config.SetNonEmpty("cpu_cfs_period", s.CPUPeriod)
+	}
 }
 
 func resourcesOf(s *service) (limits, reserved types.Resource) {
@@ -32,24 +65,15 @@ func resourcesOf(s *service) (limits, reserved types.Resource) {
 	return limits, reserved
 }
 
-// resources writes the task's resources from its Compose reservations, or else from its limits.
+// resources writes what the scheduler reserves for the task.
 func (c *converter) resources(s *service, b *body) {
-	limits, reserved := resourcesOf(s)
-	cores := cmp.Or(float64(reserved.NanoCPUs), float64(limits.NanoCPUs), float64(s.CPUS))
-	if cores > 0 {
+	_, reserved := resourcesOf(s)
+	if cores := float64(reserved.NanoCPUs); cores > 0 {
 		b.Set("cpu", fmt.Sprintf("%dm", max(1, int(math.Round(cores*1000)))))
 	}
-	limit, reservation := memory(s)
-	switch {
-	case limit == 0:
-		b.Set("memory", hclgen.Mebibytes(cmp.Or(reservation, defaultMemory)),
-			"a default, because Compose sets no limit")
-		c.note(s.Name,
-			"Compose sets no memory limit, but a task needs one: check the task's usage and set resources.memory",
-			"drover alloc stats "+c.project.Name)
-	default:
-		b.Set("memory", hclgen.Mebibytes(max(cmp.Or(reservation, limit), 10<<20)))
-	}
+	_, reservation := memory(s)
+	b.Set("memory", hclgen.Mebibytes(reservation))
+
 	for _, d := range reserved.Devices {
 		if d.Driver == "nvidia" || slices.Contains(d.Capabilities, "gpu") {
 			c.gpu(s, d, b)
@@ -64,6 +88,10 @@ func (c *converter) resources(s *service, b *body) {
 }
 
 func (c *converter) gpu(s *service, d types.DeviceRequest, b *body) {
+	if len(d.IDs) > 0 {
+		c.note(s.Name+".gpus", "device_ids only sets the number of GPUs: the scheduler chooses them")
+	}
+
 	kind := cmp.Or(d.Driver, "nvidia") + "/gpu"
 	device := b.Block("device", kind)
 	switch n := max(int(d.Count), len(d.IDs)); {

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,17 +10,20 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/state"
+)
+
+const (
+	defaultGrace = 10 * time.Second // Docker's time between the stop signal and SIGKILL
+	maxGrace     = 30 * time.Second // the default of the agents' max_kill_timeout
 )
 
 func (c *converter) task(g *group, s *service, b *body) {
 	b.Set("driver", "docker")
 	b.SetNonEmpty("user", s.User)
 	b.SetNonEmpty("kill_signal", signalName(s.StopSignal))
-	if s.StopGracePeriod != nil {
-		b.Set("kill_timeout", time.Duration(*s.StopGracePeriod))
-	}
+	b.Set("kill_timeout", c.killTimeout(s))
+	b.Set("expand_env", false)
 	if s.hook != "" {
 		hook := b.Block("lifecycle")
 		hook.Set("hook", prestart, hookComment(s))
@@ -45,11 +47,34 @@ func hookComment(s *service) string {
 	return "runs to completion before the other tasks start, in each allocation"
 }
 
-func signalName(s string) string {
-	if s == "" || strings.HasPrefix(s, "SIG") {
-		return s
+// killTimeout returns a service's grace period, and records one that nodes must allow.
+func (c *converter) killTimeout(s *service) time.Duration {
+	if s.StopGracePeriod == nil {
+		return defaultGrace
 	}
-	return "SIG" + strings.ToUpper(s)
+
+	grace := time.Duration(*s.StopGracePeriod)
+	if grace > maxGrace {
+		c.prereqs.KillTimeout = max(c.prereqs.KillTimeout, grace)
+	}
+	return grace
+}
+
+// signalName returns the name of a Linux signal, given as in "SIGTERM", "term" or "15".
+func signalName(s string) string {
+	const firstRealTime = 34
+	names := strings.Fields("HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT " +
+		"STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS")
+
+	switch n, _ := strconv.Atoi(s); { // 0 for a name
+	case s == "":
+		return ""
+	case n >= 1 && n <= len(names):
+		return "SIG" + names[n-1]
+	case n >= firstRealTime:
+		return strings.TrimSuffix(fmt.Sprintf("SIGRTMIN+%d", n-firstRealTime), "+0")
+	}
+	return "SIG" + strings.TrimPrefix(strings.ToUpper(s), "SIG")
 }
 
 func (c *converter) env(s *service) map[string]string {
@@ -57,7 +82,7 @@ func (c *converter) env(s *service) map[string]string {
 	var unset []string
 	for _, name := range sorted(s.Environment) {
 		if v := s.Environment[name]; v != nil {
-			env[name] = *v
+			env[name] = literal(*v)
 		} else {
 			unset = append(unset, name)
 		}
@@ -73,16 +98,19 @@ func (c *converter) env(s *service) map[string]string {
 func (c *converter) config(g *group, s *service, b *body) {
 	b.Set("image", c.image(s))
 	c.command(s, b)
-	b.SetNonEmpty("work_dir", s.WorkingDir)
+	b.SetNonEmpty("work_dir", literal(s.WorkingDir))
 	c.configMounts(s, b)
 	c.networkOptions(g, s, b)
+	b.SetNonEmpty("domainname", s.DomainName)
 	b.SetNonEmpty("init", s.Init != nil && *s.Init)
 	b.SetNonEmpty("tty", s.Tty)
 	b.SetNonEmpty("interactive", s.StdinOpen)
 	b.SetNonEmpty("readonly_rootfs", s.ReadOnly)
 	b.SetNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
+	b.Set("docker_defaults", true)
 	c.privileges(s, b)
 	c.limits(s, b)
+	c.devices(s, b)
 	c.tmpfs(s, b)
 }
 
@@ -118,85 +146,42 @@ func (c *converter) image(s *service) string {
 func (c *converter) command(s *service, b *body) {
 	switch {
 	case len(s.Entrypoint) > 0:
-		b.Set("entrypoint", []string(s.Entrypoint))
-		b.SetNonEmpty("args", []string(s.Command))
+		b.Set("entrypoint", literals(s.Entrypoint))
+		b.SetNonEmpty("args", literals(s.Command))
 	case s.Entrypoint != nil: // clears the image's entrypoint
 		b.Set("entrypoint", []string{""})
-		b.SetNonEmpty("args", []string(s.Command))
+		b.SetNonEmpty("args", literals(s.Command))
 	case len(s.Command) > 0:
-		b.Set("command", s.Command[0])
-		b.SetNonEmpty("args", []string(s.Command[1:]))
+		b.Set("command", literal(s.Command[0]))
+		b.SetNonEmpty("args", literals(s.Command[1:]))
 	}
-}
-
-// privileges writes the container's security options and devices, and records those that nodes must allow.
-func (c *converter) privileges(s *service, b *body) {
-	b.SetNonEmpty("privileged", s.Privileged)
-	b.SetNonEmpty("cap_add", lower(s.CapAdd))
-	b.SetNonEmpty("cap_drop", lower(s.CapDrop))
-	b.SetNonEmpty("security_opt", securityOptions(s.SecurityOpt))
-	b.SetNonEmpty("group_add", s.GroupAdd)
-	modes := map[string]string{"pid_mode": s.Pid, "ipc_mode": s.Ipc, "uts_mode": s.Uts}
-	for _, key := range sorted(modes) {
-		if modes[key] == "host" {
-			b.Set(key, "host")
-			c.prereqs.Privileged = true
-		}
-	}
-	c.prereqs.Privileged = c.prereqs.Privileged || s.Privileged
-	for _, name := range lower(s.CapAdd) {
-		if !slices.Contains(c.in.DefaultCaps, name) && !slices.Contains(c.prereqs.Caps, name) {
-			c.prereqs.Caps = append(c.prereqs.Caps, name)
-		}
-	}
-	for _, option := range s.SecurityOpt {
-		c.prereqs.Unconfined = c.prereqs.Unconfined || strings.Contains(option, "unconfined")
-	}
-	for _, d := range s.Devices {
-		if !slices.Contains(c.prereqs.Devices, d.Source) {
-			c.prereqs.Devices = append(c.prereqs.Devices, d.Source)
-		}
-		device := b.Block("devices")
-		device.Set("host_path", d.Source)
-		device.Set("container_path", d.Target)
-		device.SetNonEmpty("cgroup_permissions", d.Permissions)
-	}
-}
-
-func lower(names []string) []string {
-	var out []string
-	for _, n := range names {
-		out = append(out, strings.TrimPrefix(strings.ToLower(n), "cap_"))
-	}
-	return out
-}
-
-func securityOptions(list []string) []string {
-	var out []string
-	for _, o := range list {
-		out = append(out, strings.Replace(o, ":", "=", 1))
-	}
-	return out
 }
 
 // limits writes the container's kernel limits, other than those in the resources block.
 func (c *converter) limits(s *service, b *body) {
-	if limit, reservation := memory(s); reservation > 0 && limit > reservation {
-		b.Set("memory_hard_limit", int(limit>>20))
-	}
+	memoryLimit(s, b)
+	cpuLimit(s, b)
 	if s.ShmSize > 0 {
-		b.Set("shm_size", hclgen.Mebibytes(int64(s.ShmSize)))
+		b.Set("shm_size", exactSize(int64(s.ShmSize)))
 	}
+
 	pids := s.PidsLimit
-	if l := deployOf(s).Resources.Limits; l != nil && l.Pids > 0 {
+	if l := deployOf(s).Resources.Limits; l != nil && l.Pids != 0 {
 		pids = l.Pids
 	}
 	if pids > 0 {
 		b.Set("pids_limit", int(pids))
+	} else if pids < 0 {
+		c.note(s.Name+".pids_limit", "a task always has a process limit, by default 4096: set a number")
 	}
+
 	if s.OomScoreAdj > 0 {
 		b.Set("oom_score_adj", int(min(s.OomScoreAdj, 1000)))
+	} else if s.OomScoreAdj < 0 {
+		b.Set("oom_score_adj", 0)
+		c.note(s.Name+".oom_score_adj", "is raised to the minimum of 0; other tasks have 200")
 	}
+
 	ulimits := map[string]string{}
 	for name, l := range s.Ulimits {
 		ulimits[name] = strconv.Itoa(cmp.Or(l.Single, l.Soft))
@@ -241,10 +226,11 @@ func (c *converter) logs(s *service, b *body) {
 			logs.SetNonEmpty("max_files", files)
 			logs.SetNonEmpty("max_file_size", size)
 		}
-	default:
-		c.note(s.Name+".logging", "logging driver "+
-			s.Logging.Driver+" is not supported: logs stay on the node, where `drover alloc logs` reads them; to "+
-			"ship them, collect the files in the allocation's alloc/logs")
+		for _, name := range sorted(s.Logging.Options) {
+			if name != "max-size" && name != "max-file" {
+				c.note(s.Name+".logging.options."+name, "is ignored: only max-size and max-file are supported")
+			}
+		}
 	}
 }
 
