@@ -25,6 +25,7 @@ const (
 	tmpName     = "tmp"
 	marksName   = ".marks" // task names cannot start with a dot
 	redactName  = ".redact"
+	volumesName = ".volumes" // see TaskSpec.ImageVolumes
 )
 
 // makeDir creates the allocation's directory. Other users can traverse it but cannot list it.

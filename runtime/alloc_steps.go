@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -142,7 +143,8 @@ func (a *alloc) dirStep(rec *record) Step {
 			return err
 		},
 		Remove: func(context.Context) error {
-			return removeSecrets(a.dir, rec.group().Tasks)
+			volumes := filepath.Join(a.dir, volumesName)
+			return errors.Join(removeSecrets(a.dir, rec.group().Tasks), safefs.RemoveTree(volumes))
 		},
 	}
 }

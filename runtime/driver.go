@@ -72,6 +72,12 @@ type ImagePuller interface {
 	EnsureImage(ctx context.Context, spec TaskSpec) (ref string, err error)
 }
 
+// ImageReader is implemented by drivers whose tasks have an image.
+type ImageReader interface {
+	// ReadImage calls read with the path of the read-only root file system of spec's image.
+	ReadImage(ctx context.Context, spec TaskSpec, read func(root string) error) error
+}
+
 // PullWatcher is implemented by an ImagePuller that can report download progress.
 type PullWatcher interface {
 	// PullProgress returns the downloaded bytes and the known total size of spec's image. ok is false until progress is
@@ -156,6 +162,7 @@ type Started struct {
 	PID       int       // main process in the host's PID namespace; 0 if the driver has none
 	StartedAt time.Time // by the node's clock
 	Attached  bool      // the task was already running
+	Warning   string    // shown to users after the first start in an allocation
 }
 
 // Exit describes how a task exited.
@@ -225,6 +232,9 @@ type TaskSpec struct {
 	Raw bool // the job names the driver raw_exec
 
 	Domain string // follows a container's host name in its full host name; may be ""
+
+	ImageDefaults bool   // see state.Job.UsesImageDefaults
+	ImageVolumes  string // with ImageDefaults, the driver keeps the image's VOLUME directories below this path
 }
 
 // TaskDirs are the directories of a task on the host.

@@ -178,10 +178,15 @@ func (t *task) writeToken(w *state.WorkloadIdentity, k token) error {
 	if err != nil {
 		return err
 	}
-	if mayBeBindMounted(rec.group(), s, f) {
-		return f.overwrite([]byte(k.JWT), 0o600)
+
+	mode := uint32(0o600)
+	if in.spec.ImageDefaults && strings.HasPrefix(f.Path, t.name+"/"+secretsName+"/") {
+		mode = 0o644 // see shareSecrets
 	}
-	return f.write([]byte(k.JWT), 0o600)
+	if mayBeBindMounted(rec.group(), s, f) {
+		return f.overwrite([]byte(k.JWT), mode)
+	}
+	return f.write([]byte(k.JWT), mode)
 }
 
 // sign requests a token. Every failure is temporary: a server refuses only until it has caught up with the node, or

@@ -35,6 +35,15 @@ func GiveSecrets(dir string, uid, gid int) error {
 	return nil
 }
 
+// shareSecrets lets all users of a container enter its secrets directory, because an entrypoint that starts as root may
+// switch to any of them. The task's directory, which no container mounts, keeps out the node's users instead.
+func shareSecrets(dir string) error {
+	if err := os.Chmod(filepath.Dir(dir), 0o700); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o755)
+}
+
 // secretsSize limits the size of a task's secrets directory.
 const secretsSize = 64 << 20
 

@@ -80,6 +80,9 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 
 		Namespace: rec.Alloc.Namespace, VolumeNames: a.volumeNames(rec), ImageUser: rec.imageUser(t),
 	}
+	if rec.Job.UsesImageDefaults(t) {
+		s.ImageDefaults, s.ImageVolumes = true, filepath.Join(a.dir, volumesName, name)
+	}
 	if a.r.cfg.Cgroup != "" {
 		s.Cgroup = filepath.Join(a.r.cfg.Cgroup, a.id, name)
 	}

@@ -207,6 +207,7 @@ func (t *task) start(ctx context.Context) {
 	switch {
 	case err == nil && ctx.Err() == nil:
 		t.startRetries, t.needsConfirmation = 0, false
+		t.warn(started.Warning)
 		at := started.StartedAt
 		if at.IsZero() {
 			at = time.Now()
@@ -226,6 +227,13 @@ func (t *task) start(ctx context.Context) {
 		t.retryStart(ctx, kind, t.a.redact(err), index)
 	default:
 		t.handleStartFailure(ctx, kind, t.a.redact(err))
+	}
+}
+
+// warn records a warning about the task's first start, unless text is empty.
+func (t *task) warn(text string) {
+	if text != "" && t.record().State.StartedAt == 0 {
+		t.a.saveBestEffort(t.change(nil, newEvent(state.TaskEventWarning, "%v", t.a.redact(errors.New(text)))))
 	}
 }
 
@@ -284,13 +292,16 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if err != nil {
 		return Started{}, EventSetupFailure, withoutErrorClass(err)
 	}
-	if err := errs.First(makeLogs(t.a.dir, &spec), t.prepareVolumes(ctx, spec), t.preparePlugin(&spec)); err != nil {
+	if err := errs.First(makeLogs(t.a.dir, &spec), t.preparePlugin(&spec)); err != nil {
 		return Started{}, EventSetupFailure, err
 	}
 	if p, ok := t.driver.driver.(ImagePuller); ok {
 		if err := t.pullImage(ctx, p, spec); err != nil {
 			return Started{}, EventDriverFailure, err
 		}
+	}
+	if err := t.prepareVolumes(ctx, spec); err != nil {
+		return Started{}, EventSetupFailure, err
 	}
 	if kind, err := t.mountShares(ctx, &spec); err != nil {
 		return Started{}, kind, err

@@ -221,6 +221,11 @@ func Give(spec TaskSpec, uid, gid int) error {
 	if err := GiveSecrets(spec.Dirs.Secrets, uid, gid); err != nil || unix.Geteuid() != 0 {
 		return err
 	}
+	if spec.ImageDefaults && uid == 0 {
+		if err := shareSecrets(spec.Dirs.Secrets); err != nil {
+			return fmt.Errorf("open the secrets directory to the container's users: %w", err)
+		}
+	}
 	for _, root := range spec.PoolVolumes {
 		if err := giveNewVolume(root, uid, gid); err != nil {
 			return fmt.Errorf("change the owner of a new volume to user %d: %w", uid, err)

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -10,46 +11,105 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/internal/seed"
 	"github.com/drover-io/drover/state"
 )
 
-// prepareVolumes applies volume.group and creates the sub-paths of a task that is about to start.
+// prepareVolumes fills the empty volumes of a task that is about to start, applies volume.group and creates sub-paths.
 func (t *task) prepareVolumes(ctx context.Context, spec TaskSpec) error {
 	rec := t.a.record()
-	for i, m := range rec.task(t.name).VolumeMounts {
-		if m.SubPath == "" && rec.group().Volumes[m.Volume].Group == nil {
-			continue
-		}
-		if err := t.a.prepareVolume(ctx, rec, m.Volume, spec.Volumes[i]); err != nil {
-			return withoutErrorClass(fmt.Errorf("volume %q: %w", spec.Volumes[i].Name, wrapDiskFull(err)))
+	order := make([]int, len(rec.task(t.name).VolumeMounts))
+	for i := range order {
+		order[i] = i
+	}
+	// A directory is no longer empty once a sub-path has been created in it.
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Compare(spec.Volumes[a].SubPath, spec.Volumes[b].SubPath)
+	})
+
+	for _, i := range order {
+		if err := t.prepareVolume(ctx, rec, spec, i); err != nil {
+			return withoutErrorClass(fmt.Errorf("volume %q: %w", spec.Volumes[i].Name, err))
 		}
 	}
 	return nil
 }
 
-func (a *alloc) prepareVolume(ctx context.Context, rec *record, label string, m VolumeMount) error {
+// prepareVolume prepares the task's volume mount with the index i.
+func (t *task) prepareVolume(ctx context.Context, rec *record, spec TaskSpec, i int) error {
+	m, declared := spec.Volumes[i], rec.task(t.name).VolumeMounts[i]
 	if m.SubPath != "" && !filepath.IsLocal(m.SubPath) {
 		return fmt.Errorf("sub_path %q is outside the volume: %w", m.SubPath, ErrNotRetryable)
 	}
 
-	request := rec.group().Volumes[label]
+	request := rec.group().Volumes[declared.Volume]
 	key := rec.volumeKey(&request)
-	if !rec.group().Writes(label) || a.r.cfg.Node().HostVolumes[key].ReadOnly {
+	if !rec.group().Writes(declared.Volume) || t.a.r.cfg.Node().HostVolumes[key].ReadOnly {
 		return nil
 	}
-	unlock, err := a.volumeLocks.LockContext(ctx, key)
+	unlock, err := t.a.volumeLocks.LockContext(ctx, key)
 	if err != nil {
 		return err
 	}
 	defer unlock()
 
-	kind := rec.Volumes.Type(key)
+	kind, group := rec.Volumes.Type(key), request.Group
+	if kind == state.VolumeTypeNFS || kind == state.VolumeTypeSMB {
+		group = nil // the server decides on owners
+	}
+	byDefault := spec.ImageDefaults && t.a.isClusterVolume(rec, key)
+	fill := func(due bool) error {
+		if !due || !*cmp.Or(declared.CopyFromImage, &byDefault) {
+			return nil
+		}
+		return t.fillVolume(ctx, spec, m, group)
+	}
+
+	if err := fill(m.SubPath == ""); err != nil {
+		return err
+	}
+	if err := t.a.prepareDirectory(ctx, key, kind, m, group); err != nil {
+		return wrapDiskFull(err)
+	}
+	return fill(m.SubPath != "")
+}
+
+// isClusterVolume reports whether a volume is not a host_volume of the agent, whose directory is the operator's.
+func (a *alloc) isClusterVolume(rec *record, key string) bool {
+	return rec.Volumes.Type(key) != "" || a.r.cfg.Volume != nil && a.r.cfg.Volume(key) != ""
+}
+
+// fillVolume copies the image's files into the mounted directory if that is empty.
+func (t *task) fillVolume(ctx context.Context, spec TaskSpec, m VolumeMount, group *int) error {
+	images, ok := t.driver.driver.(ImageReader)
+	if !ok {
+		return nil
+	}
+
+	v := seed.Volume{Root: m.Source, SubPath: m.SubPath, Target: m.Destination, Group: group, NodeID: t.a.r.cfg.NodeID}
+	err := v.Fill(ctx, func(read func(root string) error) error { return images.ReadImage(ctx, spec, read) })
+
+	const skip = "set copy_from_image = false in its volume_mount"
 	switch {
-	case slices.Contains([]string{state.VolumeTypeNFS, state.VolumeTypeSMB}, kind): // the server decides on owners
-	case request.Group != nil:
-		err = a.setVolumeGroup(ctx, key, m.Source, *request.Group)
-	case kind == state.VolumeTypePool: // with a sub-path in it, Give no longer recognizes the volume as new
+	case errors.Is(err, seed.ErrRefused):
+		t.warn(fmt.Sprintf("volume %q: %v; give root access to the storage, or %s", m.Name, err, skip))
+	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		return fmt.Errorf("no space for the image's files in %s; enlarge the volume, or %s", m.Destination, skip)
+	case err != nil:
+		return fmt.Errorf("copy %s from the image (to skip this, %s): %w", m.Destination, skip, err)
+	}
+	return nil
+}
+
+// prepareDirectory applies volume.group and creates the sub-path of a mount.
+func (a *alloc) prepareDirectory(ctx context.Context, key, kind string, m VolumeMount, group *int) (err error) {
+	switch {
+	case group != nil:
+		err = a.setVolumeGroup(ctx, key, m.Source, *group)
+	case kind == state.VolumeTypePool && m.SubPath != "": // with a sub-path in it, Give does not recognize it as new
 		err = changeNewVolume(m.Source, func(root *os.File) error { return root.Chmod(0o777) })
 	}
 	if err != nil || m.SubPath == "" {

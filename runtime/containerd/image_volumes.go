@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/containers"
@@ -18,6 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/internal/seed"
 )
 
 // imageVolume is a directory that the image declares as a VOLUME, as found in the container's root file system.
@@ -27,10 +31,10 @@ type imageVolume struct {
 	mode     uint32
 }
 
-// withImageVolumes creates the image's volumes, which its layers need not contain. They are directories of the
-// container's root file system, so they share its lifetime and hold the image's files. If the root is read-only, they
-// are bind-mounted writable. The option must come after all other mounts.
-func (d *Driver) withImageVolumes(session *session, names map[string]struct{}, readOnly bool) oci.SpecOpts {
+// withImageVolumes creates the image's volumes, which its layers need not contain, and warns about those for which the
+// job has no mount. The option must come after all other mounts.
+func (d *Driver) withImageVolumes(session *session, spec runtime.TaskSpec, names map[string]struct{}, readOnly bool,
+	warn func(string)) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, s *oci.Spec) error {
 		if len(names) == 0 {
 			return nil
@@ -39,24 +43,86 @@ func (d *Driver) withImageVolumes(session *session, names map[string]struct{}, r
 		if err != nil {
 			return err
 		}
-		var volumes []imageVolume
-		find := func(root string) (err error) {
-			volumes, err = createVolumes(root, slices.Sorted(maps.Keys(names)))
+
+		var free []imageVolume
+		var covered []coveredVolume
+		var own []specs.Mount
+		create := func(root string) error {
+			volumes, err := createVolumes(root, slices.Sorted(maps.Keys(names)))
+			if err != nil {
+				return err
+			}
+
+			free, covered = partitionVolumes(volumes, resolveDestinations(root, s.Mounts))
+			if spec.ImageDefaults {
+				own, err = keepVolumes(ctx, root, spec.ImageVolumes, free)
+			} else if readOnly {
+				own = selfBindMounts(free)
+			}
 			return err
 		}
 		// Most volumes exist already. Try read-only first, because unmounting a writable mount syncs the whole disk.
-		if err = d.withRootFS(cc.ID, mounts, false, find); errors.Is(err, unix.EROFS) {
-			err = d.withRootFS(cc.ID, mounts, true, find)
+		if err = d.withRootFS(cc.ID, mounts, false, create); errors.Is(err, unix.EROFS) {
+			err = d.withRootFS(cc.ID, mounts, true, create)
 		}
 		if err != nil {
 			return fmt.Errorf("create image volumes: %w", err)
 		}
-		free, covered := partitionVolumes(volumes, s.Mounts)
-		if readOnly {
-			s.Mounts = append(selfBindMounts(free), s.Mounts...)
+
+		if len(free) > 0 {
+			warn(describeUnmounted(free, spec.ImageDefaults))
 		}
+		s.Mounts = append(own, s.Mounts...)
 		return d.createCovered(session, covered)
 	}
+}
+
+// resolveDestinations returns mounts with the image's symlinks resolved in their destinations.
+func resolveDestinations(root string, mounts []specs.Mount) []specs.Mount {
+	mounts = slices.Clone(mounts)
+	for i, m := range mounts {
+		if resolved, err := continuity.RootPath(root, m.Destination); err == nil {
+			mounts[i].Destination = path.Join("/", strings.TrimPrefix(resolved, root))
+		}
+	}
+	return mounts
+}
+
+// keepVolumes returns mounts of directories below dir, which outlast the container. It copies those that are missing
+// from the root file system.
+func keepVolumes(ctx context.Context, root, dir string, volumes []imageVolume) ([]specs.Mount, error) {
+	var mounts []specs.Mount
+	for _, v := range volumes {
+		encloses := func(outer imageVolume) bool { return taskconfig.IsBelow(v.path, outer.path) }
+		if slices.ContainsFunc(volumes, encloses) {
+			continue
+		}
+
+		source := filepath.Join(dir, fmt.Sprintf("%.16x", sha256.Sum256([]byte(v.path))))
+		_, err := createFilled(source, 0o700, func(to string) error {
+			return seed.Volume{Root: to, Target: v.path}.Fill(ctx, seed.Mounted(root))
+		})
+		if err != nil {
+			return nil, fmt.Errorf("copy %q: %w", v.path, err)
+		}
+		mounts = append(mounts, bind(source, v.path, "rw", "nodev", "rprivate"))
+	}
+	return mounts, nil
+}
+
+// describeUnmounted returns the warning about volumes for which the job has no mount.
+func describeUnmounted(volumes []imageVolume, kept bool) string {
+	var paths []string
+	for _, v := range volumes {
+		paths = append(paths, strconv.Quote(v.path))
+	}
+
+	fate := "is deleted at each restart"
+	if kept {
+		fate = "survives restarts, but is deleted when the allocation is stopped, updated, moved or replaced"
+	}
+	return fmt.Sprintf("data in the image's VOLUME %.500s %s; to keep it, mount a volume there",
+		strings.Join(paths, ", "), fate)
 }
 
 // createVolumes creates the missing volume directories in a root file system.
@@ -159,69 +225,4 @@ func (v coveredVolume) create() error {
 		return err
 	}
 	return unix.Chmod(fmt.Sprintf("/proc/self/fd/%d", fd), v.mode)
-}
-
-// withVolumes creates missing named volumes and fills them with the image's content at their targets, as Docker does,
-// so that a non-root program finds a directory that it owns.
-func (d *Driver) withVolumes(o taskconfig.Options) oci.SpecOpts {
-	return func(ctx context.Context, c oci.Client, cc *containers.Container, _ *oci.Spec) error {
-		for _, m := range o.AllMounts() {
-			if m.Type != taskconfig.MountVolume || m.Mounted != "" {
-				continue
-			}
-			if err := d.ensureVolume(ctx, c, cc, m); err != nil {
-				return fmt.Errorf("config.%s: create volume %s: %w", m.Key, m.Source, err)
-			}
-		}
-		return nil
-	}
-}
-
-// ensureVolume atomically creates a named volume if it does not exist.
-func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.Container,
-	m taskconfig.MountOption) error {
-	dir := d.volumeDir(m.Source)
-	defer d.volumes.Lock(m.Source)()
-	if _, err := os.Lstat(dir); err == nil {
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
-		return err
-	}
-	tmp := filepath.Join(filepath.Dir(dir), ".new-"+filepath.Base(dir)) // a retry removes what a crash left
-	if err := errors.Join(os.RemoveAll(tmp), os.Mkdir(tmp, 0o700)); err != nil {
-		return err
-	}
-	defer os.RemoveAll(tmp) // a no-op after the rename
-	if err := os.Chmod(tmp, 0o755); err != nil {
-		return err
-	}
-	if !m.NoCopy {
-		mounts, err := c.SnapshotService(cc.Snapshotter).Mounts(ctx, cc.SnapshotKey)
-		if err == nil {
-			err = d.withRootFS(cc.ID, mounts, false, func(root string) error {
-				return copyInitial(root, m.Target,
-					tmp)
-			})
-		}
-		if err != nil {
-			return fmt.Errorf("copy %s from the image: %w", m.Target, err)
-		}
-	}
-	if d.cfg.VolumeCreated != nil {
-		defer d.cfg.VolumeCreated()
-	}
-	return os.Rename(tmp, dir)
-}
-
-// copyInitial copies a directory of an image with its owners and modes, if it exists.
-func copyInitial(root, target, to string) error {
-	from, err := continuity.RootPath(root, target) // resolves the image's symlinks within root
-	if err != nil {
-		return err
-	}
-	if fi, err := os.Lstat(from); err != nil || !fi.IsDir() {
-		return nil
-	}
-	return continuity.CopyDir(to, from)
 }

@@ -27,10 +27,11 @@ func TestMountPointsFollowNoLinks(t *testing.T) {
 
 func TestVolumeSeedingFollowsNoLinks(t *testing.T) {
 	linkswap.RunReadOnly(t, "root", "var/data/sub/file", func(dir string) error {
-		if err := copyInitial(dir+"/root", "/var/data", dir+"/volume"); err != nil {
+		mounts, err := keepVolumes(t.Context(), dir+"/root", dir+"/kept", []imageVolume{{path: "/var/data"}})
+		if err != nil {
 			return err
 		}
-		_, err := os.Lstat(dir + "/volume/sub")
+		_, err = os.Lstat(mounts[0].Source + "/sub")
 		return err
 	})
 }

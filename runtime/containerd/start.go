@@ -118,8 +118,11 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		return runtime.Started{}, err
 	}
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
+	var warnings []string
+	warn := func(text string) { warnings = append(warnings, text) }
+	so = append(so, d.withVolumes(spec, o, warn)) // before an empty volume is given to the task's user
 	so = append(so, d.withImageFiles(spec, ic.User, o.GroupAdd), d.withReadOnlyLogs(s, spec.Dirs.Alloc))
-	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly), d.withPropagation(s))
+	so = append(so, d.withImageVolumes(s, spec, ic.Volumes, o.ReadOnly, warn), d.withPropagation(s))
 	if spec.Secret {
 		so = append(so, d.withholdSecrets(id))
 		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)
@@ -146,7 +149,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err := d.startTask(ctx, spec.ID, cc, task); err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "start container %s", id)
 	}
-	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now()}, nil
+	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now(), Warning: strings.Join(warnings, "; ")}, nil
 }
 
 // createContainer creates a container under a lease with the same ID, which protects its snapshot in the meantime. The

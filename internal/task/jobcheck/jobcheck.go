@@ -46,7 +46,7 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 			case "containerd":
 				f.checkContainer()
 			case "exec":
-				f.rejectSubPaths()
+				f.rejectContainerMounts()
 				for _, p := range execconfig.Check(f.task.Config) {
 					f.reject("config."+p.Key, "%s", p.Text)
 				}
@@ -111,10 +111,13 @@ func (f *findings) checkContainer() {
 	}
 }
 
-func (f *findings) rejectSubPaths() {
+func (f *findings) rejectContainerMounts() {
 	for _, m := range f.task.VolumeMounts {
 		if m.SubPath != "" {
 			f.reject("volume_mount."+m.Volume+".sub_path", "is supported only for containers; mount the whole volume")
+		}
+		if m.CopyFromImage != nil && *m.CopyFromImage {
+			f.reject("volume_mount."+m.Volume+".copy_from_image", "is supported only for containers; remove it")
 		}
 	}
 }

@@ -234,6 +234,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	}
 	st.writeHolds(w)
 	st.writeProblems(w)
+	writeTaskWarnings(w, st.Allocations)
 	if err := st.writeScaling(w); err != nil {
 		return err
 	}

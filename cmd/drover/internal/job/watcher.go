@@ -265,7 +265,7 @@ func (w *jobWatcher) printEvents(x api.AllocListItem, quiet bool) {
 				continue
 			}
 			w.changedTasks[key] = true
-			if isNotable(e) {
+			if isNotable(e) || e.Type == state.TaskEventWarning {
 				w.printEvent(x, task, e)
 			}
 		}
