@@ -126,6 +126,9 @@ type VolumeCreateRequest struct {
 	Credentials string   `json:",omitempty"`
 
 	Backup *bool `json:",omitempty"` // false excludes the volume from off-site backups
+
+	// Unfilled keeps jobs off the volume until an archive has been imported into it.
+	Unfilled bool `json:",omitempty"`
 }
 
 // DescribesShare reports whether a field is set that applies only to a network share.

@@ -102,6 +102,7 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	if blocked {
 		view.Explanation = p.explanation(&out)
 	}
+	view.NewVolumes = out.plannedVolumes()
 	if row.StartsRuns() { // only show whether a run would fit
 		view.Placements = nil
 		view.Groups = slices.DeleteFunc(view.Groups, func(g state.GroupPlan) bool { return g.Unplaced == 0 })

@@ -9,12 +9,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// poolLedger tracks the pool volumes that the placements of a pass create.
+// poolLedger tracks the volumes that the placements of a pass create.
 type poolLedger struct {
 	snap      *state.Snapshot
 	used      map[string]int64              // reserved MiB by node; nil until needed
 	charged   map[string]int                // MiB that new volumes count against quotas, by namespace
-	templates map[poolRequest]*state.Volume // cache of Snapshot.NewPoolVolume
+	templates map[poolRequest]*state.Volume // cache of Snapshot.NewVolume
 	created   map[string]createdVolume      // by key
 	writers   map[string]placedWriters      // by key
 
@@ -53,17 +53,17 @@ func (jl *jobLayout) ledger() *poolLedger {
 	return jl.pools
 }
 
-// newVolumes returns the pool volumes that an allocation requests and that are not in the snapshot.
+// newVolumes returns the volumes that an allocation requests and that are not in the snapshot.
 func (jl *jobLayout) newVolumes(spec *groupSpec, index int) (volumes []*state.Volume) {
 	for i := range spec.volumes {
 		r := &spec.volumes[i]
-		if r.CapacityMB == 0 || jl == nil || jl.snap == nil {
+		if creates := r.CapacityMB > 0 || r.Create; !creates || jl == nil || jl.snap == nil {
 			continue
 		}
 		l, k := jl.ledger(), poolRequest{r, index}
 		v, known := l.templates[k]
 		if !known {
-			v = l.snap.NewPoolVolume(spec.job.Namespace, r, index)
+			v = l.snap.NewVolume(spec.job.Namespace, r, index)
 			l.templates[k] = v
 		}
 		if v != nil && !slices.ContainsFunc(volumes, func(o *state.Volume) bool { return o.Name == v.Name }) {
@@ -86,7 +86,7 @@ func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, del
 			continue
 		}
 		if c.placements == 0 || c.placements+delta == 0 {
-			l.used[c.nodeID] += int64(delta) * c.volume.Pool.CapacityMB
+			l.used[c.nodeID] += int64(delta) * c.volume.PoolMB()
 			l.charged[v.Namespace] += delta * c.volume.QuotaMB()
 		}
 		c.placements += delta
@@ -156,7 +156,7 @@ func newVolumesReason(spec *groupSpec, n *candidateNode) reason {
 	for _, v := range n.layout.newVolumes(spec, max(0, n.slot-1)) {
 		switch c := n.layout.pools.created[v.Key()]; {
 		case c.placements == 0:
-			capacity += v.Pool.CapacityMB
+			capacity += v.PoolMB()
 			charge += v.QuotaMB()
 		case c.nodeID != n.node.ID:
 			return volumeConflict{state.VolumeTrouble{
@@ -164,12 +164,15 @@ func newVolumesReason(spec *groupSpec, n *candidateNode) reason {
 				Remedy: "set per_alloc = true to give each allocation its own volume"}}
 		}
 	}
-	if capacity == 0 {
+	if capacity == 0 && charge == 0 {
 		return nil
 	}
 	l, namespace := n.layout.pools, spec.job.Namespace
 	trouble := l.snap.VolumeQuotaTrouble(namespace, l.charged[namespace]+charge)
-	return asReason(cmp.Or(trouble, storage.Trouble(n.node, capacity, l.used[n.node.ID])))
+	if trouble == nil && capacity > 0 {
+		trouble = storage.Trouble(n.node, capacity, l.used[n.node.ID])
+	}
+	return asReason(trouble)
 }
 
 func asReason(trouble *state.VolumeTrouble) reason {
@@ -229,13 +232,13 @@ func staysElsewhere(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) b
 	return primary != nil && primary.Drain == nil && snap.PrimaryFault(v) == ""
 }
 
-// mayBePooled reports whether a request is for a pool volume, or may create one. host is the node's volume of that
-// name.
+// mayBePooled reports whether a request is for a pool volume, or may create a volume. host is the node's volume of
+// that name.
 func mayBePooled(v *state.Volume, r *state.VolumeRequest, host state.HostVolume) bool {
 	if v != nil {
 		return v.Pool != nil
 	}
-	return r.CapacityMB > 0 && host == state.HostVolume{}
+	return (r.CapacityMB > 0 || r.Create) && host == state.HostVolume{}
 }
 
 // relocationReason handles a node other than the primary of a volume that has to leave its node. The volume is then not

@@ -34,6 +34,9 @@ func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 	if r := newVolumesReason(spec, n); r != nil {
 		out = append(out, r)
 	}
+	if r := volumeSetReason(spec, n); r != nil {
+		out = append(out, r)
+	}
 	if n.layout == nil || n.slot == 0 {
 		return out
 	}
@@ -88,12 +91,22 @@ func unpooledReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) r
 		}
 	}
 	switch {
-	case !has && !v.Named(): // a named volume is created on demand
+	case !has && !createdOnDemand(spec, v, n):
 		return noVolume{name, v.Type}
 	case volume.ReadOnly && spec.group.Writes(v.Name):
 		return readOnlyVolume{name, v.Name}
 	}
 	return nil
+}
+
+// createdOnDemand reports whether a request needs no volume on the node yet: it is for a named volume, or its tasks
+// wait for one that is being created.
+func createdOnDemand(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) bool {
+	if !r.Create || spec.volumeSnap == nil {
+		return r.Named()
+	}
+	v := spec.volumeSnap.Volume(volumeKey(spec, r, n))
+	return v != nil && v.Copy != nil && v.Copy.NodeID == n.node.ID
 }
 
 // withVolumes resolves the spec's volume names in a snapshot and returns the spec.

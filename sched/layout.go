@@ -20,6 +20,7 @@ type jobLayout struct {
 	system map[string]*systemSlots         // slots of the groups that run on every node
 	disks  map[string]map[int]string       // node with the sticky disk, by group and index
 	pools  *poolLedger                     // see ledger
+	sets   []*volumeSet                    // see volumeSets
 	quota  *jobQuota                       // nil if the job has no quota
 
 	writers map[string][]state.VolumeWriter // cache of the writers of shared volumes, by name
@@ -36,7 +37,7 @@ type valueKey struct {
 func newJobLayout(f *fleet, specs []*groupSpec) *jobLayout {
 	p := &jobLayout{
 		fleet: f, nodes: map[string]map[int]int{"": {}}, values: map[valueKey]map[string]int{},
-		keys: map[string][]valueKey{},
+		keys: map[string][]valueKey{}, sets: volumeSets(specs),
 	}
 	for _, spec := range specs {
 		group := spec.group.Name

@@ -26,7 +26,7 @@ func (g *TaskGroup) DockerFeature() string {
 			}
 		}
 	}
-	return ""
+	return g.volumeFeature()
 }
 
 // supervisionFeature is the part of DockerFeature that is in a task's restart and probe blocks.
@@ -50,7 +50,7 @@ func (t *Task) supervisionFeature() string {
 
 // dockerOption is the part of DockerFeature that is in a task's config block.
 func (t *Task) dockerOption() string {
-	for _, key := range []string{"docker_defaults", "domainname", "cpu_cfs_quota"} {
+	for _, key := range []string{"docker_defaults", "domainname", "node_timezone", "cpu_cfs_quota"} {
 		if t.Config[key] != nil {
 			return key
 		}

@@ -156,6 +156,10 @@ func (v validation) systemJob(j *Job) {
 				v.errorf("volume."+truncate(name, maxNameBytes)+".capacity",
 					"is not valid for a %s job, because a pool volume is on one node; use a host_volume", j.Type)
 			}
+			if g.Volumes[name].Create {
+				v.errorf("volume."+truncate(name, maxNameBytes)+".create",
+					"is not valid for a %s job, because the volume is on one node; use a host_volume", j.Type)
+			}
 			if g.Volumes[name].PerAlloc {
 				v.errorf("volume."+truncate(name, maxNameBytes)+".per_alloc",
 					"is not valid for a %s job, whose allocations each use their node's volume; remove it", j.Type)

@@ -44,6 +44,7 @@ func (v validation) volumes(volumes map[string]VolumeRequest) {
 			v.wideName(field+".source", r.Source, forbiddenInVolume)
 		}
 		v.poolRequest(field, &r)
+		v.creation(field, &r)
 		if r.Sticky && r.PerAlloc {
 			v.errorf(field+".sticky", "sticky and per_alloc are mutually exclusive; with per_alloc, each allocation "+
 				"always has its own volume")
@@ -121,6 +122,7 @@ func (v validation) volumeMounts(mounts []VolumeMount, g *TaskGroup) {
 		}
 		seen[at] = true
 		v.subPath(field+".sub_path", m.SubPath)
+		v.copyFrom(field+".copy_from", &m, g.Volumes[m.Volume])
 		switch m.PropagationMode {
 		case "", PropagationPrivate, PropagationToTask, PropagationBoth:
 		default:

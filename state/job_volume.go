@@ -71,6 +71,11 @@ type VolumeRequest struct {
 
 	// Group is the ID of the group that owns the volume's files and may write to them. From level 5 on.
 	Group *int `json:",omitempty"`
+
+	// Create lets the first placement create a directory volume, unless CapacityMB is set. From level 6 on.
+	Create bool `json:",omitempty"`
+	// FormerSources names the volumes that may hold its data instead. From level 6 on.
+	FormerSources *[]string `json:",omitempty"`
 }
 
 // VolumeMount mounts a volume of the group into a task.
@@ -84,6 +89,10 @@ type VolumeMount struct {
 	// CopyFromImage says whether an empty volume gets the image's files at Destination. If it is nil,
 	// Job.UsesImageDefaults decides. From level 6 on.
 	CopyFromImage *bool `json:",omitempty"`
+
+	// CopyFrom is a file or directory of the task's templates. A file is copied to the mounted path when its template
+	// has changed since the last copy. From level 6 on.
+	CopyFrom string `json:",omitempty"`
 }
 
 // Propagation modes, for mounts that are later created below a volume.
@@ -106,7 +115,11 @@ func (v *VolumeRequest) SourceOf(index int) string {
 
 // Writes reports whether a task of the group may write to one of its volumes.
 func (g *TaskGroup) Writes(volume string) bool {
-	writes := func(m VolumeMount) bool { return m.Volume == volume && !m.ReadOnly }
+	writes := func(m VolumeMount) bool {
+		seeds := m.CopyFromImage != nil && *m.CopyFromImage
+		prepares := g.Volumes[volume].Create && (seeds || m.SubPath != "")
+		return m.Volume == volume && (!m.ReadOnly || prepares || m.CopyFrom != "")
+	}
 	return !g.Volumes[volume].ReadOnly && g.Volumes[volume].At == "" && slices.ContainsFunc(g.Tasks, func(t Task) bool {
 		return slices.ContainsFunc(t.VolumeMounts, writes)
 	})
@@ -232,11 +245,12 @@ func (v *VolumeRequest) withoutPoolSettings() VolumeRequest {
 	return r
 }
 
-// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes, and also clears Backup.
+// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes, and also clears Backup and
+// FormerSources.
 func withoutPoolSettings(volumes map[string]VolumeRequest) map[string]VolumeRequest {
 	volumes = maps.Clone(volumes)
 	for name, r := range volumes {
-		r.Backup = nil
+		r.Backup, r.FormerSources = nil, nil
 		volumes[name] = r.withoutPoolSettings()
 	}
 	return volumes

@@ -76,6 +76,10 @@ type PlanView struct {
 	Later []PlannedCopy `json:",omitempty"` // allocations that later steps of the rollout replace
 
 	Preemptions []PreemptedCopy `json:",omitempty"` // allocations of other jobs that would be preempted
+
+	// NewVolumes has the ID of the node on which each volume would be created empty, by name, or "" if no node fits.
+	// It is set for jobs that use volume.create, and omits per_alloc volumes.
+	NewVolumes map[string]string `json:",omitempty"`
 }
 
 // PreemptedCopy is a lower-priority allocation that would be preempted.

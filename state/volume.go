@@ -50,6 +50,9 @@ type Volume struct {
 	// Chosen is the restore generation in which it was accepted nevertheless. From level 5 on.
 	Sent   bool   `json:",omitempty"`
 	Chosen uint64 `json:",omitempty"`
+
+	// Unfilled is set while no job may use a new volume, because its first import is due. From level 6 on.
+	Unfilled bool `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.
@@ -78,6 +81,14 @@ func (v *Volume) Key() string {
 
 // RequestedMB returns the larger of the volume's two capacity requests.
 func (v *Volume) RequestedMB() int64 { return max(v.CapacityMinMB, v.CapacityMaxMB) }
+
+// PoolMB returns the space that the volume reserves in a storage pool.
+func (v *Volume) PoolMB() int64 {
+	if v.Pool == nil {
+		return 0
+	}
+	return v.Pool.CapacityMB
+}
 
 // VolumeDir is a directory on a node that holds or held a volume.
 type VolumeDir struct {
@@ -141,6 +152,9 @@ func (s *Snapshot) VolumesIndex() uint64 {
 func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) {
 	if v.Remote() {
 		return s.remoteUsers(v)
+	}
+	if s.awaitedByAllocs(v) {
+		return s.VolumeUsersOn(v.Key(), v.Copy.NodeID)
 	}
 	return s.VolumeUsersOn(v.Key(), v.NodeID)
 }

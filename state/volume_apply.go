@@ -35,6 +35,9 @@ func (c CreateVolume) info() commandInfo {
 		if c.Volume.NoBackup {
 			s.level = feature.Backups
 		}
+		if c.Volume.Unfilled {
+			s.level = feature.Docker
+		}
 	}
 	return s
 }
@@ -101,6 +104,9 @@ func (v *Volume) Validate() error {
 	}
 	if mode, err := strconv.ParseUint(v.Mode, 8, 32); v.Mode != "" && (err != nil || mode > 0o7777) {
 		check.errorf("parameters.mode", "must be octal, such as 0750, got %q", truncate(v.Mode, maxNameBytes))
+	}
+	if v.Unfilled && v.Remote() {
+		check.errorf("unfilled", "is not valid for shares and CSI volumes, which cannot be imported")
 	}
 	check.networkVolume(v)
 	check.between("parameters.uid", v.UID, 0, 1<<31-1, "")
@@ -420,6 +426,8 @@ func (c TendVolume) apply(t *tx) (any, error) {
 		t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == c.Dir })
 	case v.Copy == nil || v.Copy.Dir != c.Dir: // the report is for a cancelled operation
 		return Done{Index: t.index}, nil
+	case c.Problem != "" && t.next.awaitedByAllocs(old):
+		v.Problem = truncate(c.Problem, maxTextBytes)
 	case c.Problem != "":
 		t.next.abortMove(&v, truncate(c.Problem, maxTextBytes))
 	case c.Path != "":

@@ -155,7 +155,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	name := r.SourceOf(index)
 	key := s.VolumeKey(k.Namespace, name, r.Named())
 	awaited := cmp.Or(s.requestRestoreTrouble(n, k.Namespace, key, r), s.dataTrouble(key),
-		s.pendingTrouble(key, n.ID), s.interpolatedImageTrouble(n, k, group, index, r))
+		s.pendingTrouble(key, n.ID), s.interpolatedImageTrouble(n, k, group, index, r), s.creationTrouble(n, key, r))
 	if conflict := cmp.Or(s.scopeConflict(n, k.Namespace, key, r), awaited); conflict != nil {
 		return conflict
 	}
@@ -178,7 +178,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	case v.NodeID != "" && v.Copy != nil:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being copied to node %s", name, s.nodeName(v.Copy.NodeID)),
 			"wait for the move to finish: " + suggest.Command("volume status", k.Namespace, name)}
-	case v.NodeID != n.ID:
+	case !v.mountableOn(n.ID, r):
 		return s.volumeElsewhere(v)
 	}
 	mode := r.accessMode(v)

@@ -142,6 +142,8 @@ type VolumeScope struct {
 	Foreign []string `json:",omitempty"`
 	// Types has the type of each volume that a node must mount before a task can use it, by key.
 	Types map[string]string `json:",omitempty"`
+	// NewDirs has the directory of each volume with VolumeRequest.Create that is being created, by key.
+	NewDirs map[string]string `json:",omitempty"`
 }
 
 // Type returns the type of a volume that a node must mount before a task can use it, or "" for a plain directory.
@@ -209,6 +211,7 @@ func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
 		}
 		scope.Types[v.Key()] = v.Type()
 	}
+	scope.NewDirs = s.newDirs(j, g)
 	return scope
 }
 

@@ -311,10 +311,10 @@ func (s *Snapshot) NewPoolVolume(namespace string, r *VolumeRequest, index int) 
 		Pool: &PoolVolume{CapacityMB: r.CapacityMB, Policy: r.Policy()}, NoBackup: r.NoBackup()}
 }
 
-// newPoolVolumes returns the volumes that the placement of an allocation creates.
-func (v *planVerifier) newPoolVolumes(index int) (created []*Volume) {
+// newVolumes returns the volumes that the placement of an allocation creates.
+func (v *planVerifier) newVolumes(index int) (created []*Volume) {
 	for i := range v.volumes {
-		next := v.tx.next.NewPoolVolume(v.job.Namespace, &v.volumes[i], index)
+		next := v.tx.next.NewVolume(v.job.Namespace, &v.volumes[i], index)
 		if next != nil && !slices.ContainsFunc(created, func(o *Volume) bool { return o.Name == next.Name }) {
 			created = append(created, next)
 		}
@@ -327,15 +327,14 @@ func (v *planVerifier) newPoolVolumes(index int) (created []*Volume) {
 func (v *planVerifier) checkNewVolumes(n *Node, index int) string {
 	var capacity int64
 	charged := 0
-	for _, next := range v.newPoolVolumes(index) {
-		capacity += next.Pool.CapacityMB
+	for _, next := range v.newVolumes(index) {
+		capacity += next.PoolMB()
 		charged += next.QuotaMB()
 	}
-	if capacity == 0 {
-		return ""
-	}
-	if err := v.tx.next.checkPoolCapacity(n.ID, capacity); err != nil {
-		return err.Error()
+	if capacity > 0 {
+		if err := v.tx.next.checkPoolCapacity(n.ID, capacity); err != nil {
+			return err.Error()
+		}
 	}
 	if trouble := v.tx.next.VolumeQuotaTrouble(v.job.Namespace, charged); trouble != nil {
 		return trouble.Text
@@ -345,11 +344,15 @@ func (v *planVerifier) checkNewVolumes(n *Node, index int) string {
 
 // createVolumes stores the volumes that a new allocation requests and that do not exist yet.
 func (v *planVerifier) createVolumes(a *Alloc) {
-	for _, next := range v.newPoolVolumes(a.Index) {
-		id := sha256.Sum256([]byte(a.ID + next.Key()))
-		next.NodeID = a.NodeID
-		next.Pool = poolvolume.New(hex.EncodeToString(id[:16]), next.Pool.CapacityMB, next.Pool.Policy, a.NodeID,
-			v.tx.poolStep())
+	for _, next := range v.newVolumes(a.Index) {
+		if next.Pool == nil {
+			next.Copy = firstDirectory(next, a)
+		} else {
+			id := sha256.Sum256([]byte(a.ID + next.Key()))
+			next.NodeID = a.NodeID
+			next.Pool = poolvolume.New(hex.EncodeToString(id[:16]), next.Pool.CapacityMB, next.Pool.Policy, a.NodeID,
+				v.tx.poolStep())
+		}
 		v.tx.claimVolume(next.Key(), next.Namespace)
 		v.tx.putVolume(next)
 	}
@@ -375,6 +378,10 @@ func (t *tx) configureVolumes(old, j *Job) error {
 	if t.next.meta.Level < feature.PoolVolumes {
 		return nil
 	}
+	if err := t.next.checkVolumesKept(old, j); err != nil {
+		return err
+	}
+
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for _, label := range sortedKeys(g.Volumes) {

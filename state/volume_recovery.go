@@ -14,7 +14,7 @@ import (
 // AwaitsData reports whether no job may use the volume with a key, because it would be empty by accident. The volume
 // need not exist.
 func (s *Snapshot) AwaitsData(key string) bool {
-	return s.VolumeOwner(key).DataLost || s.awaitsImage(key) || s.AwaitsRestore(key)
+	return s.VolumeOwner(key).DataLost || s.awaitsImage(key) || s.AwaitsRestore(key) || s.awaitsFill(key)
 }
 
 // awaitsImage reports whether the volume with a key must not be created, because another cluster's image has its name.
@@ -35,7 +35,7 @@ func (s *Snapshot) checkNoImage(key string) error {
 	return fmt.Errorf("%s; %s: %w", trouble.Text, trouble.Remedy, ErrConflict)
 }
 
-// dataTrouble explains VolumeOwner.DataLost, awaitsImage or Volume.Missing, or returns nil.
+// dataTrouble explains VolumeOwner.DataLost, awaitsImage, Volume.Missing or Volume.Unfilled, or returns nil.
 func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	o, v := s.VolumeOwner(key), s.Volume(key)
 	if v != nil && v.Missing {
@@ -43,6 +43,10 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 			suggest.Command("volume delete --force", v.Namespace, v.Name)
 		return &VolumeTrouble{fmt.Sprintf("the directory of volume %q is missing on node %s", v.Name,
 			s.nodeName(v.NodeID)), "put it back" + cmp.Or(s.orRecover(v), giveUp)}
+	}
+	if s.awaitsFill(key) {
+		return &VolumeTrouble{fmt.Sprintf("volume %q has not been filled yet", v.Name), "repeat the `drover apply` " +
+			"that created it, or start without its files: " + suggest.Command("volume allow-empty", v.Namespace, v.Name)}
 	}
 	if !o.DataLost && !s.awaitsImage(key) {
 		return nil
@@ -83,7 +87,7 @@ func (s *Snapshot) interpolatedImageTrouble(n *Node, k JobKey, group string, ind
 // noteDataLoss makes the jobs of a volume that is being deleted wait, if it is deleted because its data is unavailable.
 func (t *tx) noteDataLoss(v *Volume) {
 	s := t.next
-	if s.meta.Level < feature.VolumeRecovery || v == nil || v.NodeID == "" {
+	if s.meta.Level < feature.VolumeRecovery || v == nil || v.NodeID == "" || v.Unfilled {
 		return
 	}
 
@@ -303,6 +307,7 @@ func (c ResumeVolume) apply(t *tx) (any, error) {
 		t.putVolume(v)
 	}
 	t.clearDataLoss(c.Key)
+	t.markFilled(c.Key)
 	if o := *t.next.VolumeOwner(c.Key); o.FoundImage != "" {
 		o.FoundImage, o.ImageDeclined = "", true
 		t.putOwner(&o)

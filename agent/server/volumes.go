@@ -84,6 +84,8 @@ type volumeOp struct {
 	addr   string
 	order  api.VolumeOrder
 	result *state.TendVolume
+	// problem is the stored failure of a creation that is retried, because allocations wait for it.
+	problem string
 }
 
 // pendingVolumeOps returns the pending operations of a volume. Operations on an offline node wait for it, except that a
@@ -91,6 +93,9 @@ type volumeOp struct {
 func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
 	if c := v.Copy; c != nil {
 		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
+		if len(snap.VolumeUsers(v)) > 0 {
+			op.problem = v.Problem
+		}
 		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
 		if from != nil {
 			op.order.FromAddr = from.PeerAddr
@@ -140,6 +145,10 @@ func (c *volumeController) run(ctx context.Context, op volumeOp) error {
 			return nil
 		}
 	}
+	if update.Problem != "" && update.Problem == op.problem {
+		return nil
+	}
+
 	update.Term, update.Time = c.number, c.clock.Now()
 	update.Name, update.Dir = op.order.Name, op.order.Dir
 	if _, _, err := c.s.commit(ctx, *update); err != nil {

@@ -219,7 +219,7 @@ func undefinedVolumes(snap *state.Snapshot, job *state.Job) map[string]string {
 		for _, r := range g.Volumes {
 			for _, name := range r.Names(g.MaxCount()) {
 				key := snap.VolumeKey(job.Namespace, name, false)
-				if r.CapacityMB == 0 && snap.Volume(key) == nil && !snap.OffersHostVolume(key) {
+				if r.CapacityMB == 0 && !r.Create && snap.Volume(key) == nil && !snap.OffersHostVolume(key) {
 					names[key] = name
 				}
 			}

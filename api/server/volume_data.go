@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -424,6 +425,10 @@ func importVolume(c *call) (*api.VolumeReplaced, error) {
 		}
 		return res, on.explain(err)
 	})
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Cause == cause.NotEmpty && e.row.Unfilled {
+		// Imports are atomic, so an earlier one was complete and only its response was lost.
+		err = errs.First(c.resumeAfterImport(e.owner.Key), err)
+	}
 	if err != nil {
 		return nil, err
 	}

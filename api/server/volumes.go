@@ -119,7 +119,7 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 
 	v := &state.Volume{
 		Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
-		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB,
+		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB, Unfilled: req.Unfilled,
 	}
 	if requested := c.query.Get("namespace"); requested != "" && requested != namespace {
 		return nil, api.NewError(api.CodeInvalid, "",

@@ -88,4 +88,6 @@ const (
 	UnknownField  Code = "unknown_field"
 	IndexMismatch Code = "index_mismatch"
 	UnsetVariable Code = "unset_variable"
+	NotEmpty      Code = "not_empty"
+	Importing     Code = "importing" // another import into the volume is in progress
 )

@@ -84,7 +84,7 @@ func sharingVolumes(users []volumeUser) (sets [][]volumeUser) {
 // group also needs another volume, which is planned for the node shared.
 func (c *checker) checkPerAllocVolumes(u volumeUser, shared *state.Node) {
 	for _, v := range c.snap.VolumeRequests(u.job, u.group) {
-		if !v.PerAlloc || v.CapacityMB > 0 { // the placement creates a volume with a capacity
+		if !v.PerAlloc || v.CapacityMB > 0 || v.Create { // the placement creates those
 			continue
 		}
 		for i := range min(u.group.Count, maxPerAllocVolumes) {

@@ -9,6 +9,10 @@ import (
 
 // reportAwaitedData reports a volume that no job may use, because it would be empty by accident.
 func (i inspector) reportAwaitedData() {
+	if i.v.Unfilled { // see inspectNew
+		return
+	}
+
 	allow := i.suggest("Start without the data", "allow-empty")
 	if i.v.Pool.ImageFound {
 		i.problem("a node has data of this volume from an earlier installation",
@@ -22,6 +26,18 @@ func (i inspector) reportAwaitedData() {
 	restore.Command += " FILE"
 	i.problem("volume is waiting for a restore", "Its data was lost, so it is empty, and no job may use it.",
 		append(i.suggestRestore(), restore, allow)...)
+}
+
+// inspectNew reports a volume whose creation keeps failing, or that lacks its first files. v may be nil.
+func (i inspector) inspectNew(v *state.Volume) {
+	switch {
+	case v == nil, v.Deleted:
+	case v.NodeID == "" && v.Copy != nil && v.Problem != "":
+		i.problem("volume cannot be created", fmt.Sprintf("Node %s reports: %s.", i.nodeName(v.Copy.NodeID), v.Problem))
+	case v.Unfilled:
+		i.warn("volume has not been filled", "No job may use it yet. If the `drover apply` that created it was "+
+			"interrupted, run it again.")
+	}
 }
 
 // suggestRestore returns nothing unless an off-site backup has the volume.

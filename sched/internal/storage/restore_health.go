@@ -46,6 +46,7 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 		if len(o.Unlisted) > 0 {
 			i.inspectUnlisted(o.Key)
 		}
+		i.inspectNew(p.snap.Volume(o.Key))
 		if !p.snap.AwaitsData(o.Key) {
 			i.inspectPending(o)
 			i.inspectLostDirectory(o)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/archive"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
@@ -163,8 +164,8 @@ func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.R
 // startImport adds a volume to m.importing.
 func (m *Manager) startImport(key string) error {
 	if _, busy := m.importing.LoadOrStore(key, true); busy {
-		return api.NewError(api.CodeConflict, "try again when it has finished",
-			"another import into volume %s is in progress", key)
+		return &api.Error{Code: api.CodeConflict, Cause: cause.Importing, Next: "try again when it has finished",
+			Message: fmt.Sprintf("another import into volume %s is in progress", key)}
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/undoname"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
@@ -91,6 +92,7 @@ func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (ou
 // apiError gives an error the code that tells a user what to do about it.
 func apiError(req *api.VolumeDataRequest, err error) error {
 	var known *api.Error
+	var why cause.Code
 	code, next := api.CodeUnavailable, "see the log of the agent on the volume's node"
 	switch {
 	case err == nil, errors.As(err, &known), errors.Is(err, context.Canceled):
@@ -102,6 +104,7 @@ func apiError(req *api.VolumeDataRequest, err error) error {
 	case errors.Is(err, volumes.ErrNotEmpty):
 		code, next = api.CodeConflict, "import into a new volume, or into a pool volume, which keeps its data as a "+
 			"snapshot"
+		why = cause.NotEmpty
 	case errors.Is(err, pool.ErrNotFound), errors.Is(err, fs.ErrNotExist):
 		code, next = api.CodeNotFound, ""
 	case errors.Is(err, pool.ErrExist):
@@ -115,7 +118,7 @@ func apiError(req *api.VolumeDataRequest, err error) error {
 	if req.PoolID != "" { // users know the volume by its name
 		text = strings.ReplaceAll(text, req.PoolID, req.Key)
 	}
-	return api.NewError(code, next, "%s", text)
+	return &api.Error{Code: code, Next: next, Message: text, Cause: why}
 }
 
 // create takes a snapshot at a user's request.

@@ -139,6 +139,9 @@ func describeAwaitedData(v *api.VolumeView) string {
 	if v.RestoreCommand != "" {
 		text += "\n  To restore its off-site backup: " + v.RestoreCommand
 	}
+	if v.Unfilled {
+		text = "It has not been filled, so no job may use it yet.\n  To fill it, repeat `drover apply`."
+	}
 	if v.Pool != nil && v.Pool.ImageFound {
 		text = "A node has data of this name from an earlier installation.\n  To use it: " + command("adopt")
 	}
