@@ -15,6 +15,8 @@ type desiredState struct {
 	floatingIPs []netip.Addr            // the floating IPs of the site
 	redirected  map[uint16][]netip.Addr // the node's addresses, by the port that is redirected on them
 	regions     regionRules
+
+	translations map[translationKey]hostPort // the elements of the maps among sets
 }
 
 // backends lists the endpoints of a service address. Each slot gets an equal share of the connections.
@@ -37,7 +39,7 @@ func (h hostPort) String() string { return netip.AddrPortFrom(netip.AddrFrom4(h.
 func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState {
 	d := desiredState{services: make(map[hostPort]backends, len(table.Services)+2*len(pods)),
 		sets:       map[string][]setKey{},
-		redirected: map[uint16][]netip.Addr{}}
+		redirected: map[uint16][]netip.Addr{}, translations: map[translationKey]hostPort{}}
 	hosts := make(map[int]netip.Addr, len(table.Nodes))
 	for _, n := range table.Nodes {
 		hosts[n.Number] = table.Addr(n.Number, 0)
@@ -50,6 +52,7 @@ func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState 
 	}
 	for _, s := range table.Services {
 		d.addService(cfg, table, s, hosts)
+		d.addReplicas(cfg, table, &s)
 	}
 	for _, p := range pods {
 		d.add(setPods, cfg.podAddr(p.Slot), cfg.podAddr(p.Slot))
@@ -127,22 +130,29 @@ func (d *desiredState) publish(cfg Config, p Pod) {
 			ip = cfg.HostIP
 		}
 
-		to := backends{slots: []hostPort{newHostPort(cfg.podAddr(p.Slot), port.To)}}
-		d.redirect(cfg, ip, port.HostPort, to)
+		to := newHostPort(cfg.podAddr(p.Slot), port.To)
+		for _, a := range d.claimPort(cfg, ip, port.HostPort) {
+			d.forward(port.Protocol, newHostPort(a, port.HostPort), to)
+		}
 		if cfg.policy.sites && ip == cfg.HostIP {
-			d.services[newHostPort(cfg.podAddr(0), port.HostPort)] = to
+			d.forward(port.Protocol, newHostPort(cfg.podAddr(0), port.HostPort), to)
 		}
 	}
 }
 
 // redirect forwards a port of the node to the given backends.
 func (d *desiredState) redirect(cfg Config, ip netip.Addr, port int, to backends) {
+	for _, a := range d.claimPort(cfg, ip, port) {
+		d.services[newHostPort(a, port)] = to
+	}
+}
+
+// claimPort records that a port of the node is redirected, and returns the addresses to redirect it on.
+func (d *desiredState) claimPort(cfg Config, ip netip.Addr, port int) []netip.Addr {
 	addrs := []netip.Addr{ip.Unmap()}
 	if ip == cfg.HostIP {
 		addrs = append(addrs, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
 	}
-	for _, a := range addrs {
-		d.services[newHostPort(a, port)] = to
-	}
 	d.redirected[uint16(port)] = append(d.redirected[uint16(port)], addrs...)
+	return addrs
 }

@@ -43,21 +43,24 @@ func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []Pod, ow
 // divert sends the connections of local pods to a remote pod's published ports through the pod network. They would
 // otherwise be masqueraded, and pass as external traffic.
 func (d *desiredState) divert(cfg Config, table *state.NetTable, p state.IsolatedPod, own []netip.Addr) {
-	add := func(ip netip.Addr, published uint16, port int) {
+	add := func(ip netip.Addr, published netip.AddrPort) {
 		if !ip.IsValid() || slices.Contains(own, ip) {
 			return // a host network may have the same address on every node
 		}
-		from := newHostPort(ip, int(published))
-		d.services[from] = backends{slots: []hostPort{newHostPort(state.PodAddr(cfg.Range, p.Node, p.Slot), port)}}
+		from, pod := newHostPort(ip, int(published.Port())), state.PodAddr(cfg.Range, p.Node, p.Slot)
+		d.forward("", from, newHostPort(pod, p.Ports[published]))
+		if port, found := p.UDPPorts[published]; found {
+			d.forward(state.PortUDP, from, newHostPort(pod, port))
+		}
 		d.sets[setDiverted] = append(d.sets[setDiverted], setKey(from.bytes()))
 	}
 
-	for published, port := range p.Ports {
+	for published := range p.Ports {
 		if p.Node != cfg.Number && !table.Remote(p.Node) { // here, another site's address belongs to another machine
-			add(published.Addr(), published.Port(), port)
+			add(published.Addr(), published)
 		}
 		if n := table.Node(p.Node); n != nil && (published.Addr() == n.HostIP || published.Addr() == n.Public) {
-			add(n.Public, published.Port(), port)
+			add(n.Public, published)
 		}
 	}
 }

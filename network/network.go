@@ -51,7 +51,7 @@ type Config struct {
 type Pod struct {
 	AllocID string
 	Slot    int               // determines the address; see state.PodAddr
-	Ports   []state.AllocPort // published for TCP and UDP: HostIP:HostPort is forwarded to port To of the pod
+	Ports   []state.AllocPort // published: HostIP:HostPort is forwarded to port To of the pod
 
 	Upstreams []Upstream     // the services that the pod reaches through localhost
 	Callers   *state.Callers // the network policy, which never blocks nodes; nil allows all callers
@@ -61,6 +61,8 @@ type Pod struct {
 	// These select the pod's element of state.NetTable.Access.
 	JobID, Group string
 	JobVersion   uint64
+
+	DockerDNS bool // the node's DNS server is also reachable at 127.0.0.11
 }
 
 // Network is the pod network of one node. It is safe for concurrent use.

@@ -33,6 +33,9 @@ func sets() []nft.Set {
 	return []nft.Set{
 		nft.Slots("slots"),
 		{Name: "services", KeyType: addressAndPort, KeySize: 8, ValueType: nft.Verdict, ValueSize: 16},
+		{Name: mapReplicas, KeyType: nft.TypeAddress, KeySize: 4, ValueType: nft.TypeAddress, ValueSize: 4},
+		{Name: mapTCPPorts, KeyType: addressAndPort, KeySize: 8, ValueType: addressAndPort, ValueSize: 8},
+		{Name: mapUDPPorts, KeyType: addressAndPort, KeySize: 8, ValueType: addressAndPort, ValueSize: 8},
 		{Name: setPods, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
 		{Name: setHostTCP, KeyType: addressAndPort, KeySize: 8},
 		{Name: setHostUDP, KeyType: addressAndPort, KeySize: 8},
@@ -139,6 +142,9 @@ func (c Config) dnatRules() []nft.Rule {
 	return []nft.Rule{
 		nft.Join(notFromPod, tcp, nft.KnownPort(setDiverted, nft.Destination), nft.Return),
 		nft.Join(notFromPod, udp, nft.KnownPort(setDiverted, nft.Destination), nft.Return),
+		nft.MapAddress(mapReplicas),
+		nft.Join(tcp, nft.NotTo(setHostTCP), nft.MapPort(mapTCPPorts)),
+		nft.Join(udp, nft.NotTo(setHostUDP), nft.MapPort(mapUDPPorts)),
 		nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
 		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services")),
 	}

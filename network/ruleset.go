@@ -66,14 +66,7 @@ func (r *ruleset) apply(desired desiredState) error {
 	if len(changed) == 0 {
 		return nil
 	}
-	err = r.conn.ForgetUDP(func(f nft.Flow) bool {
-		original := newHostPort(f.Asked.Addr(), int(f.Asked.Port()))
-		backend := newHostPort(f.Answered.Addr(), int(f.Answered.Port()))
-		if _, host := slices.BinarySearch(desired.sets[setHostUDP], setKey(original.bytes())); host {
-			return backend != original
-		}
-		return changed[original] && !slices.Contains(desired.services[original].slots, backend)
-	})
+	err = r.conn.ForgetUDP(func(f nft.Flow) bool { return desired.isStale(f, changed) })
 	if err != nil {
 		return fmt.Errorf("move UDP clients to new endpoints: %w", err)
 	}
@@ -180,23 +173,26 @@ func (d *elementDiff) diffSets(current, want map[string][]setKey) {
 		}
 		for _, m := range old {
 			if _, ok := slices.BinarySearch(updated, m); !ok {
-				d.replace(set.Name, nft.Element{Key: []byte(m)}, nft.Element{})
-				d.markHostPortChanged(set.Name, m)
+				d.replace(set.Name, nft.Element{Key: m.element(set).Key}, nft.Element{})
+				d.markChanged(set.Name, m)
 			}
 		}
 		for _, m := range updated {
 			if _, ok := slices.BinarySearch(old, m); !ok {
-				d.replace(set.Name, nft.Element{}, nft.Element{Key: []byte(m)})
-				d.markHostPortChanged(set.Name, m)
+				d.replace(set.Name, nft.Element{}, m.element(set))
+				d.markChanged(set.Name, m)
 			}
 		}
 	}
 }
 
-// markHostPortChanged records that a host process has taken or released a UDP port.
-func (d *elementDiff) markHostPortChanged(set string, m setKey) {
-	if set == setHostUDP {
+// markChanged records a change of a set that decides where UDP flows go.
+func (d *elementDiff) markChanged(set string, m setKey) {
+	switch set {
+	case setHostUDP, mapUDPPorts:
 		d.changed[decodeHostPort([]byte(m))] = true
+	case mapReplicas:
+		d.changed[hostPort{ip: [4]byte([]byte(m))}] = true
 	}
 }
 
@@ -328,7 +324,7 @@ func (state *rulesetState) addElement(set string, e nft.Element) {
 		s.slots[i] = decodeHostPort(e.Value)
 		state.services[decodeHostPort(e.Key)] = s
 	default:
-		state.sets[set] = append(state.sets[set], setKey(e.Key))
+		state.sets[set] = append(state.sets[set], setKey(e.Key)+setKey(e.Value))
 	}
 }
 

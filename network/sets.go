@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
 
@@ -32,8 +33,15 @@ const (
 )
 
 // setKey is an element of an nftables set in the kernel's encoding: one or two addresses, which a port may
-// follow.
+// follow. In a map, the value follows the key.
 type setKey string
+
+func (k setKey) element(set nft.Set) nft.Element {
+	if set.ValueSize == 0 {
+		return nft.Element{Key: []byte(k)}
+	}
+	return nft.Element{Key: []byte(k[:set.KeySize]), Value: []byte(k[set.KeySize:])}
+}
 
 func (k setKey) String() string {
 	var out []string

@@ -38,11 +38,14 @@ func (d *desiredState) addUpstreams(cfg Config, p Pod, table *state.NetTable, ho
 
 // writeUpstreamRules writes the rules inside a pod's namespace.
 func (n *Network) writeUpstreamRules(p Pod, ns netns.NsHandle) error {
-	if len(p.Upstreams) == 0 {
+	if len(p.Upstreams) == 0 && !p.DockerDNS {
 		return nil
 	}
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	dnat := chainSpec{Chain: nft.Chain{Name: "lead", Kind: "nat", Hook: unix.NF_INET_LOCAL_OUT, Priority: -100}}
+	if p.DockerDNS {
+		dnat.rules = dockerResolverRules()
+	}
 	for _, u := range p.Upstreams {
 		dnat.rules = append(dnat.rules, nft.Join(nft.In(nft.Destination, loopback), nft.Protocol(unix.IPPROTO_TCP),
 			nft.To(uint16(u.Port)), nft.Lead(n.cfg.upstreamAddr(p.Slot))))
@@ -51,4 +54,14 @@ func (n *Network) writeUpstreamRules(p Pod, ns netns.NsHandle) error {
 		nft.Join(nft.OutBy("eth0"), nft.In(nft.Source, loopback), nft.From(n.cfg.podAddr(p.Slot))),
 	}}
 	return withPodRules(ns, func(conn *nft.Conn) error { return commitPodChains(conn, dnat, snat) })
+}
+
+// dockerResolverRules returns the rules that send queries for Docker's embedded DNS server to the node's.
+func dockerResolverRules() (rules []nft.Rule) {
+	embedded := nft.In(nft.Destination, netip.MustParsePrefix("127.0.0.11/32"))
+	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		rules = append(rules, nft.Join(embedded, nft.Protocol(protocol), nft.To(dnsPort),
+			nft.Lead(netip.MustParseAddr(state.ResolverAddr))))
+	}
+	return rules
 }

@@ -34,7 +34,12 @@ func indexAliases(table *state.NetTable) map[aliasKey][]*state.NetAliases {
 func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job string) (a Answer, found bool) {
 	name := strings.TrimSuffix(strings.ToLower(q.Name), ".")
 	name = strings.TrimSuffix(name, "."+strings.ToLower(namespace)+"."+Domain) // the search domain
-	entries := z.aliases[aliasKey{namespace, job, name}]
+	key := aliasKey{namespace, job, name}
+	if replicas, found := z.findReplicas(key); found {
+		return z.answerReplicas(q, from, replicas), true
+	}
+
+	entries := z.aliases[key]
 	if len(entries) == 0 || q.Qtype == dns.TypeSRV {
 		return Answer{}, false
 	}

@@ -64,7 +64,7 @@ func (z *Zone) findMember(name, namespace string) (target, bool) {
 	}
 
 	named := func(e state.Endpoint) bool { return e.Hostname == host }
-	pods := selectEndpoints(s, named)
+	pods := selectMembers(s, named)
 	return members(s, pods), len(pods) > 0 || slices.ContainsFunc(s.Catalog.Unready, named)
 }
 
@@ -88,6 +88,15 @@ func (z *Zone) findPort(name, namespace string) (target, bool) {
 	t := serviceTarget(&narrowed)
 	t.onePort = true
 	return t, len(pods) > 0
+}
+
+// selectMembers is like selectEndpoints, but for the name of one member, which lasts until the member has stopped or
+// its replacement is published.
+func selectMembers(s *state.NetService, named func(state.Endpoint) bool) []state.Endpoint {
+	if pods := selectEndpoints(s, named); pods != nil || s.Catalog == nil {
+		return pods
+	}
+	return selectEndpoints(&state.NetService{Endpoints: s.Catalog.Stopping}, named)
 }
 
 func selectEndpoints(s *state.NetService, match func(state.Endpoint) bool) (pods []state.Endpoint) {

@@ -237,7 +237,7 @@ func (z *Zone) find(name, namespace string) (target, bool) {
 	named := func(e state.Endpoint) bool {
 		return addr.IsValid() && z.addr(e) == addr || label == strconv.Itoa(e.Index)
 	}
-	pods := selectEndpoints(s, named)
+	pods := selectMembers(s, named)
 	if pods == nil {
 		pods = unreadyMembers(s, named)
 	}

@@ -266,10 +266,22 @@ func immediate(into uint32, v []byte) Rule {
 }
 
 func translate(kind uint32, a netip.Addr) Rule {
-	return Join(immediate(reg0, a.AsSlice()),
-		expression("nat", uint32Attr(unix.NFTA_NAT_TYPE, kind), uint32Attr(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4),
-			uint32Attr(unix.NFTA_NAT_REG_ADDR_MIN, reg0)))
+	return Join(immediate(reg0, a.AsSlice()), translateToRegister(kind))
 }
+
+func translateToRegister(kind uint32) Rule {
+	return expression("nat", uint32Attr(unix.NFTA_NAT_TYPE, kind), uint32Attr(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4),
+		uint32Attr(unix.NFTA_NAT_REG_ADDR_MIN, reg0))
+}
+
+// MapAddress translates the destination address to its value in a map, and keeps the port.
+func MapAddress(set string) Rule {
+	return Join(loadAddress(reg0, Destination), lookup(set, reg0), translateToRegister(unix.NFT_NAT_DNAT))
+}
+
+// MapPort translates the destination address and port to their value in a map. It must follow a Protocol that has
+// ports.
+func MapPort(set string) Rule { return Join(loadDestination, lookup(set, reg0), dnatToRegisters) }
 
 // Pick load-balances a connection. It looks up the destination address, the port and a slot number below n in a map,
 // and translates the destination to the result. The slot is random, or a hash of the client's address if sticky is set.

@@ -38,6 +38,9 @@ func (o *overview) checkRoutes() {
 			}
 			reasons = slices.Concat(reasons, []string{r.Route.Closed(), o.deniedByOtherGroup(&r)}, taken[r.Namespace])
 		}
+		if r.NoPort {
+			reasons = append(reasons, r.Why)
+		}
 		if reason := cmp.Or(reasons...); reason != "" {
 			reported[subject] = true
 			o.add(state.Problem{
@@ -104,8 +107,10 @@ func (o *overview) checkNodeIngress(named bool) {
 func (o *overview) checkPublishedPorts(busy map[string][]*state.Node) {
 	reported := map[state.JobKey]bool{}
 	for _, port := range slices.Sorted(maps.Keys(busy)) {
-		number, _, _ := strings.Cut(port, "/")
-		publishes := func(p state.AllocPort) bool { return p.AllocIP != "" && strconv.Itoa(p.HostPort) == number }
+		number, protocol, _ := strings.Cut(port, "/")
+		publishes := func(p state.AllocPort) bool {
+			return p.AllocIP != "" && strconv.Itoa(p.HostPort) == number && cmp.Or(p.Protocol, protocol) == protocol
+		}
 		for _, n := range busy[port] {
 			for a := range o.snap.AllocsByNode(n.ID) {
 				if a.TerminalClient() || a.TerminalDesired() || reported[jobOf(a)] || !o.visible(a.Namespace) ||

@@ -206,6 +206,10 @@ func (e *Edge) Steps(in runtime.StepInput) []runtime.Step {
 	return []runtime.Step{{
 		Name: "names",
 		Ensure: func(ctx context.Context) error {
+			if err := e.pods.awaitAliases(ctx, in); err != nil {
+				return err
+			}
+
 			setPortsNeeded(true)
 			wait, cancel := context.WithTimeout(ctx, resolverTimeout)
 			defer cancel()

@@ -278,6 +278,7 @@ func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
 	p := network.Pod{AllocID: a.ID, Slot: int(a.Slot), Callers: g.Callers(a.Namespace), Loopback: loopbackPorts(a, g),
 		Namespace: a.Namespace, JobID: a.JobID, Group: a.TaskGroup, JobVersion: a.JobVersion,
+		DockerDNS: g.UsesDockerDNS(),
 		Ports: slices.DeleteFunc(slices.Clone(a.Ports),
 			func(port state.AllocPort) bool { return port.AllocIP == "" })}
 	for _, u := range g.Upstreams() {

@@ -57,6 +57,12 @@ func readURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job,
 		return nil, err
 	}
 	routes = slices.DeleteFunc(routes, func(r state.IngressRoute) bool { return !provided[r.ServiceName] })
+	for _, route := range routes {
+		if route.NoPort {
+			fmt.Fprintf(r.App.Err, "Warning: route %q of service %s is not being served: %s\n", route.Route.Rule,
+				route.ServiceName, route.Why)
+		}
+	}
 
 	var entryPoints []state.EntryPoint
 	if slices.ContainsFunc(routes, namesEntryPoint) {
@@ -83,7 +89,7 @@ func routeURLs(routes []state.IngressRoute, entryPoints []state.EntryPoint) []st
 		scheme, port := schemeAndPort(&r.Route, entryPoints)
 		parsed, err := r.Route.ParseRule()
 		switch {
-		case r.Inactive, r.Route.SendsOn():
+		case r.Inactive, r.NoPort, r.Route.SendsOn():
 		case r.TCP != 0:
 			urls[fmt.Sprintf("tcp://%s:%d", anyNode, r.TCP)] = true
 		case scheme == state.EntryTCP, scheme == state.EntryUDP:
@@ -139,7 +145,7 @@ func portURLs(allocs []api.AllocListItem) (urls []string) {
 	for _, x := range allocs {
 		for _, p := range x.Ports {
 			word, _, _ := strings.Cut(p.Label, "-")
-			if scheme := schemes[word]; scheme != "" && p.HostPort > 0 && x.Ready {
+			if scheme := schemes[word]; scheme != "" && p.HostPort > 0 && p.Protocol != state.PortUDP && x.Ready {
 				urls = append(urls, scheme+"://"+net.JoinHostPort(p.HostIP, strconv.Itoa(p.HostPort)))
 			}
 		}
