@@ -19,6 +19,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 )
@@ -28,7 +29,7 @@ const maxAccountBytes = 10 << 20
 
 // withImageFiles checks the image's links, looks up the task's user in the image, and makes that user the owner of the
 // task's private files. It must come after the job's mounts.
-func (d *Driver) withImageFiles(spec runtime.TaskSpec, imageUser string, groups []string) oci.SpecOpts {
+func (d *Driver) withImageFiles(spec runtime.TaskSpec, imageUser string, o taskconfig.Options) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, s *oci.Spec) error {
 		mounts, err := c.SnapshotService(cc.Snapshotter).Mounts(ctx, cc.SnapshotKey)
 		if err != nil {
@@ -40,7 +41,7 @@ func (d *Driver) withImageFiles(spec runtime.TaskSpec, imageUser string, groups 
 				return err
 			}
 			scratch := filepath.Join(d.filesDir(cc.ID), accountsName)
-			return setUser(ctx, s.Process, root, scratch, cmp.Or(spec.User, imageUser, "root"), groups)
+			return setUser(ctx, s.Process, root, scratch, cmp.Or(spec.User, imageUser, "root"), o)
 		})
 		if err != nil {
 			return err
@@ -71,7 +72,7 @@ func checkMountTargets(root string, mounts []specs.Mount) error {
 
 // setUser looks up a user and additional groups in a root file system. containerd reads copies of the files, in the
 // directory scratch, because it would open a device and wait for a named pipe.
-func setUser(ctx context.Context, p *specs.Process, root, scratch, user string, groups []string) error {
+func setUser(ctx context.Context, p *specs.Process, root, scratch, user string, o taskconfig.Options) error {
 	defer os.RemoveAll(scratch) // otherwise removeFiles does
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return err
@@ -93,7 +94,7 @@ func setUser(ctx context.Context, p *specs.Process, root, scratch, user string, 
 		}
 	}
 
-	lookUp := oci.Compose(asUser(user), oci.WithAppendAdditionalGroups(groups...))
+	lookUp := oci.Compose(asUser(user, o), oci.WithAppendAdditionalGroups(o.GroupAdd...))
 	copies := &oci.Spec{Process: p, Root: &specs.Root{Path: scratch}, Linux: &specs.Linux{}}
 	return lookUp(ctx, nil, &containers.Container{}, copies)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/linkswap"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
@@ -76,7 +77,7 @@ func wantWriteResult(path string, want error) error {
 func TestUserLookupFollowsNoLinks(t *testing.T) {
 	for _, file := range []string{"etc/passwd", "etc/group"} {
 		linkswap.Run(t, "root", file, func(dir string) error {
-			return setUser(t.Context(), &specs.Process{}, dir+"/root", dir+"/scratch", "7", nil)
+			return setUser(t.Context(), &specs.Process{}, dir+"/root", dir+"/scratch", "7", taskconfig.Options{})
 		})
 	}
 }
@@ -86,7 +87,7 @@ func TestUserLookupResolvesLinksInTheImage(t *testing.T) {
 	var p specs.Process
 	err := errors.Join(writeTaskFile(root+"/store/passwd", "app:x:7:8::/:\n"),
 		writeTaskFile(root+"/store/group", "own:x:9:app\nadded:x:10:\n"), os.Symlink("/store", root+"/etc"),
-		setUser(t.Context(), &p, root, t.TempDir(), "app", []string{"added"}))
+		setUser(t.Context(), &p, root, t.TempDir(), "app", taskconfig.Options{GroupAdd: []string{"added"}}))
 
 	if err != nil || p.User.UID != 7 || !slices.Equal(p.User.AdditionalGids, []uint32{8, 9, 10}) {
 		t.Errorf("got %+v, %v", p.User, err)

@@ -85,8 +85,11 @@ func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfi
 
 // asUser sets the user from "name" or "name:group", which may be numeric. "root" works even in an image without
 // /etc/passwd.
-func asUser(user string) oci.SpecOpts {
-	name, _, _ := strings.Cut(user, ":")
+func asUser(user string, o taskconfig.Options) oci.SpecOpts {
+	name, _, hasGroup := strings.Cut(user, ":")
+	if hasGroup && o.DockerDefaults {
+		return oci.WithUser(user)
+	}
 	if user == "root" {
 		return oci.WithAdditionalGIDs(name)
 	}

@@ -121,7 +121,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	var warnings []string
 	warn := func(text string) { warnings = append(warnings, text) }
 	so = append(so, d.withVolumes(spec, o, warn)) // before an empty volume is given to the task's user
-	so = append(so, d.withImageFiles(spec, ic.User, o.GroupAdd), d.withReadOnlyLogs(s, spec.Dirs.Alloc))
+	so = append(so, d.withImageFiles(spec, ic.User, o), d.withReadOnlyLogs(s, spec.Dirs.Alloc))
 	so = append(so, d.withImageVolumes(s, spec, ic.Volumes, o.ReadOnly, warn), d.withPropagation(s))
 	if spec.Secret {
 		so = append(so, d.withholdSecrets(id))
@@ -267,6 +267,9 @@ func (d *Driver) prepareEnv(ctx context.Context, s *session, id string, spec run
 		d.log.Warn("starting a container without an AppArmor profile", "container", id, "reason", warning)
 	}
 	etc, err := d.etcFiles(id, spec, o)
+	if err == nil && o.DockerDefaults && !o.ReadOnly {
+		err = d.stageWritableEtc(pid, id, etc)
+	}
 	if err != nil {
 		return env, err
 	}

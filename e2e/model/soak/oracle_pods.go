@@ -133,7 +133,7 @@ func volumeSettingsApply(o *outcome, t runningTask) error {
 	return nil
 }
 
-// containerSettingsApply checks the full host name and the memory limit of a real container.
+// containerSettingsApply checks /etc/hosts and the memory limit of a real container.
 func containerSettingsApply(o *outcome, t runningTask) error {
 	if o.kernel == nil || t.spec.Driver != "docker" {
 		return nil
@@ -143,6 +143,10 @@ func containerSettingsApply(o *outcome, t runningTask) error {
 	entry := fmt.Sprintf("%s %s.%s.%s.svc.cluster.local", t.IP(), t.hostname(), t.group.Subdomain, o.site.Namespace)
 	if t.group.Subdomain != "" && !strings.Contains(strings.ReplaceAll(string(hosts), "\t", " "), entry) {
 		return errors.Join(fmt.Errorf("/etc/hosts lacks %q:\n%s", entry, hosts), err)
+	}
+
+	if err := unix.Access(t.Path("/etc/hosts"), unix.W_OK); t.spec.AsInDocker && err != nil {
+		return fmt.Errorf("/etc/hosts is not writable despite docker_defaults: %w", err)
 	}
 
 	text, err := os.ReadFile(t.Path("/sys/fs/cgroup/memory.max"))

@@ -10,7 +10,7 @@ import (
 
 // generated lists the pages in docs/reference that tests write.
 const generated = "configuration.md container-options.md job-file.md metrics.md nomad-metrics.md nomad-routes.md " +
-	"routes.md kubernetes-fields.md"
+	"routes.md kubernetes-fields.md compose-keys.md"
 
 // Read returns the texts of the README and the hand-written pages by file name, which is unique across the folders. It
 // omits the index. root is the path of the repository.

@@ -15,6 +15,7 @@ func changes() []change {
 		{"grpc-probe", 2, 1, func(e *editor) { e.setProbe("grpc") }},
 		{"pre-stop-command", 2, 1, func(e *editor) { t := e.task(); t.PreStop, t.PreStopCommand = true, true }},
 		{"task-dirs", 2, 1, func(e *editor) { toggle(&e.task().NoTaskDirs) }},
+		{"docker-defaults", 2, 1, func(e *editor) { toggle(&e.task().AsInDocker) }},
 		{"tmpfs", 2, 1, func(e *editor) { e.task().Tmpfs = oneOf(e, "exec", "noexec", "") }},
 		{"time-limit", 1, 0, setTimeLimit},
 		{"fail-on-timeout", 0, 8, func(e *editor) { toggle(&e.group.FailOnTimeout) }},

@@ -99,6 +99,7 @@ type Task struct {
 	Unlimited bool // memory_hard_limit = -1
 
 	PreStopCommand bool   // PreStop runs a command that sleeps
+	AsInDocker     bool   // docker_defaults, domainname, cpu_cfs_quota and the owner of an executable tmpfs
 	NoTaskDirs     bool   // mount_task_dirs = false
 	Tmpfs          string // "exec" or "noexec" if a tmpfs is mounted at TmpfsPath
 }

@@ -138,7 +138,7 @@ func (g *Group) adjustMounts(t *Task) {
 	readsTaskDirs := g.Inits > 0 || len(t.Templates) > 0 || t.Secret == AllFiles || t.Secret == RenamedFile
 	t.NoTaskDirs = t.NoTaskDirs && !readsTaskDirs
 	if t.Driver != "docker" {
-		t.NoTaskDirs, t.Tmpfs = false, ""
+		t.NoTaskDirs, t.AsInDocker, t.Tmpfs = false, false, ""
 	}
 }
 

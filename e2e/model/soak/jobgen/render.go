@@ -264,11 +264,14 @@ func (f *file) config(g *Group, t *Task) {
 	f.lineIf(t.Broken != NoImage, "image = %q", f.Image)
 	f.lineIf(t.Broken == NoImage, `image = "127.0.0.1:1/workload:1"`)
 	f.lineIf(t.Unlimited, "memory_hard_limit = -1")
+	f.lineIf(t.AsInDocker, "docker_defaults = true\ncpu_cfs_quota = 150000")
+	f.lineIf(t.AsInDocker && g.Subdomain == "", `domainname = "example.test"`)
 	f.lineIf(t.NoTaskDirs, "mount_task_dirs = false")
 	f.lineIf(isMixed && len(labels) > 0, "ports = [%s]", strings.Join(labels, ", "))
 	if t.Tmpfs != "" {
 		f.line("mount {\ntype = \"tmpfs\"\ntarget = %q", TmpfsPath)
-		f.lineIf(t.Tmpfs == "exec", "tmpfs_options { exec = true }")
+		f.lineIf(t.Tmpfs == "exec" && !t.AsInDocker, "tmpfs_options { exec = true }")
+		f.lineIf(t.Tmpfs == "exec" && t.AsInDocker, "tmpfs_options {\nexec = true\nuid = 7\ngid = 7\n}")
 		f.line("}")
 	}
 	f.line("}")
