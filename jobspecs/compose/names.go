@@ -116,8 +116,8 @@ func mentions(host, key, text string) (port int, found bool) {
 		`(?:[/?\s"';]|$)`).MatchString(text)
 }
 
-// resolveLinks returns extra_hosts entries that resolve services of the same group to the allocation itself. It adds a
-// note for each reference to an address that only Compose assigns.
+// resolveLinks returns extra_hosts entries for the services of the same group that have no aliases. It adds a note for
+// each reference to an address that only Compose assigns.
 func (c *converter) resolveLinks(g *group, s *service) (hosts []string) {
 	seen := map[string]bool{}
 	for _, l := range c.links {
@@ -130,7 +130,7 @@ func (c *converter) resolveLinks(g *group, s *service) (hosts []string) {
 				": use the service's name instead")
 			continue
 		}
-		if to := g.service(l.to); to != nil && to.mode == s.mode {
+		if to := g.service(l.to); to != nil && to.mode == s.mode && s.mode != state.NetworkBridge {
 			hosts = append(hosts, l.name+":127.0.0.1")
 		}
 	}

@@ -40,6 +40,7 @@ func (g *group) mode() string {
 func (g *group) network(b *body) {
 	network := b.Block("network")
 	network.Set("mode", g.mode())
+	network.SetNonEmpty("docker_dns", g.mode() == state.NetworkBridge)
 	for _, s := range g.services {
 		for _, p := range s.ports {
 			if !p.published {
@@ -50,6 +51,7 @@ func (g *group) network(b *body) {
 			if p.to != p.number {
 				inner.Set("to", p.to)
 			}
+			inner.SetNonEmpty("protocol", p.protocol)
 			inner.SetNonEmpty("host_network", p.hostNetwork)
 		}
 	}
@@ -92,15 +94,5 @@ func (c *converter) noteNetworks() {
 	if len(c.project.Networks) > 1 {
 		c.note("networks", "all services can reach each other, regardless of their networks: to restrict that, add "+
 			"allow_from to a group's network block")
-	}
-	for _, name := range sorted(c.project.Networks) {
-		if c.project.Networks[name].Internal {
-			c.note("networks."+name+".internal",
-				"is ignored: its services can connect to addresses outside the cluster")
-		}
-		if c.project.Networks[name].External {
-			c.note("networks."+name+".external", "services of other jobs resolve by their service names, at their "+
-				"service's port")
-		}
 	}
 }

@@ -17,9 +17,7 @@ func (c *converter) service(g *group, s *service, b *body) {
 	}
 	v := b.Block("service")
 	v.Set("name", dnsName(s.Name))
-	if len(s.ports) > 0 {
-		v.Set("port", s.ports[0].label)
-	}
+	v.SetNonEmpty("port", c.servicePort(g, s, tags))
 	if len(g.services) > 1 {
 		v.Set("task", s.Name)
 	}
