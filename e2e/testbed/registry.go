@@ -21,6 +21,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"golang.org/x/crypto/bcrypt"
 
@@ -160,16 +161,26 @@ func (r *Registry) Push(ctx context.Context, hello, tag, version string, padding
 	if err != nil {
 		return "", 0, err
 	}
-	manifest, manifestErr := img.Manifest()
-	target, err := name.NewTag(r.backend() + "/" + tag)
-	if err := errors.Join(err, manifestErr); err != nil {
+	manifest, err := img.Manifest()
+	if err != nil {
 		return "", 0, err
+	}
+	return r.Addr() + "/" + tag, manifest.Layers[0].Size, r.PushImage(ctx, tag, img)
+}
+
+// PushImage pushes an image, which nodes then pull as Addr()/tag.
+func (r *Registry) PushImage(ctx context.Context, tag string, img v1.Image) error {
+	target, err := name.NewTag(r.backend() + "/" + tag)
+	if err != nil {
+		return err
 	}
 
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(r.cert)
-	err = remote.Push(target, img, remote.WithContext(ctx),
+	return remote.Push(target, img, remote.WithContext(ctx),
 		remote.WithTransport(&http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}),
 		remote.WithAuth(&authn.Basic{Username: r.User, Password: r.Password}))
-	return r.Addr() + "/" + tag, manifest.Layers[0].Size, err
 }
+
+// CAFile returns the path of the certificate that clients must trust.
+func (r *Registry) CAFile() string { return r.file("registry.pem") }
