@@ -70,7 +70,7 @@ test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make
 	@$(TESTRUN) rest
 
 # One at a time, because the drills need an idle machine.
-SUITES ?= test-cli test-peers test-otlp test-windows properties fuzz soak-jobs soak drills
+SUITES ?= test-cli test-peers test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
 .PHONY: test-release vulncheck
 
 test-release: ## run the suites that CI leaves out, except the virtual machines, and list those that fail (SUITES="soak drills")
@@ -152,6 +152,18 @@ test-peers: deps-test build peers ## run Nomad's command line, Traefik, Promethe
 	@WITH_NGINX=1 WITH_HAPROXY=1 bash dist/deps.sh
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover PEERS_BIN=$(abspath $(PEERS))/bin \
 	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/peers -run '$(RUN)'
+
+APPS_CACHE ?= $(BIN)/apps
+.PHONY: test-apps
+
+test-apps: build ## take real servers through updates and failures, and compare Compose projects with Docker (RUN=docker, RUN=etcd,redis)
+	@[ "$$(id -u)" = 0 ] || { echo "make test-apps runs containers; run it as root" >&2; exit 1; }
+	@WITH_APPS=1 WITH_REGISTRY=1 bash dist/deps.sh
+	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose
+	@bash e2e/apps/install-docker.sh $(abspath $(PEERS))
+	@bash e2e/apps/testdata/images/base.sh $(abspath $(APPS_CACHE))
+	DROVER_BIN=$(abspath $(BIN))/drover PEERS_BIN=$(abspath $(PEERS))/bin APPS_LAYER=$(abspath $(APPS_CACHE))/layer.tar.gz \
+	  APPS_RUN='$(RUN)' $(GO) test -count=1 -timeout 60m -parallel 8 -v ./e2e/apps
 
 test-otlp: build ## forward a real agent's task logs to the OpenTelemetry Collector's OTLP receiver
 	cd e2e/otlp && DROVER_BIN=$(CURDIR)/$(BIN)/drover $(GO) test -count=1 ./...

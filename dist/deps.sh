@@ -40,6 +40,10 @@ fi
 if [ "${WITH_REGISTRY:-}" = 1 ]; then # for the drills and bench-deploy
   command -v docker-registry >/dev/null || missing+=(docker-registry)
 fi
+if [ "${WITH_APPS:-}" = 1 ]; then # for test-apps
+  for tool in mmdebstrap containerd iptables; do command -v $tool >/dev/null || missing+=($tool); done
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
+fi
 if [ "${WITH_HAPROXY:-}" = 1 ]; then
   command -v haproxy >/dev/null || missing+=(haproxy)
 fi

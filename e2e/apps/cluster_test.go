@@ -1,0 +1,129 @@
+package apps
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/testbed"
+)
+
+// cluster is a secure cluster of three servers that is logged in to a private registry with all images.
+type cluster struct {
+	*testbed.Testbed
+	via      *testbed.Node // receives the commands
+	registry *testbed.Registry
+	base     v1.Layer
+	password string // of the registry and of every application
+}
+
+func newCluster(t *testing.T, workers int) *cluster {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "apps-") // short, because a socket path is limited to 107 bytes
+	must(t, err)
+	t.Cleanup(func() { must(t, errors.Join(testbed.RemoveTraces(dir), os.RemoveAll(dir))) })
+
+	c := &cluster{password: rand.Text()}
+	c.registry = &testbed.Registry{Dir: dir, User: "ci", Password: c.password}
+	c.Testbed, err = testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: 3,
+		Clients: workers, Driver: testbed.DriverContainerd, OwnDisks: true, NoWireGuardGo: true,
+		ConfigFor: c.registry.AgentConfig})
+	must(t, err)
+	c.via = c.Nodes[len(c.Nodes)-1]
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(testbed.LogTails(dir, 15, "[WARN]", "[ERROR]"))
+		}
+		must(t, c.Destroy())
+	})
+
+	t.Cleanup(c.registry.Stop)
+	must(t, c.registry.Start(t.Context()))
+	c.pushImages(t)
+
+	_, err = c.WaitReady(t.Context(), patience)
+	must(t, err)
+	_, err = c.shell(t.Context(), dir,
+		`echo "$PASSWORD" | drover registry login --username ci --password-stdin `+c.registry.Addr())
+	must(t, err)
+	return c
+}
+
+func (c *cluster) pushImages(t *testing.T) {
+	t.Helper()
+	layer, err := tarball.LayerFromFile(baseLayer())
+	must(t, err)
+
+	// The registry takes the layer from the first image's repository, which saves the other uploads.
+	first, err := name.NewTag(c.registry.Addr() + "/" + images()[0].tag)
+	must(t, err)
+	c.base = &remote.MountableLayer{Layer: layer, Reference: first}
+
+	for _, i := range images() {
+		c.push(t, i, 1)
+	}
+}
+
+func (c *cluster) push(t *testing.T, i image, build int) {
+	t.Helper()
+	img, err := i.build(c.base, build)
+	must(t, err)
+	must(t, c.registry.PushImage(t.Context(), i.tag, img))
+}
+
+// copyProject copies a directory for one of its users, and makes a file in it refer to the registry's images.
+func (c *cluster) copyProject(t *testing.T, user, source, file string) (dir string) {
+	t.Helper()
+	dir = filepath.Join(c.Dir, "home", user, filepath.Base(source))
+	must(t, os.CopyFS(dir, os.DirFS(source)))
+	text, err := os.ReadFile(filepath.Join(dir, file))
+	must(t, err)
+
+	var pairs []string
+	for _, i := range images() {
+		pairs = append(pairs, i.tag, c.registry.Addr()+"/"+i.tag)
+	}
+	must(t, os.WriteFile(filepath.Join(dir, file), []byte(strings.NewReplacer(pairs...).Replace(string(text))), 0o644))
+	return dir
+}
+
+// shell runs commands as a user who is logged in to the cluster.
+func (c *cluster) shell(ctx context.Context, dir, commands string) (string, error) {
+	env := append(c.via.Env(), "PASSWORD="+c.password, "HOME="+c.Dir,
+		"PATH="+filepath.Dir(c.Drover)+":"+os.Getenv("PATH"))
+	out, err := run(ctx, dir, env, "bash", "-ec", commands)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", commands, err)
+	}
+	return out, err
+}
+
+func (c *cluster) allocations(ctx context.Context, job string) ([]api.AllocListItem, error) {
+	allocs, _, err := c.via.API.JobAllocations(ctx, job, api.QueryOptions{})
+	return allocs, err
+}
+
+// describe returns what a user would read about a job that does not work.
+func (c *cluster) describe(ctx context.Context, job string) string {
+	commands := "set +e -x; drover health; drover job status " + job
+	allocs, _ := c.allocations(ctx, job) // the commands report the same error
+	for _, a := range allocs {
+		if a.NextAllocation == "" {
+			commands += "; drover alloc logs --tail 15 " + a.ID
+		}
+	}
+
+	out, _ := c.shell(ctx, c.Dir, commands) // the output includes any error
+	return out
+}
