@@ -164,7 +164,7 @@ func (r *record) tasksNotReadyReason() (reason string, runs int) {
 		tr := r.Tasks[t.Name]
 		runs += tr.Runs
 		switch {
-		case t.OneShot() && r.succeeded(&t):
+		case (t.OneShot() || t.MayExit()) && r.succeeded(&t):
 		case t.OneShot():
 			reason = fmt.Sprintf("%s task %q has not completed successfully", t.Hook(), t.Name)
 		case tr.Phase != phaseRunning:

@@ -40,11 +40,13 @@ func (r *record) stopReason() *killReason {
 		return &killReason{kind: EventTimedOut, message: r.Late}
 	}
 	mainAlive := false
+	sidecarsStay := !state.RunsToEnd(r.Job.Type) &&
+		slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool { return t.MayExit() })
 	for _, t := range r.group().Tasks {
 		switch tr := r.Tasks[t.Name]; {
 		case tr.Phase != phaseDead:
-			mainAlive = mainAlive || t.Hook() == ""
-		case tr.State.Failed:
+			mainAlive = mainAlive || t.Hook() == "" || t.Sidecar() && sidecarsStay
+		case tr.State.Failed && !(t.MayExit() && tr.State.Exited()):
 			return &killReason{kind: EventSiblingFailed, message: fmt.Sprintf("task %q failed", t.Name)}
 		case t.Leader:
 			return &killReason{kind: EventLeaderDead, message: fmt.Sprintf("leader task %q exited", t.Name)}
@@ -192,7 +194,7 @@ func (r *record) resetOneShotTasks() {
 // restartsOnSuccess reports whether a task is restarted after it exits successfully.
 func (r *record) restartsOnSuccess(name string) bool {
 	t := r.task(name)
-	return t != nil && !t.OneShot() && (t.Sidecar() || !state.RunsToEnd(r.Job.Type))
+	return t != nil && !t.OneShot() && !t.MayExit() && (t.Sidecar() || !state.RunsToEnd(r.Job.Type))
 }
 
 // gate blocks the start of a task until the lifecycle order allows it.

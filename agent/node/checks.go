@@ -49,6 +49,11 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 	host := &checks.Host{
 		Enter: func(ctx context.Context, _ *checks.Check) (func(), error) { return p.acquire(ctx, in.Alloc.ID, def) },
 		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (code int, _ error) {
+			if def.Probe != nil && def.Probe.FromImage {
+				if command, execErr = p.c.runner.ImageHealthCommand(ctx, in.Alloc.ID, task); execErr != nil {
+					return -1, execErr
+				}
+			}
 			code, execErr = p.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
 			return code, execErr
 		},
@@ -90,6 +95,9 @@ func notifyRefused(dial checks.Dial, refused func(netip.AddrPort)) checks.Dial {
 func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) (*checks.Check, checks.Dial) {
 	c, dial := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}, p.c.cfg.Dial
 	c.Strict = def.Probe != nil
+	if def.Probe != nil && def.Probe.FromImage {
+		c.Command = "HEALTHCHECK" // names it in errors
+	}
 	if def.Type == state.CheckScript || !isLoopback(def.Address) || isForwarded(in.Alloc.Ports, def.Port) {
 		def.Address = ""
 	}

@@ -22,7 +22,7 @@ func (t *Tracker) observeProbe(status string, age time.Duration) {
 		if t.successes >= t.probe.SuccessThreshold {
 			t.status, t.decided = state.CheckPassing, true
 		}
-	case status != state.CheckPending && !tooSoon:
+	case status != state.CheckPending && !tooSoon && !t.inStartPeriod():
 		t.failures++
 		t.successes, t.lastFailure = 0, age
 		if t.failures >= t.probe.FailureThreshold {
@@ -30,6 +30,9 @@ func (t *Tracker) observeProbe(status string, age time.Duration) {
 		}
 	}
 }
+
+// inStartPeriod reports whether the latest probe was within the start period, which the first success ends.
+func (t *Tracker) inStartPeriod() bool { return !t.responded && t.age < t.probe.StartPeriod }
 
 // awaitsStart reports whether traffic waits for the probe's first success, which is then tried more often.
 func (t *Tracker) awaitsStart() bool {

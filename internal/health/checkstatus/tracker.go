@@ -152,6 +152,9 @@ func (t *Tracker) SetGroup(g *state.TaskGroup) {
 
 // Next returns the time until the next probe.
 func (t *Tracker) Next() time.Duration {
+	if t.probe != nil && t.probe.StartInterval > 0 && t.inStartPeriod() {
+		return t.probe.StartInterval
+	}
 	if t.probe != nil && !t.awaitsStart() {
 		return t.check.Interval
 	}
