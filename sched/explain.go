@@ -252,7 +252,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 		Wishes:  s.preferences(),
 		Delayed: g.delayed, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: len(g.awaitingStop) + len(g.stopFirst),
 	}
-	for _, h := range g.unmet {
+	for _, h := range slices.Concat(g.unmet, g.updateWaits) {
 		e.Waits = append(e.Waits, h.String())
 	}
 	e.Waits = append(e.Waits, g.heldReasons()...)

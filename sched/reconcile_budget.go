@@ -73,7 +73,7 @@ func (g *groupDiff) othersProvideServices(d *jobDiff, own *slot, a *state.Alloc,
 // countUnready fills in budget.unready.
 func (g *groupDiff) countUnready(d *jobDiff) {
 	for i := range g.slots {
-		if s := &g.slots[i]; !s.covered(d, nil) && !slices.ContainsFunc(s.live, d.available) {
+		if s := &g.slots[i]; !s.covered(d, nil) && !s.hasExited(d) && !slices.ContainsFunc(s.live, d.available) {
 			g.unready++
 		}
 	}

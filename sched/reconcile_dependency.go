@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/drover-io/drover/state"
 )
@@ -73,7 +74,7 @@ func countBySlot(snap *state.Snapshot, on *state.Job, d state.Dependency) (wante
 	}
 	for a := range snap.AllocsByJob(on.Namespace, on.ID) {
 		if slots := ready[a.TaskGroup]; a.Index < len(slots) && !slots[a.Index] &&
-			meetsCondition(snap, a, d.Condition) {
+			satisfies(snap, on, a, d) {
 			slots[a.Index] = true
 			met++
 		}
@@ -93,11 +94,26 @@ func countByNode(snap *state.Snapshot, on *state.Job, d state.Dependency) (wante
 			continue
 		}
 		wanted++
-		if meetsCondition(snap, a, d.Condition) {
+		if satisfies(snap, on, a, d) {
 			met++
 		}
 	}
 	return max(wanted, 1), met
+}
+
+// satisfies reports whether an allocation of the job on counts for a dependency. For an ordered one, it must have the
+// current tasks.
+func satisfies(snap *state.Snapshot, on *state.Job, a *state.Alloc, d state.Dependency) bool {
+	version := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	switch {
+	case !meetsCondition(snap, a, d.Condition):
+		return false
+	case version == nil || version.Group(a.TaskGroup) == nil:
+		return !d.Ordered
+	case a.TerminalClient() && version.Group(a.TaskGroup).MayComplete() && !snap.Exited(a): // it was interrupted
+		return false
+	}
+	return !d.Ordered || version.Version == on.Version || state.SameWork(version, on, a.TaskGroup)
 }
 
 // meetsCondition reports whether an allocation meets a dependency's condition. A completed allocation meets all
@@ -107,7 +123,7 @@ func meetsCondition(snap *state.Snapshot, a *state.Alloc, condition string) bool
 		return false
 	}
 	switch status := snap.ClientStatus(a); {
-	case status == state.ClientComplete:
+	case status == state.ClientComplete, condition == state.DependsStarted && snap.Exited(a):
 		return true
 	case status != state.ClientRunning || condition == state.DependsCompleted:
 		return false
@@ -138,12 +154,75 @@ func (g *groupDiff) markStarted(a *state.Alloc, job *state.Job) {
 	}
 }
 
-// checkDependencies records what keeps a group from starting. A group that has started is never held back again.
+// checkDependencies records what keeps a group from starting. Once it has started, only its updates are held back.
 func (g *groupDiff) checkDependencies(d *jobDiff) {
 	if !g.started && len(g.slots) > 0 && len(d.job.Dependencies(g.spec.group)) > 0 {
 		g.gated = true
 		g.unmet = unmetDependencies(d.snap, d.job, g.spec.group)
+		return
 	}
+
+	ordered := orderedDependencies(g.spec.group)
+	if len(ordered) == 0 || g.retained ||
+		!slices.ContainsFunc(g.slots, func(s slot) bool { return g.awaitsUpdate(d, &s) }) {
+		return
+	}
+
+	g.gated = true
+	for _, on := range ordered {
+		if progress := dependencyProgress(d.snap, d.job, on); progress != "" {
+			g.updateWaits = append(g.updateWaits, unmetDependency{describeDependency(d.job, on), progress})
+		}
+	}
+}
+
+// orderedDependencies returns the ordered dependencies of a group, which may be nil.
+func orderedDependencies(g *state.TaskGroup) []state.Dependency {
+	if g == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(g.DependsOn), func(d state.Dependency) bool { return !d.Ordered })
+}
+
+// awaitsUpdate reports whether the desired version has yet to start in a slot, or is tried again there. Healing and
+// moving it are no updates.
+func (g *groupDiff) awaitsUpdate(d *jobDiff, s *slot) bool {
+	current := func(a *state.Alloc) bool { return d.runsVersion(a, d.job) }
+	if slices.ContainsFunc(s.live, current) || g.result(d, s) != nil {
+		return false
+	}
+
+	last := s.incumbent()
+	return last == nil || !current(last) || d.snap.Exited(last)
+}
+
+// stopDependentsFirst withdraws the stops of a stopped job's groups while a group with an ordered dependency on them,
+// even an indirect one, still runs. An allocation on an unreachable node neither waits nor delays others.
+func (d *jobDiff) stopDependentsFirst() {
+	hasDependencies := func(g state.TaskGroup) bool { return len(g.DependsOn) > 0 }
+	if !d.job.Stop || !slices.ContainsFunc(d.job.TaskGroups, hasDependencies) {
+		return
+	}
+
+	needed := map[string]bool{}
+	var visit func(group string)
+	visit = func(group string) {
+		for _, on := range orderedDependencies(d.job.Group(group)) {
+			if !needed[on.Group] {
+				needed[on.Group] = true
+				visit(on.Group)
+			}
+		}
+	}
+	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+		if d.runsOnReachableNode(a) {
+			visit(a.TaskGroup)
+		}
+	}
+
+	d.stops = slices.DeleteFunc(d.stops, func(s stop) bool {
+		return needed[s.alloc.TaskGroup] && d.runsOnReachableNode(s.alloc)
+	})
 }
 
 // dependencies returns the jobs that the unstarted groups depend on. It includes satisfied dependencies, because they
@@ -174,7 +253,8 @@ func dependencyWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 				text = fmt.Sprintf("depends_on: job %q is stopped; this job will wait until it is running again", d.Job)
 			case d.Group != "" && on.Group(d.Group) == nil:
 				text = fmt.Sprintf("depends_on: job %q has no group %q yet; this job will wait for it", d.Job, d.Group)
-			case d.Condition == state.DependsCompleted && on.Type == state.JobTypeService:
+			case d.Condition == state.DependsCompleted && on.Type == state.JobTypeService &&
+				(d.Group == "" || !on.Group(d.Group).MayComplete()):
 				text = fmt.Sprintf("depends_on: job %q is a service and does not normally complete", d.Job)
 			}
 			if text != "" && !seen[text] {

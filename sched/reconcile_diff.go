@@ -84,6 +84,8 @@ type groupDiff struct {
 	waking       bool              // a deployment has woken the group, see noteWaking
 	gated        bool              // the group has dependencies and has not started
 	unmet        []unmetDependency // dependencies that are not satisfied
+	updateWaits  []unmetDependency // ordered dependencies that hold back the update of a started group
+	mustComplete bool              // see state.Job.AwaitsCompletion
 }
 
 // request is an allocation that needs a node.
@@ -135,6 +137,7 @@ type slot struct {
 	terminal *state.Alloc   // newest allocation that exited or was lost while desired to run
 	hadStop  bool           // some allocation has a terminal desired status
 	stopping *state.Alloc   // newest such allocation that is still stopping on a reachable node
+	stopped  *state.Alloc   // the allocation that was stopped last
 
 	canary, terminalCanary *state.Alloc
 
@@ -182,6 +185,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		}
 	}
 	d.stopInOrder()
+	d.stopDependentsFirst()
 	d.preparations = snap.Preparations(job)
 	for _, g := range d.groups {
 		g.excludeFullNodes(d)
@@ -207,7 +211,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	g := &groupDiff{
 		spec: newGroupSpec(d.job, group).withVolumes(d.snap), batchLimit: newBatchLimit(d, group),
-		slots: make([]slot, max(0, d.job.CountInForce(group))),
+		slots: make([]slot, max(0, d.job.CountInForce(group))), mustComplete: d.job.AwaitsCompletion(group.Name),
 	}
 	for i := range g.slots {
 		g.slots[i].index = i
@@ -260,6 +264,9 @@ func (s *slot) add(d *jobDiff, a *state.Alloc) {
 		s.addCanary(d, a, live)
 	case a.TerminalDesired():
 		s.hadStop = true
+		if s.stopped == nil || stoppedLater(a, s.stopped) {
+			s.stopped = a
+		}
 		if reachable && (s.stopping == nil || newer(a, s.stopping)) {
 			s.stopping = a
 		}
@@ -281,6 +288,11 @@ func (s *slot) addCanary(d *jobDiff, a *state.Alloc, live bool) {
 	default:
 		s.canary = a
 	}
+}
+
+func stoppedLater(a, b *state.Alloc) bool {
+	at, other := max(a.DesiredTime, a.ClientModifyTime), max(b.DesiredTime, b.ClientModifyTime)
+	return at > other || at == other && newer(a, b)
 }
 
 func newer(a, b *state.Alloc) bool {
@@ -368,7 +380,7 @@ func (g *groupDiff) countBudget(d *jobDiff) {
 		if len(s.live) == 0 {
 			g.empty++
 		}
-		if !s.covered(d, nil) {
+		if !s.covered(d, nil) && !s.hasExited(d) {
 			g.unavailable++
 		}
 		g.surge += max(0, len(s.live)-1)
@@ -422,7 +434,7 @@ func (d *jobDiff) moveReason(a *state.Alloc, to *groupSpec) stopReason {
 	}
 	// Batch allocations may finish, and the move of a volume stops its allocations.
 	if drain := d.evacuations.drains[a.NodeID]; drain != nil && d.job.Type != state.JobTypeBatch &&
-		!d.keepsPlugin(a, drain) && !d.awaitsMove(to, a.Index, false) {
+		!to.job.AwaitsCompletion(a.TaskGroup) && !d.keepsPlugin(a, drain) && !d.awaitsMove(to, a.Index, false) {
 		return because("its node is draining")
 	}
 	if d.misplaced(a, to) {

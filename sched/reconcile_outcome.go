@@ -128,10 +128,10 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	for i := range o.groups {
 		g := &o.groups[i]
 		busy = busy || len(g.deferred)+len(g.held)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() ||
-			g.rollout.Canarying() ||
+			g.rollout.Canarying() || active && g.mustComplete ||
 			g.inRollout && (g.spec.group.Update.ProgressDeadline == 0 || active && g.failsFast(o.diff))
 		if g.inRollout {
-			minHealthy += len(g.slots)
+			minHealthy += len(g.slots) - (g.finished - g.givenUp) // completed allocations do not serve
 		}
 	}
 	if busy || !active {

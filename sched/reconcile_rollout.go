@@ -179,6 +179,7 @@ type groupProgress struct {
 	since           int64 // time of the latest report from a healthy allocation
 
 	failed          *state.Alloc // an allocation that is unhealthy or has failed
+	exited          *state.Alloc // an allocation whose failure is final
 	restarted       *state.Alloc // an allocation whose tasks have restarted
 	unresized       *state.Alloc // an allocation that its node cannot resize
 	nonCanaryFailed bool         // an allocation other than a canary is unhealthy or has failed
@@ -188,12 +189,16 @@ func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
 	progress.done = true
 	for i := range g.slots {
 		sl := &g.slots[i]
+		if progress.observeResult(g.result(d, sl)) {
+			continue
+		}
+
 		healthy, tried := false, false
 		for _, a := range sl.live {
 			if !d.unreachable[a] && d.misplaced(a, g.spec) {
 				continue
 			}
-			healthy = progress.observe(d, a) || healthy
+			healthy = progress.observe(d, a) && !g.mustComplete || healthy
 			tried = tried || d.runsVersion(a, d.job)
 		}
 		if healthy {
@@ -208,6 +213,18 @@ func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
 		progress.countCanaryNodes(g)
 	}
 	return progress
+}
+
+// observeResult records the result of a slot, which may be nil, and reports whether it is a success.
+func (p *groupProgress) observeResult(a *state.Alloc) bool {
+	if a == nil || a.ClientStatus == state.ClientFailed {
+		p.exited = cmp.Or(p.exited, a)
+		return false
+	}
+
+	p.healthy++
+	p.since = max(p.since, a.ClientModifyTime)
+	return true
 }
 
 // observe records an allocation, and reports whether it is healthy and runs the desired version.
@@ -247,10 +264,13 @@ func (p *groupProgress) observeCanary(d *jobDiff, g *groupDiff, sl *slot) {
 // advance records the group's progress. done is set if the whole job has finished its rollout. advance returns why the
 // rollout has failed, or "".
 func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) string {
-	if g.idle() {
+	if progress.exited != nil {
+		return describeFailure(progress.exited)
+	}
+	if g.idle(d) {
 		g.rollout.Since, g.rollout.Ready = 0, false
 		return ""
-	} else if g.rollout.Since == 0 {
+	} else if g.restartsDeadline(d) {
 		g.rollout.Since = d.now
 	}
 	deadline := g.spec.group.Update.ProgressDeadline
@@ -275,10 +295,16 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	return cmp.Or(g.lastingFault(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
 }
 
-// idle reports whether no deadline applies to a group, because it is waiting for a dependency or a successor, or
-// was scaled to zero before its canaries were promoted.
-func (g *groupDiff) idle() bool {
-	return len(g.unmet) > 0 || g.waits || g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
+// restartsDeadline reports whether a group was idle, or may have been started again by a version that left it unchanged.
+func (g *groupDiff) restartsDeadline(d *jobDiff) bool {
+	return g.rollout.Since == 0 || g.rollout.Since < min(d.job.SubmitTime, d.now) && g.spec.group.MayComplete()
+}
+
+// idle reports whether no deadline applies to a group, because it is waiting for a dependency, a successor or its own
+// completion, or was scaled to zero before its canaries were promoted.
+func (g *groupDiff) idle(d *jobDiff) bool {
+	return len(g.unmet)+len(g.updateWaits) > 0 || g.waits || g.worksTowardCompletion(d) ||
+		g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
 }
 
 // requiredCanaries returns how many canaries must be healthy for a promotion. The group may have been scaled down.

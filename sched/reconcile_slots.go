@@ -22,7 +22,15 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		to := g.targetSpec(d, s)
+		if g.settle(d, s) {
+			continue
+		}
+		to := g.permittedSpec(d, s)
+		if to == nil {
+			g.leave(d, s)
+			continue
+		}
+
 		current, other := g.pruneSlot(d, s, to)
 		d.live = append(d.live, s.live...)
 		if len(s.live) > 1 {
@@ -247,10 +255,14 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	}
 	// the rollout reaches this slot
 	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
-		if g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s) {
+		switch {
+		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s):
 			g.inFlight++
-		} else {
+		case g.mayFallBack(d, s):
 			to = g.stable
+		default:
+			g.leave(d, s)
+			return
 		}
 	}
 	first := !s.hadStop && s.awaited == nil

@@ -31,7 +31,7 @@ type allocCondition int
 
 const (
 	condReady       allocCondition = iota // for a batch job: running
-	condComplete                          // batch jobs only
+	condComplete                          // its work is done
 	condStarting                          // not ready, within its grace period
 	condUnreachable                       // the node is reported instead
 	condNotReady
@@ -61,7 +61,7 @@ func (c *classifier) condition(a *state.Alloc, status string) allocCondition {
 		return condUnreachable
 	case status == state.ClientLost:
 		return condNotReady
-	case status == state.ClientComplete && state.RunsToEnd(a.JobType):
+	case c.snap.Completed(a):
 		return condComplete
 	case a.TerminalClient():
 		return condFailed

@@ -253,13 +253,32 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 	if placed == 0 && o.awaitsPreparation(j, g) {
 		return
 	}
+	if placed == 0 && awaitsOwnGroups(j, g) { // those are reported if they have a problem
+		counts.wanted += j.CountInForce(g)
+		counts.slots[condStarting] += j.CountInForce(g)
+		return
+	}
 	o.countMissing(j, g, allocs, placed, counts)
+	if placed > 0 && counts.wanted == before.wanted { // all have completed
+		return
+	}
 	outage := counts.unhealthy() > before.unhealthy() || counts.unplaced > before.unplaced || restarted ||
 		allocs.replaced ||
 		placed == 0 && !o.within(max(j.SubmitTime, allocs.changed), startGrace)
 	if counts.ready == before.ready && j.CountInForce(g) > 0 && outage {
 		counts.down = append(counts.down, g)
 	}
+}
+
+// awaitsOwnGroups reports whether only ordered dependencies keep a group from starting.
+func awaitsOwnGroups(j *state.Job, g *state.TaskGroup) bool {
+	if j.Blocked == nil {
+		return false
+	}
+
+	unplaced, listed := j.Blocked.Groups[g.Name]
+	unordered := func(d state.Dependency) bool { return !d.Ordered }
+	return listed && unplaced == 0 && !slices.ContainsFunc(j.Dependencies(g), unordered)
 }
 
 // withoutAbandoned drops a failed replacement whose version is no longer desired, as after a rollback. Such an
