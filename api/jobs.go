@@ -121,7 +121,7 @@ type GroupSummary struct {
 	Failed   int
 	Lost     int
 	Unknown  int
-	Wanted   int // the group's count; 0 once the job is stopped
+	Wanted   int // the group's count, without the completed allocations of a service; 0 once the job is stopped
 	Restarts int // task restarts in allocations that are desired to run
 	// Progress is set for batch jobs. It does not count allocations that were replaced.
 	Progress *state.Progress `json:",omitempty"`

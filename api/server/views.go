@@ -41,6 +41,9 @@ func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 		if a.IsToRun() && !a.Canary && outcome(a).NotReady == "" {
 			g.Ready++
 		}
+		if a.DesiredStatus == state.DesiredRun && !state.RunsToEnd(j.Type) && snap.Completed(a) {
+			g.Wanted = max(0, g.Wanted-1)
+		}
 		groups[a.TaskGroup] = g
 	}
 	return api.JobSummary{Namespace: j.Namespace, JobID: j.ID, Summary: groups, Children: countRuns(snap, j)}

@@ -170,6 +170,8 @@ func (s *survey) availability(versions []uint64) (state.JobConditionCode, string
 		return state.JobIsStarting, "only canaries ready"
 	case s.fault == state.AllocNodeUnreachable:
 		return state.JobIsStarting, "unknown"
+	case s.wanted == 0 && s.completed > 0:
+		return state.JobIsComplete, "complete"
 	case s.wanted == 0: // a system job that no node qualifies for
 		return state.JobIsStarting, "no allocations"
 	}
@@ -198,7 +200,8 @@ func (s *survey) severity(code state.JobConditionCode) state.JobSeverity {
 	case s.stuck:
 	case code == state.JobIsDeploying, code == state.JobIsStarting:
 		return state.JobSeverityInfo
-	case code == state.JobIsServing, code == state.JobIsSleeping, code == state.JobIsScaledToZero:
+	case code == state.JobIsServing, code == state.JobIsSleeping, code == state.JobIsScaledToZero,
+		code == state.JobIsComplete:
 		return state.JobSeverityOK
 	}
 	return state.JobSeverityWarning

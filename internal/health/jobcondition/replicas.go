@@ -30,6 +30,7 @@ type survey struct {
 	outdated bool                  // an allocation has yet to be replaced by the current version
 
 	ready, wanted int
+	completed     int // replicas of a service or system job that are no longer wanted
 	unplaced      int
 	degraded      bool     // a replica has a fault that a normal start does not explain
 	stuck         bool     // a canary or a replacement has one
@@ -190,6 +191,10 @@ func (s *survey) countGroup(g *state.TaskGroup) {
 			if r.newest != r.ready {
 				s.checkReplacement(r.newest)
 			}
+		case r.newest != nil && !r.newest.TerminalDesired() && s.snap.Completed(r.newest):
+			s.completed++
+			s.outdated = s.outdated || !s.isCurrent(g.Name, r.newest.JobVersion)
+			continue
 		case takesOver: // the replica still runs under another group's name
 			s.checkReplacement(r.newest)
 			continue
@@ -222,7 +227,8 @@ func (s *survey) checkReplica(a *state.Alloc) bool {
 
 // checkReplacement records the fault of an allocation that starts while another one serves. a may be nil.
 func (s *survey) checkReplacement(a *state.Alloc) {
-	if a == nil || a.TerminalDesired() || a.NextAllocation != "" || !s.isCurrent(a.TaskGroup, a.JobVersion) {
+	if a == nil || a.TerminalDesired() || a.NextAllocation != "" || s.snap.Completed(a) ||
+		!s.isCurrent(a.TaskGroup, a.JobVersion) {
 		return
 	}
 

@@ -28,11 +28,11 @@ func (m *versionMonitor) replacesOlderVersion() bool {
 // deploymentOutcome adjusts the observed outcome for the job's deployment. A deployment continues while individual
 // allocations fail, so only its own status finishes monitoring.
 func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
-	if m.untilHealthy && m.job.Rollout.Failed() {
+	if m.awaitsFirstDeployment() && m.job.Rollout.Failed() {
 		return outcomeFailed
 	}
 	if !m.replacesOlderVersion() {
-		if r := m.job.Rollout; m.untilHealthy && observed == outcomeReady && r != nil && !r.Ended() {
+		if r := m.job.Rollout; m.awaitsFirstDeployment() && observed == outcomeReady && r != nil && !r.Ended() {
 			return outcomeInProgress // the allocations may be between two crashes
 		}
 		return observed

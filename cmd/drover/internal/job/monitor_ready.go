@@ -49,6 +49,11 @@ func (m *versionMonitor) extendTimeout() {
 	if !m.defaultTimeout || m.deadline.IsZero() {
 		return
 	}
+	if m.outlastsDefaultTimeout() {
+		m.deadline = time.Time{}
+		return
+	}
+
 	for i := range m.job.TaskGroups {
 		g := &m.job.TaskGroups[i]
 		limit := g.Update.HealthyDeadline + deadlineMargin
@@ -88,10 +93,12 @@ func (m *versionMonitor) finishReady(t groupProgress) error {
 		return m.printf("The job is sleeping; no allocations are running.\n")
 	case t.Wanted == 0:
 		return m.printf("The job has a count of 0; no allocations are running.\n")
-	case t.batch && t.Wanted == 1:
+	case t.Complete == 1 && t.Wanted == 1:
 		return m.printf("The allocation completed after %.1f s%s.\n", m.elapsed(), m.runDurationSuffix(t))
-	case t.batch:
+	case t.batch, t.Complete == t.Wanted:
 		return m.printf("All %d allocations completed after %.1f s%s.\n", t.Wanted, m.elapsed(), m.runDurationSuffix(t))
+	case t.Complete > 0:
+		return m.printf("After %.1f s: %s.\n", m.elapsed(), t.summary())
 	case t.Wanted == 1:
 		return m.printf("The allocation is running after %.1f s.\n", m.elapsed())
 	}

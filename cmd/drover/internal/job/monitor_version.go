@@ -305,7 +305,7 @@ func (m *versionMonitor) printCondition() {
 func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {
 	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
 		(t.Overdue == 0 || m.job.Rollout.Failed())
-	failedFirstVersion := m.untilHealthy && m.job.Rollout.Failed()
+	failedFirstVersion := m.awaitsFirstDeployment() && m.job.Rollout.Failed()
 	switch {
 	case m.revertReason != "" || deploymentFailed || failedFirstVersion:
 		return m.finishFailedDeployment(ctx, t)
@@ -419,6 +419,8 @@ func (m *versionMonitor) finishFailed(ctx context.Context, t groupProgress) erro
 	hint := "Failed allocations are rescheduled according to the job's reschedule policy."
 	if t.batch && !m.reschedulesForever(t.failed) {
 		hint = "Failed allocations will not be rescheduled: the reschedule policy allows no more attempts."
+	} else if hasExited(m.job, t.failed[0]) {
+		hint = "To try the failed allocations again, run the job again."
 	}
 	fmt.Fprintf(m.app.Out, "%s See: %s\n", hint, m.command("status"))
 	return cli.ExitCode(cli.ExitFailure)

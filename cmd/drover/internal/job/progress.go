@@ -36,7 +36,7 @@ type groupProgress struct {
 	Running     int // running, stable and past any required checks
 	Stabilizing int // running, but not yet counted in Running
 	Starting    int
-	Complete    int // batch allocations that completed successfully
+	Complete    int // allocations that completed successfully
 	Failed      int
 	Overdue     int // not ready within their healthy_deadline
 	Old         int // from a version that is being replaced
@@ -50,6 +50,7 @@ type groupProgress struct {
 	maxParallel int  // update.max_parallel; 0 means no limit
 	ordered     bool // a failed allocation holds back the missing ones
 	partial     bool // its deployment places only some allocations at first
+	follows     bool // it starts after other groups of the job
 	batch       bool
 	failed      []api.AllocListItem
 }
@@ -104,7 +105,7 @@ func (o observation) count() []groupProgress {
 		g := &o.job.TaskGroups[i]
 		t := &groupProgress{Group: g.Name, maxParallel: g.Update.MaxParallel, ordered: g.Ordered,
 			batch: state.RunsToEnd(o.job.Type)}
-		t.partial = o.job.AddsSuccessor(g.Name)
+		t.partial, t.follows = o.job.AddsSuccessor(g.Name), followsOthers(*g)
 		if !o.job.Stop {
 			t.Wanted = o.desiredCount(g)
 			t.Missing = t.Wanted
@@ -203,9 +204,9 @@ func (o observation) counterFor(t *groupProgress, x api.AllocListItem, current b
 		return &t.Unknown
 	case !current:
 		return &t.Old
-	case isActive(x):
+	case isActive(x) && !hasFailedTask(o.job, x):
 		return o.counterForActive(t, x)
-	case x.ClientStatus == state.ClientComplete && t.batch:
+	case x.ClientStatus == state.ClientComplete && (t.batch || hasExited(o.job, x)):
 		return &t.Complete
 	}
 	t.failed = append(t.failed, x) // includes service allocations that exited successfully
@@ -215,6 +216,8 @@ func (o observation) counterFor(t *groupProgress, x api.AllocListItem, current b
 // counterForActive returns the field of t that counts a pending or running allocation of the current version.
 func (o observation) counterForActive(t *groupProgress, x api.AllocListItem) *int {
 	switch {
+	case !t.batch && o.job.AwaitsCompletion(x.TaskGroup):
+		return &t.Starting
 	case o.overdue != nil && o.overdue(x) && !isExiting(x):
 		return &t.Overdue
 	case x.ClientStatus == state.ClientPending:
@@ -251,11 +254,19 @@ func (c groupProgress) outcome() outcome {
 
 // outcomeOf returns the combined outcome of all task groups.
 func outcomeOf(groups []groupProgress) outcome {
-	worst := outcomeReady
+	worst, waiting := outcomeReady, false
 	for _, t := range groups {
-		if retained := t.Wanted == 0 && t.Old > 0; !retained { // otherwise its successors decide
+		switch {
+		case t.Wanted == 0 && t.Old > 0: // it is retained, so its successors decide
+		case t.follows && t.Wanted > 0 && t.Missing == t.Wanted && t.Unplaced == 0:
+			waiting = true // forever, if the others fail
+		default:
 			worst = max(worst, t.outcome())
 		}
+	}
+
+	if waiting && worst == outcomeReady {
+		return outcomeInProgress
 	}
 	return worst
 }
@@ -299,6 +310,8 @@ func (c groupProgress) summary() string {
 	}
 	if c.batch {
 		add(c.Running, "running")
+	} else {
+		add(c.Complete, "complete")
 	}
 	add(c.Starting, "starting")
 	add(max(0, c.Missing-c.Unplaced-c.Queued), "to place")
@@ -314,7 +327,7 @@ func (c groupProgress) summary() string {
 
 // bar returns a progress bar for the fraction of allocations that are running, or complete for a batch job.
 func (c groupProgress) bar(width int) string {
-	full, done := width, c.Running+c.Stabilizing
+	full, done := width, c.Running+c.Stabilizing+c.Complete
 	if c.batch {
 		done = c.Complete
 	}

@@ -156,7 +156,8 @@ func (w *waiter) unattainable() string {
 	switch {
 	case w.job.StartsRuns() && w.goal != "dead" && w.goal != "stopped":
 		return "the job has no allocations itself; wait for one of the runs listed by " + w.command("status")
-	case w.goal == "complete" && !state.RunsToEnd(w.job.Type):
+	case w.goal == "complete" && !state.RunsToEnd(w.job.Type) &&
+		slices.ContainsFunc(w.job.TaskGroups, func(g state.TaskGroup) bool { return !g.MayComplete() }):
 		return "it is a " + w.job.Type + " job, which does not run to completion"
 	case w.job.Stop && w.goal != "dead" && w.goal != "stopped":
 		return "the job is stopped; start it with " + w.command("start")
@@ -188,5 +189,5 @@ func (w *waiter) reached(t groupProgress, o outcome, allocs []api.AllocListItem)
 	case "stopped":
 		return w.job.Stop && !alive
 	}
-	return !alive && (w.job.Stop || t.Wanted == 0 || t.batch && t.Complete+t.Failed >= t.Wanted && t.Missing == 0)
+	return !alive && (w.job.Stop || t.Wanted == t.Complete || t.batch && t.Complete+t.Failed >= t.Wanted && t.Missing == 0)
 }
