@@ -55,10 +55,10 @@ type drainedGroup struct {
 
 func (d *drainPlanner) step(a *state.Alloc, drain *state.Drain) state.DrainStep {
 	out := state.DrainStep{AllocID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID}
-	switch {
+	switch j := d.snap.Job(a.Namespace, a.JobID); {
 	case drain.Spares(a):
 		out.Does = state.DrainStays
-	case state.RunsToEnd(a.JobType):
+	case state.RunsToEnd(a.JobType), j != nil && j.Type == state.JobTypeService && j.AwaitsCompletion(a.TaskGroup):
 		out.Does = state.DrainEnds
 	case a.JobType == state.JobTypeSystem:
 		out.Does = state.DrainStops

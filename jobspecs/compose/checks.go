@@ -2,83 +2,116 @@ package compose
 
 import (
 	"cmp"
-	"net/url"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/state"
 )
 
+const (
+	// Docker's defaults.
+	defaultCheckTime = 30 * time.Second // interval and timeout
+	defaultRetries   = 3
+
+	// imageStartPeriod stands in for the start period of an image's HEALTHCHECK, which a conversion cannot read.
+	imageStartPeriod = 2 * time.Minute
+
+	// The limits of a probe.
+	maxCheckTime = 30 * 24 * time.Hour
+	maxRetries   = 1_000_000
+)
+
+// healthCheck is the health check of a service, with its defaults filled in.
+type healthCheck struct {
+	command                    []string // nil for that of the image
+	interval, timeout          time.Duration
+	startPeriod, startInterval time.Duration
+	retries                    int
+}
+
 // healthCheck returns the health check of a service, or nil if it has none.
-func (c *converter) healthCheck(s *service) *types.HealthCheckConfig {
-	check := s.HealthCheck
-	if check != nil && (check.Disable || len(check.Test) == 0 || check.Test[0] == "NONE") {
-		if !check.Disable && len(check.Test) == 0 {
-			c.note(s.Name+".healthcheck", "the image's HEALTHCHECK is not run: add its command to the Compose file, "+
-				"or add a check to the job file")
-		}
-		check = nil
+func (c *converter) healthCheck(s *service) *healthCheck {
+	at, awaited := s.Name+".healthcheck", c.isAwaited(s.Name, types.ServiceConditionHealthy)
+	h := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
+	disabled := h.Disable || len(h.Test) > 0 && h.Test[0] == "NONE"
+	switch {
+	case disabled && awaited:
+		c.refuse(at, "is disabled, but another service waits for service_healthy",
+			"define a test, or change that condition to service_started")
+		return nil
+	case disabled, s.HealthCheck == nil && !awaited:
+		return nil
+	case len(h.Test) == 1:
+		c.refuse(at+".test", "has no command", "add one after "+h.Test[0])
+		return nil
+	case s.hook == prestart:
+		c.note(at, "omitted: the other tasks of its group wait for the service's exit instead")
+		return nil
+	}
+
+	check := &healthCheck{
+		interval: checkTime(h.Interval, defaultCheckTime), timeout: checkTime(h.Timeout, defaultCheckTime),
+		startPeriod: checkTime(h.StartPeriod, 0), startInterval: checkTime(h.StartInterval, 0), retries: defaultRetries,
+	}
+	if h.Retries != nil && *h.Retries > 0 {
+		check.retries = int(min(*h.Retries, maxRetries))
+	}
+
+	switch {
+	case len(h.Test) == 0:
+		check.startPeriod = cmp.Or(check.startPeriod, imageStartPeriod)
+		c.note(at, "runs the command of the image's HEALTHCHECK, but not with the image's intervals and retries; "+
+			"if the image has none, the service is unhealthy")
+	case h.Test[0] == "CMD-SHELL":
+		check.command = append([]string{"/bin/sh", "-c"}, h.Test[1:]...)
+	default:
+		check.command = h.Test[1:]
 	}
 	return check
 }
 
-func (s *service) check(h *types.HealthCheckConfig, b *body) {
-	args := []string(h.Test[1:])
-	shell := h.Test[0] == "CMD-SHELL"
-	if label, path, ok := s.httpProbe(args, shell); ok {
-		b.Set("type", "http")
-		b.Set("path", path)
-		if label != s.ports[0].label {
-			b.Set("port", label)
-		}
-	} else {
-		b.Set("type", "script")
-		if shell {
-			args = []string{"/bin/sh", "-c", strings.Join(args, " ")}
-		}
-		b.Set("command", args[0])
-		b.SetNonEmpty("args", args[1:])
-	}
-	b.Set("interval", atLeastSecond(h.Interval))
-	b.Set("timeout", atLeastSecond(h.Timeout))
-	if h.Retries != nil && *h.Retries > 1 {
-		b.Set("failures_before_critical", int(min(*h.Retries, 1000))) // capped by min
-	}
-}
-
-// atLeastSecond returns a check's interval or timeout: Compose's default if d is unset, and at least the minimum of one
-// second.
-func atLeastSecond(d *types.Duration) time.Duration {
+// checkTime returns a duration of a health check within the limits of a probe.
+func checkTime(d *types.Duration, unset time.Duration) time.Duration {
 	if d == nil || *d == 0 {
-		return 30 * time.Second
+		return unset
 	}
-	return max(time.Duration(*d), time.Second)
+	return min(max(time.Duration(*d), time.Second), maxCheckTime)
 }
 
-// simpleHTTPCommand matches a curl or wget command that only sends a request to localhost.
-var simpleHTTPCommand = regexp.MustCompile(`^(?:curl|wget)((?: -[-\w=]+| /dev/null)*) ["']?(?:http://)?(localhost[:/][^\s"'$]*|127\.0\.0\.1[:/][^\s"'$]*)["']?` +
-	`(?: -[-\w=]+| /dev/null)*(?: (?:\|\| exit 1|>/dev/null|> /dev/null|2>&1))*$`)
+// patience returns how long a container may take to pass the check before Docker calls it unhealthy. h may be nil.
+func (h *healthCheck) patience() time.Duration {
+	if h == nil {
+		return 0
+	}
+	attempt := h.interval + h.timeout
+	return h.startPeriod + attempt*min(time.Duration(h.retries), maxCheckTime/attempt)
+}
 
-// httpProbe returns the port and path of a health check command that can be replaced by an HTTP check, which needs no
-// program in the image.
-func (s *service) httpProbe(args []string, shell bool) (label, path string, ok bool) {
-	text := strings.Join(args, " ")
-	m := simpleHTTPCommand.FindStringSubmatch(text)
-	if m == nil || !shell && strings.ContainsAny(text, "|>") || regexp.MustCompile(` -(X|d|H|-data|-header|-request)`).
-		MatchString(m[1]) {
-		return "", "", false
+// probes writes a service's health check as a readiness probe, which takes away its traffic and never restarts it.
+func (g *group) probes(s *service, b *body) {
+	if s.check == nil {
+		return
 	}
-	u, err := url.Parse("http://" + m[2])
-	if err != nil {
-		return "", "", false
+
+	if g.awaits(s.Name, types.ServiceConditionHealthy) { // the tasks of a group wait only for startup probes
+		s.check.write(b.Block("probe", state.ProbeStartup), maxRetries)
 	}
-	number, err := strconv.Atoi(cmp.Or(u.Port(), "80"))
-	for _, p := range s.ports {
-		if err == nil && p.to == number {
-			return p.label, cmp.Or(u.RequestURI(), "/"), true
-		}
+	s.check.write(b.Block("probe", state.ProbeReadiness), s.check.retries)
+}
+
+func (h *healthCheck) write(b *body, retries int) {
+	b.Set("type", state.CheckScript)
+	if h.command == nil {
+		b.Set("from_image", true)
+	} else {
+		b.Set("command", literal(h.command[0]))
+		b.SetNonEmpty("args", literals(h.command[1:]))
 	}
-	return "", "", false
+
+	b.Set("interval", h.interval)
+	b.Set("timeout", h.timeout)
+	b.Set("failure_threshold", retries)
+	b.SetNonEmpty("start_period", h.startPeriod)
+	b.SetNonEmpty("start_interval", h.startInterval)
 }

@@ -194,27 +194,6 @@ func TestMentions(t *testing.T) {
 	}
 }
 
-// TestHTTPProbe checks that a command that only sends an HTTP request becomes an HTTP check.
-func TestHTTPProbe(t *testing.T) {
-	s := &service{ports: []port{{label: "http", number: 8080, to: 8080}, {label: "mapped", number: 81, to: 80}}}
-	for text, want := range map[string]string{
-		"curl -f http://localhost:8080/health":                   "/health",
-		"curl --silent --fail localhost:8080/ || exit 1":         "/",
-		"wget -q --spider http://127.0.0.1:8080/a?b=c":           "/a?b=c",
-		"wget -qO- http://localhost:8080/ping > /dev/null":       "/ping",
-		"curl -f http://localhost/":                              "/",
-		"curl -f http://localhost:8080/ | grep ok":               "",
-		"curl -H Host:x http://localhost:8080/":                  "",
-		"curl -f http://example.com:8080/":                       "",
-		"curl -f http://localhost:${PORT}/":                      "",
-		"curl -f http://localhost:8080/ && test -e /var/run/pid": "",
-	} {
-		if _, path, ok := s.httpProbe([]string{text}, true); path != want || ok != (want != "") {
-			t.Errorf("%s: got %q, %t", text, path, ok)
-		}
-	}
-}
-
 // FuzzConvert checks that any input yields either an error or syntactically valid HCL.
 func FuzzConvert(f *testing.F) {
 	for _, name := range []string{"shop", "queue", "monitoring", "wiki", "media", "options"} {

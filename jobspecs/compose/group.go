@@ -1,10 +1,14 @@
 package compose
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
 )
+
+// maxParallel limits update.max_parallel.
+const maxParallel = 10_000
 
 func (c *converter) job(b *body) {
 	global := 0
@@ -50,20 +54,8 @@ func (c *converter) group(g *group, b *body) {
 	for _, s := range g.services {
 		c.placement(s, b)
 	}
-	for _, s := range g.services {
-		if u := deployOf(s).UpdateConfig; u != nil {
-			update(u, b.Block("update"))
-			break
-		}
-	}
-	for _, s := range g.services {
-		if s.hook == "" && neverRestarts(s) && !g.global() {
-			reschedule := b.Block("reschedule")
-			reschedule.Set("attempts", 0)
-			reschedule.Set("unlimited", false)
-			break
-		}
-	}
+	c.update(g, b.Block("update"))
+	c.reschedule(g, b)
 	g.disk(b)
 	g.network(b)
 	c.sharedVolumes(g, b)
@@ -92,43 +84,38 @@ func (c *converter) count(g *group) int {
 	return max(n, 0)
 }
 
-// dependsOn writes a depends_on block for each group that this group depends on.
-func (c *converter) dependsOn(g *group, b *body) {
-	conditions := map[string]string{}
+// update writes the group's update block. As in Compose, the old version returns only if the file asks for that.
+func (c *converter) update(g *group, b *body) {
+	var config *types.UpdateConfig
+	var patience time.Duration
 	for _, s := range g.services {
-		for _, d := range sorted(s.DependsOn) {
-			other := c.groupOf(d)
-			if other == nil || other == g {
-				continue
-			}
-			condition := "started"
-			if s.DependsOn[d].Condition != types.ServiceConditionStarted || other.service(d).hook == prestart {
-				condition = "healthy"
-			}
-			if conditions[other.name] != "healthy" {
-				conditions[other.name] = condition
-			}
-		}
+		config = cmp.Or(config, deployOf(s).UpdateConfig)
+		patience += s.check.patience()
 	}
-	for _, name := range sorted(conditions) {
-		d := b.Block("depends_on")
-		d.Set("group", name)
-		d.Set("condition", conditions[name])
-	}
-}
+	u := cmp.Or(config, &types.UpdateConfig{})
 
-func update(u *types.UpdateConfig, b *body) {
-	if u.Parallelism != nil {
-		b.Set("max_parallel", int(min(*u.Parallelism, 10_000))) // capped by min
+	minHealthy := time.Duration(max(u.Delay, u.Monitor))
+	b.SetNonEmpty("min_healthy_time", minHealthy)
+	const defaultDeadline = 5 * time.Minute
+	if deadline := patience + minHealthy + time.Minute; deadline > defaultDeadline {
+		b.Set("healthy_deadline", deadline)
+		b.Set("progress_deadline", deadline+defaultDeadline)
 	}
-	b.SetNonEmpty("min_healthy_time", time.Duration(max(u.Delay, u.Monitor)))
+
+	if u.Parallelism != nil { // 0 means all, but max_parallel = 0 would skip the deployment
+		b.Set("max_parallel", cmp.Or(int(min(*u.Parallelism, maxParallel)), maxParallel))
+	}
 	if u.FailureAction == "rollback" {
 		b.Set("auto_revert", true)
+	} else {
+		b.Set("no_fallback", true)
 	}
-	switch u.Order {
-	case "start-first":
-		b.Set("max_surge", 1)
-	case "stop-first":
+
+	switch {
+	case g.global():
+	case u.Order == "stop-first", c.isOneShot(g):
 		b.Set("max_surge", 0)
+	case u.Order == "start-first":
+		b.Set("max_surge", 1)
 	}
 }

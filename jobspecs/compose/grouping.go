@@ -11,7 +11,10 @@ import (
 type service struct {
 	types.ServiceConfig
 	hook   string // lifecycle of the task: "", prestart or sidecar
-	mode   string // network mode: bridge, host or none
+	after  string // the task with a lifecycle that starts before this one
+	policy restartPolicy
+	check  *healthCheck // nil if it has none
+	mode   string       // network mode: bridge, host or none
 	ports  []port
 	mounts mountSet
 }
@@ -43,25 +46,13 @@ func (c *converter) groupOf(name string) *group {
 	return nil
 }
 
-// assignGroups puts each service into a separate group, with two exceptions. A service that shares another's network
-// joins that service's group. A service that must complete before others start becomes a prestart task of the dependent
-// service with the lowest scale.
+// assignGroups puts each service into a separate group, unless it shares another service's network.
 func (c *converter) assignGroups(names []string) {
 	mergeInto := map[string]string{}
-	oneShot := map[string]bool{}
 	for _, name := range names {
 		s := c.project.Services[name]
 		if other, ok := strings.CutPrefix(s.NetworkMode, types.ServicePrefix); ok {
 			mergeInto[name] = other
-		}
-		for _, d := range sorted(s.DependsOn) {
-			if s.DependsOn[d].Condition != types.ServiceConditionCompletedSuccessfully {
-				continue
-			}
-			oneShot[d] = true
-			if mergeInto[d] == "" || s.GetScale() < c.scale(mergeInto[d]) {
-				mergeInto[d] = name
-			}
 		}
 	}
 	for _, name := range names {
@@ -75,10 +66,13 @@ func (c *converter) assignGroups(names []string) {
 			groupName = c.project.Name
 		}
 		s := c.project.Services[name]
-		c.join(groupName, &service{ServiceConfig: s, mode: c.networkMode(s)}, oneShot[name])
+		c.join(groupName, &service{ServiceConfig: s, mode: c.networkMode(s)})
 	}
 	for _, g := range c.groups {
-		g.markSidecars()
+		c.orderTasks(g)
+		for _, s := range g.services {
+			s.policy, s.check = c.restartPolicy(s), c.healthCheck(s)
+		}
 		g.labelPorts(c)
 		for _, s := range g.services {
 			s.mounts = c.volumes(s)
@@ -86,36 +80,11 @@ func (c *converter) assignGroups(names []string) {
 	}
 }
 
-func (c *converter) scale(name string) int {
-	s := c.project.Services[name]
-	return s.GetScale()
-}
-
-func (c *converter) join(name string, s *service, oneShot bool) {
-	if oneShot {
-		s.hook = prestart
-	}
+func (c *converter) join(name string, s *service) {
 	i := slices.IndexFunc(c.groups, func(g *group) bool { return g.name == name })
 	if i < 0 {
 		i = len(c.groups)
 		c.groups = append(c.groups, &group{name: name})
 	}
 	c.groups[i].services = append(c.groups[i].services, s)
-}
-
-// Lifecycles of tasks that other tasks of their group depend on.
-const (
-	prestart = "prestart"
-	sidecar  = "sidecar"
-)
-
-// markSidecars makes a task start before the tasks of its group that depend on it.
-func (g *group) markSidecars() {
-	for _, s := range g.services {
-		for d := range s.DependsOn {
-			if first := g.service(d); first != nil && first.hook == "" {
-				first.hook = sidecar
-			}
-		}
-	}
 }

@@ -7,12 +7,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// service writes the service block of a Compose service, including its health check.
+// service writes the service block of a Compose service.
 func (c *converter) service(g *group, s *service, b *body) {
 	tags, meta := labels(s)
-	check := c.healthCheck(s)
 	names := c.hostNames(s)
-	if s.hook == prestart || len(names) == 0 && len(s.ports) == 0 && check == nil && len(tags) == 0 && len(meta) == 0 {
+	if s.hook == prestart || len(names) == 0 && len(s.ports) == 0 && len(tags) == 0 && len(meta) == 0 {
 		return
 	}
 	v := b.Block("service")
@@ -24,9 +23,6 @@ func (c *converter) service(g *group, s *service, b *body) {
 	v.SetNonEmpty("aliases", names)
 	v.SetNonEmpty("tags", tags)
 	v.SetMap("meta", meta)
-	if check != nil {
-		s.check(check, v.Block("check"))
-	}
 }
 
 // labels splits a service's labels into tags, which reverse proxies read, and metadata.

@@ -27,6 +27,7 @@ func (c *converter) task(g *group, s *service, b *body) {
 	if s.hook != "" {
 		hook := b.Block("lifecycle")
 		hook.Set("hook", prestart, hookComment(s))
+		hook.SetNonEmpty("after", s.after)
 		if s.hook == sidecar {
 			hook.Set("sidecar", true)
 		}
@@ -35,14 +36,14 @@ func (c *converter) task(g *group, s *service, b *body) {
 	c.secretBlock(s, b)
 	b.SetMap("env", c.env(s))
 	c.taskMounts(s, b)
-	restart(s, b)
+	g.supervision(s, b)
 	c.resources(s, b.Block("resources"))
 	c.logs(s, b)
 }
 
 func hookComment(s *service) string {
 	if s.hook == sidecar {
-		return "the other tasks start once this one is healthy"
+		return "the other tasks start after this one"
 	}
 	return "runs to completion before the other tasks start, in each allocation"
 }
