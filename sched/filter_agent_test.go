@@ -34,3 +34,15 @@ func TestAgentFilterCoversEveryLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestVolumeDefaultsExcludeOlderAgents(t *testing.T) {
+	group := &state.TaskGroup{Tasks: []state.Task{{Driver: "docker"}}, Volumes: map[string]state.VolumeRequest{"v": {}}}
+	n := &candidateNode{freeNode: freeNode{fleetNode: &fleetNode{node: &state.Node{Level: feature.ImageDefaults - 1}}}}
+
+	for defaults, want := range map[int]bool{0: false, feature.ImageDefaults: true} {
+		rejected := agentFilter{}.rejects(&groupSpec{job: &state.Job{Defaults: defaults}, group: group}, n) != nil
+		if rejected != want {
+			t.Errorf("defaults %d: rejected = %t, want %t", defaults, rejected, want)
+		}
+	}
+}

@@ -134,7 +134,7 @@ func networkOptions() []optionEntry {
 			"bridge: the allocation has its own IP address; host: the node's network; none: a loopback interface only",
 			`network_mode = "none"`,
 			func(o *Options) reader { return o.readNetworkMode }},
-		{"hostname", "string", "the node's name", "", "Host name of the container", `hostname = "box"`,
+		{"hostname", "string", "the group's host name", "", "Host name of the container", `hostname = "box"`,
 			func(o *Options) reader { return into(&o.Hostname, hostNameText) }},
 		{"domainname", "string", "none", "", "Domain of the container's full host name", `domainname = "example.com"`,
 			func(o *Options) reader { return into(&o.Domainname, hostNameText) }},

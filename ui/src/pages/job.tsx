@@ -84,6 +84,7 @@ export function JobPage({ id }: { id: string }) {
           {failing && lastFailure}
           <JobSummary job={job} allocs={allocs.items} />
           {!failing && lastFailure}
+          <Warnings allocs={allocs.items} />
           {job.Blocked && <Unplaced path={path("/why")} />}
           {mayHoldAllocs(job) && <Waiting path={path("/why")} />}
           {deployment && !job.Stop && <DeploymentPanel deployment={deployment} job={job} allocs={allocs} />}
@@ -104,6 +105,25 @@ export function JobPage({ id }: { id: string }) {
       </div>
     </>
   );
+}
+
+/** Lists the distinct warnings that nodes have reported for the live allocations. */
+function Warnings({ allocs }: { allocs: AllocListItem[] }) {
+  const warnings = allocs
+    .filter(isLive)
+    .flatMap((a) => Object.entries(a.TaskStates ?? {}))
+    .flatMap(([task, t]) =>
+      (t.Events ?? []).filter((e) => e.Type === "Warning").map((e) => `Task ${task}: ${e.Message}`),
+    );
+  return warnings.length > 0 ? (
+    <Panel title="Warnings">
+      {[...new Set(warnings)].map((w) => (
+        <p key={w} class="empty wrap">
+          {w}
+        </p>
+      ))}
+    </Panel>
+  ) : null;
 }
 
 /** Lists the reasons why allocations cannot be placed. */
