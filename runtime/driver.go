@@ -163,6 +163,8 @@ type Started struct {
 	StartedAt time.Time // by the node's clock
 	Attached  bool      // the task was already running
 	Warning   string    // shown to users after the first start in an allocation
+
+	ExposedPort uint16 // see state.TaskState
 }
 
 // Exit describes how a task exited.
@@ -199,6 +201,9 @@ const (
 	LabelTask    = "drover.task"
 	LabelJob     = "drover.job"
 )
+
+// LabelExposedPort holds the Started.ExposedPort of a container.
+const LabelExposedPort = "drover.exposed-port"
 
 // TaskSpec holds everything that a driver needs to start a task, after interpolation.
 type TaskSpec struct {

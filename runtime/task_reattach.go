@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -22,8 +23,9 @@ func (t *task) reattach(ctx context.Context) {
 		queryCtx = ctx // the task may be running, so query even if it was killed, to stop it gracefully
 	}
 	var run RunState
+	var found Found
 	ok := t.a.retry(queryCtx, "cannot list the driver's tasks", func(ctx context.Context) (err error) {
-		run, err = t.runState(ctx, tr)
+		run, found, err = t.runState(ctx, tr)
 		return err
 	})
 	if !ok {
@@ -46,6 +48,8 @@ func (t *task) reattach(ctx context.Context) {
 		t.persist(ctx, func(tr *taskRecord) {
 			if tr.Phase != phaseRunning || tr.State.StartedAt == 0 {
 				tr.State.StartedAt = time.Now().UnixNano()
+				port, _ := strconv.ParseUint(found.Labels[LabelExposedPort], 10, 16) // only containers have the label
+				tr.State.ExposedPort = uint16(port)
 			}
 			tr.Phase, tr.Runs = phaseRunning, max(tr.Runs, 1)
 		}, newEvent(EventReattached, "still running after the agent restarted"))
@@ -58,24 +62,24 @@ func (t *task) reattach(ctx context.Context) {
 }
 
 // runState returns the state of the run that tr describes.
-func (t *task) runState(ctx context.Context, tr taskRecord) (RunState, error) {
+func (t *task) runState(ctx context.Context, tr taskRecord) (RunState, Found, error) {
 	found, exists, err := t.driver.find(ctx, t.id)
 	awaitsRestart := tr.Phase == phasePending && tr.Runs > 0 // the driver has at most an old run, which prepare removes
 	if err != nil || !exists || awaitsRestart {
-		return RunAbsent, err
+		return RunAbsent, found, err
 	}
 
 	confirmed := found.Running && tr.Phase == phaseRunning
 	if reader, ok := t.driver.driver.(StateReader); ok && !confirmed {
 		run, err := reader.State(ctx, t.id)
 		if err != nil {
-			return RunAbsent, fmt.Errorf("task %q: %w", t.name, err)
+			return RunAbsent, found, fmt.Errorf("task %q: %w", t.name, err)
 		}
-		return run, nil
+		return run, found, nil
 	}
 
 	if found.Running {
-		return RunRunning, nil
+		return RunRunning, found, nil
 	}
-	return RunExited, nil
+	return RunExited, found, nil
 }

@@ -84,7 +84,8 @@ func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Sta
 		return runtime.Started{}, err
 	}
 	if run == runtime.RunRunning {
-		return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true}, nil
+		port, err := exposedPort(ctx, s, id)
+		return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true, ExposedPort: port}, err
 	}
 	return runtime.Started{}, d.remove(ctx, s, id)
 }
@@ -150,7 +151,8 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err := d.startTask(ctx, spec.ID, cc, task); err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "start container %s", id)
 	}
-	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now(), Warning: strings.Join(warnings, "; ")}, nil
+	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now(), Warning: strings.Join(warnings, "; "),
+		ExposedPort: lowestTCPPort(ic.ExposedPorts)}, nil
 }
 
 // createContainer creates a container under a lease with the same ID, which protects its snapshot in the meantime. The
@@ -302,6 +304,7 @@ func (d *Driver) labels(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.
 		l[client.StopSignalLabel] = ic.StopSignal
 	}
 	maps.Copy(l, spec.Labels)
+	l[runtime.LabelExposedPort] = fmt.Sprint(lowestTCPPort(ic.ExposedPorts))
 	l[runtime.LabelNode] = d.cfg.NodeID
 	l[runtime.LabelAlloc] = spec.ID.AllocID
 	l[runtime.LabelTask] = spec.ID.Task
