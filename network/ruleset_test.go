@@ -64,7 +64,9 @@ func TestRules(t *testing.T) {
 	r := testRuleset(t)
 	table := testTable(state.Endpoint{Node: 1, Slot: 5, Listen: 80, Port: 8080},
 		state.Endpoint{Node: 2, Slot: 7, Listen: 80, Port: 8080})
-	apply(t, r, table, Pod{Slot: 5, Ports: []state.AllocPort{{HostPort: 20000, To: 8080}}})
+	apply(t, r, table, Pod{Slot: 5, Ports: []state.AllocPort{
+		{HostPort: 20000, To: 8080}, {HostPort: 20001, To: 53, Protocol: state.PortUDP},
+	}})
 	saved := runNft(t, "list", "ruleset")
 	written := *r.current
 

@@ -19,7 +19,7 @@ type stateDriver struct {
 }
 
 func (d stateDriver) List(context.Context) ([]runtime.Found, error) {
-	return []runtime.Found{{ID: d.id}}, nil
+	return []runtime.Found{{ID: d.id, Labels: map[string]string{runtime.LabelExposedPort: "80"}}}, nil
 }
 
 func (d stateDriver) State(context.Context, runtime.TaskID) (runtime.RunState, error) {
@@ -70,6 +70,9 @@ func TestReattachByState(t *testing.T) {
 				h.run(batch(spec))
 				h.sleep(30 * time.Second)
 				a := h.wantStatus(allocID, state.ClientComplete)
+				if got := a.Tasks["a"].ExposedPort; name == "starting and running" && got != 80 {
+					t.Errorf("the exposed port is %d, want 80", got)
+				}
 				if got := h.machine.Starts(id) - before; got != c.starts || a.Tasks["a"].Restarts != 0 {
 					t.Errorf("started %d times, want %d:\n%s", got, c.starts, describe(a))
 				}

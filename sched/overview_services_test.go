@@ -82,3 +82,14 @@ func TestCertificatesAreOrderedForOwners(t *testing.T) {
 		t.Errorf("the certificate is for %+v", got)
 	}
 }
+
+func TestHealthReportsARouteWithoutAPort(t *testing.T) {
+	w := newHealthWorld(t, 1, func(j *state.Job) {
+		s := &j.TaskGroups[0].Services[0]
+		s.PortLabel, s.Checks, s.Ingress = "", nil, nil
+		s.Tags = []string{"traefik.http.routers.a.rule=Host(`a.internal`)"}
+	})
+	w.allHealthy()
+	w.wait(time.Minute)
+	w.expect("the image exposes no port", "service: web a route is not being served")
+}

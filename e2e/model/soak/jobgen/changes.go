@@ -88,6 +88,8 @@ func changesUnderFaults() []change {
 		{"headless", 2, 1, toggleHeadless},
 		{"publish-not-ready", 2, 1, togglePublishNotReady},
 		{"subdomain", 2, 1, setSubdomain},
+		{"docker-dns", 1, 1, func(e *editor) { e.toggleOnBridge(&e.group.DockerDNS) }},
+		{"port-protocol", 1, 1, func(e *editor) { e.toggleOnBridge(&e.group.OnlyTCP) }},
 	}
 }
 

@@ -41,6 +41,8 @@ type Group struct {
 
 	FailOnTimeout   bool // with a max_run_duration that is never reached
 	ImmediateAccess bool
+	DockerDNS       bool // its services also have an alias
+	OnlyTCP         bool // its port blocks set a protocol
 }
 
 const poolPrefix = "pool"

@@ -112,13 +112,20 @@ func (e *editor) toggleOnVolumes(setting *bool) {
 	toggle(setting)
 }
 
+// toggleOnBridge toggles a setting that requires the network mode bridge.
+func (e *editor) toggleOnBridge(setting *bool) {
+	e.group.Mode = "bridge"
+	toggle(setting)
+}
+
 func toggle(setting *bool) { *setting = !*setting }
 
 // adjustPod removes the settings that no longer apply.
 func (g *Group) adjustPod(j *Job) {
 	if g.Mode != "bridge" {
-		g.Subdomain = ""
+		g.Subdomain, g.DockerDNS, g.OnlyTCP = "", false, false
 	}
+	g.OnlyTCP = g.OnlyTCP && slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Published })
 	g.GroupOwned = g.GroupOwned && len(g.Volumes) > 0
 	g.FailOnTimeout = g.FailOnTimeout && j.Batch()
 	g.ImmediateAccess = g.ImmediateAccess && !j.Batch() && g.Update != NoUpdateBlock

@@ -144,10 +144,12 @@ func (f *file) network(g *Group) {
 	f.lineIf(g.Mode != "", "mode = %q", g.Mode)
 	f.lineIf(g.AllowFrom != "", "allow_from = %s", g.AllowFrom)
 	f.lineIf(g.Subdomain != "", "hostname = \"m-${NOMAD_SHORT_ALLOC_ID}\"\nsubdomain = %q", g.Subdomain)
+	f.lineIf(g.DockerDNS, "docker_dns = true")
 	for _, p := range published {
 		f.line("port %q {", p.Label)
 		f.lineIf(p.Static != 0, "static = %d", f.FirstPort+p.Static)
 		f.lineIf(p.Number != 0, "to = %d", p.Number)
+		f.lineIf(g.OnlyTCP, `protocol = "tcp"`)
 		f.lineIf(p.NodeOnly, `host_network = "loopback"`)
 		f.line("}")
 	}
@@ -159,6 +161,7 @@ func (f *file) service(g *Group, s *Service) {
 	if p := g.Port(s.Port); p != nil {
 		f.port(p)
 	}
+	f.lineIf(g.DockerDNS, `aliases = ["alias-%s"]`, s.Name)
 	f.lineIf(s.Headless, "headless = true")
 	f.lineIf(s.PublishNotReady, "publish_not_ready = true")
 	f.lineIf(s.Locality != "", "locality = %q", s.Locality)

@@ -1,0 +1,165 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func dockerDNSJob(id string, count int) *Job {
+	j := served(id, count)
+	n := &group(j).Networks[0]
+	n.Mode, n.DockerDNS = NetworkBridge, true
+	group(j).Services[0].Aliases = []string{"db"}
+	return j
+}
+
+func storeWithPods(t *testing.T) *testStore {
+	h := newTestStore(t).raise()
+	h.must(RegisterNode{Node: podNode("n1")})
+	return h
+}
+
+func TestReplicaKeepsItsAddress(t *testing.T) {
+	h := storeWithPods(t)
+	j := h.job(dockerDNSJob("a", 1))
+	h.reportCheck(h.place(h.job(dockerDNSJob("b", 1)), 0, "n1", 20009), 1, TaskRunning, CheckPassing)
+
+	last := h.shopService()
+	number := last.Aliases[0].Replicas[0].Number
+	if slices.Contains([]int{0, last.Number, last.Aliases[1].Replicas[0].Number}, number) {
+		t.Fatalf("the job has no address of its own: %+v", last)
+	}
+	want := func(pods string) {
+		t.Helper()
+		v := h.shopService()
+		if r := v.Aliases[0].Replicas[0]; r.Number != number || fmt.Sprint(r.Pods) != pods || v.Equal(&last) {
+			t.Errorf("replica %+v, want number %d, pods %s and a changed digest", r, number, pods)
+		}
+		last = v
+	}
+
+	old := h.place(j, 0, "n1", 20001)
+	want("[{1 2}]")
+	h.reportCheck(old, 2, TaskRunning, CheckCritical)
+	want("[{1 2}]")
+	h.must(StopAlloc{AllocID: old.ID})
+	want("[{1 2}]")
+	next := h.place(j, 0, "n1", 20002)
+	want("[{1 2} {1 3}]")
+	h.reportCheck(next, 3, TaskRunning, CheckPassing)
+	want("[{1 3} {1 2}]")
+	h.report(old, 4, ClientComplete)
+	want("[{1 3}]")
+
+	h.must(StopJob{Namespace: "default", JobID: "a"})
+	h.report(next, 5, ClientComplete)
+	want("[]")
+}
+
+func TestReplicaAddressesAreReserved(t *testing.T) {
+	h := storeWithPods(t)
+	h.mustFail(RegisterJob{Job: dockerDNSJob("a", maxReplicaAddresses+1)}, ErrLimit)
+
+	for i := range 30 { // prunes versions
+		j := dockerDNSJob("a", 2)
+		if i == 0 {
+			group(j).Count = 3
+		}
+		j.Meta = map[string]string{"version": fmt.Sprint(i)}
+		h.job(j)
+	}
+	for index, want := range []int{1, 1, 0} {
+		if row := h.snap().ServiceName("default", replicaName("shop", "a", index)); len(row.Jobs) != want {
+			t.Errorf("index %d is held by %v, want %d jobs", index, row.Jobs, want)
+		}
+	}
+	if rows := slices.Collect(h.snap().ServiceNames("*", "")); len(rows) != 1 {
+		t.Errorf("%d services are listed, want 1", len(rows))
+	}
+}
+
+func TestStoppingMemberIsListed(t *testing.T) {
+	for publish, want := range map[bool]int{false: 0, true: 1} {
+		h, j := storeWithPods(t), headlessJob()
+		group(j).Services[0].PublishNotReady = publish
+		a := h.place(h.job(j), 0, "n1", 20001)
+		h.reportCheck(a, 1, TaskRunning, CheckPassing)
+		h.must(StopAlloc{AllocID: a.ID})
+
+		v := h.shopService()
+		if got := v.Catalog.Stopping; len(got) != want || len(v.Endpoints) > 0 || publish && got[0].Hostname != "db-0" {
+			t.Errorf("publish_not_ready = %t: stopping %+v, endpoints %+v", publish, got, v.Endpoints)
+		}
+		h.report(a, 2, ClientComplete)
+		if after := h.shopService(); len(after.Catalog.Stopping) > 0 || after.Equal(&v) == publish {
+			t.Errorf("publish_not_ready = %t: after the exit, the catalog is %+v", publish, after.Catalog)
+		}
+	}
+}
+
+func TestRouteUsesExposedPort(t *testing.T) {
+	const rule = "traefik.http.routers.a.rule=Host(`a.test`)"
+	for _, c := range []struct {
+		tags                     []string
+		exposed, published, want int
+		noPort                   bool
+	}{
+		{tags: []string{rule}, exposed: 80, want: 80},
+		{tags: []string{rule}, exposed: 80, published: 9000, want: 80},
+		{tags: []string{rule}, exposed: 9000, published: 81, want: 81},
+		{tags: []string{rule}, noPort: true},
+		{tags: []string{rule, "traefik.http.services.a.loadbalancer.server.port=82"}, exposed: 80},
+		{exposed: 80},
+	} {
+		h, j := storeWithPods(t), dockerDNSJob("a", 1)
+		group(j).Services = []Service{{Name: "shop", Provider: "nomad", Tags: c.tags}}
+		port := &group(j).Networks[0].DynamicPorts[0]
+		if port.To = c.published; port.To == 0 {
+			port.To, port.Protocol = 53, PortUDP
+		}
+
+		a := h.place(h.job(j), 0, "n1", 20001)
+		tasks := map[string]TaskState{"server": {State: TaskRunning, ExposedPort: uint16(c.exposed)}}
+		report := NodeReport{NodeID: "n1", Boot: 1, Seq: 1,
+			Allocs: []AllocReport{{ID: a.ID, Status: ClientRunning, Tasks: tasks}}}
+		h.must(Report{Nodes: []NodeReport{report}})
+
+		noPort := slices.ContainsFunc(h.snap().IngressRoutes(), func(r IngressRoute) bool { return r.NoPort })
+		if got := h.shopService().Endpoints[0].Port; got != c.want || noPort != c.noPort {
+			t.Errorf("%+v: port %d, NoPort %t", c, got, noPort)
+		}
+		if report.AtLevel(5).Allocs[0].Tasks["server"].ExposedPort != 0 {
+			t.Error("a report for level 5 has the exposed port")
+		}
+	}
+}
+
+func TestOnePortForTwoProtocols(t *testing.T) {
+	with := func(second string) *Job {
+		j := dockerDNSJob("a", 1)
+		group(j).Networks[0].ReservedPorts = []Port{
+			{Label: "t", Value: 5300, To: 80, Protocol: PortTCP}, {Label: "u", Value: 5300, To: 81, Protocol: second},
+		}
+		return j
+	}
+
+	h := storeWithPods(t)
+	a := h.place(h.job(with(PortUDP)), 0, "n1", 20001)
+	all, udp := publishedPorts(h.snap().Node("n1"), a)
+	if !strings.Contains(fmt.Sprint(all), ":5300:80") || !strings.Contains(fmt.Sprint(udp), ":5300:81") {
+		t.Errorf("published ports %v, for UDP %v", all, udp)
+	}
+
+	onHost := with(PortUDP)
+	group(onHost).Networks[0].Mode = NetworkHost
+	for want, j := range map[string]*Job{
+		"more than once": with(PortTCP), "5300 is defined": with(""), "one of tcp, udp": with("sctp"),
+		"node forwards": onHost, "their own address": onHost,
+	} {
+		if err := j.Validate(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
