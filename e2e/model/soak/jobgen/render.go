@@ -227,8 +227,8 @@ func (f *file) task(g *Group, t *Task) {
 
 	for _, name := range g.Volumes {
 		f.line("volume_mount {\nvolume = %q\ndestination = %q\n}", name, t.MountPoint(name))
-		f.lineIf(t.SubPath, "volume_mount {\nvolume = %q\ndestination = %q\nsub_path = \"sub/path\"\n}", name,
-			t.MountPoint(name+"-sub"))
+		f.lineIf(t.SubPath, "volume_mount {\nvolume = %q\ndestination = %q\nsub_path = \"sub/path\"\n"+
+			"copy_from_image = %t\n}", name, t.MountPoint(name+"-sub"), !t.NoTaskDirs)
 	}
 	for _, template := range t.Templates {
 		f.template(template)
