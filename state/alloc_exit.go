@@ -109,18 +109,27 @@ func (s *Snapshot) failedToResume(a *Alloc) bool {
 	return false
 }
 
-// retryFailedExits frees the slots whose allocations have exited with a failure, so that submitting a job tries them
+// retryFailedExits replaces the allocations whose tasks have exited with a failure, so that submitting a job tries them
 // again. The description is stored, so its wording must not change.
 func (t *tx) retryFailedExits(j *Job) {
-	if !slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.MayComplete() }) {
+	if !slices.ContainsFunc(j.TaskGroups, hasExitingTask) {
 		return
 	}
 
 	for _, old := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
-		if old.ClientStatus == ClientFailed && !old.TerminalDesired() && t.next.tasksExited(old) {
-			a := *old
+		a := *old
+		switch {
+		case a.TerminalDesired():
+		case a.ClientStatus == ClientFailed && t.next.tasksExited(old):
 			a.DesiredStatus, a.DesiredDescription = DesiredStop, "the job runs again"
+			t.putAlloc(&a)
+		case a.IsToRun() && !a.Migrate && a.TaskStates.any(func(s *TaskState) bool { return s.Failed && s.Exited() }):
+			a.Migrate, a.PrepareFirst = true, true // its other tasks are still running
 			t.putAlloc(&a)
 		}
 	}
+}
+
+func hasExitingTask(g TaskGroup) bool {
+	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.MayExit() })
 }

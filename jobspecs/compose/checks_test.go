@@ -1,0 +1,48 @@
+package compose
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestHealthAndRestartSettings(t *testing.T) {
+	for keys, want := range map[string]string{
+		`healthcheck: {test: "curl localhost:80"}, expose: [80]`:                   `type = "script" command = "/bin/sh"`,
+		`healthcheck: {test: x}`:                                                   `interval = "30s" timeout = "30s" failure_threshold = 3`,
+		`healthcheck: {test: x, start_period: 20m}`:                                `healthy_deadline = "24m"`,
+		`healthcheck: {test: x, interval: 9999h, retries: 99999999}`:               `failure_threshold = 1000000`,
+		`depends_on: {c: {condition: service_healthy}}`:                            `from_image = true`,
+		`restart: "on-failure:0"`:                                                  `on_failure = true mode = "delay"`,
+		`restart: unless-stopped`:                                                  `restart { mode = "delay"`,
+		`restart: always, deploy: {restart_policy: {max_attempts: 4}}`:             `attempts = 0 unlimited = false`,
+		`deploy: {update_config: {parallelism: 0, order: start-first}}`:            `max_parallel = 10000`,
+		`network_mode: "service:b", depends_on: {b: {condition: service_healthy}}`: `probe "startup"`,
+	} {
+		dir := t.TempDir()
+		r, err := convertKeys(t, dir, keys)
+		if err != nil {
+			t.Fatalf("%s: %v", keys, err)
+		}
+
+		parseChecked(t, dir, r)
+		if !strings.Contains(strings.Join(strings.Fields(string(r.Job)), " "), want) {
+			t.Errorf("%s: the job lacks %s:\n%s", keys, want, r.Job)
+		}
+	}
+}
+
+func TestBadHealthAndRestartSettings(t *testing.T) {
+	const waiter = `}, d: {image: x, depends_on: {a: {condition: service_healthy}}`
+	for keys, want := range map[string]string{
+		`restart: sometimes`:                       "is not a restart policy",
+		`restart: "on-failure:1+1"`:                "is not a restart policy",
+		`deploy: {restart_policy: {condition: x}}`: "is not a condition",
+		`healthcheck: {test: [CMD]}`:               "has no command",
+		`healthcheck: {disable: true}` + waiter:    "another service waits",
+	} {
+		if _, err := convertKeys(t, t.TempDir(), keys); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", keys, err, want)
+		}
+	}
+}
