@@ -41,6 +41,7 @@ type Group struct {
 
 	FailOnTimeout   bool // with a max_run_duration that is never reached
 	ImmediateAccess bool
+	OnFailure       bool // restart.on_failure, update.no_fallback, and a start period in its probes
 	DockerDNS       bool // its services also have an alias
 	OnlyTCP         bool // its port blocks set a protocol
 }

@@ -127,6 +127,7 @@ func (g *Group) adjustPod(j *Job) {
 	}
 	g.OnlyTCP = g.OnlyTCP && slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Published })
 	g.GroupOwned = g.GroupOwned && len(g.Volumes) > 0
+	g.OnFailure = g.OnFailure && g.AutoRevert && !j.Batch() // only a revert ends a broken version
 	g.FailOnTimeout = g.FailOnTimeout && j.Batch()
 	g.ImmediateAccess = g.ImmediateAccess && !j.Batch() && g.Update != NoUpdateBlock
 
@@ -197,6 +198,7 @@ func (f *file) probes(g *Group, t *Task) {
 
 		f.lineIf(t.Probes[kind] == "grpc", "grpc_service = %q", t.Name)
 		f.lineIf(t.Probes[kind] == "http", `path = "/health"`)
+		f.lineIf(g.OnFailure, "start_period = \"2s\"\nstart_interval = \"1s\"")
 		f.lineIf(kind == Startup, "failure_threshold = 100")
 		f.line("interval = \"3s\"\ntimeout = \"10s\"\n}")
 	}

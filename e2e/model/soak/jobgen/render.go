@@ -84,6 +84,7 @@ func (f *file) group(g *Group) {
 		f.lineIf(g.Count != 1 || g.Scaling != NoScaling, "count = %d", g.Count)
 	}
 	f.lineIf(g.FailOnTimeout, "max_run_duration = \"24h\"\nfail_on_timeout = true")
+	f.lineIf(g.OnFailure, "restart {\non_failure = true\n}")
 	f.update(g)
 	f.scaling(g)
 	f.network(g)
@@ -124,6 +125,7 @@ func (f *file) update(g *Group) {
 	f.lineIf(g.Update == AllAtOnce, "max_parallel = 0")
 	f.lineIf(g.Update == Recreate, "recreate = true")
 	f.lineIf(g.ImmediateAccess, "immediate_access = true")
+	f.lineIf(g.OnFailure, "no_fallback = true")
 	f.lineIf(g.AutoRevert, "auto_revert = true")
 	f.line("}")
 }
