@@ -226,6 +226,8 @@ type TaskSpec struct {
 	KillSignal syscall.Signal
 	// PoolVolumes are the mount points of the pool volumes that the task may write to. Drivers pass them to Give.
 	PoolVolumes []string
+	// VolumeFiles are paths in volumes that Give hands to the task's user, if they belong to root.
+	VolumeFiles []TaskFile `json:",omitempty"`
 	Files       []TaskFile // rendered templates and artifacts; drivers pass them to Give
 	Secret      bool       // Env and Config contain template output and must not be written to disk
 

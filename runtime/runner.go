@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/runtime/internal/taskapi"
@@ -166,6 +167,7 @@ type Runner struct {
 	reports chan struct{} // capacity 1; signals that there is something to report
 
 	runStarted chan struct{} // capacity 1; wakes sampleLogsLoop
+	copyLocks  keylock.Set   // serializes copyTemplates, by the volume's path
 
 	mu     sync.Mutex // acquired before any alloc.mu
 	allocs map[string]*alloc

@@ -99,6 +99,10 @@ func (r *renderer) writeSecretDirectory(i int) error {
 
 // mkdirsBelow creates a directory and its parents without following symbolic links.
 func mkdirsBelow(root, dir string) error {
+	if dir == "." {
+		return nil
+	}
+
 	parts := strings.Split(dir, "/")
 	for i := range parts {
 		if err := safefs.Mkdir(root, path.Join(parts[:i+1]...), 0o755); err != nil {

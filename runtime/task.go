@@ -302,7 +302,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 			return Started{}, EventDriverFailure, err
 		}
 	}
-	if err := t.prepareVolumes(ctx, spec); err != nil {
+	if err := t.prepareVolumes(ctx, &spec); err != nil {
 		return Started{}, EventSetupFailure, err
 	}
 	if kind, err := t.mountShares(ctx, &spec); err != nil {

@@ -231,6 +231,11 @@ func Give(spec TaskSpec, uid, gid int) error {
 			return fmt.Errorf("change the owner of a new volume to user %d: %w", uid, err)
 		}
 	}
+	for _, f := range spec.VolumeFiles {
+		if err := giveVolumeFile(f, uid, gid); err != nil {
+			return fmt.Errorf("change the owner of %s in a volume to user %d: %w", f.Path, uid, err)
+		}
+	}
 	for _, f := range spec.Files {
 		if err := f.chown(uid, gid); err != nil {
 			return fmt.Errorf("change the owner of %s to user %d: %w", f.Path, uid, err)

@@ -147,6 +147,9 @@ func (r *record) taskVolumeKeys(t *state.Task) (keys []string) {
 // mountVolumes mounts the volumes of a task that need a backend. With an error, it also returns the event type.
 func (a *alloc) mountVolumes(ctx context.Context, task string) (string, error) {
 	rec := a.record()
+	if kind, err := a.awaitNewVolumes(ctx, rec, task); err != nil {
+		return kind, err
+	}
 	if use := a.r.cfg.UseVolume; use != nil {
 		for _, key := range rec.taskVolumeKeys(rec.task(task)) {
 			if err := use(key); err != nil {

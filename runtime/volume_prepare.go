@@ -19,7 +19,7 @@ import (
 )
 
 // prepareVolumes fills the empty volumes of a task that is about to start, applies volume.group and creates sub-paths.
-func (t *task) prepareVolumes(ctx context.Context, spec TaskSpec) error {
+func (t *task) prepareVolumes(ctx context.Context, spec *TaskSpec) error {
 	rec := t.a.record()
 	order := make([]int, len(rec.task(t.name).VolumeMounts))
 	for i := range order {
@@ -31,10 +31,11 @@ func (t *task) prepareVolumes(ctx context.Context, spec TaskSpec) error {
 	})
 
 	for _, i := range order {
-		if err := t.prepareVolume(ctx, rec, spec, i); err != nil {
+		if err := t.prepareVolume(ctx, rec, *spec, i); err != nil {
 			return withoutErrorClass(fmt.Errorf("volume %q: %w", spec.Volumes[i].Name, err))
 		}
 	}
+	spec.VolumeFiles = rec.volumeFiles(t.name, *spec)
 	return nil
 }
 
@@ -69,6 +70,9 @@ func (t *task) prepareVolume(ctx context.Context, rec *record, spec TaskSpec, i 
 	}
 
 	if err := fill(m.SubPath == ""); err != nil {
+		return err
+	}
+	if err := t.copyTemplates(ctx, rec, spec, i); err != nil {
 		return err
 	}
 	if err := t.a.prepareDirectory(ctx, key, kind, m, group); err != nil {

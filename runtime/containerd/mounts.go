@@ -31,9 +31,23 @@ func taskMounts(dirs runtime.TaskDirs, o taskconfig.Options) []specs.Mount {
 			list = append(list, bind(m.source, m.target, "rw", "nosuid", "nodev"))
 		}
 	}
+	if o.Timezone {
+		list = append(list, timezoneMounts()...)
+	}
+
 	// Runtimes such as Java's read their memory limit there.
 	return append(list, specs.Mount{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup",
 		Options: []string{"nosuid", "noexec", "nodev", "relatime", "ro"}})
+}
+
+// timezoneMounts returns the mounts of those time zone files that the node has.
+func timezoneMounts() (list []specs.Mount) {
+	for _, name := range []string{"/etc/localtime", "/etc/timezone"} {
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+			list = append(list, bind(name, name, "ro", "nosuid", "nodev", "rprivate"))
+		}
+	}
+	return list
 }
 
 func isDir(path string) bool {

@@ -56,6 +56,7 @@ var setters = map[string]func(s *script, v any) error{
 	// A simulated task has no limits and no mounts.
 	"cpu_cfs_quota":     func(*script, any) error { return nil },
 	"docker_defaults":   func(*script, any) error { return nil },
+	"node_timezone":     func(*script, any) error { return nil },
 	"domainname":        func(*script, any) error { return nil },
 	"memory_hard_limit": func(*script, any) error { return nil },
 	"mount":             func(*script, any) error { return nil },

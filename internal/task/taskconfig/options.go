@@ -30,6 +30,7 @@ type Options struct {
 	Hostname    string
 	Domainname  string
 	Labels      map[string]string
+	Timezone    bool // mount the node's time zone
 	Ports       []string
 	NetworkMode string // "host", "none", "bridge", or "" for the group's mode
 

@@ -136,6 +136,8 @@ func networkOptions() []optionEntry {
 			func(o *Options) reader { return o.readNetworkMode }},
 		{"hostname", "string", "the group's host name", "", "Host name of the container", `hostname = "box"`,
 			func(o *Options) reader { return into(&o.Hostname, hostNameText) }},
+		{"node_timezone", "bool", "false", "", "Mount the node's /etc/localtime and /etc/timezone read-only, if it " +
+			"has them", `node_timezone = true`, func(o *Options) reader { return into(&o.Timezone, values.Bool) }},
 		{"domainname", "string", "none", "", "Domain of the container's full host name", `domainname = "example.com"`,
 			func(o *Options) reader { return into(&o.Domainname, hostNameText) }},
 		{"extra_hosts", "list of name:address", "none", "", "Entries to add to the container's /etc/hosts; the " +

@@ -1,0 +1,191 @@
+package runtime
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/state"
+)
+
+// copiesName is the file in a volume's root that records what volume_mount.copy_from has copied. It is in the volume so
+// that moves and backups include it. Tasks can change it.
+const copiesName = ".drover-copies"
+
+// copyTemplates applies copy_from to the task's volume mount with the index i.
+func (t *task) copyTemplates(ctx context.Context, rec *record, spec TaskSpec, i int) error {
+	m, from := spec.Volumes[i], rec.task(t.name).VolumeMounts[i].CopyFrom
+	if from == "" {
+		return nil
+	}
+
+	files := copiedFiles(spec, t.name, from, m.SubPath)
+	if _, replacesRoot := files["."]; len(files) == 0 || replacesRoot {
+		return fmt.Errorf("copy_from: %s must be a directory of templates, or a template's file together with "+
+			"sub_path: %w", from, ErrNotRetryable)
+	}
+
+	unlock, err := t.a.r.copyLocks.LockContext(ctx, m.Source)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	c := volumeCopier{root: m.Source, mounted: path.Clean(m.SubPath)}
+	err = c.update(files)
+	if len(c.kept) > 0 {
+		t.warn(fmt.Sprintf("volume %q: the job has replaced files that were changed in the volume; their former "+
+			"contents are in %s", m.Name, strings.Join(c.kept, ", ")))
+	}
+	return err
+}
+
+// copiedFiles returns the rendered templates at or below from, by their paths in the volume.
+func copiedFiles(spec TaskSpec, task, from, subPath string) map[string]TaskFile {
+	dir, rest, err := state.TaskDir(from)
+	if err != nil {
+		return nil
+	}
+
+	files := map[string]TaskFile{}
+	for _, f := range spec.Files {
+		if below, ok := strings.CutPrefix(f.Path+"/", path.Join(task, dir, rest)+"/"); ok && !f.downloaded {
+			files[path.Join(".", subPath, below)] = f
+		}
+	}
+	return files
+}
+
+// volumeCopier brings the files of one mount up to date. A file belongs to the tasks until its template changes.
+type volumeCopier struct {
+	root    string
+	mounted string            // relative to root
+	digests map[string]string // of the templates that were last copied, by path
+	kept    []string          // files that hold replaced changes
+}
+
+func (c *volumeCopier) file(name string) TaskFile {
+	return TaskFile{Root: c.root, Path: name, UID: -1, GID: -1}
+}
+
+// update writes the record last, so that the next call completes an interrupted one.
+func (c *volumeCopier) update(files map[string]TaskFile) error {
+	before, err := c.file(copiesName).read()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if json.Unmarshal(before, &c.digests) != nil || c.digests == nil {
+		c.digests = map[string]string{}
+	}
+
+	for name := range c.digests {
+		below := c.mounted == "." || strings.HasPrefix(name, c.mounted+"/")
+		if _, current := files[name]; below && !current {
+			if err := c.remove(name); err != nil {
+				return fmt.Errorf("remove %s: %w", name, err)
+			}
+		}
+	}
+	for name, from := range files {
+		if err := c.copy(name, from); err != nil {
+			return fmt.Errorf("copy %s: %w", name, err)
+		}
+	}
+
+	after, err := json.Marshal(c.digests)
+	if err != nil || bytes.Equal(before, after) {
+		return err
+	}
+	return writeSynced(c.file(copiesName), after, 0o644)
+}
+
+// remove deletes a file whose template is gone, unless a task has changed it.
+func (c *volumeCopier) remove(name string) error {
+	defer delete(c.digests, name)
+	if text, err := c.file(name).read(); err == nil && digestOf(text) == c.digests[name] {
+		return unlinkBelow(c.root, name, 0)
+	}
+	return nil
+}
+
+func (c *volumeCopier) copy(name string, from TaskFile) error {
+	text, readErr := from.read()
+	info, statErr := os.Lstat(path.Join(from.Root, from.Path))
+	if err := errs.First(readErr, statErr); err != nil {
+		return err
+	}
+
+	to := TaskFile{Root: c.root, Path: name, UID: from.UID, GID: from.GID}
+	current, err := to.read()
+	missing, last := errors.Is(err, fs.ErrNotExist), c.digests[name]
+	c.digests[name] = digestOf(text)
+
+	switch {
+	case missing && name == c.mounted: // the task cannot start without it
+	case c.digests[name] == last, err == nil && bytes.Equal(current, text):
+		return nil
+	case !missing && digestOf(current) != last:
+		if err := c.keep(name); err != nil {
+			return err
+		}
+	}
+	return writeSynced(to, text, uint32(info.Mode().Perm()))
+}
+
+// keep gives a file that is about to be replaced a second, hidden name.
+func (c *volumeCopier) keep(name string) error {
+	parent, base, err := safefs.OpenParent(c.root, name)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(parent)
+
+	kept := fmt.Sprintf(".%.200s.%s", base, time.Now().UTC().Format("20060102-150405.000000"))
+	if err := unix.Linkat(parent, base, parent, kept, 0); err != nil { // a directory, or a share without hard links
+		if err := unix.Renameat(parent, base, parent, kept); err != nil {
+			return err
+		}
+	}
+	c.kept = append(c.kept, path.Join(path.Dir(name), kept))
+	return nil
+}
+
+func digestOf(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
+
+// writeSynced is like TaskFile.write, but the file survives a power cut.
+func writeSynced(f TaskFile, text []byte, mode uint32) error {
+	if err := f.write(text, mode); err != nil {
+		return err
+	}
+
+	for _, name := range []string{f.Path, path.Dir(f.Path)} {
+		file, err := openInVolume(f.Root, name)
+		if err == nil {
+			err = errors.Join(file.Sync(), file.Close())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openInVolume opens a file or directory without following links. name may be ".".
+func openInVolume(root, name string) (*os.File, error) {
+	if name == "." {
+		return os.Open(root)
+	}
+	return safefs.Open(root, name, unix.O_RDONLY, 0)
+}
