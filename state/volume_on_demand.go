@@ -158,18 +158,16 @@ func (s *Snapshot) checkVolumesKept(old, j *Job) error {
 	return nil
 }
 
-// droppedVolumes returns the names of the volumes that a running job mounts and its next version does not.
+// droppedVolumes maps the volumes of a job's next version to false, and the others that it is running with to true.
 func droppedVolumes(old, next *Job) map[string]bool {
 	dropped := map[string]bool{}
-	if old == nil || old.Stop {
-		return dropped
-	}
-
-	for _, use := range old.VolumeUses() {
-		dropped[use.Name] = true
+	if old != nil && !old.Stop {
+		for _, use := range old.VolumeUses() {
+			dropped[use.Name] = true
+		}
 	}
 	for _, use := range next.VolumeUses() {
-		delete(dropped, use.Name)
+		dropped[use.Name] = false
 	}
 	return dropped
 }
@@ -185,8 +183,10 @@ func (s *Snapshot) formerDataTrouble(namespace string, r *VolumeRequest, dropped
 
 	for _, former := range r.formerSources() {
 		formerKey := s.VolumeKey(namespace, former, true)
-		mayBeNewer := isNew || dropped[former]
-		if !mayBeNewer || !s.VolumeExists(formerKey) {
+		leftBehind, mounted := dropped[former]
+		separate := mounted && !leftBehind && s.Volume(formerKey) != nil // the job uses it for other data
+		mayBeNewer := isNew || leftBehind
+		if separate || !mayBeNewer || !s.VolumeExists(formerKey) {
 			continue
 		}
 

@@ -324,6 +324,9 @@ func createDirectory(c *call, snap *state.Snapshot, req *api.VolumeCreateRequest
 		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
 	}
 	now, node := c.s.b.Now(), req.NodeID
+	if node == "" && len(req.Constraints) == 0 && hasNamedVolume(snap, v) { // elsewhere it would hide that data
+		node = snap.VolumeNode(snap.VolumeKey(v.Namespace, v.Name, true))
+	}
 	if node == "" {
 		n, err := c.s.b.Decider.PlaceVolume(snap, req.NodePool, req.Constraints, now)
 		if err != nil {

@@ -113,7 +113,10 @@ func (c *checker) provideVolume(u volumeUser, name string, node *state.Node) {
 	if node != nil && !c.volumeExists(namespace, name) {
 		summary := fmt.Sprintf("Volume %q does not exist%s. The command creates it empty; to import data, stop the "+
 			"job first.", name, inNamespace(namespace))
-		if u.choosesNodes() {
+		if n := c.snap.Node(c.snap.VolumeNode(c.snap.VolumeKey(namespace, name, true))); n != nil {
+			node, summary = n, fmt.Sprintf("Volume %q%s is a named volume. The command keeps its data.", name,
+				inNamespace(namespace))
+		} else if u.choosesNodes() {
 			summary += " Create it on a node that gets the settings above:"
 		}
 		c.add(u.job, state.Prerequisite{
@@ -195,7 +198,7 @@ func (c *checker) provideShare(u volumeUser, name, kind string) {
 // volumeExists reports whether the volume that a name refers to in a namespace is on any node or remote.
 func (c *checker) volumeExists(namespace, name string) bool {
 	key := c.snap.VolumeKey(namespace, name, false)
-	if v := c.snap.Volume(key); v != nil && (v.Pool != nil || v.Remote()) {
+	if v := c.snap.Volume(key); v != nil && (v.Pool != nil || v.Remote() || v.Copy != nil) {
 		return true
 	}
 	for n := range c.snap.Nodes() {
