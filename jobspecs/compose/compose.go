@@ -140,6 +140,7 @@ type converter struct {
 	groups    []*group
 	files     map[string][]embeddedFile // by service
 	links     []link
+	stored    []boundPath // see findStoredPaths
 	fills     []Fill
 	secrets   map[string]map[string]string // see Result
 	notes     hclgen.Notes

@@ -7,11 +7,14 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/internal/convert/hclgen"
 )
 
 // Limits on the files that are embedded in a job, which every server stores.
@@ -108,7 +111,7 @@ func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig
 // and small. A writable directory is assumed to hold data, unless it is mounted at a configuration path.
 func (c *converter) read(source string, f *embeddedFile) bool {
 	rel, err := filepath.Rel(c.project.WorkingDir, source)
-	if err != nil || strings.HasPrefix(rel, "..") {
+	if err != nil || !filepath.IsLocal(rel) {
 		return false
 	}
 	info, err := os.Stat(source)
@@ -132,7 +135,10 @@ func (c *converter) read(source string, f *embeddedFile) bool {
 		return err
 	})
 	f.path = relative(c.in.JobDir, source)
-	return err == nil && size > 0
+	if private := info.Mode().Perm() == 0o600; !f.dir && !f.readOnly && (private || info.Mode()&0o002 != 0) {
+		f.perms = fmt.Sprintf("%04o", info.Mode().Perm()) // programs insist on the former, and need the latter
+	}
+	return err == nil && (size > 0 || !f.dir)
 }
 
 // readText returns the content of a text file, and its permissions if it is executable.
@@ -152,7 +158,7 @@ func readText(name string) (text, perms string, err error) {
 }
 
 func isConfigPath(target string) bool {
-	return strings.HasPrefix(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
+	return strings.Contains(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
 }
 
 // relative returns name relative to dir, with forward slashes.
@@ -175,13 +181,13 @@ func (f *embeddedFile) template(task *body) {
 		each := task.Block("dynamic", "template")
 		each.SetExpr("for_each", fmt.Sprintf("fileset(%s, \"**\")", quoted(f.path)))
 		b = each.Block("content")
-		b.SetExpr("data", fmt.Sprintf("file(\"%s/${template.value}\")", unquoted(f.path)))
+		b.SetExpr("data", f.orEmpty(fmt.Sprintf("file(\"%s/${template.value}\")", unquoted(f.path))))
 		b.SetExpr("destination", fmt.Sprintf("\"%s/${template.value}\"", unquoted(f.dest)))
 	} else {
 		b = task.Block("template")
 		b.Set("destination", f.dest)
 		if f.path != "" {
-			b.SetExpr("data", "file("+quoted(f.path)+")")
+			b.SetExpr("data", f.orEmpty("file("+quoted(f.path)+")"))
 		} else {
 			b.Set("data", f.texts[0])
 		}
@@ -194,4 +200,13 @@ func (f *embeddedFile) template(task *body) {
 		}
 	}
 	b.SetDelimiters(strings.Join(f.texts, "\n"))
+}
+
+// orEmpty puts an empty comment before the expression for a file's content if needed, because templates need data.
+func (f *embeddedFile) orEmpty(content string) string {
+	if !slices.Contains(f.texts, "") {
+		return content
+	}
+	left, right := hclgen.Delimiters(strings.Join(f.texts, "\n"))
+	return `"` + left + "/* */" + right + "${" + content + `}"`
 }

@@ -58,7 +58,7 @@ func (c *converter) group(g *group, b *body) {
 	c.reschedule(g, b)
 	g.disk(b)
 	g.network(b)
-	c.sharedVolumes(g, b)
+	c.volumeBlocks(g, b)
 	for _, s := range g.services {
 		c.service(g, s, b)
 	}

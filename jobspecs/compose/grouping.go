@@ -68,6 +68,7 @@ func (c *converter) assignGroups(names []string) {
 		s := c.project.Services[name]
 		c.join(groupName, &service{ServiceConfig: s, mode: c.networkMode(s)})
 	}
+	c.findStoredPaths()
 	for _, g := range c.groups {
 		c.orderTasks(g)
 		for _, s := range g.services {

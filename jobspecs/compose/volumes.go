@@ -3,66 +3,57 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
+	"path"
+	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/internal/suggest"
 )
 
-// mountSet holds the volumes of a service, by the form that they take in the job file.
-type mountSet struct {
-	entries []string // entries of config.volumes: task files, named volumes and host paths
-	named   []mount  // named volumes whose names would be mistaken for file names
-	shared  []mount  // group volumes that other groups also use
+// volume is a volume of the cluster.
+type volume struct {
+	name     string
+	kind     string // the type of a network share, or ""
+	create   bool
+	perAlloc bool
+	former   []string // other volumes that may hold its data
+	perNode  string   // the name of the Docker volume that takes its place in a system job
 }
 
+// mount is a volume or a path that a service mounts.
 type mount struct {
-	source, target string
-	readOnly       bool
+	volume      *volume // nil for a path in the task's directory or on the node
+	source      string  // that path, or the path in the volume
+	target      string
+	readOnly    bool
+	fromImage   bool   // an empty directory gets the image's files
+	copyFrom    string // the templates that update its files
+	propagation string
 }
 
-// addNamed adds a named volume, which the node creates when the container starts.
-func (ms *mountSet) addNamed(m mount) {
-	if strings.Contains(m.source, ".") {
-		ms.named = append(ms.named, m)
-	} else {
-		ms.entries = append(ms.entries, m.entry())
-	}
-}
-
-// entry formats the mount as source:target[:ro].
-func (m mount) entry() string {
-	if m.readOnly {
-		return m.source + ":" + m.target + ":ro"
-	}
-	return m.source + ":" + m.target
+// mountSet holds the mounts of a service.
+type mountSet struct {
+	paths    []mount
+	volumes  []mount
+	timezone bool
 }
 
 func (c *converter) volumes(s *service) mountSet {
 	var ms mountSet
 	for _, f := range c.files[s.Name] {
-		ms.entries = append(ms.entries, mount{source: f.dest, target: f.target, readOnly: f.readOnly}.entry())
+		if f.key != "volumes" {
+			ms.paths = append(ms.paths, mount{source: f.dest, target: f.target, readOnly: f.readOnly})
+		}
 	}
+
 	for _, v := range s.Volumes {
-		m := mount{source: v.Source, target: v.Target, readOnly: v.ReadOnly}
-		switch {
-		case c.isEmbedded(s, v), v.Type == types.VolumeTypeTmpfs:
-		case v.Type == types.VolumeTypeVolume && v.Source == "":
-			c.note(s.Name+".volumes", v.Target+
-				" is an anonymous volume, which is deleted with the container; give it a name to keep its data")
-		case v.Type == types.VolumeTypeVolume:
-			m.source = c.project.Volumes[v.Source].Name
-			if c.isShared(v.Source) {
-				m.source = v.Source
-				ms.shared = append(ms.shared, m)
-			} else {
-				ms.addNamed(m)
-			}
-		case v.Type == types.VolumeTypeBind:
-			c.bind(s, m, &ms)
+		switch v = c.asBind(v); v.Type {
+		case types.VolumeTypeTmpfs:
+		case types.VolumeTypeVolume:
+			ms.volumes = append(ms.volumes, c.volumeMount(s, v))
+		case types.VolumeTypeBind:
+			c.bind(s, v, &ms)
 		default:
 			c.note(s.Name+".volumes", fmt.Sprintf("%s is ignored: volumes of type %s are not supported", v.Target,
 				v.Type))
@@ -71,123 +62,149 @@ func (c *converter) volumes(s *service) mountSet {
 	return ms
 }
 
-func (c *converter) isEmbedded(s *service, v types.ServiceVolumeConfig) bool {
-	for _, f := range c.files[s.Name] {
-		if f.key == "volumes" && f.target == v.Target {
-			return true
-		}
+// volumeMount converts the mount of a named or anonymous volume.
+func (c *converter) volumeMount(s *service, v types.ServiceVolumeConfig) mount {
+	options := cmp.Or(v.Volume, &types.ServiceVolumeVolume{})
+	m := mount{source: options.Subpath, target: v.Target, readOnly: v.ReadOnly, fromImage: !options.NoCopy}
+	if v.Source != "" {
+		m.volume = c.namedVolume(s.Name+".volumes", v.Source)
+		return m
 	}
-	return false
+
+	name := validVolumeName(c.project.Name + ".anonymous/" + s.Name + path.Join("/", v.Target))
+	m.volume = &volume{name: name, create: true, perAlloc: true, perNode: hashedName(name)}
+	c.note(s.Name+".volumes", v.Target+" is an anonymous volume: unlike after `docker compose down`, its data is used "+
+		"again until you delete the volume")
+	return m
 }
 
-// isShared reports whether a volume needs a volume block, because several groups use it or it is backed by a mount.
-func (c *converter) isShared(volume string) bool {
-	users := 0
-	for _, g := range c.groups {
-		if g.usesVolume(volume) {
-			users++
-		}
+// namedVolume converts an entry of the top-level key volumes.
+func (c *converter) namedVolume(at, key string) *volume {
+	config := c.project.Volumes[key]
+	v := &volume{name: config.Name, kind: c.noteShare(at, config)}
+	local := cmp.Or(config.Driver, "local") == "local"
+
+	switch {
+	case v.kind != "":
+	case bool(config.External):
+		v.perNode = v.name
+		c.note(at, v.name+" is an external volume: the service waits until it exists",
+			suggest.Command("volume create", "", v.name))
+	case local && len(config.DriverOpts) == 0:
+		v.create, v.perNode = true, v.name
+	default:
+		c.prereqs.Volumes[v.name] = true
+		c.note(at, key+" is mounted by Docker: mount it on the nodes and configure it as a host_volume")
 	}
-	return users > 1 || isExternalMount(c.project.Volumes[volume])
+	return v
 }
 
-// isExternalMount reports whether Docker backs a volume with a mount or a driver instead of a local directory.
-func isExternalMount(v types.VolumeConfig) bool {
-	return len(v.DriverOpts) > 0 || v.Driver != "" && v.Driver != "local"
+// onEveryNode reports whether the project becomes a system job. As in Swarm, each node then has its own data.
+func (c *converter) onEveryNode() bool {
+	return !slices.ContainsFunc(c.groups, func(g *group) bool { return !g.global() })
 }
 
-func (g *group) usesVolume(volume string) bool {
-	for _, s := range g.services {
-		for _, v := range s.Volumes {
-			if v.Type == types.VolumeTypeVolume && v.Source == volume {
-				return true
-			}
-		}
-	}
-	return false
-}
+func (c *converter) isPerNode(v *volume) bool { return v.perNode != "" && c.onEveryNode() }
 
-// bind converts a bind mount. A directory in the project holds the service's data and becomes a named volume. Other
-// paths refer to the node.
-func (c *converter) bind(s *service, m mount, ms *mountSet) {
-	at := s.Name + ".volumes"
-	if strings.HasSuffix(m.source, "/docker.sock") {
-		c.note(at, "nodes do not run Docker: a service that uses "+m.source+
-			" needs an alternative, such as Drover's API")
-		return
-	}
-	rel, err := filepath.Rel(c.project.WorkingDir, m.source)
-	info, statErr := os.Stat(m.source)
-	if err == nil && rel != "." && !strings.HasPrefix(rel, "..") && (statErr != nil || info.IsDir()) {
-		name := c.project.Name + "_" + dnsName(rel)
-		if entries, err := os.ReadDir(m.source); err == nil && len(entries) > 0 {
-			c.note(at, fmt.Sprintf("%s became the volume %s, which starts empty: copy the files once the task is "+
-				"running", rel, name),
-				fmt.Sprintf("tar c -C %s . | drover alloc exec --task %s %s -- tar x -C %s",
-					suggest.Quote(relative(".", m.source)), s.Name, c.project.Name, suggest.Quote(m.target)))
-		}
-		m.source = name
-		ms.addNamed(m)
-		return
-	}
-	ms.entries = append(ms.entries, m.entry())
-	c.prereqs.HostPaths = true
-	if !strings.HasPrefix(m.source, "/etc/") && !strings.HasPrefix(m.source, "/dev/") {
-		c.note(at, m.source+" is a path on the node: it must exist on every node that may run the task")
-	}
-}
-
-// sharedVolumes writes the group's volume blocks.
-func (c *converter) sharedVolumes(g *group, b *body) {
+// volumeBlocks writes the group's volume blocks.
+func (c *converter) volumeBlocks(g *group, group *body) {
 	seen := map[string]bool{}
 	for _, s := range g.services {
-		for _, m := range s.mounts.shared {
-			if seen[m.source] {
+		for _, m := range s.mounts.volumes {
+			v := m.volume
+			if seen[v.name] || c.isPerNode(v) {
 				continue
 			}
-			seen[m.source] = true
-			volume := c.project.Volumes[m.source]
-			v := b.Block("volume", m.source)
-			shareType := c.noteShare(s.Name+".volumes", volume)
-			v.Set("type", cmp.Or(shareType, "host"))
-			v.Set("source", volume.Name)
-			if shareType != "" {
-				continue
+			seen[v.name] = true
+
+			b := group.Block("volume", v.name)
+			b.SetNonEmpty("type", v.kind)
+			b.Set("source", v.name)
+			b.SetNonEmpty("create", v.create)
+			b.SetNonEmpty("per_alloc", v.perAlloc)
+			b.SetNonEmpty("former_sources", v.former)
+
+			if s.GetScale() > 1 && v.create && !v.perAlloc {
+				c.note(s.Name+".volumes", "all replicas run on the node of the volume "+v.name+
+					"; to spread them, use a network share")
 			}
-			if isExternalMount(volume) {
-				c.prereqs.Volumes[volume.Name] = true
-				c.note(s.Name+".volumes",
-					m.source+" is mounted by Docker: mount it on the nodes and configure it as a host_volume")
-				continue
-			}
-			c.note(s.Name+".volumes", "several groups use "+m.source+
-				", which places them on the same node: create the volume first; it starts empty",
-				suggest.Command("volume create", "", volume.Name))
 		}
 	}
 }
 
 // configMounts writes the mounts that belong in the config block of a task.
 func (c *converter) configMounts(s *service, config *body) {
-	config.SetNonEmpty("volumes", s.mounts.entries)
-	for _, m := range s.mounts.named {
-		b := config.Block("mount")
-		b.Set("type", "volume")
-		b.Set("source", m.source)
-		b.Set("target", m.target)
-		b.SetNonEmpty("readonly", m.readOnly)
+	var entries []string
+	for _, m := range s.mounts.paths {
+		switch {
+		case m.propagation != "":
+			m.write(config, "bind", m.source).Block("bind_options").Set("propagation", m.propagation)
+		case m.readOnly:
+			entries = append(entries, m.source+":"+m.target+":ro")
+		default:
+			entries = append(entries, m.source+":"+m.target)
+		}
 	}
+	config.SetNonEmpty("volumes", entries)
+	config.SetNonEmpty("node_timezone", s.mounts.timezone)
+
+	for _, m := range s.mounts.volumes {
+		if c.isPerNode(m.volume) {
+			c.perNodeMount(s, m, config)
+		}
+	}
+}
+
+// perNodeMount writes a mount of a system job.
+func (c *converter) perNodeMount(s *service, m mount, config *body) {
+	at := s.Name + ".volumes"
+	if m.source != "" {
+		c.refuse(at, m.target+" is a part of a volume, which a global service cannot mount",
+			"mount a whole volume, or a path on the nodes")
+	}
+
+	collides := func(o mount) bool { return o.volume.perNode == m.volume.perNode && o.volume.name != m.volume.name }
+	hasCollision := func(o *service) bool { return slices.ContainsFunc(o.mounts.volumes, collides) }
+	for _, g := range c.groups {
+		if slices.ContainsFunc(g.services, hasCollision) {
+			c.refuse(at, "two sources would share the volume "+m.volume.perNode, "rename one of them")
+		}
+	}
+
+	c.note(at, "each node has its own data in "+m.target+", which starts without the project's files")
+	m.write(config, "volume", m.volume.perNode).OptionalBlock("volume_options").SetNonEmpty("no_copy", !m.fromImage)
+}
+
+// write adds a mount block to a task's config, and returns it.
+func (m mount) write(config *body, kind, source string) *body {
+	b := config.Block("mount")
+	b.Set("type", kind)
+	b.Set("source", source)
+	b.Set("target", m.target)
+	b.SetNonEmpty("readonly", m.readOnly)
+	return b
 }
 
 // taskMounts writes the templates and the volume_mount blocks of a task.
 func (c *converter) taskMounts(s *service, task *body) {
 	for _, f := range c.files[s.Name] {
-		f.template(task)
+		mounts := func(m mount) bool { return m.source == f.dest }
+		copies := func(m mount) bool { return m.copyFrom == f.dest }
+		if slices.ContainsFunc(s.mounts.paths, mounts) || slices.ContainsFunc(s.mounts.volumes, copies) {
+			f.template(task)
+		}
 	}
-	for _, m := range s.mounts.shared {
-		v := task.Block("volume_mount")
-		v.Set("volume", m.source)
-		v.Set("destination", m.target)
-		v.SetNonEmpty("read_only", m.readOnly)
+
+	for _, m := range s.mounts.volumes {
+		if c.isPerNode(m.volume) {
+			continue
+		}
+		b := task.Block("volume_mount")
+		b.Set("volume", m.volume.name)
+		b.Set("destination", m.target)
+		b.SetNonEmpty("sub_path", m.source)
+		b.SetNonEmpty("read_only", m.readOnly)
+		b.SetNonEmpty("copy_from", m.copyFrom)
+		b.Set("copy_from_image", m.fromImage)
 	}
 }

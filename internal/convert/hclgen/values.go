@@ -135,11 +135,19 @@ func longestRun(text, prefix string, c byte) (longest int) {
 
 // SetDelimiters makes a template block copy text literally, by choosing delimiters that it does not contain.
 func (b *Body) SetDelimiters(text string) {
-	if strings.Contains(text, "{{") {
-		n := 2 + longestRun(text, "[", '[')
-		b.Set("left_delimiter", strings.Repeat("[", n), "the file contains {{")
-		b.Set("right_delimiter", strings.Repeat("]", n))
+	if left, right := Delimiters(text); left != "{{" {
+		b.Set("left_delimiter", left, "the file contains {{")
+		b.Set("right_delimiter", right)
 	}
+}
+
+// Delimiters returns the delimiters that SetDelimiters chooses for a text.
+func Delimiters(text string) (left, right string) {
+	if !strings.Contains(text, "{{") {
+		return "{{", "}}"
+	}
+	n := 2 + longestRun(text, "[", '[')
+	return strings.Repeat("[", n), strings.Repeat("]", n)
 }
 
 // Mebibytes formats a number of bytes in MiB or GiB, rounded up.
