@@ -57,6 +57,9 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		return err
 	}
 	secrets.print(a, true)
+	if err := o.printFills(ctx, a, c); err != nil {
+		return err
+	}
 
 	req, err := o.checkRequest(ctx, a, c, files)
 	if err != nil {

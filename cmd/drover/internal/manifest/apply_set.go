@@ -204,6 +204,9 @@ func (s *jobSet) printPruned(w io.Writer) {
 
 // commit applies the set and, with --wait, monitors its jobs.
 func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if err := o.fillVolumes(ctx, a, c, s); err != nil {
+		return err
+	}
 	if err := s.secrets.write(ctx, c); err != nil {
 		return err
 	}

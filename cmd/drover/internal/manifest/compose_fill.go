@@ -1,0 +1,178 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/state"
+)
+
+// fillPoll is the time between two looks at a volume that its node or another apply is working on.
+const fillPoll = 250 * time.Millisecond
+
+// filler copies a project's files into its new volumes before its job is registered. The cluster keeps jobs off such a
+// volume until one import is complete, so any apply can continue where another one stopped.
+type filler struct {
+	a       *cli.App
+	c       *api.Client
+	set     *api.ApplyRequest
+	job     *state.Job
+	timeout time.Duration // for the wait for a node or another apply
+}
+
+// fillVolumes fills the new volumes of the Compose project, if the set has one.
+func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if o.project == nil {
+		return nil
+	}
+
+	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, timeout: o.timeout}
+	for _, fill := range o.project.Fills {
+		if err := f.fill(ctx, fill); err != nil {
+			return fmt.Errorf("no job was changed because volume %q cannot be filled from %s: %w", fill.Volume,
+				fill.Source, err)
+		}
+	}
+	return nil
+}
+
+// printFills lists the volumes that fillVolumes would fill.
+func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client) error {
+	if o.project == nil {
+		return nil
+	}
+
+	for _, fill := range o.project.Fills {
+		v, err := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
+		if err != nil {
+			return err
+		}
+		if v == nil || v.Unfilled {
+			fmt.Fprintf(a.Out, "Volume %q would be filled from %s.\n", fill.Volume, fill.Source)
+		}
+	}
+	return nil
+}
+
+// volume returns nil if the volume does not exist.
+func (f filler) volume(ctx context.Context, name string) (*api.VolumeView, error) {
+	v, _, err := f.c.Volume(ctx, name, api.QueryOptions{Namespace: f.job.Namespace})
+	if cli.IsNotFound(err) {
+		return nil, nil
+	}
+	return v, err
+}
+
+func (f filler) fill(ctx context.Context, fill compose.Fill) error {
+	status := suggest.Inline("volume status", f.job.Namespace, fill.Volume)
+	for deadline := time.Now().Add(f.timeout); ; {
+		done, err := f.step(ctx, fill)
+		if done || err != nil {
+			return err
+		}
+
+		if f.timeout > 0 && time.Now().After(deadline) {
+			return fmt.Errorf("it is not ready after %s; see %s, and apply again", f.timeout, status)
+		}
+		if err := pause.For(ctx, fillPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// step does what the state of a volume calls for, and reports whether nothing is left to do.
+func (f filler) step(ctx context.Context, fill compose.Fill) (done bool, err error) {
+	switch v, err := f.volume(ctx, fill.Volume); {
+	case err != nil:
+		return false, err
+	case v == nil:
+		return f.create(ctx, fill.Volume)
+	case v.Status == api.VolumeDeleting:
+		return false, nil
+	case !v.Unfilled:
+		return true, nil
+	case v.Status == api.VolumeFailed:
+		return false, fmt.Errorf("%s; fix that, run %s, and apply again", v.Problem,
+			suggest.Inline("volume delete", f.job.Namespace, fill.Volume))
+	case v.Status == api.VolumePending:
+		return false, nil
+	}
+	return f.upload(ctx, fill)
+}
+
+// create creates a volume on the node that the scheduler would choose for it.
+func (f filler) create(ctx context.Context, name string) (done bool, err error) {
+	plan, err := f.c.PlanApply(ctx, f.set)
+	if err != nil {
+		return false, err
+	}
+	view := plan.Jobs[slices.IndexFunc(f.set.Jobs, func(j api.ApplyJob) bool {
+		return j.Job.ID == f.job.ID && j.Job.Namespace == f.job.Namespace
+	})]
+
+	nodeID, isNew := view.NewVolumes[name]
+	switch {
+	case isNew && nodeID == "":
+		if e := view.Explanation; e != nil {
+			for _, g := range e.Groups {
+				alloc.WriteReasons(f.a.Err, g.Reasons)
+			}
+		}
+		return false, errors.New("no node can run all services that are connected to it by volumes; check their " +
+			"resources, ports and constraints")
+	case isNew:
+		req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: nodeID, Unfilled: true}
+		_, err = f.c.CreateVolume(ctx, req, api.WriteOptions{Namespace: f.job.Namespace})
+	}
+
+	// Another apply may have created it. If it neither exists nor is new, the job waits for its lost data.
+	v, readErr := f.volume(ctx, name)
+	if v != nil {
+		return false, nil
+	}
+	return !isNew, errs.First(err, readErr)
+}
+
+func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err error) {
+	r, w := io.Pipe()
+	packed := make(chan error, 1)
+	go func() {
+		err := pack(w, fill.Source)
+		w.CloseWithError(err)
+		packed <- err
+	}()
+
+	progress := f.a.NewProgressReader(r, 0)
+	res, err := f.c.ImportVolume(ctx, fill.Volume, progress, api.WriteOptions{Namespace: f.job.Namespace})
+	progress.Done()
+	r.Close()
+	if err := <-packed; err != nil && !errors.Is(err, io.ErrClosedPipe) {
+		return false, fmt.Errorf("%w\n  Stop the containers that use the files, and apply again as a user who can read "+
+			"them all", err)
+	}
+	if err == nil {
+		_, err = fmt.Fprintf(f.a.Out, "Filled volume %q with %s.\n", fill.Volume, humanize.Bytes(res.Bytes))
+		return true, err
+	}
+
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Cause == cause.Importing {
+		return false, nil
+	}
+	if v, _ := f.volume(ctx, fill.Volume); v != nil && !v.Unfilled { // another import has finished
+		return true, nil
+	}
+	return false, err
+}
