@@ -29,6 +29,8 @@ type embeddedFile struct {
 	key      string   // the Compose key that refers to it: "volumes", "configs" or "secrets"
 	path     string   // path relative to the job file; empty for inline content
 	texts    []string // contents of the files
+	sources  []string // absolute paths of the files
+	data     string   // if set, the text of a template that reads secrets
 	dir      bool
 	dest     string // destination in the task's directory
 	target   string // mount point in the container
@@ -40,8 +42,11 @@ type embeddedFile struct {
 // embeddedFiles returns the project files that a service mounts.
 func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 	var out []embeddedFile
-	used := map[string]bool{}
+	used := map[string]bool{"secrets/" + secretLabel + ".json": c.in.Apply}
 	add := func(f embeddedFile, dir string) {
+		if c.hasSecrets(f) {
+			dir = "secrets"
+		}
 		base := path.Base(f.target)
 		f.dest = dir + "/" + base
 		for n := 2; used[f.dest]; n++ {
@@ -90,6 +95,8 @@ func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig
 	}
 	perms := f.perms
 	switch {
+	case kind == "secrets" && c.in.Apply:
+		f.data = c.storeSecret(r.Source, o)
 	case o.Environment != "" && c.project.Environment[o.Environment] != "":
 		f.texts = []string{c.variables.mark(o.Environment, c.project.Environment[o.Environment])}
 	case o.Content != "":
@@ -130,7 +137,7 @@ func (c *converter) read(source string, f *embeddedFile) bool {
 		if size += len(text); size > maxEmbeddedBytes || len(f.texts) == maxEmbeddedFiles {
 			return fs.ErrInvalid
 		}
-		f.texts = append(f.texts, text)
+		f.texts, f.sources = append(f.texts, text), append(f.sources, name)
 		f.perms = max(f.perms, perms)
 		return err
 	})
@@ -186,9 +193,12 @@ func (f *embeddedFile) template(task *body) {
 	} else {
 		b = task.Block("template")
 		b.Set("destination", f.dest)
-		if f.path != "" {
+		switch {
+		case f.data != "":
+			b.Set("data", f.data)
+		case f.path != "":
 			b.SetExpr("data", f.orEmpty("file("+quoted(f.path)+")"))
-		} else {
+		default:
 			b.Set("data", f.texts[0])
 		}
 	}

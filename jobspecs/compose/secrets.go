@@ -2,7 +2,6 @@ package compose
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -70,12 +69,9 @@ func (c *converter) storePasswords(name string) {
 	c.refuseVisibleSecrets(s)
 }
 
-// markerAfterDollars includes the dollar signs before a placeholder, which would escape the reference to the item.
-var markerAfterDollars = regexp.MustCompile(`\$*` + secretMarker.String())
-
 // storeMarked stores the secrets whose placeholders are in text.
 func (c *converter) storeMarked(service, text string) string {
-	return markerAfterDollars.ReplaceAllStringFunc(text, func(marked string) string {
+	return secretMarker.ReplaceAllStringFunc(text, func(marked string) string {
 		name := secretMarker.FindStringSubmatch(marked)[1]
 		return placeholder(c.store(service, c.variablePath(service), name, c.variables.reveal(marked)))
 	})

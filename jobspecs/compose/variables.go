@@ -28,16 +28,18 @@ func newVariables(apply bool) *variables {
 	}
 }
 
+const markerStart, markerEnd = "\ue000", "\ue001"
+
 var (
 	// secretMarker matches the placeholder for a secret, which stays in a string until the string is written.
-	secretMarker = regexp.MustCompile("\ue000(\\w+)\ue001")
+	secretMarker = regexp.MustCompile(markerStart + `(\w+)` + markerEnd)
 	// shownMarker also matches a placeholder that a message has quoted.
 	shownMarker = regexp.MustCompile(`(?:\x{e000}|\\ue000)(\w+)(?:\x{e001}|\\ue001)`)
 
 	notIdentifier = regexp.MustCompile(`\W|^\d`)
 )
 
-func placeholder(name string) string { return "\ue000" + name + "\ue001" }
+func placeholder(name string) string { return markerStart + name + markerEnd }
 func identifier(name string) string  { return notIdentifier.ReplaceAllString(name, "_") }
 
 // masked replaces the placeholders in a message with the names of their variables.

@@ -191,7 +191,7 @@ func (c *converter) taskMounts(s *service, task *body) {
 		mounts := func(m mount) bool { return m.source == f.dest }
 		copies := func(m mount) bool { return m.copyFrom == f.dest }
 		if slices.ContainsFunc(s.mounts.paths, mounts) || slices.ContainsFunc(s.mounts.volumes, copies) {
-			f.template(task)
+			c.templates(s, f, task)
 		}
 	}
 

@@ -1,0 +1,133 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/state"
+)
+
+// contentItem is the item of a variable that holds a file.
+const contentItem = "value"
+
+// readItem returns the template action that renders an item, without its delimiters.
+func readItem(path, item string) string {
+	if strings.HasSuffix(item, varitem.BinarySuffix) {
+		return fmt.Sprintf(" index (nomadVar %q) %q | print | base64Decode ", path, item)
+	}
+	return fmt.Sprintf(" (nomadVar %q).%s ", path, item)
+}
+
+// storeFile stores a file's content in a variable, and returns the template that renders it.
+func (c *converter) storeFile(at, path, content string) string {
+	item, value := varitem.Encode(contentItem, []byte(content))
+	return "{{" + readItem(path, c.store(at, path, item, value)) + "}}"
+}
+
+// storeSecret stores an entry of the top-level key secrets, and returns the template that renders it.
+func (c *converter) storeSecret(name string, o types.FileObjectConfig) string {
+	at, path := "secrets."+name, c.variablePath("secrets", name)
+
+	switch {
+	case o.File != "":
+		content, err := readSecret(o.File)
+		if err != nil {
+			c.refuse(at, err.Error(), "name a file that you can read")
+		}
+		return c.storeFile(at, path, string(content))
+	case o.Environment != "":
+		value, found := c.project.Environment[o.Environment]
+		if !found {
+			c.refuse(at, "the variable "+o.Environment+" is not set", "set it in .env or in the environment")
+		}
+		return c.storeFile(at, path, c.variables.reveal(value))
+	}
+
+	// Projects share an external secret.
+	path = "secrets/" + cmp.Or(o.Name, name)
+	c.note(at, "is external: its services wait until the variable "+path+" exists",
+		suggest.Command("var put", "", path)+" "+contentItem+"=@FILE")
+	return "{{" + readItem(path, contentItem) + "}}"
+}
+
+func readSecret(name string) ([]byte, error) {
+	info, err := os.Stat(name)
+	switch {
+	case os.IsNotExist(err):
+		return nil, fmt.Errorf("%s does not exist", name)
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular() || info.Size() > state.MaxVariableBytes:
+		return nil, fmt.Errorf("%s is not a regular file of at most %d KiB", name, state.MaxVariableBytes>>10)
+	}
+	return os.ReadFile(name)
+}
+
+// isSecretFile reports whether a file is an env file or the source of a secret, which a service may also mount.
+func (c *converter) isSecretFile(name string) bool {
+	sources := slices.Clone(c.in.envFiles())
+	for _, s := range c.project.AllServices() {
+		for _, f := range s.EnvFiles {
+			sources = append(sources, f.Path)
+		}
+	}
+	for _, s := range c.project.Secrets {
+		sources = append(sources, s.File)
+	}
+
+	info, _ := os.Stat(name) // nil is the same as no file
+	return filepath.Ext(name) == ".env" || slices.ContainsFunc(sources, func(source string) bool {
+		other, _ := os.Stat(source)
+		return os.SameFile(info, other)
+	})
+}
+
+// hasSecrets reports whether a part of a file or directory must be read from a variable.
+func (c *converter) hasSecrets(f embeddedFile) bool {
+	inline := f.path == "" && slices.ContainsFunc(f.texts, secretMarker.MatchString)
+	return c.in.Apply && (inline || slices.ContainsFunc(f.sources, c.isSecretFile))
+}
+
+// templates writes the template blocks of a file or directory, and stores its secrets.
+func (c *converter) templates(s *service, f embeddedFile, task *body) {
+	switch {
+	case !c.hasSecrets(f):
+		f.template(task)
+	case f.path == "":
+		f.data = c.inlineTemplate(s, f.texts[0])
+		f.template(task)
+	default:
+		for i, source := range f.sources {
+			one := f
+			one.dir, one.path, one.texts = false, relative(c.in.JobDir, source), f.texts[i:i+1]
+			one.dest = path.Join(f.dest, relative(filepath.Join(c.in.JobDir, f.path), source))
+			if c.isSecretFile(source) {
+				variable := c.variablePath("files", identifier(one.path))
+				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, f.texts[i]), nil
+			}
+			one.template(task)
+		}
+	}
+}
+
+// inlineTemplate returns the template for the content of a config, which reads its secrets from the service's variable.
+func (c *converter) inlineTemplate(s *service, content string) string {
+	left, right := hclgen.Delimiters(content)
+	out := c.storeMarked(s.Name, content)
+
+	// The space keeps a bracket before the action out of the delimiter, and the hyphen removes the space.
+	out = strings.ReplaceAll(out, left[:1]+markerStart, left[:1]+" "+left+`- ""`+right+markerStart)
+	return secretMarker.ReplaceAllStringFunc(out, func(marked string) string {
+		return left + readItem(c.variablePath(s.Name), secretMarker.FindStringSubmatch(marked)[1]) + right
+	})
+}
