@@ -93,9 +93,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	c.findLinks(names)
 	if in.Apply {
-		for _, name := range names {
-			c.storePasswords(name)
-		}
+		c.storePasswords(names)
 	}
 	c.assignGroups(names)
 

@@ -44,7 +44,7 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 	var out []embeddedFile
 	used := map[string]bool{"secrets/" + secretLabel + ".json": c.in.Apply}
 	add := func(f embeddedFile, dir string) {
-		if c.hasSecrets(f) {
+		if f.key == "configs" && c.hasSecrets(f) { // copy_from, which volumes may need, reads only local/
 			dir = "secrets"
 		}
 		base := path.Base(f.target)

@@ -47,17 +47,23 @@ func (c *converter) store(at, path, name, value string) string {
 	return name
 }
 
-// storePasswords moves the passwords of a service to its variable. Afterward, its placeholders name the items.
-func (c *converter) storePasswords(name string) {
+// storePasswords moves the passwords of each service to its variable. Afterward, their placeholders name the items.
+func (c *converter) storePasswords(services []string) {
+	for _, name := range services {
+		c.storeService(name)
+	}
+	for _, key := range sorted(c.project.Volumes) {
+		c.refuseSecret("volumes."+key+".name", c.project.Volumes[key].Name)
+	}
+}
+
+func (c *converter) storeService(name string) {
 	s := c.project.Services[name]
 	c.storeEnvironment(&s)
 
 	commands := [][]string{s.Entrypoint, s.Command}
 	if s.HealthCheck != nil {
 		commands = append(commands, s.HealthCheck.Test)
-	}
-	for _, hook := range s.PreStop {
-		commands = append(commands, hook.Command)
 	}
 	for _, words := range commands {
 		for i := range words {
@@ -133,11 +139,17 @@ func (c *converter) refuseVisibleSecrets(s types.ServiceConfig) {
 	}
 
 	for _, key := range sorted(keys) {
-		found := secretMarker.FindString(fmt.Sprint(keys[key]))
-		if found != "" && !slices.Contains(strings.Fields(storedOrUnused), key) && !strings.HasPrefix(key, "x-") {
-			c.refuse(s.Name+"."+key, found+" looks like a secret, and this key is visible in the job",
-				"if the value is not secret, rename the variable or write the value in the Compose file")
+		if !slices.Contains(strings.Fields(storedOrUnused), key) && !strings.HasPrefix(key, "x-") {
+			c.refuseSecret(s.Name+"."+key, fmt.Sprint(keys[key]))
 		}
+	}
+}
+
+// refuseSecret refuses a key that is visible in the job if its value contains a secret.
+func (c *converter) refuseSecret(at, value string) {
+	if found := secretMarker.FindString(value); found != "" {
+		c.refuse(at, found+" looks like a secret, and this key is visible in the job",
+			"if the value is not secret, rename the variable or write the value in the Compose file")
 	}
 }
 
