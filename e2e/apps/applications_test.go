@@ -31,6 +31,7 @@ const (
 type application struct {
 	name, file string
 	clustered  bool // accepts writes while one of its members is down
+	pinned     bool // has directory volumes, which a drain cannot move
 	unsynced   bool // acknowledges writes before they are on disk
 
 	dir         string
@@ -43,17 +44,17 @@ func (a *application) String() string { return a.name }
 
 func applications() []*application {
 	return []*application{
-		{name: "bind", file: "compose.yml"},
+		{name: "bind", file: "compose.yml", pinned: true},
 		{name: "etcd", file: "etcd.yaml", clustered: true},
 		{name: "influxdb", file: "influxdb.nomad.hcl"},
 		{name: "mariadb", file: "mariadb.yaml"},
-		{name: "mosquitto", file: "compose.yml", unsynced: true},
+		{name: "mosquitto", file: "compose.yml", pinned: true, unsynced: true},
 		{name: "postgres", file: "postgres.nomad.hcl"},
 		{name: "rabbitmq", file: "deploy.sh"},
 		{name: "redis", file: "redis.nomad.hcl"},
 		{name: "registry", file: "deploy.sh", unsynced: true},
 		{name: "sentinel", file: "sentinel.yaml", clustered: true},
-		{name: "wordpress", file: "compose.yml", unsynced: true},
+		{name: "wordpress", file: "compose.yml", pinned: true, unsynced: true},
 	}
 }
 
@@ -172,7 +173,8 @@ func (s *scenario) verify(t *testing.T, event string, rolling bool) {
 		}
 
 		want := a.writes.acknowledged()
-		if err := eventually(ctx, func(ctx context.Context) error { return s.clients.has(ctx, a.name, want) }); err != nil {
+		err := eventually(ctx, func(ctx context.Context) error { return s.clients.has(ctx, a.name, want) })
+		if err != nil {
 			return fmt.Errorf("read the data after the %s: %w", event, err)
 		}
 

@@ -34,7 +34,7 @@ const (
 }`
 )
 
-// clients runs the scripts of testdata/clients in a container. It uses nsenter, because `drover exec` needs the servers.
+// clients runs the scripts of testdata/clients in a container. Unlike `drover exec`, nsenter needs no servers.
 type clients struct {
 	pid int
 	env []string

@@ -96,13 +96,37 @@ func (s *scenario) untilAllAffected(t *testing.T, do func(*testbed.Node)) {
 	}
 }
 
+// drain waits for the applications that can move. The others must keep working until the drain is forced.
 func (s *scenario) drain(t *testing.T) {
 	s.untilAllAffected(t, func(n *testbed.Node) {
-		_, err := s.shell(t.Context(), s.Dir, "drover node drain "+n.Name)
+		must(t, s.via.Do(t.Context(), "node", "drain", "--detach", n.Name))
+		s.each(t, func(ctx context.Context, a *application) error {
+			if a.pinned {
+				return nil
+			}
+			return eventually(ctx, func(ctx context.Context) error { return s.checkLeft(ctx, a, n) })
+		})
+
+		moved := time.Now()
+		s.each(t, func(ctx context.Context, a *application) error {
+			return eventually(ctx, func(context.Context) error { return a.writes.acceptedSince(moved) })
+		})
+
+		_, err := s.shell(t.Context(), s.Dir, "drover node drain --force --yes "+n.Name)
 		must(t, err)
+		must(t, s.via.Do(t.Context(), "node", "drain", "--disable", n.Name))
 		s.verify(t, "drain of "+n.Name, true)
-		must(t, s.via.Do(t.Context(), "node", "eligibility", "--enable", n.Name))
 	})
+}
+
+func (s *scenario) checkLeft(ctx context.Context, a *application, n *testbed.Node) error {
+	allocs, err := s.allocations(ctx, a.name)
+	for _, alloc := range allocs {
+		if alloc.NodeName == n.Name && alloc.ClientStatus == state.ClientRunning {
+			return fmt.Errorf("%s is still running on the draining node %s", alloc.Name, n.Name)
+		}
+	}
+	return err
 }
 
 // reboot does not require availability, because the drains may have left two members of a cluster on one node.

@@ -73,7 +73,8 @@ func images() []image {
 		{tag: "clients:1", config: v1.Config{Cmd: []string{"sleep", "infinity"}}},
 		{tag: "observer:1", source: "observer", files: []string{entrypoint, "/srv/seeded/from-image"},
 			owner: "postgres", dirs: []string{"/srv/seeded"}, volumes: []string{"/srv/anonymous"},
-			config: v1.Config{StopSignal: "SIGQUIT", WorkingDir: "/srv", Env: []string{"A=image", "B=image", "C=image"}}},
+			config: v1.Config{StopSignal: "SIGQUIT", WorkingDir: "/srv",
+				Env: []string{"A=image", "B=image", "C=image"}}},
 	}
 }
 
@@ -133,7 +134,7 @@ func (i image) layer() (v1.Layer, error) {
 
 // lookUpUser returns the IDs that a user has in the base layer.
 func lookUpUser(name string) (uid, gid int, err error) {
-	passwd, err := os.ReadFile(filepath.Join(filepath.Dir(baseLayer()), "root/etc/passwd"))
+	passwd, err := os.ReadFile(filepath.Join(filepath.Dir(baseLayer()), "passwd"))
 	if err != nil {
 		return 0, 0, err
 	}

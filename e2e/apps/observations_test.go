@@ -54,7 +54,8 @@ func compare(reference, drover observations, notes string, expected map[string]d
 		case !isExpected || got != d.value:
 			faults = append(faults, fmt.Sprintf("%s is %q on Drover, want %q", name, got, want))
 		case !regexp.MustCompile(d.note).MatchString(notes):
-			faults = append(faults, fmt.Sprintf("%s is %q instead of %q, but no note matches %q", name, got, want, d.note))
+			faults = append(faults,
+				fmt.Sprintf("%s is %q instead of %q, but no note matches %q", name, got, want, d.note))
 		}
 	}
 	return faults

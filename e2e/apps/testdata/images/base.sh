@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the servers and their clients from Debian's packages into DIR/root, and packs them into the layer that all
-# images share: DIR/layer.tar.gz. Does nothing if DIR has the result of this version of the script.
+# Installs the servers and their clients from Debian's packages into the layer that all images share:
+# DIR/layer.tar.gz. Does nothing if DIR has the result of this version of the script.
 set -euo pipefail
 dir=${1:?usage: base.sh DIR}
 ! cmp -s "$0" "$dir/base.sh" || exit 0
@@ -22,9 +22,8 @@ packages=(
 echo "building the base layer of the images in $dir; this takes a few minutes" >&2
 root=$dir/root
 mkdir -p "$dir"
-: >"$dir/go.mod" # keeps `go list ./...` out of this directory
 rm -rf --one-file-system "$root" "$dir/base.sh"
-mmdebstrap --quiet --variant=apt --include="${packages[*]}" --dpkgopt=force-unsafe-io \
+unshare --mount mmdebstrap --quiet --variant=apt --include="${packages[*]}" --dpkgopt=force-unsafe-io \
   --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
   --dpkgopt='path-exclude=/usr/share/man/*/*' bookworm "$root"
 
@@ -35,4 +34,6 @@ rm -rf "$root"/usr/lib/*/{libLLVM,libz3}* "$root"/usr/lib/postgresql/*/lib/{bitc
 
 tar -C "$root" --numeric-owner --xattrs --xattrs-include=security.capability --exclude='./dev/*' -c . |
   gzip -1 >"$dir/layer.tar.gz"
+cp "$root/etc/passwd" "$dir"
+rm -rf --one-file-system "$root"
 cp "$0" "$dir/base.sh"
