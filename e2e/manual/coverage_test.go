@@ -16,6 +16,8 @@ var notRun = map[string]string{
 	"sh release/install.sh":       "needs a release and apt; the tests of dist run it",
 	"ufw ":                        "needs ufw, which the test machines do not have",
 	"docker save":                 "needs Docker; the next line of its page imports the same kind of archive",
+	"docker compose stop":         "needs Docker; its procedure stops a copy of the project instead",
+	"docker run --rm -v":          "needs Docker; its procedure exports the same kind of archive",
 	"drover registry login":       "needs a registry on the internet; TestRegistryLogin of cmd/drover has its own",
 	"systemctl reboot":            "needs systemd; make test-vm reboots a node",
 	"drover alert configure":      "needs a receiver on the internet; alerts.txt of cmd/drover has its own",

@@ -1,0 +1,39 @@
+package manual
+
+const (
+	composeCheck  = "compose.md: Check the project"
+	composeCopy   = "compose.md: Copy the data"
+	composeStart  = "compose.md: Start the project"
+	composeUpdate = "compose.md: Update the project"
+)
+
+// migrateCompose follows compose.md, and checks that the database and the files arrive and survive an update.
+func migrateCompose(l *lab, _ section) {
+	dir := postgresDir(l)
+	members := l.form(inForeground, 3)
+	m := members[0]
+	importPostgres(m, dir)
+	importRealNginx(m, "1.27")
+	importRealNginx(m, "1.28")
+	m.writePageFiles("compose.md")
+	m.sh("echo DB_PASSWORD=sesame >.env && mkdir -m 755 html && echo ours >html/index.html && chmod 644 html/*")
+
+	// The project "old" takes the place of the one on Docker.
+	m.sh("drover apply -f compose.yml -p old --wait")
+	m.shows(`drover exec --task db old -- psql -U postgres -c 'CREATE TABLE orders AS SELECT 42'`, "SELECT 1")
+	m.sh("drover job stop old && drover volume export old_db >db.tar")
+
+	get := "false"
+	for _, member := range members {
+		get += " || curl -sm 2 " + member.IP.String() + ":8080"
+	}
+	intact := func() {
+		m.shows(`drover exec --task db shop -- /bin/sh -c `+
+			`'PGPASSWORD=$POSTGRES_PASSWORD psql -h db -U postgres -Atc "TABLE orders"'`, `\A42$`)
+		m.shows(get, "^ours$")
+	}
+	m.follow(readSection(l.t, composeCheck, composeCopy, composeStart).runnable()...)
+	intact()
+	m.follow(readSection(l.t, composeUpdate)...)
+	intact()
+}
