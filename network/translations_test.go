@@ -3,9 +3,11 @@ package network
 import (
 	"errors"
 	"net"
+	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/state"
@@ -87,5 +89,34 @@ func TestPortForOneProtocol(t *testing.T) {
 		if got := udpClient(t, client, host+port)(); (got == "a") != want {
 			t.Errorf("UDP port %s: got %q, want a response: %t", port, got, want)
 		}
+	}
+}
+
+func TestDockerResolverAddress(t *testing.T) {
+	n := open(t, testConfig(t))
+	lo, err := netlink.LinkByName("lo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	resolver := &netlink.Addr{IPNet: singleIPNet(netip.MustParseAddr(state.ResolverAddr))}
+	if err := netlink.AddrReplace(lo, resolver); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = netlink.AddrDel(lo, resolver) }()
+
+	server, err := net.ListenPacket("udp4", state.ResolverAddr+":53")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	go func() {
+		if _, from, err := server.ReadFrom(make([]byte, 16)); err == nil {
+			_, _ = server.WriteTo([]byte(from.(*net.UDPAddr).IP.String()), from)
+		}
+	}()
+
+	serve(t, n, Pod{AllocID: "client", Slot: 9, DockerDNS: true})
+	if got := udpClient(t, n.Netns("client"), "127.0.0.11:53")(); got != "10.64.6.9" {
+		t.Errorf("got %q, want the pod's address, which selects its aliases", got)
 	}
 }
