@@ -31,7 +31,7 @@ label_file one.env
 tmpfs /x
 expose [80]
 network_mode host
-container_name x
+container_name other
 links <[b]|["b:x"]>
 hostname x
 domainname example.com
@@ -100,6 +100,7 @@ mode 0o400 + source: c
 target <80|81>
 published "81" + target: 80
 host_ip 127.0.0.1 + target: 80
+protocol udp + target: 80
 name x + target: 80
 [services.networks] networks: {default: {%s}}
 aliases [x]
@@ -121,9 +122,9 @@ options {max-file: "3"}
 soft <10|20> + hard: 50
 hard <50|60> + soft: 10
 [services.devices] devices: [{%s}]
-source </dev/x|/dev/y>
-target /dev/y + source: /dev/x
-permissions r + source: /dev/x
+source </dev/x|/dev/y> + target: /dev/x
+target </dev/x|/dev/y> + source: /dev/x
+permissions r + source: /dev/x, target: /dev/x
 [services.gpus] gpus: [{%s}]
 driver amd
 count 2
@@ -160,12 +161,12 @@ delay 7s
 monitor 7s
 order start-first
 failure_action <pause|rollback>
-[volumes] volumes: ["v:/x"]; volumes: {v: {%s}}
+[volumes] volumes: ["data:/x"]; volumes: {data: {%s}}
 name x
 external true + name: x
 driver other
 driver_opts {type: nfs, o: addr=192.0.2.1, device: ":/x"}
-[volumes.external] volumes: ["v:/x"]; volumes: {v: {external: {%s}}}
+[volumes.external] volumes: ["data:/x"]; volumes: {data: {external: {%s}}}
 name <x|y>
 [secrets] secrets: [s]; secrets: {s: {%s}}
 file <one.env|one.yml>
