@@ -171,6 +171,9 @@ name <x|y>
 [secrets] secrets: [s]; secrets: {s: {%s}}
 file <one.env|one.yml>
 environment <ONE|TWO>
+name x + external: true
+[secrets.external] secrets: [s]; secrets: {s: {external: {%s}}}
+name <x|y>
 [configs] configs: [s]; configs: {s: {%s}}
 file <one.env|one.yml>
 environment <ONE|TWO>

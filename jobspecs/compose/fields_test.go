@@ -100,6 +100,7 @@ func convertKeys(t *testing.T, dir, keys string) (*Result, error) {
 
 	return Convert(t.Context(), Input{
 		Dir: dir, JobDir: dir, Environ: []string{"ONE=1", "TWO=2"}, Files: []Source{{"compose.yml", []byte(text)}},
+		Apply: strings.Contains(keys, "external"),
 	})
 }
 
