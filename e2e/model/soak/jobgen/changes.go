@@ -85,6 +85,8 @@ func changesUnderFaults() []change {
 		{"expand-env", 1, 1, func(e *editor) { toggle(&e.task().Literal) }},
 		{"memory-limit", 1, 1, func(e *editor) { toggle(&e.task().Unlimited) }},
 		{"volume-group", 1, 1, func(e *editor) { e.toggleOnVolumes(&e.group.GroupOwned) }},
+		{"volume-create", 1, 1, func(e *editor) { e.toggleOnVolumes(&e.group.Creates) }},
+		{"copy-from", 1, 1, func(e *editor) { e.toggleOnVolumes(&e.task().CopiesFile) }},
 		{"sub-path", 1, 1, func(e *editor) { e.toggleOnVolumes(&e.task().SubPath) }},
 		{"headless", 2, 1, toggleHeadless},
 		{"publish-not-ready", 2, 1, togglePublishNotReady},

@@ -35,6 +35,7 @@ type Group struct {
 	Volumes    []string // mounted by every task
 	MaxLoss    string   // of its pool volumes; "" for the default
 	Backup     string   // likewise
+	Creates    bool     // its volume blocks have create and former_sources
 	GroupOwned bool     // its volumes belong to Site.VolumeGroup
 	Subdomain  string   // if set, the host name is "m-" and the short allocation ID
 	Inits      int      // number of InitTasks
@@ -88,18 +89,19 @@ const (
 
 // Task is a task that runs the workload.
 type Task struct {
-	Name      string
-	Driver    string
-	Sidecar   string // the lifecycle hook; "" for a main task
-	Release   int
-	Broken    string // the workload's BROKEN variable
-	Templates []*Template
-	Probes    map[string]string // the type of each kind
-	Secret    Secret
-	PreStop   bool
-	SubPath   bool // also mounts sub/path of each volume, at the volume's mount point plus "-sub"
-	Literal   bool // expand_env = false
-	Unlimited bool // memory_hard_limit = -1
+	Name       string
+	Driver     string
+	Sidecar    string // the lifecycle hook; "" for a main task
+	Release    int
+	Broken     string // the workload's BROKEN variable
+	Templates  []*Template
+	Probes     map[string]string // the type of each kind
+	Secret     Secret
+	PreStop    bool
+	CopiesFile bool // copies a template into each volume
+	SubPath    bool // also mounts sub/path of each volume, at the volume's mount point plus "-sub"
+	Literal    bool // expand_env = false
+	Unlimited  bool // memory_hard_limit = -1
 
 	PreStopCommand bool   // PreStop runs a command that sleeps
 	AsInDocker     bool   // docker_defaults, domainname, cpu_cfs_quota and the owner of an executable tmpfs

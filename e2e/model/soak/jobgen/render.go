@@ -93,6 +93,7 @@ func (f *file) group(g *Group) {
 		f.line("volume %q {\ntype = \"host\"\nsource = %q", name, name)
 		f.lineIf(InPool(name) && g.MaxLoss != "", "max_loss = %q", g.MaxLoss)
 		f.lineIf(InPool(name) && g.Backup != "", "backup = %s", g.Backup)
+		f.lineIf(g.Creates, "create = true\nformer_sources = [%q]", name+"-former")
 		f.lineIf(g.GroupOwned, "group = %d", f.VolumeGroup)
 		f.line("}")
 	}
@@ -231,7 +232,10 @@ func (f *file) task(g *Group, t *Task) {
 		f.line("volume_mount {\nvolume = %q\ndestination = %q\n}", name, t.MountPoint(name))
 		f.lineIf(t.SubPath, "volume_mount {\nvolume = %q\ndestination = %q\nsub_path = \"sub/path\"\n"+
 			"copy_from_image = %t\n}", name, t.MountPoint(name+"-sub"), !t.NoTaskDirs)
+		f.lineIf(t.CopiesFile, "volume_mount {\nvolume = %q\ndestination = %q\nsub_path = \"copied\"\n"+
+			"copy_from = \"local/copied\"\n}", name, t.MountPoint(name+"-copied"))
 	}
+	f.lineIf(t.CopiesFile, "template {\ndestination = \"local/copied\"\ndata = \"text\"\n}")
 	for _, template := range t.Templates {
 		f.template(template)
 	}
