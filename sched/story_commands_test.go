@@ -55,6 +55,8 @@ func (s *story) describeNode(n *state.Node, args map[string]string) {
 			}
 		case k == "volumes":
 			n.HostVolumes = hostVolumes(v)
+		case k == "named":
+			n.NamedVolumes = strings.Split(v, ",")
 		case k == "reserved":
 			n.Resources.ReservedPorts = append(n.Resources.ReservedPorts, number(s.t, v))
 		case k == "drivers":
@@ -301,7 +303,7 @@ func setVolume(g *state.TaskGroup, v string) {
 		g.Volumes = map[string]state.VolumeRequest{}
 	}
 	g.Volumes[name] = state.VolumeRequest{Name: name, Type: state.VolumeTypeHost, Source: name, ReadOnly: mode == "ro",
-		Sticky: mode == "sticky", PerAlloc: mode == "per_alloc"}
+		Sticky: mode == "sticky", PerAlloc: mode == "per_alloc", Create: mode == "create"}
 	g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, state.VolumeMount{Volume: name, Destination: "/" + name})
 }
 

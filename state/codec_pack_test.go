@@ -264,7 +264,7 @@ LogConfig: MaxFiles MaxFileSizeMB Disabled
 Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript Splay Perms Uid Gid LeftDelim RightDelim Envvars Once ErrMissingKey Wait Directory
 TemplateScript: Command Args Timeout FailOnError RunOnFirstRender
 TemplateQuiescence: Min Max
-VolumeMount: Volume Destination ReadOnly PropagationMode SubPath CopyFromImage
+VolumeMount: Volume Destination ReadOnly PropagationMode SubPath CopyFromImage CopyFrom
 Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export Headless PublishNotReady
 ServiceCheck: Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout InitialStatus OnUpdate Notes SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning CheckRestart
 CheckRestart: Limit Grace IgnoreWarnings
@@ -283,7 +283,7 @@ CSIPluginConfig: ID Type MountDir StagePublishBaseDir HealthTimeout
 WorkloadIdentity: Name Audience Env File Filepath TTL ChangeMode ChangeSignal
 Probe: Kind Type PortLabel Path Protocol Header GRPCService Command Args InitialDelay Interval Timeout SuccessThreshold FailureThreshold StartPeriod StartInterval FromImage
 PreStop: Command Args Sleep
-VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup Group
+VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup Group Create FormerSources
 CSIMountOptions: FSType MountFlags
 SnapshotSchedule: Every Cron Keep
 MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline

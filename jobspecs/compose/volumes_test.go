@@ -1,0 +1,126 @@
+package compose
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/state"
+)
+
+// mountingProject returns a project with one service for each mount.
+func mountingProject(t *testing.T, mounts ...string) Input {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"site/a.txt": "a", "app.ini": "a", "empty.json": "", "app.db": "\x00"} {
+		name = filepath.Join(dir, name)
+		if os.MkdirAll(filepath.Dir(name), 0o755) != nil || os.WriteFile(name, []byte(text), 0o644) != nil {
+			t.Fatal("cannot write", name)
+		}
+	}
+
+	text := "name: p\nvolumes: {db: {}, ext: {external: true}}\nservices:\n"
+	for i, m := range mounts {
+		text += fmt.Sprintf("  s%d: {image: app, volumes: [%s]}\n", i, m)
+	}
+	return Input{Files: []Source{{Name: "c.yml", Text: []byte(text)}}, Dir: dir, JobDir: dir, Apply: true}
+}
+
+// describeMount summarizes the only mount of a group.
+func describeMount(g *state.TaskGroup, r *Result) string {
+	task := g.Tasks[0]
+	if len(task.VolumeMounts) == 0 {
+		return fmt.Sprint(task.Config["volumes"], " ", task.Config["node_timezone"] == true)
+	}
+
+	m := task.VolumeMounts[0]
+	v := g.Volumes[m.Volume]
+	traits := map[string]bool{
+		"at=" + m.SubPath: m.SubPath != "", "copied": m.CopyFrom != "", "image": *m.CopyFromImage, "manual": !v.Create,
+		"filled": slices.ContainsFunc(r.Fills, func(f Fill) bool { return f.Volume == v.Source }),
+	}
+	words := slices.DeleteFunc(sorted(traits), func(name string) bool { return !traits[name] })
+	return strings.Join(append([]string{v.SourceOf(0)}, words...), " ")
+}
+
+func TestMounts(t *testing.T) {
+	for name, want := range map[string]map[string]string{
+		"nested": {"./data:/a": "p_data", "./data/x/y:/a:ro": "p_data at=x/y", "./data2:/a": "p_data2"},
+		"reader of a written directory": {
+			"./site:/a": "p_site filled", "./site:/a:ro": "p_site filled",
+			"./site/a.txt:/a:ro": "p_site at=a.txt copied filled",
+		},
+		"project":   {".:/a": "p.project filled", "./site:/a": "p.project at=site filled"},
+		"only read": {"./site:/a:ro": "[local/a:/a:ro] false", "./empty.json:/a:ro": "[local/a:/a:ro] false"},
+		"written files": {
+			"./app.ini:/a": "p/app.ini at=app.ini copied", "./empty.json:/a": "p/empty.json at=empty.json copied",
+			"./app.db:/a": "p/app.db at=app.db filled", "./site:/etc/a": "p_site copied",
+		},
+		"similar names": {
+			"./a-b:/a": "p_a-b", "./a/b:/a": "p/a/b", "./a_b:/a": "p/a_b", "./db:/a": "p/db", "db:/a": "p_db image",
+			"/a/b:/a": "p.host/a/b",
+		},
+		"options": {
+			"ext:/a": "ext image manual", "/a": "p.anonymous/s0/a[0] image",
+			"{type: volume, source: db, target: /a, volume: {subpath: x, nocopy: true}}": "p_db at=x",
+		},
+		"node": {
+			"/etc/localtime:/etc/localtime:ro": "<nil> true", "/proc:/a": "[/proc:/a] false",
+			"/srv/a.conf:/a": "[/srv/a.conf:/a] false",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := mountingProject(t, sorted(want)...)
+			in.HostPaths = "volumes"
+			r, err := Convert(t.Context(), in)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			job := parseChecked(t, in.Dir, r)
+			for i, m := range sorted(want) {
+				if got := describeMount(job.Group(fmt.Sprint("s", i)), r); got != want[m] {
+					t.Errorf("%s: got %q, want %q", m, got, want[m])
+				}
+			}
+		})
+	}
+}
+
+func TestFormerSources(t *testing.T) {
+	in := mountingProject(t, "./a/b:/a", "./a/b/c:/a")
+	r, err := Convert(t.Context(), in)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	got := *parseChecked(t, in.Dir, r).Group("s0").Volumes["p/a/b"].FormerSources
+	if want := []string{"p.project", "p/a/b/c", "p_a", "p_a-b", "p_a-b-c"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestHostPathNeedsAChoice(t *testing.T) {
+	offersBoth := func(text string) bool {
+		return strings.Contains(text, "--host-paths volumes") && strings.Contains(text, "--host-paths node")
+	}
+
+	in := mountingProject(t, "/srv/media:/a")
+	if _, err := Convert(t.Context(), in); err == nil || !offersBoth(err.Error()) {
+		t.Errorf("apply returned %v", err)
+	}
+
+	in.Apply = false
+	if r, err := Convert(t.Context(), in); err != nil || !offersBoth(notesText(r)) {
+		t.Errorf("convert returned %+v, %v", r, err)
+	}
+}
+
+func TestGlobalServiceHasAVolumeOnEachNode(t *testing.T) {
+	job, _ := jobWithKeys(t, "deploy: {mode: global}, volumes: [./data:/a]")
+	if got := job.VolumeUses(); len(got) != 1 || !got[0].Named {
+		t.Errorf("the job uses %+v, want one named volume", got)
+	}
+}
