@@ -34,7 +34,9 @@ func (s *Snapshot) defaultsFor(old, j *Job) int {
 // UsesImageDefaults reports whether a task gets what images expect from Docker: new volumes start with the image's
 // files, VOLUME directories survive restarts, and a host name stays with its volumes.
 func (j *Job) UsesImageDefaults(t *Task) bool {
-	return j.Defaults >= feature.ImageDefaults && t.isContainer() && !t.isPodContainer()
+	byDefault := j.Defaults >= feature.ImageDefaults && !t.isPodContainer()
+	requested := t.Config["docker_defaults"] == true || t.Config["docker_defaults"] == "true"
+	return t.isContainer() && (byDefault || requested)
 }
 
 // isPodContainer reports whether the task has the two settings of every container that was converted from Kubernetes.
@@ -44,7 +46,7 @@ func (t *Task) isPodContainer() bool {
 
 // UsesVolumeDefaults reports whether a group has volumes and a task for which UsesImageDefaults holds.
 func (j *Job) UsesVolumeDefaults(g *TaskGroup) bool {
-	return j.Defaults > 0 && slices.ContainsFunc(g.Tasks, func(t Task) bool { return j.UsesImageDefaults(&t) }) &&
+	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return j.UsesImageDefaults(&t) }) &&
 		(g.MountsVolumes() || g.MountsInlineShares())
 }
 

@@ -58,6 +58,9 @@ func TestDefaultHostname(t *testing.T) {
 		"Docker volume": {func(_ *Job, g *TaskGroup) {
 			g.Volumes, g.Tasks[0].Config["volumes"] = nil, []any{"data:/data"}
 		}, "shop-db-2"},
+		"requested by an older job": {func(j *Job, g *TaskGroup) {
+			j.Defaults, g.Tasks[0].Config["docker_defaults"] = 0, true
+		}, "shop-db-2"},
 		"Kubernetes": {func(_ *Job, g *TaskGroup) {
 			g.Tasks[0].ExpandEnv, g.Tasks[0].Config["mount_task_dirs"] = new(bool), false
 		}, "aaaaaaaa"},
