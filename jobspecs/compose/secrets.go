@@ -103,7 +103,7 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 		copies := slices.ContainsFunc(known, func(secret string) bool {
 			return len(secret) >= minCopiedSecret && strings.Contains(plain, secret)
 		})
-		secret := copies || hasPassword(name, plain)
+		secret := copies || hasPassword(name, value)
 		if secret && c.variables.imported[[2]string{s.Name, name}] {
 			value = placeholder(c.store(s.Name, c.variablePath(s.Name), identifier(name), plain))
 		} else {

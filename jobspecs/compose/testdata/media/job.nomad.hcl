@@ -2,23 +2,39 @@
 
 job "media" {
   group "jellyfin" {
+    update {
+      no_fallback = true
+    }
+
     network {
       mode = "host"
     }
 
+    volume "media_config" {
+      source         = "media_config"
+      create         = true
+      former_sources = ["media.project", "media/config"]
+    }
+
+    volume "media_cache" {
+      source = "media_cache"
+      create = true
+    }
+
     task "jellyfin" {
-      driver = "docker"
-      user   = "1000:1000"
+      driver       = "docker"
+      user         = "1000:1000"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image = "jellyfin/jellyfin:10.10.7"
-        volumes = [
-          "media_config:/config",
-          "media_cache:/cache",
-          "/srv/films:/media:ro",
-          "/etc/localtime:/etc/localtime:ro",
-        ]
-        group_add = ["109"]
+        image             = "jellyfin/jellyfin:10.10.7"
+        volumes           = ["/srv/films:/media:ro"]
+        node_timezone     = true
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        group_add         = ["109"]
+        memory_hard_limit = -1 # no limit
 
         devices {
           host_path          = "/dev/dri/renderD128"
@@ -32,23 +48,54 @@ job "media" {
         }
       }
 
+      volume_mount {
+        volume          = "media_config"
+        destination     = "/config"
+        copy_from_image = false
+      }
+
+      volume_mount {
+        volume          = "media_cache"
+        destination     = "/cache"
+        copy_from_image = true
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }
 
   group "vpn" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "vpn" {
-        static = 9091
+        static   = 9091
+        protocol = "tcp"
       }
 
       port "vpn-51413" {
         static = 51413
       }
+    }
+
+    volume "media_transmission" {
+      source         = "media_transmission"
+      create         = true
+      former_sources = ["media.project", "media/transmission"]
     }
 
     service {
@@ -65,16 +112,21 @@ job "media" {
     }
 
     task "vpn" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       lifecycle {
-        hook    = "prestart" # the other tasks start once this one is healthy
+        hook    = "prestart" # the other tasks start after this one
         sidecar = true
       }
 
       config {
-        image   = "qmcgaw/gluetun:v3.40"
-        cap_add = ["net_admin"]
+        image             = "qmcgaw/gluetun:v3.40"
+        docker_defaults   = true
+        cap_add           = ["net_admin"]
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
 
         devices {
           host_path          = "/dev/net/tun"
@@ -88,17 +140,29 @@ job "media" {
         VPN_TYPE             = "wireguard"
       }
 
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
 
     task "transmission" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image   = "linuxserver/transmission:4.0.6"
-        volumes = ["media_transmission:/config", "/srv/films:/downloads"]
+        image             = "linuxserver/transmission:4.0.6"
+        volumes           = ["/srv/films:/downloads"]
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
       }
 
       env {
@@ -107,8 +171,21 @@ job "media" {
         TZ   = "Europe/Berlin"
       }
 
+      volume_mount {
+        volume          = "media_transmission"
+        destination     = "/config"
+        copy_from_image = false
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }

@@ -2,12 +2,23 @@
 
 job "monitoring" {
   group "prometheus" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "prometheus" {
-        static = 9090
+        static   = 9090
+        protocol = "tcp"
       }
+    }
+
+    volume "monitoring_prometheus" {
+      source = "monitoring_prometheus"
+      create = true
     }
 
     service {
@@ -17,17 +28,19 @@ job "monitoring" {
     }
 
     task "prometheus" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image   = "prom/prometheus:v3.5.0"
-        command = "--config.file=/etc/prometheus/prometheus.yml"
-        args    = ["--storage.tsdb.retention.time=30d"]
-        volumes = [
-          "local/prometheus.yml:/etc/prometheus/prometheus.yml:ro",
-          "monitoring_prometheus:/prometheus",
-        ]
-        extra_hosts = ["host.docker.internal:${attr.unique.network.ip-address}"]
+        image             = "prom/prometheus:v3.5.0"
+        command           = "--config.file=/etc/prometheus/prometheus.yml"
+        args              = ["--storage.tsdb.retention.time=30d"]
+        volumes           = ["local/prometheus.yml:/etc/prometheus/prometheus.yml:ro"]
+        extra_hosts       = ["host.docker.internal:${attr.unique.network.ip-address}"]
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
       }
 
       template {
@@ -35,24 +48,53 @@ job "monitoring" {
         data        = file("prometheus.yml")
       }
 
+      volume_mount {
+        volume          = "monitoring_prometheus"
+        destination     = "/prometheus"
+        copy_from_image = true
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }
 
   group "grafana" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "http" {
-        static = 3000
+        static   = 3000
+        protocol = "tcp"
       }
+    }
+
+    volume "monitoring/grafana/datasources" {
+      source         = "monitoring/grafana/datasources"
+      create         = true
+      former_sources = ["monitoring.project", "monitoring/grafana", "monitoring_grafana-datasources"]
+    }
+
+    volume "monitoring_grafana" {
+      source = "monitoring_grafana"
+      create = true
     }
 
     service {
       name    = "grafana"
-      port    = "http"
       aliases = ["grafana"]
       tags = [
         "traefik.enable=true",
@@ -62,25 +104,19 @@ job "monitoring" {
       meta {
         team = "operations"
       }
-
-      check {
-        type     = "http"
-        path     = "/api/health"
-        interval = "15s"
-        timeout  = "5s"
-      }
     }
 
     task "grafana" {
-      driver = "docker"
-      user   = "472"
+      driver       = "docker"
+      user         = "472"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image = "grafana/grafana:12.1.0"
-        volumes = [
-          "local/datasources:/etc/grafana/provisioning/datasources",
-          "monitoring_grafana:/var/lib/grafana",
-        ]
+        image             = "grafana/grafana:12.1.0"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
       }
 
       env {
@@ -99,8 +135,37 @@ job "monitoring" {
         }
       }
 
+      volume_mount {
+        volume          = "monitoring/grafana/datasources"
+        destination     = "/etc/grafana/provisioning/datasources"
+        copy_from       = "local/datasources"
+        copy_from_image = false
+      }
+
+      volume_mount {
+        volume          = "monitoring_grafana"
+        destination     = "/var/lib/grafana"
+        copy_from_image = true
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        command           = "/bin/sh"
+        args              = ["-c", "wget -q --spider http://localhost:3000/api/health || exit 1"]
+        interval          = "15s"
+        timeout           = "5s"
+        failure_threshold = 3
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }

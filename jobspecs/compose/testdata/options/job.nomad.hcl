@@ -17,44 +17,52 @@ job "options" {
       distinct_hosts = true
     }
 
-    reschedule {
-      attempts  = 0
-      unlimited = false
+    update {
+      no_fallback = true
     }
 
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "dns" {
         static = 53
       }
 
       port "http" {
-        static = 8000
-        to     = 80
+        static   = 8000
+        to       = 80
+        protocol = "tcp"
       }
 
       port "https" {
-        to = 443
+        to       = 443
+        protocol = "tcp"
       }
 
       port "admin" {
-        static = 9901
+        static   = 9901
+        protocol = "tcp"
       }
     }
 
-    volume "films" {
+    volume "options.anonymous/main/var/lib/scratch" {
+      source    = "options.anonymous/main/var/lib/scratch"
+      create    = true
+      per_alloc = true
+    }
+
+    volume "options_films" {
       type   = "nfs"
       source = "options_films"
     }
 
-    volume "office" {
+    volume "options_office" {
       type   = "smb"
       source = "options_office"
     }
 
-    volume "disk" {
-      type   = "host"
+    volume "options_disk" {
       source = "options_disk"
     }
 
@@ -65,7 +73,9 @@ job "options" {
     }
 
     task "main" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
         image      = "registry.local/base:1"
@@ -84,11 +94,13 @@ job "options" {
         tty                = true
         readonly_rootfs    = true
         force_pull         = true
+        docker_defaults    = true
         privileged         = true
         cap_add            = ["chown", "sys_ptrace"]
         cap_drop           = ["all"]
-        security_opt       = ["seccomp=unconfined"]
+        security_opt       = ["seccomp=unconfined", "no-new-privileges=false"]
         pid_mode           = "host"
+        memory_hard_limit  = -1 # no limit
         pids_limit         = 200
         oom_score_adj      = 500
         sysctl = {
@@ -120,26 +132,36 @@ EOT
       }
 
       volume_mount {
-        volume      = "films"
-        destination = "/films"
+        volume          = "options.anonymous/main/var/lib/scratch"
+        destination     = "/var/lib/scratch"
+        copy_from_image = true
       }
 
       volume_mount {
-        volume      = "office"
-        destination = "/office"
+        volume          = "options_films"
+        destination     = "/films"
+        copy_from_image = true
       }
 
       volume_mount {
-        volume      = "disk"
-        destination = "/disk"
+        volume          = "options_office"
+        destination     = "/office"
+        copy_from_image = true
+      }
+
+      volume_mount {
+        volume          = "options_disk"
+        destination     = "/disk"
+        copy_from_image = true
       }
 
       restart {
-        attempts = 0
+        on_failure = true
+        attempts   = 0
       }
 
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
 
         device "nvidia/gpu" {
           count = 2
@@ -152,6 +174,11 @@ EOT
     depends_on {
       group     = "main"
       condition = "started"
+      ordered   = true
+    }
+
+    update {
+      no_fallback = true
     }
 
     network {
@@ -159,16 +186,26 @@ EOT
     }
 
     task "agent" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image        = "registry.local/agent:1"
-        entrypoint   = [""]
-        network_mode = "none"
+        image             = "registry.local/agent:1"
+        entrypoint        = [""]
+        network_mode      = "none"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
+      }
+
+      restart {
+        on_failure = true
+        attempts   = 0
       }
 
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
 
       logs {
@@ -178,12 +215,17 @@ EOT
   }
 
   group "talker" {
+    update {
+      no_fallback = true
+    }
+
     ephemeral_disk {
       size = 1300
     }
 
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
     }
 
     service {
@@ -192,14 +234,24 @@ EOT
     }
 
     task "talker" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image = "registry.local/talker:1"
+        image             = "registry.local/talker:1"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
+      }
+
+      restart {
+        on_failure = true
+        attempts   = 0
       }
 
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
 
       logs {

@@ -2,95 +2,108 @@
 
 job "thumbnails" {
   group "broker" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
+    }
+
+    volume "thumbnails_messages" {
+      source = "thumbnails_messages"
+      create = true
     }
 
     service {
       name    = "broker"
       port    = "5672"
       aliases = ["broker"]
-
-      check {
-        type     = "script"
-        command  = "/bin/sh"
-        args     = ["-c", "rabbitmq-diagnostics -q ping"]
-        interval = "30s"
-        timeout  = "10s"
-      }
     }
 
     task "broker" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image    = "rabbitmq:4"
-        volumes  = ["thumbnails_messages:/var/lib/rabbitmq"]
-        hostname = "broker"
+        image             = "rabbitmq:4"
+        hostname          = "broker"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
         ulimit = {
           nofile = "64000"
         }
       }
 
+      volume_mount {
+        volume          = "thumbnails_messages"
+        destination     = "/var/lib/rabbitmq"
+        copy_from_image = true
+      }
+
+      restart {
+        on_failure = true
+        attempts   = 0
+      }
+
+      probe "readiness" {
+        type              = "script"
+        command           = "/bin/sh"
+        args              = ["-c", "rabbitmq-diagnostics -q ping"]
+        interval          = "30s"
+        timeout           = "10s"
+        failure_threshold = 3
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }
 
-  group "publish" {
+  group "migrate" {
     depends_on {
       group     = "broker"
       condition = "healthy"
+      ordered   = true
+    }
+
+    update {
+      no_fallback = true
+      max_surge   = 0
+    }
+
+    reschedule {
+      attempts = 5 # only if it was interrupted or could not start
+      interval = "24h"
     }
 
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
     }
 
     service {
-      name    = "publish"
-      task    = "publish"
-      aliases = ["publish"]
+      name    = "migrate"
+      aliases = ["migrate"]
     }
 
     task "migrate" {
-      driver = "docker"
-
-      lifecycle {
-        hook = "prestart" # runs to completion before the other tasks start, in each allocation
-      }
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image   = "registry.local/thumbnails:3.1"
-        command = "thumbnails"
-        args    = ["migrate"]
-        init    = true
-      }
-
-      env {
-        BROKER_URL = "amqp://guest:guest@broker:5672/"
-        WORKERS    = "4"
-      }
-
-      resources {
-        memory = "512MiB" # a default, because Compose sets no limit
-      }
-
-      logs {
-        max_files     = 3
-        max_file_size = 20
-      }
-    }
-
-    task "publish" {
-      driver = "docker"
-
-      config {
-        image   = "registry.local/thumbnails:3.1"
-        command = "thumbnails"
-        args    = ["work", "--queue", "publish"]
-        init    = true
+        image             = "registry.local/thumbnails:3.1"
+        command           = "thumbnails"
+        args              = ["migrate"]
+        init              = true
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
       }
 
       env {
@@ -99,11 +112,12 @@ job "thumbnails" {
       }
 
       restart {
-        attempts = 5
+        on_failure = true
+        attempts   = 0
       }
 
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
 
       logs {
@@ -117,8 +131,9 @@ job "thumbnails" {
     count = 4
 
     depends_on {
-      group     = "publish"
-      condition = "healthy"
+      group     = "migrate"
+      condition = "completed"
+      ordered   = true
     }
 
     constraint {
@@ -135,8 +150,18 @@ job "thumbnails" {
       attribute = "${meta.rack}"
     }
 
+    update {
+      no_fallback = true
+    }
+
+    reschedule {
+      delay     = "5s" # if it returns before its dependencies after an outage
+      max_delay = "1m"
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
     }
 
     service {
@@ -145,14 +170,18 @@ job "thumbnails" {
     }
 
     task "resize" {
-      driver      = "docker"
-      kill_signal = "SIGINT"
+      driver       = "docker"
+      kill_signal  = "SIGINT"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
         image             = "registry.local/thumbnails:3.1"
         command           = "thumbnails"
         args              = ["work", "--queue", "resize"]
         init              = true
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = 1024
       }
 
@@ -162,14 +191,79 @@ job "thumbnails" {
       }
 
       restart {
-        attempts = 3
-        delay    = "5s"
-        interval = "2m"
+        on_failure = true
+        attempts   = 3
+        interval   = "2m"
+        delay      = "5s"
       }
 
       resources {
         cpu    = "1000m"
         memory = "512MiB"
+      }
+
+      logs {
+        max_files     = 3
+        max_file_size = 20
+      }
+    }
+  }
+
+  group "publish" {
+    depends_on {
+      group     = "migrate"
+      condition = "completed"
+      ordered   = true
+    }
+
+    update {
+      no_fallback = true
+    }
+
+    reschedule {
+      delay     = "5s" # if it returns before its dependencies after an outage
+      max_delay = "1m"
+    }
+
+    network {
+      mode       = "bridge"
+      docker_dns = true
+    }
+
+    service {
+      name    = "publish"
+      aliases = ["publish"]
+    }
+
+    task "publish" {
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
+
+      config {
+        image             = "registry.local/thumbnails:3.1"
+        command           = "thumbnails"
+        args              = ["work", "--queue", "publish"]
+        init              = true
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
+      }
+
+      env {
+        BROKER_URL = "amqp://guest:guest@broker:5672/"
+        WORKERS    = "4"
+      }
+
+      restart {
+        on_failure = true
+        attempts   = 5
+        interval   = "87600h"
+        delay      = "1s"
+      }
+
+      resources {
+        memory = "128MiB"
       }
 
       logs {

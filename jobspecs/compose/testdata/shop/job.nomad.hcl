@@ -12,25 +12,29 @@ job "shop" {
     depends_on {
       group     = "cache"
       condition = "started"
+      ordered   = true
     }
 
     depends_on {
       group     = "db"
       condition = "healthy"
+      ordered   = true
     }
 
     update {
-      max_parallel     = 1
       min_healthy_time = "10s"
+      max_parallel     = 1
       auto_revert      = true
       max_surge        = 1
     }
 
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "http" {
-        static = 8080
+        static   = 8080
+        protocol = "tcp"
       }
     }
 
@@ -38,21 +42,18 @@ job "shop" {
       name    = "web"
       port    = "http"
       aliases = ["web"]
-
-      check {
-        type                     = "http"
-        path                     = "/health"
-        interval                 = "10s"
-        timeout                  = "2s"
-        failures_before_critical = 3
-      }
     }
 
     task "web" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image = "shop-web:1"
+        image           = "shop-web:1"
+        docker_defaults = true
+        security_opt    = ["no-new-privileges=false"]
+        cpu_cfs_quota   = 50000 # cpus: 0.5
       }
 
       env {
@@ -61,45 +62,64 @@ job "shop" {
         LOG_LEVEL    = "info"
       }
 
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        command           = "curl"
+        args              = ["-fsS", "http://localhost:8080/health"]
+        interval          = "10s"
+        timeout           = "2s"
+        failure_threshold = 3
+      }
+
       resources {
-        cpu    = "500m"
         memory = "256MiB"
       }
     }
   }
 
   group "db" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
+    }
+
+    volume "shop_data" {
+      source = "shop_data"
+      create = true
     }
 
     service {
       name    = "db"
       port    = "5432"
       aliases = ["db"]
-
-      check {
-        type                     = "script"
-        command                  = "/bin/sh"
-        args                     = ["-c", "pg_isready -U $POSTGRES_USER"]
-        interval                 = "5s"
-        timeout                  = "3s"
-        failures_before_critical = 5
-      }
     }
 
     task "db" {
       driver       = "docker"
       kill_timeout = "1m"
+      expand_env   = false
 
       config {
         image = "postgres:17"
         volumes = [
-          "local/schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro",
           "secrets/db_password:/run/secrets/db_password:ro",
-          "shop_data:/var/lib/postgresql/data",
+          "local/schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro",
         ]
-        shm_size = "256MiB"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
+        shm_size          = "256MiB"
       }
 
       env {
@@ -118,15 +138,41 @@ job "shop" {
         data        = var.db_password
       }
 
+      volume_mount {
+        volume          = "shop_data"
+        destination     = "/var/lib/postgresql/data"
+        copy_from_image = true
+      }
+
+      restart {
+        on_failure = true
+        attempts   = 0
+      }
+
+      probe "readiness" {
+        type              = "script"
+        command           = "/bin/sh"
+        args              = ["-c", "pg_isready -U $POSTGRES_USER"]
+        interval          = "5s"
+        timeout           = "3s"
+        failure_threshold = 5
+        start_period      = "20s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }
 
   group "cache" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
     }
 
     service {
@@ -135,12 +181,17 @@ job "shop" {
     }
 
     task "cache" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image   = "redis:8"
-        command = "redis-server"
-        args    = ["--maxmemory", "100mb", "--save", ""]
+        image             = "redis:8"
+        command           = "redis-server"
+        args              = ["--maxmemory", "100mb", "--save", ""]
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
         sysctl = {
           "net.core.somaxconn" = "1024"
         }
@@ -155,8 +206,13 @@ job "shop" {
         }
       }
 
+      restart {
+        on_failure = true
+        attempts   = 0
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }

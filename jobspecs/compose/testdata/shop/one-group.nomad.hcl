@@ -8,18 +8,25 @@ variable "db_password" {
 job "shop" {
   group "shop" {
     update {
-      max_parallel     = 1
       min_healthy_time = "10s"
+      max_parallel     = 1
       auto_revert      = true
       max_surge        = 1
     }
 
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "http" {
-        static = 8080
+        static   = 8080
+        protocol = "tcp"
       }
+    }
+
+    volume "shop_data" {
+      source = "shop_data"
+      create = true
     }
 
     service {
@@ -27,14 +34,6 @@ job "shop" {
       port    = "http"
       task    = "web"
       aliases = ["web"]
-
-      check {
-        type                     = "http"
-        path                     = "/health"
-        interval                 = "10s"
-        timeout                  = "2s"
-        failures_before_critical = 3
-      }
     }
 
     service {
@@ -42,15 +41,6 @@ job "shop" {
       port    = "5432"
       task    = "db"
       aliases = ["db"]
-
-      check {
-        type                     = "script"
-        command                  = "/bin/sh"
-        args                     = ["-c", "pg_isready -U $POSTGRES_USER"]
-        interval                 = "5s"
-        timeout                  = "3s"
-        failures_before_critical = 5
-      }
     }
 
     service {
@@ -60,11 +50,15 @@ job "shop" {
     }
 
     task "web" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image       = "shop-web:1"
-        extra_hosts = ["cache:127.0.0.1", "db:127.0.0.1"]
+        image           = "shop-web:1"
+        docker_defaults = true
+        security_opt    = ["no-new-privileges=false"]
+        cpu_cfs_quota   = 50000 # cpus: 0.5
       }
 
       env {
@@ -73,8 +67,23 @@ job "shop" {
         LOG_LEVEL    = "info"
       }
 
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        command           = "curl"
+        args              = ["-fsS", "http://localhost:8080/health"]
+        interval          = "10s"
+        timeout           = "2s"
+        failure_threshold = 3
+      }
+
       resources {
-        cpu    = "500m"
         memory = "256MiB"
       }
     }
@@ -82,20 +91,24 @@ job "shop" {
     task "db" {
       driver       = "docker"
       kill_timeout = "1m"
+      expand_env   = false
 
       lifecycle {
-        hook    = "prestart" # the other tasks start once this one is healthy
+        hook    = "prestart" # the other tasks start after this one
+        after   = "cache"
         sidecar = true
       }
 
       config {
         image = "postgres:17"
         volumes = [
-          "local/schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro",
           "secrets/db_password:/run/secrets/db_password:ro",
-          "shop_data:/var/lib/postgresql/data",
+          "local/schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro",
         ]
-        shm_size = "256MiB"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
+        shm_size          = "256MiB"
       }
 
       env {
@@ -114,23 +127,61 @@ job "shop" {
         data        = var.db_password
       }
 
+      volume_mount {
+        volume          = "shop_data"
+        destination     = "/var/lib/postgresql/data"
+        copy_from_image = true
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
+      probe "startup" {
+        type              = "script"
+        command           = "/bin/sh"
+        args              = ["-c", "pg_isready -U $POSTGRES_USER"]
+        interval          = "5s"
+        timeout           = "3s"
+        failure_threshold = 1000000
+        start_period      = "20s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        command           = "/bin/sh"
+        args              = ["-c", "pg_isready -U $POSTGRES_USER"]
+        interval          = "5s"
+        timeout           = "3s"
+        failure_threshold = 5
+        start_period      = "20s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
 
     task "cache" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       lifecycle {
-        hook    = "prestart" # the other tasks start once this one is healthy
+        hook    = "prestart" # the other tasks start after this one
         sidecar = true
       }
 
       config {
-        image   = "redis:8"
-        command = "redis-server"
-        args    = ["--maxmemory", "100mb", "--save", ""]
+        image             = "redis:8"
+        command           = "redis-server"
+        args              = ["--maxmemory", "100mb", "--save", ""]
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
         sysctl = {
           "net.core.somaxconn" = "1024"
         }
@@ -145,8 +196,15 @@ job "shop" {
         }
       }
 
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }

@@ -5,21 +5,34 @@ job "wiki" {
     depends_on {
       group     = "database"
       condition = "started"
+      ordered   = true
+    }
+
+    update {
+      no_fallback = true
     }
 
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
 
       port "http" {
         static       = 8080
         to           = 80
+        protocol     = "tcp"
         host_network = "loopback"
       }
     }
 
-    volume "images" {
-      type   = "host"
+    volume "wiki_images" {
       source = "wiki_images"
+      create = true
+    }
+
+    volume "wiki/LocalSettings.php" {
+      source         = "wiki/LocalSettings.php"
+      create         = true
+      former_sources = ["wiki.project"]
     }
 
     service {
@@ -29,11 +42,15 @@ job "wiki" {
     }
 
     task "wiki" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image   = "mediawiki:1.44"
-        volumes = ["local/LocalSettings.php:/var/www/html/LocalSettings.php"]
+        image             = "mediawiki:1.44"
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
       }
 
       template {
@@ -42,19 +59,46 @@ job "wiki" {
       }
 
       volume_mount {
-        volume      = "images"
-        destination = "/var/www/html/images"
+        volume          = "wiki_images"
+        destination     = "/var/www/html/images"
+        copy_from_image = true
+      }
+
+      volume_mount {
+        volume          = "wiki/LocalSettings.php"
+        destination     = "/var/www/html/LocalSettings.php"
+        sub_path        = "LocalSettings.php"
+        copy_from       = "local/LocalSettings.php"
+        copy_from_image = false
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
       }
 
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }
 
   group "database" {
+    update {
+      no_fallback = true
+    }
+
     network {
-      mode = "bridge"
+      mode       = "bridge"
+      docker_dns = true
+    }
+
+    volume "wiki_data" {
+      source         = "wiki_data"
+      create         = true
+      former_sources = ["wiki.project", "wiki/data"]
     }
 
     service {
@@ -63,11 +107,14 @@ job "wiki" {
     }
 
     task "database" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
-        image   = "mariadb:11"
-        volumes = ["wiki_data:/var/lib/mysql"]
+        image           = "mariadb:11"
+        docker_defaults = true
+        security_opt    = ["no-new-privileges=false"]
       }
 
       env {
@@ -77,6 +124,19 @@ job "wiki" {
         MARIADB_USER                 = "wiki"
       }
 
+      volume_mount {
+        volume          = "wiki_data"
+        destination     = "/var/lib/mysql"
+        copy_from_image = false
+      }
+
+      restart {
+        mode     = "delay"
+        attempts = 5
+        interval = "30s"
+        delay    = "1s"
+      }
+
       resources {
         memory = "1GiB"
       }
@@ -84,13 +144,18 @@ job "wiki" {
   }
 
   group "backup" {
-    network {
-      mode = "bridge"
+    update {
+      no_fallback = true
     }
 
-    volume "images" {
-      type   = "host"
+    network {
+      mode       = "bridge"
+      docker_dns = true
+    }
+
+    volume "wiki_images" {
       source = "wiki_images"
+      create = true
     }
 
     service {
@@ -99,7 +164,9 @@ job "wiki" {
     }
 
     task "backup" {
-      driver = "docker"
+      driver       = "docker"
+      kill_timeout = "10s"
+      expand_env   = false
 
       config {
         image      = "registry.local/backup:2"
@@ -110,17 +177,26 @@ while sleep 86400; do
 done
 EOT
         ]
-        volumes = ["/srv/backup:/backup"]
+        volumes           = ["/srv/backup:/backup"]
+        docker_defaults   = true
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = -1 # no limit
       }
 
       volume_mount {
-        volume      = "images"
-        destination = "/images"
-        read_only   = true
+        volume          = "wiki_images"
+        destination     = "/images"
+        read_only       = true
+        copy_from_image = true
+      }
+
+      restart {
+        on_failure = true
+        attempts   = 0
       }
 
       resources {
-        memory = "512MiB" # a default, because Compose sets no limit
+        memory = "128MiB"
       }
     }
   }
