@@ -218,12 +218,31 @@ func (t *task) watch(ctx context.Context) {
 // watches the task again.
 func (t *task) handleWaitResult(ctx context.Context, w waitResult) {
 	if w.err == nil || errors.Is(w.err, ErrNotFound) {
+		if t.isFinalExit(w.exitOrUnknown()) {
+			_ = pause.For(t.killCtx, finalExitDelay)
+			if ctx.Err() != nil {
+				return
+			}
+		}
 		t.recordExit(ctx, w.exitOrUnknown(), nil, t.record().Restart)
 	} else if ctx.Err() == nil {
 		// The fingerprint reports a driver that keeps failing as DriverFailing.
 		t.a.log.Warn("cannot wait for task, retrying", "task", t.name, "error", w.err)
 		_ = pause.For(ctx, retryDelay(0))
 	}
+}
+
+// finalExitDelay is how long a final exit stays unrecorded. A machine that shuts down may signal its tasks together with
+// the agent. They must then count as running, so that they start again after the reboot.
+const finalExitDelay = 3 * time.Second
+
+// isFinalExit reports whether a task with restart.on_failure would stay stopped after an exit.
+func (t *task) isFinalExit(x Exit) bool {
+	spec, tr := t.a.record().task(t.name), t.record()
+	if spec == nil || !spec.MayExit() || tr.Restart != "" || x.Unknown {
+		return false
+	}
+	return x.Success() || !decideRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs).restart
 }
 
 // exitOrUnknown returns the exit, or an unknown exit if the driver no longer has the task.

@@ -127,7 +127,7 @@ func TestComposeMigrationPrecedesEachUpdate(t *testing.T) {
 		p.apply(migratedShop, 2)
 		p.want("db migrate2 web1", state.RolloutRunning, true)
 		p.exit("migrate2", 1)
-		p.succeed(p.via.API.CollectGarbage(t.Context()))
+		p.succeed(p.via.API.CollectGarbage(p.t.Context()))
 		p.want("db web1", state.RolloutFailed, false)
 
 		p.apply(migratedShop, 2)
@@ -135,7 +135,7 @@ func TestComposeMigrationPrecedesEachUpdate(t *testing.T) {
 		p.exit("migrate2", 0)
 		p.want("db web2", state.RolloutSuccessful, true)
 
-		p.succeed(p.via.API.StopJob(t.Context(), "shop", false, api.WriteOptions{}))
+		p.succeed(p.via.API.StopJob(p.t.Context(), "shop", false, api.WriteOptions{}))
 		var stages []string
 		for range 20 {
 			stages = append(stages, p.running())
@@ -175,12 +175,13 @@ func TestComposeResultsOutlastDeadlinesAndGarbageCollection(t *testing.T) {
 	const project = migratedShop + "\n  seed: {image: seed}"
 	withProject(t, 0, func(p *composeProject) {
 		p.apply(project, 1)
-		time.Sleep(time.Hour)
+		time.Sleep(11 * time.Minute)
 		p.want("db migrate1 seed", state.RolloutRunning, true)
 		p.exit("migrate1", 0)
 		p.exit("seed", 1)
 
-		time.Sleep(25 * time.Hour)
+		p.succeed(p.via.API.CollectGarbage(p.t.Context()))
+		time.Sleep(time.Minute)
 		p.want("db web1", state.RolloutSuccessful, false)
 		p.apply(project+"\n  more: {image: more}", 1)
 		p.want("db more seed web1", state.RolloutSuccessful, true)
@@ -204,12 +205,12 @@ func TestComposeFailedDeploymentRepeatsNothing(t *testing.T) {
 		p.exit("seed2", 0)
 		p.want("db2", state.RolloutRunning, true)
 
-		starts := p.Starts()
+		_, db := p.find("db2")
 		time.Sleep(15 * time.Minute)
 		p.want("db2", state.RolloutFailed, false)
 		p.apply(project, 2, 2, 1)
-		if p.Starts() != starts {
-			p.t.Errorf("%d tasks were started again", p.Starts()-starts)
+		if _, now := p.find("db2"); now != db || p.running() != "db2" || p.Starts() != 1 {
+			p.t.Errorf("tasks were started again: %s", p.running())
 		}
 
 		p.apply(project, 3, 3, 0)
@@ -225,7 +226,7 @@ func TestComposeServicesAreHealed(t *testing.T) {
 		"death":  func(_ *composeProject, n *Node) { n.Die() },
 		"drain": func(p *composeProject, n *Node) {
 			drain := api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Hour}}
-			p.succeed(p.via.API.DrainNode(t.Context(), n.ID(), drain, api.WriteOptions{}))
+			p.succeed(p.via.API.DrainNode(p.t.Context(), n.ID(), drain, api.WriteOptions{}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -250,6 +251,23 @@ func TestComposeServicesAreHealed(t *testing.T) {
 	}
 }
 
+func TestComposeServiceThatExitsWithItsNodeReturns(t *testing.T) {
+	withProject(t, 0, func(p *composeProject) {
+		p.apply(" {web: {image: web}}")
+		n, id := p.find("web")
+		p.succeed(nil, n.Machine.Exit(id, runtime.Exit{}))
+		time.Sleep(time.Second)
+		n.Die()
+		n.Restart()
+		time.Sleep(time.Minute)
+		p.want("web", state.RolloutSuccessful, true)
+
+		n.Machine.Lose(id)
+		time.Sleep(time.Minute)
+		p.want("web", state.RolloutSuccessful, true)
+	})
+}
+
 func TestComposeServicesOfOneGroupExitSeparately(t *testing.T) {
 	withProject(t, 0, func(p *composeProject) {
 		p.oneGroup = true
@@ -258,10 +276,10 @@ func TestComposeServicesOfOneGroupExitSeparately(t *testing.T) {
 		p.exit("seed", 0)
 		p.want("db web1", state.RolloutSuccessful, true)
 
-		starts := p.Starts()
+		_, db := p.find("db")
 		p.exit("web1", 1)
 		p.want("db", state.RolloutSuccessful, false)
-		if p.Starts() != starts {
+		if _, now := p.find("db"); now != db {
 			p.t.Error("the allocation was replaced")
 		}
 
