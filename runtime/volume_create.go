@@ -31,7 +31,7 @@ func (a *alloc) awaitNewVolumes(ctx context.Context, rec *record, task string) (
 		for dir := rec.Volumes.NewDirs[key]; dir != "" && filepath.Base(a.r.cfg.Volume(key)) != dir; {
 			if pause.For(ctx, creationPoll) != nil {
 				_, name := state.SplitVolumeKey(key)
-				return mountFailure(VolumeUse{Name: name}, errors.New("it has not been created yet; see `drover health`"))
+				return mountFailure(VolumeUse{Name: name}, errors.New("it is not created yet; see `drover health`"))
 			}
 		}
 	}

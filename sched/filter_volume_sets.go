@@ -43,7 +43,7 @@ func volumeSets(specs []*groupSpec) (sets []*volumeSet) {
 		seen[spec.group.Name] = true
 
 		sets = append(slices.DeleteFunc(sets, func(other *volumeSet) bool {
-			connected := slices.ContainsFunc(other.keys, func(key string) bool { return slices.Contains(own.keys, key) })
+			connected := slices.ContainsFunc(other.keys, func(k string) bool { return slices.Contains(own.keys, k) })
 			if connected {
 				own.specs, own.keys = append(other.specs, own.specs...), append(other.keys, own.keys...)
 			}

@@ -105,9 +105,7 @@ func (v *Volume) Validate() error {
 	if mode, err := strconv.ParseUint(v.Mode, 8, 32); v.Mode != "" && (err != nil || mode > 0o7777) {
 		check.errorf("parameters.mode", "must be octal, such as 0750, got %q", truncate(v.Mode, maxNameBytes))
 	}
-	if v.Unfilled && v.Remote() {
-		check.errorf("unfilled", "is not valid for shares and CSI volumes, which cannot be imported")
-	}
+	check.unfilled(v)
 	check.networkVolume(v)
 	check.between("parameters.uid", v.UID, 0, 1<<31-1, "")
 	check.between("parameters.gid", v.GID, 0, 1<<31-1, "")

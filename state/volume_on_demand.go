@@ -258,3 +258,9 @@ func (v validation) copyFrom(field string, m *VolumeMount, r VolumeRequest) {
 		v.errorf(field, "writes to the volume, whose block makes it read-only")
 	}
 }
+
+func (v validation) unfilled(volume *Volume) {
+	if volume.Unfilled && volume.Remote() {
+		v.errorf("unfilled", "is not valid for shares and CSI volumes, which cannot be imported")
+	}
+}

@@ -46,7 +46,7 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	}
 	if s.awaitsFill(key) {
 		return &VolumeTrouble{fmt.Sprintf("volume %q has not been filled yet", v.Name), "repeat the `drover apply` " +
-			"that created it, or start without its files: " + suggest.Command("volume allow-empty", v.Namespace, v.Name)}
+			"that created it, or start empty: " + suggest.Command("volume allow-empty", v.Namespace, v.Name)}
 	}
 	if !o.DataLost && !s.awaitsImage(key) {
 		return nil

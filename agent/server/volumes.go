@@ -84,8 +84,8 @@ type volumeOp struct {
 	addr   string
 	order  api.VolumeOrder
 	result *state.TendVolume
-	// problem is the stored failure of a creation that is retried, because allocations wait for it.
-	problem string
+	// retried is set for a creation whose failure is already stored. It continues because allocations wait for it.
+	retried bool
 }
 
 // pendingVolumeOps returns the pending operations of a volume. Operations on an offline node wait for it, except that a
@@ -93,9 +93,7 @@ type volumeOp struct {
 func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
 	if c := v.Copy; c != nil {
 		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
-		if len(snap.VolumeUsers(v)) > 0 {
-			op.problem = v.Problem
-		}
+		op.retried = v.NodeID == "" && v.Problem != "" && len(snap.VolumeUsers(v)) > 0
 		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
 		if from != nil {
 			op.order.FromAddr = from.PeerAddr
@@ -145,7 +143,7 @@ func (c *volumeController) run(ctx context.Context, op volumeOp) error {
 			return nil
 		}
 	}
-	if update.Problem != "" && update.Problem == op.problem {
+	if update.Problem != "" && op.retried {
 		return nil
 	}
 

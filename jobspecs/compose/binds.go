@@ -216,7 +216,7 @@ func (c *converter) fill(at string, root, p boundPath, m mount) {
 	switch entries, err := os.ReadDir(source); {
 	case err == nil && len(entries) == 0:
 	case c.in.Apply:
-		c.note(at, root.path+" is copied only into a new volume "+name+": later changes on this machine do not reach it")
+		c.note(at, root.path+" is copied only into a new volume "+name+": later edits here do not reach it")
 	case c.isFile(root):
 		c.note(at, startsEmpty, load(relative(".", filepath.Dir(source)), "./"+filepath.Base(source))...)
 	default:

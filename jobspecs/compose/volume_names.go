@@ -34,7 +34,8 @@ func (c *converter) pathVolume(root boundPath) *volume {
 	}
 
 	slices.Sort(v.former)
-	v.former = slices.DeleteFunc(slices.Compact(v.former), func(name string) bool { return name == "" || name == v.name })
+	redundant := func(name string) bool { return name == "" || name == v.name }
+	v.former = slices.DeleteFunc(slices.Compact(v.former), redundant)
 	return v
 }
 

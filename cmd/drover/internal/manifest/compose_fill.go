@@ -149,7 +149,7 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err error) {
 	r, w := io.Pipe()
 	packed := make(chan error, 1)
-	go func() {
+	go func() { // ends when r is closed
 		err := pack(w, fill.Source)
 		w.CloseWithError(err)
 		packed <- err
@@ -160,8 +160,8 @@ func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err e
 	progress.Done()
 	r.Close()
 	if err := <-packed; err != nil && !errors.Is(err, io.ErrClosedPipe) {
-		return false, fmt.Errorf("%w\n  Stop the containers that use the files, and apply again as a user who can read "+
-			"them all", err)
+		return false, fmt.Errorf("%w\n  Stop the containers that use the files, and apply again as a user who can "+
+			"read them all", err)
 	}
 	if err == nil {
 		_, err = fmt.Fprintf(f.a.Out, "Filled volume %q with %s.\n", fill.Volume, humanize.Bytes(res.Bytes))

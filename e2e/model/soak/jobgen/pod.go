@@ -126,15 +126,12 @@ func (g *Group) adjustPod(j *Job) {
 		g.Subdomain, g.DockerDNS, g.OnlyTCP = "", false, false
 	}
 	g.OnlyTCP = g.OnlyTCP && slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Published })
-	g.Creates = g.Creates && len(g.Volumes) > 0 && j.Type == "service"
-	g.GroupOwned = g.GroupOwned && len(g.Volumes) > 0
+	g.adjustVolumes(j)
 	g.OnFailure = g.OnFailure && g.AutoRevert && !j.Batch() // only a revert ends a broken version
 	g.FailOnTimeout = g.FailOnTimeout && j.Batch()
 	g.ImmediateAccess = g.ImmediateAccess && !j.Batch() && g.Update != NoUpdateBlock
 
 	for _, t := range g.Tasks {
-		t.CopiesFile = t.CopiesFile && len(g.Volumes) > 0 && t.Driver == "docker"
-		t.SubPath = t.SubPath && len(g.Volumes) > 0 && t.Driver == "docker"
 		t.Unlimited = t.Unlimited && t.Driver == "docker"
 		if j.Exits || g.Mode == "none" || g.ProbedPort(t) == nil {
 			t.Probes = nil
@@ -243,4 +240,14 @@ func (f *file) secret(s Secret) {
 	f.lineIf(s == RenamedFile, "files = { renamed = \"value\" }\nperms = \"0640\"")
 	f.lineIf(s == AllEnv || s == MissingSecret, "env_all = true\nenv_prefix = \"ITEM_\"")
 	f.line("}")
+}
+
+// adjustVolumes is the part of adjustPod for volumes.
+func (g *Group) adjustVolumes(j *Job) {
+	g.Creates = g.Creates && len(g.Volumes) > 0 && j.Type == "service"
+	g.GroupOwned = g.GroupOwned && len(g.Volumes) > 0
+	for _, t := range g.Tasks {
+		t.CopiesFile = t.CopiesFile && len(g.Volumes) > 0 && t.Driver == "docker"
+		t.SubPath = t.SubPath && len(g.Volumes) > 0 && t.Driver == "docker"
+	}
 }
