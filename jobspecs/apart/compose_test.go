@@ -24,7 +24,7 @@ func TestConvert(t *testing.T) {
 	}
 	job := string(c.Result.Job)
 	a, err := Parse(t.Context(), Order{Source: job})
-	if err != nil || a.Job == nil || a.Job.ID != "shop" || !strings.Contains(job, `"shop_uploads:/srv/uploads"`) {
+	if err != nil || a.Job == nil || a.Job.ID != "shop" || !strings.Contains(job, `volume "shop_uploads"`) {
 		t.Fatalf("%+v, %v:\n%s", a, err, job)
 	}
 	if notes := c.Result.Notes; len(notes) == 0 || !strings.Contains(notes[0].Text, "no value for MODE") ||
