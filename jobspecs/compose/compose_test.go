@@ -122,6 +122,8 @@ func TestBadInput(t *testing.T) {
 			"spaces",
 		"services:\n  web:\n   image: x\n  b: *x\n": "c.yml:4: unknown anchor 'x' referenced",
 
+		"name:\u00a0shop\n" + web: "c.yml:1: the line has a no-break space; replace it with a space",
+
 		web + "    prots: [\"80:80\"]\n": `c.yml:4: unknown key "prots" in services.web; did you mean "ports"?`,
 		web + "    team: " +
 			"a\n": `c.yml:4: unknown key "team" in services.web; custom keys must start with x-`,
@@ -213,4 +215,11 @@ func FuzzConvert(f *testing.F) {
 			t.Fatalf("%v\n%s", diags, r.Job)
 		}
 	})
+}
+
+func TestUTF16(t *testing.T) {
+	text := "\xff\xfe" + strings.Join(strings.Split(shopWeb, ""), "\x00") + "\x00"
+	if _, task := appliedTask(t, map[string]string{"compose.yml": text}); task.Name != "web" {
+		t.Errorf("got task %q, want web", task.Name)
+	}
 }

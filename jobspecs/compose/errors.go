@@ -50,12 +50,13 @@ func (s Source) check() error {
 }
 
 var (
-	unknownKey  = regexp.MustCompile(`^validating (.+?):\s+(?:(\S+) false schema|(\S*) ?additional properties '([^']+)'.*)$`)
-	servicesKey = regexp.MustCompile(`(?m)^services:`)
-	badEnvLine  = regexp.MustCompile(`(?s)failed to read (.+?): (?:line (\d+): |(?i:invalid template))`)
-	noEnvFile   = regexp.MustCompile(`env file (.+?) not found: `)
-	tabbed      = regexp.MustCompile(`(?m)^ *\t`)
-	yamlLine    = regexp.MustCompile(`^failed to parse (.+?): yaml: (?:construct errors:\s+line \d+: )?(?:while .* at )?` +
+	unknownKey   = regexp.MustCompile(`^validating (.+?):\s+(?:(\S+) false schema|(\S*) ?additional properties '([^']+)'.*)$`)
+	servicesKey  = regexp.MustCompile(`(?m)^services:`)
+	badEnvLine   = regexp.MustCompile(`(?s)failed to read (.+?): (?:line (\d+): |(?i:invalid template))`)
+	noBreakSpace = regexp.MustCompile(`(?m)^ *([\w.-]+:|-)?\x{a0}`)
+	noEnvFile    = regexp.MustCompile(`env file (.+?) not found: `)
+	tabbed       = regexp.MustCompile(`(?m)^ *\t`)
+	yamlLine     = regexp.MustCompile(`^failed to parse (.+?): yaml: (?:construct errors:\s+line \d+: )?(?:while .* at )?` +
 		`line (\d+)(?:, column \d+)?: (.*)$`)
 )
 
@@ -65,8 +66,10 @@ func (in Input) explain(err error) error {
 	text := strings.TrimSuffix(masked(withoutEnvLine(err).Error()), ": invalid compose project")
 	for _, f := range in.Files {
 		if at := tabbed.FindIndex(f.Text); at != nil && strings.HasPrefix(text, "failed to parse "+f.Name) {
-			return fmt.Errorf("%s:%d: the line is indented with a tab; YAML allows only spaces", f.Name,
-				1+bytes.Count(f.Text[:at[0]], []byte("\n")))
+			return fmt.Errorf("%s:%d: the line is indented with a tab; YAML allows only spaces", f.Name, f.line(at[0]))
+		}
+		if at := noBreakSpace.FindIndex(f.Text); at != nil && strings.HasPrefix(text, "failed to parse "+f.Name) {
+			return fmt.Errorf("%s:%d: the line has a no-break space; replace it with a space", f.Name, f.line(at[0]))
 		}
 	}
 	if m := unknownKey.FindStringSubmatch(text); m != nil {
@@ -89,6 +92,8 @@ func (in Input) explain(err error) error {
 	}
 	return errors.New(text)
 }
+
+func (s Source) line(offset int) int { return 1 + bytes.Count(s.Text[:offset], []byte("\n")) }
 
 // withoutEnvLine replaces the syntax error of an env file, in which the library quotes what may be a password.
 func withoutEnvLine(err error) error {
