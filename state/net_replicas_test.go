@@ -21,6 +21,13 @@ func storeWithPods(t *testing.T) *testStore {
 	return h
 }
 
+// planStop applies a plan that stops an allocation.
+func (h *testStore) planStop(a *Alloc) {
+	rec := record(h.snap().Job(a.Namespace, a.JobID), []int{-1}, []int{-1})
+	rec.Stop = []StopRef{stopRef(h.snap().Alloc(a.ID))}
+	h.plan(rec)
+}
+
 func TestReplicaKeepsItsAddress(t *testing.T) {
 	h := storeWithPods(t)
 	j := h.job(dockerDNSJob("a", 1))
@@ -42,13 +49,16 @@ func TestReplicaKeepsItsAddress(t *testing.T) {
 
 	old := h.place(j, 0, "n1", 20001)
 	want("[{1 2}]")
-	h.reportCheck(old, 2, TaskRunning, CheckCritical)
-	want("[{1 2}]")
-	h.must(StopAlloc{AllocID: old.ID})
-	want("[{1 2}]")
-	next := h.place(j, 0, "n1", 20002)
+	h.reportCheck(old, 2, TaskRunning, CheckPassing)
+	rec := record(j, []int{0}, []int{0}, 20002)
+	rec.Beside = []string{old.ID}
+	plan := h.planCommand(rec, "n1")
+	h.must(plan)
+	next := h.snap().Alloc(AllocID(plan.Seed, 0))
 	want("[{1 2} {1 3}]")
 	h.reportCheck(next, 3, TaskRunning, CheckPassing)
+	want("[{1 2} {1 3}]")
+	h.planStop(old)
 	want("[{1 3} {1 2}]")
 	h.report(old, 4, ClientComplete)
 	want("[{1 3}]")
@@ -86,7 +96,7 @@ func TestStoppingMemberIsListed(t *testing.T) {
 		group(j).Services[0].PublishNotReady = publish
 		a := h.place(h.job(j), 0, "n1", 20001)
 		h.reportCheck(a, 1, TaskRunning, CheckPassing)
-		h.must(StopAlloc{AllocID: a.ID})
+		h.planStop(a)
 
 		v := h.shopService()
 		if got := v.Catalog.Stopping; len(got) != want || len(v.Endpoints) > 0 || publish && got[0].Hostname != "db-0" {
