@@ -166,7 +166,13 @@ func (c *converter) isFile(p boundPath) bool {
 
 // subPath returns where p is in the volume of root. The volume of a single file has it under its name.
 func (c *converter) subPath(root, p boundPath) string {
+	// A checkout may lack a file that is already in its volume, such as a database that Git ignores.
+	_, err := os.Stat(c.localPath(root))
+	absentFile := os.IsNotExist(err) && hasFileName(root.path)
+
 	switch {
+	case absentFile:
+		return path.Base(root.path) + strings.TrimPrefix(p.path, root.path)
 	case c.isFile(root):
 		return path.Base(root.path)
 	case p.path == root.path:

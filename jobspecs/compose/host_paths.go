@@ -16,13 +16,17 @@ func isDataDirectory(name string) bool {
 			"/usr/local/bin /usr/sbin /usr/share /usr/src /var/lib/containerd /var/lib/dbus /var/lib/docker " +
 			"/var/log/journal /var/run"
 		parents = "/ /home /tmp /usr /var /var/lib /var/log"
-		files   = ".cer .cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php .properties .py .rb " +
-			".sh .sock .socket .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml"
 	)
 	inTree := func(dir string) bool { return isOrBelow(name, dir) }
 	system := slices.ContainsFunc(strings.Fields(trees), inTree) || slices.Contains(strings.Fields(parents), name)
-	file := slices.Contains(strings.Fields(files), path.Ext(name)) || path.Base(name) == "Caddyfile"
-	return !system && !file
+	return !system && !hasFileName(name)
+}
+
+// hasFileName reports whether the name of a path suggests a file.
+func hasFileName(name string) bool {
+	const files = ".cer .cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php .properties .py .rb " +
+		".sh .sock .socket .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml"
+	return slices.Contains(strings.Fields(files), path.Ext(name)) || path.Base(name) == "Caddyfile"
 }
 
 // noteNodePath reports a path that is mounted from the node. For data, the user has to choose that.

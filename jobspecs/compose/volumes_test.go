@@ -57,6 +57,7 @@ func TestMounts(t *testing.T) {
 		"written files": {
 			"./app.ini:/a": "p/app.ini at=app.ini copied", "./empty.json:/a": "p/empty.json at=empty.json copied",
 			"./app.db:/a": "p/app.db at=app.db filled", "./site:/etc/a": "p_site copied",
+			"./absent.db:/a": "p/absent.db at=absent.db",
 		},
 		"similar names": {
 			"./a-b:/a": "p_a-b", "./a/b:/a": "p/a/b", "./a_b:/a": "p/a_b", "./db:/a": "p/db", "db:/a": "p_db image",
