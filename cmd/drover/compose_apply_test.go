@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // composeShop returns the project "shop", whose services read DB_PASSWORD.
@@ -108,4 +109,18 @@ func TestComposeDirectory(t *testing.T) {
 	h.pipe("", "apply -f $TMP", 0, "because its directory has job files")
 	h.pipe("", plan+" --profile mail", 1, "only to Compose files")
 	h.wantJobs("default/api:0 default/web:0")
+}
+
+// TestTaskSelectsGroup checks that --task finds each service of a job that has one group for each.
+func TestTaskSelectsGroup(t *testing.T) {
+	t.Parallel()
+	tier.Slow(t, "starts an agent and runs a job")
+	h := newStoryCluster(t).ready()
+	group := func(name string) string {
+		return "group \"" + name + "\" {\ntask \"" + name + "\" { driver = \"fake\" }\n}\n"
+	}
+
+	h.pipe("job \"shop\" {\n"+group("web")+group("db")+"}", "job run -", 0, "")
+	h.pipe("", "alloc restart --task web shop", 0, "")
+	h.pipe("", "alloc restart --task db shop", 0, "")
 }

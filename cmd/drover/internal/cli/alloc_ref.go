@@ -16,7 +16,7 @@ const JobFlagUsage = "treat the first argument as a job ID, never as an allocati
 // ResolveAlloc finds an allocation by ID, or the newest running allocation of a job. If onlyJob is set, word must
 // be a job ID.
 func (a *App) ResolveAlloc(ctx context.Context, c *api.Client, word string, onlyJob bool) (api.AllocListItem, error) {
-	return resolveAlloc(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
+	return resolveAlloc(ctx, c, word, a.selectedTask(), onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
 		return c.FindJob(ctx, word, api.QueryOptions{})
 	})
 }
@@ -35,7 +35,7 @@ func allocFinder(
 	c *api.Client, onlyJob bool,
 ) func(context.Context, string, api.QueryOptions) (api.AllocListItem, error) {
 	return func(ctx context.Context, word string, q api.QueryOptions) (api.AllocListItem, error) {
-		return resolveAlloc(ctx, c, word, onlyJob, q, func() (api.JobListItem, error) {
+		return resolveAlloc(ctx, c, word, "", onlyJob, q, func() (api.JobListItem, error) {
 			return c.FindJob(ctx, word, q)
 		})
 	}
@@ -45,13 +45,22 @@ func allocFinder(
 // allocation use it.
 func (a *App) ResolveAllocForWrite(ctx context.Context, c *api.Client, word string,
 	onlyJob bool) (api.AllocListItem, error) {
-	return resolveAlloc(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
+	return resolveAlloc(ctx, c, word, a.selectedTask(), onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
 		return a.ResolveJobForWrite(ctx, c, word)
 	})
 }
 
+// selectedTask returns the value of the command's --task flag, which also selects among the groups of a job.
+func (a *App) selectedTask() string {
+	if a.Cmd == nil {
+		return ""
+	}
+	task, _ := a.Cmd.Flags().GetString("task") // empty if the command has no such flag
+	return task
+}
+
 func resolveAlloc(
-	ctx context.Context, c *api.Client, word string, onlyJob bool, q api.QueryOptions,
+	ctx context.Context, c *api.Client, word, task string, onlyJob bool, q api.QueryOptions,
 	findJob func() (api.JobListItem, error),
 ) (api.AllocListItem, error) {
 	if !onlyJob {
@@ -74,12 +83,13 @@ func resolveAlloc(
 	if err != nil {
 		return api.AllocListItem{}, err
 	}
-	return newestAlloc(ctx, c, job, q)
+	return newestAlloc(ctx, c, job, task, q)
 }
 
-// newestAlloc returns the newest running allocation of a job, or the newest allocation if none is running.
+// newestAlloc returns the newest running allocation of a job, or the newest allocation if none is running. It
+// prefers those that have the task.
 func newestAlloc(
-	ctx context.Context, c *api.Client, job api.JobListItem, q api.QueryOptions,
+	ctx context.Context, c *api.Client, job api.JobListItem, task string, q api.QueryOptions,
 ) (api.AllocListItem, error) {
 	q.Namespace = job.Namespace
 	allocs, _, err := api.All(ctx, JobAllocs(c, job.ID), q)
@@ -91,6 +101,10 @@ func newestAlloc(
 			suggest.Command("job why", job.Namespace, job.ID))
 	}
 	sort.SliceStable(allocs, func(i, j int) bool {
+		_, hasI := allocs[i].TaskStates[task]
+		if _, hasJ := allocs[j].TaskStates[task]; hasI != hasJ {
+			return hasI
+		}
 		ri := allocs[i].ClientStatus == state.ClientRunning
 		rj := allocs[j].ClientStatus == state.ClientRunning
 		if ri != rj {
