@@ -241,6 +241,9 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		s.printPruned(a.Out)
 	}
 	replaced := o.wait && err == nil
+	if replaced {
+		err = s.awaitSecrets(ctx, a, c, o.timeout)
+	}
 	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
 	if !replaced {
 		printAwaitingReplacement(ctx, a.Out, c, resp.Stopped)
