@@ -44,9 +44,6 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 	var out []embeddedFile
 	used := map[string]bool{"secrets/" + secretLabel + ".json": c.in.Apply}
 	add := func(f embeddedFile, dir string) {
-		if f.key == "configs" && c.hasSecrets(f) { // copy_from, which volumes may need, reads only local/
-			dir = "secrets"
-		}
 		base := path.Base(f.target)
 		f.dest = dir + "/" + base
 		for n := 2; used[f.dest]; n++ {

@@ -98,6 +98,18 @@ func (c *converter) hasSecrets(f embeddedFile) bool {
 	return c.in.Apply && (inline || slices.ContainsFunc(f.sources, c.isSecretFile))
 }
 
+// keepInMemory moves a service's files that have secrets to its secrets directory, unless they are copied to a volume.
+func (c *converter) keepInMemory(s types.ServiceConfig) {
+	for i, f := range c.files[s.Name] {
+		copied := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
+			return v.Target == f.target && slices.Contains(c.stored, c.boundPath(s.Name, v))
+		})
+		if c.hasSecrets(f) && !copied {
+			c.files[s.Name][i].dest = "secrets/" + f.dest
+		}
+	}
+}
+
 // templates writes the template blocks of a file or directory, and stores its secrets.
 func (c *converter) templates(s *service, f embeddedFile, task *body) {
 	switch {

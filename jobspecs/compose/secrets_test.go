@@ -124,8 +124,8 @@ configs: {inline: {content: "{{ [${DB_PASSWORD}] }}"}}
 
 	for dest, want := range map[string]string{
 		"secrets/text": "sesame {{\r\n", "secrets/binary": "sesame\xff", "secrets/empty": "", "secrets/pin": "sesame1",
-		"secrets/inline": "{{ [sesame2] }}", "local/.env": "PIN=sesame1\nDB_PASSWORD=sesame2\n",
-		"local/conf/settings": "A_TOKEN=sesame3\n", "local/conf/sub/plain": "plain",
+		"secrets/local/inline": "{{ [sesame2] }}", "local/.env": "PIN=sesame1\nDB_PASSWORD=sesame2\n",
+		"secrets/local/conf/settings": "A_TOKEN=sesame3\n", "secrets/local/conf/sub/plain": "plain",
 	} {
 		if text, found := got[dest]; !found || text != want {
 			t.Errorf("%s: got %q, %t, want %q", dest, text, found, want)

@@ -40,6 +40,8 @@ type mountSet struct {
 }
 
 func (c *converter) volumes(s *service) mountSet {
+	c.keepInMemory(s.ServiceConfig)
+
 	var ms mountSet
 	for _, f := range c.files[s.Name] {
 		if f.key != "volumes" {
