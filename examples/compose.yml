@@ -1,7 +1,6 @@
-# A Docker Compose file, which `drover convert` translates into a job file. Requires the image hello:1 (see README.md).
+# A Docker Compose file, which runs as a job. Requires the image hello:1 (see README.md).
 #
-#   IMAGE=hello:1 drover convert compose.yml -o greeter.nomad.hcl
-#   drover job run greeter.nomad.hcl
+#   IMAGE=hello:1 drover apply -f compose.yml --wait
 #   drover alloc logs greeter
 name: greeter
 
@@ -17,10 +16,6 @@ services:
     volumes:
       - data:/data # a named volume, which keeps the allocation on its node
     tmpfs: /scratch:size=1m
-    healthcheck:
-      test: curl -f http://localhost:8123/ || exit 1 # becomes an HTTP check, so the image needs no curl
-      interval: 1s
-      timeout: 1s
     ulimits:
       nofile: 4096
     stop_grace_period: 2s

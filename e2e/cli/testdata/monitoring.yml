@@ -7,5 +7,5 @@ services:
   grafana:
     image: app:1
     environment: {HELLO_ADDR: ":3000"}
-    healthcheck: {interval: 1s}
+    healthcheck: {disable: true} # the image has no shell
     deploy: {update_config: {monitor: 1s}}
