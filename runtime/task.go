@@ -297,15 +297,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if err := errs.First(makeLogs(t.a.dir, &spec), t.preparePlugin(&spec)); err != nil {
 		return Started{}, EventSetupFailure, err
 	}
-	if p, ok := t.driver.driver.(ImagePuller); ok {
-		if err := t.pullImage(ctx, p, spec); err != nil {
-			return Started{}, EventDriverFailure, err
-		}
-	}
-	if err := t.prepareVolumes(ctx, &spec); err != nil {
-		return Started{}, EventSetupFailure, err
-	}
-	if kind, err := t.mountShares(ctx, &spec); err != nil {
+	if kind, err := t.prepareMounts(ctx, &spec); err != nil {
 		return Started{}, kind, err
 	}
 	if t.a.record().group().CoreCount() > 0 {
@@ -324,6 +316,19 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 		t.launching.Store(false) // now, because a retry waits first
 	}
 	return started, EventDriverFailure, err
+}
+
+// prepareMounts pulls the image, and then prepares the volumes and shares, which may start with its files.
+func (t *task) prepareMounts(ctx context.Context, spec *TaskSpec) (event string, err error) {
+	if p, ok := t.driver.driver.(ImagePuller); ok {
+		if err := t.pullImage(ctx, p, *spec); err != nil {
+			return EventDriverFailure, err
+		}
+	}
+	if err := t.prepareVolumes(ctx, spec); err != nil {
+		return EventSetupFailure, err
+	}
+	return t.mountShares(ctx, spec)
 }
 
 // policy returns the task's restart policy.
