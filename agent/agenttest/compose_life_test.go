@@ -263,7 +263,7 @@ func TestComposeServiceThatExitsWithItsNodeReturns(t *testing.T) {
 		p.want("web", state.RolloutSuccessful, true)
 
 		n.Machine.Lose(id)
-		time.Sleep(time.Minute)
+		time.Sleep(3 * time.Minute) // health reports the crash for a while
 		p.want("web", state.RolloutSuccessful, true)
 	})
 }
