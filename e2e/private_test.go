@@ -156,7 +156,12 @@ func (s *networkScenario) composeProjects(t *testing.T) {
 	for _, pods := range projects {
 		web, db := pods["web"], pods["db"]
 		for _, name := range []string{"db", "shop_db", "postgres.local"} {
-			eventually(t, 10*time.Second, name+" resolves", resolvesTo(web.NetNS, name, db.Address, 2*time.Second))
+			eventually(t, 10*time.Second, name+" resolves", resolvesTo(db.NetNS, name, db.Address, 2*time.Second))
+			addrs, err := testbed.Resolve(t.Context(), web.NetNS, name+".", 10*time.Second)
+			if err != nil || len(addrs) != 1 || addrs[0] == db.Address {
+				t.Fatalf("%s resolves to %v (%v), want one stable address", name, addrs, err)
+			}
+			wantReply(t, web.NetNS, addrs[0]+":5432", db)
 		}
 		wantReply(t, web.NetNS, db.Address+":5432", db)
 		wantRefused(t, s.atNode(db, 5432))

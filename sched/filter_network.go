@@ -82,7 +82,10 @@ func (hostNetworkFilter) rejects(spec *groupSpec, n *candidateNode) (out []reaso
 	}
 	for i, p := range spec.repeatedPorts {
 		addr := n.node.AddressIn(p.HostNetwork)
-		collides := func(q state.Port) bool { return q.Value == p.Value && n.node.AddressIn(q.HostNetwork) == addr }
+		collides := func(q state.Port) bool {
+			sameProtocol := p.Protocol == "" || q.Protocol == "" || p.Protocol == q.Protocol
+			return q.Value == p.Value && sameProtocol && n.node.AddressIn(q.HostNetwork) == addr
+		}
 		if addr != "" && slices.ContainsFunc(spec.repeatedPorts[:i], collides) {
 			out = append(out, sameAddress{p.Value})
 		}

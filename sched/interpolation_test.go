@@ -45,3 +45,18 @@ func TestUnsetNodeMeta(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestOnePortForTwoProtocolsIsPlaced(t *testing.T) {
+	w := newWorld(t, DefaultOptions())
+	w.node("n1", func(n *state.Node) { n.Level, n.MTU, n.HostIP = state.MaxLevel, 1500, "192.0.2.1" })
+	w.register(job("web", func(j *state.Job) {
+		j.TaskGroups[0].Networks = []state.Network{{Mode: state.NetworkBridge, ReservedPorts: []state.Port{
+			{Label: "a", Value: 8443, Protocol: state.PortTCP}, {Label: "b", Value: 8443, Protocol: state.PortUDP},
+		}}}
+	}))
+
+	w.converge()
+	if b := w.snap().Job("default", "web").Blocked; b != nil {
+		t.Errorf("the job is blocked: %s", b.Reason)
+	}
+}
