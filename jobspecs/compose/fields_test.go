@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/internal/convert/fieldtable"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // schemaKeys adds the keys that a node of the JSON schema allows, with their nodes. It looks through lists, and
@@ -135,6 +136,7 @@ func samplePairs() map[string][2]string {
 }
 
 func TestConvertedKeysChangeTheJob(t *testing.T) {
+	tier.Slow(t, "converts two projects for each key")
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
 		"one.env":   {Data: []byte("TAG=1\n")},
@@ -205,6 +207,8 @@ func TestOmittedKeysAreReported(t *testing.T) {
 		`tmpfs: ["/x:suid"]`:                                         "a.tmpfs",
 		`security_opt: ["seccomp:profile.json"]`:                     "a.security_opt",
 		`devices: [vendor.example/gpu=all]`:                          "a.devices",
+		`domainname: .local`:                                         "a.domainname",
+		`cpu_quota: 50`:                                              "a.cpu_quota",
 		`platform: windows/amd64`:                                    "a.platform",
 		`; networks: {default: {enable_ipv4: false}}`:                "networks.default.enable_ipv4",
 		`; networks: {default: {enable_ipv6: false}}`:                "",

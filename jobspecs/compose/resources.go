@@ -16,6 +16,7 @@ const (
 	minMemory     = 10 << 20
 
 	defaultCPUPeriod = 100_000 // microseconds
+	maxCPUPeriod     = 1_000_000
 	minCPUQuota      = 1000
 )
 
@@ -42,13 +43,18 @@ func memoryLimit(s *service, config *body) {
 
 // cpuLimit writes the container's CPU limit. It reserves nothing, because the limits of a project often add up to more
 // than its machine has.
-func cpuLimit(s *service, config *body) {
+func (c *converter) cpuLimit(s *service, config *body) {
 	limits, _ := resourcesOf(s)
+	period := cmp.Or(s.CPUPeriod, defaultCPUPeriod)
+
 	switch cores := cmp.Or(float32(limits.NanoCPUs), s.CPUS); {
 	case cores > 0:
 		quota := max(minCPUQuota, int64(math.Round(float64(cores)*defaultCPUPeriod)))
 		config.Set("cpu_cfs_quota", quota, fmt.Sprintf("cpus: %g", cores))
-	case s.CPUQuota > 0:
+	case s.CPUQuota <= 0:
+	case s.CPUQuota < minCPUQuota || period < minCPUQuota || period > maxCPUPeriod:
+		c.note(s.Name+".cpu_quota", "is ignored: it must be at least 1000, and cpu_period 1000 to 1000000")
+	default:
 		config.Set("cpu_cfs_quota", s.CPUQuota)
 		config.SetNonEmpty("cpu_cfs_period", s.CPUPeriod)
 	}

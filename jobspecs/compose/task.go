@@ -10,6 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -102,7 +103,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	b.SetNonEmpty("work_dir", literal(s.WorkingDir))
 	c.configMounts(s, b)
 	c.networkOptions(g, s, b)
-	b.SetNonEmpty("domainname", s.DomainName)
+	c.domainName(s, b)
 	b.SetNonEmpty("init", s.Init != nil && *s.Init)
 	b.SetNonEmpty("tty", s.Tty)
 	b.SetNonEmpty("interactive", s.StdinOpen)
@@ -113,6 +114,15 @@ func (c *converter) config(g *group, s *service, b *body) {
 	c.limits(s, b)
 	c.devices(s, b)
 	c.tmpfs(s, b)
+}
+
+func (c *converter) domainName(s *service, b *body) {
+	options := map[string]any{"image": "any", "domainname": s.DomainName}
+	if _, err := taskconfig.Decode(options); err != nil {
+		c.note(s.Name+".domainname", "is ignored: write a name such as example.com, of up to 63 characters")
+		return
+	}
+	b.SetNonEmpty("domainname", s.DomainName)
 }
 
 // image returns the image name. If the service has a build section, it adds a note with the commands to build the
@@ -161,7 +171,7 @@ func (c *converter) command(s *service, b *body) {
 // limits writes the container's kernel limits, other than those in the resources block.
 func (c *converter) limits(s *service, b *body) {
 	memoryLimit(s, b)
-	cpuLimit(s, b)
+	c.cpuLimit(s, b)
 	if s.ShmSize > 0 {
 		b.Set("shm_size", exactSize(int64(s.ShmSize)))
 	}
