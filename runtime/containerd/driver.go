@@ -70,8 +70,9 @@ type Driver struct {
 	fetches    singleflight.Group     // images being fetched
 	pulls      transferSet            // progress of those fetches
 	unfinished images.UnfinishedPulls // what failed pulls have received
-	volumes    keylock.Set            // named volumes being created
-	grantLocks keylock.Set            // images whose grants are being written
+	overlaps   overlappingPulls
+	volumes    keylock.Set // named volumes being created
+	grantLocks keylock.Set // images whose grants are being written
 	init       initBinary
 	// pinning serializes pinning the network namespace, so that one starting task does not remove another's mount.
 	pinning  sync.Mutex

@@ -27,6 +27,7 @@ func TestImageAccess(t *testing.T) {
 			"made public":    testNotMadePublic,
 			"newer tag":      testNewerTag,
 			"downloads":      testDownloadsOnce,
+			"common layer":   testCommonLayer,
 			"files":          testAllowedImageFiles,
 		})
 	})

@@ -88,6 +88,8 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		p.owner = owner
 		defer d.pulls.add(&p.transfer, ref, ownedName(ref, owner))()
 		p.Delivery = d.unfinished.Take(key)
+		defer d.overlaps.add(p)()
+
 		img, err := d.withPullLease(ctx, s, p, func(ctx context.Context) (client.Image, error) {
 			pull := func() (client.Image, error) { return d.pull(ctx, s, p, limit) }
 			if peers := d.newPeerPull(s, p); peers != nil {

@@ -170,6 +170,9 @@ func (v *pullVerifier) wrap(next c8dimages.Handler) c8dimages.Handler {
 
 // verifyBlob checks that the registry has a blob, by downloading and discarding it if it has not been delivered yet.
 func (v *pullVerifier) verifyBlob(ctx context.Context, desc ocispec.Descriptor) error {
+	if c8dimages.IsLayerType(desc.MediaType) && v.d.overlaps.delivered(v.p, desc.Digest) {
+		v.p.Add(desc.Digest)
+	}
 	if v.usable || v.p.Has(desc.Digest) || len(desc.Data) > 0 && digest.FromBytes(desc.Data) == desc.Digest {
 		return nil
 	}
