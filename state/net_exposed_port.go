@@ -31,7 +31,7 @@ func (o *Offer) exposedPort() int {
 // routesWithoutPort reports whether a service may have HTTP or TCP routes, and no tag sets their port.
 func (s *Service) routesWithoutPort() bool {
 	has := func(part string) bool {
-		return slices.ContainsFunc(s.Tags, func(tag string) bool { return strings.Contains(strings.ToLower(tag), part) })
+		return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.Contains(strings.ToLower(t), part) })
 	}
 
 	routed := s.Ingress != nil || has(".http.routers.") || has(".tcp.routers.") || has("traefik.enable=true")

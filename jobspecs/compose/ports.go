@@ -91,7 +91,8 @@ func (c *converter) addPort(g *group, s *service, p port) {
 
 	sameNumber := func(o types.ServicePortConfig) bool { return p.number > 0 && o.Published == strconv.Itoa(p.number) }
 	for _, other := range sorted(c.project.Services) {
-		if other < s.Name && g.service(other) == nil && slices.ContainsFunc(c.project.Services[other].Ports, sameNumber) {
+		inOtherGroup := g.service(other) == nil
+		if other < s.Name && inOtherGroup && slices.ContainsFunc(c.project.Services[other].Ports, sameNumber) {
 			c.note(s.Name+".ports", fmt.Sprintf("%s also publishes port %d, and a node reserves a port for all "+
 				"protocols and addresses: the two services need different nodes", other, p.number))
 		}
