@@ -56,8 +56,8 @@ var (
 	noBreakSpace = regexp.MustCompile(`(?m)^ *([\w.-]+:|-)?\x{a0}`)
 	noEnvFile    = regexp.MustCompile(`env file (.+?) not found: `)
 	tabbed       = regexp.MustCompile(`(?m)^ *\t`)
-	yamlLine     = regexp.MustCompile(`^failed to parse (.+?): yaml: (?:construct errors:\s+line \d+: )?(?:while .* at )?` +
-		`line (\d+)(?:, column \d+)?: (.*)$`)
+	yamlLine     = regexp.MustCompile(`^failed to parse (.+?): yaml: (?:construct errors:\s+line \d+: )?` +
+		`(?:while .* at )?line (\d+)(?:, column \d+)?: (.*)$`)
 )
 
 // explain rewrites an error of the Compose library in the style of Drover's other file errors, with a position and a

@@ -59,7 +59,8 @@ func TestPasswordsAreStored(t *testing.T) {
 	r, task := appliedTask(t, map[string]string{
 		".env": "DB_PASSWORD='/sesame $1'\nLOGIN=bob/${DB_PASSWORD}\nURL=pg://bob:sesame@2@db/shop\nPG=sesame3\n" +
 			"SECRET_KEY_BASE=sesame4\nUNUSED_TOKEN=sesame5\nTOKEN_PORT=80\nTLS_KEY=./tls.key\nBYPASS=true\n",
-		"web.env": "DB_PASSWORD=sesame6\nsmtp.password=sesame7\nCOPY=x${DB_PASSWORD}\nA_PW=sesame8\nB=${A_PW}!\nMODE=a\n",
+		"web.env": "DB_PASSWORD=sesame6\nsmtp.password=sesame7\nCOPY=x${DB_PASSWORD}\n" +
+			"A_PW=sesame8\nB=${A_PW}!\nMODE=a\n",
 		"compose.yml": shopWeb + `    env_file: web.env
     environment: [LOGIN=$LOGIN, URL=$URL, PGPASSWORD=$PG, SECRET_KEY_BASE]
     command: serve $DB_PASSWORD
@@ -147,7 +148,8 @@ func TestSecretErrors(t *testing.T) {
 		{"", uses + "{environment: A}", "compose.yml:7: secrets.a: the variable A is not set"},
 		{"", "    volumes: [$DATA:/data]", "not set, so they are empty: DATA"},
 	} {
-		_, err := Convert(t.Context(), inputToApply(t, map[string]string{".env": c.env, "compose.yml": shopWeb + c.keys}))
+		in := inputToApply(t, map[string]string{".env": c.env, "compose.yml": shopWeb + c.keys})
+		_, err := Convert(t.Context(), in)
 		if got := fmt.Sprint(err); !strings.Contains(got, c.want) || strings.Contains(got, "sesame") {
 			t.Errorf("%s: got %s, want %s", c.keys, got, c.want)
 		}
