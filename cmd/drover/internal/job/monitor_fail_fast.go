@@ -70,6 +70,9 @@ func (m *versionMonitor) printCheckWait(x api.AllocListItem) {
 // crashes after a few seconds must not count as deployed.
 func (m *versionMonitor) awaitsFirstHealth(x api.AllocListItem) bool {
 	r, g := m.job.Rollout, m.job.Group(x.TaskGroup)
+	if g != nil && g.MayComplete() && g.Update.HealthCheck != state.HealthManual { // a retry has no deployment
+		return !x.Healthy
+	}
 	if !m.failFast || r == nil || !r.Fresh || g == nil {
 		return false
 	}

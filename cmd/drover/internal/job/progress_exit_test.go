@@ -38,3 +38,16 @@ func TestOutcomeOfAwaitedGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestRetriedGroupMustBecomeHealthy(t *testing.T) {
+	f := service(1).with(0, 2, state.DesiredRun, state.ClientRunning)
+	f.job.TaskGroups[0].Tasks = []state.Task{{Name: "t", RestartPolicy: state.RestartPolicy{OnFailure: true}}}
+	m := &versionMonitor{jobWatcher: &jobWatcher{job: f.job}}
+
+	for _, healthy := range []bool{false, true} {
+		f.allocs[0].Healthy = healthy
+		if got := m.awaitsFirstHealth(f.allocs[0]); got == healthy {
+			t.Errorf("healthy: %t, but the command waits: %t", healthy, got)
+		}
+	}
+}
