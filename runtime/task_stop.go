@@ -232,8 +232,8 @@ func (t *task) handleWaitResult(ctx context.Context, w waitResult) {
 	}
 }
 
-// finalExitDelay is how long a final exit stays unrecorded. A machine that shuts down may signal its tasks together with
-// the agent. They must then count as running, so that they start again after the reboot.
+// finalExitDelay is how long a final exit stays unrecorded. A machine that shuts down may signal its tasks together
+// with the agent. They must then count as running, so that they start again after the reboot.
 const finalExitDelay = 3 * time.Second
 
 // isFinalExit reports whether a task with restart.on_failure would stay stopped after an exit.

@@ -128,8 +128,8 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	for i := range o.groups {
 		g := &o.groups[i]
 		busy = busy || len(g.deferred)+len(g.held)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() ||
-			g.rollout.Canarying() || active && g.mustComplete ||
-			g.inRollout && (g.spec.group.Update.ProgressDeadline == 0 || active && g.failsFast(o.diff))
+			g.rollout.Canarying() ||
+			g.inRollout && (g.spec.group.Update.ProgressDeadline == 0 || active && g.needsEveryReport(o.diff))
 		if g.inRollout {
 			minHealthy += len(g.slots) - (g.finished - g.givenUp) // completed allocations do not serve
 		}
@@ -142,3 +142,6 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	}
 	return true, minHealthy
 }
+
+// needsEveryReport reports whether a deployment reacts to more than the number of the group's healthy allocations.
+func (g *groupDiff) needsEveryReport(d *jobDiff) bool { return g.failsFast(d) || g.mustComplete }

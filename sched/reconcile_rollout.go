@@ -295,7 +295,7 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	return cmp.Or(g.lastingFault(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
 }
 
-// restartsDeadline reports whether a group was idle, or may have been started again by a version that left it unchanged.
+// restartsDeadline reports whether a group was idle, or may have been retried by a version that left it unchanged.
 func (g *groupDiff) restartsDeadline(d *jobDiff) bool {
 	return g.rollout.Since == 0 || g.rollout.Since < min(d.job.SubmitTime, d.now) && g.spec.group.MayComplete()
 }

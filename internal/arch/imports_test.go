@@ -115,7 +115,7 @@ var allowedImports = map[string][]string{
 
 // testImports may be imported by the tests of every package.
 var testImports = []string{"runtime/fake", "e2e/csiplugin", "runtime/containerd/embedded", "state",
-	"agent/agenttest", "network/proxy", "jobspecs", "runtime", "trust",
+	"agent/agenttest", "network/proxy", "jobspecs", "jobspecs/compose", "runtime", "trust",
 	"agent", "jobspecs/apart"} // for a TestMain that serves as the job parser of its agents
 
 // isTestHelper reports whether a package is only for tests, unless allowedImports lists it.

@@ -241,15 +241,10 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 			placed++
 			slot = o.withoutAbandoned(j, slot)
 			o.countSlot(slot, counts)
-			restarted = restarted || slot.newest.TaskStates.Restarts() > 0 || o.snap.Updating(slot.newest)
+			restarted = restarted || o.wasRestarted(slot.newest)
 		}
 	}
-	for _, a := range allocs.canaries {
-		if c := o.condition(a, o.status(a)); c >= condNotReady {
-			counts.canaries++
-			counts.recordProblem(a, c)
-		}
-	}
+	o.countCanaries(allocs.canaries, counts)
 	if placed == 0 && o.awaitsPreparation(j, g) {
 		return
 	}
@@ -267,6 +262,20 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 		placed == 0 && !o.within(max(j.SubmitTime, allocs.changed), startGrace)
 	if counts.ready == before.ready && j.CountInForce(g) > 0 && outage {
 		counts.down = append(counts.down, g)
+	}
+}
+
+func (o *overview) wasRestarted(a *state.Alloc) bool {
+	return a.TaskStates.Restarts() > 0 || o.snap.Updating(a)
+}
+
+// countCanaries adds the canaries that have a problem to counts.
+func (o *overview) countCanaries(canaries []*state.Alloc, counts *jobCounts) {
+	for _, a := range canaries {
+		if c := o.condition(a, o.status(a)); c >= condNotReady {
+			counts.canaries++
+			counts.recordProblem(a, c)
+		}
 	}
 }
 

@@ -189,5 +189,6 @@ func (w *waiter) reached(t groupProgress, o outcome, allocs []api.AllocListItem)
 	case "stopped":
 		return w.job.Stop && !alive
 	}
-	return !alive && (w.job.Stop || t.Wanted == t.Complete || t.batch && t.Complete+t.Failed >= t.Wanted && t.Missing == 0)
+	return !alive && (w.job.Stop || t.Wanted == t.Complete ||
+		t.batch && t.Complete+t.Failed >= t.Wanted && t.Missing == 0)
 }
