@@ -43,9 +43,7 @@ type clients struct {
 // startClients starts the container on the worker, and keeps other jobs off that node.
 func startClients(t *testing.T, c *cluster) *clients {
 	t.Helper()
-	job := fmt.Sprintf(clientsJob, c.via.Name, c.registry.Addr())
-	_, err := c.shell(t.Context(), c.Dir, "drover job run - <<'END'\n"+job+"\nEND")
-	must(t, err)
+	c.runJob(t, fmt.Sprintf(clientsJob, c.via.Name, c.registry.Addr()))
 	must(t, c.via.Do(t.Context(), "node", "eligibility", "--disable", c.via.Name))
 
 	found := testbed.Named(c.via.Processes(), "sleep")

@@ -19,6 +19,18 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
+// preloadJob brings the base layer to every node. Private images that are pulled at once would each download it.
+const preloadJob = `job "preload" {
+  type = "sysbatch"
+  task "preload" {
+    driver = "docker"
+    config {
+      image   = "%s/clients:1"
+      command = "true"
+    }
+  }
+}`
+
 // cluster is a secure cluster of three servers that is logged in to a private registry with all images.
 type cluster struct {
 	*testbed.Testbed
@@ -57,7 +69,16 @@ func newCluster(t *testing.T, workers int) *cluster {
 	_, err = c.shell(t.Context(), dir,
 		`echo "$PASSWORD" | drover registry login --username ci --password-stdin `+c.registry.Addr())
 	must(t, err)
+
+	c.runJob(t, fmt.Sprintf(preloadJob, c.registry.Addr()))
+	must(t, c.via.Do(t.Context(), "job", "delete", "preload"))
 	return c
+}
+
+func (c *cluster) runJob(t *testing.T, text string) {
+	t.Helper()
+	_, err := c.shell(t.Context(), c.Dir, "drover job run - <<'END'\n"+text+"\nEND")
+	must(t, err)
 }
 
 func (c *cluster) pushImages(t *testing.T) {
@@ -116,7 +137,7 @@ func (c *cluster) allocations(ctx context.Context, job string) ([]api.AllocListI
 
 // describe returns what a user would read about a job that does not work.
 func (c *cluster) describe(ctx context.Context, job string) string {
-	commands := "set +e -x; drover health; drover job status " + job
+	commands := "set +e -x; drover job why " + job + "; drover ps " + job
 	allocs, _ := c.allocations(ctx, job) // the commands report the same error
 	for _, a := range allocs {
 		if a.NextAllocation == "" {

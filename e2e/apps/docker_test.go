@@ -28,10 +28,17 @@ type project struct {
 func (p project) String() string { return p.name }
 
 func projects() []project {
+	const netRaw = "the default capabilities lack NET_RAW, which .* ping need"
 	return []project{
-		{name: "defaults", services: 2},
+		{name: "defaults", services: 2, differences: map[string]difference{
+			"plain/capabilities": {"00000000a80405fb", netRaw},
+			"plain/ping":         {"no", netRaw},
+			"variables/ping":     {"no", netRaw},
+		}},
 		{name: "options", services: 1},
-		{name: "lifecycle", services: 8, linger: 45 * time.Second},
+		{name: "lifecycle", services: 8, linger: 45 * time.Second, differences: map[string]difference{
+			"restarted/keeps-files": {"no", "a restart resets a container's filesystem"},
+		}},
 		{name: "network", services: 2},
 		{name: "storage", services: 3, twice: true},
 	}

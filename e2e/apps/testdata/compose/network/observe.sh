@@ -28,6 +28,7 @@ client() {
   show replica-addresses wc -l < <(addresses replica)
   show docker-resolver fetch "$(dig +short +tries=1 @127.0.0.11 server):80"
   try closed-port fetch server:82
-  try ping ping -c1 -W3 server
+  cp /bin/ping /tmp # the copy has no file capabilities, so it does not need NET_RAW
+  try ping /tmp/ping -c1 -W3 server
   finish
 }
