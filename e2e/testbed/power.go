@@ -3,7 +3,6 @@ package testbed
 import (
 	"context"
 	"errors"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -30,5 +29,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	if _, err := n.Run(ctx, n.bed.Drover, "agent", "shutdown", "--data-dir", n.dataDir()); err != nil {
 		return err
 	}
-	return errors.Join(n.saveNodeID(), n.StopAgent(ctx, syscall.SIGTERM, time.Minute), n.PowerOff())
+
+	_, err := n.WaitAgentExit(ctx, time.Minute)
+	return errors.Join(err, n.saveNodeID(), n.PowerOff())
 }
