@@ -73,6 +73,7 @@ type scenario struct {
 	*cluster
 	clients    *clients
 	apps       []*application // those that have not failed
+	started    time.Time      // when all had accepted a write
 	background sync.WaitGroup
 }
 
@@ -133,6 +134,7 @@ func (s *scenario) start(t *testing.T) {
 	watched := slices.Clone(s.apps)
 	s.background.Go(func() { s.watchHealth(t.Context(), watched) })
 	s.verify(t, "start", false)
+	s.started = time.Now()
 }
 
 // each calls do for all applications at once. It removes those that fail, so that the others can continue.

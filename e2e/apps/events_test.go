@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -146,6 +147,9 @@ func (s *scenario) cutPower(t *testing.T) {
 		must(t, os.WriteFile(marker(n), []byte(text), 0o600))
 		must(t, n.CutPower())
 	}
+
+	// Some writes must be old enough to survive, also in applications that do not sync them.
+	must(t, pause.For(t.Context(), time.Until(s.started.Add(writeback))))
 
 	first, _ := s.busiest(t, names(s.apps))
 	cut(first)
