@@ -33,7 +33,7 @@ func IsUnavailable(err error) bool {
 	}
 	text := err.Error()
 	for _, sign := range []string{"connection refused", "transport is closing", "error reading from server",
-		"ttrpc: closed"} {
+		"ttrpc: closed", "failed to create TTRPC connection"} { // a shim exits with its allocation's last container
 		if strings.Contains(text, sign) {
 			return true
 		}
