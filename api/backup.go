@@ -60,6 +60,8 @@ type Backup struct {
 
 	// Damaged lists its repositories with known damage.
 	Damaged []string `json:",omitempty"`
+	// Unverified means that its data has not been read since a restore of the cluster, a takeover or a failure.
+	Unverified bool `json:",omitempty"`
 }
 
 // BackupStatus describes the backups of the cluster and of each volume.

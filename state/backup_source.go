@@ -44,9 +44,10 @@ func (s *Snapshot) editBackup() *tx {
 }
 
 // pauseBackups keeps a restored cluster from writing to the location, where the original may still be at work.
+// The original may also have found damage since its last verification in this state.
 func (s *Snapshot) pauseBackups() {
 	if settings := s.BackupSettings(); settings.Location != "" {
-		settings.Paused = true
+		settings.Paused, settings.Verification.Time = true, 0
 		tableOf[BackupSettings](s).insert(&settings)
 	}
 }

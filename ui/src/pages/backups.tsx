@@ -240,6 +240,7 @@ const backupColumns: Column<Backup>[] = [
     width: "120px",
     cell: (b) => {
       const fault = b.Damaged?.length ? "damaged" : b.Partial && "partial";
+      if (!fault && b.Unverified) return <Status state="unknown">unverified</Status>;
       return <Status state={fault ? "failed" : "complete"}>{fault || "complete"}</Status>;
     },
   },

@@ -45,3 +45,29 @@ func TestDamagedBackupIsNotComplete(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoredClusterListsBackupsAsUnverified(t *testing.T) {
+	b := &state.Backup{ID: "1", Time: 1, Volumes: []state.BackupVolume{{Key: "data", Repository: "own", Snapshot: "1"}}}
+	cluster := func(paused bool, suspects ...string) *state.Snapshot {
+		settings := &state.BackupSettings{Location: "/backups", Paused: paused}
+		settings.Verification = state.BackupVerification{Time: 2, Suspects: suspects}
+		return st.New(t, st.Row(b), st.Row(settings)).Snapshot()
+	}
+	operator := Viewer{Operator: true, Namespace: func(string) bool { return true }}
+
+	for name, tc := range map[string]struct {
+		snap *state.Snapshot
+		want bool
+	}{
+		"original":          {cluster(false), false},
+		"restored":          {cluster(false).Refounded(state.TrustedNode{}, "new", 2, 3), true},
+		"restored and read": {cluster(true), false},
+		"suspect volume":    {cluster(false, "own"), true},
+		"suspect state":     {cluster(false, "cluster"), true},
+		"unrelated suspect": {cluster(false, "other"), false},
+	} {
+		if got := operator.Backup(tc.snap, b).Unverified; got != tc.want {
+			t.Errorf("%s: got Unverified = %t, want %t", name, got, tc.want)
+		}
+	}
+}

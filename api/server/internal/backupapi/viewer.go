@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -38,13 +39,14 @@ func (w Viewer) Backup(snap *state.Snapshot, b *state.Backup) *api.Backup {
 	out := &api.Backup{ID: b.ID, Time: b.Time, Finished: b.Finished, Manual: b.Manual,
 		Volumes: []state.BackupVolume{}, Images: []state.BackupImage{}, Writer: b.Writer, Foreign: b.Foreign}
 
-	damaged := snap.DamagedRepositories(b)
+	settings, damaged := snap.BackupSettings(), snap.DamagedRepositories(b)
 	for _, v := range b.Volumes {
 		if v.Namespace = namespaceOf(v); w.Namespace(v.Namespace) && !w.hides(v) {
 			out.Volumes = append(out.Volumes, v)
 			out.Bytes += v.Size()
 			out.Uploaded += v.Uploaded
 			out.Partial = out.Partial || v.Error != ""
+			out.Unverified = out.Unverified || unverified(settings, v.Repository)
 			if slices.Contains(damaged, v.Repository) {
 				out.Partial, out.Damaged = true, append(out.Damaged, v.Repository)
 			}
@@ -55,11 +57,19 @@ func (w Viewer) Backup(snap *state.Snapshot, b *state.Backup) *api.Backup {
 	}
 
 	out.Partial, out.Damaged = b.Partial() || len(damaged) > 0, damaged
+	out.Unverified = out.Unverified || unverified(settings, backupmanifest.RepositoryOf(b))
 	for _, image := range b.Images {
 		out.Images = append(out.Images, image)
 		out.Bytes += image.Bytes
 	}
 	return out
+}
+
+// unverified reports whether a repository may have damage that only another copy of the cluster knows of, or that has
+// made an operation fail.
+func unverified(settings state.BackupSettings, repository string) bool {
+	neverRead := settings.Paused && settings.Verification.Time == 0
+	return neverRead || slices.Contains(settings.Verification.Suspects, repository)
 }
 
 // Verification names the volumes of the damaged repositories. It returns nil if nothing is known yet.

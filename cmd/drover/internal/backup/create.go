@@ -77,6 +77,8 @@ func completeness(b api.Backup) string {
 		return "damaged"
 	case b.Partial:
 		return "partial"
+	case b.Unverified:
+		return "unverified"
 	}
 	return "complete"
 }

@@ -20,7 +20,8 @@ func newList(a *cli.App) *cobra.Command {
 		Long: `List the backups, oldest first. Size is that of the volumes and images in a backup, and
 Uploaded is what its volumes added to the location. A foreign backup was written by another
 copy of this cluster, and is restored only if --at names its ID. A damaged backup has data
-in a repository that failed verification, and may not be restorable.`,
+in a repository that failed verification, and may not be restorable. A restored cluster lists
+a backup as unverified until it has read the data.`,
 		Example: "  drover backup list",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
