@@ -27,6 +27,7 @@ func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Ba
 	if err := s.finishTakeover(ctx, l); err != nil {
 		return nil, err
 	}
+	l = l.whileWriter()
 
 	snap, now := s.cfg.Store.Snapshot(), s.cfg.Clock()
 	b := &state.Backup{ID: newID(snap.Backups(), now), Time: now.UnixNano(), Manual: manual}

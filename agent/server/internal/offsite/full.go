@@ -97,9 +97,7 @@ func (s *Service) repairIndex(ctx context.Context, l *location, repository strin
 	if _, err := l.stagePruning(ctx, repository); err != nil { // finds damage even during a restore
 		return err
 	}
-	err := s.pruning.run(ctx, func(ctx context.Context) error {
-		return l.whileWriter().pruneWholePacks(ctx, repository)
-	})
+	err := s.pruning.run(ctx, func(ctx context.Context) error { return l.pruneWholePacks(ctx, repository) })
 	if err != nil {
 		return err
 	}

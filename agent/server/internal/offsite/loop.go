@@ -203,6 +203,9 @@ func (s *Service) perform(term context.Context, operation string, work func(cont
 
 	s.applyLimit()
 	l, err := s.open(snap)
+	if delay := s.fencingDelay(snap.BackupSettings()); err == nil && delay > 0 {
+		err = pause.For(ctx, delay)
+	}
 	if err == nil {
 		err = s.checkWriter(ctx, l)
 	}

@@ -153,7 +153,8 @@ func (s *Service) expire(ctx context.Context, l *location, prune bool) error {
 		if err := s.changeBackups(ctx, l, nil, b.ID); err != nil {
 			return err
 		}
-		if err := l.store.Remove(ctx, path.Join(backupmanifest.RepositoryOf(b), "snapshots", b.Snapshot)); err != nil {
+		manifest := path.Join(backupmanifest.RepositoryOf(b), "snapshots", b.Snapshot)
+		if err := l.whileWriter().store.Remove(ctx, manifest); err != nil {
 			return err
 		}
 	}

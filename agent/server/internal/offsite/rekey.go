@@ -60,7 +60,7 @@ func (s *Service) changeKeys(ctx context.Context, l *location,
 			continue
 		}
 
-		err := l.exclusively(ctx, repository, change)
+		err := l.whileWriter().exclusively(ctx, repository, change)
 		if replaced := i < len(all)-1; replaced {
 			err = s.recordDamage(ctx, l, repository, err)
 		}

@@ -29,6 +29,8 @@ type Config struct {
 
 	Conditions *condition.Set
 	Orphans    func(*state.Snapshot) []api.OrphanedImage // lists the pool images that belong to no volume
+
+	TakeoverDelay time.Duration // from a takeover to the first write
 }
 
 // Service performs the leader's work at the backup location. It is safe for concurrent use.

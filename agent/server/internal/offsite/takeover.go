@@ -49,22 +49,3 @@ func (s *Service) checkWriter(ctx context.Context, l *location) error {
 	}
 	return l.checkMarker(ctx)
 }
-
-// whileWriter returns a location that checks the marker before each deletion. Repositories have no locks, and what
-// looks unused to this cluster may belong to a backup of one that has just taken over.
-func (l *location) whileWriter() *location {
-	return l.through(checkedRemovals{Store: l.store, check: l.checkMarker})
-}
-
-type checkedRemovals struct {
-	store.Store
-	check func(context.Context) error
-}
-
-// Remove implements store.Store.
-func (s checkedRemovals) Remove(ctx context.Context, name string) error {
-	if err := s.check(ctx); err != nil {
-		return err
-	}
-	return s.Store.Remove(ctx, name)
-}
