@@ -113,14 +113,16 @@ func TestInterruptingDetaches(t *testing.T) {
 func TestFollowingLogsStopsWhenTaskExits(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", "--detach",
-		h.file("short.hcl", jobSpec("short", "batch", 1, "run_for = \"700ms\"\nstdout = \"done soon\"")))
+	h.must("job", "run", "--detach", h.file("short.hcl", jobSpec("short", "batch", 1, `stdout = "done soon"`)))
 	h.waitAllocs("short", 1, state.ClientRunning)
 	x := h.startCommand("alloc", "logs", "-f", "short")
+	x.waitOutput("done soon")
+
+	h.must("alloc", "signal", "--signal", "SIGKILL", "short")
 	if code := x.wait(); code != 0 || !strings.Contains(x.out.String(), "done soon\n") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	h.waitAllocs("short", 1, state.ClientComplete)
+	h.waitAllocs("short", 1, state.ClientFailed)
 }
 
 func TestLogsOfAllReplicasWithTimestamps(t *testing.T) {
