@@ -59,6 +59,26 @@ func TestOperationWaitsForTheFormerWriter(t *testing.T) {
 	}
 }
 
+func TestPendingTakeoverWaitsAfterItsMarker(t *testing.T) {
+	c := newStubbedCluster(t)
+	c.cfg.TakeoverDelay = TakeoverDelay
+	c.ok(store.RevokeMarker(t.Context(), c.directory()))
+	c.edit(func(s *state.BackupSettings) { s.Writer, s.MarkerPending = "own", true })
+	l, err := c.open(c.snap())
+	c.ok(err)
+
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), deletionLease)
+		defer cancel()
+		if err := c.checkWriter(ctx, l); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got the error %v, want an interrupted wait", err)
+		}
+	})
+	if pending := c.snap().BackupSettings().MarkerPending; !pending || c.marker().Writer != "own" {
+		t.Errorf("got %+v and pending = %t, want a stored marker and another wait", c.marker(), pending)
+	}
+}
+
 func TestFormerWriterAddsNoIndex(t *testing.T) {
 	c := newBackedUpCluster(t)
 	c.addVolume("ledger", []byte("first"))

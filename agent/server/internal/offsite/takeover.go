@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -34,6 +35,10 @@ func (s *Service) finishTakeover(ctx context.Context, l *location) error {
 		return l.errEmptied()
 	case writer == l.settings.Writer:
 		if err := l.writeMarker(ctx, writer); err != nil {
+			return err
+		}
+		// Until now, another cluster with a pending marker was also allowed to delete.
+		if err := pause.For(ctx, s.cfg.TakeoverDelay); err != nil {
 			return err
 		}
 	}
