@@ -154,7 +154,7 @@ func TestPruningDeletesOnlyWhatHasExpired(t *testing.T) {
 			c.write("8")
 			c.resticRuns("exit 1")
 		}},
-		"taken over meanwhile": {oldManifest, func(c *stubbedCluster) {
+		"taken over meanwhile": {"", func(c *stubbedCluster) {
 			c.reject = func(state.Command) bool {
 				takenOver(c)
 				return false
