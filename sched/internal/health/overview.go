@@ -38,6 +38,7 @@ type overview struct {
 	lost              map[string]bool         // nodes that are not ready
 	reported          map[state.Subject]bool  // services that were inspected
 	sharedMiddlewares func() state.Lent
+	routes            func() []state.IngressRoute
 
 	affected map[state.Subject][]*state.Alloc // the allocations behind each job's problem of kind "failing"
 	sleeping map[int]string                   // the group that cannot wake, by the index of its problem
@@ -58,6 +59,9 @@ func newOverview(in Input) *overview {
 		reported: map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
 		affected: map[state.Subject][]*state.Alloc{}, sleeping: map[int]string{},
 	}
+	o.routes = sync.OnceValue(func() []state.IngressRoute {
+		return snap.Routing(o.sharedMiddlewares(), o.visible).List()
+	})
 	for n := range snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			o.lost[n.ID] = true

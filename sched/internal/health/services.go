@@ -19,7 +19,7 @@ import (
 func (o *overview) checkRoutes() {
 	taken := map[string][]string{}
 	reported, web, named := map[state.Subject]bool{}, false, false
-	routes := o.snap.Routing(o.sharedMiddlewares(), o.visible).List()
+	routes := o.routes()
 	for _, r := range routes {
 		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
 		if reported[subject] || !o.visible(r.Namespace) || r.Route.SendsOn() {
@@ -169,7 +169,7 @@ func (o *overview) checkService(cause string, subject state.Subject, row *state.
 	var rules []string
 	for _, r := range o.snap.ServiceRoutes(row, offers, o.sharedMiddlewares()) {
 		switch {
-		case r.Serving > 0:
+		case r.Serving > 0, o.servedByOther(&r):
 		case r.TCP != 0:
 			rules = append(rules, fmt.Sprintf("TCP port %d", r.TCP))
 		case r.Route.Rule != "" && !slices.Contains(rules, r.Route.Rule):
@@ -200,6 +200,15 @@ func (o *overview) checkService(cause string, subject state.Subject, row *state.
 		p.Why += " Requests are failing for " + strings.Join(rules[:min(len(rules), maxNamed)], ", ") + "."
 	}
 	o.add(p)
+}
+
+// servedByOther reports whether a route's requests go to a ready service with the same rule, as during a rename.
+func (o *overview) servedByOther(r *state.IngressRoute) bool {
+	return slices.ContainsFunc(o.routes(), func(other state.IngressRoute) bool {
+		serves := other.Serving > 0 && other.Why == "" // a route that another one shadows has a reason
+		same := other.TCP == r.TCP && other.Route.Rule == r.Route.Rule && other.Route.Entry == r.Route.Entry
+		return serves && same && other.Namespace == r.Namespace && other.ServiceName != r.ServiceName
+	})
 }
 
 // withPeriod ends a message with a period.
