@@ -93,6 +93,9 @@ type AllocListItem struct {
 
 	Resizing    bool   `json:",omitempty"` // its node has yet to apply new amounts of CPU or memory
 	ResizeError string `json:",omitempty"` // why the node cannot apply them
+
+	// OnProbation is set if it is healthy, but has crashed too recently to count for an unfinished deployment.
+	OnProbation bool `json:",omitempty"`
 }
 
 // AllocView is an allocation with its version of the job.

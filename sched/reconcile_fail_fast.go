@@ -20,20 +20,8 @@ func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
 // onProbation reports whether an allocation of an unfinished deployment has yet to outlast its crashes, or those of the
 // allocation that it replaces.
 func (d *jobDiff) onProbation(a *state.Alloc) bool {
-	r := d.job.Rollout
-	if r == nil || r.Status == state.RolloutSuccessful || r.Proven {
-		return false
-	}
-	g := d.job.Group(a.TaskGroup)
-	if g == nil || a.TaskStates.Restarts()+len(a.RescheduleEvents) == 0 || !d.isBeingDeployed(a) {
-		return false
-	}
-
-	probation := failfast.Probation(g, a.TaskStates.Map())
-	if previous := d.snap.Alloc(a.PreviousAllocation); previous != nil && previous.JobVersion == a.JobVersion {
-		probation = max(probation, failfast.Probation(g, previous.TaskStates.Map()))
-	}
-	return probation > 0 && !d.hasLasted(a.ClientModifyTime, probation)
+	probation := failfast.ProbationOf(d.snap, d.job, a)
+	return probation > 0 && d.isBeingDeployed(a) && !d.hasLasted(a.ClientModifyTime, probation)
 }
 
 // isBeingDeployed reports whether the current deployment has created an allocation, or has taken it over from an

@@ -117,7 +117,7 @@ func listDeploymentAllocs(c *call, snap *state.Snapshot) ([]api.AllocListItem, e
 	}
 	rows := filtered(byAllocID(snap.AllocsByJob(d.Job.Namespace, d.Job.ID)),
 		func(a *state.Alloc) bool { return a.JobVersion == d.Job.Version && c.hasPrefix(a) })
-	return page(c, rows, allocKeyOf, func(a *state.Alloc) api.AllocListItem { return allocListItem(snap, a) })
+	return page(c, rows, allocKeyOf, c.allocItem(snap))
 }
 
 func listJobDeployments(c *call, snap *state.Snapshot) ([]api.DeploymentView, error) {

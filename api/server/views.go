@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
@@ -144,6 +145,10 @@ func (c *call) allocItem(snap *state.Snapshot) func(*state.Alloc) api.AllocListI
 		item := allocListItem(snap, a)
 		if c.opts.resources {
 			item.TaskResources = taskResources(snap, a)
+		}
+		if j := snap.Job(a.Namespace, a.JobID); j != nil && item.Healthy {
+			probation := failfast.ProbationOf(snap, j, a)
+			item.OnProbation = probation > 0 && c.clusterNow(snap) < a.ClientModifyTime+int64(probation)
 		}
 		return item
 	}

@@ -141,3 +141,21 @@ func Probation(g *state.TaskGroup, tasks map[string]state.TaskState) (d time.Dur
 	}
 	return min(d, g.Update.HealthyDeadline/2)
 }
+
+// ProbationOf returns the Probation of an allocation, or that of the one it replaces if that is longer. It counts from
+// the allocation's latest report, and is 0 once the job's version is proven.
+func ProbationOf(snap *state.Snapshot, j *state.Job, a *state.Alloc) time.Duration {
+	if r := j.Rollout; r == nil || r.Status == state.RolloutSuccessful || r.Proven {
+		return 0
+	}
+	g := j.Group(a.TaskGroup)
+	if g == nil || a.TaskStates.Restarts()+len(a.RescheduleEvents) == 0 {
+		return 0
+	}
+
+	d := Probation(g, a.TaskStates.Map())
+	if previous := snap.Alloc(a.PreviousAllocation); previous != nil && previous.JobVersion == a.JobVersion {
+		d = max(d, Probation(g, previous.TaskStates.Map()))
+	}
+	return d
+}

@@ -32,8 +32,9 @@ func newJobWait(a *cli.App) *cobra.Command {
   running   all allocations are running; for a batch job, they are running or
             complete, except those queued behind the group's max_parallel
   healthy   all allocations run the current version and have been ready for
-            min_healthy_time, and its deployment has succeeded or recovered;
-            health checks excluded by health_check or on_update are ignored
+            min_healthy_time, or longer if they crashed during its deployment,
+            and none is stopping; health checks excluded by health_check or
+            on_update are ignored
   complete  all allocations of a batch job have completed
   dead      no allocation is running or will run again
   stopped   the job was stopped and all its allocations have stopped
@@ -168,9 +169,18 @@ func (w *waiter) unattainable() string {
 }
 
 // unproven reports whether the leader has yet to accept the version. It may still do so after a failed deployment.
+// A deployment that waits for a user cannot succeed, so its allocations decide.
 func (w *waiter) unproven() bool {
 	r := w.job.Rollout
-	return r != nil && !r.Ended() || r.Failed()
+	if r == nil || r.Ended() {
+		return r.Failed()
+	}
+
+	awaitsUser := r.Status == state.RolloutPaused
+	for _, g := range r.Groups {
+		awaitsUser = awaitsUser || g.Ready
+	}
+	return !awaitsUser || slices.ContainsFunc(w.allocs, func(x api.AllocListItem) bool { return x.OnProbation })
 }
 
 // reached reports whether the job is in the requested state.

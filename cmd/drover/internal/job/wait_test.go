@@ -3,6 +3,7 @@ package job
 import (
 	"testing"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
@@ -31,7 +32,6 @@ func TestWaitForHealthyFollowsTheDeployment(t *testing.T) {
 func TestWaitForHealthyNeedsAProvenVersion(t *testing.T) {
 	for rollout, want := range map[*state.Rollout]bool{
 		nil:                           true,
-		{Status: state.RolloutPaused}: false,
 		{Status: state.RolloutFailed}: false,
 		{Status: state.RolloutFailed, Proven: true}: true,
 	} {
@@ -39,6 +39,22 @@ func TestWaitForHealthyNeedsAProvenVersion(t *testing.T) {
 		w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{job: job}}, goal: "healthy"}
 		if got := w.reached(groupProgress{}, outcomeReady, nil); got != want {
 			t.Errorf("with the deployment %+v, healthy is %t, want %t", rollout, got, want)
+		}
+	}
+}
+
+func TestWaitForHealthyDoesNotWaitForAUser(t *testing.T) {
+	for _, rollout := range []*state.Rollout{
+		{Status: state.RolloutPaused},
+		{Status: state.RolloutRunning, Groups: map[string]state.GroupRollout{"g": {Canaries: 1, Ready: true}}},
+	} {
+		for _, crashed := range []bool{false, true} {
+			allocs := []api.AllocListItem{{OnProbation: crashed}}
+			watcher := &jobWatcher{job: &state.Job{Rollout: rollout}, allocs: allocs}
+			w := waiter{versionMonitor: versionMonitor{jobWatcher: watcher}, goal: "healthy"}
+			if got := w.reached(groupProgress{}, outcomeReady, w.allocs); got == crashed {
+				t.Errorf("with the deployment %+v and crashed = %t, healthy is %t", rollout, crashed, got)
+			}
 		}
 	}
 }
