@@ -149,3 +149,31 @@ func TestScalingDoesNotProveACrashedVersion(t *testing.T) {
 		t.Error("the old allocation was stopped")
 	}
 }
+
+func TestPromotingACanaryOnProbation(t *testing.T) {
+	w := newHealthWorld(t, 1, func(*state.Job) {})
+	w.allHealthy()
+	w.converge()
+	w.register(checkedJob(1, func(j *state.Job) {
+		g := &j.TaskGroups[0]
+		g.Update.Canary, g.Update.HealthyDeadline, g.Update.ProgressDeadline = 1, 5*time.Minute, 10*time.Minute
+		g.Tasks[0].Env = map[string]string{"VERSION": "2"}
+	}))
+	w.converge()
+	task := crashedTask(1, state.TaskRunning)
+	task.Checks = []state.CheckState{{Status: state.CheckPassing}}
+	w.task(w.latest("web.web[0]"), state.HealthHealthy, task)
+	w.wantRolloutAfter(23*time.Second, state.RolloutRunning, "")
+
+	w.wantPromotionRefused(`those of group "web" have not been healthy for long enough`)
+	w.wantRolloutAfter(time.Second, state.RolloutRunning, "")
+	w.must(state.SteerRollout{Namespace: "default", JobID: "web", JobVersion: 1, Do: state.RolloutPromote})
+}
+
+func (w *world) wantPromotionRefused(reason string) {
+	w.t.Helper()
+	result := w.try(state.SteerRollout{Namespace: "default", JobID: "web", JobVersion: 1, Do: state.RolloutPromote})
+	if err, ok := result.(error); !ok || !strings.Contains(err.Error(), reason) {
+		w.t.Errorf("got %v, want a refusal with %q", result, reason)
+	}
+}

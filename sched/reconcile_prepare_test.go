@@ -213,3 +213,13 @@ func TestRestartingReplicaWaitsForItsGroup(t *testing.T) {
 	w.settle()
 	w.wantOnlyVersion(0)
 }
+
+func TestPromotingDuringAPreparation(t *testing.T) {
+	w := newPreparingWorld(t, func(j *state.Job, g *state.TaskGroup) {
+		j.Type, g.Update.Canary = state.JobTypeSystem, 1
+	})
+	w.deploy("v2")
+	w.wantSummary("web", "is fetching the images and secrets")
+	w.wantPromotionRefused(`0 of 1 healthy in group "web"`)
+	w.wantOnlyVersion(0)
+}

@@ -18,7 +18,7 @@ describe("the job page", () => {
 
   after(async () => {
     await open("");
-    await purge(cluster.url, "blog", "convert", "imaged");
+    await purge(cluster.url, "blog", "convert", "imaged", "pruned", "successor");
     await call(cluster.url, "DELETE", "/v1/var/blog/db");
   });
 
@@ -110,6 +110,28 @@ describe("the job page", () => {
       .waitFor();
     await press("Delete");
     await waitUntil("it is gone", async () => (await call(cluster.url, "GET", "/v1/jobs?prefix=blog")).length === 0);
+  });
+
+  test("a pruned job that waits for its successor can be stopped", async () => {
+    const Tasks = [{ Name: "t", Driver: "fake", Resources: { CPU: 20, MemoryMB: 48 } }];
+    const TaskGroups = [{ Name: "g", Count: 1, Tasks }];
+    const is = async (status) =>
+      (await call(cluster.url, "GET", "/v1/job/pruned/allocations"))[0]?.ClientStatus === status;
+    await call(cluster.url, "PUT", "/v1/jobs", { Job: { ID: "pruned", TaskGroups } });
+    await waitUntil("it runs", () => is("running"));
+    const { JobModifyIndex } = await call(cluster.url, "GET", "/v1/job/pruned");
+    await call(cluster.url, "PUT", "/v1/jobs/apply", {
+      Jobs: [{ Job: { ID: "successor", Datacenters: ["nowhere"], TaskGroups } }],
+      Stops: [{ Namespace: "default", ID: "pruned", JobModifyIndex }],
+    });
+
+    await open("jobs/pruned@default");
+    await expectText("running until replaced by successor");
+    await page.getByRole("button", { name: "Stop…" }).click();
+    await dialog().getByText("This stops 1 allocation.").waitFor();
+    await press("Stop");
+    await page.getByRole("button", { name: "Start…" }).waitFor();
+    await waitUntil("it has stopped", () => is("complete"));
   });
 
   test("a job is dispatched from a form, and its runs are grouped under it", async () => {
