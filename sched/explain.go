@@ -25,6 +25,13 @@ func (s *search) runFilters() *filterResults {
 	t := &filterResults{nodeCount: map[reason]int{}, soleReason: map[reason][]int{}}
 	for pos := range s.free {
 		n := *s.candidateAt(pos)
+		for _, v := range s.leaving {
+			if v.alloc.NodeID == n.node.ID {
+				n = *n.without(v.alloc)
+				n.slot, n.replaces = s.slot, s.replaces
+			}
+		}
+
 		rs := s.spec.rejections(&n)
 		t.candidates = append(t.candidates, &n)
 		if e := s.layout.system[s.spec.group.Name]; e != nil && !e.unplacedOn[pos] { // the node needs no allocation
@@ -192,6 +199,9 @@ func (g *groupOutcome) searchToExplain() *search {
 	}
 	s := g.searchFor(g.unplaced[0].spec)
 	s.slot = g.unplaced[0].index + 1
+	if len(g.renamed) > 0 && g.nodeWithout(&g.unplaced[0], g.renamed) < 0 {
+		s.leaving = g.renamed // stopping them would not help
+	}
 	return s
 }
 

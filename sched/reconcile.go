@@ -184,7 +184,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	p.holdRecreated(out, g)
 	p.holdSingletons(out, g)
 	p.holdCounterparts(out, g)
-	g.holdForPruned(out.diff)
+	p.holdForPruned(out.diff, g)
 	p.holdForPreparedNode(out.diff, g)
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)

@@ -122,6 +122,8 @@ func (p *pass) holdCounterparts(out *outcome, g *groupOutcome) {
 			}
 		case !r.canary && d.runsOnReachableNode(others[0]) && len(g.predecessors) > 0:
 			g.displacing = append(g.displacing, r)
+		case p.waitsInVain(g, &r, others[0]):
+			g.unfit = append(g.unfit, r)
 		case d.snap.Excludes(others[0], r.spec.group):
 			g.held = append(g.held, d.heldBy(&r, others[0]))
 		default:
@@ -136,7 +138,7 @@ func (p *pass) holdCounterparts(out *outcome, g *groupOutcome) {
 }
 
 // holdForPruned removes the requests whose slot is still running in a pruned job, see state.Job.Replaces.
-func (g *groupOutcome) holdForPruned(d *jobDiff) {
+func (p *pass) holdForPruned(d *jobDiff, g *groupOutcome) {
 	if len(g.requests) == 0 || len(d.job.Replaces) == 0 {
 		return
 	}
@@ -150,6 +152,8 @@ func (g *groupOutcome) holdForPruned(d *jobDiff) {
 			}
 
 			switch {
+			case sameSlot && p.waitsInVain(g, &r, a):
+				g.unfit = append(g.unfit, r)
 			case sameSlot && d.snap.Excludes(a, r.spec.group):
 				g.held = append(g.held, d.heldBy(&r, a))
 			case sameSlot && d.snap.Holds(a) && !a.Fenced:
@@ -425,6 +429,11 @@ func (p *pass) placeGroups(out *outcome) bool {
 			return false
 		}
 		out.groups[i].discountReplaced(out.diff)
+	}
+
+	for i := range out.groups { // not earlier, because preemption must not place them
+		g := &out.groups[i]
+		g.unplaced = append(g.unplaced, g.unfit...)
 	}
 	return true
 }

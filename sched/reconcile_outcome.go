@@ -49,6 +49,9 @@ type groupOutcome struct {
 	displaced    bool          // such an allocation is stopping
 	updated      int           // number of in-place updates
 	gradual      bool          // resizes in place are waiting for the budget
+
+	renamed []displaceable // see renamedAllocs
+	unfit   []request      // must not overlap with those, and would not fit without them
 }
 
 // blockedGroups returns the groups that are waiting for capacity, with one entry for each version.

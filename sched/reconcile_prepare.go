@@ -50,11 +50,11 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
-	pruned := old.JobID != d.job.ID // it also waits for a successor without a node, which has no preparation
-	begun = begun || pruned && old.HasStarted()
+	renamed := d.isRenamed(old) // it also waits for a successor without a node, which has no preparation
+	begun = begun || renamed && old.HasStarted()
 	works := d.healthy(old) || p.snap.Ready(old) || p.snap.Updating(old) || len(p.snap.ReadyServices(old)) > 0
 	updates := old.PrepareFirst || r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
-	return (works || begun) && updates && (pruned || slices.ContainsFunc(r.spec.group.Tasks, hasInputs))
+	return (works || begun) && updates && (renamed || slices.ContainsFunc(r.spec.group.Tasks, hasInputs))
 }
 
 // hasInputs reports whether a task has an image, templates or expressions, which a node may be unable to provide.

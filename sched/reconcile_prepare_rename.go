@@ -28,8 +28,13 @@ func (p *pass) holdRenamed(out *outcome) {
 
 // lostItsGroup reports whether an allocation has to stop only because its job was stopped or its group was removed.
 func (d *jobDiff) lostItsGroup(a *state.Alloc) bool {
+	return (d.job.Stop || d.isRenamed(a)) && d.mayKeepRunning(a)
+}
+
+// isRenamed reports whether an allocation belongs to a pruned job, or to a removed group that no deployment retains.
+func (d *jobDiff) isRenamed(a *state.Alloc) bool {
 	removed := d.job.Group(a.TaskGroup) == nil && len(d.job.Predecessors()) == 0
-	return (d.job.Stop || removed) && d.mayKeepRunning(a)
+	return a.JobID != d.job.ID || removed
 }
 
 // mayKeepRunning reports whether the stop of an allocation may wait, and schedules an evaluation for when it may not.
@@ -54,9 +59,9 @@ func (p *pass) isUnprepared(key state.JobKey) bool {
 	}
 	p.unprepared[key] = false // its groups may depend on each other
 
-	builder := p.builder
+	builder, preemptor := p.builder, p.preemptor // a new preemptor would follow the wrong plan
 	p.builder = &planBuilder{unlimited: builder.unlimited}
-	defer func() { p.builder = builder }()
+	defer func() { p.builder, p.preemptor = builder, preemptor }()
 
 	out := p.prepare(diffJob(p.snap, j, p.evacuations, p.now))
 	rolledBack := j.AutoReverted() && len(out.diff.prunedAllocs()) > 0 // to a version without the new groups
@@ -110,13 +115,15 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 
 	var added []*groupOutcome
 	for i := range out.groups {
-		switch g := &out.groups[i]; {
+		g := &out.groups[i]
+		g.renamed = olds
+		switch {
 		case g.retained || g.finished > g.givenUp:
 		case g.empty < len(g.slots):
 			waits = waits || !g.hasStarted() && olds[0].alloc.JobID != d.job.ID
 		case p.prepareAddedGroup(d, g, olds):
 			added, waits = append(added, g), waits || g.preparing
-		default:
+		case slices.ContainsFunc(olds, func(v displaceable) bool { return g.maySucceed(d, v.alloc) }):
 			waits = true // its requests remain, so that the job reports why they cannot be placed
 		}
 	}
@@ -126,6 +133,12 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 		}
 	}
 	return waits
+}
+
+// maySucceed reports whether the group may be the successor of an allocation, rather than meant to run alongside it.
+func (g *groupDiff) maySucceed(d *jobDiff, old *state.Alloc) bool {
+	version := d.snap.JobGroupOf(old).Job
+	return old.JobID != d.job.ID || version == nil || version.Group(g.spec.group.Name) == nil
 }
 
 // prepareAddedGroup prepares the slots of a group. It returns false if none could be placed even without olds.
@@ -193,10 +206,34 @@ func (g *groupOutcome) closestTo(d *jobDiff, r *request, olds []displaceable) (c
 func (p *pass) nodeInPlaceOf(g *groupOutcome, r *request, old *state.Alloc, olds []displaceable) int {
 	home := p.capacity.fleet.position(old.NodeID)
 	pos := g.nodeWithout(r, olds, home)
-	if pos < 0 && home >= 0 && p.mayPreempt(r.spec.job) && g.search.eligible(home) {
-		return home
+	if pos >= 0 || !p.mayPreempt(r.spec.job) {
+		return pos
 	}
-	return pos
+
+	s, pr := g.searchFor(r.spec), p.syncPreemptor()
+	s.slot, s.replaces = r.index+1, old
+	defer func() { s.slot, s.replaces = 0, nil }()
+
+	if home >= 0 && s.eligible(home) {
+		gone := allocsOf(pr.preemptible(r.spec, home))
+		for _, v := range olds {
+			if v.alloc.NodeID == old.NodeID && !slices.Contains(gone, v.alloc) {
+				gone = append(gone, v.alloc)
+			}
+		}
+		if r.spec.fits(pr.afterEviction(s, home, gone)) {
+			return home
+		}
+	}
+	if found := pr.find(s, r); found != nil {
+		return found.pos
+	}
+	return -1
+}
+
+// waitsInVain reports whether a request that must not overlap with old would not fit after the rename either.
+func (p *pass) waitsInVain(g *groupOutcome, r *request, old *state.Alloc) bool {
+	return slices.Contains(g.renamed, displaceable{alloc: old}) && p.nodeInPlaceOf(g, r, old, g.renamed) < 0
 }
 
 // holdForPreparedNode removes the requests that need the resources of a renamed allocation on their prepared node. They
@@ -217,9 +254,8 @@ func (p *pass) holdForPreparedNode(d *jobDiff, g *groupOutcome) {
 		if old == nil || !d.runsOnReachableNode(old) || len(d.job.Predecessors()) > 0 {
 			return false
 		}
-		renamed := old.JobID != d.job.ID || d.job.Group(old.TaskGroup) == nil
 		leaves := old.TerminalDesired() || g.needed[r.index] || p.builder.unlimited
-		if !renamed || !leaves || g.nodeWithout(&r, nil, pos) == pos {
+		if !d.isRenamed(old) || !leaves || g.nodeWithout(&r, nil, pos) == pos {
 			return false
 		}
 		g.awaitingStop = append(g.awaitingStop, r)

@@ -30,6 +30,8 @@ type search struct {
 
 	replaces *state.Alloc // see candidateNode.replaces
 
+	leaving []displaceable // allocations whose resources an explanation counts as free
+
 	prepared map[int]*state.Preparation // by allocation index
 
 	inheritsDisk bool // a node has disk space only for the slots that ran on it before
