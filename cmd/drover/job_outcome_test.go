@@ -89,6 +89,23 @@ func TestHealthyComesAfterReady(t *testing.T) {
 	h.wantOutput("job wait --for healthy --timeout 2s web", 1, "is not healthy")
 }
 
+func TestRenamedGroupThatCannotBePlaced(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	const job = `job "web" {
+		group %q {
+			update { max_parallel = 0 }
+			task "t" {
+				driver = "fake"
+				resources { memory = %d }
+			}
+		}
+	}`
+	h.wantOutput("job run "+h.file("old.hcl", fmt.Sprintf(job, "old", 64)), 0)
+	h.wantOutput("job run --timeout 30s "+h.file("new.hcl", fmt.Sprintf(job, "new", 9_000_000)), 2,
+		"memory: needs", "Condition: serving v0")
+}
+
 func TestStatusShowsACrashBeforeTheRestart(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()

@@ -3,7 +3,9 @@ package job
 import (
 	"context"
 	"errors"
+	"slices"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -37,4 +39,23 @@ func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 	m.readCondition(ctx)
 	m.printCondition()
 	return errors.Join(err, cli.ExitCode(cli.ExitFailure))
+}
+
+// withoutHeldGroups omits the removed groups that keep running because their successor cannot be placed.
+func (m *versionMonitor) withoutHeldGroups(ctx context.Context, groups []groupProgress) []groupProgress {
+	rest := slices.DeleteFunc(slices.Clone(groups), func(g groupProgress) bool {
+		return g.Stopping > 0 && m.job.Group(g.Group) == nil
+	})
+	stops := func(x api.AllocListItem) bool { return isActive(x) && x.DesiredStatus != state.DesiredRun }
+	if len(rest) == len(groups) || outcomeOf(rest) != outcomeBlocked || slices.ContainsFunc(m.allocs, stops) {
+		return groups
+	}
+
+	// The allocations were read before the job, so the plan that blocked it may have stopped them.
+	w := newJobWatcher(m.app, m.client, m.namespace, m.id)
+	held := func(x api.AllocListItem) bool { return isActive(x) && m.job.Group(x.TaskGroup) == nil }
+	if w.read(ctx) != nil || slices.ContainsFunc(w.allocs, stops) || !slices.ContainsFunc(w.allocs, held) {
+		return groups
+	}
+	return rest
 }

@@ -129,7 +129,7 @@ func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
 	} else if m.systemPlan != nil || total.Old+total.Retained > 0 || m.preparation != nil {
 		wait = stableAfter // the set of nodes and preparations can change without a change to the job
 	}
-	result = m.deploymentOutcome(outcomeOf(groups))
+	result = m.deploymentOutcome(outcomeOf(m.withoutHeldGroups(ctx, groups)))
 	switch result {
 	case outcomeFailed:
 		if total.batch && m.willReschedule(ctx, total.failed) || m.awaitingAutoRevert() {
