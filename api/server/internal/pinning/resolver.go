@@ -48,6 +48,7 @@ type query struct {
 	answer api.ImageAnswer
 
 	loginRefused bool // the tag was resolved without auth
+	withheld     bool // auth is incomplete, and no variable could be read for it
 }
 
 // tag is a task whose image has no digest.
@@ -58,7 +59,7 @@ type tag struct {
 
 // Pin writes digests into the jobs of a request, and returns them.
 func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPinResponse, error) {
-	if c := r.Snapshot.SchedulerConfig(); c != nil && c.RejectJobRegistration {
+	if r.paused() {
 		// No new job can obtain a variable. This is not an error, because unchanged jobs are accepted.
 		r.Variable = func(string, string) map[string]string { return nil }
 	}
@@ -104,6 +105,12 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 	return out, nil
 }
 
+// paused reports whether the cluster rejects job registrations.
+func (r *Resolver) paused() bool {
+	c := r.Snapshot.SchedulerConfig()
+	return c != nil && c.RejectJobRegistration
+}
+
 // ask answers a query. A login that has expired or is limited to other repositories must not block the images that are
 // public, or that the agents have credentials for.
 func (r *Resolver) ask(ctx context.Context, q *query) {
@@ -146,6 +153,7 @@ func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryK
 			}
 			queries[key] = cmp.Or(queries[key], &query{queryKey: key, job: j, group: g})
 			x.query = queries[key]
+			x.query.withheld = !complete && r.paused()
 			tags = append(tags, x)
 		}
 	}
@@ -232,6 +240,9 @@ func (q *query) warning(kept string) string {
 }
 
 func (q *query) reason() string {
+	if q.withheld {
+		return "job registration is paused, so no secret is read for its auth block; without it: " + q.answer.Error
+	}
 	if q.incomplete {
 		return "its auth block uses a missing secret, or a value that only the task's node knows; without it: " +
 			q.answer.Error
@@ -253,6 +264,8 @@ func (q *query) remedy(stored string) string {
 	switch {
 	case q.answer.Code == "":
 		return "try again when the registry responds" + otherwise
+	case q.withheld:
+		return "try again when an operator has resumed job registration" + otherwise
 	case q.incomplete:
 		return "store the credentials with " + q.loginCommand() + otherwise
 	case q.auth.Empty():

@@ -181,8 +181,12 @@ func TestNoVariableIsSentWhileRegistrationIsPaused(t *testing.T) {
 	s.setPassword("${secret.a.password}")
 	s.task.Templates = []state.Template{secretBlock("a", `{{ droverSecretEnv "a" true "a" }}`)}
 
-	if _, err := s.pin(t); err != nil || len(s.sent) != 1 || s.sent[0] != "for ghcr.io" {
-		t.Errorf("sent %q, %v; want only the registry's own login", s.sent, err)
+	out, err := s.pin(t)
+	if err != nil || len(s.sent) != 1 || s.sent[0] != "for ghcr.io" {
+		t.Fatalf("sent %q, %v; want only the registry's own login", s.sent, err)
+	}
+	if len(out.Warnings) != 1 || !strings.Contains(out.Warnings[0], "registration is paused") {
+		t.Errorf("the warnings do not name the cause: %q", out.Warnings)
 	}
 }
 
