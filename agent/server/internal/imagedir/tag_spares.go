@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
@@ -19,7 +20,7 @@ func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *
 	if j := snap.JobVersion(q.Tag.Start.Namespace, q.Tag.Start.JobID, q.Tag.Start.Version); j != nil {
 		row = inPool(state.PoolOf(j.NodePool))
 	}
-	if row == nil || q.Tag.Newest && !hasRun(snap, q.Tag.Start) {
+	if row == nil || q.Tag.Newest && !hasRun(snap, q.Tag.Start, q.Use.Name) {
 		return ""
 	}
 
@@ -39,9 +40,9 @@ func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *
 
 // hasRun reports whether a start is a failover or a rollback. An update that asks for the newest build must not succeed
 // with an older one.
-func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
+func hasRun(snap *state.Snapshot, start imageshare.Start, tag string) bool {
 	j := snap.JobVersion(start.Namespace, start.JobID, start.Version)
-	if j == nil || isResuming(snap, j) || isRestart(snap, start) {
+	if j == nil || isResuming(snap, j, tag) || isRestart(snap, start) {
 		return false
 	}
 
@@ -52,7 +53,8 @@ func hasRun(snap *state.Snapshot, start imageshare.Start) bool {
 		if v.CreateIndex != j.CreateIndex {
 			break
 		}
-		if maps.Equal(v.Meta, j.Meta) && slices.EqualFunc(v.TaskGroups, j.TaskGroups, sameTasks) && worked(snap, v) {
+		same := maps.Equal(v.Meta, j.Meta) && slices.EqualFunc(v.TaskGroups, j.TaskGroups, sameTasks)
+		if same && worked(snap, v, tag) {
 			return true
 		}
 		if v.Rollout != nil && v.Rollout.Fresh { // running a stopped job again is an update
@@ -74,27 +76,49 @@ func isRestart(snap *state.Snapshot, start imageshare.Start) bool {
 	return reachable && old.IsToRun() && old.ClientStatus == state.ClientRunning
 }
 
-// isResuming reports whether a job version was stopped and run again, and has started no task since.
-func isResuming(snap *state.Snapshot, v *state.Job) bool {
+// isResuming reports whether a job was stopped and run again, and has started no task with the tag since.
+func isResuming(snap *state.Snapshot, v *state.Job, tag string) bool {
 	current := snap.Job(v.Namespace, v.ID)
-	if current == nil || current.Version != v.Version || current.JobModifyIndex == v.JobModifyIndex {
+	if current == nil || current.Version != v.Version {
 		return false
 	}
 
+	users := startedWith(snap, v, tag)
+	if len(users) > 0 { // this also holds while it is still stopping, and after scaling has created a version
+		last := slices.MaxFunc(users, func(a, b *state.Alloc) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
+		if last.StopCause().Code == cause.JobStopped {
+			return true
+		}
+	}
+
+	return current.JobModifyIndex != v.JobModifyIndex && !slices.ContainsFunc(users, func(a *state.Alloc) bool {
+		exited := a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed
+		stoppedBefore := a.CreateIndex < current.JobModifyIndex && exited
+		lostBefore := a.ModifyIndex < current.JobModifyIndex && !a.IsToRun()
+		return !stoppedBefore && !lostBefore
+	})
+}
+
+// startedWith returns the allocations of a job that have started a task which has the tag in version v. Tasks with
+// other images may start without the registry.
+func startedWith(snap *state.Snapshot, v *state.Job, tag string) (allocs []*state.Alloc) {
+	images := taskImages(v)
 	for a := range snap.AllocsByJob(v.Namespace, v.ID) {
-		stoppedBefore := a.CreateIndex < current.JobModifyIndex && a.ClientStatus == state.ClientComplete
-		lostBefore := a.ModifyIndex < current.JobModifyIndex && !a.IsToRun() // or failed
-		for _, task := range a.TaskStates.Map() {
-			if !stoppedBefore && !lostBefore && task.StartedAt != 0 {
-				return false
+		for name, task := range a.TaskStates.Map() {
+			hasTag := func(img imageshare.TaskImage) bool {
+				return img.Name == tag && img.Group.Name == a.TaskGroup && img.Task.Name == name
+			}
+			if task.StartedAt != 0 && slices.ContainsFunc(images, hasTag) {
+				allocs = append(allocs, a)
+				break
 			}
 		}
 	}
-	return true
+	return allocs
 }
 
 // worked reports whether a job version has been deployed.
-func worked(snap *state.Snapshot, v *state.Job) bool {
+func worked(snap *state.Snapshot, v *state.Job, tag string) bool {
 	current := snap.Job(v.Namespace, v.ID)
 	if current != nil && current.Version == v.Version {
 		v = current // it has the latest status
@@ -103,9 +127,8 @@ func worked(snap *state.Snapshot, v *state.Job) bool {
 		return r.Status == state.RolloutSuccessful || r.Proven || r.Worked
 	}
 
-	for a := range snap.AllocsByJob(v.Namespace, v.ID) {
-		started := a.ClientStatus == state.ClientRunning || a.ClientStatus == state.ClientComplete
-		if a.JobVersion == v.Version && started {
+	for _, a := range startedWith(snap, v, tag) {
+		if a.JobVersion == v.Version {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
@@ -184,7 +185,7 @@ func TestRollbackHasRunButUpdateHasNot(t *testing.T) {
 		f.apply(state.RegisterJob{Job: &j})
 
 		start := imageshare.Start{Namespace: j.Namespace, JobID: j.ID, Version: f.snap.Job(j.Namespace, j.ID).Version}
-		if got := hasRun(f.snap, start); got != want || start.Version != version {
+		if got := hasRun(f.snap, start, tag); got != want || start.Version != version {
 			t.Errorf("got %t for version %d, want %t for %d", got, start.Version, want, version)
 		}
 	}
@@ -214,8 +215,46 @@ func TestEarlierFailureDoesNotMakeResumingAFailover(t *testing.T) {
 		f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
 		f.apply(state.RegisterJob{Job: f.Job})
 
-		if got := hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID}); got != tt.want {
+		if got := hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID}, tag); got != tt.want {
 			t.Errorf("%s: got %t, want %t", name, got, tt.want)
 		}
+	}
+}
+
+func TestOtherImageDoesNotMakeAStartAFailover(t *testing.T) {
+	const other = "example.com/other:latest"
+	for _, rollout := range []*state.Rollout{nil, {Status: state.RolloutSuccessful}} {
+		f := newTagFixture(t)
+		g := &f.Job.TaskGroups[0]
+		g.Tasks = append(g.Tasks, g.Tasks[0])
+		g.Tasks[1].Name, g.Tasks[1].Config = "other", map[string]any{"image": other}
+		f.Job.Rollout = rollout
+		f.snap = f.Snapshot()
+		if rollout != nil {
+			f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+			f.apply(state.RegisterJob{Job: f.Job})
+		}
+
+		start := imageshare.Start{Namespace: "default", JobID: f.Job.ID}
+		if !hasRun(f.snap, start, tag) || hasRun(f.snap, start, other) {
+			t.Errorf("with the rollout %v, the tags are not told apart", rollout)
+		}
+	}
+}
+
+func TestScalingDoesNotMakeResumingAFailover(t *testing.T) {
+	f := newTagFixture(t)
+	f.Job.Rollout = &state.Rollout{Status: state.RolloutSuccessful}
+	statetest.Stopping(f.Cluster)
+	f.Alloc.DesiredCause = &state.StopCause{Code: cause.JobStopped}
+	f.snap = f.Snapshot()
+	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+	f.apply(state.RegisterJob{Job: f.Job})
+
+	scaled := newTagFixture(t).Job
+	scaled.TaskGroups[0].Count++
+	f.apply(state.RegisterJob{Job: scaled, Scales: true})
+	if hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID, Version: 1}, tag) {
+		t.Error("the job may start with the recorded build")
 	}
 }
