@@ -110,19 +110,21 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Opt
 		return local, nil
 	}
 
-	if imageshare.Name(ref) != "" {
-		o.ForcePull = false // a digest has no newer image
-		if img, err := d.adoptTagged(ctx, s, ref, o.ImageUser.Tenant); img != nil || err != nil {
-			return img, err
+	pull := func(ctx context.Context) (client.Image, error) {
+		if access == afterPull || o.ForcePull {
+			return d.pullShared(ctx, s, named, o)
 		}
-	} else if img, err := d.pullOrUseSpare(ctx, s, named, o, local); img != nil || err != nil {
-		return img, err
+		return d.refreshImage(ctx, s, named, o, local, access == always)
 	}
-	if access == afterPull || o.ForcePull {
-		return d.pullShared(ctx, s, named, o)
+	if imageshare.Name(ref) == "" {
+		return d.pullTag(ctx, s, named, o, local, pull)
 	}
 
-	return d.refreshImage(ctx, s, named, o, local, access == always)
+	o.ForcePull = false // a digest has no newer image
+	if img, err := d.adoptTagged(ctx, s, ref, o.ImageUser.Tenant); img != nil || err != nil {
+		return img, err
+	}
+	return pull(ctx)
 }
 
 // refreshImage pulls an image again, and returns the local one if the registry is unavailable.

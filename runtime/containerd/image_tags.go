@@ -4,19 +4,26 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
 
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // labelSubstitute marks a tag whose digest came from the leader instead of the registry. It holds for one tenant only.
 const labelSubstitute = "drover.substitute"
+
+// spareInterval is how often the pull of a tag asks the leader again for the recorded digest.
+const spareInterval = 5 * time.Second
 
 // wantsNewest reports whether a task checks the registry at every start.
 func wantsNewest(named reference.Named, o taskconfig.Options) bool {
@@ -29,28 +36,70 @@ func pinnedName(row c8dimages.Image) string {
 	return cmp.Or(imageshare.Name(row.Name), imageshare.Name(row.Name+"@"+row.Target.Digest.String()))
 }
 
-// pullOrUseSpare pulls a tag, or uses the digest that the leader has recorded for it if the registry fails. That image
-// has its pinned name. It returns nil and no error if there is none. local may be nil.
-func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference.Named,
-	o taskconfig.Options, local client.Image) (client.Image, error) {
+// pullTag calls pull, unless the leader offers the digest that it has recorded for the tag. local may be nil.
+func (d *Driver) pullTag(ctx context.Context, s *session, named reference.Named, o taskconfig.Options,
+	local client.Image, pull func(context.Context) (client.Image, error)) (client.Image, error) {
 	cluster, ok := d.imageSource().(imageshare.Cluster)
 	if !ok {
-		return nil, nil
-	}
-	tag := imageshare.ImageUse{Name: named.String(), Tenant: o.ImageUser.Tenant}
-	q := imageshare.TagQuery{Newest: wantsNewest(named, o), Start: imageshare.StartFrom(ctx)}
-	if d.taskAccess(ctx, local, o) == always {
-		info, _ := s.ContentStore().Info(ctx, local.Target().Digest) // on failure, it counts as not cached
-		q.Cached, q.CachedFor = info.Digest.String(), time.Since(info.CreatedAt)
-	}
-	pinned, err := cluster.PinTag(ctx, tag, q)
-	if err != nil {
-		d.log.Warn("cannot find the nodes that have an image, trying its registry", "error", err)
-	}
-	if pinned == "" {
-		return nil, nil
+		return pull(ctx)
 	}
 
+	tag := imageshare.ImageUse{Name: named.String(), Tenant: o.ImageUser.Tenant}
+	var cached content.Info
+	if d.taskAccess(ctx, local, o) == always {
+		cached, _ = s.ContentStore().Info(ctx, local.Target().Digest) // on failure, it counts as not cached
+	}
+	ask := func(ctx context.Context) string {
+		pinned, err := cluster.PinTag(ctx, tag, imageshare.TagQuery{
+			Newest: wantsNewest(named, o), Start: imageshare.StartFrom(ctx),
+			Cached: cached.Digest.String(), CachedFor: time.Since(cached.CreatedAt),
+		})
+		if err != nil && ctx.Err() == nil {
+			d.log.Warn("cannot find the nodes that have an image, trying its registry", "error", err)
+		}
+		return pinned
+	}
+
+	pinned := ask(ctx)
+	if pinned == "" {
+		untilOffer, stop := watchForSpare(ctx, ask)
+		img, err := pull(untilOffer)
+		if pinned = stop(); err == nil || pinned == "" {
+			return img, err
+		}
+	}
+
+	if img, err := d.pullOrUseSpare(ctx, s, named, o, pinned, cached.Digest); img != nil || err != nil {
+		return img, err
+	}
+	return pull(ctx)
+}
+
+// watchForSpare returns a context that is canceled once ask returns an image, which stop then returns. The leader's
+// answer can change during a pull: a restart becomes a failover if the old node dies.
+func watchForSpare(ctx context.Context, ask func(context.Context) string) (_ context.Context, stop func() string) {
+	ctx, cancel := context.WithCancel(ctx)
+	var pinned string
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		defer cancel()
+		for pinned == "" && pause.For(ctx, spareInterval) == nil {
+			pinned = ask(ctx)
+		}
+	})
+
+	return ctx, func() string {
+		cancel()
+		wg.Wait()
+		return pinned
+	}
+}
+
+// pullOrUseSpare pulls a tag, or uses the image pinned if the registry fails. That image keeps its name. It returns nil
+// and no error if neither is available. cached is the tag's digest on this node, or "".
+func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference.Named, o taskconfig.Options,
+	pinned string, cached digest.Digest) (client.Image, error) {
+	tag := imageshare.ImageUse{Name: named.String(), Tenant: o.ImageUser.Tenant}
 	limited, stop := d.pulls.limitRefresh(ctx, ownedName(tag.Name, pullOwner(ctx, o)))
 	defer stop()
 	img, err := d.pullShared(limited, s, named, o)
@@ -65,7 +114,7 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 		d.log.Warn("cannot fetch the last known digest of a tag", "image", pinned, "error", err)
 		return nil, nil
 	}
-	if spare.Target().Digest.String() == q.Cached {
+	if spare.Target().Digest == cached {
 		return spare, nil
 	}
 
