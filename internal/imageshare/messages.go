@@ -7,6 +7,8 @@ const (
 	EveryTenant = "*"
 	// MaxCopies limits the copies in one report.
 	MaxCopies = 1000
+	// MaxLayers limits the layers of all copies in one report.
+	MaxLayers = 500
 	// ClaimTTL is how long the other nodes of a site wait for a node that does not renew its claim to fetch an image.
 	ClaimTTL = 8 * time.Second
 	// MinInterval is the time between a node's reports in a small cluster.
@@ -24,6 +26,7 @@ type ImageCopy struct {
 	Partial   bool     // blobs are missing, so it is no source for other nodes
 	Tag       string   `json:",omitempty"` // the ID of the fully qualified tag, if it was pulled by one
 	Digest    string   `json:",omitempty"` // set with Tag
+	Layers    []string `json:",omitempty"` // the IDs of the digests of the layers that other images may reuse
 }
 
 // CopyReport lists all copies on a node.
@@ -54,6 +57,13 @@ type PullOrder struct {
 type ImageUse struct {
 	Name   string // see Name
 	Tenant string
+	Layer  LayerUse `json:",omitzero"` // only in a SourceQuery
+}
+
+// LayerUse narrows a query to one layer of an image, which may come from any image that has it.
+type LayerUse struct {
+	ID     string // see ImageCopy.Layers
+	Public bool   // every tenant may use the pulled image, so the layer must not come from a private one
 }
 
 // ClaimAction changes a node's claim to fetch an image for its site.

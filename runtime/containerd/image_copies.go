@@ -57,7 +57,7 @@ func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
 		if err != nil && daemonerr.IsUnavailable(err) {
 			return nil, daemonerr.Wrap(err, "verify image %s", row.Target.Digest)
 		}
-		c.Partial = err != nil
+		c.Partial, c.Layers = err != nil, sharedLayers(ctx, client.NewImage(s.Client, row))
 		out = append(out, c)
 	}
 	return out, ctx.Err()

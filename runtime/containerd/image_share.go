@@ -38,6 +38,10 @@ type peerPull struct {
 	cluster imageshare.Cluster
 	use     imageshare.ImageUse
 	waiting atomic.Bool // for a node of the site; that time is no stall of the download
+
+	skipBase     atomic.Bool                         // fetchBase has run, or the leader does not respond
+	delayed      atomic.Bool                         // fetchBase has used some of the pull's time
+	claimedLayer atomic.Pointer[imageshare.ImageUse] // the layer that this node fetches for the site
 }
 
 // newPeerPull returns nil if the image can come only from its registry.
@@ -61,6 +65,7 @@ func (f *peerPull) fromSite(ctx context.Context) (_ client.Image, remote []image
 		sources, err := f.cluster.Locate(ctx, f.use, imageshare.Acquire)
 		if err != nil {
 			f.d.log.Warn("cannot find the nodes that have an image, trying its registry", "error", err)
+			f.skipBase.Store(true)
 			return nil, nil
 		}
 
@@ -108,7 +113,12 @@ func (f *peerPull) run(ctx context.Context, timeout time.Duration, pull func() (
 	}
 
 	f.p.peers = f
-	return pull()
+	start := time.Now()
+	img, err := pull()
+	if err != nil && f.delayed.Load() && time.Since(start) >= timeout {
+		return pull() // it resumes
+	}
+	return img, err
 }
 
 // holdClaim makes the other nodes of the site wait while the download progresses, until ctx is canceled. It ignores
@@ -124,12 +134,19 @@ func (f *peerPull) holdClaim(ctx context.Context) {
 		}
 
 		if time.Since(progressAt) < claimStall {
-			_, _ = f.cluster.Locate(ctx, f.use, imageshare.Acquire)
+			f.updateClaims(ctx, imageshare.Acquire)
 		}
 	}
 
 	if f.d.ctx.Err() == nil {
-		_, _ = f.cluster.Locate(f.d.ctx, f.use, imageshare.Release)
+		f.updateClaims(f.d.ctx, imageshare.Release)
+	}
+}
+
+func (f *peerPull) updateClaims(ctx context.Context, action imageshare.ClaimAction) {
+	_, _ = f.cluster.Locate(ctx, f.use, action)
+	if layer := f.claimedLayer.Load(); layer != nil {
+		_, _ = f.cluster.Locate(ctx, *layer, action)
 	}
 }
 
@@ -164,12 +181,8 @@ func (f *peerPull) fromAny(ctx context.Context, holders []imageshare.CopyHolder,
 // fromHolder fetches and unpacks one node's copy. The registry has proven to that node, or to its source, that the
 // tenant may use all of it.
 func (f *peerPull) fromHolder(ctx context.Context, h imageshare.CopyHolder, allowSlow bool) (client.Image, error) {
-	_, dgst, _ := strings.Cut(f.use.Name, "@")
-	source := &images.HolderSource{ImageSource: f.d.imageSource(), Key: h.Copy.Key, AllowSlow: allowSlow}
-	fetch := &runtime.ImageFetch{Source: source, Image: &runtime.ClusterImage{ // without Stall, it makes one attempt
-		Image: state.Image{Digest: dgst, MediaType: h.Copy.MediaType, RootSize: h.Copy.RootSize},
-		From:  []runtime.ImageHolder{{NodeID: h.NodeID, Name: h.Name, Addr: h.Addr, Up: true}},
-	}}
+	fetch, source := f.newFetch(h, allowSlow)
+	dgst := fetch.Image.Digest
 
 	root, err := rootOf(fetch.Image)
 	if err == nil {
@@ -190,6 +203,16 @@ func (f *peerPull) fromHolder(ctx context.Context, h imageshare.CopyHolder, allo
 	}
 	f.d.log.Info("image fetched from another node", "digest", dgst, "node", h.Name, "bytes", h.Copy.Size)
 	return f.d.publish(ctx, f.s, f.use.Name, tenant, root)
+}
+
+func (f *peerPull) newFetch(h imageshare.CopyHolder, allowSlow bool) (*runtime.ImageFetch, *images.HolderSource) {
+	_, dgst, _ := strings.Cut(f.use.Name, "@")
+	source := &images.HolderSource{ImageSource: f.d.imageSource(), Key: h.Copy.Key, AllowSlow: allowSlow}
+	fetch := &runtime.ImageFetch{Source: source, Image: &runtime.ClusterImage{ // without Stall, it makes one attempt
+		Image: state.Image{Digest: dgst, MediaType: h.Copy.MediaType, RootSize: h.Copy.RootSize},
+		From:  []runtime.ImageHolder{{NodeID: h.NodeID, Name: h.Name, Addr: h.Addr, Up: true}},
+	}}
+	return fetch, source
 }
 
 func (f *peerPull) download(ctx context.Context, fetch *runtime.ImageFetch, root ocispec.Descriptor) error {

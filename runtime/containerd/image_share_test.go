@@ -41,7 +41,8 @@ func (o *oneHolder) Locate(ctx context.Context, use imageshare.ImageUse,
 	out := &imageshare.ImageSources{}
 	copies, err := o.holder.Copies(ctx)
 	for _, c := range copies {
-		if c.ID == imageshare.ID(use.Name) && slices.Contains(c.Tenants, use.Tenant) {
+		hasLayer := slices.Contains(c.Layers, use.Layer.ID) && !use.Layer.Public
+		if (hasLayer || c.ID == imageshare.ID(use.Name)) && slices.Contains(c.Tenants, use.Tenant) {
 			out.Holders = []imageshare.CopyHolder{{NodeID: "dead", Copy: c.ImageCopy}, {Copy: c.ImageCopy}}
 		}
 	}
@@ -68,6 +69,7 @@ func TestPulledImages(t *testing.T) {
 	h := embeddedHost(t)
 	t.Run("from another node", func(t *testing.T) { testPulledFromPeer(t, h) })
 	t.Run("unpinned tag", func(t *testing.T) { testUnpinnedTag(t, h) })
+	t.Run("common base", func(t *testing.T) { testBaseFromPeer(t, h) })
 	t.Run("failed check", func(t *testing.T) { testFailedCheck(t, h) })
 	t.Run("damaged", func(t *testing.T) { testDamagedImage(t, h) })
 	t.Run("failed task", func(t *testing.T) { testCheckAfterFailure(t, h) })

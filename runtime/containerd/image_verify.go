@@ -164,7 +164,12 @@ func (v *pullVerifier) wrap(next c8dimages.Handler) c8dimages.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return children, v.verifyBlob(ctx, desc) // another pull may have stored it meanwhile
+		if err := v.verifyBlob(ctx, desc); err != nil { // another pull may have stored it meanwhile
+			return nil, err
+		}
+
+		v.fetchBase(ctx, children)
+		return children, nil
 	})
 }
 

@@ -123,7 +123,10 @@ func (s *sharer) report(ctx context.Context) (_ []imageshare.LocalCopy, orders *
 	req := &imageshare.CopyReport{
 		NodeID: s.cfg.NodeID, ClusterID: s.cfg.ClusterID(), Room: s.store.SpareRoom(), Failed: s.recentFailures(),
 	}
+	room := imageshare.MaxLayers
 	for _, c := range s.copies {
+		c.Layers = c.Layers[:min(len(c.Layers), room)]
+		room -= len(c.Layers)
 		req.Copies = append(req.Copies, c.ImageCopy)
 	}
 	err = s.askLeader(ctx, func(ctx context.Context, peer *api.Client) (err error) {

@@ -46,8 +46,8 @@ type report struct {
 
 // claimKey includes the tenant, so that one tenant's slow pull does not delay another's.
 type claimKey struct {
-	use        imageshare.ImageUse
-	site, arch string
+	use              imageshare.ImageUse
+	site, arch, pool string
 }
 
 type claim struct {
@@ -156,24 +156,35 @@ func (d *Directory) Locate(snap *state.Snapshot, q *imageshare.SourceQuery, now 
 	if q.Tag != nil && to != nil {
 		return &imageshare.ImageSources{Pinned: d.pinTag(snap, q, to, now)}
 	}
-	if !d.demands.byUse[q.Use].allows(to) {
+
+	image := imageshare.ImageUse{Name: q.Use.Name, Tenant: q.Use.Tenant}
+	if !d.demands.byUse[image].allows(to) {
 		d.demands.update(snap) // the job may be new
 	}
-	if !d.demands.byUse[q.Use].allows(to) {
+	if !d.demands.byUse[image].allows(to) {
 		return &imageshare.ImageSources{}
 	}
+	if q.Use != image {
+		return d.locateLayer(snap, q, to, now)
+	}
 
-	out := &imageshare.ImageSources{Holders: d.sources(snap, q.Use, to), Incomplete: !d.complete}
-	key := claimKey{q.Use, to.Site, archOf(to)}
+	return &imageshare.ImageSources{
+		Holders: d.sources(snap, image, to), Incomplete: !d.complete,
+		Claimant: d.applyClaim(claimKey{use: image, site: to.Site, arch: archOf(to)}, q, now),
+	}
+}
+
+// applyClaim applies a query's claim action, unless it returns another node that has the claim.
+func (d *Directory) applyClaim(key claimKey, q *imageshare.SourceQuery, now time.Time) (claimant string) {
 	switch c, claimed := d.claims[key]; {
-	case claimed && c.nodeID != to.ID:
-		out.Claimant = c.nodeID
+	case claimed && c.nodeID != q.NodeID:
+		return c.nodeID
 	case q.Claim == imageshare.Acquire:
-		d.claims[key] = claim{to.ID, now.Add(imageshare.ClaimTTL)}
+		d.claims[key] = claim{q.NodeID, now.Add(imageshare.ClaimTTL)}
 	case q.Claim == imageshare.Release:
 		delete(d.claims, key)
 	}
-	return out
+	return ""
 }
 
 func grants(c imageshare.ImageCopy, tenant string) bool {
@@ -209,7 +220,7 @@ func (d *Directory) sources(snap *state.Snapshot, use imageshare.ImageUse, to *s
 			grant = imageshare.EveryTenant
 		}
 
-		c.Tenants, c.Tag = []string{grant}, ""
+		c.Tenants, c.Tag, c.Layers = []string{grant}, "", nil
 		out = append(out, imageshare.CopyHolder{
 			NodeID: n.ID, Name: n.Name, Addr: n.PeerAddr, Remote: n.Site != to.Site, Copy: c,
 		})
