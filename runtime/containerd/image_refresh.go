@@ -3,6 +3,8 @@ package containerd
 import (
 	"context"
 	"time"
+
+	"github.com/drover-io/drover/internal/pause"
 )
 
 // refreshTimeout is how long a task with a usable local image waits for the registry to resolve its tag.
@@ -17,4 +19,15 @@ func (s *transferSet) limitRefresh(ctx context.Context, name string) (limited co
 		}
 	})
 	return ctx, func() { timer.Stop(); cancel() }
+}
+
+// waitStalled returns when ctx is done, or a download has received nothing for claimStall.
+func waitStalled(ctx context.Context, progress func() (done, total int64)) {
+	for before, _ := progress(); pause.For(ctx, claimStall) == nil; {
+		done, total := progress()
+		if done == before && done < total {
+			return
+		}
+		before = done
+	}
 }

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -24,6 +25,27 @@ func TestRefreshWaitsOnlyForDownload(t *testing.T) {
 				t.Errorf("%s: waits = %t", name, waits)
 			}
 			stop()
+		}
+	})
+}
+
+func TestOnlyAnIdleDownloadIsStalled(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		for name, tt := range map[string]struct {
+			done, step int64
+			want       time.Duration
+		}{"hanging": {1, 0, claimStall}, "slow": {1, 1, time.Hour}, "unpacking": {1000, 0, time.Hour}} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			start := time.Now()
+			waitStalled(ctx, func() (done, total int64) {
+				tt.done += tt.step
+				return tt.done, 1000
+			})
+			cancel()
+
+			if got := time.Since(start); got != tt.want {
+				t.Errorf("%s: waited for %s, want %s", name, got, tt.want)
+			}
 		}
 	})
 }

@@ -100,8 +100,16 @@ func watchForSpare(ctx context.Context, ask func(context.Context) string) (_ con
 func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference.Named, o taskconfig.Options,
 	pinned string, cached digest.Digest) (client.Image, error) {
 	tag := imageshare.ImageUse{Name: named.String(), Tenant: o.ImageUser.Tenant}
-	limited, stop := d.pulls.limitRefresh(ctx, ownedName(tag.Name, pullOwner(ctx, o)))
+	name := ownedName(tag.Name, pullOwner(ctx, o))
+	limited, stop := d.pulls.limitRefresh(ctx, name)
 	defer stop()
+	go func() { // ends with limited
+		defer stop()
+		waitStalled(limited, func() (done, total int64) {
+			return cmp.Or(d.pulls.find(name), &transfer{}).progress(limited, s)
+		})
+	}()
+
 	img, err := d.pullShared(limited, s, named, o)
 	if err == nil || ctx.Err() != nil {
 		return img, err
