@@ -78,11 +78,6 @@ func isRestart(snap *state.Snapshot, start imageshare.Start) bool {
 
 // isResuming reports whether a job was stopped and run again, and has started no task with the tag since.
 func isResuming(snap *state.Snapshot, v *state.Job, tag string) bool {
-	current := snap.Job(v.Namespace, v.ID)
-	if current == nil || current.Version != v.Version {
-		return false
-	}
-
 	users := startedWith(snap, v, tag)
 	if len(users) > 0 { // this also holds while it is still stopping, and after scaling has created a version
 		last := slices.MaxFunc(users, func(a, b *state.Alloc) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
@@ -91,7 +86,12 @@ func isResuming(snap *state.Snapshot, v *state.Job, tag string) bool {
 		}
 	}
 
-	return current.JobModifyIndex != v.JobModifyIndex && !slices.ContainsFunc(users, func(a *state.Alloc) bool {
+	current := snap.Job(v.Namespace, v.ID)
+	if current == nil || current.Version != v.Version || current.JobModifyIndex == v.JobModifyIndex {
+		return false
+	}
+
+	return !slices.ContainsFunc(users, func(a *state.Alloc) bool {
 		exited := a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed
 		stoppedBefore := a.CreateIndex < current.JobModifyIndex && exited
 		lostBefore := a.ModifyIndex < current.JobModifyIndex && !a.IsToRun()

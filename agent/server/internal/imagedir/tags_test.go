@@ -254,7 +254,9 @@ func TestScalingDoesNotMakeResumingAFailover(t *testing.T) {
 	scaled := newTagFixture(t).Job
 	scaled.TaskGroups[0].Count++
 	f.apply(state.RegisterJob{Job: scaled, Scales: true})
-	if hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID, Version: 1}, tag) {
-		t.Error("the job may start with the recorded build")
+	for version := range uint64(2) { // a pull may have begun before
+		if hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID, Version: version}, tag) {
+			t.Errorf("version %d may start with the recorded build", version)
+		}
 	}
 }
