@@ -54,6 +54,8 @@ func (p *pass) holdSingletons(out *outcome, g *groupOutcome) {
 		case a == r.stopping:
 			g.fitsInPlaceOf(r.spec, a)
 			g.awaitingStop = append(g.awaitingStop, r)
+		case a == r.stop && r.kind == requestOutdated && !p.stopHelps(g, r.replacement(), true):
+			g.unplaced = append(g.unplaced, r)
 		case a == r.stop && r.kind == requestOutdated:
 			g.stopFirst = append(g.stopFirst, r)
 			p.builder.stop(d.job, []stop{{a, r.description}})

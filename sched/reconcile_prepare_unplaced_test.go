@@ -150,3 +150,23 @@ func TestSuccessorThatMustPreempt(t *testing.T) {
 	w.wantToRun(before)
 	w.wantPlacedAsPrepared(w.respondTo("two", state.PreparationStatus{Ready: true}))
 }
+
+func TestSingletonOutlastsAnUpdateThatFitsNowhere(t *testing.T) {
+	for _, parallel := range []int{0, 1} {
+		w := newPreparingWorld(t, func(_ *state.Job, g *state.TaskGroup) {
+			g.Singleton, g.Update.MaxParallel = true, parallel
+		})
+		before := w.toRun()
+
+		next := w.renamed("web", "web")
+		next.TaskGroups = slices.Clone(next.TaskGroups)
+		g := &next.TaskGroups[0]
+		g.Tasks = slices.Clone(g.Tasks)
+		g.Tasks[0].Resources.MemoryMB = 100_000
+		w.prune("", next)
+
+		w.respondTo("web", state.PreparationStatus{Ready: true})
+		w.wantToRun(before)
+		w.wantSummary("web", "cannot be placed")
+	}
+}
