@@ -190,7 +190,7 @@ func (w *waiter) reached(t groupProgress, o outcome, allocs []api.AllocListItem)
 	case "running":
 		return t.Running+t.Stabilizing+t.Complete+t.Queued >= t.Wanted
 	case "healthy":
-		if w.unproven() {
+		if t.Wanted > 0 && w.unproven() {
 			return false
 		}
 		return o == outcomeReady || t.batch && t.Running+t.Complete+t.Queued >= t.Wanted && t.Failed+t.Stopping == 0

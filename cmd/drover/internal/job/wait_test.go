@@ -13,12 +13,12 @@ func TestWaitForHealthyFollowsTheDeployment(t *testing.T) {
 	job := &state.Job{Type: state.JobTypeService, Rollout: &state.Rollout{Status: state.RolloutRunning}}
 	app := &cli.App{Getenv: func(string) string { return "" }}
 	w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{app: app, job: job}}, goal: "healthy"}
-	if w.reached(groupProgress{}, outcomeReady, nil) {
+	if w.reached(groupProgress{Wanted: 1}, outcomeReady, nil) {
 		t.Error("the job is healthy while its deployment runs")
 	}
 
 	job.Rollout.Status, job.Cause = state.RolloutSuccessful, cause.AutoReverted
-	if !w.reached(groupProgress{}, outcomeReady, nil) || w.unattainable() != "" {
+	if !w.reached(groupProgress{Wanted: 1}, outcomeReady, nil) || w.unattainable() != "" {
 		t.Error("the job is not healthy after an earlier rollback")
 	}
 
@@ -37,7 +37,7 @@ func TestWaitForHealthyNeedsAProvenVersion(t *testing.T) {
 	} {
 		job := &state.Job{Type: state.JobTypeService, Rollout: rollout}
 		w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{job: job}}, goal: "healthy"}
-		if got := w.reached(groupProgress{}, outcomeReady, nil); got != want {
+		if got := w.reached(groupProgress{Wanted: 1}, outcomeReady, nil); got != want {
 			t.Errorf("with the deployment %+v, healthy is %t, want %t", rollout, got, want)
 		}
 	}
@@ -52,7 +52,7 @@ func TestWaitForHealthyDoesNotWaitForAUser(t *testing.T) {
 			allocs := []api.AllocListItem{{OnProbation: crashed}}
 			watcher := &jobWatcher{job: &state.Job{Rollout: rollout}, allocs: allocs}
 			w := waiter{versionMonitor: versionMonitor{jobWatcher: watcher}, goal: "healthy"}
-			if got := w.reached(groupProgress{}, outcomeReady, w.allocs); got == crashed {
+			if got := w.reached(groupProgress{Wanted: 1}, outcomeReady, w.allocs); got == crashed {
 				t.Errorf("with the deployment %+v and crashed = %t, healthy is %t", rollout, crashed, got)
 			}
 		}
@@ -69,5 +69,13 @@ func TestNextRegionWaitsForTheFirstDeployment(t *testing.T) {
 	job.Rollout.Status = state.RolloutSuccessful
 	if m.deploymentOutcome(outcomeReady) != outcomeReady {
 		t.Error("the region is not done after its deployment")
+	}
+}
+
+func TestJobWithoutReplicasIsHealthyAfterAFailedDeployment(t *testing.T) {
+	job := &state.Job{Rollout: &state.Rollout{Status: state.RolloutFailed}}
+	w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{job: job}}, goal: "healthy"}
+	if !w.reached(groupProgress{}, outcomeReady, nil) {
+		t.Error("it waits for allocations that will never exist")
 	}
 }
