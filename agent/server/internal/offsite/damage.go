@@ -220,7 +220,10 @@ func (s *Service) inspect(ctx context.Context, l *location, repository, parent s
 	}
 
 	if _, err := l.store.Size(ctx, path.Join(repository, "config")); errors.Is(err, fs.ErrNotExist) {
-		return l.exclusively(ctx, repository, (*restic.Repository).Init)
+		if err := l.exclusively(ctx, repository, (*restic.Repository).Init); err != nil {
+			return err
+		}
+		return s.setSuspect(ctx, l, repository, false)
 	}
 	if _, err := l.masterKey(ctx, repository); err != nil {
 		return err

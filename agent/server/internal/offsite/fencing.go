@@ -2,43 +2,53 @@ package offsite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
+	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/internal/pause"
 )
 
 const (
 	// deletionLease is how long a cluster may delete an object after it has asked for the marker.
 	deletionLease = 15 * time.Second
-	// TakeoverDelay outlasts the former writer's lease, and a request that it sent at the last moment.
-	TakeoverDelay = deletionLease + 5*time.Second
+	// FencingDelay outlasts a former writer's lease, and a request that it sent at the last moment.
+	FencingDelay = deletionLease + 5*time.Second
 )
 
-// fencingDelay returns how long the deletions of a former writer may still arrive. A backup must not start before:
-// restic would reuse data whose index is about to be deleted.
-func (s *Service) fencingDelay(settings state.BackupSettings) time.Duration {
-	if len(settings.Verification.Suspects) == 0 { // a takeover makes every repository suspect
-		return 0
-	}
+// fence delays operations while deletions may still arrive at the location: after a takeover, a change of leader, or a
+// deletion without a response. restic would reuse data whose index is about to be deleted.
+type fence struct {
+	delay time.Duration
+	until atomic.Pointer[time.Time]
+}
 
-	elapsed := s.cfg.Clock().Sub(time.Unix(0, settings.Since))
-	return max(0, s.cfg.TakeoverDelay-max(0, elapsed))
+func (f *fence) restart() { f.until.Store(new(time.Now().Add(f.delay))) }
+
+func (f *fence) wait(ctx context.Context) error {
+	for until := f.until.Load(); until != nil && time.Until(*until) > 0; until = f.until.Load() {
+		if err := pause.For(ctx, time.Until(*until)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // whileWriter returns a location that checks the marker before it deletes an object or adds an index. Repositories have
 // no locks, and a cluster that has just taken over may use what looks unused here, or prune what looks new.
 func (l *location) whileWriter() *location {
-	return l.through(fenced{Store: l.store, check: l.checkMarker})
+	return l.through(fenced{Store: l.store, check: l.checkMarker, fence: l.fence})
 }
 
 type fenced struct {
 	store.Store
 	check func(context.Context) error
+	fence *fence
 }
 
 // Put implements store.Store.
@@ -60,5 +70,10 @@ func (s fenced) Remove(ctx context.Context, name string) error {
 	if err := errs.First(s.check(ctx), context.Cause(ctx)); err != nil { // a directory ignores ctx
 		return err
 	}
-	return s.Store.Remove(ctx, name)
+
+	err := s.Store.Remove(ctx, name)
+	if err != nil && (ctx.Err() != nil || errors.Is(err, store.ErrUnreachable)) {
+		s.fence.restart()
+	}
+	return err
 }

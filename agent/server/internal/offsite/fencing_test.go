@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,7 +16,7 @@ func TestDeletionIsNotSentAfterItsLease(t *testing.T) {
 	c := newStubbedCluster(t)
 	c.ok(store.Write(t.Context(), c.directory(), "object", []byte("needed")))
 
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		stalled := fenced{Store: c.directory(), check: func(context.Context) error {
 			time.Sleep(deletionLease + time.Second)
 			return nil
@@ -30,23 +30,43 @@ func TestDeletionIsNotSentAfterItsLease(t *testing.T) {
 	c.ok(err)
 }
 
-func TestOperationWaitsForTheFormerWriter(t *testing.T) {
+// unansweredRemovals is a store whose deletions get no response.
+type unansweredRemovals struct{ store.Store }
+
+func (unansweredRemovals) Remove(ctx context.Context, _ string) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestOperationWaitsForEarlierDeletions(t *testing.T) {
 	for name, tc := range map[string]struct {
-		suspects      []string
-		elapsed, want time.Duration
+		before func(*stubbedCluster, *location)
+		want   time.Duration
 	}{
-		"new location":   {nil, 0, 0},
-		"takeover":       {[]string{clusterRepository}, time.Second, TakeoverDelay - time.Second},
-		"old takeover":   {[]string{clusterRepository}, time.Hour, 0},
-		"clock set back": {[]string{clusterRepository}, -time.Hour, TakeoverDelay},
+		"deletion": {func(c *stubbedCluster, l *location) {
+			c.ok(l.whileWriter().store.Remove(c.t.Context(), "object"))
+		}, 0},
+		"unanswered deletion": {func(c *stubbedCluster, l *location) {
+			c.fails(l.through(unansweredRemovals{l.store}).whileWriter().store.Remove(c.t.Context(), "x"), "deadline")
+		}, FencingDelay},
+		"takeover": {func(c *stubbedCluster, l *location) {
+			c.ok(l.takeOver(c.t.Context(), &l.settings))
+			time.Sleep(time.Second)
+		}, FencingDelay - time.Second},
+		"new leader": {func(c *stubbedCluster, _ *location) {
+			c.cfg.FencingDelay = FencingDelay
+			c.Service = New(c.cfg)
+		}, FencingDelay},
 	} {
 		c := newStubbedCluster(t)
-		c.cfg.TakeoverDelay = TakeoverDelay
-		c.edit(func(s *state.BackupSettings) {
-			s.Since, s.Verification.Suspects = c.cfg.Clock().Add(-tc.elapsed).UnixNano(), tc.suspects
-		})
+		c.fence.delay = FencingDelay
+		l, err := c.open(c.snap())
+		c.ok(err)
 
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
+			c.t = t
+			tc.before(c, l)
+
 			start, waited := time.Now(), time.Duration(-1)
 			err := c.perform(t.Context(), opBackup, func(context.Context, *location) error {
 				waited = time.Since(start)
@@ -61,13 +81,13 @@ func TestOperationWaitsForTheFormerWriter(t *testing.T) {
 
 func TestPendingTakeoverWaitsAfterItsMarker(t *testing.T) {
 	c := newStubbedCluster(t)
-	c.cfg.TakeoverDelay = TakeoverDelay
+	c.fence.delay = FencingDelay
 	c.ok(store.RevokeMarker(t.Context(), c.directory()))
 	c.edit(func(s *state.BackupSettings) { s.Writer, s.MarkerPending = "own", true })
 	l, err := c.open(c.snap())
 	c.ok(err)
 
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), deletionLease)
 		defer cancel()
 		if err := c.checkWriter(ctx, l); !errors.Is(err, context.DeadlineExceeded) {

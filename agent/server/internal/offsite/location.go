@@ -38,6 +38,7 @@ type location struct {
 	seed      []byte
 	code      string // opens the cluster's repository
 	limit     *rest.Limit
+	fence     *fence
 	level     int
 	keys      *sync.Map // a restic.MasterKey by repository
 	tempDir   string
@@ -73,7 +74,7 @@ func (s *Service) openWith(snap *state.Snapshot, settings state.BackupSettings,
 		return nil, fmt.Errorf("decrypt the backup settings: %w", err)
 	}
 
-	l := &location{settings: settings, clusterID: snap.ClusterID(), seed: seed, code: string(code),
+	l := &location{settings: settings, clusterID: snap.ClusterID(), seed: seed, code: string(code), fence: &s.fence,
 		limit: &s.limit, level: snap.Level(), keys: new(sync.Map), tempDir: s.cfg.Dir, newAccessKey: newAccessKey}
 	l.store, err = store.Open(cfg)
 	return l, err

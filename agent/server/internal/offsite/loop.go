@@ -203,8 +203,8 @@ func (s *Service) perform(term context.Context, operation string, work func(cont
 
 	s.applyLimit()
 	l, err := s.open(snap)
-	if delay := s.fencingDelay(snap.BackupSettings()); err == nil && delay > 0 {
-		err = pause.For(ctx, delay)
+	if err == nil {
+		err = s.fence.wait(ctx)
 	}
 	if err == nil {
 		err = s.checkWriter(ctx, l)

@@ -30,7 +30,7 @@ type Config struct {
 	Conditions *condition.Set
 	Orphans    func(*state.Snapshot) []api.OrphanedImage // lists the pool images that belong to no volume
 
-	TakeoverDelay time.Duration // from a takeover to the first write
+	FencingDelay time.Duration // how long a deletion may take effect after it was allowed
 }
 
 // Service performs the leader's work at the backup location. It is safe for concurrent use.
@@ -39,6 +39,7 @@ type Service struct {
 	grants  sync.Map // a *grant by its secret
 	pruning pruneGate
 	limit   rest.Limit
+	fence   fence
 
 	comparisons comparisons
 
@@ -57,9 +58,14 @@ type Service struct {
 
 // New returns a Service, which works once Run is called.
 func New(cfg Config) *Service {
-	return &Service{
+	s := &Service{
 		cfg: cfg, failures: map[string]failure{}, stopped: make(chan struct{}),
 		creates:  make(chan chan outcome[*state.Backup]),
 		verifies: make(chan chan outcome[state.BackupVerification]),
+		fence:    fence{delay: cfg.FencingDelay},
 	}
+	if writes(cfg.Store.Snapshot().BackupSettings()) { // the previous leader may have been pruning
+		s.fence.restart()
+	}
+	return s
 }

@@ -109,9 +109,8 @@ func (s *Service) Resume(ctx context.Context) error {
 		if next.Paused { // the original keeps its ID when it takes the location back
 			next.Writer = backupmanifest.Successor(next.Writer)
 		}
-		err = l.takeOver(ctx, next)
-		next.Paused, next.Since = false, s.cfg.Clock().UnixNano() // fencingDelay counts from the new marker
-		return err
+		next.Paused, next.Since = false, s.cfg.Clock().UnixNano()
+		return l.takeOver(ctx, next)
 	})
 	if err == nil && resumed != nil {
 		s.startAt(ctx, resumed)

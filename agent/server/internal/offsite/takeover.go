@@ -6,13 +6,14 @@ import (
 
 	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
 // takeOver makes this cluster the location's writer. If its marker does not fit, it revokes the old one. That stops the
 // former writer just as well: it completes no backup that could rely on the data that this cluster then prunes.
 func (l *location) takeOver(ctx context.Context, next *state.BackupSettings) error {
+	defer l.fence.restart()
+
 	err := l.writeMarker(ctx, next.Writer)
 	next.MarkerPending = errors.Is(err, store.ErrFull) && l.level >= feature.BackupRepair
 	if next.MarkerPending {
@@ -37,8 +38,8 @@ func (s *Service) finishTakeover(ctx context.Context, l *location) error {
 		if err := l.writeMarker(ctx, writer); err != nil {
 			return err
 		}
-		// Until now, another cluster with a pending marker was also allowed to delete.
-		if err := pause.For(ctx, s.cfg.TakeoverDelay); err != nil {
+		l.fence.restart() // until now, another cluster with a pending marker was also allowed to delete
+		if err := l.fence.wait(ctx); err != nil {
 			return err
 		}
 	}
