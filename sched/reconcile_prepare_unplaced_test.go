@@ -152,9 +152,9 @@ func TestSuccessorThatMustPreempt(t *testing.T) {
 }
 
 func TestSingletonOutlastsAnUpdateThatFitsNowhere(t *testing.T) {
-	for _, parallel := range []int{0, 1} {
+	for _, staysSingleton := range []bool{true, false} {
 		w := newPreparingWorld(t, func(_ *state.Job, g *state.TaskGroup) {
-			g.Singleton, g.Update.MaxParallel = true, parallel
+			g.Singleton, g.Update.MaxParallel = true, 0
 		})
 		before := w.toRun()
 
@@ -162,7 +162,7 @@ func TestSingletonOutlastsAnUpdateThatFitsNowhere(t *testing.T) {
 		next.TaskGroups = slices.Clone(next.TaskGroups)
 		g := &next.TaskGroups[0]
 		g.Tasks = slices.Clone(g.Tasks)
-		g.Tasks[0].Resources.MemoryMB = 100_000
+		g.Singleton, g.Tasks[0].Resources.MemoryMB = staysSingleton, 100_000
 		w.prune("", next)
 
 		w.respondTo("web", state.PreparationStatus{Ready: true})
