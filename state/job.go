@@ -65,7 +65,8 @@ type Job struct {
 	Runs                     *Runs             `json:",omitempty"` // set by the cluster
 
 	DependsOn []Dependency `json:",omitempty"` // dependencies of all groups
-	// StartIndex is the Raft index at which the job was last started, or 0 if it had no dependencies then.
+	// StartIndex is the Raft index at which the job was last started, or 0 if it had no dependencies then. From level
+	// 6 on, a start after a stop always sets it.
 	StartIndex uint64 `json:",omitempty"`
 
 	// Stack names the job's stack, until the job is purged or another stack applies it. Set by the cluster. From level

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Conditions of a Dependency.
@@ -163,7 +165,7 @@ func (t *tx) startIndex(old, j *Job) uint64 {
 	switch {
 	case old != nil && !old.Stop:
 		return old.StartIndex
-	case j.hasDependencies():
+	case j.hasDependencies(), old != nil && t.next.meta.Level >= feature.ImageSharing:
 		return t.index
 	}
 	return 0

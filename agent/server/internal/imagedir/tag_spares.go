@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
@@ -78,24 +77,13 @@ func isRestart(snap *state.Snapshot, start imageshare.Start) bool {
 
 // isResuming reports whether a job was stopped and run again, and has started no task with the tag since.
 func isResuming(snap *state.Snapshot, v *state.Job, tag string) bool {
-	users := startedWith(snap, v, tag)
-	if len(users) > 0 { // this also holds while it is still stopping, and after scaling has created a version
-		last := slices.MaxFunc(users, func(a, b *state.Alloc) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
-		if last.StopCause().Code == cause.JobStopped {
-			return true
-		}
-	}
-
 	current := snap.Job(v.Namespace, v.ID)
-	if current == nil || current.Version != v.Version || current.JobModifyIndex == v.JobModifyIndex {
+	if current == nil || current.StartIndex <= current.CreateIndex {
 		return false
 	}
 
-	return !slices.ContainsFunc(users, func(a *state.Alloc) bool {
-		exited := a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed
-		stoppedBefore := a.CreateIndex < current.JobModifyIndex && exited
-		lostBefore := a.ModifyIndex < current.JobModifyIndex && !a.IsToRun()
-		return !stoppedBefore && !lostBefore
+	return !slices.ContainsFunc(startedWith(snap, v, tag), func(a *state.Alloc) bool {
+		return a.CreateIndex > current.StartIndex || a.IsToRun()
 	})
 }
 

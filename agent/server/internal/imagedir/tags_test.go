@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
@@ -190,13 +189,14 @@ func TestRollbackHasRunButUpdateHasNot(t *testing.T) {
 		}
 	}
 
-	stop := state.StopJob{Namespace: "default", JobID: f.Job.ID}
-	f.apply(stop)
-	check("1", 0, false)
+	check("1", 0, true)
 	check("2", 1, false)
 	check("1", 2, true)
-	f.apply(stop)
+
+	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
 	check("1", 3, false)
+	check("2", 4, false)
+	check("1", 5, false) // nothing has started since the stop
 }
 
 func TestEarlierFailureDoesNotMakeResumingAFailover(t *testing.T) {
@@ -246,7 +246,6 @@ func TestScalingDoesNotMakeResumingAFailover(t *testing.T) {
 	f := newTagFixture(t)
 	f.Job.Rollout = &state.Rollout{Status: state.RolloutSuccessful}
 	statetest.Stopping(f.Cluster)
-	f.Alloc.DesiredCause = &state.StopCause{Code: cause.JobStopped}
 	f.snap = f.Snapshot()
 	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
 	f.apply(state.RegisterJob{Job: f.Job})
