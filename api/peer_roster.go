@@ -139,11 +139,25 @@ func (r *Roster) Hear(req *PollRequest, resp *PollResponse, now time.Time) error
 	r.since = resp.Index
 	if r.digest != resp.ToRun {
 		r.since = 0
+		if r.unfinished() == resp.ToRun {
+			return nil // finished allocations were deleted before a response could list them as terminal
+		}
 		return fmt.Errorf("at index %d: %w: the node has %d, the servers have %d", resp.Index, ErrRoster,
 			r.digest.Count,
 			resp.ToRun.Count)
 	}
 	return nil
+}
+
+// unfinished returns the digest of the assigned allocations that the node has not reported as terminal.
+func (r *Roster) unfinished() state.Digest {
+	digest := r.digest
+	for id, a := range r.assigned {
+		if a.terminal {
+			digest = digest.Without(id)
+		}
+	}
+	return digest
 }
 
 // applyFull applies the response to a full poll.
