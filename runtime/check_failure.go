@@ -77,6 +77,11 @@ func (p *diagnosingProbe) run(ctx context.Context) (status, output string, d dia
 	return status, output, d
 }
 
+// portExposer is implemented by drivers whose images declare the TCP ports that they serve.
+type portExposer interface {
+	ExposedPorts(ctx context.Context, id TaskID) ([]uint16, error)
+}
+
 // listeners returns where a task listens, or all running tasks if name is empty. It returns nil if that is unknown.
 func (a *alloc) listeners(ctx context.Context, name string) (tasks []listeners.Task) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
@@ -97,6 +102,9 @@ func (a *alloc) listeners(ctx context.Context, name string) (tasks []listeners.T
 		pids, err := driver.Processes(ctx, TaskID{AllocID: a.id, Task: t.Name})
 		if err == nil {
 			found.Addrs, err = listeners.Of(pids)
+		}
+		if images, ok := driver.(portExposer); ok && err == nil {
+			found.Exposed, err = images.ExposedPorts(ctx, TaskID{AllocID: a.id, Task: t.Name})
 		}
 		if err != nil {
 			a.log.Debug("cannot list the sockets of a task", "task", t.Name, "error", err)

@@ -1,23 +1,52 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/containerd/containerd/v2/pkg/oci"
 
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// lowestTCPPort returns the lowest TCP port among an image's ExposedPorts, such as "80/tcp", or 0.
-func lowestTCPPort(exposed map[string]struct{}) (lowest uint16) {
+// tcpPorts returns the TCP ports among an image's ExposedPorts, such as "80/tcp", in ascending order.
+func tcpPorts(exposed iter.Seq[string]) (ports []uint16) {
 	for text := range exposed {
-		n, err := strconv.ParseUint(strings.TrimSuffix(strings.ToLower(text), "/tcp"), 10, 16)
-		if lower := lowest == 0 || uint16(n) < lowest; err == nil && n > 0 && lower {
-			lowest = uint16(n)
+		if n, err := strconv.ParseUint(strings.TrimSuffix(strings.ToLower(text), "/tcp"), 10, 16); err == nil && n > 0 {
+			ports = append(ports, uint16(n))
 		}
 	}
-	return lowest
+	slices.Sort(ports)
+	return ports
+}
+
+// lowestTCPPort returns the first of tcpPorts, or 0.
+func lowestTCPPort(exposed map[string]struct{}) uint16 {
+	return cmp.Or(tcpPorts(maps.Keys(exposed))...)
+}
+
+// exposedAnnotation lists the ExposedPorts of a container's image, separated by spaces.
+const exposedAnnotation = "io.drover.exposed-ports"
+
+// withExposedPorts records an image's TCP ports. A large range is cut off.
+func withExposedPorts(exposed map[string]struct{}) oci.SpecOpts {
+	const maxPorts = 256
+	ports := tcpPorts(maps.Keys(exposed))
+	text := strings.Trim(fmt.Sprint(ports[:min(len(ports), maxPorts)]), "[]")
+	return oci.WithAnnotations(map[string]string{exposedAnnotation: text})
+}
+
+// ExposedPorts returns the TCP ports that the image of a running task exposes.
+func (d *Driver) ExposedPorts(ctx context.Context, id runtime.TaskID) ([]uint16, error) {
+	text, err := d.annotation(ctx, id, exposedAnnotation)
+	return tcpPorts(strings.FieldsSeq(text)), err
 }
 
 // exposedPort returns the Started.ExposedPort of an existing container.

@@ -69,21 +69,26 @@ func healthCommand(config []byte) []string {
 
 // HealthCommand returns the command of the HEALTHCHECK in a running task's image, or nil if it has none.
 func (d *Driver) HealthCommand(ctx context.Context, id runtime.TaskID) (command []string, err error) {
-	s, ctx, err := d.session(ctx)
-	if err != nil {
-		return nil, err
-	}
-	container, err := s.LoadContainer(ctx, containerID(id))
-	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up container %s", containerID(id))
-	}
-	spec, err := container.Spec(ctx)
-	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up container %s", containerID(id))
-	}
-
-	if text := spec.Annotations[healthAnnotation]; text != "" {
+	text, err := d.annotation(ctx, id, healthAnnotation)
+	if text != "" {
 		err = json.Unmarshal([]byte(text), &command)
 	}
 	return command, err
+}
+
+// annotation returns an annotation of a task's container, or "".
+func (d *Driver) annotation(ctx context.Context, id runtime.TaskID, key string) (string, error) {
+	s, ctx, err := d.session(ctx)
+	if err != nil {
+		return "", err
+	}
+	container, err := s.LoadContainer(ctx, containerID(id))
+	if err != nil {
+		return "", daemonerr.Wrap(err, "look up container %s", containerID(id))
+	}
+	spec, err := container.Spec(ctx)
+	if err != nil {
+		return "", daemonerr.Wrap(err, "look up container %s", containerID(id))
+	}
+	return spec.Annotations[key], nil
 }

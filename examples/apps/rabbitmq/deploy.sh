@@ -4,6 +4,5 @@
 #   drover var put nomad/jobs/rabbitmq RABBITMQ_DEFAULT_PASS="$PASSWORD"
 #   sh deploy.sh
 
-# RabbitMQ opens other ports long before 5672, which --fail-fast would take for a wrong --port.
 drover deploy rabbitmq:3 --name rabbitmq --port 5672 --memory 512 --volume /var/lib/rabbitmq \
-  --env RABBITMQ_DEFAULT_USER=app --secret RABBITMQ_DEFAULT_PASS --fail-fast=false
+  --env RABBITMQ_DEFAULT_USER=app --secret RABBITMQ_DEFAULT_PASS

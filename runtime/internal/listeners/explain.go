@@ -14,12 +14,14 @@ const maxListed = 5
 
 // Task holds the addresses on which a task listens.
 type Task struct {
-	Addrs []netip.AddrPort
-	Main  bool // it has no lifecycle block
+	Addrs   []netip.AddrPort
+	Main    bool     // it has no lifecycle block
+	Exposed []uint16 // the ports that its image declares
 }
 
 // Explain returns why a connection to target was refused although the tasks had these listeners, and how to fix it. It
-// returns nothing if the listeners do not explain it. A listener on one of the checked ports is known to be intended.
+// returns nothing if the listeners do not explain it. A listener on one of the checked ports is known to be intended,
+// and so is a target that the image exposes: RabbitMQ, for example, opens its other ports long before.
 func Explain(target netip.AddrPort, tasks []Task, checked []int) (cause.Code, string) {
 	var all, samePort []netip.AddrPort
 	unchecked := func(a netip.AddrPort) bool { return !slices.Contains(checked, int(a.Port())) }
@@ -27,7 +29,8 @@ func Explain(target netip.AddrPort, tasks []Task, checked []int) (cause.Code, st
 	for _, t := range tasks {
 		all = append(all, t.Addrs...)
 		decides := t.Main || len(tasks) == 1
-		mayBeStarting = mayBeStarting || decides && !slices.ContainsFunc(t.Addrs, unchecked)
+		exposed := slices.Contains(t.Exposed, target.Port())
+		mayBeStarting = mayBeStarting || exposed || decides && !slices.ContainsFunc(t.Addrs, unchecked)
 	}
 	for _, a := range all {
 		if a.Port() == target.Port() {

@@ -75,3 +75,16 @@ func TestExplain(t *testing.T) {
 		}
 	}
 }
+
+func TestExposedPortMayOpenLate(t *testing.T) {
+	tasks := []Task{{Addrs: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:4369")}, Exposed: []uint16{4369, 5672}}}
+	for target, want := range map[string]cause.Code{
+		"10.0.0.2:5672": cause.NotListening,
+		"10.0.0.2:5673": cause.ListensElsewhere,
+		"10.0.0.2:4369": cause.ListensElsewhere,
+	} {
+		if got, text := Explain(netip.MustParseAddrPort(target), tasks, nil); got != want {
+			t.Errorf("%s: got %s, %q; want %s", target, got, text, want)
+		}
+	}
+}
