@@ -262,6 +262,7 @@ func isZeroValue(v any) bool {
 // CheckNetwork rejects sysctls that would change the node's network. ownNetwork reports whether the task runs in its
 // allocation's own network namespace.
 func (o *Options) CheckNetwork(ownNetwork bool) (problems []Problem) {
+	ownNetwork = ownNetwork && o.NetworkMode != "host"
 	for _, name := range slices.Sorted(maps.Keys(o.Sysctl)) {
 		if strings.HasPrefix(name, "net.") && !ownNetwork && o.NetworkMode != "none" {
 			problems = append(problems, Problem{Key: "sysctl", Text: name + " would change the node's network, which " +

@@ -389,6 +389,14 @@ func TestDockerDriverKeys(t *testing.T) {
 	}
 }
 
+// A network_mode with an expression is known only on the node, where the allocation then has its own network.
+func TestTaskInTheNodesNetworkSetsNoSysctl(t *testing.T) {
+	o := Options{NetworkMode: "host", Sysctl: map[string]string{"net.core.somaxconn": "1"}}
+	if problems := o.CheckNetwork(true); len(problems) != 1 {
+		t.Errorf("got %v, want one problem", problems)
+	}
+}
+
 // TestCheckConfigOwnNetwork checks that a task in its own network namespace may set net.* sysctls, and that an unknown
 // port label is then only a warning.
 func TestCheckConfigOwnNetwork(t *testing.T) {
