@@ -16,6 +16,9 @@ services:
     volumes:
       - data:/data # a named volume, which keeps the allocation on its node
     tmpfs: /scratch:size=1m
+    healthcheck:
+      test: [CMD, hello, check, "127.0.0.1:8123"] # becomes a readiness probe, which runs in the container
+      interval: 2s
     ulimits:
       nofile: 4096
     stop_grace_period: 2s
@@ -23,7 +26,7 @@ services:
     deploy:
       resources:
         limits:
-          cpus: "0.05"
+          cpus: "0.5"
           memory: 48M
       update_config:
         monitor: 1s

@@ -11,4 +11,6 @@
 //	HELLO_MEMORY   MiB of memory to fill at the start; default none
 //	HELLO_WORK     serve one request at a time and take this long for each, such as 50ms; default no limit
 //	HELLO_TICK     print "line N" at this interval, such as 50ms; default never
+//
+// `hello check ADDRESS` is a health check for its image, which has no curl. It fails unless that server responds.
 package main
