@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -35,6 +37,14 @@ func sysctls(spec runtime.TaskSpec, o taskconfig.Options) map[string]string {
 
 	maps.Copy(all, o.Sysctl)
 	return all
+}
+
+// tmpfsWithImageMode returns a writable tmpfs to which runc gives the mode of the directory that it covers, or 1777 if
+// the image has none.
+func tmpfsWithImageMode(m taskconfig.MountOption) specs.Mount {
+	mount := tmpfs(m, "rw")
+	mount.Options = slices.DeleteFunc(mount.Options, func(o string) bool { return strings.HasPrefix(o, "mode=") })
+	return mount
 }
 
 // stageWritableEtc replaces the mounts of etcFiles with writable copies. The copies are in a small tmpfs, because no

@@ -36,7 +36,12 @@ func (d *Driver) withImageFiles(spec runtime.TaskSpec, imageUser string, o taskc
 			return err
 		}
 
-		err = d.withRootFS(cc.ID, mounts, false, func(root string) error {
+		err = d.withRootFS(cc.ID, mounts, o.DockerDefaults, func(root string) error {
+			if o.DockerDefaults {
+				if err := adaptRootFS(root, s.Process.Capabilities.Bounding, s.Mounts); err != nil {
+					return err
+				}
+			}
 			if err := checkMountTargets(root, s.Mounts); err != nil {
 				return err
 			}

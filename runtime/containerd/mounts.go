@@ -68,6 +68,11 @@ func (d *Driver) jobMounts(s *session, id string, spec runtime.TaskSpec,
 		return nil, err
 	}
 	for i, m := range o.AllMounts() {
+		if o.DockerDefaults && m.Type == taskconfig.MountTmpfs && m.Mode == 0 && !m.ReadOnly {
+			list = append(list, tmpfsWithImageMode(m))
+			continue
+		}
+
 		resolved, err := d.jobMount(s, id, i, spec, m)
 		if err != nil {
 			return nil, fmt.Errorf("config.%s: %w", m.Key, err)

@@ -189,7 +189,7 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.S
 		opts = append(opts, oci.WithRlimit(u.Spec()))
 	}
 	if o.ShmSize > 0 && o.IPCMode != "host" {
-		opts = append(opts, oci.WithDevShmSize(max(1, o.ShmSize>>10)))
+		opts = append(opts, oci.WithDevShmSize((o.ShmSize-1)>>10+1))
 	}
 	return opts
 }

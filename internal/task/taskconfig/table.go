@@ -46,7 +46,8 @@ func programOptions() []optionEntry {
 		{"init", "true or false", "false", "", "Run a small init as PID 1, which forwards signals and reaps orphaned processes", `init = true`,
 			func(o *Options) reader { return into(&o.Init, values.Bool) }},
 		{"docker_defaults", "true or false", "false", "", "As in Docker: HOSTNAME is set; /etc/hosts, /etc/hostname " +
-			"and /etc/resolv.conf are writable copies; any user can ping, except in the node's network; and a user " +
+			"and /etc/resolv.conf are writable copies; /.dockerenv and /etc/mtab exist; a tmpfs has the mode of the " +
+			"image's directory by default; any user can ping, except in the node's network; and a user " +
 			"with a group, such as 1000:1000, gets no further groups from the image", `docker_defaults = true`,
 			func(o *Options) reader { return into(&o.DockerDefaults, values.Bool) }},
 	}
