@@ -20,6 +20,12 @@ type IngressRoute struct {
 	Sleeping    bool     `json:",omitempty"` // the service is scaled to zero, and a request wakes it
 	Inactive    bool     `json:",omitempty"` // a TCP or UDP router that may not have its port; see Why
 	NoPort      bool     `json:",omitempty"` // its backends are ready, but have no port; see Why
+	Jobs        []string `json:",omitempty"` // the jobs that declare it, if several provide the service
+}
+
+// BelongsTo reports whether a route is one of a job that provides its service.
+func (r *IngressRoute) BelongsTo(job string) bool {
+	return len(r.Jobs) == 0 || slices.Contains(r.Jobs, job)
 }
 
 // Closed returns the reason why the route rejects all requests, or "" if it does not.
@@ -79,6 +85,7 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 	all := r.routes(row, offers)
 	ready := map[string]readiness{"": r.snap.readiness(row, offers)}
 	denied := r.snap.ingressDenied(ServiceKey{row.Namespace, row.Name}, offers)
+	jobs := all.declaringJobs(row)
 	for _, route := range all.routes {
 		if ready[route.to] == nil {
 			target := r.snap.ServiceName(row.Namespace, route.to)
@@ -86,6 +93,7 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 		}
 		entry := IngressRoute{Namespace: row.Namespace, ServiceName: cmp.Or(route.to, row.Name), Route: route.Route,
 			Serving: ready[route.to].count(func(e *Endpoint) bool { return e.Serves(&route.Route) })}
+		entry.Jobs = jobs[[2]string{route.Rule, route.Entry}]
 		switch {
 		case route.unserved != "":
 			entry.Serving = 0
@@ -95,7 +103,7 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 			entry.Why = "the route only redirects"
 		case ready[route.to].lacksPort(&route.Route):
 			entry.NoPort = true
-			entry.Why = "the service has no port and its image exposes none; set the service's port, or the label " +
+			entry.Why = "the service has no port and gets none from its image; set the service's port, or the label " +
 				"traefik.http.services.NAME.loadbalancer.server.port"
 		case entry.Serving == 0 && r.snap.ServiceSleeps(ServiceKey{row.Namespace, entry.ServiceName}):
 			entry.Sleeping = true
@@ -119,6 +127,18 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 		out[0].Ignored = all.ignored
 	}
 	return out
+}
+
+// declaringJobs returns IngressRoute.Jobs by rule and entry point.
+func (s serviceRoutes) declaringJobs(row *ServiceName) map[[2]string][]string {
+	jobs := map[[2]string][]string{}
+	for _, route := range s.routes {
+		k := [2]string{route.Rule, route.Entry}
+		if len(row.Jobs) > 1 && route.to == "" && !inSorted(jobs[k], route.job) {
+			jobs[k] = append(jobs[k], route.job)
+		}
+	}
+	return jobs
 }
 
 // readiness counts the ready instances of a service, by the fields that routes select.
@@ -154,10 +174,16 @@ func (r *Routing) tcpRoutes(row *ServiceName, ports []NetPort, ready readiness) 
 			if def.Ingress == nil || def.Ingress.Port == 0 {
 				continue
 			}
-			if slices.ContainsFunc(out, func(o IngressRoute) bool { return o.TCP == def.Ingress.Port }) {
+			if i := slices.IndexFunc(out, func(o IngressRoute) bool { return o.TCP == def.Ingress.Port }); i >= 0 {
+				if !out[i].BelongsTo(id) {
+					out[i].Jobs = append(out[i].Jobs, id)
+				}
 				continue // several jobs share the port
 			}
 			entry := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: def.Ingress.Port}
+			if len(row.Jobs) > 1 {
+				entry.Jobs = []string{id}
+			}
 			if i := slices.IndexFunc(ports, func(p NetPort) bool { return p.Port == entry.TCP }); i >= 0 {
 				entry.Serving = ready.count(func(e *Endpoint) bool { return e.ServesPort(ports[i]) })
 			}

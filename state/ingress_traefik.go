@@ -49,7 +49,8 @@ type tagContext struct {
 // serviceRoute is a route that a service's ingress block or tags define.
 type serviceRoute struct {
 	Route
-	to string // target service; "" for the service itself
+	to  string // target service; "" for the service itself
+	job string // declares the route; set by Routing.routes
 
 	unserved string // why the route is not served on its entry point, in which case nodes do not receive it
 	command  string // adds the route's entry point, if that is missing

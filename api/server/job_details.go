@@ -28,7 +28,7 @@ func (c *call) addJobDetails(snap *state.Snapshot, items []api.JobListItem) {
 				continue
 			}
 			for _, r := range routing.ServiceRoutes(s, snap.Offers(s.Namespace, s.Name)) {
-				if !r.Route.SendsOn() && len(item.Routes) < maxJobDetails {
+				if r.BelongsTo(id) && !r.Route.SendsOn() && len(item.Routes) < maxJobDetails {
 					item.Routes = append(item.Routes, r)
 				}
 			}

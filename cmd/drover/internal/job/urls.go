@@ -56,7 +56,9 @@ func readURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job,
 	if err != nil {
 		return nil, err
 	}
-	routes = slices.DeleteFunc(routes, func(r state.IngressRoute) bool { return !provided[r.ServiceName] })
+	routes = slices.DeleteFunc(routes, func(r state.IngressRoute) bool {
+		return !provided[r.ServiceName] || !r.BelongsTo(job.ID)
+	})
 	for _, route := range routes {
 		if route.NoPort {
 			fmt.Fprintf(r.App.Err, "Warning: route %q of service %s is not being served: %s\n", route.Route.Rule,
