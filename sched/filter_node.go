@@ -69,8 +69,8 @@ func (agentFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	case n.node.Level >= feature.Docker:
 	case spec.group.DockerFeature() != "":
 		return []reason{oldAgent{spec.group.DockerFeature()}}
-	case spec.job.UsesVolumeDefaults(spec.group):
-		return []reason{oldAgent{"the volumes of a job that was created at level 6"}}
+	case spec.job.NeedsImageDefaults(spec.group):
+		return []reason{oldAgent{"the defaults of a job that was created at level 6"}}
 	case n.node.Level >= feature.Pods:
 	case spec.group.PodFeature() != "":
 		return []reason{oldAgent{spec.group.PodFeature()}}

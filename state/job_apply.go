@@ -183,7 +183,7 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 			return nil, err
 		}
 	}
-	t.scaleMessage = c.ScaleMessage
+	t.scaleMessage, t.jobSource = c.ScaleMessage, c.Submission
 	res := c.register(t, old)
 	t.putSubmission(res, c.Submission)
 	return res, nil
@@ -235,7 +235,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.ClearClusterFields()
 	j.Reason = truncate(spec.Reason, maxTextBytes)
 	j.SubmittedBy = t.actor
-	j.Defaults = t.next.defaultsFor(old, &j)
+	j.Defaults = t.next.defaultsFor(old, &j, t.jobSource)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1

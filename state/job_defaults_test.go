@@ -61,6 +61,7 @@ func TestDefaultHostname(t *testing.T) {
 		"requested by an older job": {func(j *Job, g *TaskGroup) {
 			j.Defaults, g.Tasks[0].Config["docker_defaults"] = 0, true
 		}, "shop-db-2"},
+		"docker_dns": {func(_ *Job, g *TaskGroup) { g.Networks = []Network{{DockerDNS: true}} }, "shop-db-3"},
 		"Kubernetes": {func(_ *Job, g *TaskGroup) {
 			g.Tasks[0].ExpandEnv, g.Tasks[0].Config["mount_task_dirs"] = new(bool), false
 		}, "aaaaaaaa"},
@@ -72,6 +73,59 @@ func TestDefaultHostname(t *testing.T) {
 		a := &Alloc{ID: "aaaaaaaa-1", Index: 2, AllocNode: &AllocNode{NodeID: "bbbbbbbb-1"}}
 		if got := j.DefaultHostname(g, a); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestEarlierConversionKeepsItsDefaults(t *testing.T) {
+	const heading = "# Converted from compose.yml by `drover convert`.\n"
+	for name, c := range map[string]struct {
+		source       string
+		option, want bool
+	}{
+		"earlier": {source: heading},
+		"current": {source: heading, option: true, want: true},
+		"written": {source: "# Our shop\n", want: true},
+	} {
+		h, j := storeWithPods(t), dockerDNSJob("a", 1)
+		node := podNode("n1")
+		node.Level = feature.ImageDefaults
+		h.must(RegisterNode{Node: node})
+
+		g := group(j)
+		g.Networks[0].DockerDNS, g.Tasks[0].Driver = false, "docker"
+		g.Services = []Service{{Name: "shop", Provider: "nomad", Tags: []string{"traefik.enable=true"}}}
+		if c.option {
+			g.Tasks[0].Config = map[string]any{"docker_defaults": true}
+		}
+		h.must(RegisterJob{Job: j, Submission: &Submission{Source: c.source, Format: FormatHCL}})
+
+		j = h.snap().Job("default", "a")
+		report := AllocReport{ID: h.place(j, 0, "n1", 20001).ID, Status: ClientRunning,
+			Tasks: map[string]TaskState{"server": {State: TaskRunning, ExposedPort: 80}}}
+		h.must(Report{Nodes: []NodeReport{{NodeID: "n1", Boot: 1, Seq: 1, Allocs: []AllocReport{report}}}})
+
+		if got := j.Defaults != 0; got != c.want {
+			t.Errorf("%s: the job has the defaults %d", name, j.Defaults)
+		}
+		if got := h.shopService().Endpoints[0].Port == 80; got != c.want {
+			t.Errorf("%s: the route uses the exposed port: %t", name, got)
+		}
+	}
+}
+
+func TestNeedsImageDefaults(t *testing.T) {
+	for name, task := range map[string]Task{
+		"plain":    {Templates: []Template{{DestPath: "local/a"}}},
+		"secret":   {Templates: []Template{{DestPath: "secrets/a"}}},
+		"identity": {Identities: []WorkloadIdentity{{}}},
+		"route":    {Services: []Service{{Tags: []string{"traefik.enable=true"}}}},
+	} {
+		task.Name, task.Driver = "c", "docker"
+		g, j := &TaskGroup{Tasks: []Task{task}}, &Job{Defaults: feature.ImageDefaults}
+
+		if got, old := j.NeedsImageDefaults(g), new(Job).NeedsImageDefaults(g); old || got != (name != "plain") {
+			t.Errorf("%s: %t in a new job, %t in an older one", name, got, old)
 		}
 	}
 }

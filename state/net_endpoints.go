@@ -19,6 +19,8 @@ type Offer struct {
 
 	written string     // the service's name before interpolation
 	cause   cause.Code // the code for Why
+
+	usesExposedPort bool // see Job.usesExposedPort
 }
 
 // Endpoints returns the allocations that are ready for a service, see Snapshot.Ready.
@@ -106,6 +108,9 @@ func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
 	for i := range defs.services {
 		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i], written: defs.services[i].Name}
 		s.interpolateOffer(&o)
+		if o.Service.PortLabel == "" {
+			o.usesExposedPort = s.JobVersion(a.Namespace, a.JobID, a.JobVersion).usesExposedPort(o.Group, o.Service)
+		}
 		if o.Why, o.cause = s.notRunning(a); o.Why == "" {
 			o.Why, o.cause = serviceNotReady(a, defs.group, o.Service, defs.checks)
 		}

@@ -8,7 +8,7 @@ import (
 // exposedPort returns the port of a service whose routes name none, or 0. Like Traefik, it picks the lowest TCP port
 // that the container exposes.
 func (o *Offer) exposedPort() int {
-	if o.Alloc == nil || o.Service.PortLabel != "" || !o.Service.routesWithoutPort() {
+	if !o.usesExposedPort {
 		return 0
 	}
 
@@ -26,6 +26,17 @@ func (o *Offer) exposedPort() int {
 		}
 	}
 	return lowest
+}
+
+// usesExposedPort reports whether a service takes its port from its image. One of an older job does not, because an
+// upgrade would otherwise publish what its routes have never reached. j may be nil.
+func (j *Job) usesExposedPort(g *TaskGroup, s *Service) bool {
+	if j == nil || s.PortLabel != "" || !s.routesWithoutPort() {
+		return false
+	}
+
+	t := g.Task(g.targetTask(s, nil))
+	return g.UsesDockerDNS() || t != nil && j.UsesImageDefaults(t)
 }
 
 // routesWithoutPort reports whether a service may have HTTP or TCP routes, and no tag sets their port.

@@ -19,7 +19,8 @@ type tx struct {
 	actor    string          // see By
 	isRetry  bool            // the command was already applied, see lookupResult
 
-	scaleMessage string // see RegisterJob
+	scaleMessage string      // see RegisterJob
+	jobSource    *Submission // of the job that is being registered, or nil
 
 	// Results that all jobs of an entry share, so that its cost is linear in their number.
 	acyclic map[groupRef]bool // see dependencyCycle; may be nil
