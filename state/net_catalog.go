@@ -96,6 +96,7 @@ func (b *catalogBuilder) addReplicas(all []NetAliases) {
 		for _, r := range a.Replicas {
 			b.start()
 			b.sum.numbers(r.Index, r.Number, len(r.Pods))
+			b.sum.texts(r.Hostnames...)
 			for _, p := range r.Pods {
 				b.sum.numbers(p.Node, p.Slot)
 			}

@@ -20,6 +20,8 @@ type NetReplica struct {
 	Number  int      `json:",omitempty"` // see ServiceAddr; 0 if it has no service IP
 	Pods    []NetPod `json:",omitempty"` // its allocations, by preference; several during an update
 	PerNode bool     `json:",omitempty"` // it belongs to a system job, so clients prefer their node's allocation
+
+	Hostnames []string `json:",omitempty"` // of each of Pods
 }
 
 // UsesDockerDNS reports whether the group sets Network.DockerDNS.
@@ -34,6 +36,10 @@ func (s *ServiceName) isReplica() bool { return strings.Contains(s.Name, "/") }
 // replicaNames returns the names of the rows that the job's replicas need, including those that the autoscaler may add.
 // It stops once they exceed maxReplicaAddresses.
 func (j *Job) replicaNames() (names []string) {
+	if j.ParentID != "" { // nothing limits the number of runs, so they could take all addresses
+		return nil
+	}
+
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		if !g.UsesDockerDNS() {
@@ -93,6 +99,7 @@ func (s *Snapshot) netReplicas(row *ServiceName, job string, offers []Offer) (ou
 
 		r := &out[len(out)-1]
 		r.Pods, r.PerNode = append(r.Pods, NetPod{s.Node(o.NodeID).Number, int(o.Slot)}), OnEveryNode(o.JobType)
+		r.Hostnames = append(r.Hostnames, s.hostname(o))
 	}
 	return out
 }

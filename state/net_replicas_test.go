@@ -49,6 +49,9 @@ func TestReplicaKeepsItsAddress(t *testing.T) {
 
 	old := h.place(j, 0, "n1", 20001)
 	want("[{1 2}]")
+	if got := last.Aliases[0].Replicas[0].Hostnames; !slices.Equal(got, []string{old.ID[:8]}) {
+		t.Errorf("the replica has the host names %q", got)
+	}
 	h.reportCheck(old, 2, TaskRunning, CheckPassing)
 	rec := record(j, []int{0}, []int{0}, 20002)
 	rec.Beside = []string{old.ID}
@@ -171,5 +174,47 @@ func TestOnePortForTwoProtocols(t *testing.T) {
 		if err := j.Validate(); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestRunsReserveNoReplicaAddresses(t *testing.T) {
+	run := dockerDNSJob("a/dispatch-1", 2)
+	run.ParentID = "a"
+	if got := run.replicaNames(); got != nil {
+		t.Errorf("a run reserves %v", got)
+	}
+}
+
+func TestAddressesRunOutAcrossNamespaces(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reserves all addresses")
+	}
+
+	h := storeWithPods(t)
+	for left := MaxServices - 1; left > 0; left -= maxReplicaAddresses { // the service itself has one
+		h.job(dockerDNSJob(fmt.Sprint("j", left), min(left, maxReplicaAddresses)))
+	}
+
+	h.job(served("same-namespace", 1))
+
+	j := served("other", 1)
+	j.Namespace = "other"
+	h.mustFail(RegisterJob{Job: j}, ErrLimit)
+}
+
+func TestRoutesOfSharedServiceNameTheirJobs(t *testing.T) {
+	h := storeWithPods(t)
+	for id, host := range map[string]string{"a": "one", "b": "two", "c": "two"} {
+		j := dockerDNSJob(id, 1)
+		group(j).Services[0].Tags = []string{"traefik.http.routers.web.rule=Host(`" + host + "`)"}
+		h.job(j)
+	}
+
+	var got []string
+	for _, r := range h.snap().IngressRoutes() {
+		got = append(got, fmt.Sprint(r.Route.Rule, r.Jobs, r.BelongsTo("c")))
+	}
+	if want := "[Host(`one`)[a] false Host(`two`)[b c] true]"; fmt.Sprint(sortedSet(got)) != want {
+		t.Errorf("got %v, want %s", got, want)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // ServiceName is the stored registration of a service name. Its number, which determines its virtual IP address, is
@@ -86,7 +88,8 @@ func (t *tx) checkServices(j *Job) error {
 		return nil
 	}
 	for row := range tableOf[ServiceName](t.next).all() {
-		if !t.expired(row) && !inSorted(names, row.Name) {
+		foreign := row.Namespace != j.Namespace && t.next.meta.Level >= feature.Docker
+		if own := !foreign && inSorted(names, row.Name); !own && !t.expired(row) {
 			taken++
 		}
 	}

@@ -25,6 +25,7 @@ func indexAliases(table *state.NetTable) map[aliasKey][]*state.NetAliases {
 			}
 		}
 	}
+	indexHostnames(index, table)
 	return index
 }
 

@@ -11,9 +11,36 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// indexHostnames adds the host names of replicas, which servers advertise to their clients. Aliases take precedence.
+func indexHostnames(index map[aliasKey][]*state.NetAliases, table *state.NetTable) {
+	add := func(namespace, job string, r state.NetReplica) {
+		for i, name := range r.Hostnames {
+			named := r
+			if r.PerNode { // its service IP may lead to another node
+				named = state.NetReplica{Pods: r.Pods[i : i+1]}
+			}
+			if key := (aliasKey{namespace, job, name}); name != "" && index[key] == nil {
+				index[key] = []*state.NetAliases{{Replicas: []state.NetReplica{named}}}
+			}
+		}
+	}
+
+	for i := range table.Services {
+		for _, a := range table.Services[i].Aliases {
+			for _, r := range a.Replicas {
+				add(table.Services[i].Namespace, a.Job, r)
+			}
+		}
+	}
+}
+
 // findReplicas returns the replicas that a name resolves to with network.docker_dns: all of them for an alias, and one
-// for JOB-ALIAS-NUMBER, which is how Compose names containers.
+// for JOB-ALIAS-NUMBER, which is how Compose names containers. The name of its default network may follow.
 func (z *Zone) findReplicas(key aliasKey) (all []state.NetReplica, found bool) {
+	if len(z.aliases[key]) == 0 {
+		key.name = strings.TrimSuffix(key.name, "."+strings.ToLower(key.job)+"_default")
+	}
+
 	number := 0
 	if len(z.aliases[key]) == 0 {
 		if key.name, number = cutContainerName(key.name, key.job); number == 0 {
@@ -57,7 +84,7 @@ func (z *Zone) answerReplicas(q dns.Question, from netip.Addr, replicas []state.
 			addrs = append(addrs, from)
 		case r.Number > 0:
 			addrs = append(addrs, state.ServiceAddr(z.table.Range, r.Number))
-		case len(pods) > 0: // a user has scaled the group beyond scaling.max
+		case len(pods) > 0: // such as a run, or a group that is scaled beyond scaling.max
 			addrs = append(addrs, pods[0])
 		}
 	}

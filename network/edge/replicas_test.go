@@ -14,9 +14,11 @@ func TestReplicaNames(t *testing.T) {
 	table.Services[0].Aliases = []state.NetAliases{
 		{Job: "a", Names: []string{"db", "my-db"}, Replicas: []state.NetReplica{
 			{Number: 100, Pods: []state.NetPod{{Node: 1, Slot: 10}, {Node: 1, Slot: 11}}},
-			{Index: 1, Number: 101, Pods: []state.NetPod{{Node: 1, Slot: 12}}},
+			{Index: 1, Number: 101, Pods: []state.NetPod{{Node: 1, Slot: 12}}, Hostnames: []string{"0a1b"}},
 		}},
 		{Job: "b", Names: []string{"db"}, Replicas: []state.NetReplica{{Number: 200}}},
+		{Job: "system", Names: []string{"db"}, Replicas: []state.NetReplica{{Number: 201, PerNode: true,
+			Pods: []state.NetPod{{Node: 1, Slot: 20}, {Node: 1, Slot: 21}}, Hostnames: []string{"db", "2c3d"}}}},
 	}
 
 	z := NewZone(table, false)
@@ -27,6 +29,11 @@ func TestReplicaNames(t *testing.T) {
 		{"10.64.2.12", "a", "a-db-2.", "NOERROR A:10.64.2.12"},
 		{"10.64.2.1", "a", "a-db-3.", "forwarded"},
 		{"10.64.2.1", "a", "a-db-0.", "forwarded"},
+		{"10.64.2.1", "a", "a-db-2.a_default.", "NOERROR A:10.127.0.101"},
+		{"10.64.2.1", "a", "0a1b.", "NOERROR A:10.127.0.101"},
+		{"10.64.2.1", "b", "0a1b.", "forwarded"},
+		{"10.64.2.1", "system", "2c3d.", "NOERROR A:10.64.2.21"},
+		{"10.64.2.1", "system", "db.", "NOERROR A:10.127.0.201"},
 		{"10.64.2.1", "b", "db.", "NOERROR A:10.127.0.200"},
 		{"10.64.2.1", "b", "a-db-1.", "forwarded"},
 	} {
