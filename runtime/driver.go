@@ -241,6 +241,7 @@ type TaskSpec struct {
 	Domain string // follows a container's host name in its full host name; may be ""
 
 	ImageDefaults bool   // see state.Job.UsesImageDefaults
+	NodeAddress   string // if set, the host name of a container in the node's network resolves to it
 	ImageVolumes  string // with ImageDefaults, the driver keeps the image's VOLUME directories below this path
 }
 

@@ -40,7 +40,7 @@ func (d *Driver) filesDir(id string) string {
 func (d *Driver) etcFiles(id string, spec runtime.TaskSpec, o taskconfig.Options) ([]specs.Mount, error) {
 	generated := map[string]string{}
 	if len(o.ExtraHosts) > 0 || o.Hostname != "" || spec.Address != "" {
-		generated[hostsFile] = hostsText(readText(hostsFile), spec.Address, cmp.Or(o.Domainname, spec.Domain), o)
+		generated[hostsFile] = hostsText(readText(hostsFile), spec, o)
 	}
 	switch {
 	case spec.ResolvConf != "" && o.DNS.Servers == nil:
@@ -86,10 +86,15 @@ func readText(path string) string {
 }
 
 // hostsText returns the node's /etc/hosts with the task's entries added. For a task with its own IP address, the node's
-// loopback entries are replaced.
-func hostsText(host, address, domain string, o taskconfig.Options) string {
+// loopback entries are replaced. With docker_defaults, all are, because they would hide the names of services.
+func hostsText(host string, spec runtime.TaskSpec, o taskconfig.Options) string {
+	address, domain := spec.Address, cmp.Or(o.Domainname, spec.Domain)
+	if o.DockerDefaults && address != "" {
+		host = ""
+	}
+
 	var b strings.Builder
-	own := cmp.Or(address, "127.0.1.1")
+	own := cmp.Or(address, spec.NodeAddress, "127.0.1.1")
 	if address != "" {
 		b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n")
 	}

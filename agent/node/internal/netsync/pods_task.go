@@ -25,6 +25,14 @@ func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if state.DriverOf(t) != "containerd" {
 		return
 	}
+	movesWithVolumes := spec.ImageDefaults && in.Job.UsesVolumeDefaults(in.Group) && !state.OnEveryNode(in.Job.Type)
+	if name == "" && movesWithVolumes {
+		name = in.Job.DefaultHostname(in.Group, in.Alloc)
+		if spec.Config["network_mode"] != state.NetworkNone {
+			spec.NodeAddress = p.HostIP().String()
+		}
+	}
+
 	config := maps.Clone(spec.Config)
 	for key, value := range networkDefaults(in, t.Name, name) {
 		if _, set := config[key]; !set && (key != "hostname" || config["uts_mode"] != "host") {
