@@ -284,6 +284,7 @@ func (j *Job) ValidateScaled(stored *Job) error {
 	v.systemJob(j)
 	v.runs(j)
 	v.uniqueRoutes(j)
+	v.replicaAliases(j)
 	v.expansion(j, stored)
 	return errors.Join(errs...)
 }

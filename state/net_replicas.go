@@ -127,3 +127,32 @@ func (v validation) dockerDNS(n *Network) {
 		v.errorf("network.docker_dns", "requires allocations with their own address; set mode = %q", NetworkBridge)
 	}
 }
+
+// replicaAliases rejects groups that would share their replicas' addresses, although their aliases differ.
+func (v validation) replicaAliases(j *Job) {
+	type block struct {
+		group   *TaskGroup
+		aliases []string
+	}
+
+	first, differs, stable := map[string]block{}, map[string]string{}, map[string]bool{}
+	j.eachService(func(g *TaskGroup, def *Service) {
+		if len(def.Aliases) == 0 {
+			return
+		}
+
+		stable[def.Name] = stable[def.Name] || g.UsesDockerDNS()
+		if b, seen := first[def.Name]; !seen {
+			first[def.Name] = block{g, def.Aliases}
+		} else if b.group != g && !slices.Equal(b.aliases, def.Aliases) {
+			differs[def.Name] = g.Name
+		}
+	})
+
+	for _, name := range sortedKeys(differs) {
+		if stable[name] {
+			v.errorf("service", "groups %.128q and %.128q have a service %.128q with different aliases, which "+
+				"network.docker_dns cannot tell apart; rename one service", first[name].group.Name, differs[name], name)
+		}
+	}
+}

@@ -218,3 +218,16 @@ func TestRoutesOfSharedServiceNameTheirJobs(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }
+
+func TestAliasCannotLeadToAnotherGroup(t *testing.T) {
+	for _, dockerDNS := range []bool{true, false} {
+		j, standby := dockerDNSJob("a", 1), group(dockerDNSJob("a", 1))
+		standby.Name, standby.Services[0].Aliases = "standby", []string{"standby"}
+		group(j).Networks[0].DockerDNS, standby.Networks[0].DockerDNS = false, dockerDNS
+		j.TaskGroups = append(j.TaskGroups, *standby)
+
+		if err := j.Validate(); strings.Contains(fmt.Sprint(err), "different aliases") != dockerDNS {
+			t.Errorf("docker_dns = %t: %v", dockerDNS, err)
+		}
+	}
+}
