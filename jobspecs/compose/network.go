@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -89,10 +90,44 @@ func (c *converter) networkOptions(g *group, s *service, b *body) {
 	b.SetNonEmpty("dns_options", s.DNSOpts)
 }
 
-// noteNetworks reports the isolation between Compose networks that the job does not have.
+// noteNetworks reports how the job's network differs from the Compose networks.
 func (c *converter) noteNetworks() {
+	for _, g := range c.groups {
+		for _, s := range g.services {
+			c.noteAddresses(g, s)
+		}
+	}
+
 	if len(c.project.Networks) > 1 {
 		c.note("networks", "all services can reach each other, regardless of their networks: to restrict that, add "+
 			"allow_from to a group's network block")
+	}
+}
+
+// noteAddresses reports how the names and addresses of a service differ from those on one Docker host.
+func (c *converter) noteAddresses(g *group, s *service) {
+	if s.mode == state.NetworkBridge && len(c.project.Services) > 1 {
+		c.note("networks", "a service's connections come from another address than its name resolves to: allow "+
+			"clients by address range, not by host name")
+	}
+	if s.mode == state.NetworkBridge {
+		c.note("networks", "other jobs can reach the services, and a name that the project lacks may resolve to their "+
+			"service: to prevent both, use an isolated namespace")
+	}
+
+	onAllAddresses := func(p port) bool { return p.published && p.hostNetwork == "" }
+	if s.mode == state.NetworkBridge && slices.ContainsFunc(s.ports, onAllAddresses) {
+		c.note(s.Name+".ports", "are open only at 127.0.0.1 and the main address of the service's node: for another "+
+			"address, write it before the port")
+	}
+
+	usesHost := s.mode == state.NetworkHost || strings.Contains(fmt.Sprint(s.ExtraHosts), "host-gateway")
+	if usesHost && len(c.groups) > 1 {
+		c.note(s.Name, "may run on another node than the services that it expects on its host: to keep them "+
+			"together, add --one-group")
+	}
+	if s.mode == state.NetworkHost && s.Hostname == "" && len(s.mounts.volumes) > 0 && !g.global() {
+		c.note(s.Name+".network_mode", "the host name stays with the service's volumes, and is not the node's: set "+
+			"hostname to choose it")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -166,10 +167,13 @@ func routesWithoutPort(tags []string) bool {
 	return routed && !has(".loadbalancer.server.port") && !has("traefik.enable=false")
 }
 
+// notInLabel matches what the name of a port may contain, but its label may not.
+var notInLabel = regexp.MustCompile(`[^\w.-]+`)
+
 func (c *converter) published(s *service, p types.ServicePortConfig) port {
 	at := s.Name + ".ports"
 	to := int(p.Target)
-	out := port{label: p.Name, to: to, published: true}
+	out := port{label: notInLabel.ReplaceAllString(p.Name, "-"), to: to, published: true}
 	if s.mode == state.NetworkHost { // nothing is mapped, but the port must be reserved
 		out.number = to
 		return out

@@ -35,6 +35,7 @@ func TestPortBindings(t *testing.T) {
 		{`"0.0.0.0:80:80", "[::]:80:80"`, "[:80:80/tcp]", ""},
 		{`"127.0.0.1:80:80", "192.0.2.5:80:80", "80:80/udp"`,
 			"[loopback:80:80/tcp ip-192-0-2-5:80:80/tcp :80:80/udp]", ""},
+		{`{name: web UI, published: "80", target: 80}`, "[:80:80/tcp]", ""},
 		{`"80:80", "80:81"`, "[:80:80/tcp]", "not forwarded to 81"},
 		{`"99:99/udp"`, "[:99:99/udp]", "need different nodes"},
 	} {
@@ -64,6 +65,24 @@ func TestRoutePort(t *testing.T) {
 		g, _ := webGroup(t, keys, `environment: {URL: "http://web:7000"}`)
 		if got := g.Services[0].PortLabel; got != want {
 			t.Errorf("%s: port %q, want %q", keys, got, want)
+		}
+	}
+}
+
+func TestAddressNotes(t *testing.T) {
+	const host = "network_mode: host, "
+	for _, c := range []struct{ note, with, without string }{
+		{"come from another address", "", host},
+		{"a name that the project lacks", "", host},
+		{"main address", `ports: ["80:80"]`, `ports: ["127.0.0.1:80:80"]`},
+		{"expects on its host", host, ""},
+		{"expects on its host", `extra_hosts: ["h:host-gateway"]`, `extra_hosts: ["h:192.0.2.1"]`},
+		{"is not the node's", host + "volumes: [/data]", host},
+	} {
+		for keys, want := range map[string]bool{c.with: true, c.without: false} {
+			if _, notes := webGroup(t, keys, "network_mode: none"); strings.Contains(notes, c.note) != want {
+				t.Errorf("%s: got %s, want %q: %t", keys, notes, c.note, want)
+			}
 		}
 	}
 }
