@@ -283,7 +283,7 @@ CSIPluginConfig: ID Type MountDir StagePublishBaseDir HealthTimeout
 WorkloadIdentity: Name Audience Env File Filepath TTL ChangeMode ChangeSignal
 Probe: Kind Type PortLabel Path Protocol Header GRPCService Command Args InitialDelay Interval Timeout SuccessThreshold FailureThreshold StartPeriod StartInterval FromImage
 PreStop: Command Args Sleep
-VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup Group Create FormerSources
+VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At MaxLoss Backup Group Create FormerSources Origin
 CSIMountOptions: FSType MountFlags
 SnapshotSchedule: Every Cron Keep
 MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline

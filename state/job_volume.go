@@ -76,6 +76,8 @@ type VolumeRequest struct {
 	Create bool `json:",omitempty"`
 	// FormerSources names the volumes that may hold its data instead. From level 6 on.
 	FormerSources *[]string `json:",omitempty"`
+	// Origin is the path that the volume stands for, such as "shop:./data". From level 6 on.
+	Origin string `json:",omitempty"`
 }
 
 // VolumeMount mounts a volume of the group into a task.
@@ -245,12 +247,12 @@ func (v *VolumeRequest) withoutPoolSettings() VolumeRequest {
 	return r
 }
 
-// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes, and also clears Backup and
-// FormerSources.
+// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes, and also clears Backup,
+// FormerSources and Origin.
 func withoutPoolSettings(volumes map[string]VolumeRequest) map[string]VolumeRequest {
 	volumes = maps.Clone(volumes)
 	for name, r := range volumes {
-		r.Backup, r.FormerSources = nil, nil
+		r.Backup, r.FormerSources, r.Origin = nil, nil, ""
 		volumes[name] = r.withoutPoolSettings()
 	}
 	return volumes

@@ -53,6 +53,8 @@ type Volume struct {
 
 	// Unfilled is set while no job may use a new volume, because its first import is due. From level 6 on.
 	Unfilled bool `json:",omitempty"`
+	// Origin is the Origin, or else the Source, of the first request with Create that used it. From level 6 on.
+	Origin string `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.

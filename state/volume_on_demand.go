@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -25,7 +26,7 @@ func (s *Snapshot) NewVolume(namespace string, r *VolumeRequest, index int) *Vol
 		return nil
 	}
 	return &Volume{Name: name, Namespace: namespace, Scoped: key != BareVolumeKey(name),
-		NoBackup: r.NoBackup() || o.NoBackup}
+		NoBackup: r.NoBackup() || o.NoBackup, Origin: r.origin()}
 }
 
 // VolumeNode returns the ID of the only node that has or is creating the volume with a key, or "".
@@ -100,7 +101,7 @@ func (s *Snapshot) newDirs(j *Job, g *TaskGroup) (dirs map[string]string) {
 // creationTrouble returns why a new volume on a node would hide data that has its name, or nil.
 func (s *Snapshot) creationTrouble(n *Node, key string, r *VolumeRequest) *VolumeTrouble {
 	if !r.Create || s.Volume(key) != nil {
-		return nil
+		return originTrouble(s.Volume(key), r)
 	}
 
 	o := s.VolumeOwner(key)
@@ -141,6 +142,7 @@ func (s *Snapshot) checkVolumesKept(old, j *Job) error {
 	}
 
 	var dropped map[string]bool
+	var taken, lacking *VolumeTrouble
 	for i := range j.TaskGroups {
 		for _, label := range sortedKeys(j.TaskGroups[i].Volumes) {
 			r := j.TaskGroups[i].Volumes[label]
@@ -150,10 +152,13 @@ func (s *Snapshot) checkVolumesKept(old, j *Job) error {
 			if dropped == nil {
 				dropped = droppedVolumes(old, j)
 			}
-			if trouble := s.formerDataTrouble(j.Namespace, &r, dropped); trouble != nil {
-				return fmt.Errorf("register job %q: %s; %s: %w", j.ID, trouble.Text, trouble.Remedy, ErrConflict)
-			}
+			taken = cmp.Or(taken, originTrouble(s.Volume(s.VolumeKey(j.Namespace, r.SourceOf(0), false)), &r))
+			lacking = cmp.Or(lacking, s.formerDataTrouble(j.Namespace, &r, dropped))
 		}
+	}
+
+	if trouble := cmp.Or(taken, lacking); trouble != nil {
+		return fmt.Errorf("register job %q: %s; %s: %w", j.ID, trouble.Text, trouble.Remedy, ErrConflict)
 	}
 	return nil
 }
@@ -181,7 +186,7 @@ func (s *Snapshot) formerDataTrouble(namespace string, r *VolumeRequest, dropped
 		return trouble
 	}
 
-	for _, former := range r.formerSources() {
+	for _, former := range s.relatedVolumes(namespace, r) {
 		formerKey := s.VolumeKey(namespace, former, true)
 		leftBehind, mounted := dropped[former]
 		separate := mounted && !leftBehind && s.Volume(formerKey) != nil // the job uses it for other data
@@ -215,7 +220,7 @@ func (v *VolumeRequest) formerSources() []string {
 // volumeFeature is the part of DockerFeature that creates and fills volumes.
 func (g *TaskGroup) volumeFeature() string {
 	for _, r := range g.Volumes {
-		if r.Create || r.FormerSources != nil {
+		if r.Create || r.FormerSources != nil || r.Origin != "" {
 			return "volume.create"
 		}
 	}
@@ -227,7 +232,7 @@ func (g *TaskGroup) volumeFeature() string {
 	return ""
 }
 
-// creation checks the attributes create and former_sources of a volume block.
+// creation checks the attributes create, origin and former_sources of a volume block.
 func (v validation) creation(field string, r *VolumeRequest) {
 	local := r.Type == VolumeTypeHost && r.At == "" && !strings.HasPrefix(r.AccessMode, "multi-node-")
 	switch {
@@ -236,6 +241,10 @@ func (v validation) creation(field string, r *VolumeRequest) {
 			"access mode and no `at`")
 	case !r.Create && r.FormerSources != nil:
 		v.errorf(field+".former_sources", "requires create = true")
+	case r.Origin != "" && (!r.Create || r.PerAlloc):
+		v.errorf(field+".origin", "requires create = true and no per_alloc")
+	case len(r.Origin) > maxPathBytes:
+		v.errorf(field+".origin", "must have at most %d bytes", maxPathBytes)
 	}
 
 	former := r.formerSources()

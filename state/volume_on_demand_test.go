@@ -75,3 +75,35 @@ func TestJobThatWouldLoseDataIsRejected(t *testing.T) {
 		},
 	})
 }
+
+func TestVolumeKeepsItsOrigin(t *testing.T) {
+	outcome := func(c *statetest.Cluster) string {
+		snap := c.Snapshot()
+		next := c.AddJob("web", "files")
+		next.TaskGroups[0].Volumes["files"] = state.VolumeRequest{Name: "files", Type: "host", Source: "files",
+			Create: true, Origin: "p:./a", FormerSources: &[]string{"old"}}
+
+		snap, result := snap.With(snap.Index()+1, snap.LeadTerm(), state.RegisterJob{Job: next, Time: c.Now})
+		if _, rejected := result.(error); rejected {
+			return "rejected"
+		}
+		if v := snap.Volume("files"); v != nil {
+			return v.Origin
+		}
+		return "new"
+	}
+	volume := func(name, origin string) statetest.Change {
+		return statetest.Row(&state.Volume{Name: name, Namespace: state.NamespaceDefault, NodeID: "a", Origin: origin})
+	}
+
+	statetest.Check(t, nil, outcome, statetest.Cases[string]{
+		"p:./a": {"created by a user": volume("files", ""), "same origin": volume("files", "p:./a")},
+		"new":   {"sibling": volume("other", "p:./ab"), "former name of other data": volume("old", "old")},
+		"rejected": {
+			"named volume":  volume("files", "files"),
+			"other project": volume("files", "q:./a"),
+			"parent":        volume("other", "p:."),
+			"child":         volume("other", "p:./a/b"),
+		},
+	})
+}

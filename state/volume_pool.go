@@ -308,7 +308,7 @@ func (s *Snapshot) NewPoolVolume(namespace string, r *VolumeRequest, index int) 
 		return nil
 	}
 	return &Volume{Name: name, Namespace: namespace, Scoped: key != BareVolumeKey(name),
-		Pool: &PoolVolume{CapacityMB: r.CapacityMB, Policy: r.Policy()}, NoBackup: r.NoBackup()}
+		Pool: &PoolVolume{CapacityMB: r.CapacityMB, Policy: r.Policy()}, NoBackup: r.NoBackup(), Origin: r.origin()}
 }
 
 // newVolumes returns the volumes that the placement of an allocation creates.
@@ -392,6 +392,7 @@ func (t *tx) configureVolumes(old, j *Job) error {
 			if before.Source != r.Source || before.PerAlloc != r.PerAlloc {
 				before = VolumeRequest{}
 			}
+			t.recordOrigin(j.Namespace, &r)
 			t.configureBackup(j.Namespace, &before, &r)
 			if err := t.configureRequest(j.Namespace, &before, &r); err != nil {
 				return fmt.Errorf("register job %q: %w", j.ID, err)

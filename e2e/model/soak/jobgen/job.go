@@ -35,7 +35,7 @@ type Group struct {
 	Volumes    []string // mounted by every task
 	MaxLoss    string   // of its pool volumes; "" for the default
 	Backup     string   // likewise
-	Creates    bool     // its volume blocks have create and former_sources
+	Creates    bool     // its volume blocks have create, origin and former_sources
 	GroupOwned bool     // its volumes belong to Site.VolumeGroup
 	Subdomain  string   // if set, the host name is "m-" and the short allocation ID
 	Inits      int      // number of InitTasks

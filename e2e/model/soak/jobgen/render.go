@@ -93,7 +93,7 @@ func (f *file) group(g *Group) {
 		f.line("volume %q {\ntype = \"host\"\nsource = %q", name, name)
 		f.lineIf(InPool(name) && g.MaxLoss != "", "max_loss = %q", g.MaxLoss)
 		f.lineIf(InPool(name) && g.Backup != "", "backup = %s", g.Backup)
-		f.lineIf(g.Creates, "create = true\nformer_sources = [%q]", name+"-former")
+		f.lineIf(g.Creates, "create = true\norigin = %q\nformer_sources = [%q]", "soak:./"+name, name+"-former")
 		f.lineIf(g.GroupOwned, "group = %d", f.VolumeGroup)
 		f.line("}")
 	}
