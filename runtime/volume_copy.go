@@ -3,7 +3,6 @@ package runtime
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,13 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/task/copyrecord"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
-
-// copiesName is the file in a volume's root that records what volume_mount.copy_from has copied. It is in the volume so
-// that moves and backups include it. Tasks can change it.
-const copiesName = ".drover-copies"
 
 // copyTemplates applies copy_from to the task's volume mount with the index i.
 func (t *task) copyTemplates(ctx context.Context, rec *record, spec TaskSpec, i int) error {
@@ -49,6 +45,10 @@ func (t *task) copyTemplates(ctx context.Context, rec *record, spec TaskSpec, i 
 		t.warn(fmt.Sprintf("volume %q: the job has replaced files that were changed in the volume; their former "+
 			"contents are in %s", m.Name, strings.Join(c.kept, ", ")))
 	}
+	if len(c.adopted) > 0 {
+		t.warn(fmt.Sprintf("volume %q already has other versions of %s; they are used until you edit the job's",
+			m.Name, strings.Join(c.adopted, ", ")))
+	}
 	return err
 }
 
@@ -74,6 +74,8 @@ type volumeCopier struct {
 	mounted string            // relative to root
 	digests map[string]string // of the templates that were last copied, by path
 	kept    []string          // files that hold replaced changes
+	tracked bool              // the mount has had a copy, so a template without a digest is an edit
+	adopted []string          // files that were there before the mount's first copy, and differ from their templates
 }
 
 func (c *volumeCopier) file(name string) TaskFile {
@@ -82,7 +84,7 @@ func (c *volumeCopier) file(name string) TaskFile {
 
 // update writes the record last, so that the next call completes an interrupted one.
 func (c *volumeCopier) update(files map[string]TaskFile) error {
-	before, err := c.file(copiesName).read()
+	before, err := c.file(copyrecord.Name).read()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -92,6 +94,7 @@ func (c *volumeCopier) update(files map[string]TaskFile) error {
 
 	for name := range c.digests {
 		below := c.mounted == "." || strings.HasPrefix(name, c.mounted+"/")
+		c.tracked = c.tracked || below || name == c.mounted
 		if _, current := files[name]; below && !current {
 			if err := c.remove(name); err != nil {
 				return fmt.Errorf("remove %s: %w", name, err)
@@ -108,13 +111,13 @@ func (c *volumeCopier) update(files map[string]TaskFile) error {
 	if err != nil || bytes.Equal(before, after) {
 		return err
 	}
-	return writeSynced(c.file(copiesName), after, 0o644)
+	return writeSynced(c.file(copyrecord.Name), after, 0o644)
 }
 
 // remove deletes a file whose template is gone, unless a task has changed it.
 func (c *volumeCopier) remove(name string) error {
 	defer delete(c.digests, name)
-	if text, err := c.file(name).read(); err == nil && digestOf(text) == c.digests[name] {
+	if text, err := c.file(name).read(); err == nil && copyrecord.Digest(text) == c.digests[name] {
 		return unlinkBelow(c.root, name, 0)
 	}
 	return nil
@@ -129,19 +132,44 @@ func (c *volumeCopier) copy(name string, from TaskFile) error {
 
 	to := TaskFile{Root: c.root, Path: name, UID: from.UID, GID: from.GID}
 	current, err := to.read()
+	existing := to.regularMode()
 	missing, last := errors.Is(err, fs.ErrNotExist), c.digests[name]
-	c.digests[name] = digestOf(text)
+	c.digests[name] = copyrecord.Digest(text)
 
 	switch {
 	case missing && name == c.mounted: // the task cannot start without it
 	case c.digests[name] == last, err == nil && bytes.Equal(current, text):
 		return nil
-	case !missing && digestOf(current) != last:
+	case !c.tracked && existing != 0:
+		c.adopted = append(c.adopted, name)
+		return nil
+	case !missing && copyrecord.Digest(current) != last:
 		if err := c.keep(name); err != nil {
 			return err
 		}
 	}
-	return writeSynced(to, text, uint32(info.Mode().Perm()))
+
+	// Templates usually have one of these two modes, which must not undo the permissions that the file was given.
+	mode := uint32(info.Mode().Perm())
+	if existing != 0 && (mode == 0o644 || mode == 0o755) {
+		mode = existing&0o777 | mode&0o111&(existing>>2)
+	}
+	return writeSynced(to, text, mode)
+}
+
+// regularMode returns the type and the mode of a regular file, or 0.
+func (f TaskFile) regularMode() uint32 {
+	parent, base, err := safefs.OpenParent(f.Root, f.Path)
+	if err != nil {
+		return 0
+	}
+	defer unix.Close(parent)
+
+	var st unix.Stat_t
+	if unix.Fstatat(parent, base, &st, unix.AT_SYMLINK_NOFOLLOW) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return 0
+	}
+	return st.Mode
 }
 
 // keep gives a file that is about to be replaced a second, hidden name.
@@ -161,8 +189,6 @@ func (c *volumeCopier) keep(name string) error {
 	c.kept = append(c.kept, path.Join(path.Dir(name), kept))
 	return nil
 }
-
-func digestOf(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
 // writeSynced is like TaskFile.write, but the file survives a power cut.
 func writeSynced(f TaskFile, text []byte, mode uint32) error {

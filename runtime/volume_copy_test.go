@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/drover-io/drover/internal/task/copyrecord"
 	"github.com/drover-io/drover/internal/testing/linkswap"
 )
 
@@ -61,7 +62,7 @@ func TestCopiedFilesKeepWritesUntilTheirTemplateChanges(t *testing.T) {
 
 func TestCopyIntoVolumeFollowsNoLinks(t *testing.T) {
 	files := renderedFiles(t, "conf/app", "new")
-	for _, swapped := range []string{"conf/app", copiesName} {
+	for _, swapped := range []string{"conf/app", copyrecord.Name} {
 		linkswap.Run(t, "volume", swapped, func(dir string) error {
 			c := volumeCopier{root: filepath.Join(dir, "volume"), mounted: "conf"}
 			if err := giveVolumeFile(c.file("conf/app"), os.Getuid(), os.Getgid()); err != nil {
@@ -69,5 +70,21 @@ func TestCopyIntoVolumeFollowsNoLinks(t *testing.T) {
 			}
 			return c.update(files)
 		})
+	}
+}
+
+func TestFirstCopyKeepsAnExistingFile(t *testing.T) {
+	file := TaskFile{Root: t.TempDir(), Path: "a", UID: -1, GID: -1}
+	if err := file.write([]byte("live"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, step := range []struct{ template, want string }{{"stale", "live"}, {"stale", "live"}, {"edit", "edit"}} {
+		c := volumeCopier{root: file.Root, mounted: "a"}
+		err := c.update(renderedFiles(t, "a", step.template))
+		got, _ := file.read()
+		if mode := file.regularMode() & 0o777; err != nil || string(got) != step.want || mode != 0o600 {
+			t.Errorf("%+v: got %q with the mode %o, error: %v", step, got, mode, err)
+		}
 	}
 }

@@ -96,7 +96,7 @@ func (c *converter) findStoredPaths() {
 			if disabled && c.read(v.Source, &embeddedFile{target: v.Target, readOnly: v.ReadOnly}) {
 				p.embedded = v.Target
 			}
-			if p.inProject() || c.in.HostPaths == "volumes" && isDataDirectory(p.path) {
+			if p.inProject() || c.in.HostPaths == "volumes" && isDataDirectory(c.portablePath(p.path)) {
 				all = append(all, p)
 			}
 		}
@@ -141,7 +141,7 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 		m.volume, m.source, m.copyFrom = c.pathVolume(root), c.subPath(root, p), c.copySource(p, v.Target)
 		m.fromImage = v.Volume != nil && !v.Volume.NoCopy
 		ms.volumes = append(ms.volumes, m)
-		c.fill(at, root, p, m)
+		c.fill(s, root, p, m)
 	case p.embedded != "":
 		m.source = p.embedded
 		ms.paths = append(ms.paths, m)
@@ -166,15 +166,9 @@ func (c *converter) isFile(p boundPath) bool {
 
 // subPath returns where p is in the volume of root. The volume of a single file has it under its name.
 func (c *converter) subPath(root, p boundPath) string {
-	// A checkout may lack a file that is already in its volume, such as a database that Git ignores.
-	_, err := os.Stat(c.localPath(root))
-	absentFile := os.IsNotExist(err) && hasFileName(root.path)
-
 	switch {
-	case absentFile:
+	case hasFileName(root.path), c.isFile(root): // the name decides first, because a checkout may lack the path
 		return path.Base(root.path) + strings.TrimPrefix(p.path, root.path)
-	case c.isFile(root):
-		return path.Base(root.path)
 	case p.path == root.path:
 		return ""
 	}
@@ -190,8 +184,8 @@ func (c *converter) copySource(p boundPath, target string) string {
 }
 
 // fill records what the volume of a mount starts with, and tells the user.
-func (c *converter) fill(at string, root, p boundPath, m mount) {
-	name, source := m.volume.name, c.localPath(root)
+func (c *converter) fill(s *service, root, p boundPath, m mount) {
+	at, name, source := s.Name+".volumes", m.volume.name, c.localPath(root)
 	load := func(dir, entry string) []string {
 		return []string{suggest.Command("volume create", "", name) + " --node NODE", fmt.Sprintf("tar -C %s -c %s | %s",
 			suggest.Quote(dir), suggest.Quote(entry), suggest.Command("volume import", "", name))}
@@ -201,7 +195,8 @@ func (c *converter) fill(at string, root, p boundPath, m mount) {
 	case c.onEveryNode():
 		return
 	case !root.inProject():
-		c.note(at, root.path+" becomes the volume "+name+", which starts empty unless you import its files first")
+		c.note(at, root.path+" becomes the volume "+name+", which starts empty unless you import its files first, "+
+			"and which other projects do not see")
 		return
 	case m.copyFrom != "" && p.writable:
 		c.note(at, p.path+" is writable, so it is kept in a volume, which ties the service to one node; if the "+
@@ -209,23 +204,46 @@ func (c *converter) fill(at string, root, p boundPath, m mount) {
 	case err != nil && !os.IsPermission(err):
 		return
 	}
-	if m.copyFrom != "" && p.path == root.path {
-		return
-	}
 
-	if fill := (Fill{Volume: name, Source: source}); !slices.Contains(c.fills, fill) {
-		c.fills = append(c.fills, fill)
+	fill := c.addFill(s, root, m)
+	if fill.Path != "." && !c.isFile(root) {
+		c.note(at, root.path+" is named like a file, so its files are in the directory "+fill.Path+" of "+name)
+	}
+	if m.copyFrom != "" && p.path == root.path {
+		fill.InJob = true
+		return
 	}
 
 	startsEmpty := root.path + " becomes the volume " + name + ", which starts empty: run the project with " +
 		"`drover apply`, or import the files before you run the job"
 	switch entries, err := os.ReadDir(source); {
 	case err == nil && len(entries) == 0:
+		fill.InJob = true
 	case c.in.Apply:
 		c.note(at, root.path+" is copied only into a new volume "+name+": later edits here do not reach it")
-	case c.isFile(root):
+	case fill.Path != ".":
 		c.note(at, startsEmpty, load(relative(".", filepath.Dir(source)), "./"+filepath.Base(source))...)
 	default:
 		c.note(at, startsEmpty, load(relative(".", source), ".")...)
 	}
+}
+
+// addFill returns the Fill of a mount's volume, with the files that the mount copies.
+func (c *converter) addFill(s *service, root boundPath, m mount) *Fill {
+	i := slices.IndexFunc(c.fills, func(f Fill) bool { return f.Volume == m.volume.name })
+	if i < 0 {
+		i = len(c.fills)
+		c.fills = append(c.fills, Fill{Volume: m.volume.name, Source: c.localPath(root),
+			Path: path.Clean(c.subPath(root, root)), Copied: map[string]string{}})
+	}
+
+	for _, f := range c.files[s.Name] {
+		for k, source := range f.sources {
+			if f.dest == m.copyFrom {
+				below := relative(filepath.Join(c.in.JobDir, f.path), source)
+				c.fills[i].Copied[path.Join(m.source, below)] = f.texts[k]
+			}
+		}
+	}
+	return &c.fills[i]
 }

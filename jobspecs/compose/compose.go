@@ -57,6 +57,12 @@ type Result struct {
 type Fill struct {
 	Volume string
 	Source string // absolute path of a file or directory on this machine
+	Path   string // of Source in the volume
+
+	// Copied has the contents of the files that the job's templates keep up to date, by their paths in the volume.
+	Copied map[string]string
+	// InJob is set if that includes all files, so that the fill adds only owners, modes and empty directories.
+	InJob bool
 }
 
 // Note describes a difference between the Compose files and the job file.

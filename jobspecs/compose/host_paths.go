@@ -36,7 +36,7 @@ func (c *converter) noteNodePath(at, name string) {
 
 	c.prereqs.HostPaths = true
 	exists := name + " is a path on the node: it must exist on every node that may run the task"
-	switch undecided := c.in.HostPaths == "" && isDataDirectory(name) && !c.in.standalone(); {
+	switch undecided := c.in.HostPaths == "" && isDataDirectory(c.portablePath(name)) && !c.in.standalone(); {
 	case undecided && c.in.Apply:
 		c.refuse(at, name+" is a directory outside the project", choices)
 	case undecided:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
@@ -37,7 +38,11 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 	}
 	p, err := loadProject(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
 		o.SkipResolveEnvironment = true
-		o.Interpolate.Substitute = v.substitute
+		o.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {
+			value, err := v.substitute(text, lookup)
+			v.paths.add(dir, env, text, value)
+			return value, err
+		}
 		o.SetProjectName(loader.NormalizeProjectName(filepath.Base(dir)), false)
 		if name := env["COMPOSE_PROJECT_NAME"]; name != "" {
 			o.SetProjectName(name, true)

@@ -19,12 +19,13 @@ type variables struct {
 
 	expanded map[string]bool    // the results of interpolations that inserted a value
 	imported map[[2]string]bool // the services and environment variables whose values are not in the Compose files
+	paths    portablePaths
 }
 
 func newVariables(apply bool) *variables {
 	return &variables{
 		apply: apply, unset: map[string]bool{}, secrets: map[string]string{},
-		expanded: map[string]bool{}, imported: map[[2]string]bool{},
+		expanded: map[string]bool{}, imported: map[[2]string]bool{}, paths: portablePaths{},
 	}
 }
 

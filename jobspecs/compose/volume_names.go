@@ -6,6 +6,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // plainVolumeName matches the names that need no escaping and leave room for the index of per_alloc.
@@ -19,18 +20,17 @@ func (c *converter) pathVolume(root boundPath) *volume {
 		v.perNode = hashedName(v.name)
 	}
 
-	// A path has had a volume of its own, or was in that of a parent, if the project used to mount other paths.
+	v.origin = c.project.Name + ":" + c.portablePath(root.path)
+
+	// The cluster finds the volumes of parents and children by their origins. Those of existing job files have none.
 	for _, p := range c.stored {
-		if root.contains(p) {
-			v.former = append(v.former, c.nestedName(p.path))
-			if !c.isFile(p) {
-				v.former = append(v.former, c.flatName(p.path))
-			}
+		if root.contains(p) && !c.isFile(p) {
+			v.former = append(v.former, c.flatName(p.path))
 		}
 	}
 	for dir := root.path; dir != "." && path.Dir(dir) != "/"; {
 		dir = path.Dir(dir)
-		v.former = append(v.former, c.pathName(dir))
+		v.former = append(v.former, c.flatName(dir))
 	}
 
 	slices.Sort(v.former)
@@ -70,6 +70,15 @@ func (c *converter) nestedName(name string) string {
 	case name == ".":
 		return validVolumeName(c.project.Name + ".project")
 	case path.IsAbs(name):
+		portable := c.portablePath(name)
+		if rest, ok := strings.CutPrefix(portable, "~"); ok {
+			return validVolumeName(c.project.Name + ".home" + rest)
+		}
+		if !path.IsAbs(portable) {
+			rest := path.Join("/", portable)
+			levels := strings.Count(strings.TrimSuffix(portable, rest), "..")
+			return validVolumeName(c.project.Name + strings.Repeat(".parent", levels) + strings.TrimSuffix(rest, "/"))
+		}
 		return validVolumeName(c.project.Name + ".host" + name)
 	}
 	return validVolumeName(c.project.Name + "/" + name)

@@ -17,6 +17,7 @@ type volume struct {
 	kind     string // the type of a network share, or ""
 	create   bool
 	perAlloc bool
+	origin   string   // the project and the path that it stands for, or ""
 	former   []string // other volumes that may hold its data
 	perNode  string   // the name of the Docker volume that takes its place in a system job
 }
@@ -124,6 +125,7 @@ func (c *converter) volumeBlocks(g *group, group *body) {
 			b.Set("source", v.name)
 			b.SetNonEmpty("create", v.create)
 			b.SetNonEmpty("per_alloc", v.perAlloc)
+			b.SetNonEmpty("origin", v.origin)
 			b.SetNonEmpty("former_sources", v.former)
 
 			if s.GetScale() > 1 && v.create && !v.perAlloc {

@@ -14,7 +14,9 @@ import (
 // mountingProject returns a project with one service for each mount.
 func mountingProject(t *testing.T, mounts ...string) Input {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"site/a.txt": "a", "app.ini": "a", "empty.json": "", "app.db": "\x00"} {
+	for name, text := range map[string]string{
+		"site/a.txt": "a", "app.ini": "a", "empty.json": "", "app.db": "\x00", "wiki.js/a": "a",
+	} {
 		name = filepath.Join(dir, name)
 		if os.MkdirAll(filepath.Dir(name), 0o755) != nil || os.WriteFile(name, []byte(text), 0o644) != nil {
 			t.Fatal("cannot write", name)
@@ -55,9 +57,10 @@ func TestMounts(t *testing.T) {
 		"project":   {".:/a": "p.project filled", "./site:/a": "p.project at=site filled"},
 		"only read": {"./site:/a:ro": "[local/a:/a:ro] false", "./empty.json:/a:ro": "[local/a:/a:ro] false"},
 		"written files": {
-			"./app.ini:/a": "p/app.ini at=app.ini copied", "./empty.json:/a": "p/empty.json at=empty.json copied",
-			"./app.db:/a": "p/app.db at=app.db filled", "./site:/etc/a": "p_site copied",
-			"./absent.db:/a": "p/absent.db at=absent.db",
+			"./app.ini:/a":    "p/app.ini at=app.ini copied filled",
+			"./empty.json:/a": "p/empty.json at=empty.json copied filled",
+			"./app.db:/a":     "p/app.db at=app.db filled", "./site:/etc/a": "p_site copied filled",
+			"./absent.db:/a": "p/absent.db at=absent.db", "./wiki.js:/a": "p/wiki.js at=wiki.js filled",
 		},
 		"similar names": {
 			"./a-b:/a": "p_a-b", "./a/b:/a": "p/a/b", "./a_b:/a": "p/a_b", "./db:/a": "p/db", "db:/a": "p_db image",
@@ -98,7 +101,7 @@ func TestFormerSources(t *testing.T) {
 	}
 
 	got := *parseChecked(t, in.Dir, r).Group("s0").Volumes["p/a/b"].FormerSources
-	if want := []string{"p.project", "p/a/b/c", "p_a", "p_a-b", "p_a-b-c"}; !slices.Equal(got, want) {
+	if want := []string{"p_a", "p_a-b", "p_a-b-c"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -123,5 +126,36 @@ func TestGlobalServiceHasAVolumeOnEachNode(t *testing.T) {
 	job, _ := jobWithKeys(t, "deploy: {mode: global}, volumes: [./data:/a]")
 	if got := job.VolumeUses(); len(got) != 1 || !got[0].Named {
 		t.Errorf("the job uses %+v, want one named volume", got)
+	}
+}
+
+func TestVolumesDoNotDependOnTheMachine(t *testing.T) {
+	t.Setenv("HOME", "/home/alice")
+	for source, want := range map[string]string{
+		".": "p.project p:.", "./a": "p_a p:./a", "/srv/a": "p.host/srv/a p:/srv/a",
+		"../a": "p.parent/a p:../a", "./../../a": "p.parent.parent/a p:../../a", "$PWD/../a": "p.parent/a p:../a",
+		"~/a": "p.home/a p:~/a", "${HOME}/a": "p.home/a p:~/a", "/home/alice/a": "p.host/home/alice/a p:/home/alice/a",
+	} {
+		in := mountingProject(t, `"`+source+`:/a"`)
+		in.HostPaths, in.Environ = "volumes", []string{"HOME=/home/alice", "PWD=" + in.Dir}
+		r, err := Convert(t.Context(), in)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		name, origin, _ := strings.Cut(want, " ")
+		if got := parseChecked(t, in.Dir, r).Group("s0").Volumes; got[name].Origin != origin {
+			t.Errorf("%s: got %+v, want %s", source, got, want)
+		}
+	}
+}
+
+func TestFillListsTheCopiedFiles(t *testing.T) {
+	r, err := Convert(t.Context(), mountingProject(t, ".:/a", "./site:/etc/a", "./app.ini:/a:ro"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f := r.Fills[0]; f.InJob || fmt.Sprint(f.Copied) != "map[app.ini:a site/a.txt:a]" {
+		t.Errorf("got %+v", f)
 	}
 }

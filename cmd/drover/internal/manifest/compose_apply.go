@@ -109,6 +109,10 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 		return err
 	}
 
+	if err == nil {
+		warnOfDroppedVolumes(a.Err, stored.Job, j)
+	}
+
 	stack := j.ID
 	if err == nil && !stored.Stop {
 		stack = cmp.Or(stored.Stack, stack)

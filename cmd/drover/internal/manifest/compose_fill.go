@@ -41,7 +41,11 @@ func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Clien
 
 	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, timeout: o.timeout}
 	for _, fill := range o.project.Fills {
-		if err := f.fill(ctx, fill); err != nil {
+		switch err := f.fill(ctx, fill); {
+		case fill.InJob && errors.Is(err, api.ErrForbidden):
+			fmt.Fprintf(a.Err, "Warning: %s will belong to the service's user, because copying its owner and mode "+
+				"requires the capabilities of `drover volume create` and `drover volume import`.\n", fill.Source)
+		case err != nil:
 			return fmt.Errorf("no job was changed because volume %q cannot be filled from %s: %w", fill.Volume,
 				fill.Source, err)
 		}
@@ -57,14 +61,31 @@ func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client
 
 	for _, fill := range o.project.Fills {
 		v, err := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
-		if err != nil {
+		switch {
+		case fill.InJob && errors.Is(err, api.ErrForbidden):
+		case err != nil:
 			return err
-		}
-		if v == nil || v.Unfilled {
+		case v == nil || v.Unfilled:
 			fmt.Fprintf(a.Out, "Volume %q would be filled from %s.\n", fill.Volume, fill.Source)
 		}
 	}
 	return nil
+}
+
+// warnOfDroppedVolumes names the volumes whose data the next version of a project's job does not see.
+func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
+	dropped := map[string]bool{}
+	for _, use := range stored.VolumeUses() {
+		dropped[use.Name] = true
+	}
+	for _, use := range next.VolumeUses() {
+		delete(dropped, use.Name)
+	}
+
+	for _, name := range cli.SortedKeys(dropped) {
+		fmt.Fprintf(w, "Warning: the project no longer mounts volume %q. What its services wrote stays there; to "+
+			"get it, run `%s FILE`.\n", name, suggest.Command("volume export", stored.Namespace, name))
+	}
 }
 
 // volume returns nil if the volume does not exist.
@@ -150,7 +171,7 @@ func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err e
 	r, w := io.Pipe()
 	packed := make(chan error, 1)
 	go func() { // ends when r is closed
-		err := pack(w, fill.Source)
+		err := pack(w, fill)
 		w.CloseWithError(err)
 		packed <- err
 	}()

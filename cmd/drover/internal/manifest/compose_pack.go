@@ -3,19 +3,24 @@ package manifest
 import (
 	"archive/tar"
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"time"
 
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/task/copyrecord"
+	"github.com/drover-io/drover/jobspecs/compose"
 )
 
 // pack writes the contents of a directory, or a single file, as a tar archive with owners, modes and times. It follows
-// no link but source itself, and omits sockets and devices. After an error the archive is incomplete.
-func pack(w io.Writer, source string) error {
-	root, err := filepath.EvalSymlinks(source)
+// no link but the source, and omits sockets and devices. After an error the archive is incomplete.
+func pack(w io.Writer, fill compose.Fill) error {
+	root, err := filepath.EvalSymlinks(fill.Source)
 	if err != nil {
 		return err
 	}
@@ -27,14 +32,15 @@ func pack(w io.Writer, source string) error {
 			return err
 		}
 
-		rel := filepath.Base(source)
-		if name != root || d.IsDir() {
-			if rel, err = filepath.Rel(root, name); err != nil {
-				return err
-			}
+		rel, err := filepath.Rel(root, name)
+		if err != nil || rel == copyrecord.Name { // the directory may have been exported from a volume
+			return err
 		}
-		return packEntry(archive, name, filepath.ToSlash(rel))
+		return packEntry(archive, name, path.Join(fill.Path, filepath.ToSlash(rel)))
 	})
+	if err == nil && len(fill.Copied) > 0 {
+		err = packRecord(archive, fill.Copied)
+	}
 	if err != nil {
 		return err
 	}
@@ -70,5 +76,24 @@ func packEntry(archive *tar.Writer, name, as string) error {
 	if after, _ := f.Stat(); after != nil && (after.Size() != info.Size() || !after.ModTime().Equal(info.ModTime())) {
 		return fmt.Errorf("%s changed while it was being copied", name)
 	}
+	return err
+}
+
+// packRecord marks files as copies of templates, so that an edit reaches them even if no task has started before it.
+func packRecord(archive *tar.Writer, copied map[string]string) error {
+	digests := map[string]string{}
+	for name, text := range copied {
+		digests[name] = copyrecord.Digest([]byte(text))
+	}
+	record, err := json.Marshal(digests)
+	if err != nil {
+		return err
+	}
+
+	header := &tar.Header{Name: copyrecord.Name, Mode: 0o644, Size: int64(len(record)), ModTime: time.Now()}
+	if err := archive.WriteHeader(header); err != nil {
+		return err
+	}
+	_, err = archive.Write(record)
 	return err
 }
