@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -92,8 +93,14 @@ func addEvents(old []state.TaskEvent, added ...state.TaskEvent) []state.TaskEven
 		}
 		out = append(out, e)
 	}
-	if n := len(out); n > state.MaxTaskEvents {
-		out = append([]state.TaskEvent(nil), out[n-state.MaxTaskEvents:]...)
+
+	// Warnings are recorded once and stay true, so the last few outlast newer events.
+	const keptWarnings = 3
+	for len(out) > state.MaxTaskEvents {
+		i := max(0, slices.IndexFunc(out[:keptWarnings+1], func(e state.TaskEvent) bool {
+			return e.Type != state.TaskEventWarning
+		}))
+		out = slices.Delete(out, i, i+1)
 	}
 	return out
 }
