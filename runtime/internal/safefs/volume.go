@@ -186,9 +186,26 @@ func MkdirLikeRoot(root, rel string) error {
 	return nil
 }
 
+const newDirPrefix, subPathAttribute = ".drover-dir-", "user.drover.subpath"
+
+// IsSubPath reports whether MkdirLikeRoot has created an entry of a directory, or is creating it.
+func IsSubPath(parent int, name string) bool {
+	if strings.HasPrefix(name, newDirPrefix) {
+		return true
+	}
+
+	fd, err := Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	_, err = unix.Fgetxattr(fd, subPathAttribute, nil)
+	return err == nil
+}
+
 // mkdirLike prepares the directory under another name, so that a crash cannot leave it with the wrong permissions.
 func mkdirLike(parent int, name string, like *unix.Stat_t) error {
-	tmp := fmt.Sprintf(".drover-%x", rand.Uint64())
+	tmp := fmt.Sprintf("%s%x", newDirPrefix, rand.Uint64())
 	if err := unix.Mkdirat(parent, tmp, 0o700); err != nil {
 		return err
 	}
@@ -199,6 +216,8 @@ func mkdirLike(parent int, name string, like *unix.Stat_t) error {
 		return err
 	}
 	defer unix.Close(fd)
+
+	_ = unix.Fsetxattr(fd, subPathAttribute, []byte("1"), 0) // not all file systems have attributes
 
 	// A file server may map root to a user who cannot change owners.
 	if err := unix.Fchown(fd, int(like.Uid), int(like.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) {

@@ -116,14 +116,17 @@ func claim(ctx context.Context, dir *os.File) (needed bool, err error) {
 	}
 }
 
-// isEmpty reports whether dir has no data, no committed copy, and has not been filled before.
+// isEmpty reports whether dir has no data, no committed copy, and has not been filled before. The sub-paths of other
+// mounts do not count, because tasks start in any order.
 func isEmpty(dir *os.File) (bool, error) {
 	if _, err := unix.Fgetxattr(fd(dir), filledAttribute, nil); err == nil {
 		return false, nil
 	}
 
 	names, err := list(dir)
-	isData := func(name string) bool { return name != "lost+found" && !strings.HasPrefix(name, stagingPrefix) }
+	isData := func(name string) bool {
+		return name != "lost+found" && !strings.HasPrefix(name, stagingPrefix) && !safefs.IsSubPath(fd(dir), name)
+	}
 	return err == nil && len(names) < maxListed && !slices.ContainsFunc(names, isData), err
 }
 
@@ -232,28 +235,40 @@ func publish(ctx context.Context, dir *os.File) error {
 	if err := discardStaging(dir); err != nil {
 		return err
 	}
-	for {
-		names, err := list(committed)
-		if err := errs.First(ignoreGone(err), ctx.Err()); err != nil {
-			return err
-		}
-		if len(names) == 0 {
-			break
-		}
-
-		for _, name := range names {
-			if err := ignoreGone(moveUnlessExists(committed, dir, name)); err != nil {
-				return &fs.PathError{Op: "move", Path: name, Err: err}
-			}
-		}
+	if err := moveAll(ctx, committed, dir); err != nil {
+		return err
 	}
 
 	_ = unix.Fsetxattr(fd(dir), filledAttribute, []byte("1"), 0) // not all file systems have attributes
 	return ignoreGone(unix.Unlinkat(fd(dir), committedName, unix.AT_REMOVEDIR))
 }
 
+func moveAll(ctx context.Context, from, to *os.File) error {
+	for {
+		names, err := list(from)
+		if err := errs.First(ignoreGone(err), ctx.Err()); err != nil {
+			return err
+		}
+		if len(names) == 0 {
+			return nil
+		}
+
+		for _, name := range names {
+			if err := ignoreGone(moveUnlessExists(ctx, from, to, name)); err != nil {
+				return &fs.PathError{Op: "move", Path: name, Err: err}
+			}
+		}
+	}
+}
+
 // moveUnlessExists moves an entry, or deletes it if the destination has one of that name.
-func moveUnlessExists(from, to *os.File, name string) error {
+func moveUnlessExists(ctx context.Context, from, to *os.File, name string) error {
+	if safefs.IsSubPath(fd(to), name) {
+		if err := fillSubPath(ctx, from, to, name); err != nil {
+			return err
+		}
+	}
+
 	err := unix.Renameat2(fd(from), name, fd(to), name, unix.RENAME_NOREPLACE)
 	if errors.Is(err, unix.EINVAL) { // NFS has no flags, but the kernel has found the name unused
 		err = unix.Renameat(fd(from), name, fd(to), name)
@@ -262,6 +277,34 @@ func moveUnlessExists(from, to *os.File, name string) error {
 		return discard(from, name, to)
 	}
 	return err
+}
+
+// fillSubPath moves the files of a copied directory into an empty sub-path of that name, which a task may have mounted.
+func fillSubPath(ctx context.Context, from, to *os.File, name string) error {
+	source, err := openDir(fd(from), name)
+	if err != nil {
+		return nil // the image has a file there, or another node has moved the directory
+	}
+	defer source.Close()
+	dir, err := openDir(fd(to), name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	// The directory is not empty after a crash, so the start is recorded.
+	if _, err := unix.Fgetxattr(fd(source), filledAttribute, nil); err != nil {
+		if empty, err := isEmpty(dir); !empty {
+			return err
+		}
+		if err := (Volume{}).setOwner(&copier{}, source, dir, true); err != nil {
+			return err
+		}
+		if err := unix.Fsetxattr(fd(source), filledAttribute, []byte("1"), 0); err != nil {
+			return err
+		}
+	}
+	return moveAll(ctx, source, dir)
 }
 
 func discardStaging(dir *os.File) error {

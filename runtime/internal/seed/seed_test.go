@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 )
 
 func check(t *testing.T, errs ...error) {
@@ -86,15 +87,35 @@ func TestFill(t *testing.T) {
 	}
 }
 
-func TestFillOnce(t *testing.T) {
-	image, v := Mounted(tree(t, "data/a=1")), Volume{Root: tree(t, ""), Target: "/data"}
+// volumeWithAttributes returns an empty volume on a file system that has extended attributes.
+func volumeWithAttributes(t *testing.T) Volume {
+	v := Volume{Root: tree(t, ""), Target: "/data"}
 	if unix.Setxattr(v.Root, "user.test", nil, 0) != nil {
 		v.Root = t.TempDir()
 	}
 	if err := unix.Setxattr(v.Root, "user.test", nil, 0); err != nil {
 		t.Skip("no extended attributes:", err)
 	}
+	return v
+}
 
+func TestFillAfterSubPaths(t *testing.T) {
+	image, v := Mounted(tree(t, "data/a=1 data/b/c/d=2 data/b/e=3 data/used/f=4")), volumeWithAttributes(t)
+	check(t, safefs.MkdirLikeRoot(v.Root, "b/c"), safefs.MkdirLikeRoot(v.Root, "used"),
+		os.WriteFile(v.Root+"/used/mine", []byte("0"), 0o644))
+	mounted := stat(t, v.Root+"/b/c").Ino
+
+	check(t, v.Fill(t.Context(), image))
+	if got, want := contents(v.Root), "a=1 b/c/d=2 b/e=3 used/mine=0"; got != want {
+		t.Errorf("the volume has %q, want %q", got, want)
+	}
+	if stat(t, v.Root+"/b/c").Ino != mounted {
+		t.Error("the mounted directory was replaced")
+	}
+}
+
+func TestFillOnce(t *testing.T) {
+	image, v := Mounted(tree(t, "data/a=1")), volumeWithAttributes(t)
 	check(t, v.Fill(t.Context(), image), os.Remove(v.Root+"/a"), v.Fill(t.Context(), image))
 	if got := contents(v.Root); got != "" {
 		t.Errorf("deleted files returned: %s", got)
