@@ -100,8 +100,8 @@ func (s *Snapshot) newDirs(j *Job, g *TaskGroup) (dirs map[string]string) {
 
 // creationTrouble returns why a new volume on a node would hide data that has its name, or nil.
 func (s *Snapshot) creationTrouble(n *Node, key string, r *VolumeRequest) *VolumeTrouble {
-	if !r.Create || s.Volume(key) != nil {
-		return originTrouble(s.Volume(key), r)
+	if taken := s.nameTrouble(key, r); taken != nil || !r.Create || s.Volume(key) != nil {
+		return taken
 	}
 
 	o := s.VolumeOwner(key)
@@ -152,7 +152,7 @@ func (s *Snapshot) checkVolumesKept(old, j *Job) error {
 			if dropped == nil {
 				dropped = droppedVolumes(old, j)
 			}
-			taken = cmp.Or(taken, originTrouble(s.Volume(s.VolumeKey(j.Namespace, r.SourceOf(0), false)), &r))
+			taken = cmp.Or(taken, s.nameTrouble(s.VolumeKey(j.Namespace, r.SourceOf(0), false), &r))
 			lacking = cmp.Or(lacking, s.formerDataTrouble(j.Namespace, &r, dropped))
 		}
 	}
@@ -181,7 +181,7 @@ func droppedVolumes(old, next *Job) map[string]bool {
 func (s *Snapshot) formerDataTrouble(namespace string, r *VolumeRequest, dropped map[string]bool) *VolumeTrouble {
 	name := r.SourceOf(0)
 	key := s.VolumeKey(namespace, name, false)
-	isNew := s.Volume(key) == nil && !s.OffersHostVolume(key)
+	isNew := s.Volume(key) == nil
 	if trouble := s.splitTrouble(s.VolumeOwner(key)); isNew && trouble != nil {
 		return trouble
 	}

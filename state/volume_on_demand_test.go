@@ -36,6 +36,10 @@ func TestCreatedVolumeHidesNoData(t *testing.T) {
 			"named twice":             namedVolumeOn("files", "a", "b"),
 			"being created elsewhere": directoryVolume(state.Volume{Copy: &state.VolumeCopy{NodeID: "b"}}),
 			"unfilled":                directoryVolume(state.Volume{NodeID: "a", Unfilled: true}),
+			"other origin":            directoryVolume(state.Volume{NodeID: "a", Origin: "p:./files"}),
+			"host volume": func(c *statetest.Cluster) {
+				c.Node("a").HostVolumes = map[string]state.HostVolume{"files": {Path: "/files"}}
+			},
 			"unlisted": statetest.Row(&state.VolumeOwner{Name: "files", Key: "files",
 				Unlisted: []state.DirectoryCopy{{NodeID: "b", Path: "/files"}}}),
 		},

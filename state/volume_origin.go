@@ -31,9 +31,18 @@ func (t *tx) recordOrigin(namespace string, r *VolumeRequest) {
 	}
 }
 
-// originTrouble explains that a volume, which may be nil, has a request's name but other data. Otherwise it returns
-// nil.
-func originTrouble(v *Volume, r *VolumeRequest) *VolumeTrouble {
+// nameTrouble explains that other data has the name of a request with Create, or returns nil. That includes a
+// host_volume, which a node may declare after the permissions for the job were checked.
+func (s *Snapshot) nameTrouble(key string, r *VolumeRequest) *VolumeTrouble {
+	if !r.Create {
+		return nil
+	}
+
+	v := s.Volume(key)
+	if v == nil && s.OffersHostVolume(key) {
+		return &VolumeTrouble{fmt.Sprintf("volume %q cannot be created, because it is a host_volume", volumeName(key)),
+			"choose another name or, to mount it, remove `create` (in a Compose file, set `external: true`)"}
+	}
 	if v == nil || v.Deleted || v.Origin == "" || r.origin() == "" || v.Origin == r.origin() {
 		return nil
 	}
