@@ -26,7 +26,7 @@ func pack(w io.Writer, fill compose.Fill) error {
 	}
 
 	buffered := bufio.NewWriterSize(w, 256<<10)
-	archive := tar.NewWriter(buffered)
+	archive, links := tar.NewWriter(buffered), map[string]string{}
 	err = filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.Type()&(fs.ModeSocket|fs.ModeDevice) != 0 {
 			return err
@@ -36,7 +36,7 @@ func pack(w io.Writer, fill compose.Fill) error {
 		if err != nil || rel == copyrecord.Name { // the directory may have been exported from a volume
 			return err
 		}
-		return packEntry(archive, name, path.Join(fill.Path, filepath.ToSlash(rel)))
+		return packEntry(archive, links, name, path.Join(fill.Path, filepath.ToSlash(rel)))
 	})
 	if err == nil && len(fill.Copied) > 0 {
 		err = packRecord(archive, fill.Copied)
@@ -47,7 +47,8 @@ func pack(w io.Writer, fill compose.Fill) error {
 	return errs.First(archive.Close(), buffered.Flush())
 }
 
-func packEntry(archive *tar.Writer, name, as string) error {
+// packEntry adds a file. links has the first name of each file, by hardLinkID.
+func packEntry(archive *tar.Writer, links map[string]string, name, as string) error {
 	var link string
 	info, err := os.Lstat(name)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
@@ -62,7 +63,12 @@ func packEntry(archive *tar.Writer, name, as string) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	header.Name = as
-	if err := archive.WriteHeader(header); err != nil || !info.Mode().IsRegular() {
+	if id := hardLinkID(info); links[id] != "" {
+		header.Typeflag, header.Linkname, header.Size = tar.TypeLink, links[id], 0
+	} else if id != "" {
+		links[id] = as
+	}
+	if err := archive.WriteHeader(header); err != nil || header.Typeflag != tar.TypeReg {
 		return err
 	}
 
