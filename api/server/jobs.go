@@ -148,6 +148,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	}
 	warnings = append(warnings, regionWarnings...)
 	job.NodePool = c.jobSnapshot().PoolFor(job)
+	warnings = append(warnings, reserveMemoryLimits(c.jobSnapshot(), job)...)
 	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
 	job, warnings = c.dropIdentities(job, warnings)
 	job, warnings, err = c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
