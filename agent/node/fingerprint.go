@@ -66,6 +66,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
 	node.Attributes[nodeattr.Prepares] = "true"
+	node.Attributes[nodeattr.MaxKillTimeout] = clientCfg.MaxKillTimeout.String()
 	c.describeShares(node)
 	c.describeDisk(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it

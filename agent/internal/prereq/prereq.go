@@ -44,6 +44,7 @@ func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variab
 		c.checkMemoryMax(d.job, d.group)
 		c.checkCSIVolumes(d.job, d.group)
 	}
+	c.checkKillTimeouts(demands)
 	c.checkVolumes(volumeUsers)
 	c.checkVariables(jobs, itemNames)
 	c.checkEntryPoints(jobs)

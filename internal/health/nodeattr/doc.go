@@ -15,3 +15,6 @@ const (
 
 // Prepares is set if the agent prepares allocations before they are placed, see state.Preparation.
 const Prepares = "drover.prepares"
+
+// MaxKillTimeout is the agent's client.max_kill_timeout, as a Go duration.
+const MaxKillTimeout = "drover.max_kill_timeout"
