@@ -68,6 +68,7 @@ args [A=b]
 [services.env_file] env_file: [{%s}]
 path <one.env|sub/.env>
 required false + path: missing.env
+format raw + path: one.env
 [services.extends] extends: {%s}
 service <b|c>
 file two.yml + service: b

@@ -139,7 +139,7 @@ func TestConvertedKeysChangeTheJob(t *testing.T) {
 	tier.Slow(t, "converts two projects for each key")
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
-		"one.env":   {Data: []byte("TAG=1\n")},
+		"one.env":   {Data: []byte("TAG='1'\n")},
 		"sub/.env":  {Data: []byte("TAG=2\n")},
 		"one.yml":   {Data: []byte("services: {d: {image: 'x:${TAG:-0}'}}\n")},
 		"two.yml":   {Data: []byte("services: {b: {image: x, user: x}}\n")},
@@ -233,10 +233,14 @@ func TestOmittedKeysAreReported(t *testing.T) {
 	}
 }
 
-func TestProviderIsRefused(t *testing.T) {
-	_, err := convertKeys(t, t.TempDir(), "provider: {type: cloud}")
-	if err == nil || !strings.Contains(err.Error(), "a.provider") {
-		t.Errorf("got %v", err)
+func TestProvider(t *testing.T) {
+	if _, err := convertKeys(t, t.TempDir(), "provider: {type: cloud}"); err != nil {
+		t.Errorf("with an image: %v", err)
+	}
+
+	in := inputToApply(t, map[string]string{"compose.yml": "services: {a: {provider: {type: cloud}}}"})
+	if _, err := Convert(t.Context(), in); err == nil || !strings.Contains(err.Error(), "a.provider") {
+		t.Errorf("without an image: got %v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
 func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) {
 	logrus.SetOutput(io.Discard) // silence the library; variables reports the warnings that matter
+	registerRawFormat()
 	env, err := in.environment(v)
 	if err != nil {
 		return nil, err
@@ -94,6 +96,22 @@ func (in Input) environment(v *variables) (types.Mapping, error) {
 		return nil, withoutEnvLine(err)
 	}
 	return env.Merge(fromFiles), nil
+}
+
+// ListedFiles returns the files that the variable COMPOSE_FILE names for the directory in.Dir, or nil if it is not set.
+func (in Input) ListedFiles() ([]string, error) {
+	env, err := in.environment(newVariables(in.Apply))
+	if err != nil || env["COMPOSE_FILE"] == "" {
+		return nil, err
+	}
+
+	files := strings.Split(env["COMPOSE_FILE"], cmp.Or(env["COMPOSE_PATH_SEPARATOR"], string(os.PathListSeparator)))
+	for i, name := range files {
+		if !filepath.IsAbs(name) {
+			files[i] = filepath.Join(in.Dir, name)
+		}
+	}
+	return files, nil
 }
 
 // envFiles returns the files with the values for interpolation.

@@ -9,7 +9,8 @@ var (
 	// secretName matches more names than isSecret. Each input variable of a job file is work for the user, but a stored
 	// secret is not.
 	secretName = regexp.MustCompile(`(?i)PASSWORD|PASSWD|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|` +
-		`(API|APP|AUTH|ACCESS|PRIVATE|MASTER|LICENSE)KEY|(^|_)(PASS|PW|KEYS?|SALT|PEPPER|PSK|DSN)(_|\d*$)|_PWD`)
+		`(API|APP|AUTH|ACCESS|PRIVATE|MASTER|LICENSE|ENCRYPTION|SIGNING|SHARED|JWT)KEY|(DB|ROOT|ADMIN|USER)PW|` +
+		`(^|_)(PASS|PW|KEYS?|SALT|PEPPER|PSK|DSN)(_|\d*$)|_PWD`)
 	// settingName matches the names of settings that only concern a secret, such as TOKEN_TTL.
 	settingName = regexp.MustCompile(`(?i)_(FILE|PATH|DIR|DIRECTORY|FOLDER|LOCATION|VOLUME|PORT|HOST|HOSTNAME|DOMAIN|` +
 		`NAME|IMAGE|TAG|VERSION|TYPE|LENGTH|SIZE|LIMIT|REPLICAS|TTL|TIMEOUT|INTERVAL)$`)

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"encoding/base64"
 	"fmt"
 	"os"
 	"path"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/zclconf/go-cty/cty"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/suggest"
@@ -47,6 +49,9 @@ func (c *converter) storeSecret(name string, o types.FileObjectConfig) string {
 		return c.storeFile(at, path, string(content))
 	case o.Environment != "":
 		value, found := c.project.Environment[o.Environment]
+		if o.Content != "" { // an included project has its own environment
+			value, found = o.Content, true
+		}
 		if !found {
 			c.refuse(at, "the variable "+o.Environment+" is not set", "set it in .env or in the environment")
 		}
@@ -86,7 +91,8 @@ func (c *converter) isSecretFile(name string) bool {
 	}
 
 	info, _ := os.Stat(name) // nil is the same as no file
-	return filepath.Ext(name) == ".env" || slices.ContainsFunc(sources, func(source string) bool {
+	named := filepath.Ext(name) == ".env" || strings.HasPrefix(filepath.Base(name), ".env.")
+	return named || slices.ContainsFunc(sources, func(source string) bool {
 		other, _ := os.Stat(source)
 		return os.SameFile(info, other)
 	})
@@ -104,7 +110,12 @@ func (c *converter) keepInMemory(s types.ServiceConfig) {
 		copied := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
 			return v.Target == f.target && slices.Contains(c.stored, c.boundPath(s.Name, v))
 		})
-		if c.hasSecrets(f) && !copied {
+		switch {
+		case !c.hasSecrets(f):
+		case copied:
+			c.note(s.Name+".volumes", "the secrets in "+f.path+" are written to the node's disk; to keep them in "+
+				"memory, add :ro to all mounts that contain them")
+		default:
 			c.files[s.Name][i].dest = "secrets/" + f.dest
 		}
 	}
@@ -112,8 +123,10 @@ func (c *converter) keepInMemory(s types.ServiceConfig) {
 
 // templates writes the template blocks of a file or directory, and stores its secrets.
 func (c *converter) templates(s *service, f embeddedFile, task *body) {
+	encodes := f.path != "" && slices.ContainsFunc(f.texts, isChangedByHCL)
+
 	switch {
-	case !c.hasSecrets(f):
+	case !c.hasSecrets(f) && !(encodes && c.in.Apply):
 		f.template(task)
 	case f.path == "":
 		f.data = c.inlineTemplate(s, f.texts[0])
@@ -126,11 +139,17 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 			if c.isSecretFile(source) {
 				variable := c.variablePath("files", identifier(one.path))
 				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, f.texts[i]), nil
+			} else if isChangedByHCL(f.texts[i]) {
+				encoded := base64.StdEncoding.EncodeToString([]byte(f.texts[i]))
+				one.data, one.texts = fmt.Sprintf("{{ base64Decode %q }}", encoded), nil
 			}
 			one.template(task)
 		}
 	}
 }
+
+// isChangedByHCL reports whether text has Unicode sequences that HCL would normalize.
+func isChangedByHCL(text string) bool { return cty.NormalizeString(text) != text }
 
 // inlineTemplate returns the template for the content of a config, which reads its secrets from the service's variable.
 func (c *converter) inlineTemplate(s *service, content string) string {

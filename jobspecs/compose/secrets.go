@@ -61,6 +61,9 @@ func (c *converter) storeService(name string) {
 	s := c.project.Services[name]
 	c.storeEnvironment(&s)
 
+	s.Entrypoint, s.Command = c.variables.splitAgain(s.Entrypoint), c.variables.splitAgain(s.Command)
+	c.project.Services[name] = s
+
 	commands := [][]string{s.Entrypoint, s.Command}
 	if s.HealthCheck != nil {
 		commands = append(commands, s.HealthCheck.Test)

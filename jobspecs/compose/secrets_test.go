@@ -100,11 +100,11 @@ func TestPasswordsAreStored(t *testing.T) {
 func TestSecretFilesAreStored(t *testing.T) {
 	r, task := appliedTask(t, map[string]string{
 		".env": "PIN=sesame1\nDB_PASSWORD=sesame2\n", "text": "sesame {{\r\n", "binary": "sesame\xff", "empty": "",
-		"conf/settings": "A_TOKEN=sesame3\n", "conf/sub/plain": "plain",
+		"conf/settings": "A_TOKEN=sesame3\n", "conf/sub/plain": "plain", "menu": "cafe\u0301",
 		"compose.yml": shopWeb + `    secrets: [text, binary, empty, pin]
     configs: [inline]
     env_file: conf/settings
-    volumes: [./.env:/app/.env, ./conf:/conf:ro]
+    volumes: [./.env:/app/.env, ./conf:/conf:ro, ./menu:/menu:ro]
 secrets: {text: {file: text}, binary: {file: binary}, empty: {file: empty}, pin: {environment: PIN}}
 configs: {inline: {content: "{{ [${DB_PASSWORD}] }}"}}
 `})
@@ -127,6 +127,7 @@ configs: {inline: {content: "{{ [${DB_PASSWORD}] }}"}}
 		"secrets/text": "sesame {{\r\n", "secrets/binary": "sesame\xff", "secrets/empty": "", "secrets/pin": "sesame1",
 		"secrets/local/inline": "{{ [sesame2] }}", "local/.env": "PIN=sesame1\nDB_PASSWORD=sesame2\n",
 		"secrets/local/conf/settings": "A_TOKEN=sesame3\n", "secrets/local/conf/sub/plain": "plain",
+		"local/menu": "cafe\u0301",
 	} {
 		if text, found := got[dest]; !found || text != want {
 			t.Errorf("%s: got %q, %t, want %q", dest, text, found, want)
@@ -167,5 +168,48 @@ func TestUnsetVariables(t *testing.T) {
 	}
 	if !strings.Contains(notesText(r), "no value for DB_PASSWORD:") {
 		t.Errorf("got notes:\n%s", notesText(r))
+	}
+}
+
+func TestSecretsAreSplitLikeOtherValues(t *testing.T) {
+	for command, want := range map[string]string{
+		"run $TOKEN_FLAGS -v":   "[--token|sesame x|-v]",
+		`run "$TOKEN_FLAGS"`:    "[--token 'sesame x']",
+		`[run, "$TOKEN_FLAGS"]`: "[--token 'sesame x']",
+	} {
+		r, task := appliedTask(t, map[string]string{
+			".env": `TOKEN_FLAGS="--token 'sesame x'"`, "compose.yml": shopWeb + "    command: " + command,
+		})
+
+		got := strings.ReplaceAll(fmt.Sprint(task.Config["args"]), " ", "|")
+		for name, value := range r.Secrets["compose/shop/web"] {
+			got = strings.ReplaceAll(got, "${secret.env."+name+"}", value)
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", command, got, want)
+		}
+	}
+}
+
+func TestOtherSourcesOfSecrets(t *testing.T) {
+	for name, files := range map[string]map[string]string{
+		"name without separators": {".env": "DBPW=sesame", "compose.yml": shopWeb + "    env_file: .env"},
+		"env file of a stage": {
+			".env.prod": "A_KEY=sesame", "compose.yml": shopWeb + "    volumes: [./.env.prod:/app/.env:ro]",
+		},
+		"raw env file": {
+			"raw":         "# a b\r\n\r\nA_KEY=\"$sesame\r\n",
+			"compose.yml": shopWeb + "    env_file: [{path: raw, format: raw}]",
+		},
+		"included project": {
+			"compose.yml": "include: [web/compose.yml]", "web/.env": "PIN=sesame",
+			"web/compose.yml": shopWeb + "    secrets: [pin]\nsecrets: {pin: {environment: PIN}}",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if r, _ := appliedTask(t, files); !strings.Contains(fmt.Sprint(r.Secrets), "sesame") {
+				t.Errorf("got %v", r.Secrets)
+			}
+		})
 	}
 }

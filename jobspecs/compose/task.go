@@ -129,6 +129,9 @@ func (c *converter) domainName(s *service, b *body) {
 // image.
 func (c *converter) image(s *service) string {
 	if s.Build == nil {
+		if s.Image == "" && c.in.Apply {
+			c.refuse(s.Name+".provider", "is a program on the machine that runs Compose", "give the service an image")
+		}
 		return s.Image
 	}
 	name := s.Image

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
@@ -106,6 +107,33 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 		v.expanded[out] = true
 	}
 	return out, err
+}
+
+// splitAgain corrects a command that was written as one string. Compose splits it after inserting the variables, so
+// the spaces, quotes and backslashes of a secret count.
+func (v *variables) splitAgain(words types.ShellCommand) types.ShellCommand {
+	if !slices.ContainsFunc(words, secretMarker.MatchString) {
+		return words
+	}
+
+	for _, text := range sorted(v.expanded) {
+		var marked, plain types.ShellCommand
+		isElement := slices.Contains(words, text) // of a list, which is not split
+		if isElement || marked.DecodeMapstructure(text) != nil || !slices.Equal(marked, words) ||
+			plain.DecodeMapstructure(v.reveal(text)) != nil {
+			continue
+		}
+
+		for i, word := range plain {
+			if k := slices.IndexFunc(words, func(w string) bool { return v.reveal(w) == word }); k >= 0 {
+				plain[i] = words[k]
+			} else if word != "" {
+				plain[i] = v.mark("ARGUMENT", word)
+			}
+		}
+		return plain
+	}
+	return words
 }
 
 // resolveEnvironment reads the env_file entries of the services, and records which variables are imported.

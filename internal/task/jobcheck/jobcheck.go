@@ -125,11 +125,14 @@ func (f *findings) rejectContainerMounts() {
 // readsSecret matches the template functions that read secrets.
 var readsSecret = regexp.MustCompile(`\{\{[^}]*\b(nomadVar|secret)\s+["($]`)
 
-// checkSecrets warns about templates that write secrets to the node's disk.
+// checkSecrets warns about templates that write secrets to the node's disk, unless they are meant for a volume.
 func (f *findings) checkSecrets() {
 	for i, t := range f.task.Templates {
 		dir, rest, err := state.TaskPath(t.DestPath)
-		if err == nil && dir != "secrets" && readsSecret.MatchString(t.EmbeddedTmpl) {
+		copied := slices.ContainsFunc(f.task.VolumeMounts, func(m state.VolumeMount) bool {
+			return m.CopyFrom != "" && strings.HasPrefix(t.DestPath+"/", m.CopyFrom+"/")
+		})
+		if err == nil && dir != "secrets" && !copied && readsSecret.MatchString(t.EmbeddedTmpl) {
 			f.warn(fmt.Sprintf("template[%d].destination", i),
 				"the variable's values are written to the node's disk; use secrets/%s to keep them in memory", rest)
 		}
