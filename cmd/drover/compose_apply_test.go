@@ -43,6 +43,14 @@ func TestComposePasswords(t *testing.T) {
 	h.pipe("", apply, 0, "DB_PASSWORD changed")
 	h.wantJobs("default/shop:0")
 
+	// The running service must not get a password whose update cannot start.
+	h.file(".env", "DB_PASSWORD=sesame5")
+	h.file("compose.yml", strings.ReplaceAll(composeShop("web"), kubeImage, "127.0.0.1:9/typo:1"))
+	h.pipe("", apply, 1, "typo:1 cannot be resolved")
+	h.file("compose.yml", strings.ReplaceAll(composeShop("web"), "{", "{mem_limit: 900g, "))
+	h.pipe("", apply, 1, "web cannot be placed")
+	h.file(".env", "API_TOKEN=sesame3")
+
 	// A revert needs the item that the newer version does not use.
 	h.file("compose.yml", strings.ReplaceAll(composeShop("web"), "DB_PASSWORD", "API_TOKEN"))
 	h.pipe("", apply, 0, "API_TOKEN added")
@@ -57,6 +65,23 @@ func TestComposePasswords(t *testing.T) {
 	h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame3"})
 	h.pipe("", apply+token, 0, "written without comparing")
 	h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame4"})
+}
+
+func TestComposeInRestrictedNamespace(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	const apply = "apply -f $TMP/compose.yml --namespace team"
+	h.must("namespace", "apply", "--restricted", "team")
+	h.file(".env", "DB_PASSWORD=sesame")
+	h.file("compose.yml", composeShop("web")+"  db: {image: "+kubeImage+
+		", mem_limit: 200m, mem_reservation: 50m, stop_grace_period: 1m, volumes: [./.env:/.env]}")
+
+	h.pipe("", apply+" --dry-run", 0, "Tasks may take 1m0s to stop")
+	h.pipe("", apply, 0, `task "web" reserves and is limited to 512 MiB`)
+	x := h.pipe("", apply, 0, `task "db" reserves and is limited to 200 MiB`)
+	if strings.Contains(x.all(), "use secrets/") || !strings.Contains(x.all(), "unchanged at version 0") {
+		t.Errorf("want an unchanged job, and no advice for job files:\n%s", x.all())
+	}
 }
 
 func TestComposePrune(t *testing.T) {
@@ -87,10 +112,14 @@ func TestComposeDirectory(t *testing.T) {
 	h.file("compose.yml", composeShop("web")+"x-grafana:\n  apiVersion: 1\n")
 	h.file("compose.override.yml", "services: {mail: {image: "+kubeImage+", profiles: [mail]}}")
 	h.file("package.json", `{"name": "shop"}`)
+	h.file("acme.json", "")
+	h.file("cron.yml", composeShop("cron"))
+	h.file("cron.env", "COMPOSE_FILE=compose.yml:cron.yml")
 	h.file("prod.env", "COMPOSE_PROJECT_NAME=prod")
 
 	h.pipe("", plan+" --profile mail", 0, `group "mail"`)
 	h.pipe("", plan+" --env-file $TMP/prod.env", 0, `Job "prod"`)
+	h.pipe("", plan+" --env-file $TMP/cron.env", 0, `group "cron"`)
 	h.pipe("", plan+"/compose.yml", 0, "compose.override.yml, as `docker compose -f` does")
 	h.pipe("", plan+" -f testdata/compose.yml", 1, "separate Compose projects")
 	h.pipe("", plan+" -f testdata/web.hcl", 1, "add --stack")
@@ -98,6 +127,7 @@ func TestComposeDirectory(t *testing.T) {
 	h.pipe("", plan+" --host-paths disks", 1, "use volumes or node")
 
 	// Manifests and job files take precedence.
+	h.file("acme.json", "{}")
 	h.file("api.yaml", kubeConfigMap("a")+kubeWorkload("Deployment", "api"))
 	h.file("compose.yml", composeShop("web"))
 	h.pipe("", "apply -f $TMP", 0, "")

@@ -145,7 +145,7 @@ func hasCrashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
 func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProgress) error {
 	if m.revertReason == "" {
 		m.printExplanation()
-		reason := alloc.SimplifyCheckNames(cmp.Or(m.failReason, m.job.Rollout.Description))
+		reason := alloc.SimplifyCheckNames(cmp.Or(m.failReason, m.job.Rollout.Description, "an allocation failed"))
 		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
 			return err
 		}

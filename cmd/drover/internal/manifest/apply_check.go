@@ -109,7 +109,7 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 		}
 		list.addUnplaced(plan.Jobs[i].Explanation)
 	}
-	return nil
+	return s.checkRotation(plan)
 }
 
 // checkRequest returns the request that checks the valid files. It includes the jobs to prune, unless one of them may

@@ -244,6 +244,9 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if replaced {
 		err = s.awaitSecrets(ctx, a, c, o.timeout)
 	}
+	if err != nil {
+		s.secrets.printRotated(a.Out)
+	}
 	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
 	if !replaced {
 		printAwaitingReplacement(ctx, a.Out, c, resp.Stopped)

@@ -47,7 +47,7 @@ func (o *composeOptions) rejectFlags() error {
 	return nil
 }
 
-// input reads the files of a project. The first determines its directory.
+// input reads the files of a project, for which a directory may stand. The first determines its directory.
 func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compose.Input, error) {
 	in := compose.Input{
 		Dir: ".", Environ: os.Environ(), EnvFiles: o.envFiles, Profiles: o.profiles, OneGroup: o.oneGroup,
@@ -58,6 +58,11 @@ func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compo
 	}
 	if o.name != "" {
 		in.Environ = append(in.Environ, "COMPOSE_PROJECT_NAME="+o.name)
+	}
+
+	paths, err := expandDirectories(&in, paths)
+	if err != nil {
+		return in, err
 	}
 	if found.piped[paths[0]] == nil {
 		in.Dir = filepath.Dir(paths[0])
@@ -73,7 +78,30 @@ func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compo
 	return in, nil
 }
 
-// composeFilesIn returns the files that Docker Compose reads in a directory when none is specified.
+// expandDirectories replaces each directory with the files that Docker Compose reads there when none is specified.
+func expandDirectories(in *compose.Input, paths []string) (files []string, err error) {
+	for _, path := range paths {
+		if !isDir(path) {
+			files = append(files, path)
+			continue
+		}
+
+		listed, err := compose.Input{Dir: path, Environ: in.Environ, EnvFiles: in.EnvFiles}.ListedFiles()
+		switch {
+		case err != nil:
+			return nil, err
+		case len(listed) == 0:
+			listed = composeFilesIn(path)
+		case len(in.EnvFiles) == 0: // the first file may be in another directory, and then both .env files count
+			both := []string{filepath.Join(filepath.Dir(listed[0]), ".env"), filepath.Join(path, ".env")}
+			in.EnvFiles = slices.DeleteFunc(slices.Compact(both), func(name string) bool { return !isFile(name) })
+		}
+		files = append(files, listed...)
+	}
+	return files, nil
+}
+
+// composeFilesIn returns the Compose files of a directory that have the default names.
 func composeFilesIn(dir string) []string {
 	var found []string
 	for _, names := range [][]string{
@@ -114,27 +142,26 @@ func (in *inputs) isCompose(path string) bool {
 	return named || hcltext.IsYAML(text) && composeKey.Match(text)
 }
 
-// takeProject removes the Compose files from in.others, and returns them with directories expanded. A directory that
-// has job files is not a project.
+// takeProject removes the Compose files from in.others, and returns them. A directory stands for its files, unless it
+// has job files.
 func (in *inputs) takeProject(recursive bool) ([]string, error) {
-	var files []string
+	var files, mains []string
 	in.others = slices.DeleteFunc(in.others, func(path string) bool {
-		found := composeFilesIn(path)
 		switch {
-		case len(found) > 0 && !hasJobFiles(path, recursive):
-			files = append(files, found...)
+		case len(composeFilesIn(path)) > 0 && !hasJobFiles(path, recursive):
 		case !isDir(path) && in.isCompose(path):
-			files = append(files, path)
 		default:
 			return false
+		}
+
+		files = append(files, path)
+		if isDir(path) || mainComposeName.MatchString(filepath.Base(path)) {
+			mains = append(mains, path)
 		}
 		return true
 	})
 
 	// Compose would merge them into the first project.
-	mains := slices.DeleteFunc(slices.Clone(files), func(path string) bool {
-		return !mainComposeName.MatchString(filepath.Base(path))
-	})
 	if len(mains) > 1 {
 		return nil, fmt.Errorf("%s and %s are separate Compose projects; nothing was applied\n  Apply them one at a "+
 			"time. To merge them, rename the second file, for example to compose.prod.yml", mains[0], mains[1])

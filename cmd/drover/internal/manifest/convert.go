@@ -100,26 +100,20 @@ func (o *convertOptions) run(ctx context.Context, a *cli.App) error {
 
 func (o *convertOptions) input(a *cli.App, found *inputs) (in compose.Input, err error) {
 	if len(o.files) == 0 {
-		if o.files = composeFilesIn("."); len(o.files) == 0 {
+		if o.files = []string{"."}; len(composeFilesIn(".")) == 0 {
 			return in, errors.New("no compose.yml found in the current directory; specify the file: drover convert " +
 				"path/compose.yml")
 		}
 	}
 
-	var paths []string
 	for _, path := range o.files {
-		files := []string{path}
-		if isDir(path) {
-			files = composeFilesIn(path)
-		}
-		if len(files) == 0 {
+		if isDir(path) && len(composeFilesIn(path)) == 0 {
 			return in, fmt.Errorf("%s contains no Kubernetes manifests (*.yaml, *.yml, *.json); to convert a Compose "+
 				"project, name its file", path)
 		}
-		paths = append(paths, files...)
 	}
 
-	in, err = o.compose.input(a, found, paths)
+	in, err = o.compose.input(a, found, o.files)
 	in.JobDir = filepath.Dir(o.output)
 	return in, err
 }

@@ -84,7 +84,11 @@ func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobS
 	}
 
 	if s.secrets.hasWrites() {
-		if _, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil {
+		plan, err := c.PlanApply(ctx, &s.ApplyRequest)
+		if err != nil {
+			return err
+		}
+		if err := s.checkRotation(plan); err != nil {
 			return err
 		}
 	}

@@ -153,7 +153,15 @@ func isManifestFile(path string) bool {
 
 func hasJobFiles(dir string, recursive bool) bool {
 	paths, _ := candidatesIn(dir, recursive) // manifestsIn reports the error
-	return slices.ContainsFunc(paths, func(path string) bool { return !definesNoJob(path) && !isManifestFile(path) })
+	isProject := len(composeFilesIn(dir)) > 0
+
+	return slices.ContainsFunc(paths, func(path string) bool {
+		// A project has JSON files that are empty, large or private, such as Traefik's acme.json.
+		if isProject && filepath.Ext(path) == ".json" && isBlank(peek(path)) {
+			return false
+		}
+		return !definesNoJob(path) && !isManifestFile(path)
+	})
 }
 
 // manifestsIn returns the YAML and JSON files of a directory, if any of them is a manifest.
