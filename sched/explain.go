@@ -261,6 +261,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 		NodesEvaluated: len(results.candidates), NodesFeasible: results.feasible, Reasons: results.view(a),
 		Wishes:  s.preferences(),
 		Delayed: g.delayed, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: len(g.awaitingStop) + len(g.stopFirst),
+		Complete: g.finished - g.givenUp,
 	}
 	for _, h := range slices.Concat(g.unmet, g.updateWaits) {
 		e.Waits = append(e.Waits, h.String())

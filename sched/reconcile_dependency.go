@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
 )
 
@@ -158,30 +159,93 @@ func (g *groupDiff) markStarted(a *state.Alloc, job *state.Job) {
 func (g *groupDiff) checkDependencies(d *jobDiff) {
 	if !g.started && len(g.slots) > 0 && len(d.job.Dependencies(g.spec.group)) > 0 {
 		g.gated = true
-		g.unmet = unmetDependencies(d.snap, d.job, g.spec.group)
-		return
-	}
-
-	ordered := orderedDependencies(g.spec.group)
-	if len(ordered) == 0 || g.retained ||
-		!slices.ContainsFunc(g.slots, func(s slot) bool { return g.awaitsUpdate(d, &s) }) {
-		return
-	}
-
-	g.gated = true
-	for _, on := range ordered {
-		if progress := dependencyProgress(d.snap, d.job, on); progress != "" {
-			g.updateWaits = append(g.updateWaits, unmetDependency{describeDependency(d.job, on), progress})
+		if g.unmet = unmetDependencies(d.snap, d.job, g.spec.group); len(g.unmet) == 0 {
+			g.unmet = g.unmetOrder(d)
 		}
+		return
+	}
+
+	ordered := func(on state.Dependency) bool { return on.Ordered }
+	follows := slices.ContainsFunc(g.spec.group.DependsOn, ordered) && !g.retained
+	if follows && slices.ContainsFunc(g.slots, func(s slot) bool { return g.awaitsUpdate(d, &s) }) {
+		g.gated, g.updateWaits = true, g.unmetOrder(d)
 	}
 }
 
-// orderedDependencies returns the ordered dependencies of a group, which may be nil.
-func orderedDependencies(g *state.TaskGroup) []state.Dependency {
-	if g == nil {
-		return nil
+// unmetOrder returns the ordered dependencies of a group that are not satisfied.
+func (g *groupDiff) unmetOrder(d *jobDiff) (out []unmetDependency) {
+	for _, on := range d.job.OrderedDependencies(g.spec.group.Name) {
+		var progress string
+		if g.system != nil {
+			progress = g.progressOnNodes(d, on)
+		} else {
+			progress = dependencyProgress(d.snap, d.job, on)
+		}
+
+		if progress != "" {
+			out = append(out, unmetDependency{describeDependency(d.job, on), progress})
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(g.DependsOn), func(d state.Dependency) bool { return !d.Ordered })
+	return out
+}
+
+// progressOnNodes is like dependencyProgress within a system job. It counts slots, because a new node has no allocation
+// yet, and those of a drained node are not updated. A full node counts only if g would start there.
+func (g *groupDiff) progressOnNodes(d *jobDiff, on state.Dependency) string {
+	other := d.groups[slices.IndexFunc(d.groups, func(o *groupDiff) bool { return o.spec.group.Name == on.Group })]
+	counts := func(a *state.Alloc) bool { return a != nil && satisfies(d.snap, d.job, a, on) }
+
+	wanted, met := len(other.slots), 0
+	for _, s := range other.slots {
+		if slices.ContainsFunc(s.live, counts) || counts(s.terminal) {
+			met++
+		}
+	}
+	for _, full := range other.system.full {
+		sameNode := func(s slot) bool { return g.system.positions[s.index] == other.system.positions[full.index] }
+		if slices.ContainsFunc(g.slots, sameNode) {
+			wanted++
+		}
+	}
+
+	if met == wanted {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d", met, wanted)
+}
+
+// precedesWhenHealthy reports whether another group has an ordered dependency on the group's health.
+func (g *groupDiff) precedesWhenHealthy(d *jobDiff) bool {
+	awaits := func(on state.Dependency) bool {
+		return on.Ordered && on.Group == g.spec.group.Name && on.Condition == state.DependsHealthy
+	}
+	return slices.ContainsFunc(d.groups, func(o *groupDiff) bool {
+		return slices.ContainsFunc(o.spec.group.DependsOn, awaits)
+	})
+}
+
+// failedProbe returns why a group that others wait for has reached the failure threshold of a readiness probe, or "".
+func (g *groupDiff) failedProbe(d *jobDiff) string {
+	if !g.precedesWhenHealthy(d) {
+		return ""
+	}
+
+	probes := slices.DeleteFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
+		return !c.IsProbe(state.ProbeReadiness)
+	})
+	for _, s := range g.slots {
+		for _, a := range s.live {
+			if d.unreachable[a] || !d.runsVersion(a, d.job) {
+				continue
+			}
+			for _, c := range probes {
+				if r := c.StateIn(a.TaskStates.Map()[c.Home].Checks); r != nil && r.Status == state.CheckCritical {
+					return failfast.DescribeCheck(*r)
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // awaitsUpdate reports whether the desired version has yet to start in a slot, or is tried again there. Healing and
@@ -204,19 +268,13 @@ func (d *jobDiff) stopDependentsFirst() {
 		return
 	}
 
-	needed := map[string]bool{}
-	var visit func(group string)
-	visit = func(group string) {
-		for _, on := range orderedDependencies(d.job.Group(group)) {
-			if !needed[on.Group] {
-				needed[on.Group] = true
-				visit(on.Group)
-			}
-		}
-	}
+	needed, running := map[string]bool{}, map[string]bool{}
 	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
-		if d.runsOnReachableNode(a) {
-			visit(a.TaskGroup)
+		if !running[a.TaskGroup] && d.runsOnReachableNode(a) {
+			running[a.TaskGroup] = true
+			for _, on := range d.job.OrderedDependencies(a.TaskGroup) {
+				needed[on.Group] = true
+			}
 		}
 	}
 

@@ -194,6 +194,8 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		g.noteWaking(d)
 		g.loadPreparations(d)
 		g.countBudget(d)
+	}
+	for _, g := range d.groups {
 		g.checkDependencies(d)
 	}
 	if d.deferred = d.advanceRollout(); !d.deferred {

@@ -94,16 +94,33 @@ func (g *groupDiff) permittedSpec(d *jobDiff, s *slot) *groupSpec {
 	to := g.targetSpec(d, s)
 	held := len(g.updateWaits) > 0 && g.awaitsUpdate(d, s)
 	switch {
-	case held && g.stable != nil && g.mayFallBack(d, s) && !g.mayStay(d, s):
+	case held && g.mayStay(d, s):
+		return nil
+	case held && g.stable != nil && g.mayFallBack(d, s):
 		return g.stable
 	case held:
-		return nil
+		return g.incumbentSpec(d, s)
 	case to == g.spec || g.mayFallBack(d, s):
 		return to
 	case g.mayStay(d, s) && !d.runsVersion(s.incumbent(), d.job):
 		return nil
 	}
 	return g.spec
+}
+
+// incumbentSpec returns the version that heals or moves a slot whose update is held back, even if it never became
+// stable. It returns nil if the slot was not serving.
+func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
+	a := s.incumbent()
+	if a == nil || g.mustComplete || d.snap.Exited(a) || a.TerminalDesired() && a.DesiredTime < d.job.SubmitTime {
+		return nil
+	}
+
+	v := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if v == nil || v.CreateIndex != d.job.CreateIndex {
+		return nil
+	}
+	return versionSpec(d.snap, d.job, v, a.TaskGroup)
 }
 
 // mayStay reports whether a slot's incumbent needs neither healing nor a move.

@@ -147,4 +147,6 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 }
 
 // needsEveryReport reports whether a deployment reacts to more than the number of the group's healthy allocations.
-func (g *groupDiff) needsEveryReport(d *jobDiff) bool { return g.failsFast(d) || g.mustComplete }
+func (g *groupDiff) needsEveryReport(d *jobDiff) bool {
+	return g.failsFast(d) || g.mustComplete || g.precedesWhenHealthy(d)
+}

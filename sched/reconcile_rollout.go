@@ -292,7 +292,7 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 		progress.healthy+progress.unreachable == len(g.slots):
 		return ""
 	}
-	return cmp.Or(g.lastingFault(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
+	return cmp.Or(g.lastingFault(d), g.failedProbe(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
 }
 
 // restartsDeadline reports whether a group was idle, or may have been retried by a version that left it unchanged.

@@ -233,7 +233,8 @@ func (g *groupDiff) excludeFullNodes(d *jobDiff) {
 	}
 	var withCapacity []slot
 	for _, s := range g.slots {
-		if len(s.live) == 0 && s.stopping == nil && !d.mayDisplaceOn(g.system.positions[s.index]) &&
+		empty := len(s.live) == 0 && s.stopping == nil && g.result(d, &s) == nil
+		if empty && !d.mayDisplaceOn(g.system.positions[s.index]) &&
 			!g.targetSpec(d, &s).fits(d.candidateAt(g.system.positions[s.index])) {
 			g.system.full = append(g.system.full, s)
 		} else {

@@ -23,13 +23,15 @@ func (g *TaskGroup) MayComplete() bool {
 
 // AwaitsCompletion reports whether a group may complete and another group of the job waits until it has.
 func (j *Job) AwaitsCompletion(group string) bool {
-	if g := j.Group(group); g == nil || !g.MayComplete() {
-		return false
-	}
+	g := j.Group(group)
+	return g != nil && g.MayComplete() && j.awaits(group, DependsCompleted)
+}
 
+// awaits reports whether another group of the job depends on a group with the given condition.
+func (j *Job) awaits(group, condition string) bool {
 	for i := range j.TaskGroups {
 		for _, d := range j.TaskGroups[i].DependsOn {
-			if d.Group == group && d.Condition == DependsCompleted && d.On(j) == j.ID {
+			if d.Group == group && d.Condition == condition && d.On(j) == j.ID {
 				return true
 			}
 		}
@@ -84,6 +86,24 @@ func (s *Snapshot) tasksExited(a *Alloc) bool {
 	return all
 }
 
+// failExitedServer makes it a failure if a group that others connect to has exited with 0. The description is stored,
+// so its wording must not change.
+func (s *Snapshot) failExitedServer(a *Alloc) {
+	if a.ClientStatus != ClientComplete || a.TerminalDesired() || RunsToEnd(a.JobType) || !s.tasksExited(a) {
+		return
+	}
+
+	if j := s.Job(a.Namespace, a.JobID); j != nil && j.isServer(s.groupOf(a)) {
+		a.ClientStatus = ClientFailed
+		a.ClientDescription = "exited with code 0, but has a port, a route or dependents that need it to keep running"
+	}
+}
+
+func (j *Job) isServer(g *TaskGroup) bool {
+	needed := len(g.ports()) > 0 || g.HasHTTPRoute() || j.awaits(g.Name, DependsHealthy)
+	return needed && !j.awaits(g.Name, DependsCompleted)
+}
+
 // failedToResume reports whether an allocation with dependencies failed soon after a reboot or a move. Those do not
 // follow the start order, so the dependencies may not have been back yet.
 func (s *Snapshot) failedToResume(a *Alloc) bool {
@@ -110,7 +130,7 @@ func (s *Snapshot) failedToResume(a *Alloc) bool {
 }
 
 // retryFailedExits replaces the allocations whose tasks have exited with a failure, so that submitting a job tries them
-// again. The description is stored, so its wording must not change.
+// again.
 func (t *tx) retryFailedExits(j *Job) {
 	if !slices.ContainsFunc(j.TaskGroups, hasExitingTask) {
 		return
@@ -121,13 +141,18 @@ func (t *tx) retryFailedExits(j *Job) {
 		switch {
 		case a.TerminalDesired():
 		case a.ClientStatus == ClientFailed && t.next.tasksExited(old):
-			a.DesiredStatus, a.DesiredDescription = DesiredStop, "the job runs again"
-			t.putAlloc(&a)
+			t.release(a)
 		case a.IsToRun() && !a.Migrate && a.TaskStates.any(func(s *TaskState) bool { return s.Failed && s.Exited() }):
 			a.Migrate, a.PrepareFirst = true, true // its other tasks are still running
 			t.putAlloc(&a)
 		}
 	}
+}
+
+// release frees the slot of a terminal allocation. The description is stored, so its wording must not change.
+func (t *tx) release(a Alloc) {
+	a.DesiredStatus, a.DesiredDescription = DesiredStop, "the job runs again"
+	t.putAlloc(&a)
 }
 
 func hasExitingTask(g TaskGroup) bool {

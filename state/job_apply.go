@@ -415,6 +415,9 @@ func (c StopAlloc) apply(t *tx) (any, error) {
 	switch {
 	case old == nil:
 		return nil, fmt.Errorf("stop allocation %q: %w", c.AllocID, ErrNotFound)
+	case c.PrepareFirst && !old.TerminalDesired() && t.next.tasksExited(old): // a request to reschedule it
+		t.release(*old)
+		return Done{Index: t.index}, nil
 	case old.TerminalClient():
 		return nil, fmt.Errorf("stop allocation %q: the allocation is already %s: %w", old.ID, old.ClientStatus,
 			ErrConflict)
@@ -470,16 +473,12 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	return registerResult(&j, false), nil
 }
 
-// releaseTerminalAllocs marks the job's terminal allocations as stopped, so that they are replaced immediately. The
-// description is stored, so its wording must not change.
+// releaseTerminalAllocs marks the job's terminal allocations as stopped, so that they are replaced immediately.
 func (t *tx) releaseTerminalAllocs(j *Job, keepCompleted bool) {
 	for _, old := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
 		kept := keepCompleted && old.ClientStatus == ClientComplete && t.next.Exited(old)
 		if old.TerminalClient() && !old.TerminalDesired() && !kept {
-			a := *old
-			a.DesiredStatus = DesiredStop
-			a.DesiredDescription = "the job runs again"
-			t.putAlloc(&a)
+			t.release(*old)
 		}
 	}
 }

@@ -216,3 +216,38 @@ func (s *Snapshot) Dispensable(jobs []JobKey) []JobKey {
 	}
 	return slices.DeleteFunc(slices.Clone(jobs), func(k JobKey) bool { return !removable[k] })
 }
+
+// OrderedDependencies returns the direct and indirect ordered dependencies of a group, which need not exist.
+func (j *Job) OrderedDependencies(group string) (out []Dependency) {
+	add := func(g *TaskGroup) {
+		if g == nil {
+			return
+		}
+		for _, d := range g.DependsOn {
+			if d.Ordered && !slices.Contains(out, d) {
+				out = append(out, d)
+			}
+		}
+	}
+
+	add(j.Group(group))
+	for i := 0; i < len(out); i++ {
+		add(j.Group(out[i].Group))
+	}
+	return out
+}
+
+// heldVersion returns a version that a group with ordered dependencies has an allocation of, or nil. The group is
+// healed with it while its update waits.
+func (s *Snapshot) heldVersion(j *Job, g *TaskGroup, version uint64) *Job {
+	if !hasOrder(g.DependsOn) {
+		return nil
+	}
+
+	for a := range s.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup == g.Name && a.JobVersion == version && a.CreateIndex >= j.CreateIndex {
+			return s.JobVersion(j.Namespace, j.ID, version)
+		}
+	}
+	return nil
+}

@@ -109,7 +109,7 @@ func (v *planVerifier) openPlacement(rec *PlanRecord, placed int) string {
 }
 
 // openVersion resolves the job version that a record places: the current one, or the stable fallback while the current
-// one is unproven.
+// one is unproven, or one whose update is held back.
 func (v *planVerifier) openVersion(rec *PlanRecord) string {
 	if rec.JobVersion != nil && *rec.JobVersion != v.job.Version {
 		v.job = v.tx.next.WithRetainedGroups(v.job)
@@ -122,6 +122,9 @@ func (v *planVerifier) openVersion(rec *PlanRecord) string {
 	if rec.JobVersion != nil && *rec.JobVersion != v.job.Version {
 		v.spec = v.tx.next.FallbackVersion(v.job, rec.TaskGroup)
 		if v.spec == nil || v.spec.Version != *rec.JobVersion {
+			v.spec = v.tx.next.heldVersion(v.job, current, *rec.JobVersion)
+		}
+		if v.spec == nil {
 			return fmt.Sprintf("version %d of the job is neither current nor stable", *rec.JobVersion)
 		}
 		v.group = v.spec.Group(rec.TaskGroup)

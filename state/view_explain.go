@@ -30,6 +30,7 @@ type GroupExplanation struct {
 	RetryAt  int64 `json:",omitempty"` // time of the first reschedule, nanoseconds since the Unix epoch
 	GivenUp  int   `json:",omitempty"` // failed with no reschedule attempts left
 	Awaiting int   `json:",omitempty"` // waiting for another allocation to stop
+	Complete int   `json:",omitempty"` // finished successfully
 
 	// Left lists the allocations of a system job that remain on nodes that get no new ones. Wanted does not count them.
 	Left []string `json:",omitempty"`

@@ -24,8 +24,11 @@ func WriteExplanation(w io.Writer, e *state.Explanation) error {
 }
 
 func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
-	placed := max(0, min(g.Placed, g.Wanted-g.Unplaced)) // g.Placed includes those that are being replaced
-	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, placed, humanize.Plural(g.Wanted, "allocation"))
+	placed := max(0, min(g.Placed, g.Wanted-g.Unplaced-g.Complete)) // g.Placed includes those being replaced
+	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, placed+g.Complete, humanize.Plural(g.Wanted, "allocation"))
+	if g.Complete > 0 {
+		fmt.Fprintf(w, " (%d complete)", g.Complete)
+	}
 	if old := g.Placed - placed; old > 0 {
 		fmt.Fprintf(w, " (plus %d to be replaced or stopped)", old)
 	}
