@@ -57,6 +57,8 @@ type alloc struct {
 	diskState     diskState
 	images        map[string]string // the local name of the image that each task has requested
 
+	unrecordedExits atomic.Int32 // see finalExitDelay
+
 	disk atomic.Pointer[DiskUsage] // latest measurement
 	// diskRequested is set by a stats request, and cleared by the next scan.
 	diskRequested atomic.Bool

@@ -110,11 +110,16 @@ func (h *healthTracker) observe(rec *record) (reason string, runs int) {
 	return reason, runs
 }
 
-// confirmed reports whether the checks still passed at the end of min_healthy_time, which may be shorter than their
-// interval.
+// confirmed reports whether the tasks still ran and the checks still passed at the end of min_healthy_time, which may
+// be shorter than their interval.
 func (h *healthTracker) confirmed(rec *record, healthyAt time.Time) bool {
-	return h.a.currentHealth() == state.HealthHealthy || rec.group().Update.HealthCheck != state.HealthChecks ||
-		h.checks.confirmedSince(healthyAt)
+	switch {
+	case h.a.currentHealth() == state.HealthHealthy:
+		return true
+	case h.a.unrecordedExits.Load() > 0:
+		return false
+	}
+	return rec.group().Update.HealthCheck != state.HealthChecks || h.checks.confirmedSince(healthyAt)
 }
 
 // track records since when the allocation has been ready. An interruption of a healthy allocation starts a new

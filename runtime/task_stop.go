@@ -219,6 +219,10 @@ func (t *task) watch(ctx context.Context) {
 func (t *task) handleWaitResult(ctx context.Context, w waitResult) {
 	if w.err == nil || errors.Is(w.err, ErrNotFound) {
 		if t.isFinalExit(w.exitOrUnknown()) {
+			t.a.unrecordedExits.Add(1)
+			defer t.a.wake()
+			defer t.a.unrecordedExits.Add(-1)
+
 			_ = pause.For(t.killCtx, finalExitDelay)
 			if ctx.Err() != nil {
 				return

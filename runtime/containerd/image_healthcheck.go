@@ -21,8 +21,9 @@ const (
 	maxHealthCommand = 128 << 10
 )
 
-// withHealthCommand records the command of the image's HEALTHCHECK.
-func withHealthCommand(img client.Image) oci.SpecOpts {
+// withHealthCommand records the command of the image's HEALTHCHECK. skipped means that Docker would run it, but no
+// probe does.
+func withHealthCommand(img client.Image, skipped bool, warn func(string)) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, container *containers.Container, s *oci.Spec) error {
 		desc, err := img.Config(ctx)
 		if err != nil {
@@ -34,6 +35,11 @@ func withHealthCommand(img client.Image) oci.SpecOpts {
 		}
 
 		command := healthCommand(config)
+		if command != nil && skipped {
+			warn("the image's HEALTHCHECK does not run; to run it, add `healthcheck: {}` to the Compose service, " +
+				"or a probe with from_image to the task")
+		}
+
 		text, err := json.Marshal(command)
 		if err != nil || command == nil || len(text) > maxHealthCommand {
 			return err
