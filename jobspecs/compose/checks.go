@@ -71,6 +71,15 @@ func (c *converter) healthCheck(s *service) *healthCheck {
 	return check
 }
 
+// noteSharedHealth reports that the services of a group are ready only together.
+func (c *converter) noteSharedHealth(g *group) {
+	for _, s := range g.services {
+		if s.check != nil && len(g.services) > 1 {
+			c.note(s.Name+".healthcheck", "while it fails, the proxy sends no requests to any service of its group")
+		}
+	}
+}
+
 // checkTime returns a duration of a health check within the limits of a probe.
 func checkTime(d *types.Duration, unset time.Duration) time.Duration {
 	if d == nil || *d == 0 {

@@ -46,3 +46,12 @@ func TestBadHealthAndRestartSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedHealthIsReported(t *testing.T) {
+	for keys, want := range map[string]bool{``: false, `, network_mode: "service:b"`: true} {
+		r, err := convertKeys(t, t.TempDir(), "healthcheck: {test: x}"+keys)
+		if got := fmt.Sprint(r.Notes); err != nil || strings.Contains(got, "any service of its group") != want {
+			t.Errorf("%s: got %s, %v", keys, got, err)
+		}
+	}
+}

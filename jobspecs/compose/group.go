@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -105,11 +106,7 @@ func (c *converter) update(g *group, b *body) {
 	if u.Parallelism != nil { // 0 means all, but max_parallel = 0 would skip the deployment
 		b.Set("max_parallel", cmp.Or(int(min(*u.Parallelism, maxParallel)), maxParallel))
 	}
-	if u.FailureAction == "rollback" {
-		b.Set("auto_revert", true)
-	} else {
-		b.Set("no_fallback", true)
-	}
+	c.failureAction(g, u.FailureAction, b)
 
 	switch {
 	case g.global():
@@ -117,5 +114,23 @@ func (c *converter) update(g *group, b *body) {
 		b.Set("max_surge", 0)
 	case u.Order == "start-first":
 		b.Set("max_surge", 1)
+	}
+}
+
+// failureAction writes what follows a failed deployment. auto_revert applies to all groups, so it would run the old
+// version of a migration on migrated data.
+func (c *converter) failureAction(g *group, action string, b *body) {
+	at := g.name + ".deploy.update_config.failure_action"
+	switch {
+	case action != "rollback":
+		b.Set("no_fallback", true)
+	case slices.ContainsFunc(c.groups, c.isOneShot):
+		c.note(at, "the project is not rolled back, because its one-shot services would run again; only unhealthy "+
+			"replicas with restart: always or unless-stopped return to the old version")
+	default:
+		b.Set("auto_revert", true)
+		if len(c.groups) > 1 {
+			c.note(at, "a failure of any service rolls back all services of the project")
+		}
 	}
 }

@@ -74,6 +74,7 @@ func (c *converter) assignGroups(names []string) {
 		for _, s := range g.services {
 			s.policy, s.check = c.restartPolicy(s), c.healthCheck(s)
 		}
+		c.noteSharedHealth(g)
 		g.labelPorts(c)
 		for _, s := range g.services {
 			s.mounts = c.volumes(s)
