@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -49,7 +48,10 @@ after the previous batch is ready again. Restarts never exceed the group's
 disruption budget (update.max_parallel), regardless of the batch size.
 
 With --reschedule, the allocations are replaced instead of restarted. The job
-specification does not change.`,
+specification does not change.
+
+Groups restart after their ordered dependencies. A group with restart.on_failure
+that has failed starts again; one that has completed does so only with --group.`,
 		Example: `  drover job restart hello
   drover job restart --batch-size 25% --batch-wait 30s hello
   drover job restart --group web --task server hello`,
@@ -124,6 +126,7 @@ type Restarter struct {
 	app     *cli.App
 	Client  *api.Client
 	Job     api.JobListItem
+	spec    *state.Job // nil until allocations are selected
 	started time.Time
 }
 
@@ -179,29 +182,6 @@ func (r *Restarter) run(ctx context.Context) error {
 	return err
 }
 
-// selectAllocs returns the running allocations to restart, sorted by task group and index.
-func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, error) {
-	all, err := r.allocs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var out []api.AllocListItem
-	for _, x := range all {
-		running := x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning
-		selected := len(r.groups) == 0 || slices.Contains(r.groups, x.TaskGroup)
-		if running && selected {
-			out = append(out, x)
-		}
-	}
-	sort.Slice(out, func(i, j int) bool {
-		if out[i].TaskGroup != out[j].TaskGroup {
-			return out[i].TaskGroup < out[j].TaskGroup
-		}
-		return out[i].Index < out[j].Index
-	})
-	return out, nil
-}
-
 func (r *Restarter) allocs(ctx context.Context) ([]api.AllocListItem, error) {
 	list := cli.JobAllocs(r.Client, r.Job.ID)
 	all, _, err := api.All(ctx, list, api.QueryOptions{Namespace: r.Job.Namespace})
@@ -235,6 +215,12 @@ func (r *Restarter) restartBatch(ctx context.Context, allocs []api.AllocListItem
 
 // restartAlloc restarts an allocation and waits until it or its replacement is ready.
 func (r *Restarter) restartAlloc(ctx context.Context, x api.AllocListItem) error {
+	if !r.reschedule && r.startsAgain(x) {
+		replacer := *r
+		replacer.reschedule = true
+		return replacer.restartAlloc(ctx, x)
+	}
+
 	q := api.QueryOptions{Namespace: x.Namespace}
 	before, _, err := r.Client.Allocation(ctx, x.ID, q)
 	if err != nil {
@@ -309,8 +295,8 @@ func (r *Restarter) PendingReplacement(ctx context.Context, x api.AllocListItem)
 		if candidate.Canary && !x.Canary { // a canary has the same name, but is not a replacement until promoted
 			continue
 		}
-		if candidate.ClientStatus == state.ClientRunning && candidate.NotReady == "" {
-			return "", nil
+		if done, err := r.hasStarted(candidate); done {
+			return "", err
 		}
 		reason = "the replacement allocation is not ready: " + whyNotReady(candidate)
 	}
@@ -318,6 +304,24 @@ func (r *Restarter) PendingReplacement(ctx context.Context, x api.AllocListItem)
 		return reason, err
 	}
 	return r.pendingPlacement(ctx, x)
+}
+
+// hasStarted reports whether a replacement is ready or has its final result, and returns its failure.
+func (r *Restarter) hasStarted(x api.AllocListItem) (bool, error) {
+	ready := x.ClientStatus == state.ClientRunning && x.NotReady == ""
+	if r.spec == nil {
+		return ready, nil
+	}
+
+	switch g := r.spec.Group(x.TaskGroup); {
+	case g == nil || !g.MayComplete():
+		return ready, nil
+	case x.ClientStatus == state.ClientFailed && hasExited(r.spec, x):
+		return true, fmt.Errorf("the replacement failed: %s", x.ClientDescription)
+	case x.ClientStatus == state.ClientComplete:
+		return hasExited(r.spec, x), nil
+	}
+	return ready && alloc.IsHealthy(x) && !r.spec.AwaitsCompletion(x.TaskGroup), nil
 }
 
 // whyNotReady describes an allocation that is not ready, preferably by the fault of a task.

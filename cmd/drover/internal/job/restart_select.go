@@ -1,0 +1,56 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// selectAllocs returns the allocations to restart, sorted by dependencies, task group and index.
+func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, error) {
+	all, err := r.allocs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	view, _, err := r.Client.Job(ctx, r.Job.ID, api.QueryOptions{Namespace: r.Job.Namespace})
+	if err != nil {
+		return nil, err
+	}
+	r.spec = view.Job
+
+	depth := map[string]int{}
+	for _, g := range r.spec.TaskGroups {
+		depth[g.Name] = len(r.spec.OrderedDependencies(g.Name))
+	}
+	holdsSlot := map[string]bool{}
+	for _, s := range slotsOf(all) {
+		holdsSlot[s.alloc.ID] = true
+	}
+
+	out := slices.DeleteFunc(all, func(x api.AllocListItem) bool {
+		running := x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning
+		selected := len(r.groups) == 0 || slices.Contains(r.groups, x.TaskGroup)
+		return !selected || !running && !(holdsSlot[x.ID] && r.startsAgain(x))
+	})
+	slices.SortFunc(out, func(a, b api.AllocListItem) int {
+		return cmp.Or(depth[a.TaskGroup]-depth[b.TaskGroup], cmp.Compare(a.TaskGroup, b.TaskGroup), a.Index-b.Index)
+	})
+	return out, nil
+}
+
+// startsAgain reports whether an allocation is replaced because tasks with restart.on_failure have exited. Completed
+// work is repeated only if its group was named.
+func (r *Restarter) startsAgain(x api.AllocListItem) bool {
+	switch {
+	case len(r.tasks) > 0:
+		return false
+	case x.ClientStatus == state.ClientRunning:
+		return hasFailedTask(r.spec, x)
+	case x.ClientStatus == state.ClientComplete:
+		return hasExited(r.spec, x) && len(r.groups) > 0
+	}
+	return x.ClientStatus == state.ClientFailed && hasExited(r.spec, x)
+}
