@@ -29,6 +29,7 @@ func (h *storyCluster) wantPasswords(want map[string]string) {
 }
 
 func TestComposePasswords(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	const apply = "apply -f $TMP/compose.yml"
@@ -68,6 +69,7 @@ func TestComposePasswords(t *testing.T) {
 }
 
 func TestComposeInRestrictedNamespace(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	const apply = "apply -f $TMP/compose.yml --namespace team"
@@ -85,6 +87,7 @@ func TestComposeInRestrictedNamespace(t *testing.T) {
 }
 
 func TestComposePrune(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.pipe("", "apply -f testdata/web.hcl", 0, "")
@@ -106,6 +109,7 @@ func TestComposePrune(t *testing.T) {
 }
 
 func TestComposeDirectory(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	const plan = "apply --dry-run -f $TMP"
