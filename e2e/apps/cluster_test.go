@@ -19,18 +19,6 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// preloadJob brings the base layer to every node. Private images that are pulled at once would each download it.
-const preloadJob = `job "preload" {
-  type = "sysbatch"
-  task "preload" {
-    driver = "docker"
-    config {
-      image   = "%s/clients:1"
-      command = "true"
-    }
-  }
-}`
-
 // cluster is a secure cluster of three servers that is logged in to a private registry with all images.
 type cluster struct {
 	*testbed.Testbed
@@ -69,9 +57,6 @@ func newCluster(t *testing.T, workers int) *cluster {
 	_, err = c.shell(t.Context(), dir,
 		`echo "$PASSWORD" | drover registry login --username ci --password-stdin `+c.registry.Addr())
 	must(t, err)
-
-	c.runJob(t, fmt.Sprintf(preloadJob, c.registry.Addr()))
-	must(t, c.via.Do(t.Context(), "job", "delete", "preload"))
 	return c
 }
 

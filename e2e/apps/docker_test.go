@@ -28,14 +28,13 @@ type project struct {
 func (p project) String() string { return p.name }
 
 func projects() []project {
-	const netRaw = "the default capabilities lack NET_RAW, which .* ping need"
+	const netRaw = "the default capabilities lack NET_RAW"
 	return []project{
 		{name: "defaults", services: 2, differences: map[string]difference{
 			"plain/capabilities": {"00000000a80405fb", netRaw},
-			"plain/ping":         {"no", netRaw},
-			"variables/ping":     {"no", netRaw},
+			"plain/pids":         {"4096", "limited to 4096 processes"},
 		}},
-		{name: "options", services: 1},
+		{name: "options", services: 3},
 		{name: "lifecycle", services: 8, linger: 45 * time.Second, differences: map[string]difference{
 			"restarted/keeps-files": {"no", "a restart resets a container's filesystem"},
 		}},

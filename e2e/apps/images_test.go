@@ -73,7 +73,7 @@ func images() []image {
 		{tag: "clients:1", config: v1.Config{Cmd: []string{"sleep", "infinity"}}},
 		{tag: "observer:1", source: "observer", files: []string{entrypoint, "/srv/seeded/from-image"},
 			owner: "postgres", dirs: []string{"/srv/seeded"}, volumes: []string{"/srv/anonymous"},
-			config: v1.Config{StopSignal: "SIGQUIT", WorkingDir: "/srv",
+			config: v1.Config{StopSignal: "SIGQUIT", WorkingDir: "/srv", Cmd: []string{entrypoint, "default"},
 				Env: []string{"A=image", "B=image", "C=image"}}},
 	}
 }

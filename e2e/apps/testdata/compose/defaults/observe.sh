@@ -10,6 +10,9 @@ plain() {
   show shm size /dev/shm
   show memory cgroup memory/memory.limit_in_bytes memory.max
   show cpu cgroup cpu/cpu.cfs_quota_us cpu.max
+  show pids cgroup pids/pids.max pids.max
+  show root ls -A /
+  show mtab readlink /etc/mtab
   try terminal test -t 0
   try hostname-variable grep -qzx "HOSTNAME=$(hostname)" /proc/$$/environ
   try hostname-resolves addresses "$(hostname)"

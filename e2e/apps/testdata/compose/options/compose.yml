@@ -33,7 +33,20 @@ services:
     pids_limit: 80
     shm_size: 16m
     read_only: true
-    tmpfs: ["/work:size=4m,exec,uid=7,gid=4000,mode=770", /plain]
+    tmpfs: ["/work:size=4m,exec,uid=7,gid=4000,mode=770", /plain, /var/cache]
     secrets: [token, {source: token, target: renamed}]
     stop_signal: SIGUSR1
     stop_grace_period: 16s
+
+  unknown-user:
+    <<: *observer
+    entrypoint: [docker-entrypoint.sh, process, from-entrypoint]
+    user: "1234"
+    group_add: [nogroup]
+    working_dir: /new/directory
+    shm_size: 1000001
+    ulimits: {core: 0, stack: {soft: 4194304, hard: -1}}
+
+  image-command:
+    <<: *observer
+    entrypoint: []

@@ -21,6 +21,7 @@ tuned() {
   try tmpfs-executes executes /work
   show plain-tmpfs-owner owner /plain
   try plain-tmpfs-executes executes /plain
+  show covering-tmpfs-owner owner /var/cache
   show secrets cat /run/secrets/token /run/secrets/renamed
   finish
 
@@ -30,3 +31,15 @@ tuned() {
     try alive-after-23s sleep 10
   }
 }
+
+process() {
+  show arguments printf '[%s]' "$@"
+  show user id
+  show home printenv HOME
+  show directory owner .
+  show shm size /dev/shm
+  show limits grep -E 'core|stack' /proc/self/limits
+  finish
+}
+
+default() { finish; }
