@@ -57,7 +57,6 @@ func (c *converter) group(g *group, b *body) {
 	}
 	c.update(g, b.Block("update"))
 	c.reschedule(g, b)
-	g.disk(b)
 	g.network(b)
 	c.volumeBlocks(g, b)
 	for _, s := range g.services {

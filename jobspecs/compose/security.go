@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -66,6 +67,9 @@ func (c *converter) securityOptions(s *service) (options []string) {
 		switch {
 		case key == "no-new-privileges":
 			noNewPrivileges = strings.ToLower(cmp.Or(value, "true"))
+			if enabled, err := strconv.ParseBool(value); err == nil {
+				noNewPrivileges = strconv.FormatBool(enabled)
+			}
 		case key == "label" && value == "disable", key == "seccomp" && value == "builtin": // the defaults
 		case key == "apparmor" && value == "docker-default": // nodes have their own default profile
 		case key == "apparmor", value == "unconfined":

@@ -91,7 +91,8 @@ func (c *converter) env(s *service) map[string]string {
 	}
 	if len(unset) > 0 {
 		c.note(s.Name+".environment", strings.Join(unset, ", ")+
-			" is omitted: it would come from the environment of `docker compose`, where it is not set")
+			" is omitted: it would come from the environment of `docker compose`, where it is not set. A value "+
+			"that the image sets still applies")
 	}
 	return env
 }
@@ -110,6 +111,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	b.SetNonEmpty("readonly_rootfs", s.ReadOnly)
 	b.SetNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
 	b.Set("docker_defaults", true)
+	b.Set("mount_task_dirs", false) // they would hide the image's /local and /secrets
 	c.privileges(s, b)
 	c.limits(s, b)
 	c.devices(s, b)
@@ -162,9 +164,13 @@ func (c *converter) command(s *service, b *body) {
 	case len(s.Entrypoint) > 0:
 		b.Set("entrypoint", literals(s.Entrypoint))
 		b.SetNonEmpty("args", literals(s.Command))
+	case s.Entrypoint != nil && len(s.Command) == 0: // keeps the image's command
+		b.Set("entrypoint", []string{})
 	case s.Entrypoint != nil: // clears the image's entrypoint
 		b.Set("entrypoint", []string{""})
 		b.SetNonEmpty("args", literals(s.Command))
+	case len(s.Command) > 0 && s.Command[0] == "": // an empty command would be dropped
+		b.Set("args", literals(s.Command))
 	case len(s.Command) > 0:
 		b.Set("command", literal(s.Command[0]))
 		b.SetNonEmpty("args", literals(s.Command[1:]))
@@ -179,11 +185,7 @@ func (c *converter) limits(s *service, b *body) {
 		b.Set("shm_size", exactSize(int64(s.ShmSize)))
 	}
 
-	pids := s.PidsLimit
-	if l := deployOf(s).Resources.Limits; l != nil && l.Pids != 0 {
-		pids = l.Pids
-	}
-	if pids > 0 {
+	if pids := s.processLimit(); pids > 0 {
 		b.Set("pids_limit", int(pids))
 	} else if pids < 0 {
 		c.note(s.Name+".pids_limit", "a task always has a process limit, by default 4096: set a number")
@@ -209,10 +211,19 @@ func (c *converter) limits(s *service, b *body) {
 	c.sysctls(s, b)
 }
 
+// processLimit returns a service's limit on processes and threads, or 0 if it sets none.
+func (s *service) processLimit() int64 {
+	limits, _ := resourcesOf(s)
+	return cmp.Or(limits.Pids, s.PidsLimit)
+}
+
 func (c *converter) sysctls(s *service, b *body) {
 	sysctls := map[string]string{}
 	for _, name := range sorted(s.Sysctls) {
 		value := s.Sysctls[name]
+		if !strings.Contains(name, ".") {
+			name = strings.ReplaceAll(name, "/", ".")
+		}
 		if strings.HasPrefix(name, "net.") && s.mode == state.NetworkHost {
 			c.note(s.Name+".sysctls",
 				name+" would change the node's network, which the task shares: set it on the nodes instead",
@@ -235,11 +246,7 @@ func (c *converter) logs(s *service, b *body) {
 	case "none":
 		b.Block("logs").Set("disabled", true)
 	case "", "json-file", "local":
-		if size, files := s.logSize(); size+files > 0 {
-			logs := b.Block("logs")
-			logs.SetNonEmpty("max_files", files)
-			logs.SetNonEmpty("max_file_size", size)
-		}
+		c.logRetention(s, b)
 		for _, name := range sorted(s.Logging.Options) {
 			if name != "max-size" && name != "max-file" {
 				c.note(s.Name+".logging.options."+name, "is ignored: only max-size and max-file are supported")
@@ -248,11 +255,33 @@ func (c *converter) logs(s *service, b *body) {
 	}
 }
 
+// logRetention writes the size and number of log files. They must fit the default ephemeral disk, because any other
+// size is enforced, and would stop a container that writes much to its own filesystem.
+func (c *converter) logRetention(s *service, b *body) {
+	const maxMiB = 299
+	size, files := s.logSize()
+	switch {
+	case size == 0 && files == 0:
+		return
+	case s.Logging.Driver == "local":
+		size, files = cmp.Or(size, 20), cmp.Or(files, 5)
+	default:
+		size, files = cmp.Or(size, 10), cmp.Or(files, 1)
+	}
+
+	if files > maxMiB/size {
+		files = min(files, maxMiB)
+		size = maxMiB / files
+		c.note(s.Name+".logging.options", fmt.Sprintf("the node keeps only %d MiB each of stdout and stderr", size*files))
+	}
+
+	logs := b.Block("logs")
+	logs.Set("max_files", files)
+	logs.Set("max_file_size", size)
+}
+
 // logSize returns the size of a log file in MiB and the number of files, each 0 if unset.
 func (s *service) logSize() (size, files int) {
-	if s.Logging == nil {
-		return 0, 0
-	}
 	if bytes, err := units.RAMInBytes(s.Logging.Options["max-size"]); err == nil && bytes > 0 {
 		size = max(1, int(bytes>>20))
 	}
@@ -260,17 +289,4 @@ func (s *service) logSize() (size, files int) {
 		files = max(0, n)
 	}
 	return size, files
-}
-
-// disk enlarges the ephemeral disk if the logs would not fit into the default size.
-func (g *group) disk(b *body) {
-	const defaultDisk, logDefault = 300, 10 // defaults: disk MiB, and both the MiB per log file and the number of files
-	output := 0
-	for _, s := range g.services {
-		size, files := s.logSize()
-		output += 2 * cmp.Or(size, logDefault) * cmp.Or(files, logDefault) // stdout and stderr
-	}
-	if output > defaultDisk*len(g.services) {
-		b.Block("ephemeral_disk").Set("size", defaultDisk+output)
-	}
 }

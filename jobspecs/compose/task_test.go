@@ -44,7 +44,7 @@ func TestOptionsMeanWhatTheyMeanInDocker(t *testing.T) {
 	for keys, wants := range map[string][]string{
 		``: {
 			`"KillTimeout":10000000000`, `"docker_defaults":true`, `"security_opt":["no-new-privileges=false"]`,
-			`"ExpandEnv":false`,
+			`"ExpandEnv":false`, `"mount_task_dirs":false`,
 		},
 		`security_opt: ["no-new-privileges:true"]`:              {`"security_opt":["no-new-privileges=true"]`},
 		`stop_grace_period: 2m`:                                 {`"KillTimeout":120000000000`, `max_kill_timeout = "2m"`},
@@ -54,6 +54,14 @@ func TestOptionsMeanWhatTheyMeanInDocker(t *testing.T) {
 		`platform: linux/x86_64`:                                {`"amd64"`},
 		`command: ["$${NOMAD_DC}", "$${HOME}"]`:                 {`"$${NOMAD_DC}"`, `"${HOME}"`},
 		`environment: {A: "$${meta.x}", B: "$$${DB_PASSWORD}"}`: {`"$${meta.x}"`, `"${U+0024}hunter2"`},
+
+		`security_opt: ["no-new-privileges:1"]`: {`["no-new-privileges=true"]`},
+		`sysctls: {net/ipv4/ip_forward: 1}`:     {`"net.ipv4.ip_forward":"1"`},
+		`entrypoint: []`:                        {`"entrypoint":[]`},
+		`command: ["", x]`:                      {`"args":["","x"]`},
+
+		`logging: {options: {max-size: 100m}}`:              {`"MaxFiles":1,"MaxFileSizeMB":100`, `"SizeMB":300`},
+		`logging: {options: {max-size: 1g, max-file: "3"}}`: {`"MaxFiles":3,"MaxFileSizeMB":99`, `"SizeMB":300`},
 
 		`tmpfs: "/x:exec,uid=1,gid=2,mode=750,size=64k"`: {`{"exec":true,"gid":2,"mode":"0750","size":65536,"uid":1}`},
 	} {

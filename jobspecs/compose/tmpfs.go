@@ -16,7 +16,7 @@ type tmpfsMount struct {
 	target         string
 	readOnly, exec bool
 	size           int64  // bytes; 0 selects the default size
-	mode           uint64 // 0 selects 1777
+	mode           uint64 // 0 selects that of the image's directory
 	uid, gid       uint64
 }
 

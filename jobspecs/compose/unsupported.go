@@ -24,6 +24,12 @@ func (c *converter) noteDefaults() {
 			if !s.ReadOnly {
 				c.note("services", "a restart resets a container's filesystem: only volumes keep their files")
 			}
+			if s.processLimit() == 0 {
+				c.note("services", "a container is limited to 4096 processes and threads: set pids_limit for more")
+			}
+			if limit, _ := memory(s); limit > 0 && s.MemSwapLimit == 0 {
+				c.note("services", "a container with a memory limit uses no swap")
+			}
 			if s.losesRawSockets() {
 				c.note("services", "the default capabilities lack NET_RAW, which tcpdump and some builds of ping "+
 					"need: add it to cap_add")
