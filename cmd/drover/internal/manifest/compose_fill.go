@@ -23,6 +23,9 @@ import (
 // fillPoll is the time between two looks at a volume that its node or another apply is working on.
 const fillPoll = 250 * time.Millisecond
 
+// quietFillPolls is the number of looks after which the wait is explained.
+const quietFillPolls = 20
+
 // filler copies a project's files into its new volumes before its job is registered. The cluster keeps jobs off such a
 // volume until one import is complete, so any apply can continue where another one stopped.
 type filler struct {
@@ -99,12 +102,18 @@ func (f filler) volume(ctx context.Context, name string) (*api.VolumeView, error
 
 func (f filler) fill(ctx context.Context, fill compose.Fill) error {
 	status := suggest.Inline("volume status", f.job.Namespace, fill.Volume)
-	for deadline := time.Now().Add(f.timeout); ; {
+	deadline := time.Now().Add(f.timeout)
+	for polls := 0; ; polls++ {
 		done, err := f.step(ctx, fill)
 		if done || err != nil {
 			return err
 		}
 
+		if polls == quietFillPolls {
+			fmt.Fprintf(f.a.Err, "Waiting for the node of the new volume %q, or for another apply. If %s shows a "+
+				"node that is down, run %s to use another.\n", fill.Volume, status,
+				suggest.Inline("volume delete --force", f.job.Namespace, fill.Volume))
+		}
 		if f.timeout > 0 && time.Now().After(deadline) {
 			return fmt.Errorf("it is not ready after %s; see %s, and apply again", f.timeout, status)
 		}
