@@ -386,7 +386,7 @@ func (t *pullTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if t.mirror != "" && resp.StatusCode < http.StatusMultipleChoices {
 		t.pull.recordMirror(t.mirror)
 	}
-	resp.Body = &stallBody{ReadCloser: resp.Body, ctx: ctx, stall: t.pull.stall, cancel: cancel}
+	resp.Body = &stallBody{ReadCloser: resp.Body, ctx: ctx, pull: t.pull, cancel: cancel}
 	return resp, nil
 }
 
@@ -406,17 +406,18 @@ func leaksCredentials(req *http.Request) bool {
 type stallBody struct {
 	io.ReadCloser
 	ctx    context.Context
-	stall  time.Duration
+	pull   *pullState
 	cancel context.CancelCauseFunc
 }
 
 // Read reads from the body, and cancels the request if it stalls.
 func (b *stallBody) Read(p []byte) (int, error) {
-	timer := time.AfterFunc(b.stall, func() { b.cancel(errStalled) })
+	timer := time.AfterFunc(b.pull.stall, func() { b.cancel(errStalled) })
 	defer timer.Stop()
 	n, err := b.ReadCloser.Read(p)
+	b.pull.received.Add(int64(n))
 	if err != nil && err != io.EOF && errors.Is(context.Cause(b.ctx), errStalled) {
-		return n, fmt.Errorf("%w: no data for %s", errStalled, b.stall)
+		return n, fmt.Errorf("%w: no data for %s", errStalled, b.pull.stall)
 	}
 	return n, err
 }

@@ -2,9 +2,12 @@ package containerd
 
 import (
 	"context"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/containerd/containerd/v2/client"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/pause"
@@ -46,6 +49,22 @@ func TestOnlyAnIdleDownloadIsStalled(t *testing.T) {
 			if got := time.Since(start); got != tt.want {
 				t.Errorf("%s: waited for %s, want %s", name, got, tt.want)
 			}
+		}
+	})
+}
+
+func TestDownloadIsNotStalledWhileItsBytesAreBuffered(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		p := &pullState{stall: time.Minute, transfer: transfer{size: 1000}}
+		body := &stallBody{ReadCloser: io.NopCloser(strings.NewReader("abcde")), ctx: t.Context(), pull: p}
+
+		start := time.Now()
+		waitStalled(t.Context(), func() (done, total int64) {
+			_, _ = body.Read(make([]byte, 1)) // nothing arrives after the fifth
+			return p.activity(t.Context(), &session{Client: &client.Client{}})
+		})
+		if got, want := time.Since(start), 5*claimStall; got != want {
+			t.Errorf("waited for %s, want %s", got, want)
 		}
 	})
 }

@@ -106,7 +106,7 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 	go func() { // ends with limited
 		defer stop()
 		waitStalled(limited, func() (done, total int64) {
-			return cmp.Or(d.pulls.find(name), &transfer{}).progress(limited, s)
+			return cmp.Or(d.pulls.find(name), &transfer{}).activity(limited, s)
 		})
 	}()
 

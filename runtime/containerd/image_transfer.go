@@ -21,6 +21,7 @@ import (
 type transfer struct {
 	lease     string                // containerd lease of a registry pull
 	lastError atomic.Pointer[error] // of the last failed attempt
+	received  atomic.Int64          // bytes read from registries, including those that are not stored
 
 	blobsMu sync.Mutex
 	blobs   map[digest.Digest]transferBlob // manifests, config and layers seen so far
@@ -74,6 +75,14 @@ func (t *transfer) progress(ctx context.Context, s *session) (done, total int64)
 		}
 	}
 	return done, max(total, t.size)
+}
+
+// activity is like progress, but changes with every byte from a registry. containerd stores a download in steps of
+// 1 MiB, and a blob that is only verified is not stored at all.
+func (t *transfer) activity(ctx context.Context, s *session) (done, total int64) {
+	done, total = t.progress(ctx, s)
+	received := t.received.Load()
+	return done + received, total + received
 }
 
 // transferSet holds the transfers in progress, under each name of their images.
