@@ -11,9 +11,9 @@ job "media" {
     }
 
     volume "media_config" {
-      source         = "media_config"
-      create         = true
-      former_sources = ["media.project", "media/config"]
+      source = "media_config"
+      create = true
+      origin = "media:./config"
     }
 
     volume "media_cache" {
@@ -32,6 +32,7 @@ job "media" {
         volumes           = ["/srv/films:/media:ro"]
         node_timezone     = true
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         group_add         = ["109"]
         memory_hard_limit = -1 # no limit
@@ -93,9 +94,9 @@ job "media" {
     }
 
     volume "media_transmission" {
-      source         = "media_transmission"
-      create         = true
-      former_sources = ["media.project", "media/transmission"]
+      source = "media_transmission"
+      create = true
+      origin = "media:./transmission"
     }
 
     service {
@@ -124,6 +125,7 @@ job "media" {
       config {
         image             = "qmcgaw/gluetun:v3.40"
         docker_defaults   = true
+        mount_task_dirs   = false
         cap_add           = ["net_admin"]
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
@@ -161,6 +163,7 @@ job "media" {
         image             = "linuxserver/transmission:4.0.6"
         volumes           = ["/srv/films:/downloads"]
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }

@@ -39,6 +39,7 @@ job "monitoring" {
         volumes           = ["local/prometheus.yml:/etc/prometheus/prometheus.yml:ro"]
         extra_hosts       = ["host.docker.internal:${attr.unique.network.ip-address}"]
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }
@@ -85,7 +86,8 @@ job "monitoring" {
     volume "monitoring/grafana/datasources" {
       source         = "monitoring/grafana/datasources"
       create         = true
-      former_sources = ["monitoring.project", "monitoring/grafana", "monitoring_grafana-datasources"]
+      origin         = "monitoring:./grafana/datasources"
+      former_sources = ["monitoring_grafana", "monitoring_grafana-datasources"]
     }
 
     volume "monitoring_grafana" {
@@ -115,6 +117,7 @@ job "monitoring" {
       config {
         image             = "grafana/grafana:12.1.0"
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }

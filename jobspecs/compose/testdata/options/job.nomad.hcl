@@ -95,6 +95,7 @@ job "options" {
         readonly_rootfs    = true
         force_pull         = true
         docker_defaults    = true
+        mount_task_dirs    = false
         privileged         = true
         cap_add            = ["chown", "sys_ptrace"]
         cap_drop           = ["all"]
@@ -192,9 +193,10 @@ EOT
 
       config {
         image             = "registry.local/agent:1"
-        entrypoint        = [""]
+        entrypoint        = []
         network_mode      = "none"
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }
@@ -219,10 +221,6 @@ EOT
       no_fallback = true
     }
 
-    ephemeral_disk {
-      size = 1300
-    }
-
     network {
       mode       = "bridge"
       docker_dns = true
@@ -241,6 +239,7 @@ EOT
       config {
         image             = "registry.local/talker:1"
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }
@@ -256,7 +255,7 @@ EOT
 
       logs {
         max_files     = 5
-        max_file_size = 100
+        max_file_size = 59
       }
     }
   }

@@ -31,6 +31,7 @@ job "thumbnails" {
         image             = "rabbitmq:4"
         hostname          = "broker"
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
         ulimit = {
@@ -102,6 +103,7 @@ job "thumbnails" {
         args              = ["migrate"]
         init              = true
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }
@@ -181,6 +183,7 @@ job "thumbnails" {
         args              = ["work", "--queue", "resize"]
         init              = true
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = 1024
       }
@@ -246,6 +249,7 @@ job "thumbnails" {
         args              = ["work", "--queue", "publish"]
         init              = true
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }

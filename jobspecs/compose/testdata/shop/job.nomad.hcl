@@ -52,6 +52,7 @@ job "shop" {
       config {
         image           = "shop-web:1"
         docker_defaults = true
+        mount_task_dirs = false
         security_opt    = ["no-new-privileges=false"]
         cpu_cfs_quota   = 50000 # cpus: 0.5
       }
@@ -117,6 +118,7 @@ job "shop" {
           "local/schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro",
         ]
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
         shm_size          = "256MiB"
@@ -190,6 +192,7 @@ job "shop" {
         command           = "redis-server"
         args              = ["--maxmemory", "100mb", "--save", ""]
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
         sysctl = {

@@ -30,9 +30,9 @@ job "wiki" {
     }
 
     volume "wiki/LocalSettings.php" {
-      source         = "wiki/LocalSettings.php"
-      create         = true
-      former_sources = ["wiki.project"]
+      source = "wiki/LocalSettings.php"
+      create = true
+      origin = "wiki:./LocalSettings.php"
     }
 
     service {
@@ -49,6 +49,7 @@ job "wiki" {
       config {
         image             = "mediawiki:1.44"
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }
@@ -96,9 +97,9 @@ job "wiki" {
     }
 
     volume "wiki_data" {
-      source         = "wiki_data"
-      create         = true
-      former_sources = ["wiki.project", "wiki/data"]
+      source = "wiki_data"
+      create = true
+      origin = "wiki:./data"
     }
 
     service {
@@ -114,6 +115,7 @@ job "wiki" {
       config {
         image           = "mariadb:11"
         docker_defaults = true
+        mount_task_dirs = false
         security_opt    = ["no-new-privileges=false"]
       }
 
@@ -179,6 +181,7 @@ EOT
         ]
         volumes           = ["/srv/backup:/backup"]
         docker_defaults   = true
+        mount_task_dirs   = false
         security_opt      = ["no-new-privileges=false"]
         memory_hard_limit = -1 # no limit
       }
