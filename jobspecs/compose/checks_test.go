@@ -55,3 +55,13 @@ func TestSharedHealthIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestStartFirstKeepsOneWriter(t *testing.T) {
+	r, err := convertKeys(t, t.TempDir(), "deploy: {update_config: {order: start-first}}, volumes: [./db:/db]")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(string(r.Job), "max_surge") || !strings.Contains(notesText(r), "update_config.order") {
+		t.Errorf("want a note and no surge:\n%s%s", r.Job, notesText(r))
+	}
+}

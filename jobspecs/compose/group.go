@@ -111,9 +111,17 @@ func (c *converter) update(g *group, b *body) {
 	case g.global():
 	case u.Order == "stop-first", c.isOneShot(g):
 		b.Set("max_surge", 0)
+	case u.Order == "start-first" && slices.ContainsFunc(g.services, (*service).writesAlone):
+		c.note(g.name+".deploy.update_config.order", "is ignored, as by `docker compose`: the old and the new "+
+			"container would write to the same volume")
 	case u.Order == "start-first":
 		b.Set("max_surge", 1)
 	}
+}
+
+// writesAlone reports whether a service writes to a volume without having replicas, as a database does.
+func (s *service) writesAlone() bool {
+	return s.GetScale() == 1 && slices.ContainsFunc(s.mounts.volumes, func(m mount) bool { return !m.readOnly })
 }
 
 // failureAction writes what follows a failed deployment. auto_revert applies to all groups, so it would run the old
