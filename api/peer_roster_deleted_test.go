@@ -14,7 +14,8 @@ func TestRosterExpectsOnlyFinishedAllocationsToVanish(t *testing.T) {
 		var r Roster
 		var req PollRequest
 		now, rest := time.Now(), state.Digest{}.With("b")
-		both := &PollResponse{Index: 1, NodeStatus: state.NodeStatusReady, Keep: []string{"a", "b"}, ToRun: rest.With("a")}
+		both := &PollResponse{Index: 1, NodeStatus: state.NodeStatusReady, Keep: []string{"a", "b"},
+			ToRun: rest.With("a")}
 		if err := r.Hear(&req, both, now); err != nil {
 			t.Fatal(err)
 		}

@@ -272,7 +272,8 @@ func (c *converter) logRetention(s *service, b *body) {
 	if files > maxMiB/size {
 		files = min(files, maxMiB)
 		size = maxMiB / files
-		c.note(s.Name+".logging.options", fmt.Sprintf("the node keeps only %d MiB each of stdout and stderr", size*files))
+		c.note(s.Name+".logging.options",
+			fmt.Sprintf("the node keeps only %d MiB each of stdout and stderr", size*files))
 	}
 
 	logs := b.Block("logs")

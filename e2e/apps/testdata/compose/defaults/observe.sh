@@ -12,7 +12,7 @@ plain() {
   show cpu cgroup cpu/cpu.cfs_quota_us cpu.max
   show pids cgroup pids/pids.max pids.max
   show root ls -A /
-  show mtab readlink /etc/mtab
+  try mtab cmp /etc/mtab /proc/mounts
   try terminal test -t 0
   try hostname-variable grep -qzx "HOSTNAME=$(hostname)" /proc/$$/environ
   try hostname-resolves addresses "$(hostname)"
