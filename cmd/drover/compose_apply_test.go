@@ -75,15 +75,18 @@ func TestComposeInRestrictedNamespace(t *testing.T) {
 	const apply = "apply -f $TMP/compose.yml --namespace team"
 	h.must("namespace", "apply", "--restricted", "team")
 	h.file(".env", "DB_PASSWORD=sesame")
-	h.file("compose.yml", composeShop("web")+"  db: {image: "+kubeImage+
-		", mem_limit: 200m, mem_reservation: 50m, stop_grace_period: 1m, volumes: [./.env:/.env]}")
+	project := composeShop("web") + "  db: {image: " + kubeImage + ", mem_limit: 200m, mem_reservation: 50m"
 
-	h.pipe("", apply+" --dry-run", 0, "Tasks may take 1m0s to stop")
-	h.pipe("", apply, 0, `task "web" reserves and is limited to 512 MiB`)
-	x := h.pipe("", apply, 0, `task "db" reserves and is limited to 200 MiB`)
-	if strings.Contains(x.all(), "use secrets/") || !strings.Contains(x.all(), "unchanged at version 0") {
-		t.Errorf("want an unchanged job, and no advice for job files:\n%s", x.all())
+	h.file("compose.yml", project+", stop_grace_period: 1m, volumes: [./.env:/.env]}")
+	x := h.pipe("", apply+" --dry-run", 0, "Tasks may take 1m0s to stop")
+	if strings.Contains(x.all(), "use secrets/") {
+		t.Errorf("got advice for job files:\n%s", x.all())
 	}
+
+	h.file("compose.yml", project+"}")
+	h.pipe("", apply, 0, `task "web" reserves and is limited to 512 MiB`)
+	h.pipe("", apply, 0, `task "db" reserves and is limited to 200 MiB`)
+	h.wantJobs("team/shop:0")
 }
 
 func TestComposePrune(t *testing.T) {

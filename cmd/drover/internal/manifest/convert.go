@@ -100,7 +100,8 @@ func (o *convertOptions) run(ctx context.Context, a *cli.App) error {
 
 func (o *convertOptions) input(a *cli.App, found *inputs) (in compose.Input, err error) {
 	if len(o.files) == 0 {
-		if o.files = []string{"."}; len(composeFilesIn(".")) == 0 {
+		o.files = []string{"."}
+		if len(composeFilesIn(".")) == 0 {
 			return in, errors.New("no compose.yml found in the current directory; specify the file: drover convert " +
 				"path/compose.yml")
 		}
