@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 func dockerDNSJob(id string, count int) *Job {
@@ -186,9 +188,7 @@ func TestRunsReserveNoReplicaAddresses(t *testing.T) {
 }
 
 func TestAddressesRunOutAcrossNamespaces(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reserves all addresses")
-	}
+	tier.Slow(t, "reserves all addresses")
 
 	h := storeWithPods(t)
 	for left := MaxServices - 1; left > 0; left -= maxReplicaAddresses { // the service itself has one
