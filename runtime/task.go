@@ -235,8 +235,12 @@ func (t *task) start(ctx context.Context) {
 // warn records a warning about the task's first start, unless text is empty.
 func (t *task) warn(text string) {
 	if text != "" && t.record().State.StartedAt == 0 {
-		t.a.saveBestEffort(t.change(nil, newEvent(state.TaskEventWarning, "%v", t.a.redact(errors.New(text)))))
+		t.addWarning(text)
 	}
+}
+
+func (t *task) addWarning(text string) {
+	t.a.saveBestEffort(t.change(nil, newEvent(state.TaskEventWarning, "%v", t.a.redact(errors.New(text)))))
 }
 
 // retryStart records a start that failed for a temporary reason and waits for the next attempt. A task that is missing

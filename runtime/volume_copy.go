@@ -42,11 +42,11 @@ func (t *task) copyTemplates(ctx context.Context, rec *record, spec TaskSpec, i 
 	c := volumeCopier{root: m.Source, mounted: path.Clean(m.SubPath)}
 	err = c.update(files)
 	if len(c.kept) > 0 {
-		t.warn(fmt.Sprintf("volume %q: the job has replaced files that were changed in the volume; their former "+
+		t.addWarning(fmt.Sprintf("volume %q: the job has replaced files that were changed in the volume; their former "+
 			"contents are in %s", m.Name, strings.Join(c.kept, ", ")))
 	}
 	if len(c.adopted) > 0 {
-		t.warn(fmt.Sprintf("volume %q already has other versions of %s; they are used until you edit the job's",
+		t.addWarning(fmt.Sprintf("volume %q already has other versions of %s; they are used until you edit the job's",
 			m.Name, strings.Join(c.adopted, ", ")))
 	}
 	return err
@@ -172,7 +172,7 @@ func (f TaskFile) regularMode() uint32 {
 	return st.Mode
 }
 
-// keep gives a file that is about to be replaced a second, hidden name.
+// keep saves a file that is about to be replaced under a hidden name.
 func (c *volumeCopier) keep(name string) error {
 	parent, base, err := safefs.OpenParent(c.root, name)
 	if err != nil {
@@ -181,18 +181,26 @@ func (c *volumeCopier) keep(name string) error {
 	defer unix.Close(parent)
 
 	kept := fmt.Sprintf(".%.200s.%s", base, time.Now().UTC().Format("20060102-150405.000000"))
-	if err := unix.Linkat(parent, base, parent, kept, 0); err != nil { // a directory, or a share without hard links
-		if err := unix.Renameat(parent, base, parent, kept); err != nil {
-			return err
-		}
+	if text, readErr := c.file(name).read(); readErr == nil {
+		err = writeSynced(c.file(path.Join(path.Dir(name), kept)), text, c.file(name).regularMode()&0o777)
+	} else { // a directory, a link or a large file
+		err = unix.Renameat(parent, base, parent, kept)
+	}
+	if err != nil {
+		return err
 	}
 	c.kept = append(c.kept, path.Join(path.Dir(name), kept))
 	return nil
 }
 
-// writeSynced is like TaskFile.write, but the file survives a power cut.
+// writeSynced writes a file so that it survives a power cut. It does so in place if it can, because a running task that
+// has mounted the file would otherwise go on writing to a deleted one.
 func writeSynced(f TaskFile, text []byte, mode uint32) error {
-	if err := f.write(text, mode); err != nil {
+	write := f.overwrite
+	if f.Path == copyrecord.Name || f.UID >= 0 || f.GID >= 0 {
+		write = f.write
+	}
+	if err := write(text, mode); err != nil {
 		return err
 	}
 

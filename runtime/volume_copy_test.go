@@ -50,7 +50,11 @@ func TestCopiedFilesKeepWritesUntilTheirTemplateChanges(t *testing.T) {
 	want("a", "written")
 	want("d/c", "2")
 
+	mounted, _ := os.Stat(root + "/a")
 	kept := start("a", "2")
+	if now, _ := os.Stat(root + "/a"); !os.SameFile(mounted, now) {
+		t.Error("a task that has mounted the file no longer shares it")
+	}
 	if len(kept) != 1 {
 		t.Fatalf("kept %q, want one file", kept)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"time"
 
@@ -36,6 +37,13 @@ type filler struct {
 	timeout time.Duration // for the wait for a node or another apply
 }
 
+// fills omits those that only add owners if these mean nothing to containers, as with Docker Desktop.
+func (o *applyOptions) fills() []compose.Fill {
+	return slices.DeleteFunc(slices.Clone(o.project.Fills), func(f compose.Fill) bool {
+		return f.InJob && runtime.GOOS != "linux"
+	})
+}
+
 // fillVolumes fills the new volumes of the Compose project, if the set has one.
 func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
 	if o.project == nil {
@@ -43,7 +51,7 @@ func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Clien
 	}
 
 	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, timeout: o.timeout}
-	for _, fill := range o.project.Fills {
+	for _, fill := range o.fills() {
 		switch err := f.fill(ctx, fill); {
 		case fill.InJob && errors.Is(err, api.ErrForbidden):
 			fmt.Fprintf(a.Err, "Warning: %s will belong to the service's user, because copying its owner and mode "+
@@ -62,7 +70,7 @@ func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client
 		return nil
 	}
 
-	for _, fill := range o.project.Fills {
+	for _, fill := range o.fills() {
 		v, err := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
 		switch {
 		case fill.InJob && errors.Is(err, api.ErrForbidden):
