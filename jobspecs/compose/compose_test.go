@@ -223,3 +223,21 @@ func TestUTF16(t *testing.T) {
 		t.Errorf("got task %q, want web", task.Name)
 	}
 }
+
+func TestGlobalServiceWithNestedMountsConverts(t *testing.T) {
+	job, _ := jobWithKeys(t, "deploy: {mode: global}, volumes: [./data:/a, ./data/b:/b]")
+	if got := job.VolumeUses(); len(got) != 2 || got[0].Name == got[1].Name {
+		t.Errorf("the job uses %+v, want two volumes", got)
+	}
+}
+
+func TestPastedFileMountsSiblingDirectory(t *testing.T) {
+	file := Source{"compose.yml", []byte(shopWeb + "    volumes: [../data:/data]")}
+	r, err := ConvertStandalone(t.Context(), file, "shop", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if job := string(r.Job); !strings.Contains(job, `"shop.parent/data"`) || strings.Contains(job, noDir) {
+		t.Errorf("want a volume:\n%s", job)
+	}
+}

@@ -163,8 +163,15 @@ func (c *converter) configMounts(s *service, config *body) {
 func (c *converter) perNodeMount(s *service, m mount, config *body) {
 	at := s.Name + ".volumes"
 	if m.source != "" {
-		c.refuse(at, m.target+" is a part of a volume, which a global service cannot mount",
-			"mount a whole volume, or a path on the nodes")
+		const fix = "mount a whole volume, or a path on the nodes"
+		problem := m.target + " is a part of a volume, which a global service cannot mount"
+		if c.in.Apply {
+			c.refuse(at, problem, fix)
+		}
+
+		name := path.Join(m.volume.name, m.source)
+		m.volume = &volume{name: name, perNode: hashedName(name)}
+		c.note(at, problem+", so it is a separate volume; "+fix)
 	}
 
 	collides := func(o mount) bool { return o.volume.perNode == m.volume.perNode && o.volume.name != m.volume.name }

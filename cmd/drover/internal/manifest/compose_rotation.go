@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,10 +47,7 @@ func (s *jobSet) checkRotation(plan *api.ApplyPlanResponse) error {
 
 // printRotated tells how to take back the passwords of an apply that has failed.
 func (all secretChanges) printRotated(w io.Writer) {
-	for _, s := range all {
-		if s.rotates() {
-			fmt.Fprintf(w, "Reverting the stack keeps the changed passwords. To restore them: %s\n",
-				suggest.Command("var revert", s.namespace, s.path))
-		}
+	if slices.ContainsFunc(all, (*secretChange).rotates) {
+		fmt.Fprintln(w, "Reverting the stack keeps the changed passwords. To restore them, apply the previous files.")
 	}
 }
