@@ -189,3 +189,44 @@ func TestComposeResultOutlastsItsNodeAndLeader(t *testing.T) {
 		p.want("db web1", state.RolloutSuccessful, true)
 	})
 }
+
+func TestComposeRetryWaitsForItsDependency(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	withProject(t, 0, func(p *composeProject) {
+		p.apply(checkedShop, 0, 1)
+		p.exit("migrate", 1)
+		p.apply(checkedShop, 1, 1)
+		if got := p.running(); got != "db0 db1" {
+			p.t.Errorf("got %q, want only the databases", got)
+		}
+	})
+}
+
+func TestComposeFailedMigrationDoesNotFallBack(t *testing.T) {
+	const project = `
+  migrate: {image: migrate%d, deploy: {update_config: {failure_action: rollback}}}
+  web: {image: web, depends_on: {migrate: {condition: service_completed_successfully}}}`
+
+	tier.Slow(t, "simulates long waits")
+	withProject(t, 0, func(p *composeProject) {
+		p.apply(project, 1)
+		p.exit("migrate1", 0)
+		p.apply(project, 2)
+		p.exit("migrate2", 1)
+		p.want("web", state.RolloutFailed, false)
+	})
+}
+
+func TestComposeExitedReplicaDoesNotBlockDrain(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	withProject(t, 2, func(p *composeProject) {
+		p.apply(" {worker: {image: worker, deploy: {replicas: 2, update_config: {order: stop-first}}}}")
+		p.exit("worker", 0)
+
+		n, _ := p.find("worker")
+		p.drain(n)
+		if now, _ := p.find("worker"); now == n {
+			p.t.Error("the other replica has not moved")
+		}
+	})
+}
