@@ -96,8 +96,8 @@ func (c *converter) findStoredPaths() {
 			if disabled && c.read(v.Source, &embeddedFile{target: v.Target, readOnly: v.ReadOnly}) {
 				p.embedded = v.Target
 			}
-			besideProject := c.in.standalone() && strings.HasPrefix(p.path, noDir+"/") // no node has that path
-			if p.inProject() || besideProject || c.in.HostPaths == "volumes" && isDataDirectory(c.portablePath(p.path)) {
+			sibling := c.in.standalone() && strings.HasPrefix(p.path, noDir+"/") // no node has that path
+			if p.inProject() || sibling || c.in.HostPaths == "volumes" && isDataDirectory(c.portablePath(p.path)) {
 				all = append(all, p)
 			}
 		}
