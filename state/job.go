@@ -66,7 +66,7 @@ type Job struct {
 
 	DependsOn []Dependency `json:",omitempty"` // dependencies of all groups
 	// StartIndex is the Raft index at which the job was last started, or 0 if it had no dependencies then. From level
-	// 6 on, a start after a stop always sets it.
+	// 6 on, a start after its allocations were stopped always sets it.
 	StartIndex uint64 `json:",omitempty"`
 
 	// Stack names the job's stack, until the job is purged or another stack applies it. Set by the cluster. From level

@@ -165,10 +165,18 @@ func (t *tx) startIndex(old, j *Job) uint64 {
 	switch {
 	case old != nil && !old.Stop:
 		return old.StartIndex
-	case j.hasDependencies(), old != nil && t.next.meta.Level >= feature.ImageSharing:
+	case j.hasDependencies():
 		return t.index
+	case old == nil || t.next.meta.Level < feature.ImageSharing:
+		return 0
 	}
-	return 0
+
+	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
+		if a.IsToRun() { // the stop has not taken effect
+			return old.StartIndex
+		}
+	}
+	return t.index
 }
 
 // checkDependencies rejects a job that would create a dependency cycle.

@@ -229,11 +229,10 @@ func TestOtherImageDoesNotMakeAStartAFailover(t *testing.T) {
 		g.Tasks = append(g.Tasks, g.Tasks[0])
 		g.Tasks[1].Name, g.Tasks[1].Config = "other", map[string]any{"image": other}
 		f.Job.Rollout = rollout
-		f.snap = f.Snapshot()
-		if rollout != nil {
-			f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
-			f.apply(state.RegisterJob{Job: f.Job})
+		if rollout != nil { // it was resumed
+			f.Job.StartIndex = 1000
 		}
+		f.snap = f.Snapshot()
 
 		start := imageshare.Start{Namespace: "default", JobID: f.Job.ID}
 		if !hasRun(f.snap, start, tag) || hasRun(f.snap, start, other) {
@@ -257,5 +256,17 @@ func TestScalingDoesNotMakeResumingAFailover(t *testing.T) {
 		if hasRun(f.snap, imageshare.Start{Namespace: "default", JobID: f.Job.ID, Version: version}, tag) {
 			t.Errorf("version %d may start with the recorded build", version)
 		}
+	}
+}
+
+func TestWithdrawnStopIsNoNewStart(t *testing.T) {
+	f := newTagFixture(t)
+	statetest.Running(f.Cluster)
+	f.snap = f.Snapshot()
+	f.apply(state.StopJob{Namespace: "default", JobID: f.Job.ID})
+	f.apply(state.RegisterJob{Job: f.Job})
+
+	if index := f.snap.Job("default", f.Job.ID).StartIndex; index != 0 {
+		t.Errorf("StartIndex is %d, so a failover of the running allocation would need the registry", index)
 	}
 }
