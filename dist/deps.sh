@@ -43,6 +43,7 @@ fi
 if [ "${WITH_APPS:-}" = 1 ]; then # for test-apps
   for tool in mmdebstrap containerd iptables; do command -v $tool >/dev/null || missing+=($tool); done
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
+  compgen -G '/usr/lib/*/libdevmapper.so.1.02.1' >/dev/null || missing+=(libdevmapper1.02.1) # dockerd links to it
 fi
 if [ "${WITH_HAPROXY:-}" = 1 ]; then
   command -v haproxy >/dev/null || missing+=(haproxy)
