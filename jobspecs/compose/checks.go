@@ -37,13 +37,13 @@ func (c *converter) healthCheck(s *service) *healthCheck {
 	disabled := h.Disable || len(h.Test) > 0 && h.Test[0] == "NONE"
 	switch {
 	case disabled && awaited:
-		c.refuse(at, "is disabled, but another service waits for service_healthy",
+		c.refuseToApply(at, "is disabled, but another service waits for service_healthy", "it waits for no check",
 			"define a test, or change that condition to service_started")
 		return nil
 	case disabled, s.HealthCheck == nil && !awaited:
 		return nil
 	case len(h.Test) == 1:
-		c.refuse(at+".test", "has no command", "add one after "+h.Test[0])
+		c.refuseToApply(at+".test", "has no command", "the check is omitted", "add one after "+h.Test[0])
 		return nil
 	case s.hook == prestart:
 		c.note(at, "omitted: the other tasks of its group wait for the service's exit instead")

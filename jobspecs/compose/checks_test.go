@@ -14,6 +14,7 @@ func TestHealthAndRestartSettings(t *testing.T) {
 		`healthcheck: {test: x, interval: 9999h, retries: 99999999}`:               `failure_threshold = 1000000`,
 		`depends_on: {c: {condition: service_healthy}}`:                            `from_image = true`,
 		`restart: "on-failure:0"`:                                                  `on_failure = true mode = "delay"`,
+		`restart: "no:0"`:                                                          `attempts = 0`,
 		`restart: unless-stopped`:                                                  `restart { mode = "delay"`,
 		`restart: always, deploy: {restart_policy: {max_attempts: 4}}`:             `attempts = 0 unlimited = false`,
 		`deploy: {update_config: {parallelism: 0, order: start-first}}`:            `max_parallel = 10000`,
@@ -28,21 +29,6 @@ func TestHealthAndRestartSettings(t *testing.T) {
 		parseChecked(t, dir, r)
 		if !strings.Contains(strings.Join(strings.Fields(string(r.Job)), " "), want) {
 			t.Errorf("%s: the job lacks %s:\n%s", keys, want, r.Job)
-		}
-	}
-}
-
-func TestBadHealthAndRestartSettings(t *testing.T) {
-	const waiter = `}, d: {image: x, depends_on: {a: {condition: service_healthy}}`
-	for keys, want := range map[string]string{
-		`restart: sometimes`:                       "is not a restart policy",
-		`restart: "on-failure:1+1"`:                "is not a restart policy",
-		`deploy: {restart_policy: {condition: x}}`: "is not a condition",
-		`healthcheck: {test: [CMD]}`:               "has no command",
-		`healthcheck: {disable: true}` + waiter:    "another service waits",
-	} {
-		if _, err := convertKeys(t, t.TempDir(), keys); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: got %v, want %q", keys, err, want)
 		}
 	}
 }

@@ -162,6 +162,16 @@ func lineOf(n *yaml.Node, path []string) int {
 // are reported together. Identical ones for several keys are merged.
 func (c *converter) refuse(at, problem, fix string) { c.refusals.Add(at, problem+"; "+fix) }
 
+// refuseToApply refuses a key if the job would run at once. The user can edit a job file, so that gets a note with the
+// outcome instead.
+func (c *converter) refuseToApply(at, problem, outcome, fix string) {
+	if c.in.Apply {
+		c.refuse(at, problem, fix)
+		return
+	}
+	c.note(at, problem+", so "+outcome+"; "+fix)
+}
+
 // refusal returns an error that lists the refused keys, or nil if there are none.
 func (c *converter) refusal() error {
 	var errs []error

@@ -51,7 +51,7 @@ func (c *converter) restartPolicy(s *service) restartPolicy {
 }
 
 func (c *converter) parseRestart(s *service) restartPolicy {
-	switch s.Restart {
+	switch strings.TrimSuffix(s.Restart, ":0") {
 	case "", types.RestartPolicyNo, "none":
 		return restartPolicy{}
 	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped, "any":
@@ -63,8 +63,9 @@ func (c *converter) parseRestart(s *service) restartPolicy {
 	limit, ok := strings.CutPrefix(s.Restart, types.RestartPolicyOnFailure+":")
 	n, err := strconv.ParseUint(limit, 10, 31)
 	if !ok || err != nil {
-		c.refuse(s.Name+".restart", "is not a restart policy",
+		c.refuseToApply(s.Name+".restart", "is not a restart policy", "it is read as always",
 			`use "no", always, unless-stopped, on-failure, or a limit such as on-failure:3`)
+		return restartPolicy{afterSuccess: true, attempts: unlimited}
 	}
 	return restartPolicy{attempts: cmp.Or(int(n), unlimited)}
 }
@@ -78,7 +79,9 @@ func (c *converter) deployRestartPolicy(s *service, from *types.RestartPolicy) r
 		p.afterSuccess = true
 	case types.RestartPolicyOnFailure:
 	default:
-		c.refuse(s.Name+".deploy.restart_policy.condition", "is not a condition", "use none, on-failure or any")
+		c.refuseToApply(s.Name+".deploy.restart_policy.condition", "is not a condition", "it is read as any",
+			"use none, on-failure or any")
+		p.afterSuccess = true
 	}
 
 	if n := from.MaxAttempts; n != nil && *n > 0 {

@@ -148,6 +148,14 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 	}
 }
 
+// noteNormalized reports a file whose bytes a job file does not preserve.
+func (c *converter) noteNormalized(s *service, f embeddedFile) {
+	if !c.in.Apply && slices.ContainsFunc(f.texts, isChangedByHCL) {
+		c.note(s.Name+"."+f.key, "a job file normalizes the Unicode text of "+f.target+" to NFC: to keep its bytes, "+
+			"mount it as a file of the project and use `drover apply`")
+	}
+}
+
 // isChangedByHCL reports whether text has Unicode sequences that HCL would normalize.
 func isChangedByHCL(text string) bool { return cty.NormalizeString(text) != text }
 

@@ -1,6 +1,8 @@
 package compose
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -15,7 +17,7 @@ func (c *converter) service(g *group, s *service, b *body) {
 		return
 	}
 	v := b.Block("service")
-	v.Set("name", dnsName(s.Name))
+	v.Set("name", c.serviceName(s))
 	v.SetNonEmpty("port", c.servicePort(g, s, tags))
 	if len(g.services) > 1 {
 		v.Set("task", s.Name)
@@ -23,6 +25,19 @@ func (c *converter) service(g *group, s *service, b *body) {
 	v.SetNonEmpty("aliases", names)
 	v.SetNonEmpty("tags", tags)
 	v.SetMap("meta", meta)
+}
+
+// serviceName returns the name of a service in the cluster, which differs for my_db and my-db.
+func (c *converter) serviceName(s *service) string {
+	name := dnsName(s.Name)
+	for other := range c.project.Services {
+		if name != s.Name && other != s.Name && dnsName(other) == name {
+			unique := fmt.Sprintf("%.54s-%.4x", name, sha256.Sum256([]byte(s.Name)))
+			c.note(s.Name, "other jobs reach it as "+unique+", because "+name+" is ambiguous")
+			return unique
+		}
+	}
+	return name
 }
 
 // labels splits a service's labels into tags, which reverse proxies read, and metadata.

@@ -163,22 +163,19 @@ func (c *converter) configMounts(s *service, config *body) {
 func (c *converter) perNodeMount(s *service, m mount, config *body) {
 	at := s.Name + ".volumes"
 	if m.source != "" {
-		const fix = "mount a whole volume, or a path on the nodes"
-		problem := m.target + " is a part of a volume, which a global service cannot mount"
-		if c.in.Apply {
-			c.refuse(at, problem, fix)
-		}
+		c.refuseToApply(at, m.target+" is a part of a volume, which a global service cannot mount",
+			"it is a separate volume", "mount a whole volume, or a path on the nodes")
 
 		name := path.Join(m.volume.name, m.source)
 		m.volume = &volume{name: name, perNode: hashedName(name)}
-		c.note(at, problem+", so it is a separate volume; "+fix)
 	}
 
 	collides := func(o mount) bool { return o.volume.perNode == m.volume.perNode && o.volume.name != m.volume.name }
 	hasCollision := func(o *service) bool { return slices.ContainsFunc(o.mounts.volumes, collides) }
 	for _, g := range c.groups {
 		if slices.ContainsFunc(g.services, hasCollision) {
-			c.refuse(at, "two sources would share the volume "+m.volume.perNode, "rename one of them")
+			c.refuseToApply(at, "two sources become the volume "+m.volume.perNode, "they share their files",
+				"rename one of them")
 		}
 	}
 
@@ -203,6 +200,7 @@ func (c *converter) taskMounts(s *service, task *body) {
 		copies := func(m mount) bool { return m.copyFrom == f.dest }
 		if slices.ContainsFunc(s.mounts.paths, mounts) || slices.ContainsFunc(s.mounts.volumes, copies) {
 			c.templates(s, f, task)
+			c.noteNormalized(s, f)
 		}
 	}
 
