@@ -70,14 +70,7 @@ func (c *call) stoppedRejections(snap *state.Snapshot, jobs []*state.Job) []erro
 // unplaced returns the groups that would not be placed if the jobs were started in order. It leaves out the jobs for
 // which a known prerequisite already explains that.
 func (c *call) unplaced(snap *state.Snapshot, jobs []*state.Job, known []state.Prerequisite) []state.Prerequisite {
-	unrelated := []string{state.PrerequisiteVariable, state.PrerequisiteSetting, state.PrerequisiteEntryPoint,
-		state.PrerequisiteMiddleware, state.PrerequisitePolicy}
-	explained := map[state.JobKey]bool{}
-	for _, p := range known {
-		for _, key := range p.Jobs {
-			explained[key] = explained[key] || !slices.Contains(unrelated, p.Kind)
-		}
-	}
+	explained := explainedJobs(known)
 
 	var keys []state.JobKey
 	for _, job := range jobs {
@@ -105,6 +98,22 @@ func (c *call) unplaced(snap *state.Snapshot, jobs []*state.Job, known []state.P
 		}
 	}
 	return out
+}
+
+// prerequisiteKillTimeout is the kind of the entry for max_kill_timeout, which excludes no node.
+const prerequisiteKillTimeout = "kill timeout"
+
+// explainedJobs returns the jobs with a prerequisite that may keep them from being placed.
+func explainedJobs(known []state.Prerequisite) map[state.JobKey]bool {
+	unrelated := []string{state.PrerequisiteVariable, state.PrerequisiteSetting, state.PrerequisiteEntryPoint,
+		state.PrerequisiteMiddleware, state.PrerequisitePolicy, prerequisiteKillTimeout}
+	explained := map[state.JobKey]bool{}
+	for _, p := range known {
+		for _, key := range p.Jobs {
+			explained[key] = explained[key] || !slices.Contains(unrelated, p.Kind)
+		}
+	}
+	return explained
 }
 
 func describeUnplaced(g state.GroupExplanation) string {

@@ -12,6 +12,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// kindKillTimeout is a kind of its own, because other node settings explain why a job cannot be placed.
+const kindKillTimeout = "kill timeout"
+
 // checkKillTimeouts reports the nodes that would kill a task early, with one setting that suits all jobs.
 func (c *checker) checkKillTimeouts(demands []*demand) {
 	var needed time.Duration
@@ -34,7 +37,7 @@ func (c *checker) checkKillTimeouts(demands []*demand) {
 	}
 
 	c.list = append(c.list, state.Prerequisite{
-		Kind: state.PrerequisiteNodeSetting, Jobs: jobs,
+		Kind: kindKillTimeout, Jobs: jobs,
 		Summary: fmt.Sprintf("Tasks may take %s to stop, but are killed earlier on %s. Configure:", needed,
 			nodeList(slices.Collect(maps.Keys(nodes)))),
 		Config: setting(cty.StringVal(needed.String()), "client", "max_kill_timeout"),

@@ -18,7 +18,8 @@ func TestKillTimeout(t *testing.T) {
 	}
 
 	list := check(snap, jobs...)
-	if len(list) != 1 || len(list[0].Jobs) != 2 || loadConfig(t, list).Client.MaxKillTimeout != time.Hour {
+	if len(list) != 1 || list[0].Kind != "kill timeout" || len(list[0].Jobs) != 2 ||
+		loadConfig(t, list).Client.MaxKillTimeout != time.Hour {
 		t.Errorf("got %+v", list)
 	}
 	if list := check(cluster(t, nil), jobs...); len(list) > 0 {

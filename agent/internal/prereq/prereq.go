@@ -54,7 +54,7 @@ func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variab
 	}
 	order := []string{
 		kindProxy, kindAPI, kindNode, state.PrerequisiteNodePool, state.PrerequisiteDatacenter,
-		state.PrerequisiteNodeAttribute, state.PrerequisiteNodeSetting, state.PrerequisiteSetting,
+		state.PrerequisiteNodeAttribute, state.PrerequisiteNodeSetting, kindKillTimeout, state.PrerequisiteSetting,
 		state.PrerequisiteVolume, state.PrerequisitePolicy, state.PrerequisiteVariable, state.PrerequisiteEntryPoint,
 		state.PrerequisiteMiddleware,
 	}

@@ -148,6 +148,9 @@ func (f *jobFiles) reject(problems []string) {
 // prerequisitePlacement is the kind of the checklist's entries for groups that do not fit.
 const prerequisitePlacement = "placement"
 
+// prerequisiteKillTimeout is the kind of the entry for max_kill_timeout, which excludes no node.
+const prerequisiteKillTimeout = "kill timeout"
+
 // addUnplaced adds the groups of a job that cannot be placed, unless the checklist has the reason already.
 func (l *checklist) addUnplaced(e *state.Explanation) {
 	if e == nil {
@@ -155,7 +158,7 @@ func (l *checklist) addUnplaced(e *state.Explanation) {
 	}
 	key := state.JobKey{Namespace: e.Namespace, ID: e.JobID}
 	listed := slices.ContainsFunc(l.prerequisites, func(p state.Prerequisite) bool {
-		return slices.Contains(p.Jobs, key)
+		return p.Kind != prerequisiteKillTimeout && slices.Contains(p.Jobs, key)
 	})
 	covered := []string{"node pool", "datacenter", "constraint", "driver", "volume", "network"}
 	for _, g := range e.Groups {

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
@@ -104,6 +105,12 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	// Older servers would list the job's unknown fields. If this request fails, the next one reports why.
+	if info, err := c.AccessInfo(ctx); err == nil && info.Level < feature.Docker {
+		return fmt.Errorf("nothing was applied because Compose projects need a cluster at level %d\n  Finish the "+
+			"upgrade of the servers; `drover upgrade status` shows what remains", feature.Docker)
+	}
+
 	stored, _, err := c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace})
 	if err != nil && !cli.IsNotFound(err) {
 		return err
