@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -73,6 +74,7 @@ type volumeCopier struct {
 	root    string
 	mounted string            // relative to root
 	digests map[string]string // of the templates that were last copied, by path
+	saved   []byte            // the record in the volume
 	kept    []string          // files that hold replaced changes
 	tracked bool              // the mount has had a copy, so a template without a digest is an edit
 	adopted []string          // files that were there before the mount's first copy, and differ from their templates
@@ -82,7 +84,7 @@ func (c *volumeCopier) file(name string) TaskFile {
 	return TaskFile{Root: c.root, Path: name, UID: -1, GID: -1}
 }
 
-// update writes the record last, so that the next call completes an interrupted one.
+// update records the new digests last, so that the next call completes an interrupted one.
 func (c *volumeCopier) update(files map[string]TaskFile) error {
 	before, err := c.file(copyrecord.Name).read()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -92,13 +94,22 @@ func (c *volumeCopier) update(files map[string]TaskFile) error {
 		c.digests = map[string]string{}
 	}
 
+	var gone []string
 	for name := range c.digests {
 		below := c.mounted == "." || strings.HasPrefix(name, c.mounted+"/")
 		c.tracked = c.tracked || below || name == c.mounted
 		if _, current := files[name]; below && !current {
-			if err := c.remove(name); err != nil {
-				return fmt.Errorf("remove %s: %w", name, err)
-			}
+			gone = append(gone, name)
+		}
+	}
+	c.saved = before
+	if err := c.markPending(files, gone); err != nil {
+		return err
+	}
+
+	for _, name := range gone {
+		if err := c.remove(name); err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
 	for name, from := range files {
@@ -106,18 +117,52 @@ func (c *volumeCopier) update(files map[string]TaskFile) error {
 			return fmt.Errorf("copy %s: %w", name, err)
 		}
 	}
+	return c.save()
+}
 
-	after, err := json.Marshal(c.digests)
-	if err != nil || bytes.Equal(before, after) {
+// pendingMark precedes the digest of a file whose update may have been interrupted.
+const pendingMark = "?"
+
+// markPending records which files are about to change. Otherwise a job that is reverted after an interrupted update
+// would take new, missing or half-written files for changes by its tasks, and keep them.
+func (c *volumeCopier) markPending(files map[string]TaskFile, gone []string) error {
+	if !c.tracked {
+		return nil
+	}
+
+	for _, name := range gone {
+		c.digests[name] = pendingMark + c.lastDigest(name)
+	}
+	for name, from := range files {
+		text, err := from.read()
+		if err != nil {
+			return fmt.Errorf("copy %s: %w", name, err)
+		}
+		if digest := copyrecord.Digest(text); digest != c.digests[name] {
+			c.digests[name] = pendingMark + cmp.Or(c.lastDigest(name), digest)
+		}
+	}
+	return c.save()
+}
+
+func (c *volumeCopier) lastDigest(name string) string {
+	return strings.TrimPrefix(c.digests[name], pendingMark)
+}
+
+// save writes the record if it has changed.
+func (c *volumeCopier) save() error {
+	text, err := json.Marshal(c.digests)
+	if err != nil || bytes.Equal(c.saved, text) {
 		return err
 	}
-	return writeSynced(c.file(copyrecord.Name), after, 0o644)
+	c.saved = text
+	return writeSynced(c.file(copyrecord.Name), text, 0o644)
 }
 
 // remove deletes a file whose template is gone, unless a task has changed it.
 func (c *volumeCopier) remove(name string) error {
 	defer delete(c.digests, name)
-	if text, err := c.file(name).read(); err == nil && copyrecord.Digest(text) == c.digests[name] {
+	if text, err := c.file(name).read(); err == nil && copyrecord.Digest(text) == c.lastDigest(name) {
 		return unlinkBelow(c.root, name, 0)
 	}
 	return nil
@@ -143,7 +188,7 @@ func (c *volumeCopier) copy(name string, from TaskFile) error {
 	case !c.tracked && existing != 0:
 		c.adopted = append(c.adopted, name)
 		return nil
-	case !missing && copyrecord.Digest(current) != last:
+	case !missing && copyrecord.Digest(current) != strings.TrimPrefix(last, pendingMark):
 		if err := c.keep(name); err != nil {
 			return err
 		}
