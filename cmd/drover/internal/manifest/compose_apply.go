@@ -108,7 +108,7 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 	// Older servers would list the job's unknown fields. If this request fails, the next one reports why.
 	if info, err := c.AccessInfo(ctx); err == nil && info.Level < feature.Docker {
 		return fmt.Errorf("nothing was applied because Compose projects need a cluster at level %d\n  Finish the "+
-			"upgrade of the servers; `drover upgrade status` shows what remains", feature.Docker)
+			"upgrade of the servers, or start one with `drover upgrade`", feature.Docker)
 	}
 
 	stored, _, err := c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace})
