@@ -53,6 +53,10 @@ type activeCheck struct {
 	cancel    context.CancelFunc // cancels the probe in flight; nil if there is none
 	last      probeResult
 	failure   checkFailure
+
+	imageRead  bool          // see applyImage
+	absent     bool          // the image has no HEALTHCHECK, so the check passes without probes
+	countedAge time.Duration // see countedStatus
 }
 
 type probeResult struct {
@@ -60,6 +64,7 @@ type probeResult struct {
 	started        time.Time
 	status, output string
 	diagnosis      diagnosis
+	image          *ImageCheck // set instead of a status
 }
 
 func newCheckMonitor(a *alloc) *checkMonitor {
@@ -107,7 +112,9 @@ func (m *checkMonitor) reconfigure(rec *record) {
 			m.deactivate(id)
 			continue
 		}
-		c.GroupCheck = m.checks[i]
+		if !c.imageRead { // a probe does not change in place
+			c.GroupCheck = m.checks[i]
+		}
 		c.tracker.Configure(c.ServiceCheck)
 		c.probe = m.a.newProbe(rec, c.GroupCheck)
 		if latest := time.Now().Add(c.tracker.Next()); c.next.After(latest) && c.Probe == nil {
@@ -154,7 +161,7 @@ func (m *checkMonitor) startProbes(ctx context.Context) {
 	var next time.Time
 	for _, c := range m.active {
 		switch {
-		case c.cancel != nil:
+		case c.cancel != nil, c.absent:
 		case !c.next.After(time.Now()):
 			m.start(ctx, c)
 		case next.IsZero() || c.next.Before(next):
@@ -170,8 +177,14 @@ func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
 	ctx, c.cancel = context.WithCancel(ctx)
 	probe := c.probe
 	result := probeResult{check: c, started: time.Now()}
+	needsImage, task, timeout := isFromImage(&c.GroupCheck) && !c.imageRead, c.Task, c.Timeout
 	m.probes.Go(func() {
-		result.status, result.output, result.diagnosis = probe.run(ctx)
+		if needsImage {
+			result.image = m.readImage(ctx, task, timeout)
+		}
+		if result.image == nil {
+			result.status, result.output, result.diagnosis = probe.run(ctx)
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -191,9 +204,17 @@ func (m *checkMonitor) observe(r probeResult) {
 	}
 	c.cancel()
 	c.cancel = nil
+	if r.image != nil {
+		m.applyImage(c, r.image)
+		if !c.absent {
+			return // the probe is still due
+		}
+		r.status, r.output = state.CheckPassing, "the image has no HEALTHCHECK"
+	}
+
 	r.output = m.a.secrets.hide(r.output)
 	held := c.tracker.Held()
-	restart := c.tracker.Observe(r.status, r.output, time.Since(c.startedAt))
+	restart := c.tracker.Observe(m.countedStatus(c, r), r.output, time.Since(c.startedAt))
 	c.last, c.next = r, time.Now().Add(c.tracker.Next())
 	if due := r.started.Add(c.Interval); c.Probe != nil && due.Before(c.next) {
 		c.next = due // the interval of a probe includes the time that it takes
@@ -247,7 +268,7 @@ func (m *checkMonitor) confirmedSince(since time.Time) bool {
 	confirmed := true
 	for _, c := range m.active {
 		switch {
-		case c.OnUpdate == state.OnUpdateIgnore:
+		case c.OnUpdate == state.OnUpdateIgnore, c.absent:
 		case c.last.started.Before(since):
 			c.next, confirmed = time.Time{}, false
 		case !checkstatus.Acceptable(c.ServiceCheck, c.last.status):

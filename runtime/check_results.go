@@ -85,6 +85,9 @@ func (r *record) currentRun(boot, name string) (id runID, running bool) {
 // the first run the check's initial_status.
 func (r *record) resultOf(boot string, c *state.GroupCheck) (result checkResult, ok bool) {
 	run, running := r.currentRun(boot, c.Task)
+	if !running && len(r.group().Tasks) > 1 && r.isOptional(c) { // it must not take traffic from the other tasks
+		return checkResult{Status: state.CheckPassing}, true
+	}
 	if !running {
 		return checkResult{Status: state.CheckPending}, false
 	}

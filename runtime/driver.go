@@ -236,8 +236,7 @@ type TaskSpec struct {
 	ImageUser   ImageUser
 	LocalFiles  *LocalFiles // node files that are allowed as the image source
 
-	Probed bool // the task has a probe
-	Raw    bool // the job names the driver raw_exec
+	Raw bool // the job names the driver raw_exec
 
 	Domain string // follows a container's host name in its full host name; may be ""
 

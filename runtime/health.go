@@ -77,6 +77,10 @@ func (h *healthTracker) update() {
 		return
 	}
 	reason, runs := h.observe(rec)
+	if h.checks.awaitsImageCheck(rec) {
+		h.deadlineStart = time.Now()
+	}
+
 	next := time.Hour
 	if healthyAt := h.readySince.Add(times.minHealthy); reason == "" && time.Now().Before(healthyAt) {
 		next = time.Until(healthyAt)

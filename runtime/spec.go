@@ -79,7 +79,6 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 		Raw:         t.Driver == "raw_exec",
 
 		Namespace: rec.Alloc.Namespace, VolumeNames: a.volumeNames(rec), ImageUser: rec.imageUser(t),
-		Probed: len(t.Probes) > 0,
 	}
 	if rec.Job.UsesImageDefaults(t) {
 		s.ImageDefaults, s.ImageVolumes = true, filepath.Join(a.dir, volumesName, name)

@@ -224,18 +224,21 @@ func (g *groupDiff) precedesWhenHealthy(d *jobDiff) bool {
 	})
 }
 
-// failedProbe returns why a group that others wait for has reached the failure threshold of a readiness probe, or "".
+// failedProbe returns why an allocation has reached the failure threshold of a readiness probe, or "". It counts if
+// others wait for it, or if it follows Docker and is new: the deployment may be what repairs an older one.
 func (g *groupDiff) failedProbe(d *jobDiff) string {
-	if !g.precedesWhenHealthy(d) {
+	awaited := g.precedesWhenHealthy(d)
+	if !awaited && !g.hasDockerCheck() {
 		return ""
 	}
 
 	probes := slices.DeleteFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
-		return !c.IsProbe(state.ProbeReadiness)
+		return !(awaited && c.IsProbe(state.ProbeReadiness)) && !failfast.FollowsDocker(g.spec.group, &c)
 	})
 	for _, s := range g.slots {
 		for _, a := range s.live {
-			if d.unreachable[a] || !d.runsVersion(a, d.job) {
+			isNew := a.CreateIndex >= d.job.JobModifyIndex && !d.job.AutoReverted()
+			if !awaited && !isNew || d.unreachable[a] || !d.runsVersion(a, d.job) {
 				continue
 			}
 			for _, c := range probes {

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/internal/health/failfast"
@@ -115,4 +116,22 @@ func (g *groupDiff) faultOf(d *jobDiff, a *state.Alloc) string {
 		return describeFailure(a)
 	}
 	return ""
+}
+
+// awaitsImageCheck reports whether the HEALTHCHECK of an image still gives an allocation time to start.
+func (g *groupDiff) awaitsImageCheck(d *jobDiff) bool {
+	starts := func(a *state.Alloc) bool {
+		return !d.unreachable[a] && d.runsVersion(a, d.job) &&
+			failfast.AwaitsImageCheck(g.spec.group, a.TaskStates.Map())
+	}
+	return g.hasDockerCheck() &&
+		slices.ContainsFunc(g.slots, func(s slot) bool { return slices.ContainsFunc(s.live, starts) })
+}
+
+// hasDockerCheck reports whether the group has a check that follows Docker or comes from an image.
+func (g *groupDiff) hasDockerCheck() bool {
+	probed := slices.ContainsFunc(g.spec.group.Tasks, func(t state.Task) bool { return len(t.Probes) > 0 })
+	return probed && slices.ContainsFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
+		return c.Probe != nil && c.Probe.FromImage || failfast.FollowsDocker(g.spec.group, &c)
+	})
 }

@@ -148,5 +148,5 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 
 // needsEveryReport reports whether a deployment reacts to more than the number of the group's healthy allocations.
 func (g *groupDiff) needsEveryReport(d *jobDiff) bool {
-	return g.failsFast(d) || g.mustComplete || g.precedesWhenHealthy(d)
+	return g.failsFast(d) || g.mustComplete || g.precedesWhenHealthy(d) || g.hasDockerCheck()
 }

@@ -301,9 +301,9 @@ func (g *groupDiff) restartsDeadline(d *jobDiff) bool {
 }
 
 // idle reports whether no deadline applies to a group, because it is waiting for a dependency, a successor or its own
-// completion, or was scaled to zero before its canaries were promoted.
+// start or completion, or was scaled to zero before its canaries were promoted.
 func (g *groupDiff) idle(d *jobDiff) bool {
-	return len(g.unmet)+len(g.updateWaits) > 0 || g.waits || g.worksTowardCompletion(d) ||
+	return len(g.unmet)+len(g.updateWaits) > 0 || g.waits || g.worksTowardCompletion(d) || g.awaitsImageCheck(d) ||
 		g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
 }
 

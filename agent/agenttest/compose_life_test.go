@@ -55,7 +55,13 @@ func (p *composeProject) apply(services string, args ...any) {
 		g.Networks, g.Services = nil, nil
 		for k := range g.Tasks {
 			task := &g.Tasks[k]
-			task.Driver, task.Config = "fake", map[string]any{"stdout": task.Config["image"], "kill_after": "5s"}
+			config := map[string]any{"stdout": task.Config["image"], "kill_after": "5s"}
+			for key, value := range task.Config {
+				if key == "docker_defaults" || strings.HasPrefix(key, "healthcheck_") {
+					config[key] = value
+				}
+			}
+			task.Driver, task.Config = "fake", config
 		}
 	}
 	p.succeed(nil, p.Run(p.via, job))

@@ -28,6 +28,9 @@ type healthCheck struct {
 	interval, timeout          time.Duration
 	startPeriod, startInterval time.Duration
 	retries                    int
+
+	inherited []string // the values that the image overrides
+	optional  bool     // the image need not have a HEALTHCHECK
 }
 
 // healthCheck returns the health check of a service, or nil if it has none.
@@ -35,12 +38,13 @@ func (c *converter) healthCheck(s *service) *healthCheck {
 	at, awaited := s.Name+".healthcheck", c.isAwaited(s.Name, types.ServiceConditionHealthy)
 	h := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
 	disabled := h.Disable || len(h.Test) > 0 && h.Test[0] == "NONE"
+	runsOnce := s.hook == prestart || c.isAwaited(s.Name, types.ServiceConditionCompletedSuccessfully)
 	switch {
 	case disabled && awaited:
 		c.refuseToApply(at, "is disabled, but another service waits for service_healthy", "it waits for no check",
 			"define a test, or change that condition to service_started")
 		return nil
-	case disabled, s.HealthCheck == nil && !awaited:
+	case disabled, s.HealthCheck == nil && !awaited && runsOnce:
 		return nil
 	case len(h.Test) == 1:
 		c.refuseToApply(at+".test", "has no command", "the check is omitted", "add one after "+h.Test[0])
@@ -60,9 +64,7 @@ func (c *converter) healthCheck(s *service) *healthCheck {
 
 	switch {
 	case len(h.Test) == 0:
-		check.startPeriod = cmp.Or(check.startPeriod, imageStartPeriod)
-		c.note(at, "runs the command of the image's HEALTHCHECK, but not with the image's intervals and retries; "+
-			"if the image has none, the service is unhealthy")
+		check.inherited, check.optional = unsetTiming(h), !awaited
 	case h.Test[0] == "CMD-SHELL":
 		check.command = append([]string{"/bin/sh", "-c"}, h.Test[1:]...)
 	default:
@@ -71,10 +73,36 @@ func (c *converter) healthCheck(s *service) *healthCheck {
 	return check
 }
 
+// unsetTiming returns the value of healthcheck_inherit.
+func unsetTiming(h *types.HealthCheckConfig) (keys []string) {
+	if checkTime(h.Interval, 0) == 0 {
+		keys = append(keys, "interval")
+	}
+	if checkTime(h.Timeout, 0) == 0 {
+		keys = append(keys, "timeout")
+	}
+	if h.Retries == nil || *h.Retries == 0 {
+		keys = append(keys, "retries")
+	}
+	return keys
+}
+
+// writeOptions writes the container options of a health check, which may be nil.
+func (h *healthCheck) writeOptions(b *body) {
+	if h == nil {
+		return
+	}
+
+	b.SetNonEmpty("healthcheck_inherit", literals(h.inherited))
+	if h.optional {
+		b.Set("healthcheck_optional", true)
+	}
+}
+
 // noteSharedHealth reports that the services of a group are ready only together.
 func (c *converter) noteSharedHealth(g *group) {
 	for _, s := range g.services {
-		if s.check != nil && len(g.services) > 1 {
+		if s.check != nil && !s.check.optional && len(g.services) > 1 {
 			c.note(s.Name+".healthcheck", "while it fails, the proxy sends no requests to any service of its group")
 		}
 	}
@@ -90,11 +118,16 @@ func checkTime(d *types.Duration, unset time.Duration) time.Duration {
 
 // patience returns how long a container may take to pass the check before Docker calls it unhealthy. h may be nil.
 func (h *healthCheck) patience() time.Duration {
-	if h == nil {
+	if h == nil || h.optional {
 		return 0
 	}
+
+	start := h.startPeriod
+	if h.command == nil { // a startup probe does not suspend the deadline
+		start = cmp.Or(start, imageStartPeriod)
+	}
 	attempt := h.interval + h.timeout
-	return h.startPeriod + attempt*min(time.Duration(h.retries), maxCheckTime/attempt)
+	return start + attempt*min(time.Duration(h.retries), maxCheckTime/attempt)
 }
 
 // probes writes a service's health check as a readiness probe, which takes away its traffic and never restarts it.

@@ -111,6 +111,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	b.SetNonEmpty("readonly_rootfs", s.ReadOnly)
 	b.SetNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
 	b.Set("docker_defaults", true)
+	s.check.writeOptions(b)
 	b.Set("mount_task_dirs", false) // they would hide the image's /local and /secrets
 	c.privileges(s, b)
 	c.limits(s, b)

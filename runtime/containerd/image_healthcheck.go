@@ -14,16 +14,15 @@ import (
 )
 
 const (
-	// healthAnnotation holds the command of the image's HEALTHCHECK as JSON. The container keeps it, because its
+	// healthAnnotation holds the image's HEALTHCHECK as JSON. The container keeps it, because its
 	// image's name may later refer to another image.
 	healthAnnotation = "io.drover.healthcheck"
 	// maxHealthCommand is the length from which the kernel rejects an argument.
 	maxHealthCommand = 128 << 10
 )
 
-// withHealthCommand records the command of the image's HEALTHCHECK. skipped means that Docker would run it, but no
-// probe does.
-func withHealthCommand(img client.Image, skipped bool, warn func(string)) oci.SpecOpts {
+// withImageCheck records the image's HEALTHCHECK.
+func withImageCheck(img client.Image) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, container *containers.Container, s *oci.Spec) error {
 		desc, err := img.Config(ctx)
 		if err != nil {
@@ -34,52 +33,53 @@ func withHealthCommand(img client.Image, skipped bool, warn func(string)) oci.Sp
 			return err
 		}
 
-		command := healthCommand(config)
-		if command != nil && skipped {
-			warn("the image's HEALTHCHECK does not run; to run it, add `healthcheck: {}` to the Compose service, " +
-				"or a probe with from_image to the task")
-		}
-
-		text, err := json.Marshal(command)
-		if err != nil || command == nil || len(text) > maxHealthCommand {
+		check := parseImageCheck(config)
+		text, err := json.Marshal(check)
+		if err != nil || check.Command == nil || len(text) > maxHealthCommand {
 			return err
 		}
 		return oci.WithAnnotations(map[string]string{healthAnnotation: string(text)})(ctx, c, container, s)
 	}
 }
 
-// healthCommand returns the HEALTHCHECK of an image's configuration, or nil if it has no valid one.
-func healthCommand(config []byte) []string {
+// parseImageCheck returns the HEALTHCHECK of an image's configuration. It has no command unless it is valid.
+func parseImageCheck(config []byte) runtime.ImageCheck {
 	var image struct {
 		Config struct {
-			Healthcheck struct{ Test []string }
-			Shell       []string
+			Healthcheck struct {
+				runtime.ImageCheck
+				Test []string
+			}
+			Shell []string
 		}
 	}
 	if json.Unmarshal(config, &image) != nil || len(image.Config.Healthcheck.Test) < 2 {
-		return nil
+		return runtime.ImageCheck{}
 	}
 
 	shell := image.Config.Shell
 	if len(shell) == 0 {
 		shell = []string{"/bin/sh", "-c"}
 	}
+	check := image.Config.Healthcheck.ImageCheck
 	switch test := image.Config.Healthcheck.Test; test[0] {
 	case "CMD":
-		return test[1:]
+		check.Command = test[1:]
 	case "CMD-SHELL":
-		return append(shell, test[1:]...)
+		check.Command = append(shell, test[1:]...)
+	default:
+		check.Command = nil
 	}
-	return nil
+	return check
 }
 
-// HealthCommand returns the command of the HEALTHCHECK in a running task's image, or nil if it has none.
-func (d *Driver) HealthCommand(ctx context.Context, id runtime.TaskID) (command []string, err error) {
+// ImageCheck returns the HEALTHCHECK of a running task's image.
+func (d *Driver) ImageCheck(ctx context.Context, id runtime.TaskID) (check runtime.ImageCheck, err error) {
 	text, err := d.annotation(ctx, id, healthAnnotation)
 	if text != "" {
-		err = json.Unmarshal([]byte(text), &command)
+		err = json.Unmarshal([]byte(text), &check)
 	}
-	return command, err
+	return check, err
 }
 
 // annotation returns an annotation of a task's container, or "".

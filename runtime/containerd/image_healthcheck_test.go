@@ -3,6 +3,7 @@ package containerd
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestHealthCommandOfImage(t *testing.T) {
@@ -14,8 +15,16 @@ func TestHealthCommandOfImage(t *testing.T) {
 		`"Healthcheck": 7`:                                                   "",
 		``:                                                                   "",
 	} {
-		if got := strings.Join(healthCommand([]byte(`{"config": {`+config+`}}`)), "|"); got != want {
+		if got := strings.Join(parseImageCheck([]byte(`{"config": {`+config+`}}`)).Command, "|"); got != want {
 			t.Errorf("%s: got %q, want %q", config, got, want)
 		}
+	}
+}
+
+func TestHealthTimingOfImage(t *testing.T) {
+	c := parseImageCheck([]byte(`{"config": {"Healthcheck": {"Test": ["CMD", "x"], "Interval": 1000000000,
+		"Timeout": 2, "StartPeriod": 3, "StartInterval": 4, "Retries": 5}}}`))
+	if c.Interval != time.Second || c.Timeout != 2 || c.StartPeriod != 3 || c.StartInterval != 4 || c.Retries != 5 {
+		t.Errorf("got %+v", c)
 	}
 }

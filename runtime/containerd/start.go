@@ -124,7 +124,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	so = append(so, d.withVolumes(spec, o, warn)) // before an empty volume is given to the task's user
 	so = append(so, d.withImageFiles(spec, ic.User, o), d.withReadOnlyLogs(s, spec.Dirs.Alloc))
 	so = append(so, d.withImageVolumes(s, spec, ic.Volumes, o.ReadOnly, warn), d.withPropagation(s))
-	so = append(so, withHealthCommand(img, o.DockerDefaults && !spec.Probed, warn), withExposedPorts(ic.ExposedPorts))
+	so = append(so, withImageCheck(img), withExposedPorts(ic.ExposedPorts))
 	if spec.Secret {
 		so = append(so, d.withholdSecrets(id))
 		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)

@@ -142,3 +142,17 @@ func printSizes(ctx context.Context, cmd runtime.Command) (int, error) {
 		}
 	}
 }
+
+// SetImageCheck sets the HEALTHCHECK of all images.
+func (m *Machine) SetImageCheck(c runtime.ImageCheck) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.imageCheck = c
+}
+
+// ImageCheck returns what SetImageCheck has set.
+func (d *Driver) ImageCheck(context.Context, runtime.TaskID) (runtime.ImageCheck, error) {
+	d.m.mu.Lock()
+	defer d.m.mu.Unlock()
+	return d.m.imageCheck, nil
+}

@@ -28,6 +28,8 @@ type Machine struct {
 	cores        func(runtime.TaskID) float64 // see SetCPU
 	memory       func(runtime.TaskID) int     // see SetMemory
 	watchdog     *watchdog
+
+	imageCheck runtime.ImageCheck
 }
 
 // task is one run of a task on the machine.

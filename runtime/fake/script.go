@@ -50,8 +50,10 @@ var setters = map[string]func(s *script, v any) error{
 	"command":         func(s *script, v any) error { return setString(&s.command, v) },
 
 	// The node, not the driver, acts on these options of a container.
-	"network_mode": func(*script, any) error { return nil },
-	"ports":        func(*script, any) error { return nil },
+	"network_mode":         func(*script, any) error { return nil },
+	"healthcheck_inherit":  func(*script, any) error { return nil },
+	"healthcheck_optional": func(*script, any) error { return nil },
+	"ports":                func(*script, any) error { return nil },
 
 	// A simulated task has no limits and no mounts.
 	"cpu_cfs_quota":     func(*script, any) error { return nil },

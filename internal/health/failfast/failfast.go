@@ -83,7 +83,7 @@ func Unplaced(b *state.Blocked) Fault {
 func OfChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fault) {
 	for _, c := range g.Checks() {
 		s := c.StateIn(tasks[c.Home].Checks)
-		if s == nil || c.OnUpdate == state.OnUpdateIgnore {
+		if s == nil || c.OnUpdate == state.OnUpdateIgnore || isStarting(&c, tasks[c.Home]) {
 			continue
 		}
 

@@ -48,6 +48,7 @@ type Options struct {
 
 	NoTaskDirs     bool // /alloc, /local and /secrets are not mounted
 	DockerDefaults bool
+	Healthcheck    Healthcheck
 
 	ExtraHosts []hostEntry
 	DNS        DNSOption

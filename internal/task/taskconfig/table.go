@@ -54,7 +54,7 @@ func programOptions() []optionEntry {
 }
 
 func imageOptions() []optionEntry {
-	return []optionEntry{
+	return append([]optionEntry{
 		{"image", "string", "required", "", "Name of an image, or file:///path.tar for a Docker or OCI archive on " +
 			"the node", `image = "docker.io/library/nginx:1.27"`,
 			func(o *Options) reader { return into(&o.Image, imageText) }},
@@ -77,7 +77,7 @@ func imageOptions() []optionEntry {
 			"Pull without credentials if the node's credential helper fails",
 			`auth_soft_fail = true`,
 			func(o *Options) reader { return into(&o.AuthSoftFail, values.Bool) }},
-	}
+	}, healthcheckOptions()...)
 }
 
 func fileOptions() []optionEntry {

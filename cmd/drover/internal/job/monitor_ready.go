@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,10 +38,24 @@ func (m *versionMonitor) overdue(x api.AllocListItem, now time.Time) bool {
 		delete(m.notReadySince, x.ID)
 		return false
 	}
+
+	g, r := m.job.Group(x.TaskGroup), m.job.Rollout
+	leaderDecides := r != nil && !r.Ended() && x.CreateIndex >= m.job.JobModifyIndex
+	switch {
+	case failfast.AwaitsImageCheck(g, x.TaskStates):
+		delete(m.notReadySince, x.ID)
+		if m.defaultTimeout {
+			m.deadline = time.Time{}
+		}
+		return false
+	case !leaderDecides && failfast.IsUnhealthyInDocker(g, x.TaskStates):
+		return true
+	}
+
 	if m.notReadySince[x.ID].IsZero() {
 		m.notReadySince[x.ID] = now
 	}
-	deadline := m.job.Group(x.TaskGroup).Update.HealthyDeadline
+	deadline := g.Update.HealthyDeadline
 	return x.Health == state.HealthUnhealthy || deadline > 0 && now.Sub(m.notReadySince[x.ID]) >= deadline
 }
 

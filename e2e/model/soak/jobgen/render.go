@@ -273,6 +273,7 @@ func (f *file) config(g *Group, t *Task) {
 	f.lineIf(t.Broken != NoImage, "image = %q", f.Image)
 	f.lineIf(t.Broken == NoImage, `image = "127.0.0.1:1/workload:1"`)
 	f.lineIf(t.Unlimited, "memory_hard_limit = -1")
+	f.lineIf(t.AsInDocker, "healthcheck_optional = true\nhealthcheck_inherit = [\"retries\"]")
 	f.lineIf(t.AsInDocker, "docker_defaults = true\ncpu_cfs_quota = 150000")
 	f.lineIf(t.AsInDocker && g.Subdomain == "", `domainname = "example.test"`)
 	f.lineIf(t.NoTaskDirs, "mount_task_dirs = false")

@@ -28,14 +28,16 @@ job "media" {
       expand_env   = false
 
       config {
-        image             = "jellyfin/jellyfin:10.10.7"
-        volumes           = ["/srv/films:/media:ro"]
-        node_timezone     = true
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        group_add         = ["109"]
-        memory_hard_limit = -1 # no limit
+        image                = "jellyfin/jellyfin:10.10.7"
+        volumes              = ["/srv/films:/media:ro"]
+        node_timezone        = true
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        group_add            = ["109"]
+        memory_hard_limit    = -1 # no limit
 
         devices {
           host_path          = "/dev/dri/renderD128"
@@ -66,6 +68,14 @@ job "media" {
         attempts = 5
         interval = "30s"
         delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {
@@ -123,12 +133,14 @@ job "media" {
       }
 
       config {
-        image             = "qmcgaw/gluetun:v3.40"
-        docker_defaults   = true
-        mount_task_dirs   = false
-        cap_add           = ["net_admin"]
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "qmcgaw/gluetun:v3.40"
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        cap_add              = ["net_admin"]
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
 
         devices {
           host_path          = "/dev/net/tun"
@@ -149,6 +161,14 @@ job "media" {
         delay    = "1s"
       }
 
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
+      }
+
       resources {
         memory = "128MiB"
       }
@@ -160,12 +180,14 @@ job "media" {
       expand_env   = false
 
       config {
-        image             = "linuxserver/transmission:4.0.6"
-        volumes           = ["/srv/films:/downloads"]
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "linuxserver/transmission:4.0.6"
+        volumes              = ["/srv/films:/downloads"]
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       env {
@@ -185,6 +207,14 @@ job "media" {
         attempts = 5
         interval = "30s"
         delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {

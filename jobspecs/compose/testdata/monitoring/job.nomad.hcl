@@ -33,15 +33,17 @@ job "monitoring" {
       expand_env   = false
 
       config {
-        image             = "prom/prometheus:v3.5.0"
-        command           = "--config.file=/etc/prometheus/prometheus.yml"
-        args              = ["--storage.tsdb.retention.time=30d"]
-        volumes           = ["local/prometheus.yml:/etc/prometheus/prometheus.yml:ro"]
-        extra_hosts       = ["host.docker.internal:${attr.unique.network.ip-address}"]
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "prom/prometheus:v3.5.0"
+        command              = "--config.file=/etc/prometheus/prometheus.yml"
+        args                 = ["--storage.tsdb.retention.time=30d"]
+        volumes              = ["local/prometheus.yml:/etc/prometheus/prometheus.yml:ro"]
+        extra_hosts          = ["host.docker.internal:${attr.unique.network.ip-address}"]
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       template {
@@ -60,6 +62,14 @@ job "monitoring" {
         attempts = 5
         interval = "30s"
         delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {

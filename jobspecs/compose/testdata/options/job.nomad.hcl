@@ -192,18 +192,28 @@ EOT
       expand_env   = false
 
       config {
-        image             = "registry.local/agent:1"
-        entrypoint        = []
-        network_mode      = "none"
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "registry.local/agent:1"
+        entrypoint           = []
+        network_mode         = "none"
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       restart {
         on_failure = true
         attempts   = 0
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {
@@ -237,16 +247,26 @@ EOT
       expand_env   = false
 
       config {
-        image             = "registry.local/talker:1"
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "registry.local/talker:1"
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       restart {
         on_failure = true
         attempts   = 0
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {

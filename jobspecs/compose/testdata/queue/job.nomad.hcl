@@ -178,14 +178,16 @@ job "thumbnails" {
       expand_env   = false
 
       config {
-        image             = "registry.local/thumbnails:3.1"
-        command           = "thumbnails"
-        args              = ["work", "--queue", "resize"]
-        init              = true
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = 1024
+        image                = "registry.local/thumbnails:3.1"
+        command              = "thumbnails"
+        args                 = ["work", "--queue", "resize"]
+        init                 = true
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = 1024
       }
 
       env {
@@ -198,6 +200,14 @@ job "thumbnails" {
         attempts   = 3
         interval   = "2m"
         delay      = "5s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {
@@ -244,14 +254,16 @@ job "thumbnails" {
       expand_env   = false
 
       config {
-        image             = "registry.local/thumbnails:3.1"
-        command           = "thumbnails"
-        args              = ["work", "--queue", "publish"]
-        init              = true
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "registry.local/thumbnails:3.1"
+        command              = "thumbnails"
+        args                 = ["work", "--queue", "publish"]
+        init                 = true
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       env {
@@ -264,6 +276,14 @@ job "thumbnails" {
         attempts   = 5
         interval   = "87600h"
         delay      = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {

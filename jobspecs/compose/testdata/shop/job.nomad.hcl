@@ -188,13 +188,15 @@ job "shop" {
       expand_env   = false
 
       config {
-        image             = "redis:8"
-        command           = "redis-server"
-        args              = ["--maxmemory", "100mb", "--save", ""]
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "redis:8"
+        command              = "redis-server"
+        args                 = ["--maxmemory", "100mb", "--save", ""]
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
         sysctl = {
           "net.core.somaxconn" = "1024"
         }
@@ -212,6 +214,14 @@ job "shop" {
       restart {
         on_failure = true
         attempts   = 0
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {

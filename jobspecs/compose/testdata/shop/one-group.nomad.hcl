@@ -177,13 +177,15 @@ job "shop" {
       }
 
       config {
-        image             = "redis:8"
-        command           = "redis-server"
-        args              = ["--maxmemory", "100mb", "--save", ""]
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "redis:8"
+        command              = "redis-server"
+        args                 = ["--maxmemory", "100mb", "--save", ""]
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
         sysctl = {
           "net.core.somaxconn" = "1024"
         }
@@ -203,6 +205,14 @@ job "shop" {
         attempts = 5
         interval = "30s"
         delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {

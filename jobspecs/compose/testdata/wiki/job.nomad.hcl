@@ -47,11 +47,13 @@ job "wiki" {
       expand_env   = false
 
       config {
-        image             = "mediawiki:1.44"
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        image                = "mediawiki:1.44"
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       template {
@@ -78,6 +80,14 @@ job "wiki" {
         attempts = 5
         interval = "30s"
         delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {
@@ -113,10 +123,12 @@ job "wiki" {
       expand_env   = false
 
       config {
-        image           = "mariadb:11"
-        docker_defaults = true
-        mount_task_dirs = false
-        security_opt    = ["no-new-privileges=false"]
+        image                = "mariadb:11"
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
       }
 
       env {
@@ -137,6 +149,14 @@ job "wiki" {
         attempts = 5
         interval = "30s"
         delay    = "1s"
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {
@@ -179,11 +199,13 @@ while sleep 86400; do
 done
 EOT
         ]
-        volumes           = ["/srv/backup:/backup"]
-        docker_defaults   = true
-        mount_task_dirs   = false
-        security_opt      = ["no-new-privileges=false"]
-        memory_hard_limit = -1 # no limit
+        volumes              = ["/srv/backup:/backup"]
+        docker_defaults      = true
+        healthcheck_inherit  = ["interval", "timeout", "retries"]
+        healthcheck_optional = true
+        mount_task_dirs      = false
+        security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = -1 # no limit
       }
 
       volume_mount {
@@ -196,6 +218,14 @@ EOT
       restart {
         on_failure = true
         attempts   = 0
+      }
+
+      probe "readiness" {
+        type              = "script"
+        from_image        = true
+        interval          = "30s"
+        timeout           = "30s"
+        failure_threshold = 3
       }
 
       resources {
