@@ -225,20 +225,21 @@ func (g *groupDiff) precedesWhenHealthy(d *jobDiff) bool {
 }
 
 // failedProbe returns why an allocation has reached the failure threshold of a readiness probe, or "". It counts if
-// others wait for it, or if it follows Docker and is new: the deployment may be what repairs an older one.
+// others wait for it, or if it follows Docker, unless it is older than a deployment that may be repairing it.
 func (g *groupDiff) failedProbe(d *jobDiff) string {
 	awaited := g.precedesWhenHealthy(d)
 	if !awaited && !g.hasDockerCheck() {
 		return ""
 	}
 
+	retry := d.startsNothing()
 	probes := slices.DeleteFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
 		return !(awaited && c.IsProbe(state.ProbeReadiness)) && !failfast.FollowsDocker(g.spec.group, &c)
 	})
 	for _, s := range g.slots {
 		for _, a := range s.live {
-			isNew := a.CreateIndex >= d.job.JobModifyIndex && !d.job.AutoReverted()
-			if !awaited && !isNew || d.unreachable[a] || !d.runsVersion(a, d.job) {
+			decides := (a.CreateIndex >= d.job.JobModifyIndex || retry) && !d.job.AutoReverted()
+			if !awaited && !decides || d.unreachable[a] || !d.runsVersion(a, d.job) {
 				continue
 			}
 			for _, c := range probes {

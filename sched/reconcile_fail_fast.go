@@ -135,3 +135,16 @@ func (g *groupDiff) hasDockerCheck() bool {
 		return c.Probe != nil && c.Probe.FromImage || failfast.FollowsDocker(g.spec.group, &c)
 	})
 }
+
+// startsNothing reports whether all slots had their current tasks before the deployment began.
+func (d *jobDiff) startsNothing() bool {
+	for _, g := range d.groups {
+		for i := range g.slots {
+			a := g.slots[i].incumbent()
+			if a == nil || a.TerminalDesired() || a.CreateIndex >= d.job.JobModifyIndex || !d.runsVersion(a, d.job) {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -54,3 +54,22 @@ func TestComposeHealthCheckTiming(t *testing.T) {
 		})
 	}
 }
+
+func TestComposeUnhealthyServiceFailsRetryButNotRepair(t *testing.T) {
+	const project = `
+  db: {image: db%d}
+  web: {image: web, healthcheck: {test: [CMD, exit, "1"], interval: 1s}}`
+
+	tier.Slow(t, "simulates long waits")
+	withProject(t, 0, func(p *composeProject) {
+		for range 2 {
+			p.apply(project, 1)
+			p.want("db1 web", state.RolloutFailed, false)
+		}
+
+		p.apply(project, 2)
+		if got := p.running(); got != "db2 web" {
+			p.t.Errorf("got %q, want the new db", got)
+		}
+	})
+}
