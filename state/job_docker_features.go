@@ -50,7 +50,11 @@ func (t *Task) supervisionFeature() string {
 
 // dockerOption is the part of DockerFeature that is in a task's config block.
 func (t *Task) dockerOption() string {
-	for _, key := range []string{"docker_defaults", "domainname", "node_timezone", "cpu_cfs_quota"} {
+	options := []string{
+		"docker_defaults", "domainname", "node_timezone", "cpu_cfs_quota", "healthcheck_inherit",
+		"healthcheck_optional",
+	}
+	for _, key := range options {
 		if t.Config[key] != nil {
 			return key
 		}

@@ -14,6 +14,9 @@ func TestDockerOptionsNeedLevel6(t *testing.T) {
 		"tmpfs_options.uid": tmpfs("uid"),
 		"tmpfs_options.gid": tmpfs("gid"),
 		"":                  tmpfs("size"),
+
+		"healthcheck_inherit":  {"healthcheck_inherit": []any{"retries"}},
+		"healthcheck_optional": {"healthcheck_optional": true},
 	} {
 		j := &Job{TaskGroups: []TaskGroup{{Tasks: []Task{{Config: config}}}}}
 		if got := j.TaskGroups[0].DockerFeature(); got != want || j.needsLevel6() != (want != "") {
