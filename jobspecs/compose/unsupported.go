@@ -19,6 +19,9 @@ func (c *converter) noteProject() {
 
 // noteDefaults reports the defaults of Docker that containers do not get.
 func (c *converter) noteDefaults() {
+	c.note("services", "a container gets DROVER_* and NOMAD_* variables, and Drover's CPU shares, OOM score, "+
+		"/etc/hosts and masked /proc files")
+
 	for _, g := range c.groups {
 		for _, s := range g.services {
 			if !s.ReadOnly {
