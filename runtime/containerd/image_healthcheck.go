@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
@@ -19,6 +20,8 @@ const (
 	healthAnnotation = "io.drover.healthcheck"
 	// maxHealthCommand is the length from which the kernel rejects an argument.
 	maxHealthCommand = 128 << 10
+	// healthTooLong replaces a longer check, which would otherwise count as absent and pass.
+	healthTooLong = "too long"
 )
 
 // withImageCheck records the image's HEALTHCHECK.
@@ -33,13 +36,34 @@ func withImageCheck(img client.Image) oci.SpecOpts {
 			return err
 		}
 
-		check := parseImageCheck(config)
-		text, err := json.Marshal(check)
-		if err != nil || check.Command == nil || len(text) > maxHealthCommand {
+		text, err := encodeImageCheck(parseImageCheck(config))
+		if err != nil || text == "" {
 			return err
 		}
-		return oci.WithAnnotations(map[string]string{healthAnnotation: string(text)})(ctx, c, container, s)
+		return oci.WithAnnotations(map[string]string{healthAnnotation: text})(ctx, c, container, s)
 	}
+}
+
+// encodeImageCheck returns the value of healthAnnotation, or "" if there is no check.
+func encodeImageCheck(check runtime.ImageCheck) (string, error) {
+	text, err := json.Marshal(check)
+	switch {
+	case err != nil || check.Command == nil:
+		return "", err
+	case len(text) > maxHealthCommand:
+		return healthTooLong, nil
+	}
+	return string(text), nil
+}
+
+func decodeImageCheck(text string) (check runtime.ImageCheck, err error) {
+	if text == healthTooLong {
+		return check, errors.New("its command exceeds 128 KiB; move it into a script in the image")
+	}
+	if text != "" {
+		err = json.Unmarshal([]byte(text), &check)
+	}
+	return check, err
 }
 
 // parseImageCheck returns the HEALTHCHECK of an image's configuration. It has no command unless it is valid.
@@ -76,10 +100,10 @@ func parseImageCheck(config []byte) runtime.ImageCheck {
 // ImageCheck returns the HEALTHCHECK of a running task's image.
 func (d *Driver) ImageCheck(ctx context.Context, id runtime.TaskID) (check runtime.ImageCheck, err error) {
 	text, err := d.annotation(ctx, id, healthAnnotation)
-	if text != "" {
-		err = json.Unmarshal([]byte(text), &check)
+	if err != nil {
+		return check, err
 	}
-	return check, err
+	return decodeImageCheck(text)
 }
 
 // annotation returns an annotation of a task's container, or "".

@@ -28,3 +28,16 @@ func TestHealthTimingOfImage(t *testing.T) {
 		t.Errorf("got %+v", c)
 	}
 }
+
+func TestOversizedImageCheckIsNotAbsent(t *testing.T) {
+	for size, fails := range map[int]bool{1: false, maxHealthCommand: true} {
+		config := `{"config": {"Healthcheck": {"Test": ["CMD", "` + strings.Repeat("x", size) + `"]}}}`
+		text, err := encodeImageCheck(parseImageCheck([]byte(config)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c, err := decodeImageCheck(text); (err != nil) != fails || (c.Command == nil) != fails {
+			t.Errorf("%d bytes: got %d arguments and error %v", size, len(c.Command), err)
+		}
+	}
+}
