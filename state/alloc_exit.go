@@ -104,6 +104,17 @@ func (j *Job) isServer(g *TaskGroup) bool {
 	return needed && !j.awaits(g.Name, DependsCompleted)
 }
 
+// hasFinished reports whether a service only gives a name to a task that may exit, and has done so successfully.
+func (a *Alloc) hasFinished(g *TaskGroup, s *Service) bool {
+	takesRequests := s.PortLabel != "" || s.Ingress != nil || len(s.Tags) > 0
+	if task := g.Task(s.TaskName); takesRequests || task == nil || !task.MayExit() {
+		return false
+	}
+
+	t := a.TaskStates.withoutTimes(s.TaskName)
+	return t != nil && t.State == TaskDead && !t.Failed
+}
+
 // failedToResume reports whether an allocation with dependencies failed soon after a reboot or a move. Those do not
 // follow the start order, so the dependencies may not have been back yet.
 func (s *Snapshot) failedToResume(a *Alloc) bool {

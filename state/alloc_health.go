@@ -151,6 +151,9 @@ func (s *Snapshot) NotReady(a *Alloc) string {
 		}
 	}
 	for i := range offer.services {
+		if a.hasFinished(offer.group, &offer.services[i]) {
+			continue
+		}
 		if reason, _ := serviceNotReady(a, offer.group, &offer.services[i], offer.checks); reason != "" {
 			return reason
 		}
