@@ -51,6 +51,9 @@ func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Ba
 		return nil, err
 	}
 
+	if err := s.confirm(ctx, l, b); err != nil {
+		return nil, err
+	}
 	if err := l.checkMarker(ctx); err != nil { // another cluster may have taken over in the meantime
 		return nil, err
 	}

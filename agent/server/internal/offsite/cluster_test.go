@@ -40,9 +40,10 @@ type testCluster struct {
 	nodeID  string // of the node that runs restic
 	elapsed atomic.Int64
 
-	applying sync.Mutex
-	reject   func(state.Command) bool           // the leader dies before it commits the command
-	onSave   func(*api.NodeBackupRequest) error // runs on the node
+	applying  sync.Mutex
+	reject    func(state.Command) bool           // the leader dies before it commits the command
+	onSave    func(*api.NodeBackupRequest) error // runs on the node
+	afterSave func()
 }
 
 func newTestCluster(t *testing.T, id string) *testCluster {
@@ -218,6 +219,9 @@ func (c *testCluster) dump(repository, password, snapshot, file string) ([]byte,
 
 func (c *testCluster) serveNode(w http.ResponseWriter, r *http.Request) {
 	saved, err := c.saveOnNode(r)
+	if c.afterSave != nil {
+		c.afterSave()
+	}
 	line := api.NodeBackupLine[[]api.SavedVolume]{Result: &[]api.SavedVolume{saved}}
 	if err != nil {
 		line.Error = api.NewError(api.CodeUnavailable, "", "%s", err)

@@ -192,16 +192,24 @@ func (s *Service) prepareVolume(ctx context.Context, l *location, original strin
 // prepare returns the first of a repository and its replacements without known damage, and creates it if necessary.
 // restic would reuse the damaged data, even without a parent. failed means that the last backup into it has failed.
 func (s *Service) prepare(ctx context.Context, l *location, repository, parent string, failed bool) (string, error) {
+	irreplaceable := ofCluster(repository) && s.cfg.Store.Snapshot().Level() < feature.BackupRepair
 	if !s.isDamaged(repository) {
+		switch contested, err := s.mayBePruned(ctx, l, repository); {
+		case err != nil:
+			return "", err
+		case contested && !irreplaceable:
+			return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
+		}
+
 		if err := s.recordDamage(ctx, l, repository, s.inspect(ctx, l, repository, parent, failed)); err != nil {
 			return "", err
 		}
 	}
 	if !s.isDamaged(repository) {
-		return repository, nil
+		return repository, l.noteIndex(ctx, repository)
 	}
 
-	if ofCluster(repository) && s.cfg.Store.Snapshot().Level() < feature.BackupRepair {
+	if irreplaceable {
 		return "", fmt.Errorf("the repository of the state is damaged, and replacing it requires feature level %d; "+
 			"finish the upgrade of the servers, or configure an empty location", feature.BackupRepair)
 	}

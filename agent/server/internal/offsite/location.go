@@ -41,6 +41,7 @@ type location struct {
 	fence     *fence
 	level     int
 	keys      *sync.Map // a restic.MasterKey by repository
+	indexes   *sync.Map // by repository, see noteIndex
 	tempDir   string
 
 	newAccessKey bool // it replaces the one in the settings
@@ -75,7 +76,8 @@ func (s *Service) openWith(snap *state.Snapshot, settings state.BackupSettings,
 	}
 
 	l := &location{settings: settings, clusterID: snap.ClusterID(), seed: seed, code: string(code), fence: &s.fence,
-		limit: &s.limit, level: snap.Level(), keys: new(sync.Map), tempDir: s.cfg.Dir, newAccessKey: newAccessKey}
+		limit: &s.limit, level: snap.Level(), keys: new(sync.Map), indexes: new(sync.Map), tempDir: s.cfg.Dir,
+		newAccessKey: newAccessKey}
 	l.store, err = store.Open(cfg)
 	return l, err
 }

@@ -3,6 +3,7 @@ package offsite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -77,6 +78,11 @@ func (s *Service) step(ctx context.Context) {
 		_ = s.perform(ctx, opRekey, s.rekey)
 	}
 
+	retry, _ := s.retryAt(opVerify)
+	if now := s.cfg.Clock(); recheckDue(s.cfg.Store.Snapshot(), now) && !now.Before(retry) {
+		_ = s.perform(ctx, opVerify, s.verifyPart)
+	}
+
 	if next := s.next(); next.IsZero() || s.cfg.Clock().Before(next) {
 		return
 	}
@@ -146,6 +152,10 @@ func (s *Service) backUpOrFree(ctx context.Context, manual bool) (b *state.Backu
 		b, err = s.take(ctx, l, manual)
 		err = l.explainUnreachable(ctx, err)
 		full = errors.Is(err, store.ErrFull)
+		if full && followsUnfenced(s.cfg.Store.Snapshot(), s.cfg.Clock()) {
+			return fmt.Errorf("%w; for a day after a takeover, data that the original cluster may be pruning is "+
+				"neither reused nor deleted", err)
+		}
 		return err
 	})
 	if full {

@@ -177,10 +177,18 @@ func (s *Service) pruneAll(ctx context.Context, l *location) (failures error) {
 	damaged := slices.Sorted(maps.Keys(s.cfg.Store.Snapshot().BackupSettings().Verification.Errors))
 	repositories = append(without(repositories, damaged), damaged...) // those may have no object left
 
+	wasFull := l.settings.MarkerPending // at the takeover, which has ended any pruning by the former writer
 	for i, repository := range repositories {
 		s.advance(func(p *api.BackupProgress) { p.Done, p.Total = i, len(repositories) })
 		if err := s.checkWriter(ctx, l); err != nil {
 			return err
+		}
+
+		switch contested, err := s.mayBePruned(ctx, l, repository); {
+		case err != nil:
+			return err
+		case contested && !wasFull:
+			continue
 		}
 		if err := s.pruneOrDestroy(ctx, l, repository); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", repository, err))

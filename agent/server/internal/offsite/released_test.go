@@ -16,9 +16,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// restoreReleased returns a passive cluster.
+//
 // testdata/bd5e0782.tar.gz has the location and the recovery code of a cluster of that release. It took two backups of
 // the directory volume ledger, whose file contained "first".
-func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
+func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
 	tier.Slow(t, "runs restic")
 	need.Program(t, "restic")
 	t.Parallel()
@@ -32,6 +34,12 @@ func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
 	c.ok(err)
 
 	c.restoreFrom(released)
+	return c, released
+}
+
+func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
+	c, released := restoreReleased(t)
+	ctx := t.Context()
 	c.ok(c.Resume(ctx))
 	c.pass(time.Hour)
 	c.ok(c.tryBackup())
@@ -39,7 +47,7 @@ func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
 	c.ok(c.perform(ctx, opVerify, c.verifyAll))
 	c.wantHealth()
 
-	continued, err := backupmanifest.Fetch(ctx, from, string(code), time.Time{})
+	continued, err := backupmanifest.Fetch(ctx, released.From, released.Code, time.Time{})
 	c.ok(err)
 	old, next := released.Backup.Volumes[0], continued.Backup.Volumes[0]
 	c.wantContent(old, []byte("first"))

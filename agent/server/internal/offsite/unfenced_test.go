@@ -1,0 +1,87 @@
+package offsite
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/backup/restic"
+)
+
+// startPruning leaves a repository with the data of a deleted snapshot, which has the current content of ledger. It
+// returns the rest of the pruning, and the objects that it deletes.
+func (c *testCluster) startPruning(repository string) (finish func(), doomed []string) {
+	ctx := c.t.Context()
+	l, err := c.open(c.snap())
+	c.ok(err)
+
+	c.ok(l.exclusively(ctx, repository, func(r *restic.Repository, ctx context.Context) error {
+		saved, err := r.Backup(ctx, restic.Source{Dir: filepath.Join(c.volumes, c.snap().Volume("ledger").Dir)})
+		c.ok(err)
+		return r.Forget(ctx, saved.Snapshot)
+	}))
+	staged, err := l.stagePruning(ctx, repository)
+	c.ok(err)
+
+	added, doomed := staged.Changes()
+	return func() {
+		c.ok(l.write(ctx, added))
+		c.ok(l.remove(ctx, doomed))
+	}, doomed
+}
+
+func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
+	c, released := restoreReleased(t)
+	old := released.Backup.Volumes[0]
+	finish, doomed := c.startPruning(old.Repository)
+
+	c.ok(c.Resume(t.Context()))
+	c.ok(c.tryBackup())
+	c.expireNow(t.Context(), true)
+	for _, name := range doomed {
+		if _, err := os.Stat(filepath.Join(released.From.Location, name)); err != nil {
+			t.Errorf("both clusters prune the repository: %v", err)
+		}
+	}
+
+	finish()
+	c.wantContent(old, []byte("first"))
+	c.wantContent(c.newest().Volumes[0], []byte("second"))
+	c.wantHealth()
+}
+
+func TestBackupAfterReleasedOriginalIsVerifiedAgain(t *testing.T) {
+	c, released := restoreReleased(t)
+	c.ok(c.Resume(t.Context()))
+	c.ok(c.tryBackup())
+
+	repository := c.newest().Volumes[0].Repository
+	c.ok(os.RemoveAll(filepath.Join(released.From.Location, repository, "data")))
+	c.pass(firstRecheck)
+	if got := Damaged(c.snap()); !slices.Equal(got, []string{repository}) {
+		t.Errorf("got the damaged repositories %q, want %s", got, repository)
+	}
+
+	for after, want := range map[time.Duration]bool{0: false, firstRecheck: true, unfencedPeriod: false} {
+		if got := recheckDue(c.snap(), c.cfg.Clock().Add(after)); got != want {
+			t.Errorf("after %s, recheckDue = %t, want %t", after, got, want)
+		}
+	}
+}
+
+func TestBackupFailsIfItsDataIsDeletedMeanwhile(t *testing.T) {
+	c := newBackedUpCluster(t)
+	c.addVolume("ledger", []byte("first"))
+	c.ok(c.tryBackup())
+	c.ok(os.WriteFile(filepath.Join(c.volumes, "ledger", "file"), []byte("second"), 0o600))
+
+	c.afterSave, _ = c.startPruning(c.newest().Volumes[0].Repository)
+	c.fails(c.tryBackup(), "deleted during the backup")
+
+	c.afterSave = nil
+	c.ok(c.tryBackup())
+	c.wantContent(c.newest().Volumes[0], []byte("second"))
+}
