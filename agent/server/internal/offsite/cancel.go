@@ -26,6 +26,9 @@ func (s *Service) Cancel(ctx context.Context) error {
 	if due && running.Operation == opBackup { // it would start again at once
 		s.postponedAt = now
 	}
+	if running.Operation == opVerify {
+		s.recheckAt = now.Add(maxRetry)
+	}
 	s.cancels++
 	s.interrupt(api.NewError(api.CodeConflict, "", "the operation was canceled with `drover backup cancel`"))
 	s.mu.Unlock()

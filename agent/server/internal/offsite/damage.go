@@ -26,6 +26,10 @@ func ofCluster(repository string) bool {
 	return backupmanifest.Original(repository) == clusterRepository
 }
 
+func replaceable(snap *state.Snapshot, repository string) bool {
+	return !ofCluster(repository) || snap.Level() >= feature.BackupRepair
+}
+
 // Damaged returns the damaged repositories that the newest backup needs. The others affect only older backups.
 func Damaged(snap *state.Snapshot) []string {
 	settings, backups := snap.BackupSettings(), snap.OwnBackups()
@@ -192,7 +196,7 @@ func (s *Service) prepareVolume(ctx context.Context, l *location, original strin
 // prepare returns the first of a repository and its replacements without known damage, and creates it if necessary.
 // restic would reuse the damaged data, even without a parent. failed means that the last backup into it has failed.
 func (s *Service) prepare(ctx context.Context, l *location, repository, parent string, failed bool) (string, error) {
-	irreplaceable := ofCluster(repository) && s.cfg.Store.Snapshot().Level() < feature.BackupRepair
+	irreplaceable := !replaceable(s.cfg.Store.Snapshot(), repository)
 	if !s.isDamaged(repository) {
 		switch contested, err := s.mayBePruned(ctx, l, repository); {
 		case err != nil:

@@ -78,10 +78,7 @@ func (s *Service) step(ctx context.Context) {
 		_ = s.perform(ctx, opRekey, s.rekey)
 	}
 
-	retry, _ := s.retryAt(opVerify)
-	if now := s.cfg.Clock(); recheckDue(s.cfg.Store.Snapshot(), now) && !now.Before(retry) {
-		_ = s.perform(ctx, opVerify, s.verifyPart)
-	}
+	s.recheckIfDue(ctx)
 
 	if next := s.next(); next.IsZero() || s.cfg.Clock().Before(next) {
 		return

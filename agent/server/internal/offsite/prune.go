@@ -184,10 +184,11 @@ func (s *Service) pruneAll(ctx context.Context, l *location) (failures error) {
 			return err
 		}
 
+		_, needed := referenced(s.cfg.Store.Snapshot())[repository]
 		switch contested, err := s.mayBePruned(ctx, l, repository); {
 		case err != nil:
 			return err
-		case contested && !wasFull:
+		case contested && needed && !wasFull:
 			continue
 		}
 		if err := s.pruneOrDestroy(ctx, l, repository); err != nil {

@@ -20,7 +20,7 @@ import (
 //
 // testdata/bd5e0782.tar.gz has the location and the recovery code of a cluster of that release. It took two backups of
 // the directory volume ledger, whose file contained "first".
-func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
+func restoreReleased(t *testing.T, level int) (*testCluster, *backupmanifest.Fetched) {
 	tier.Slow(t, "runs restic")
 	need.Program(t, "restic")
 	t.Parallel()
@@ -34,11 +34,14 @@ func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
 	c.ok(err)
 
 	c.restoreFrom(released)
+	if level > c.snap().Level() {
+		c.apply(state.RaiseLevel{Term: 1, Level: level})
+	}
 	return c, released
 }
 
 func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
-	c, released := restoreReleased(t)
+	c, released := restoreReleased(t, state.MaxLevel)
 	ctx := t.Context()
 	c.ok(c.Resume(ctx))
 	c.pass(time.Hour)
@@ -66,7 +69,7 @@ func (c *testCluster) restoreFrom(f *backupmanifest.Fetched) {
 
 	var saved bytes.Buffer
 	c.ok(errors.Join(restored.Save(&saved), c.cfg.Store.Restore(&saved)))
-	c.apply(state.Lead{NodeID: "leader"}, state.RaiseLevel{Term: 1, Level: state.MaxLevel})
+	c.apply(state.Lead{NodeID: "leader"})
 	c.elapsed.Store(f.Backup.Finished - noon.UnixNano())
 
 	v := c.snap().Volume("ledger")

@@ -54,6 +54,7 @@ type Service struct {
 	failures    map[string]failure // by operation
 	cancels     int
 	postponedAt time.Time // when a backup that was due was canceled
+	recheckAt   time.Time // the earliest recheck after a canceled verification
 }
 
 // New returns a Service, which works once Run is called.

@@ -2,10 +2,12 @@ package offsite
 
 import (
 	"context"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
@@ -39,9 +41,15 @@ func followsUnfenced(snap *state.Snapshot, now time.Time) bool {
 // data that is about to be deleted, and a second pruning could delete the data that the first has just rewritten.
 func (s *Service) mayBePruned(ctx context.Context, l *location, repository string) (unused bool, err error) {
 	snap := s.cfg.Store.Snapshot()
-	inherited := len(referenced(snap)[repository]) > 0 && !wroteTo(snap, repository)
-	if !inherited || !followsUnfenced(snap, s.cfg.Clock()) {
+	inherited := backupmanifest.Original(repository) == repository // such a writer ignores replacements
+	cleared := wroteTo(snap, repository) && replaceable(snap, repository)
+	if !inherited || cleared || !followsUnfenced(snap, s.cfg.Clock()) {
 		return false, nil
+	}
+
+	if len(referenced(snap)[repository]) == 0 { // it deletes all of the repository, and the keys last
+		keys, err := l.store.List(ctx, path.Join(repository, "keys"))
+		return len(keys) > 0, err
 	}
 
 	// Pruning starts by deleting snapshots, and has ended once their data is gone.
@@ -67,6 +75,17 @@ func wroteTo(snap *state.Snapshot, repository string) bool {
 func isOwn(snap *state.Snapshot, b *state.Backup) bool {
 	settings := snap.BackupSettings()
 	return b.Writer == settings.Writer || snap.Level() < feature.BackupWriters && b.Time >= settings.Since
+}
+
+func (s *Service) recheckIfDue(ctx context.Context) {
+	s.mu.Lock()
+	earliest := s.recheckAt
+	s.mu.Unlock()
+
+	retry, _ := s.retryAt(opVerify)
+	if now := s.cfg.Clock(); recheckDue(s.cfg.Store.Snapshot(), now) && !now.Before(retry) && !now.Before(earliest) {
+		_ = s.perform(ctx, opVerify, s.verifyPart)
+	}
 }
 
 // recheckDue reports whether the backups since a takeover need another verification. A former writer that was suspended

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/backup/restic"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
 )
 
 // startPruning leaves a repository with the data of a deleted snapshot, which has the current content of ledger. It
@@ -34,7 +36,7 @@ func (c *testCluster) startPruning(repository string) (finish func(), doomed []s
 }
 
 func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
-	c, released := restoreReleased(t)
+	c, released := restoreReleased(t, state.MaxLevel)
 	old := released.Backup.Volumes[0]
 	finish, doomed := c.startPruning(old.Repository)
 
@@ -54,7 +56,7 @@ func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
 }
 
 func TestBackupAfterReleasedOriginalIsVerifiedAgain(t *testing.T) {
-	c, released := restoreReleased(t)
+	c, released := restoreReleased(t, state.MaxLevel)
 	c.ok(c.Resume(t.Context()))
 	c.ok(c.tryBackup())
 
@@ -68,6 +70,63 @@ func TestBackupAfterReleasedOriginalIsVerifiedAgain(t *testing.T) {
 	for after, want := range map[time.Duration]bool{0: false, firstRecheck: true, unfencedPeriod: false} {
 		if got := recheckDue(c.snap(), c.cfg.Clock().Add(after)); got != want {
 			t.Errorf("after %s, recheckDue = %t, want %t", after, got, want)
+		}
+	}
+}
+
+func TestCanceledRecheckIsPostponed(t *testing.T) {
+	c, _ := restoreReleased(t, state.MaxLevel)
+	c.ok(c.Resume(t.Context()))
+	c.edit(func(s *state.BackupSettings) { s.Every = 0 })
+	c.ok(c.tryBackup())
+
+	ended := make(chan error, 1)
+	c.fails(c.perform(t.Context(), opVerify, func(ctx context.Context, _ *location) error {
+		go func() { ended <- c.Cancel(t.Context()) }()
+		<-ctx.Done()
+		return ctx.Err()
+	}), "canceled with")
+	c.ok(<-ended)
+
+	for _, after := range []time.Duration{firstRecheck, maxRetry} {
+		c.pass(after)
+		verified := c.snap().BackupSettings().Verification.Time == c.cfg.Clock().UnixNano()
+		if want := after == maxRetry; verified != want {
+			t.Errorf("after %s, verified = %t, want %t", after, verified, want)
+		}
+	}
+}
+
+func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
+	c, _ := restoreReleased(t, state.MaxLevel)
+	c.ok(c.Resume(t.Context()))
+	l, err := c.open(c.snap())
+	c.ok(err)
+
+	// No backup has the volume, as if the original's first upload had failed.
+	repository := c.newest().Volumes[0].Repository
+	for _, b := range c.snap().Backups() {
+		row := *b
+		row.Volumes = nil
+		c.ok(c.changeBackups(t.Context(), l, nil, b.ID))
+		c.ok(c.changeBackups(t.Context(), l, &row))
+	}
+
+	c.ok(c.tryBackup())
+	c.ok(l.destroy(t.Context(), repository))
+	c.wantContent(c.newest().Volumes[0], []byte("second"))
+}
+
+func TestStateIsNotPrunedByBothClustersAtLevel5(t *testing.T) {
+	c, released := restoreReleased(t, feature.Backups)
+	_, doomed := c.startPruning(clusterRepository)
+
+	c.ok(c.Resume(t.Context()))
+	c.ok(c.tryBackup())
+	c.expireNow(t.Context(), true)
+	for _, name := range doomed {
+		if _, err := os.Stat(filepath.Join(released.From.Location, name)); err != nil {
+			t.Errorf("both clusters prune the repository: %v", err)
 		}
 	}
 }
