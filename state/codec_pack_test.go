@@ -249,7 +249,7 @@ Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
 SpreadTarget: Value Percent
-TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered FailOnTimeout
+TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered FailOnTimeout Pod
 Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom Subdomain DockerDNS
 Port: Label Value To HostNetwork Protocol
 DNSConfig: Servers Searches Options
@@ -292,6 +292,7 @@ Disconnect: LostAfter StopOnClientAfter Replace Reconcile
 Scaling: Min Max Enabled Policy
 ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle
 ScalingMetric: Name PortLabel Path Labels MilliTarget
+Pod: TemplateHash Checksum FSGroup
 Blocked: Since Groups Reason
 Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline

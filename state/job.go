@@ -147,6 +147,8 @@ type TaskGroup struct {
 
 	// FailOnTimeout makes an allocation that exceeds MaxRunDuration fail. From level 5 on.
 	FailOnTimeout bool `json:",omitempty"`
+
+	Pod *Pod `json:",omitempty"` // from level 6 on
 }
 
 // Task is one container or process.

@@ -63,6 +63,9 @@ var jobFields = []struct {
 	{"TaskGroup", 3, leaderOnly, "DependsOn Disconnect MaxParallel"},
 	{"TaskGroup", 4, leaderOnly, "Scaling Ordered"},
 	{"TaskGroup", 4, replacesAllocs, "Singleton"},
+	{"TaskGroup", feature.PodBlock, replacesAllocs, "Pod"},
+	{"Pod", feature.PodBlock, likeParent, "TemplateHash FSGroup"},
+	{"Pod", feature.PodBlock, leaderOnly, "Checksum"},
 	{"Scaling", 4, likeParent, "Min Max Enabled Policy"},
 	{"ScalingPolicy", 4, likeParent, "CPU Memory MilliRequests Latency Metrics Cooldown Idle"},
 	{"ScalingMetric", 4, likeParent, "Name PortLabel Path Labels MilliTarget"},
@@ -255,7 +258,7 @@ func checkJobField(t *testing.T, f jobField) {
 func checkExcludesOlderAgents(t *testing.T, f jobField, g *TaskGroup) {
 	t.Helper()
 	inTable := slices.ContainsFunc(networkTableFields, func(end string) bool { return strings.HasSuffix(f.path, end) })
-	if f.level < feature.Pods || f.effect == leaderOnly || inTable {
+	if f.level < feature.Pods || f.effect == leaderOnly || inTable || g.Pod != nil { // pods stay on older agents
 		return
 	}
 

@@ -38,6 +38,7 @@ func (v validation) taskGroup(g *TaskGroup) {
 	v.reschedule(&g.ReschedulePolicy)
 	v.disk(g)
 	v.disconnect(g.Disconnect)
+	v.pod(g.Pod)
 	v.services(g.Services, g)
 	v.atMost("task", len(g.Tasks), maxTasks)
 	if len(g.Tasks) == 0 {

@@ -25,6 +25,7 @@ type Input struct {
 	Namespace   string   // of objects that name none
 	Skip        []string // objects as KIND/NAME, and fields by the end of their path
 	DefaultCaps []string // Linux capabilities that nodes allow by default
+	Level       int      // the cluster's feature level; 0 means the latest
 
 	// Check, if set, validates a generated file. Its error is reported at the workload.
 	Check func(Job) error
@@ -113,6 +114,7 @@ func (c *converter) convert() (*Result, error) {
 
 	result.Jobs = c.jobs()
 	c.noteUnused()
+	c.noteLevel()
 	if err := c.err(); err != nil {
 		return nil, err
 	}

@@ -66,6 +66,7 @@ func (c *converter) writeGroup(w *workload, b *hclgen.Body) {
 	setUnless(b, "count", w.count, 1)
 	b.SetNonEmpty("ordered", w.isOrdered())
 	c.writeDeadline(w, b)
+	c.writePod(w, b)
 
 	if w.jobType == state.JobTypeBatch {
 		c.writeBatch(w, b)

@@ -29,6 +29,8 @@ type workload struct {
 	batch    *jobSpec
 	cron     *cronJobSpec
 
+	templateHash string
+
 	strategy                   updateStrategy
 	minReady, progressDeadline int // seconds
 

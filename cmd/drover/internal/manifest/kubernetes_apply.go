@@ -30,7 +30,7 @@ func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) er
 		}
 	}
 
-	o.converted, err = convertManifests(a, sources, o.skip)
+	o.converted, err = convertManifests(a, sources, o.skip, 0)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
 	}

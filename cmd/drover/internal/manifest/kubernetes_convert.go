@@ -25,7 +25,7 @@ func (o *convertOptions) runManifests(a *cli.App, in *inputs) error {
 	if err != nil {
 		return err
 	}
-	r, err := convertManifests(a, files, o.skip)
+	r, err := convertManifests(a, files, o.skip, 0)
 	if err != nil {
 		return fmt.Errorf("nothing was written because the manifests cannot be converted:\n%w", err)
 	}

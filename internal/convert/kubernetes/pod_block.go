@@ -1,0 +1,30 @@
+package kubernetes
+
+import (
+	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/internal/feature"
+)
+
+// hasPodBlock reports whether the cluster can store the pod block, and the other settings of its level.
+func (c *converter) hasPodBlock() bool { return c.in.Level == 0 || c.in.Level >= feature.PodBlock }
+
+func (c *converter) writePod(w *workload, group *hclgen.Body) {
+	if !c.hasPodBlock() {
+		return
+	}
+
+	b := group.Block("pod")
+	b.SetNonEmpty("template_hash", w.templateHash)
+}
+
+// noteLevel says what differs on a cluster that cannot store the pod block.
+func (c *converter) noteLevel() {
+	if c.hasPodBlock() || len(c.workloads) == 0 {
+		return
+	}
+
+	c.notes.Add("cluster", "is below feature level 6, so a slow rollout is rolled back, a changed annotation replaces "+
+		"no pod, a changed ConfigMap repeats a Job, a changed Secret restarts containers in place, containers do not "+
+		"share IPC, and fsGroup does not apply to Secrets and ConfigMaps; finish `drover upgrade`, then apply the "+
+		"same manifests again")
+}

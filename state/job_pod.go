@@ -1,0 +1,28 @@
+package state
+
+import "math"
+
+// Pod marks a group that was converted from a Kubernetes workload, and gives it the behavior of a pod. A group gains it
+// in place, and agents below level 6 run the group without it. From level 6 on.
+type Pod struct {
+	// TemplateHash identifies the pod template. A change replaces the allocations.
+	TemplateHash string `json:",omitempty"`
+	// Checksum is the job's PodChecksum at the time of the conversion, so it does not match after a manual edit.
+	Checksum string `json:",omitempty"`
+	// FSGroup is the ID of the group that owns the files of the pod's volumes.
+	FSGroup *int `json:",omitempty" diff:"fs_group"`
+}
+
+func (v validation) pod(p *Pod) {
+	const maxHashBytes = 64
+	if p == nil {
+		return
+	}
+
+	if max(len(p.TemplateHash), len(p.Checksum)) > maxHashBytes {
+		v.errorf("pod", "template_hash and checksum can have at most %d bytes each", maxHashBytes)
+	}
+	if p.FSGroup != nil {
+		v.between("pod.fs_group", *p.FSGroup, 0, math.MaxInt32, "")
+	}
+}
