@@ -265,7 +265,7 @@ Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript 
 TemplateScript: Command Args Timeout FailOnError RunOnFirstRender
 TemplateQuiescence: Min Max
 VolumeMount: Volume Destination ReadOnly PropagationMode SubPath CopyFromImage CopyFrom
-Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export Headless PublishNotReady
+Service: Name Provider PortLabel Tags CanaryTags Meta CanaryMeta AddressMode Address OnUpdate TaskName Checks Listen Sticky Weights Connect Ingress Aliases Locality Failover Export Headless PublishNotReady Selector
 ServiceCheck: Name Type Path Method Body Header Protocol PortLabel AddressMode Command Args TaskName GRPCService GRPCUseTLS TLSServerName TLSSkipVerify Interval Timeout InitialStatus OnUpdate Notes SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning CheckRestart
 CheckRestart: Limit Grace IgnoreWarnings
 ServiceWeights: Passing Warning
@@ -274,6 +274,7 @@ SidecarService: Proxy
 SidecarProxy: Upstreams
 Upstream: DestinationName DestinationNamespace LocalBindAddress LocalBindPort
 Ingress: Hosts Path TLS Redirect Timeout Sticky Canary Port
+ServiceSelector: Index Labels Port
 Lifecycle: Hook Sidecar After
 DispatchPayload: File
 Artifact: GetterSource GetterOptions GetterHeaders GetterMode GetterInsecure RelativeDest Chown
@@ -292,7 +293,7 @@ Disconnect: LostAfter StopOnClientAfter Replace Reconcile
 Scaling: Min Max Enabled Policy
 ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle
 ScalingMetric: Name PortLabel Path Labels MilliTarget
-Pod: TemplateHash Checksum FSGroup
+Pod: TemplateHash Checksum FSGroup Labels Ports DNSName
 Blocked: Since Groups Reason
 Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline

@@ -144,7 +144,7 @@ func (s *Snapshot) addedRoutes(o *Offer) (ids []string) {
 		return nil
 	}
 	own := s.JobVersion(o.Namespace, o.JobID, o.JobVersion)
-	if own == nil {
+	if own == nil || current.accessGroup(own, o.TaskGroup).replacesServicesOf(o.Group) {
 		return nil
 	}
 

@@ -149,6 +149,9 @@ var jobFields = []struct {
 	{"ServiceCheck", 3, likeParent, "InitialStatus OnUpdate Notes CheckRestart"},
 	{"ServiceCheck", 3, likeParent, "SuccessBeforePassing FailuresBeforeCritical FailuresBeforeWarning"},
 	{"CheckRestart", 3, likeParent, "Limit Grace IgnoreWarnings"},
+	{"Service", feature.PodBlock, likeParent, "Selector"},
+	{"ServiceSelector", feature.PodBlock, likeParent, "Index Labels Port"},
+	{"Pod", feature.PodBlock, leaderOnly, "Labels Ports DNSName"},
 	{"ServiceWeights", 3, likeParent, "Passing Warning"},
 	{"Ingress", 3, likeParent, "Hosts Path TLS Redirect Timeout Sticky Canary Port"},
 	{"Connect", 3, likeParent, "SidecarService"},
@@ -173,7 +176,10 @@ var agentFeatures = map[int]func(*TaskGroup) string{
 }
 
 // networkTableFields reach all nodes through the network table, so it does not matter which agent runs the allocation.
-var networkTableFields = []string{"Services.Locality", "Services.Failover", "Services.Export"}
+var networkTableFields = []string{
+	"Services.Locality", "Services.Failover", "Services.Export",
+	"Services.Selector", "Selector.Index", "Selector.Labels", "Selector.Port",
+}
 
 // jobField is a field of Job at any depth.
 type jobField struct {

@@ -11,6 +11,12 @@ type Pod struct {
 	Checksum string `json:",omitempty"`
 	// FSGroup is the ID of the group that owns the files of the pod's volumes.
 	FSGroup *int `json:",omitempty" diff:"fs_group"`
+
+	// Labels and Ports are what a ServiceSelector refers to. Ports holds numbers by name.
+	Labels map[string]string `json:",omitempty"`
+	Ports  map[string]string `json:",omitempty"`
+	// DNSName is HOSTNAME.SERVICE, and is interpolated. It resolves while the allocation is an endpoint of the service.
+	DNSName string `json:",omitempty" diff:"dns_name"`
 }
 
 func (v validation) pod(p *Pod) {
@@ -22,6 +28,7 @@ func (v validation) pod(p *Pod) {
 	if max(len(p.TemplateHash), len(p.Checksum)) > maxHashBytes {
 		v.errorf("pod", "template_hash and checksum can have at most %d bytes each", maxHashBytes)
 	}
+	v.podEndpoint(p)
 	if p.FSGroup != nil {
 		v.between("pod.fs_group", *p.FSGroup, 0, math.MaxInt32, "")
 	}

@@ -29,6 +29,7 @@ func (v validation) services(services []Service, g *TaskGroup) {
 		v.oneOf(at+".on_update", s.OnUpdate, "", OnUpdateHealthy, OnUpdateIgnoreWarnings, OnUpdateIgnore)
 		v.oneOf(at+".locality", s.Locality, "", localitySite, localityNone)
 		v.serviceRegions(at, s)
+		v.serviceSelector(at+".selector", s.Selector, g)
 		v.headless(at, s, g, services)
 		v.servicePort(at+".port", s.PortLabel, g)
 		v.taskOf(at+".task", s.TaskName, g)

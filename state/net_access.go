@@ -104,7 +104,7 @@ func (s *Snapshot) needsAccess(x NetAccess) bool {
 // offeredServices is like servicesOf, with the routes and the network policy that are in effect.
 func (s *Snapshot) offeredServices(a *Alloc) groupServices {
 	defs := s.servicesOf(a)
-	if len(defs.services) == 0 {
+	if defs.group == nil {
 		return defs
 	}
 	current := s.Job(a.Namespace, a.JobID).accessGroup(s.JobVersion(a.Namespace, a.JobID, a.JobVersion), a.TaskGroup)
@@ -112,9 +112,15 @@ func (s *Snapshot) offeredServices(a *Alloc) groupServices {
 		return defs
 	}
 
-	for i, next := range successorBlocks(defs.services, current.AllServices()) {
-		block, next := &defs.services[i], cmp.Or(next, &Service{})
-		block.Tags, block.CanaryTags, block.Ingress = next.Tags, next.CanaryTags, next.Ingress
+	if current.replacesServicesOf(defs.group) {
+		defs.services = current.servicesFor(defs.group.Pod)
+	} else {
+		for i, next := range successorBlocks(defs.services, current.AllServices()) {
+			block := &defs.services[i]
+			next = cmp.Or(next, &Service{Selector: block.Selector})
+			block.Tags, block.CanaryTags, block.Ingress = next.Tags, next.CanaryTags, next.Ingress
+			block.Selector = next.Selector
+		}
 	}
 
 	if !slices.Equal(defs.group.AllowFrom(), current.AllowFrom()) {
@@ -196,7 +202,6 @@ func (s *Snapshot) clientsOf(k ServiceKey) (all []*Alloc) {
 		all = append(all, o.Alloc)
 	}
 
-	isListed := func(def Service) bool { return def.Name == k.Name }
 	for _, id := range cmp.Or(s.ServiceName(k.Namespace, k.Name), &ServiceName{}).Jobs {
 		j := s.Job(k.Namespace, id)
 		if !j.hasImmediateAccess() {
@@ -205,6 +210,7 @@ func (s *Snapshot) clientsOf(k ServiceKey) (all []*Alloc) {
 
 		for a := range s.AllocsByJob(k.Namespace, id) {
 			g := j.accessGroup(s.JobVersion(k.Namespace, id, a.JobVersion), a.TaskGroup)
+			isListed := func(def Service) bool { return def.Name == k.Name && def.includes(a.Index) }
 			if g != nil && !s.isGone(a) && slices.ContainsFunc(g.AllServices(), isListed) {
 				all = append(all, a)
 			}

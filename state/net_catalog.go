@@ -17,6 +17,10 @@ type NetCatalog struct {
 	// Stopping lists the instances with Service.PublishNotReady that are about to stop. They receive no traffic of
 	// the service, but keep their own DNS names. Level 5 agents ignore it.
 	Stopping []Endpoint `json:",omitempty"`
+	// OfPods is set if a group with a Pod defines the service, which then has the DNS records of a Kubernetes Service.
+	// Level 5 agents ignore both fields.
+	OfPods bool             `json:",omitempty"`
+	Ports  []PodServicePort `json:",omitempty"`
 }
 
 // InstanceDetails is the part of a service instance that the allocations of a group usually have in common.
@@ -81,9 +85,7 @@ func (b *catalogBuilder) addStopping(offers []Offer) {
 
 		e := o.endpoint(b.snap.Node(o.NodeID))
 		e.Details = -1 // it has none
-		if b.headless {
-			e.Hostname = b.snap.hostname(o)
-		}
+		e.Hostname = b.endpointName(o)
 		b.start()
 		b.sum.texts("stopping", e.AllocID, e.Hostname)
 		b.catalog.Stopping = append(b.catalog.Stopping, e)
@@ -128,8 +130,7 @@ func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
 		b.noLocality = true
 		b.sum.texts("no locality")
 	}
-	if b.headless {
-		e.Hostname = b.snap.hostname(o)
+	if e.Hostname = b.endpointName(o); b.headless || e.Hostname != "" {
 		b.sum.texts("hostname", e.Hostname)
 	}
 	if !b.snap.published(o) {

@@ -106,6 +106,10 @@ func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
 		return nil
 	}
 	for i := range defs.services {
+		if !defs.services[i].includes(a.Index) {
+			continue
+		}
+
 		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i], written: defs.services[i].Name}
 		s.interpolateOffer(&o)
 		if o.Service.PortLabel == "" {

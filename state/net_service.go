@@ -39,6 +39,8 @@ type Service struct {
 	// includes those that are not ready. From level 5 on.
 	Headless        bool `json:",omitempty"`
 	PublishNotReady bool `json:",omitempty"`
+
+	Selector *ServiceSelector `json:",omitempty"` // nil selects all allocations; from level 6 on
 }
 
 // ServiceWeights sets the relative share of connections that an allocation receives.

@@ -94,7 +94,7 @@ type NetService struct {
 	// Aliases are not part of Digest either.
 	Aliases []NetAliases `json:",omitempty"`
 	// Catalog is what only templates and DNS need. It is nil from a level 3 server, and without instances unless the
-	// service is headless or has replica addresses. It is not part of Digest.
+	// service is headless, belongs to pods or has replica addresses. It is not part of Digest.
 	Catalog *NetCatalog `json:",omitempty"`
 	// OnDemand is set if a group that scales to zero provides the service, whether or not it is sleeping. The ingress
 	// then holds the requests that no endpoint accepts. It is not part of Digest.
@@ -123,7 +123,7 @@ type Endpoint struct {
 	Routes      string `json:",omitempty"` // the routes of ingress blocks that it serves; "" means all, see Serves
 	NoUpstreams bool   `json:",omitempty"` // Connect upstreams use other endpoints
 	Exports     string `json:",omitempty"` // the regions in its block's export, separated by newlines
-	Hostname    string `json:",omitempty"` // in lower case; only in a headless service
+	Hostname    string `json:",omitempty"` // in lower case; only in a headless service or a pod's subdomain
 }
 
 // PodPrefix returns the subnet of a node. Node numbers start at 1.
@@ -399,6 +399,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	v = NetService{Namespace: row.Namespace, Name: row.Name, Number: row.Number}
 	offers := s.Offers(row.Namespace, row.Name)
 	catalog, selectors := catalogBuilder{snap: s, headless: s.isHeadless(row, offers)}, s.selectors(row, offers)
+	catalog.addPodPorts(row)
 	for i := range offers {
 		o := &offers[i]
 		v.Sticky = v.Sticky || o.Service.Sticky
