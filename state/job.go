@@ -104,6 +104,9 @@ type Job struct {
 	// Defaults is the feature level whose defaults the job's containers use, or 0 for those before level 6. Set by the
 	// cluster for a new job, and kept by its later versions and runs. From level 6 on.
 	Defaults int `json:",omitempty"`
+
+	// Origin is set by the cluster when it applies Kubernetes manifests. From level 6 on.
+	Origin *Origin `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -431,6 +434,7 @@ func (j *Job) ClearClusterFields() {
 	j.Scaled = nil
 	j.Replaces, j.ReplacedBy = nil, nil
 	j.Defaults = 0
+	j.Origin = nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

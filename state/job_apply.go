@@ -234,7 +234,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j := *spec
 	j.ClearClusterFields()
 	j.Reason = truncate(spec.Reason, maxTextBytes)
-	j.SubmittedBy = t.actor
+	j.SubmittedBy, j.Origin = t.actor, spec.inheritedOrigin()
 	j.Defaults = t.next.defaultsFor(old, &j, t.jobSource)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {

@@ -16,6 +16,8 @@ type ApplyJobs struct {
 	// StackModifyIndex is the expected ModifyIndex of the stack, or 0 if it must not exist.
 	StackModifyIndex uint64
 	Time             int64
+
+	Origins *OriginCheck `json:",omitempty"` // set for Kubernetes manifests
 }
 
 // AppliedJob is a job to register.
@@ -37,6 +39,7 @@ func (c ApplyJobs) info() commandInfo {
 	level4 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel4() })
 	level5 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel5() })
 	level6 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel6() })
+	level6 = level6 || c.Origins != nil
 	return commandInfo{
 		kind: "ApplyJobs", level: levelIf(true, true, level4, level5, level6), at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
@@ -163,7 +166,13 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 	if err := c.checkIndexes(t.next); err != nil {
 		return nil, err
 	}
+	if err := c.Origins.verify(t.next, c.Jobs); err != nil {
+		return nil, err
+	}
 	if err := t.replaceJobs(c.Stack, c.Jobs, c.Stops); err != nil {
+		return nil, err
+	}
+	if err := c.Origins.closePruned(t); err != nil {
 		return nil, err
 	}
 	if c.Stack != "" {
@@ -245,6 +254,7 @@ func (t *tx) registerIn(stack string, a AppliedJob) error {
 	if _, err := (RegisterJob{Job: spec, Submission: a.Submission}).apply(t); err != nil {
 		return err
 	}
+	t.updateOrigin(spec)
 	t.joinStack(spec.Namespace, spec.ID, stack)
 	return nil
 }
@@ -344,6 +354,7 @@ func (c RevertStack) apply(t *tx) (any, error) {
 		}
 		spec := *v
 		spec.Reason = reason
+		spec.InheritCount(t.next.Job(c.Namespace, member.ID))
 		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, member.ID,
 			member.Version)})
 	}

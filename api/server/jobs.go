@@ -125,6 +125,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
 	job = specOf(job) // the request may contain a job that was read from the cluster
+	job.Origin = nil
 	if id != "" && id != job.ID {
 		return nil, nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
 			id, job.ID)

@@ -85,6 +85,7 @@ const (
 	FailFast       = 6 // the leader fails a deployment whose tasks crash
 	ImageDefaults  = 6 // the containers of new jobs get volumes and host names as images expect from Docker
 	ImageSharing   = 6 // nodes fetch pulled images from each other, and keep spare copies
+	Origins        = 6 // jobs record the Kubernetes objects that they were converted from
 	PodBlock       = 6 // groups with a pod block behave like Kubernetes pods
 	PrepareFirst   = 6 // an allocation is stopped for an update only once its replacement is prepared
 	RegistryLogins = 6 // namespaces store registry logins, and the leader pins tags

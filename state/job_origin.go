@@ -1,0 +1,136 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Origin records the Kubernetes objects that a job version was converted from. Objects are named NAMESPACE/KIND/NAME.
+// From level 6 on.
+type Origin struct {
+	Kind      string // of the workload
+	KeepCount bool   `json:",omitempty"` // the workload sets no replicas
+
+	Objects    []OriginObject `json:",omitempty"` // the other objects that shaped the job, except for Secrets
+	References []string       `json:",omitempty"` // the objects that the workload names, whether or not they exist
+
+	Labels map[string]string `json:",omitempty"` // of the pods, and of their namespace after "namespace:"
+	Peers  [][]OriginTerm    `json:",omitempty"` // selectors for the pods that its network policies admit
+	Routes []OriginRoute     `json:",omitempty"`
+}
+
+// OriginObject describes a Kubernetes object.
+type OriginObject struct {
+	Name     string
+	Digest   string       `json:",omitempty"` // of its content; empty if only its presence matters
+	Via      string       `json:",omitempty"` // the reference without which the job does not need the object
+	Selector []OriginTerm `json:",omitempty"` // for the pods that it applies to
+	Targets  []string     `json:",omitempty"` // the Services or the workload that it applies to
+}
+
+// OriginTerm is one condition of a label selector.
+type OriginTerm struct {
+	Key    string
+	Values []string `json:",omitempty"` // empty for any value
+	Not    bool     `json:",omitempty"`
+}
+
+// OriginRoute describes how an HTTP route competes with others.
+type OriginRoute struct {
+	Object      string
+	Host        string `json:",omitempty"`
+	Prefix      string `json:",omitempty"` // of all paths that it matches
+	EntryPoints []string
+	Protected   bool  `json:",omitempty"` // it may reject clients
+	Rank        []int `json:",omitempty"` // its precedence in Kubernetes; empty if an annotation sets it
+	Priority    []int // its precedence in the ingress
+}
+
+// OriginCheck is the result of comparing applied manifests with the stored jobs. From level 6 on.
+type OriginCheck struct {
+	Index uint64   // of the snapshot that was compared
+	Close []JobKey `json:",omitempty"` // pruned jobs that must not keep serving until their successors can start
+}
+
+// OriginIndex returns the Raft index at which a user last changed a job or its origin.
+func (s *Snapshot) OriginIndex(j *Job) uint64 {
+	if v := s.JobVersion(j.Namespace, j.ID, j.Version); v != nil {
+		return max(j.JobModifyIndex, v.ModifyIndex)
+	}
+	return j.JobModifyIndex
+}
+
+// verify returns an error if a converted job in the namespaces of jobs has changed since the check. c may be nil.
+func (c *OriginCheck) verify(s *Snapshot, jobs []AppliedJob) error {
+	seen := map[string]bool{}
+	for _, a := range jobs {
+		if c == nil || seen[a.Job.Namespace] {
+			continue
+		}
+		seen[a.Job.Namespace] = true
+
+		for j := range s.JobsByPrefix(a.Job.Namespace, "") {
+			if j.Origin != nil && s.OriginIndex(j) > c.Index {
+				return fmt.Errorf("nothing was applied because job %q was changed concurrently: %w", j.ID,
+					ErrIndexMismatch)
+			}
+		}
+	}
+	return nil
+}
+
+// closePruned ends the handover of the jobs in c.Close. c may be nil.
+func (c *OriginCheck) closePruned(t *tx) error {
+	if c == nil {
+		return nil
+	}
+
+	var stops []JobAt
+	for _, k := range c.Close {
+		if j := t.next.Job(k.Namespace, k.ID); j != nil && len(j.ReplacedBy) > 0 {
+			stops = append(stops, JobAt{Namespace: k.Namespace, ID: k.ID})
+		}
+	}
+	return t.stopAll(stops)
+}
+
+// updateOrigin stores the origin of a registered job, which can change without a new version.
+func (t *tx) updateOrigin(spec *Job) {
+	j := *t.next.Job(spec.Namespace, spec.ID)
+	if spec.Origin == nil || sameJSON(j.Origin, spec.Origin) {
+		return
+	}
+
+	j.Origin = spec.Origin
+	t.putJob(&j)
+	if stored := t.next.JobVersion(j.Namespace, j.ID, j.Version); stored != nil {
+		version := *stored
+		version.Origin = spec.Origin
+		versionRows(t.next).put(t, &version)
+	}
+}
+
+// inheritedOrigin returns the origin for a new version of the job. Runs leave it to their parent.
+func (j *Job) inheritedOrigin() *Origin {
+	if j.ParentID != "" {
+		return nil
+	}
+	return j.Origin
+}
+
+// InheritCount gives a job whose manifest sets no replicas the counts of the stored job, which may be nil.
+func (j *Job) InheritCount(stored *Job) {
+	if j.Origin == nil || !j.Origin.KeepCount || stored == nil || stored.Stop {
+		return
+	}
+	if stored.Origin != nil && stored.Origin.Kind != j.Origin.Kind {
+		return
+	}
+
+	j.TaskGroups = slices.Clone(j.TaskGroups)
+	for i := range j.TaskGroups {
+		if g := &j.TaskGroups[i]; stored.Group(g.Name) != nil {
+			g.Count = stored.PreservedCount(g)
+		}
+	}
+}
