@@ -11,6 +11,14 @@ type Pod struct {
 	Checksum string `json:",omitempty"`
 	// FSGroup is the ID of the group that owns the files of the pod's volumes.
 	FSGroup *int `json:",omitempty" diff:"fs_group"`
+	// FSGroupChange says when volume.group changes the files of a volume. "" means FSGroupAlways.
+	FSGroupChange string `json:",omitempty" diff:"fs_group_change"`
+	// RestartPolicy is PodRestartNever if the other main tasks continue after one has failed, and otherwise "".
+	RestartPolicy string `json:",omitempty" diff:"restart_policy"`
+	// TerminationLogs has the paths that differ from DefaultTerminationLog, by task.
+	TerminationLogs map[string]string `json:",omitempty"`
+	// Volumes get the owners and modes that the kubelet sets.
+	Volumes []PodVolume `json:",omitempty" diff:"volume"`
 
 	// Labels and Ports are what a ServiceSelector refers to. Ports holds numbers by name.
 	Labels map[string]string `json:",omitempty"`
@@ -29,6 +37,7 @@ func (v validation) pod(p *Pod) {
 		v.errorf("pod", "template_hash and checksum can have at most %d bytes each", maxHashBytes)
 	}
 	v.podEndpoint(p)
+	v.podRuntime(p)
 	if p.FSGroup != nil {
 		v.between("pod.fs_group", *p.FSGroup, 0, math.MaxInt32, "")
 	}
