@@ -18,6 +18,9 @@ type ApplyRequest struct {
 	StackModifyIndex uint64 `json:",omitempty"` // must match the stored stack's; 0 means it must not exist
 
 	Preview ApplyPreview `json:",omitzero"` // only for CheckApply
+
+	// Variables are written in the same step as the jobs. CheckApply ignores them. From feature level 6 on.
+	Variables []ApplyVariable `json:",omitempty"`
 }
 
 // ApplyPreview extends what CheckApply predicts. Servers older than feature level 5 reject it.
@@ -28,6 +31,14 @@ type ApplyPreview struct {
 	Placement  bool              `json:",omitempty"` // allocations that would not be placed are prerequisites too
 	// Policies are assumed to be written too, with the same requirement.
 	Policies []state.ACLPolicy `json:",omitempty"`
+}
+
+// ApplyVariable is a variable of an ApplyRequest. It requires the permissions to read and write the variable.
+type ApplyVariable struct {
+	Namespace   string
+	Path        string
+	Items       map[string]string
+	ModifyIndex uint64 // must match the stored variable's; 0 means it must not exist
 }
 
 // ApplyJob is a job of an ApplyRequest.

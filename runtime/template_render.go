@@ -254,7 +254,7 @@ func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads
 	force, verify bool) (wrote bool, err error) {
 	tpl := &r.task.Templates[i]
 	usable := *digest != "" && r.readable(i)
-	if usable && tpl.Once {
+	if usable && (tpl.Once || r.keepsPodValues(i)) {
 		r.reloadSecrets(ctx, i)
 		return false, nil
 	}

@@ -197,6 +197,11 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 		u.reads[i] = nil
 		return nil
 	}
+	if r.readsPodVariable(i) {
+		r.reloadSecrets(ctx, i)
+		return nil
+	}
+
 	out, err := r.render(ctx, i)
 	switch {
 	case ctx.Err() != nil, isTemporary(err):

@@ -5,6 +5,7 @@
 //	Launches        starts the runs of periodic jobs that are due
 //	Volumes         places the replicas of pool volumes, and moves them or fails them over
 //	Reconcile       compares jobs with their allocations, and stops and places allocations
+//	RenewPods       starts deployments for pods whose variables have changed
 //	RenewVariables  delivers changed variables to allocations, a few at a time
 //	Garbage         removes rows that are no longer needed
 //

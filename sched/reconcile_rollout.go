@@ -156,7 +156,7 @@ func (d *jobDiff) shouldRevert() bool {
 	for _, g := range d.groups {
 		wanted = wanted || !g.retained && g.spec.group.Update.AutoRevert
 	}
-	if !wanted {
+	if !wanted || d.job.AutoReverted() && len(d.job.PodVariables) > 0 { // a revert does not restore variables
 		return false
 	}
 	stable := d.snap.StableVersion(d.job, "")

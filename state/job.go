@@ -107,6 +107,9 @@ type Job struct {
 
 	// Origin is set by the cluster when it applies Kubernetes manifests. From level 6 on.
 	Origin *Origin `json:",omitempty"`
+
+	// PodVariables lists, by group, the variables that pods use. Set by the cluster. From level 6 on.
+	PodVariables map[string][]PodVariable `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -433,7 +436,7 @@ func (j *Job) ClearClusterFields() {
 	j.restoreDeclaredCounts()
 	j.Scaled = nil
 	j.Replaces, j.ReplacedBy = nil, nil
-	j.Defaults = 0
+	j.Defaults, j.PodVariables = 0, nil
 	j.Origin = nil
 }
 

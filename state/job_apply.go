@@ -91,7 +91,7 @@ func jobTable() tableSpec[Job] {
 		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times, labels: (*Job).storedLabels,
 		commands: []commandKind{
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
-			command[TagVersion](), command[UntagVersion](),
+			command[TagVersion](), command[UntagVersion](), command[RenewPods](),
 			command[LaunchJobs](), command[DispatchJob](), command[ScaleGroup](), command[ScaleTask](),
 		},
 		topic: TopicJob, payload: func(j *Job) EventPayload { return EventPayload{Job: j} },
@@ -202,6 +202,8 @@ func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 		return t.registerStopped(old, c.Job)
 	case same && old.Rollout.unsuccessful() && !c.Scales:
 		return t.retryVersion(old, c.Job)
+	case same && t.next.hasOutdatedPods(old):
+		return t.renewPods(old)
 	case same && old.cause() != cause.RegisteredStopped: // otherwise the first start needs a version with a rollout
 		return t.restartJob(old)
 	}
@@ -236,6 +238,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.Reason = truncate(spec.Reason, maxTextBytes)
 	j.SubmittedBy, j.Origin = t.actor, spec.inheritedOrigin()
 	j.Defaults = t.next.defaultsFor(old, &j, t.jobSource)
+	j.PodVariables = t.podVariables(old, &j)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1

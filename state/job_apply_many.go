@@ -18,6 +18,8 @@ type ApplyJobs struct {
 	Time             int64
 
 	Origins *OriginCheck `json:",omitempty"` // set for Kubernetes manifests
+	// Variables are written first, so that no version runs with the values of another. From level 6 on.
+	Variables []PutVariable `json:",omitempty"`
 }
 
 // AppliedJob is a job to register.
@@ -39,7 +41,7 @@ func (c ApplyJobs) info() commandInfo {
 	level4 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel4() })
 	level5 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel5() })
 	level6 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel6() })
-	level6 = level6 || c.Origins != nil
+	level6 = level6 || c.Origins != nil || len(c.Variables) > 0
 	return commandInfo{
 		kind: "ApplyJobs", level: levelIf(true, true, level4, level5, level6), at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
@@ -168,6 +170,11 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 	}
 	if err := c.Origins.verify(t.next, c.Jobs); err != nil {
 		return nil, err
+	}
+	for _, v := range c.Variables {
+		if _, err := v.apply(t); err != nil {
+			return nil, err
+		}
 	}
 	if err := t.replaceJobs(c.Stack, c.Jobs, c.Stops); err != nil {
 		return nil, err
@@ -301,7 +308,7 @@ func (s *Snapshot) changeSince(k JobKey, seen uint64) string {
 	j := s.Job(k.Namespace, k.ID)
 	name := truncate(k.ID, maxNameBytes)
 	switch {
-	case j == nil && seen == 0, j != nil && j.JobModifyIndex == seen:
+	case j == nil && seen == 0, j != nil && (j.JobModifyIndex == seen || s.onlyRenewedSince(j, seen)):
 		return ""
 	case j == nil:
 		return fmt.Sprintf("job %q was deleted", name)

@@ -71,7 +71,8 @@ type restartFields struct {
 	Group              TaskGroup
 	ParentID, Payload  string `json:",omitempty"`
 
-	Upstreams []Upstream `json:",omitempty"` // part of services, but visible to tasks
+	Upstreams []Upstream    `json:",omitempty"` // part of services, but visible to tasks
+	Values    []PodVariable `json:",omitempty"`
 }
 
 // SameWatch reports whether a group has the same in-place fields in two job versions: services, checks, health timings
@@ -99,7 +100,7 @@ func inPlaceFieldsOf(g *TaskGroup) inPlaceFields {
 }
 
 func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
-	w := restartFields{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams()}
+	w := restartFields{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams(), j.podValues(g.Name)}
 	w.Group.Count = 0
 	w.Group.Scaling = nil
 	w.Group.Volumes = withoutPoolSettings(g.Volumes)

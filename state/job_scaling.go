@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/cause"
 )
 
 // Scaling holds the bounds of a group's count and the policy by which the leader adjusts it. From level 4 on.
@@ -209,7 +211,7 @@ func (t *tx) keepCount(old, j *Job, g *TaskGroup, scales bool) {
 	if !scaled {
 		s.Declared = before.Count
 	}
-	if j.Reason == "" { // a revert returns to the amounts of its version
+	if j.Reason == "" || j.Cause == cause.VariablesChanged { // a revert returns to the amounts of its version
 		s.Tasks = scalesInForce(s.Tasks, before)
 	}
 	declared := g.Count

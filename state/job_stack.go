@@ -136,7 +136,7 @@ func (t *tx) versionStack(namespace, name, reason string) error {
 	}
 	k := Stack{Namespace: namespace, Name: name}
 	if old := t.next.Stack(namespace, name); old != nil {
-		if k = *old; slices.Equal(k.Versions[0].Jobs, current.Jobs) {
+		if k = *old; t.sameMembers(namespace, k.Versions[0].Jobs, current.Jobs) {
 			return nil
 		}
 		current.Version = k.Versions[0].Version + 1

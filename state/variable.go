@@ -25,6 +25,9 @@ type Variable struct {
 	// LockIndex is the Raft index at which the lock was last changed without a new version. ModifyIndex stays that of
 	// the items, because tasks read the version that was current at an index. From level 5 on.
 	LockIndex uint64 `json:",omitempty"`
+	// Changed holds, by VariableKeyID, the Raft index at which a key was last added, changed or removed. Without it,
+	// all keys count as changed by this version. From level 6 on.
+	Changed map[string]uint64 `json:",omitempty"`
 }
 
 // LockOnlyLevel is the feature level from which a variable's lock can change without a new version.
@@ -149,6 +152,8 @@ type PutVariable struct {
 	// LockOnlyAt, if set, is the ModifyIndex of the newest version, which already has the items of Variable. The
 	// command then changes only the lock of that version. From level 5 on.
 	LockOnlyAt uint64 `json:",omitempty"`
+	// Changes is the difference from the previous version, if the writer has determined it. From level 6 on.
+	Changes *KeyChanges `json:",omitempty"`
 }
 
 func (c PutVariable) info() commandInfo {
@@ -160,6 +165,9 @@ func (c PutVariable) info() commandInfo {
 		}
 		if c.LockOnlyAt != 0 || c.Variable.LockIndex != 0 {
 			s.level = LockOnlyLevel
+		}
+		if c.Changes != nil || c.Variable.Changed != nil {
+			s.level = feature.PodVariables
 		}
 	}
 	return s
@@ -181,6 +189,7 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	v.CreateTime = t.now
 	v.ModifyTime = t.now
 	old := t.next.Variable(v.Namespace, v.Path)
+	v.Changed = c.Changes.after(old, t.index)
 	last := uint64(0)
 	if old != nil {
 		v.CreateIndex = old.CreateIndex

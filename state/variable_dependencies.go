@@ -50,7 +50,7 @@ func UnlistedDependencies() []VariableDependency {
 // StaleVariables returns the sorted paths of the variables whose current value an allocation has not applied. A prefix
 // that a template lists ends in "*". A path in another namespace is followed by "@namespace".
 func (s *Snapshot) StaleVariables(a *Alloc) []string {
-	var paths []string
+	paths := s.stalePodVariables(a)
 	s.eachStaleRead(a, &readChecker{snap: s}, func(r VariableDependency, _ bool) {
 		if r.Prefix {
 			r.Path += "*"
@@ -105,10 +105,15 @@ func (s *Snapshot) eachStaleRead(a *Alloc, checker *readChecker, visit func(r Va
 			continue
 		}
 		for _, r := range t.Variables {
+			kept := s.keepsVariable(a, j, r.Path)
+			if kept && j.PodVariable(g.Name, r.Path) != nil {
+				continue // see stalePodVariables
+			}
+
 			if r.Count == tooManyReads {
 				checker.access(j, g, task).eachReadable(newer)
 			} else if changed := checker.changed(a, checker.access(j, g, task), r); changed || r.Failed {
-				visit(r, changed)
+				visit(r, changed && !kept)
 			}
 		}
 	}

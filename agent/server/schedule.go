@@ -55,6 +55,7 @@ type scheduler struct {
 	cursor         sched.Cursor
 	launcher       launcher
 	variables      sched.VariableCursor
+	pods           sched.PodCursor
 	guard          sched.Guard
 	nextGC         int64         // cluster time of the next garbage scan
 	rejectedPasses int           // consecutive passes whose plans the plan verifier rejected entirely
@@ -130,6 +131,7 @@ func (sc *scheduler) steps() []step {
 		{"handle node loss", sc.nodeLoss},
 		{"launch periodic jobs", sc.launch},
 		{"tend pool volumes", sc.tendPoolVolumes},
+		{"renew pods", sc.renewPods},
 		{"reconcile jobs", sc.reconcile},
 		{"renew variables", sc.renewVariables},
 		{"complete drains", sc.endDrains},
@@ -177,6 +179,12 @@ func (sc *scheduler) reconcile(snap *state.Snapshot, now int64) (cmds []state.Co
 func (sc *scheduler) renewVariables(snap *state.Snapshot, _ int64) (cmds []state.Command, wake int64) {
 	cmds, sc.variables = sched.RenewVariables(snap, sc.variables)
 	return cmds, 0
+}
+
+// renewPods starts deployments for pods whose variables have changed.
+func (sc *scheduler) renewPods(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	cmds, sc.pods, wake = sched.RenewPods(snap, sc.pods, now)
+	return cmds, wake
 }
 
 // endDrains completes the drains of nodes that are empty.

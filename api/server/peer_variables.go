@@ -26,7 +26,9 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 	}
 	resp, size := &api.VariablesResponse{Awaited: map[string][]string{}}, 0
 	for _, v := range found {
-		v = snap.VariableAt(v.Namespace, v.Path, max(a.ReadsAt(), req.Index))
+		if v = snap.VariableFor(a, v.Namespace, v.Path, req.Index); v == nil {
+			continue
+		}
 		if req.Version != 0 {
 			if v = variableVersion(snap, v, req.Version); v == nil {
 				continue

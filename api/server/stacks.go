@@ -38,6 +38,7 @@ type applyEnvelope struct {
 	Namespace        string
 	StackModifyIndex uint64
 	Preview          api.ApplyPreview
+	Variables        []api.ApplyVariable
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -88,7 +89,9 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), pins})
 	}
-	return cmd, notes, nil
+
+	cmd.Variables, err = c.sealApplied(snap, req.Variables)
+	return cmd, notes, err
 }
 
 // levelWait is how long a write waits for a new cluster to reach a feature level. During an upgrade the wait times out,
@@ -141,6 +144,10 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	if err != nil {
 		return nil, applyError(err)
 	}
+	for _, v := range req.Variables {
+		c.audit("variable "+v.Namespace+"/"+v.Path, nil)
+	}
+
 	var jobs []state.JobKey
 	for _, a := range cmd.Jobs {
 		jobs = append(jobs, state.JobKey{Namespace: a.Job.Namespace, ID: a.Job.ID})

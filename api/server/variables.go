@@ -53,13 +53,17 @@ func watchVariable(c *call) watchFor {
 
 // checkVariableAccess returns an error if the caller may not perform action on the variable in the path.
 func (c *call) checkVariableAccess(action string) error {
-	if err := state.CheckVariablePath(c.id()); err != nil {
+	return c.checkAccessTo(c.opts.namespace, c.id(), action)
+}
+
+func (c *call) checkAccessTo(namespace, path, action string) error {
+	if err := state.CheckVariablePath(path); err != nil {
 		return err
 	}
-	if !c.grant.Variable(c.opts.namespace, c.id(), action) {
+	if !c.grant.Variable(namespace, path, action) {
 		err := api.NewError(api.CodeForbidden, "ask an administrator for a policy that grants access to this path",
-			"permission denied: you may not %s variable %s in namespace %s", action, c.id(), c.opts.namespace)
-		c.audit("variable "+c.opts.namespace+"/"+c.id(), err)
+			"permission denied: you may not %s variable %s in namespace %s", action, path, namespace)
+		c.audit("variable "+namespace+"/"+path, err)
 		return err
 	}
 	return nil
@@ -283,7 +287,7 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 		return nil, err
 	}
 	_, err = c.commit(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: w.checkIndex,
-		Time: c.s.b.Now(), LockID: w.lockID, LockOnlyAt: lockOnlyAt})
+		Time: c.s.b.Now(), LockID: w.lockID, LockOnlyAt: lockOnlyAt, Changes: c.s.keyChanges(snap, next, items)})
 	if err != nil {
 		return nil, err
 	}

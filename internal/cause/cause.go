@@ -38,6 +38,7 @@ const (
 const (
 	RegisteredStopped Code = "registered_stopped"
 	AutoReverted      Code = "auto_reverted"
+	VariablesChanged  Code = "variables_changed"
 )
 
 // Why a task restarts, or has an event.

@@ -87,6 +87,7 @@ const (
 	ImageSharing   = 6 // nodes fetch pulled images from each other, and keep spare copies
 	Origins        = 6 // jobs record the Kubernetes objects that they were converted from
 	PodBlock       = 6 // groups with a pod block behave like Kubernetes pods
+	PodVariables   = 6 // a changed variable reaches pods through a new version of their job
 	PrepareFirst   = 6 // an allocation is stopped for an update only once its replacement is prepared
 	RegistryLogins = 6 // namespaces store registry logins, and the leader pins tags
 	NodeDisk       = 6 // nodes report the disk space that is free, and low space stops no allocation

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -20,6 +21,7 @@ type delivery struct {
 	progress int64 // cluster time of the last variable change or delivery step
 	starting bool  // the others are waiting for an allocation in its grace period
 	failed   bool  // a template could not be rendered with the current values
+	pods     bool  // the allocations get the values by being replaced
 }
 
 // checkVariables reports a changed variable that is not reaching a job's allocations. A delivery that proceeds one
@@ -36,6 +38,9 @@ func (o *overview) checkVariables(j *state.Job) {
 			continue
 		}
 		o.findProgress(j, g, &d)
+		if o.onlyPodVariables(j, &d) {
+			d.failed, d.starting, stuck.pods = false, d.starting || !o.podsStalled(j, g), true
+		}
 		if d.failed || !d.starting && !o.within(d.progress, deliveryStep(g)) {
 			stuck.stale = append(stuck.stale, d.stale...)
 			stuck.paths = append(stuck.paths, d.paths...)
@@ -48,6 +53,33 @@ func (o *overview) checkVariables(j *state.Job) {
 		p.NodeIDs = o.nodesOf(stuck.stale)
 		o.add(p)
 	}
+}
+
+// onlyPodVariables reports whether all old values are those that pods keep until they are replaced.
+func (o *overview) onlyPodVariables(j *state.Job, d *delivery) bool {
+	return !slices.ContainsFunc(d.stale, func(a *state.Alloc) bool {
+		version := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+		return slices.ContainsFunc(o.outcome(a).StaleVariables, func(path string) bool {
+			return version.PodVariable(a.TaskGroup, path) == nil && j.PodVariable(a.TaskGroup, path) == nil
+		})
+	})
+}
+
+// podsStalled reports whether pods should be replaced and their deployment does not proceed.
+func (o *overview) podsStalled(j *state.Job, g *state.TaskGroup) bool {
+	if j.Rollout == nil {
+		return false
+	}
+	if row := jobcondition.Unprepared(o.snap, j, g.Name); row != nil && row.Status.Failed {
+		return true
+	}
+
+	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup == g.Name && a.IsToRun() && o.condition(a, o.status(a)) != condReady {
+			return true
+		}
+	}
+	return j.Rollout.Status == state.RolloutPaused || j.Rollout.Failed()
 }
 
 // findStale finds the allocations of a group that have an old value.
@@ -134,6 +166,9 @@ func variableProblem(j *state.Job, d *delivery) state.Problem {
 		subject = fmt.Sprintf("%d allocations have", p.Count)
 	}
 	p.What = fmt.Sprintf("%s an old value of %s", subject, strings.Join(paths[:min(len(paths), maxNamed)], ", "))
+	if d.pods {
+		p.Why = "Pods keep their values until they are replaced, and the deployment of the new values is stalled."
+	}
 	if d.failed {
 		p.Why = "A template cannot be rendered with the current variables, so its file is out of date."
 		if i := slices.IndexFunc(d.stale, func(a *state.Alloc) bool { return a.RestartError() != "" }); i >= 0 {

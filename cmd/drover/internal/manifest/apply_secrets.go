@@ -26,6 +26,8 @@ type secretChange struct {
 	kept            []string // items that the manifest would change or remove
 	unreadable      bool     // the variable exists, and the token may only list it
 	compose         bool
+	mayRead         bool
+	attached        bool   // the request that applies the jobs writes it
 	readVersion     uint64 // of an unreadable variable
 	readIndex       uint64 // ModifyIndex of before; 0 if the variable does not exist
 	writtenIndex    uint64 // ModifyIndex of after; 0 until it is written
@@ -69,7 +71,8 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 func (s *secretChange) plan(ctx context.Context, c *api.Client, update bool) error {
 	info, _, err := c.VariableInfo(ctx, s.path, api.QueryOptions{Namespace: s.namespace})
 	if err == nil {
-		err = s.read(ctx, c, slices.Contains(info.Capabilities, state.VariableRead))
+		s.mayRead = slices.Contains(info.Capabilities, state.VariableRead)
+		err = s.read(ctx, c)
 	}
 
 	switch {
@@ -123,9 +126,9 @@ func hasKey(items map[string]string, name string) bool {
 }
 
 // read fetches the stored variable. Without the permission for that, it determines only whether one exists.
-func (s *secretChange) read(ctx context.Context, c *api.Client, mayRead bool) (err error) {
+func (s *secretChange) read(ctx context.Context, c *api.Client) (err error) {
 	q := api.QueryOptions{Namespace: s.namespace}
-	if mayRead {
+	if s.mayRead {
 		var stored *api.Variable
 		if stored, _, err = c.Variable(ctx, s.path, nil, q); err == nil {
 			s.before, s.readIndex = stored.Items, stored.ModifyIndex
@@ -173,7 +176,7 @@ func (s *secretChange) differences() (added, changed, removed []string) {
 // write stores the variables, unless they have changed since they were read. If one fails, it restores the others.
 func (all secretChanges) write(ctx context.Context, c *api.Client) error {
 	for _, s := range all {
-		if !s.needsWrite() {
+		if !s.needsWrite() || s.attached {
 			continue
 		}
 
@@ -243,7 +246,7 @@ func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
 // abandon handles the failure to register a set whose Secrets have been written. It restores the variables unless jobs
 // may depend on them: those of a request whose outcome is unknown, or those of a concurrent apply.
 func (s *jobSet) abandon(ctx context.Context, c *api.Client, cause error) error {
-	if !s.secrets.hasWrites() {
+	if !slices.ContainsFunc(s.secrets, func(v *secretChange) bool { return v.writtenIndex > 0 }) {
 		return cause
 	}
 

@@ -16,8 +16,8 @@ import (
 // secretsPoll is the time between two looks at the allocations that apply a changed secret.
 const secretsPoll = 500 * time.Millisecond
 
-// awaitSecrets waits until the allocations run with the secrets that the apply has changed. Such a change starts no
-// deployment, so monitoring the jobs does not cover it.
+// awaitSecrets waits until the allocations run with the secrets that the apply has changed. Except for pods, such a
+// change starts no deployment, so monitoring the jobs does not cover it.
 func (s *jobSet) awaitSecrets(ctx context.Context, a *cli.App, c *api.Client, timeout time.Duration) error {
 	for _, j := range s.Jobs {
 		w := secretsWait{job: j.Job, seen: map[string]bool{}}
@@ -26,7 +26,7 @@ func (s *jobSet) awaitSecrets(ctx context.Context, a *cli.App, c *api.Client, ti
 				w.paths = append(w.paths, change.path)
 			}
 		}
-		if len(w.paths) == 0 {
+		if len(w.paths) == 0 || hasPods(j.Job) {
 			continue
 		}
 
@@ -34,7 +34,7 @@ func (s *jobSet) awaitSecrets(ctx context.Context, a *cli.App, c *api.Client, ti
 			return fmt.Errorf("%w; see %s", err, suggest.Inline("job status", j.Job.Namespace, j.Job.ID))
 		}
 	}
-	return nil
+	return s.secrets.awaitPods(ctx, a, c, s.Jobs, timeout)
 }
 
 // secretsWait follows the allocations of one job.

@@ -38,6 +38,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	if s.secrets, err = o.planSecrets(ctx, c); err != nil {
 		return nil, err
 	}
+	s.attachSecrets()
 
 	req := &api.JobPinRequest{Variables: s.secrets.pullSecrets(), Logins: s.secrets.pendingLogins()}
 	for _, f := range files {
@@ -131,6 +132,9 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 		case view.JobModifyIndex == 0:
 			added++
 			fmt.Fprintf(a.Out, "Job %q would be created.\n", id)
+		case len(view.Diff) == 0 && len(s.Variables) > 0 && replacesAny(view.Groups):
+			changed++
+			fmt.Fprintf(a.Out, "Job %q would get the changed Secrets.\n", id)
 		case len(view.Diff) == 0 && job.UncheckedImages(s.pins[i]) != "":
 			unchanged++
 			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, job.UncheckedImages(s.pins[i]))
@@ -214,13 +218,14 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	started := time.Now()
 	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
-	if cli.IsUpgradePending(err) && s.Stack == "" {
+	if cli.IsUpgradePending(err) && s.Stack == "" && len(s.Variables) == 0 {
 		resp, err = applyEach(ctx, c, &s.ApplyRequest)
 	}
 	if err != nil {
 		return s.abandon(ctx, c, err)
 	}
 
+	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]

@@ -73,7 +73,11 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 		secrets.logIn(ctx, a, c)
 	}
 	secrets.print(a, o.dryRun)
-	return nil
+
+	if !o.wait {
+		return nil
+	}
+	return secrets.awaitPods(ctx, a, c, nil, o.timeout)
 }
 
 // planConverted adds the checklist to a set. It fails if the cluster would refuse the jobs for

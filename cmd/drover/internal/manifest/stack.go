@@ -155,6 +155,9 @@ Exit codes are the same as for "drover job run".`,
 			if err := printStopped(a.Out, resp.Stopped); err != nil {
 				return err
 			}
+			if err := printUnreverted(ctx, a.Out, c, stack, *to.Value); err != nil {
+				fmt.Fprintln(a.Err, "Warning: cannot tell whether the stack's variables have changed:", err)
+			}
 			f.Pruned = resp.Stopped
 			return monitorAll(ctx, a, c, &f, resp.Jobs, started)
 		}),

@@ -1,0 +1,91 @@
+package server
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/state"
+)
+
+// maxAppliedVariables limits the variables of an apply request.
+const maxAppliedVariables = 1000
+
+// keyChanges compares the items of a variable's next version with the stored ones. It returns nil, which stands for all
+// keys, unless the variable is that of a Kubernetes Secret or ConfigMap.
+func (s *Server) keyChanges(snap *state.Snapshot, next *state.Variable, items map[string]string) *state.KeyChanges {
+	forPods := strings.HasPrefix(next.Path, "secrets/") || strings.HasPrefix(next.Path, "configmaps/")
+	if !forPods || snap.Level() < feature.PodVariables {
+		return nil
+	}
+
+	var before map[string]string
+	if old := snap.Variable(next.Namespace, next.Path); old != nil {
+		stored, err := s.decryptVariable(snap, old)
+		if err != nil {
+			return nil // the write repairs the variable
+		}
+		before = stored.Items
+	}
+
+	var ids []string
+	compare := func(a, b map[string]string) {
+		for name, value := range a {
+			if other, found := b[name]; (!found || other != value) && name != varitem.Placeholder {
+				ids = append(ids, state.VariableKeyID(next.Path, strings.TrimSuffix(name, varitem.BinarySuffix)))
+			}
+		}
+	}
+	compare(before, items)
+	compare(items, before)
+
+	slices.Sort(ids)
+	return &state.KeyChanges{IDs: slices.Compact(ids)}
+}
+
+// sealApplied authorizes and encrypts the variables of an apply request.
+func (c *call) sealApplied(snap *state.Snapshot, all []api.ApplyVariable) (writes []state.PutVariable, err error) {
+	if len(all) > maxAppliedVariables {
+		return nil, api.NewError(api.CodeTooLarge, "apply them in several batches",
+			"the request has %d variables, the limit is %d", len(all), maxAppliedVariables)
+	}
+
+	for _, v := range all {
+		// A plan reveals whether a value equals the stored one, so writing alone is not enough.
+		err := errs.First(c.checkAccessTo(v.Namespace, v.Path, state.VariableWrite),
+			c.checkAccessTo(v.Namespace, v.Path, state.VariableRead), checkItems(v.Path, v.Items))
+		if err != nil {
+			return nil, err
+		}
+
+		next, err := c.sealNext(snap, v)
+		if err != nil {
+			return nil, err
+		}
+		writes = append(writes,
+			state.PutVariable{Variable: next, CheckIndex: &v.ModifyIndex, Changes: c.s.keyChanges(snap, next, v.Items)})
+	}
+	return writes, nil
+}
+
+func (c *call) sealNext(snap *state.Snapshot, v api.ApplyVariable) (*state.Variable, error) {
+	key, err := c.dataKey()
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(v.Items)
+	if err != nil {
+		return nil, err
+	}
+
+	next := &state.Variable{Namespace: v.Namespace, Path: v.Path, Version: 1, DataKey: key.ID}
+	if old := snap.Variable(v.Namespace, v.Path); old != nil {
+		next.Version = old.Version + 1
+	}
+	next.Sealed, err = c.s.b.Seal(key.Key, encryptionContext(next), text)
+	return next, err
+}
