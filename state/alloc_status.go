@@ -161,7 +161,7 @@ func (s *Snapshot) finishedPermanently(j *Job, g *TaskGroup, a *Alloc) bool {
 	case a.ClientStatus == ClientComplete && RunsToEnd(j.Type), s.Exited(a):
 		return true
 	}
-	return g.ReschedulePolicy.Exhausted(a)
+	return g.ReschedulePolicy.Exhausted(a) || g.Pod != nil && s.WasLastAttempt(a)
 }
 
 // Sleeps reports whether a group of the job is scaled to zero until a request arrives.

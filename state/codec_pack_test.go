@@ -244,7 +244,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 }
 
 const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped
-Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables
+Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
@@ -295,7 +295,7 @@ ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle
 ScalingMetric: Name PortLabel Path Labels MilliTarget
 Pod: TemplateHash Checksum FSGroup Labels Ports DNSName
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline
 Predecessor: Group Version Count Successors Removed
 VersionTag: Name Description TaggedTime

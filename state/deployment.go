@@ -127,6 +127,9 @@ type Rollout struct {
 	// are set at registration. From level 5 on.
 	Predecessors []Predecessor `json:",omitempty"`
 	Added        []string      `json:",omitempty"`
+	// Overdue is set if a rollout of pods has failed by missing its progress deadline. It continues nevertheless, and
+	// succeeds once all allocations are healthy. From level 6 on.
+	Overdue bool `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.
@@ -209,6 +212,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 		r.Status = old.Rollout.Status
 		r.Description = old.Rollout.Description
 		r.Fresh = old.Rollout.Fresh
+		r.Overdue = old.Rollout.Overdue && old.Rollout.Failed()
 		if old.Rollout.Proven && r.Ended() {
 			r.Status, r.Description = RolloutSuccessful, ""
 		}

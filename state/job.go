@@ -110,6 +110,11 @@ type Job struct {
 
 	// PodVariables lists, by group, the variables that pods use. Set by the cluster. From level 6 on.
 	PodVariables map[string][]PodVariable `json:",omitempty"`
+
+	// PolicyChanged is set once a version has changed the network policy of a pod, which replaces no allocation. Nodes
+	// keep the policy that an allocation started with, so NetAccess overrides it from then on. Set by the cluster. From
+	// level 6 on.
+	PolicyChanged bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not

@@ -249,6 +249,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	if old != nil {
 		j.CreateIndex, j.Stack = old.CreateIndex, old.Stack
 		j.PurgeIndex = t.purgeIndex(old)
+		j.PolicyChanged = old.PolicyChanged || t.next.changesPodPolicy(&j)
 	}
 	if old != nil && !old.Purge {
 		j.Replaces = old.Replaces

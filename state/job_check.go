@@ -114,7 +114,7 @@ func addsChecks(from, to *Job, group string) bool {
 // Equivalent reports whether a deployment has nothing to do for a group between two versions of a job: they have the
 // same tasks (see SameWork) and, from level 4 on, the same checks.
 func (s *Snapshot) Equivalent(a, b *Job, group string) bool {
-	return SameWork(a, b, group) && (s.Level() < 4 || SameChecks(a, b, group))
+	return SameWork(a, b, group) && (s.Level() < 4 || SameChecks(a, b, group) || sameBatchTemplate(a, b, group))
 }
 
 // SameChecks reports whether a group has the same checks in two versions of a job, apart from their timings.

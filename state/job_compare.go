@@ -11,11 +11,7 @@ import (
 // policies), actions, and fields that a node updates in place (services, checks and the maximum run duration). The set
 // of ignored fields is part of the state machine, see beginRollout.
 func SameWork(a, b *Job, group string) bool {
-	if a == b {
-		return true
-	}
-	ga, gb := a.Group(group), b.Group(group)
-	return ga != nil && gb != nil && sameJSON(restartFieldsOf(a, ga), restartFieldsOf(b, gb))
+	return a == b || sameTasks(a, b, group) || sameBatchTemplate(a, b, group)
 }
 
 // Resizable reports whether an allocation of a group can change from one job version to another in place, although its
@@ -103,6 +99,7 @@ func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
 	w := restartFields{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams(), j.podValues(g.Name)}
 	w.Group.Count = 0
 	w.Group.Scaling = nil
+	w.Group.Pod = g.Pod.restartFields()
 	w.Group.Volumes = withoutPoolSettings(g.Volumes)
 	w.Group.Constraints = nil
 	w.Group.Affinities = nil

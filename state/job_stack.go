@@ -84,8 +84,11 @@ func (s *Snapshot) JobsOfStack(namespace, name string) iter.Seq[*Job] {
 }
 
 // KeptByStack reports whether the job is exempt from garbage collection, because the next apply of its stack would
-// register and run it again.
-func (j *Job) KeptByStack() bool { return j.Stack != "" && !j.Stop && j.ParentID == "" }
+// register and run it again. A Kubernetes Job with KeepFor asks for that.
+func (j *Job) KeptByStack() bool {
+	expires := j.KeepFor > 0 && j.isKubernetesJob()
+	return j.Stack != "" && !j.Stop && j.ParentID == "" && !expires
+}
 
 // Version returns a version of the stack, or nil if it is not stored.
 func (s *Stack) Version(version uint64) *StackVersion {

@@ -29,7 +29,12 @@ func accessDigest(all []NetAccess) uint64 {
 }
 
 func (j *Job) hasImmediateAccess() bool {
-	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.Update.ImmediateAccess })
+	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return j.controlsAccess(&g) })
+}
+
+// controlsAccess reports whether a group of the job decides who reaches its outdated allocations.
+func (j *Job) controlsAccess(g *TaskGroup) bool {
+	return g.Update.ImmediateAccess || g.Pod != nil || j.PolicyChanged
 }
 
 // accessGroup returns the group of j that controls access to a group of an older version, or nil. Either job may be
@@ -43,7 +48,7 @@ func (j *Job) accessGroup(old *Job, group string) *TaskGroup {
 	if len(j.TaskGroups) == 1 && len(old.TaskGroups) == 1 { // it may have been renamed
 		g = &j.TaskGroups[0]
 	}
-	if g == nil || !g.Update.ImmediateAccess {
+	if g == nil || !j.controlsAccess(g) {
 		return nil
 	}
 	return g
@@ -56,6 +61,11 @@ func (s *Snapshot) NetAccess(k JobKey) (all []NetAccess) {
 		return nil
 	}
 
+	if j.PolicyChanged {
+		for _, g := range j.TaskGroups {
+			all = append(all, NetAccess{Job: k, Group: g.Name, Version: j.Version, Callers: g.Callers(j.Namespace)})
+		}
+	}
 	for _, old := range s.JobVersions(k.Namespace, k.ID) { // newest first
 		for i := range old.TaskGroups {
 			if g := j.accessGroup(old, old.TaskGroups[i].Name); g != nil {
@@ -65,7 +75,7 @@ func (s *Snapshot) NetAccess(k JobKey) (all []NetAccess) {
 	}
 
 	// After a failed deployment, replacements run an old version, and must be restricted from their start.
-	if j.Rollout != nil && j.Rollout.Failed() {
+	if j.Rollout.Failed() || j.PolicyChanged && !j.Stop {
 		return all
 	}
 	return slices.DeleteFunc(all, func(x NetAccess) bool { return !s.needsAccess(x) })

@@ -1,6 +1,9 @@
 package state
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // updateInPlace moves running allocations to a new job version that has the same tasks, so that their nodes apply
 // changed checks and timeouts without a restart. Changes that only the leader reads need no update.
@@ -11,15 +14,15 @@ func (t *tx) updateInPlace(j *Job) {
 	inPlace := map[groupVersion]bool{}
 	var updated []*Alloc
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if !a.IsToRun() || a.JobVersion == j.Version || j.Predecessor(a.TaskGroup) != nil {
+		movable := a.IsToRun() || t.finishedWithoutPod(a, j)
+		if !movable || a.JobVersion == j.Version || j.Predecessor(a.TaskGroup) != nil {
 			continue
 		}
 		k := groupVersion{a.TaskGroup, a.JobVersion}
 		update, known := inPlace[k]
 		if !known {
 			placed := t.next.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			update = placed != nil && SameWork(placed, j, a.TaskGroup) && !t.rollsOutChecks(placed, j, a.TaskGroup) &&
-				(!SameWatch(placed, j, a.TaskGroup) || t.changesClientStop(placed, j, a.TaskGroup))
+			update = placed != nil && t.updatesInPlace(placed, j, a.TaskGroup)
 			inPlace[k] = update
 		}
 		if update {
@@ -27,6 +30,29 @@ func (t *tx) updateInPlace(j *Job) {
 		}
 	}
 	t.changeInPlace(updated, func(g *AllocGroup) { g.JobVersion = j.Version })
+}
+
+// updatesInPlace reports whether a registration moves a group's allocations from one version to another.
+func (t *tx) updatesInPlace(from, to *Job, group string) bool {
+	if !sameTasks(from, to, group) || t.rollsOutChecks(from, to, group) {
+		return false
+	}
+
+	before, after := from.Group(group), to.Group(group)
+	changesPod := after.Pod != nil && !sameJSON(before.Pod, after.Pod)
+	return changesPod || !slices.Equal(before.AllowFrom(), after.AllowFrom()) || !SameWatch(from, to, group) ||
+		t.changesClientStop(from, to, group)
+}
+
+// finishedWithoutPod reports whether an allocation is the result of a batch group that has gained its pod block since.
+// It needs a version with the block, so that later versions can be compared with its template.
+func (t *tx) finishedWithoutPod(a *Alloc, j *Job) bool {
+	if a.TerminalDesired() || !j.IsBatchPod(a.TaskGroup) {
+		return false
+	}
+
+	placed := t.next.JobVersion(j.Namespace, j.ID, a.JobVersion)
+	return placed != nil && !placed.IsBatchPod(a.TaskGroup)
 }
 
 // changesClientStop reports whether a group's stop_on_client_after, which the node enforces, differs between two

@@ -41,6 +41,7 @@ const nonSpecFields = new Set([
   "Replaces",
   "ReplacedBy",
   "Defaults",
+  "PolicyChanged",
   "Origin",
   "PodVariables",
   "PurgeIndex",
