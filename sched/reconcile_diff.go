@@ -220,7 +220,7 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	}
 	if ro := d.job.Rollout; ro != nil {
 		g.rollout, g.inRollout = ro.Groups[group.Name]
-		g.status = ro.Status
+		g.status = effectiveStatus(ro)
 	}
 	if !g.inRollout || g.status == state.RolloutSuccessful {
 		return g
@@ -243,6 +243,10 @@ func (d *jobDiff) stopSurplus(a *state.Alloc) {
 	if a.TerminalDesired() || d.job.CreateIndex == 0 && a.TerminalClient() { // exited, and the job is deleted
 		return
 	}
+	if d.job.IsBatchPod(a.TaskGroup) && d.snap.WantsSlot(d.job, a) {
+		return
+	}
+
 	reason := countWasLowered(a.TaskGroup)
 	switch {
 	case d.job.Stop:

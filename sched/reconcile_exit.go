@@ -72,7 +72,7 @@ func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
 // forbidsFallback reports whether the stable version must not return to a slot that it has left. It would run on newer
 // data, or repeat work that it has completed.
 func (g *groupDiff) forbidsFallback() bool {
-	return g.spec.group.Update.NoFallback || g.spec.group.MayComplete()
+	return g.spec.group.Update.NoFallback || g.spec.group.Pod != nil || g.spec.group.MayComplete()
 }
 
 // mayFallBack reports whether a slot may run the stable version.

@@ -290,7 +290,8 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot) bool {
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
 func (g *groupDiff) preparationFailure(d *jobDiff) string {
-	row, waits := g.unprepared(d), !g.failsFast(d) && g.spec.group.Update.ProgressDeadline > 0
+	patient := g.spec.group.Update.ProgressDeadline > 0 || g.spec.group.Pod != nil
+	row, waits := g.unprepared(d), !g.failsFast(d) && patient
 	if row == nil || !row.Status.Failed || waits {
 		return ""
 	}

@@ -36,7 +36,7 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 		w := &groups[i]
 		w.awaitSuccessors(d)
 		if reason := w.advance(d, &w.groupProgress, done); reason != "" && next.Status == state.RolloutRunning {
-			next.Status = state.RolloutFailed
+			next.Status, next.Overdue = state.RolloutFailed, d.outlastsDeadline()
 			next.Description = fmt.Sprintf("group %q: %s", w.spec.group.Name, reason)
 		}
 	}
@@ -67,6 +67,9 @@ func (d *jobDiff) recover() bool {
 	}
 	next := *d.job.Rollout
 	next.Proven = true
+	if next.Overdue {
+		next.Status, next.Description, next.Overdue = state.RolloutSuccessful, "", false
+	}
 	next.Groups = map[string]state.GroupRollout{}
 	for _, w := range watched {
 		w.rollout.Best = max(w.rollout.Best, w.healthy)
@@ -133,7 +136,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 		if g.inRollout {
 			next.Groups[g.spec.group.Name] = g.rollout
 		}
-		g.status = next.Status
+		g.status = effectiveStatus(next)
 		if next.Status == state.RolloutSuccessful {
 			g.stable = nil // the desired version is now the stable one
 		}
@@ -333,8 +336,9 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 		d.due = earlier(d.due, giveUp)
 	}
 	due := g.rollout.Since + int64(deadline)
+	patient := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
 	switch {
-	case deadline == 0 && progress.failed != nil:
+	case !patient && deadline == 0 && progress.failed != nil:
 		return describeFailure(progress.failed)
 	case deadline > 0 && d.now >= due:
 		reason := fmt.Sprintf("no progress within %s", deadline)
@@ -344,7 +348,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 			reason += ": " + jobcondition.DescribePreparation(d.snap, row)
 		}
 		return reason
-	case progress.nonCanaryFailed && g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll()):
+	case !patient && progress.nonCanaryFailed && g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll()):
 		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:
 		d.due = earlier(d.due, due)

@@ -260,6 +260,8 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 			g.inFlight++
 		case g.mayFallBack(d, s):
 			to = g.stable
+		case g.spec.group.Pod != nil && !g.waits: // the rollout may never end, so the slot cannot wait for it
+			g.inFlight++
 		default:
 			g.leave(d, s)
 			return
@@ -298,7 +300,7 @@ func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 // reschedule makes r the replacement of a failed allocation, and reports whether the policy allows that now.
 func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool {
 	delay, ok := rescheduleDelay(r.spec.group.ReschedulePolicy, failed)
-	if !ok {
+	if !ok || r.spec.group.Pod != nil && d.snap.WasLastAttempt(failed) {
 		g.finished++
 		g.givenUp++
 		return false

@@ -197,6 +197,8 @@ func (c RolloutChange) needsLevel4() bool {
 	return c.Rollout.Proven
 }
 
+func (c RolloutChange) needsLevel6() bool { return c.Rollout != nil && c.Rollout.Overdue }
+
 // setRollout applies a change and reports whether it did. It rejects the change if the job or its rollout was modified
 // after the plan was computed.
 func (t *tx) setRollout(c *RolloutChange) bool {

@@ -441,7 +441,7 @@ func (j *Job) ClearClusterFields() {
 	j.restoreDeclaredCounts()
 	j.Scaled = nil
 	j.Replaces, j.ReplacedBy = nil, nil
-	j.Defaults, j.PodVariables = 0, nil
+	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
 	j.Origin = nil
 }
 

@@ -63,6 +63,8 @@ func (s *Snapshot) WantsSlot(j *Job, a *Alloc) bool {
 	switch {
 	case g == nil || j.Stop:
 		return false
+	case g.Count == 0 && j.IsBatchPod(g.Name): // a suspended Job keeps its results
+		return a.TerminalClient() && !a.TerminalDesired()
 	case !OnEveryNode(j.Type):
 		return a.Index < s.slotCount(j, g)
 	}

@@ -33,7 +33,8 @@ func (c ApplyPlan) info() commandInfo {
 	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, needsLevel2),
 		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, needsLevel3),
 		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4),
-		slices.ContainsFunc(c.Records, needsLevel5), len(c.Preparations) > 0)
+		slices.ContainsFunc(c.Records, needsLevel5),
+		len(c.Preparations) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel6))
 	return commandInfo{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 

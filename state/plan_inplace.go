@@ -39,7 +39,7 @@ func (t *tx) updatesInPlace(from, to *Job, group string) bool {
 	}
 
 	before, after := from.Group(group), to.Group(group)
-	changesPod := after.Pod != nil && !sameJSON(before.Pod, after.Pod)
+	changesPod := after.Pod != nil && !(sameJSON(before.Pod, after.Pod) && sameJSON(before.Volumes, after.Volumes))
 	return changesPod || !slices.Equal(before.AllowFrom(), after.AllowFrom()) || !SameWatch(from, to, group) ||
 		t.changesClientStop(from, to, group)
 }
