@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -101,6 +102,14 @@ func (m *versionMonitor) awaitsRollback() bool {
 	return m.revertReason != "" && slices.ContainsFunc(m.allocs, func(x api.AllocListItem) bool {
 		return shouldRun(x) && !m.runsVersion(x) && !o.onUntargetedNode(x)
 	})
+}
+
+// followRenewal switches to the next version if that differs only in the values of variables.
+func (m *versionMonitor) followRenewal() {
+	if m.job.Version == m.version+1 && m.job.Cause == cause.VariablesChanged {
+		_ = m.printf("Registered version %d: %s.\n", m.job.Version, m.job.Reason)
+		m.version = m.job.Version
+	}
 }
 
 // detectAutoRevert reports whether the monitored version failed and the leader reverted it. If so, it prints the

@@ -60,6 +60,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		if m.createIndex = cmp.Or(m.createIndex, m.job.CreateIndex); m.createIndex != m.job.CreateIndex {
 			return m.finishSuperseded()
 		}
+		m.followRenewal()
 		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) {
 			return m.finishSuperseded()
 		}
