@@ -9,9 +9,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// metaPortName is the key in a service block's meta that names its port in SRV queries, instead of the port's label.
-const metaPortName = "port_name"
-
 // lookupKubernetes resolves the names that end in NAMESPACE.svc or NAMESPACE.svc.cluster.local. It finds all names
 // below a known service, so that no client caches another resolver's denial of a member that is about to start.
 func (z *Zone) lookupKubernetes(name, client string) (target, bool) {
@@ -26,13 +23,16 @@ func (z *Zone) lookupKubernetes(name, client string) (target, bool) {
 }
 
 func (z *Zone) findKubernetes(name, namespace string) (target, bool) {
+	prefix, service := cutLastLabel(name)
+	s := z.service(service, namespace)
+	if isOfPods(s) {
+		return z.findOfPods(s, prefix), true
+	}
+
 	if t, found := z.find(name, namespace); found {
 		t.kubernetes = true
 		return t, true
 	}
-
-	_, service := cutLastLabel(name)
-	s := z.service(service, namespace)
 	return members(s, nil), s != nil
 }
 
@@ -55,11 +55,11 @@ func members(s *state.NetService, pods []state.Endpoint) target {
 	return target{service: s, pods: pods}
 }
 
-// findMember resolves HOSTNAME.SERVICE for a headless service.
+// findMember resolves HOSTNAME.SERVICE for a headless service or a service of pods.
 func (z *Zone) findMember(name, namespace string) (target, bool) {
 	host, service := cutLastLabel(name)
 	s := z.service(service, namespace)
-	if host == "" || !isHeadless(s) {
+	if host == "" || !isHeadless(s) && !isOfPods(s) {
 		return target{}, false
 	}
 
@@ -68,7 +68,7 @@ func (z *Zone) findMember(name, namespace string) (target, bool) {
 	return members(s, pods), len(pods) > 0 || slices.ContainsFunc(s.Catalog.Unready, named)
 }
 
-// findPort resolves _PORT._tcp.SERVICE and _PORT._udp.SERVICE. Every port of a service accepts both protocols.
+// findPort resolves _PORT._tcp.SERVICE and _PORT._udp.SERVICE. Only the services of pods tell the protocols apart.
 func (z *Zone) findPort(name, namespace string) (target, bool) {
 	port, rest, _ := strings.Cut(name, ".")
 	protocol, service, _ := strings.Cut(rest, ".")
@@ -78,9 +78,13 @@ func (z *Zone) findPort(name, namespace string) (target, bool) {
 		return target{}, false
 	}
 
+	if isOfPods(s) {
+		return z.findOfPods(s, "_"+port+"."+protocol), true
+	}
+
 	pods := selectEndpoints(s, func(e state.Endpoint) bool {
 		d := detailsOf(s, e)
-		return e.Port != 0 && strings.EqualFold(cmp.Or(d.Meta[metaPortName], d.PortLabel), port)
+		return e.Port != 0 && strings.EqualFold(cmp.Or(d.Meta[state.MetaPortName], d.PortLabel), port)
 	})
 	narrowed := *s
 	narrowed.Endpoints = pods
@@ -120,7 +124,7 @@ func detailsOf(s *state.NetService, e state.Endpoint) state.InstanceDetails {
 // members' full host names, because they look for themselves in SRV records.
 func (t target) host() string {
 	domain := Domain
-	if t.kubernetes || isHeadless(t.service) {
+	if t.kubernetes || isHeadless(t.service) || isOfPods(t.service) {
 		domain = state.KubernetesDomain
 	}
 	return t.service.Name + "." + t.service.Namespace + "." + domain + "."

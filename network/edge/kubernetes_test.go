@@ -11,7 +11,8 @@ import (
 
 func TestKubernetesNames(t *testing.T) {
 	details := []state.InstanceDetails{
-		{PortLabel: "5432", Meta: map[string]string{metaPortName: "sql"}, InSubdomain: true}, {PortLabel: "admin"},
+		{PortLabel: "5432", Meta: map[string]string{state.MetaPortName: "sql"}, InSubdomain: true},
+		{PortLabel: "admin"},
 	}
 	pods := []state.Endpoint{
 		{Hostname: "db-0", Node: 1, Slot: 20, Listen: 80, Port: 5432},
@@ -60,7 +61,7 @@ func TestKubernetesNames(t *testing.T) {
 		"A db-0.peers":                   "forwarded",
 		"A other.prod.svc.cluster.local": "forwarded",
 		"A peers.default.svc":            "forwarded",
-		"A svc.cluster.local":            "forwarded",
+		"A svc.cluster.local":            "NOERROR",
 		"A db-0.api.prod.svc":            "NXDOMAIN",
 		"A db-9.peers.prod.svc":          "NXDOMAIN",
 		"SRV _other._tcp.peers.prod.svc": "NXDOMAIN",

@@ -131,7 +131,15 @@ func (s *server) respond(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 	if a, found := snap.agent.answer(q); found {
 		return reply(r, a)
 	}
+	return s.forward(r, snap, from, tcp)
+}
+
+// forward answers a query through the machine's resolvers.
+func (s *server) forward(r *dns.Msg, snap *snapshot, from netip.Addr, tcp bool) *dns.Msg {
 	m, err := s.upstream.forward(r, client{from, snap.pods[from]}, tcp)
+	if snap.zone != nil && isUnclaimed(r.Question[0].Name, m) {
+		return reply(r, Answer{Rcode: dns.RcodeNameError})
+	}
 	if err != nil {
 		return errorResponse(r, dns.RcodeServerFailure, err.Error())
 	}
@@ -143,8 +151,9 @@ func reply(r *dns.Msg, a Answer) *dns.Msg {
 	m := new(dns.Msg).SetRcode(r, a.Rcode)
 	m.Authoritative, m.RecursionAvailable = true, true
 	m.Answer, m.Extra = a.Records, a.Extra
-	// Many clients use only the first record.
-	rand.Shuffle(len(m.Answer), func(i, j int) { m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i] })
+	if r.Question[0].Qtype != dns.TypePTR { // many clients use only the first record
+		rand.Shuffle(len(m.Answer), func(i, j int) { m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i] })
+	}
 	if len(a.Records) == 0 {
 		m.Ns = []dns.RR{negativeSOA()}
 	}

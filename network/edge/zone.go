@@ -120,6 +120,9 @@ func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative
 	if t, found := z.lookup(name, namespace); found {
 		return z.records(q, t), true
 	}
+	if a, found := z.answerClusterLocal(q, name, namespace); found {
+		return a, true
+	}
 	inner, authoritative := cutDomain(name)
 	if !authoritative {
 		return Answer{Rcode: dns.RcodeNameError}, false
@@ -268,6 +271,9 @@ func (z *Zone) records(q dns.Question, t target) Answer {
 	case dns.TypeA, dns.TypeAAAA, dns.TypeANY:
 		return Answer{Records: z.addresses(q.Name, q.Qtype, t)}
 	case dns.TypeSRV:
+		if isOfPods(t.service) {
+			return withEqualShares(z.srvRecords(q.Name, t))
+		}
 		return z.srvRecords(q.Name, t)
 	}
 	return Answer{}
@@ -310,6 +316,9 @@ func (z *Zone) srvRecords(name string, t target) (a Answer) {
 		for _, e := range t.service.Endpoints {
 			addPort(e.Listen)
 		}
+		for _, p := range cmp.Or(t.service.Catalog, &state.NetCatalog{}).Ports {
+			addPort(p.Listen)
+		}
 		for _, f := range z.table.Regions.FailoversOf(t.service.Key()) {
 			if len(f.Regions) > 0 && !t.onePort {
 				addPort(f.Port)
@@ -325,7 +334,7 @@ func (z *Zone) srvRecords(name string, t target) (a Answer) {
 		addr := z.addr(e)
 		if at := netip.AddrPortFrom(addr, uint16(e.Port)); at.IsValid() && !seen[at] {
 			seen[at] = true
-			add(cmp.Or(e.Hostname, addrToLabel(addr))+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
+			add(z.endpointName(e)+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
 		}
 	}
 	return a
@@ -345,9 +354,28 @@ func (z *Zone) addr(e state.Endpoint) netip.Addr {
 
 // reverseLookup answers a PTR query for an address in the range. Programs that log or check their clients' names would
 // otherwise wait for the machine's resolvers.
-func (z *Zone) reverseLookup(q dns.Question, addr netip.Addr) Answer {
+func (z *Zone) reverseLookup(q dns.Question, addr netip.Addr) (a Answer) {
+	names := append(z.reverseNames(addr), z.reverseNamesOfPods(addr)...)
+	if len(names) == 0 {
+		return Answer{Rcode: dns.RcodeNameError}
+	}
+
+	if q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY {
+		for _, name := range names {
+			a.Records = append(a.Records, &dns.PTR{Hdr: header(q.Name, dns.TypePTR, podTTL), Ptr: name})
+		}
+	}
+	return a
+}
+
+// reverseNames returns at most one name for an address. It ignores the services of pods.
+func (z *Zone) reverseNames(addr netip.Addr) []string {
 	for i := range z.table.Services {
 		s := &z.table.Services[i]
+		if isOfPods(s) {
+			continue
+		}
+
 		name := s.Name + "." + s.Namespace + "." + Domain + "."
 		if z.serviceAddr(s) != addr {
 			owns := func(e state.Endpoint) bool { return e.Slot > 0 && z.addr(e) == addr }
@@ -361,12 +389,9 @@ func (z *Zone) reverseLookup(q dns.Question, addr netip.Addr) Answer {
 			}
 			name = cmp.Or(z.fullHostname(addr), strconv.Itoa(pods[j].Index)+"."+name)
 		}
-		if q.Qtype != dns.TypePTR && q.Qtype != dns.TypeANY {
-			return Answer{}
-		}
-		return Answer{Records: []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR, podTTL), Ptr: name}}}
+		return []string{name}
 	}
-	return Answer{Rcode: dns.RcodeNameError}
+	return nil
 }
 
 // parseReverseName parses a name such as 1.2.64.10.in-addr.arpa.
