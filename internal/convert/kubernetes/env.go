@@ -74,6 +74,7 @@ func (t *task) addServiceVariables() {
 		for _, m := range serviceVariable.FindAllStringSubmatch(s, -1) {
 			if value := t.serviceValue(m[1], m[2], m[3]); value != "" {
 				t.env[m[0]] = literal(value)
+				t.note(t.ct.position, "uses "+shorten(m[0])+", so a change of its value replaces long-running pods")
 			}
 		}
 	}

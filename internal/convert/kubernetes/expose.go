@@ -173,8 +173,15 @@ func (e *exposure) needsStaticPort() bool {
 	})
 }
 
-func (e *exposure) addStaticPort(hostIP string) {
+func (c *converter) addStaticPort(e *exposure, hostIP string) {
+	c.note(e.position, "becomes a static port, so adding, changing or removing it replaces the pods")
+
 	for _, b := range e.service.blocksOf(e.Port) {
+		if b.index != nil && !c.widen(e.position, b.workload, podSet{exceptions: []int{*b.index}}, "") {
+			c.fail(e.position, "a published UDP or DNS port cannot be limited to one pod of "+b.workload.String(),
+				"select the whole workload, or use the type ClusterIP")
+		}
+
 		port := containerPort{position: e.position, ContainerPort: b.target, HostPort: e.number, HostIP: hostIP}
 		b.workload.staticPorts = append(b.workload.staticPorts, port)
 	}
@@ -187,7 +194,7 @@ func (e *exposure) routerName() string {
 func (c *converter) expose(e *exposure) {
 	if e.needsStaticPort() {
 		c.checkPrivateTCP(e)
-		e.addStaticPort("")
+		c.addStaticPort(e, "")
 		return
 	}
 
@@ -274,7 +281,7 @@ func (c *converter) exposeRestricted(e *exposure) {
 	}
 
 	if e.number == dnsPort {
-		e.addStaticPort(privateNetwork)
+		c.addStaticPort(e, privateNetwork)
 		c.note(e.position, "port 53 of a private load balancer needs nodes with a host_network named "+privateNetwork)
 		return
 	}

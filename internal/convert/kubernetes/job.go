@@ -86,7 +86,7 @@ func (c *converter) writeGroup(w *workload, b *hclgen.Body) {
 	c.writeNetwork(w, b.Block("network"))
 	w.writeVolumes(b)
 	for _, s := range w.services {
-		s.write(b.Block("service"))
+		c.writeService(s, b.Block("service"))
 	}
 
 	for i, ct := range w.containers() {
@@ -187,17 +187,12 @@ func (w *workload) addHostPorts() {
 }
 
 func (c *converter) writeNetwork(w *workload, b *hclgen.Body) {
-	subdomain := w.pod.Subdomain
-	if w.stateful != nil {
-		subdomain = w.stateful.ServiceName
-	}
-
 	if w.pod.HostNetwork {
 		b.Set("mode", state.NetworkHost)
 	} else {
 		b.Set("mode", state.NetworkBridge)
 		b.Set("hostname", c.value(w.pod.position, w.hostname()))
-		b.SetNonEmpty("subdomain", string(subdomain))
+		b.SetNonEmpty("subdomain", string(w.subdomain()))
 		b.SetNonEmpty("allow_from", w.allowFrom)
 	}
 

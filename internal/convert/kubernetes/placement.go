@@ -134,6 +134,9 @@ func (c *converter) selects(w *workload, term podAffinityTerm) (self, others boo
 	inOwnNamespace := len(term.Namespaces) == 0 || slices.Contains(term.Namespaces, w.namespace)
 
 	self = inOwnNamespace && slices.Contains(matched, w)
+	if self && c.podsOf(w, term.LabelSelector).isPartial() {
+		c.note(term.position, "keeps all pods of the workload apart, although it selects only some")
+	}
 	return self, !self || len(matched) > 1 || len(term.Namespaces) > 1
 }
 

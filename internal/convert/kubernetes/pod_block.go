@@ -15,6 +15,7 @@ func (c *converter) writePod(w *workload, group *hclgen.Body) {
 
 	b := group.Block("pod")
 	b.SetNonEmpty("template_hash", w.templateHash)
+	c.writeEndpoint(w, b)
 }
 
 // noteLevel says what differs on a cluster that cannot store the pod block.

@@ -17,7 +17,8 @@ var ingressController = regexp.MustCompile(`^(ingress|(rke2-)?ingress-nginx|(ngi
 
 // admission is the union of the rules that apply to a workload.
 type admission struct {
-	clients map[*workload]bool
+	selectors []*labelSelector    // of its policies
+	clients   map[*workload][]int // see client.index
 
 	open       []networkPolicyIngressRule // those that admit every pod
 	restricted []networkPolicyIngressRule // those that admit some pods, other than the workload's own
@@ -43,7 +44,8 @@ func (c *converter) attachPolicies() {
 		}
 
 		for _, w := range workloads {
-			c.admissions[w] = cmp.Or(c.admissions[w], &admission{clients: map[*workload]bool{}})
+			c.admissions[w] = cmp.Or(c.admissions[w], &admission{clients: map[*workload][]int{}})
+			c.admissions[w].selectors = append(c.admissions[w].selectors, &policy.PodSelector)
 		}
 		for _, rule := range policy.Ingress {
 			c.admit(rule, workloads)
@@ -52,6 +54,7 @@ func (c *converter) attachPolicies() {
 
 	for _, w := range c.workloads {
 		if a := c.admissions[w]; a != nil {
+			c.checkProtectedPods(w, a.selectors)
 			c.applyAdmission(w, a)
 			c.checkHostPorts(w, a)
 		}
@@ -83,8 +86,8 @@ func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload) 
 	}
 	for _, w := range workloads {
 		a := c.admissions[w]
-		for _, client := range clients {
-			a.clients[client] = true
+		for _, from := range clients {
+			a.clients[from.workload] = append(a.clients[from.workload], from.index)
 		}
 
 		if isExternal {
@@ -95,14 +98,14 @@ func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload) 
 		}
 		if isOpen {
 			a.open = append(a.open, rule)
-		} else if hasOutsiders || !slices.Contains(clients, w) {
+		} else if hasOutsiders || !slices.Contains(clients, client{w, allPods}) {
 			a.restricted = append(a.restricted, rule)
 		}
 	}
 }
 
-// clientsOf returns the workloads that a rule admits, and whether it names an ingress controller or other absent pods.
-func (c *converter) clientsOf(rule networkPolicyIngressRule, isOpen bool) (clients []*workload, ingress, absent bool) {
+// clientsOf returns the clients that a rule admits, and whether it names an ingress controller or other absent pods.
+func (c *converter) clientsOf(rule networkPolicyIngressRule, isOpen bool) (clients []client, ingress, absent bool) {
 	for _, peer := range rule.From {
 		matched := c.peers(peer)
 		clients = append(clients, matched...)
@@ -146,8 +149,8 @@ func (c *converter) checkHostPorts(w *workload, a *admission) {
 }
 
 func (p networkPolicyPeer) matchesAll() bool {
-	allPods := p.PodSelector == nil || p.PodSelector.matchesAll()
-	return allPods && p.NamespaceSelector != nil && p.NamespaceSelector.matchesAll()
+	anyPod := p.PodSelector == nil || p.PodSelector.matchesAll()
+	return anyPod && p.NamespaceSelector != nil && p.NamespaceSelector.matchesAll()
 }
 
 func (p networkPolicyPeer) isIngressController() bool {
@@ -164,10 +167,13 @@ func (p networkPolicyPeer) isIngressController() bool {
 	return p.NamespaceSelector != nil && slices.ContainsFunc(values, ingressController.MatchString)
 }
 
-// peers returns the workloads that a peer selects.
-func (c *converter) peers(p networkPolicyPeer) (all []*workload) {
+// peers returns the clients that a peer selects.
+func (c *converter) peers(p networkPolicyPeer) (all []client) {
 	if p.NamespaceSelector == nil {
-		return c.selected(p.object.namespace, p.PodSelector)
+		for _, w := range c.selected(p.object.namespace, p.PodSelector) {
+			all = append(all, c.clientsIn(w, p.PodSelector)...)
+		}
+		return all
 	}
 
 	pods := cmp.Or(p.PodSelector, &labelSelector{})
@@ -181,8 +187,8 @@ func (c *converter) peers(p networkPolicyPeer) (all []*workload) {
 		if !c.spend(p.position, 4*(len(labels)+p.NamespaceSelector.size()+pods.size())) {
 			return nil
 		}
-		if p.NamespaceSelector.matches(labels) && pods.matches(w.podMeta.Labels) {
-			all = append(all, w)
+		if p.NamespaceSelector.matches(labels) {
+			all = append(all, c.clientsIn(w, pods)...)
 		}
 	}
 	return all
@@ -202,15 +208,12 @@ func (c *converter) applyAdmission(w *workload, a *admission) {
 		w.allowFrom = []string{allowIngress}
 	}
 	for _, client := range c.workloads {
-		if !a.clients[client] {
-			continue
+		for _, name := range c.identities(client, a.clients[client]) {
+			if client.namespace != w.namespace || name == allowIngress || name == allowNone {
+				name = client.namespace + "/" + name
+			}
+			w.allowFrom = append(w.allowFrom, name)
 		}
-
-		name := c.identity(client)
-		if client.namespace != w.namespace || name == allowIngress || name == allowNone {
-			name = client.namespace + "/" + name
-		}
-		w.allowFrom = append(w.allowFrom, name)
 	}
 
 	if w.allowFrom == nil {
@@ -244,10 +247,22 @@ func (p networkPolicyPort) String() string {
 	return fmt.Sprintf("%s-%d/%s", p.Port, p.EndPort, cmp.Or(p.Protocol, "TCP"))
 }
 
+// identities returns the services by which allow_from names some pods of a workload.
+func (c *converter) identities(w *workload, indexes []int) (names []string) {
+	if slices.Contains(indexes, allPods) {
+		return []string{c.identity(w)}
+	}
+
+	for _, index := range indexes {
+		names = append(names, c.podIdentity(w, index))
+	}
+	return unique(names)
+}
+
 // identity returns the name of a service that only the workload provides, and adds one if there is none.
 func (c *converter) identity(w *workload) string {
 	for _, s := range w.services {
-		if !slices.ContainsFunc(s.spec.blocks, func(b *serviceBlock) bool { return b.workload != w }) {
+		if s.index == nil && !slices.ContainsFunc(s.spec.blocks, func(b *serviceBlock) bool { return b.workload != w }) {
 			return s.name
 		}
 	}

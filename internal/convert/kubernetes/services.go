@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/state"
 )
 
 // serviceBlock is one port of a Service in one workload.
@@ -17,6 +18,7 @@ type serviceBlock struct {
 	workload *workload
 	port     servicePort
 	target   portNumber
+	index    *int // of the only pod that it selects
 
 	tags    []string
 	ingress *hclgen.Body
@@ -26,6 +28,10 @@ func (s *serviceSpec) isHeadless() bool {
 	return s.ClusterIP == "None" || slices.Contains(s.ClusterIPs, "None")
 }
 
+func (s *serviceSpec) selector() *labelSelector {
+	return &labelSelector{position: s.field("selector"), MatchLabels: s.Selector}
+}
+
 // blocksOf returns the blocks of one port.
 func (s *serviceSpec) blocksOf(port portNumber) []*serviceBlock {
 	return slices.DeleteFunc(slices.Clone(s.blocks), func(b *serviceBlock) bool { return b.port.Port != port })
@@ -33,7 +39,7 @@ func (s *serviceSpec) blocksOf(port portNumber) []*serviceBlock {
 
 func (c *converter) attachServices() {
 	for o, s := range each[serviceSpec](c, "Service") {
-		selector := &labelSelector{position: s.field("selector"), MatchLabels: s.Selector}
+		selector := s.selector()
 		workloads := c.selected(o.namespace, selector)
 
 		switch {
@@ -44,7 +50,7 @@ func (c *converter) attachServices() {
 			c.fail(selector.position, "a Service without a selector is not supported",
 				"use the backend's address in the clients, and "+o.skipHint())
 		case len(workloads) == 0:
-			c.fail(selector.position, "selects no whole workload in the input"+c.namespaceHint(o),
+			c.fail(selector.position, "selects no workload in the input"+c.namespaceHint(o),
 				"add the workload or correct the labels, or "+o.skipHint())
 		case len(s.Ports) == 0 && !s.isHeadless():
 			c.fail(s.field("ports"), "is required", "list the ports, or set clusterIP: None")
@@ -77,6 +83,11 @@ func (c *converter) attachService(s *serviceSpec, workloads []*workload) {
 		blocks := c.portBlocks(s, w)
 		if len(blocks) == 0 && s.isHeadless() {
 			blocks = []*serviceBlock{{name: s.object.name, spec: s, workload: w}}
+		}
+
+		index := c.serviceIndex(s, w)
+		for _, b := range blocks {
+			b.index = index
 		}
 		w.services, s.blocks = append(w.services, blocks...), append(s.blocks, blocks...)
 	}
@@ -113,7 +124,7 @@ func (c *converter) portBlocks(s *serviceSpec, w *workload) (blocks []*serviceBl
 	return blocks
 }
 
-func (s *serviceBlock) write(b *hclgen.Body) {
+func (c *converter) writeService(s *serviceBlock, b *hclgen.Body) {
 	b.Set("name", s.name)
 	if s.target != 0 {
 		b.Set("port", strconv.Itoa(int(s.target)))
@@ -125,8 +136,11 @@ func (s *serviceBlock) write(b *hclgen.Body) {
 	b.SetNonEmpty("sticky", s.spec.SessionAffinity == "ClientIP")
 	b.SetNonEmpty("tags", s.tags)
 
-	if s.spec.isHeadless() {
-		b.OptionalBlock("meta").SetNonEmpty("port_name", string(s.port.Name))
+	if c.hasPodBlock() {
+		s.writeSelector(b.OptionalBlock("selector"))
+		s.writeSRVNames(b.OptionalBlock("meta"))
+	} else if s.spec.isHeadless() {
+		b.OptionalBlock("meta").SetNonEmpty(state.MetaPortName, string(s.port.Name))
 	}
 	if s.ingress != nil {
 		b.Block("ingress").Append(s.ingress)

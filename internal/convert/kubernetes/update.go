@@ -100,6 +100,12 @@ func (c *converter) attachBudgets() {
 				continue
 			}
 
+			if c.podsOf(w, budget.Selector).isPartial() {
+				c.note(o.root, "selects only some pods, so a drain moves one allocation of "+w.String()+" at a time")
+				w.disruptions = 1
+				continue
+			}
+
 			allowed := w.count - budget.MinAvailable.of(w.count, math.Ceil)
 			if budget.MaxUnavailable != "" {
 				allowed = min(w.count, budget.MaxUnavailable.of(w.count, math.Ceil))

@@ -186,10 +186,14 @@ func (w *workload) podName() text {
 }
 
 func (w *workload) hostname() text {
-	switch {
-	case w.pod.HostNetwork:
+	if w.pod.HostNetwork {
 		return variable("attr.unique.hostname")
-	case w.pod.Hostname != "" && w.stateful == nil:
+	}
+	return w.ownHostname()
+}
+
+func (w *workload) ownHostname() text {
+	if w.pod.Hostname != "" && w.stateful == nil {
 		return literal(string(w.pod.Hostname))
 	}
 	return w.podName()
@@ -203,14 +207,14 @@ func dnsLabel(name string, limit int) string {
 	return strings.Trim(label[:min(len(label), limit)], "-")
 }
 
-// selected returns the workloads of a namespace whose pods a selector matches. A nil selector matches none.
+// selected returns the workloads of a namespace of which a selector matches any pod. A nil selector matches none.
 func (c *converter) selected(namespace string, s *labelSelector) (all []*workload) {
 	if s == nil || !c.spend(s.position, len(c.workloads)*s.size()) {
 		return nil
 	}
 
 	for _, w := range c.workloads {
-		if w.namespace == namespace && s.matches(w.podMeta.Labels) {
+		if w.namespace == namespace && !c.podsOf(w, s).isEmpty() {
 			all = append(all, w)
 		}
 	}
