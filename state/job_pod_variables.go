@@ -91,6 +91,11 @@ func (t *tx) podVariables(old, j *Job) map[string][]PodVariable {
 // adopts determines PodVariable.Adopted for the version that follows old.
 func (t *tx) adopts(old *Job, group string, v PodVariable) bool {
 	if g := old.Group(group); g != nil && g.Pod == nil {
+		for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
+			if a.TaskGroup == group && a.IsToRun() && a.hasReadBefore(v.Path, v.Index) {
+				return false
+			}
+		}
 		return v.Index < t.index
 	}
 
@@ -159,14 +164,19 @@ func (s *Snapshot) stalePodVariables(a *Alloc) (paths []string) {
 		index := s.Variable(j.Namespace, used.Path).lastChange(used.Keys)
 		stale := index != used.Index
 		if RunsToEnd(j.Type) {
-			older := func(r VariableDependency) bool { return r.Path == used.Path && r.Index < index }
-			stale = a.TaskStates.any(func(t *TaskState) bool { return slices.ContainsFunc(t.Variables, older) })
+			stale = a.hasReadBefore(used.Path, index)
 		}
 		if stale {
 			paths = append(paths, used.Path)
 		}
 	}
 	return paths
+}
+
+// hasReadBefore reports whether a running task has a version of a variable from before a Raft index.
+func (a *Alloc) hasReadBefore(path string, index uint64) bool {
+	older := func(r VariableDependency) bool { return r.Path == path && r.Index < index }
+	return a.TaskStates.any(func(t *TaskState) bool { return slices.ContainsFunc(t.Variables, older) })
 }
 
 // keepsVariable reports whether changes of a variable are not delivered to an allocation of the given version. That
