@@ -146,7 +146,9 @@ func (c *Calendar) update(key state.JobKey, j *state.Job, date int64) {
 		}
 		t = parsedSchedule{source: j.Periodic, schedule: schedule}
 	}
-	next := t.schedule.Next(time.Unix(launchedUntil(j, date), 0))
+	until := launchedUntil(j, date)
+	t.schedule.CountFrom(until)
+	next := t.schedule.Next(time.Unix(until, 0))
 	if next.IsZero() {
 		return
 	}

@@ -20,6 +20,9 @@ func (g *TaskGroup) DockerFeature() string {
 		if name := g.Tasks[i].dockerOption(); name != "" {
 			return name
 		}
+		if name := g.Tasks[i].templateFeature(); name != "" {
+			return name
+		}
 		for _, m := range g.Tasks[i].VolumeMounts {
 			if m.CopyFromImage != nil {
 				return "volume_mount.copy_from_image"

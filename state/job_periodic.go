@@ -108,8 +108,17 @@ func DispatchID(parent, prefix string, at int64, unique string) string {
 	return fmt.Sprintf("%s%s%s%d-%s", parent, dispatchInfix, prefix, at, unique)
 }
 
+// isInterval reports whether the schedule has the form "@every 90m", which counts from Runs.Until. From level 6 on.
+func (p *Periodic) isInterval() bool {
+	return p != nil && strings.HasPrefix(p.Spec, cron.IntervalPrefix)
+}
+
 // Schedule parses the cron expressions.
 func (p *Periodic) Schedule() (*cron.Schedule, error) {
+	if p.isInterval() {
+		return cron.ParseInterval(p.Spec, p.TimeZone)
+	}
+
 	specs := p.Specs
 	if p.Spec != "" {
 		specs = append([]string{p.Spec}, specs...)
@@ -126,6 +135,12 @@ func (j *Job) Next(after time.Time, n int) []time.Time {
 	if err != nil {
 		return nil
 	}
+
+	s.CountFrom(after.Unix())
+	if j.Runs != nil {
+		s.CountFrom(j.Runs.Until)
+	}
+
 	var out []time.Time
 	for at := s.Next(after); len(out) < n && !at.IsZero(); at = s.Next(at) {
 		out = append(out, at)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -57,9 +58,25 @@ type TemplateQuiescence struct {
 }
 
 const (
-	maxTemplates = 100
-	maxPerms     = 0o7777
+	maxTemplates       = 5000
+	maxTemplatesLevel5 = 100
+	maxPerms           = 0o7777
 )
+
+// templateFeature is the part of DockerFeature that large ConfigMaps need.
+func (t *Task) templateFeature() string {
+	isCompressed := func(t Template) bool {
+		return strings.HasPrefix(t.EmbeddedTmpl, "{{ droverGunzip ") && (t.LeftDelim == "" || t.LeftDelim == "{{")
+	}
+
+	switch {
+	case len(t.Templates) > maxTemplatesLevel5:
+		return fmt.Sprintf("more than %d templates", maxTemplatesLevel5)
+	case slices.ContainsFunc(t.Templates, isCompressed):
+		return "a compressed template"
+	}
+	return ""
+}
 
 // taskDirs maps environment variable names, without their prefix, to the task directories that they point to.
 func taskDirs() map[string]string {

@@ -60,7 +60,8 @@ func (j *Job) needsLevel5() bool {
 }
 
 func (j *Job) needsLevel6() bool {
-	return j != nil && (j.Origin != nil || hasOrder(j.DependsOn) || slices.ContainsFunc(j.TaskGroups, groupNeedsLevel6))
+	return j != nil && (j.Origin != nil || hasOrder(j.DependsOn) || j.Periodic.isInterval() ||
+		slices.ContainsFunc(j.TaskGroups, groupNeedsLevel6))
 }
 
 func groupNeedsLevel6(g TaskGroup) bool {

@@ -17,6 +17,8 @@ import (
 type Schedule struct {
 	exprs []expression
 	zone  *time.Location
+
+	interval, origin int64 // in seconds, instead of exprs; see ParseInterval
 }
 
 type expression struct {
@@ -120,6 +122,10 @@ func fieldValue(word string) int {
 
 // Next returns the first scheduled time that is later than after, or the zero time if there is none.
 func (s *Schedule) Next(after time.Time) time.Time {
+	if s.interval > 0 {
+		return s.nextInterval(after)
+	}
+
 	after = after.Truncate(time.Second).In(s.zone)
 	var next time.Time
 	for _, e := range s.exprs {
