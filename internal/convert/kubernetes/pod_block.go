@@ -26,6 +26,7 @@ func (c *converter) noteLevel() {
 
 	c.notes.Add("cluster", "is below feature level 6, so a slow rollout is rolled back, a changed annotation replaces "+
 		"no pod, a changed ConfigMap repeats a Job, a changed Secret restarts containers in place, containers do not "+
-		"share IPC, and fsGroup does not apply to Secrets and ConfigMaps; finish `drover upgrade`, then apply the "+
+		"share IPC, and fsGroup does not apply to Secrets and ConfigMaps; Services have fewer DNS names, and "+
+		"their edits wait for a rollout; finish `drover upgrade`, then apply the "+
 		"same manifests again")
 }
