@@ -38,6 +38,9 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 		if reason := w.advance(d, &w.groupProgress, done); reason != "" && next.Status == state.RolloutRunning {
 			next.Status, next.Overdue = state.RolloutFailed, d.outlastsDeadline()
 			next.Description = fmt.Sprintf("group %q: %s", w.spec.group.Name, reason)
+			if next.Overdue {
+				next.Description += "; the rollout continues"
+			}
 		}
 	}
 	switch {

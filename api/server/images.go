@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/backup/imagebackup"
 	"github.com/drover-io/drover/internal/imageprune"
 	"github.com/drover-io/drover/state"
@@ -165,7 +166,11 @@ func pinImages(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePi
 	if err := checkPinMode(mode); err != nil || mode == api.PinOff {
 		return nil, err
 	}
-	pins := api.PinImages(job, func(image string, _ *state.Task) (string, bool) {
+	pins := api.PinImages(job, func(image string, t *state.Task) (string, bool) {
+		if digest, keeps := pinning.PodDigest(snap, job, t); keeps {
+			return digest, snap.Image(digest) != nil
+		}
+
 		ref, err := state.ParseImage(image)
 		if err != nil {
 			return "", false

@@ -32,6 +32,7 @@ func (t *task) podField(ref *objectFieldSelector) text {
 	}
 
 	m := metadataField.FindStringSubmatch(ref.FieldPath)
+	t.noteMetadataUse(ref)
 	switch {
 	case m == nil:
 		t.fail(ref.field("fieldPath"), "is not a field of the downward API", "write a path such as metadata.name")

@@ -33,8 +33,8 @@ func (c *converter) jobFile(w *workload) *hclgen.Body {
 		job.Set("namespace", w.namespace)
 	}
 	setUnless(job, "type", w.jobType, state.JobTypeService)
-	if w.batch != nil {
-		job.SetNonEmpty("keep_for", seconds(w.batch.TTLSecondsAfterFinished))
+	if w.batch != nil && w.batch.TTLSecondsAfterFinished != nil {
+		c.writeTTL(w.batch, job)
 	}
 	if w.cron != nil {
 		writePeriodic(w.cron, job.Block("periodic"))
@@ -44,7 +44,21 @@ func (c *converter) jobFile(w *workload) *hclgen.Body {
 	}
 
 	c.writeGroup(w, job.Block("group", w.name))
+	c.writeChecksum(w, file)
+	c.noteReplacements(w)
 	return file
+}
+
+func (c *converter) writeTTL(spec *jobSpec, job *hclgen.Body) {
+	const shortest, longest = time.Minute, 10 * 365 * 24 * time.Hour
+
+	ttl := seconds(*spec.TTLSecondsAfterFinished)
+	if ttl < shortest {
+		c.note(spec.field("ttlSecondsAfterFinished"), "a finished Job is kept for at least a minute")
+	}
+	if ttl > 0 || c.hasPodBlock() {
+		job.Set("keep_for", min(max(ttl, shortest), longest))
+	}
 }
 
 func writePeriodic(spec *cronJobSpec, b *hclgen.Body) {

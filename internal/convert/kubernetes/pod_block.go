@@ -14,7 +14,8 @@ func (c *converter) writePod(w *workload, group *hclgen.Body) {
 	}
 
 	b := group.Block("pod")
-	b.SetNonEmpty("template_hash", w.templateHash)
+	w.podBlock = b
+	b.Set("template_hash", w.templateHash())
 	c.writeEndpoint(w, b)
 }
 

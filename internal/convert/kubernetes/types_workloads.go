@@ -85,7 +85,7 @@ type jobSpec struct {
 	BackoffLimit            *int
 	BackoffLimitPerIndex    *int
 	ActiveDeadlineSeconds   int
-	TTLSecondsAfterFinished int
+	TTLSecondsAfterFinished *int
 	Suspend                 bool
 }
 

@@ -22,14 +22,27 @@ func (c *converter) writeUpdate(w *workload, b *hclgen.Body) {
 	b.SetNonEmpty("recreate", w.strategy.Type == "Recreate")
 	b.Set("min_healthy_time", seconds(w.minReady))
 	b.Set("immediate_access", true) // routes and policies are separate objects, and do not wait for a rollout
+	c.writeUpdateDeadlines(w, b)
+}
 
-	// Kubernetes has only a progress deadline, so the deadline for health must leave time for the slowest start.
+// writeUpdateDeadlines writes when a slow rollout is reported. Without a pod block it is also rolled back then, so the
+// deadlines leave time for the slowest start.
+func (c *converter) writeUpdateDeadlines(w *workload, b *hclgen.Body) {
 	const defaultHealthy, defaultProgress = 5 * time.Minute, 10 * time.Minute
 	progress := cmp.Or(seconds(w.progressDeadline), defaultProgress)
 	healthy := progress - time.Second
 	if progress == defaultProgress {
 		healthy = max(defaultHealthy, w.startupTime()+seconds(w.minReady)+time.Minute)
 		progress = max(progress, healthy+time.Minute)
+	}
+
+	switch {
+	case !c.hasPodBlock():
+	case w.kind != "Deployment":
+		progress = 0
+	default:
+		progress = max(cmp.Or(seconds(w.progressDeadline), defaultProgress), seconds(w.minReady+2))
+		healthy = min(max(healthy, seconds(w.minReady+1)), progress-time.Second)
 	}
 	setUnless(b, "healthy_deadline", healthy, defaultHealthy)
 	setUnless(b, "progress_deadline", progress, defaultProgress)

@@ -29,7 +29,7 @@ type workload struct {
 	batch    *jobSpec
 	cron     *cronJobSpec
 
-	templateHash string
+	podBlock *hclgen.Body // nil until it is written
 
 	strategy                   updateStrategy
 	minReady, progressDeadline int // seconds

@@ -29,7 +29,7 @@ func (m *versionMonitor) replacesOlderVersion() bool {
 // deploymentOutcome adjusts the observed outcome for the job's deployment. A deployment continues while individual
 // allocations fail, so only its own status finishes monitoring.
 func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
-	if m.awaitsFirstDeployment() && m.job.Rollout.Failed() {
+	if m.failedFirstDeployment() {
 		return outcomeFailed
 	}
 	if !m.replacesOlderVersion() {
@@ -51,6 +51,11 @@ func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
 		return outcomeNeedsPromotion
 	}
 	return outcomeInProgress
+}
+
+// failedFirstDeployment reports whether the deployment has failed, and counts even if it replaces no older version.
+func (m *versionMonitor) failedFirstDeployment() bool {
+	return m.job.Rollout.Failed() && (m.awaitsFirstDeployment() || m.job.Rollout.Overdue)
 }
 
 // detachMessage returns a sentence that describes what continues after monitoring stops.

@@ -26,7 +26,8 @@ func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 
 	g := m.job.Group(p.TaskGroup)
 	deploying := g != nil && g.RollsOut() && m.job.Rollout != nil && m.job.Rollout.Status == state.RolloutRunning
-	leaderFails := deploying && (g.Update.FailFast && !m.job.AutoReverted() || g.Update.ProgressDeadline == 0)
+	impatient := deploying && g.Update.ProgressDeadline == 0 && g.Pod == nil
+	leaderFails := impatient || deploying && g.Update.FailFast && !m.job.AutoReverted()
 	if !p.Status.Failed || leaderFails {
 		return nil
 	}

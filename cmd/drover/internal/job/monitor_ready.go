@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -31,6 +32,9 @@ func waitsForChecks(job *state.Job, g *state.TaskGroup) bool {
 
 // overdue reports whether an allocation with checks has not become ready within its group's healthy_deadline.
 func (m *versionMonitor) overdue(x api.AllocListItem, now time.Time) bool {
+	if m.deploysPods() {
+		return false
+	}
 	if m.untilHealthy && x.Health == state.HealthUnhealthy {
 		return true
 	}
@@ -59,12 +63,18 @@ func (m *versionMonitor) overdue(x api.AllocListItem, now time.Time) bool {
 	return x.Health == state.HealthUnhealthy || deadline > 0 && now.Sub(m.notReadySince[x.ID]) >= deadline
 }
 
+// deploysPods reports whether a deployment of pods is in progress. Only its progress deadline, if any, applies.
+func (m *versionMonitor) deploysPods() bool {
+	isPod := func(g state.TaskGroup) bool { return g.Pod != nil }
+	return m.job.Rollout != nil && !m.job.Rollout.Ended() && slices.ContainsFunc(m.job.TaskGroups, isPod)
+}
+
 // extendTimeout extends the default timeout past the healthy_deadline of every group with health checks.
 func (m *versionMonitor) extendTimeout() {
 	if !m.defaultTimeout || m.deadline.IsZero() {
 		return
 	}
-	if m.outlastsDefaultTimeout() {
+	if m.outlastsDefaultTimeout() || m.deploysPods() {
 		m.deadline = time.Time{}
 		return
 	}

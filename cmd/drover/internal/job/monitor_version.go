@@ -247,7 +247,13 @@ func (m *versionMonitor) willReschedule(ctx context.Context, failed []api.AllocL
 			continue // attempts are unlimited, so waiting might never finish
 		}
 		row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
-		if err != nil || !g.ReschedulePolicy.Exhausted(row.Alloc) {
+		if err != nil {
+			return true
+		}
+
+		own := m.versions[x.JobVersion] // see state.Snapshot.WasLastAttempt
+		wasLast := own != nil && own.IsBatchPod(g.Name) && own.Group(g.Name).ReschedulePolicy.Exhausted(row.Alloc)
+		if !wasLast && !g.ReschedulePolicy.Exhausted(row.Alloc) {
 			return true
 		}
 	}
@@ -306,7 +312,7 @@ func (m *versionMonitor) printCondition() {
 func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {
 	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
 		(t.Overdue == 0 || m.job.Rollout.Failed())
-	failedFirstVersion := m.awaitsFirstDeployment() && m.job.Rollout.Failed()
+	failedFirstVersion := m.failedFirstDeployment()
 	switch {
 	case m.revertReason != "" || deploymentFailed || failedFirstVersion:
 		return m.finishFailedDeployment(ctx, t)

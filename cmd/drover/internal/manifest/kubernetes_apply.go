@@ -1,16 +1,18 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // loadManifests converts the manifests of an apply, and adds their jobs to files.
-func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) error {
+func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs, files *jobFiles) error {
 	if len(in.manifests) == 0 {
 		noSecrets := o.updateSecrets && o.project == nil
 		if len(o.skip) > 0 || noSecrets {
@@ -30,7 +32,7 @@ func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) er
 		}
 	}
 
-	o.converted, err = convertManifests(a, sources, o.skip, 0)
+	o.converted, err = convertManifests(a, sources, o.skip, clusterLevel(ctx, a))
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
 	}
@@ -44,6 +46,20 @@ func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) er
 		files.add(f)
 	}
 	return nil
+}
+
+// clusterLevel returns the level for kubernetes.Input. If the cluster cannot be asked, the next request reports why.
+func clusterLevel(ctx context.Context, a *cli.App) int {
+	c, err := a.Client()
+	if err != nil {
+		return 0
+	}
+
+	info, err := c.AccessInfo(ctx)
+	if err != nil {
+		return 0
+	}
+	return cmp.Or(info.Level, feature.Pods) // older servers omit it
 }
 
 // applyOnlySecrets applies manifests that contain no workloads.

@@ -1,0 +1,78 @@
+package pinning
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// PodDigest returns the digest that a task keeps because the template of its pod is unchanged, so that a tag that has
+// moved replaces no pod and repeats no Job. The digest is "" if the stored job runs the tag without one.
+func PodDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest string, keeps bool) {
+	stored := snap.Job(j.Namespace, j.ID)
+	i := slices.IndexFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		return g.Pod != nil && g.Task(task.Name) == task
+	})
+	if i < 0 || stored == nil || stored.Stop || j.StartsRuns() {
+		return "", false
+	}
+
+	g := &j.TaskGroups[i]
+	before := stored.Group(g.Name)
+	if before == nil || before.Task(task.Name) == nil || !sameTemplate(stored, j, g) {
+		return "", false
+	}
+
+	_, old := imageOf(before.Task(task.Name))
+	_, wanted := imageOf(task)
+	if old.Name != wanted.Name {
+		return "", false
+	}
+
+	// An import is how users supply an image that the pods lack.
+	img := snap.Image(old.Digest)
+	wasRemoved := img != nil && snap.FindImage(old) == nil && !j.IsBatchPod(g.Name)
+	if snap.FindImage(wanted) != nil && (old.Digest == "" || wasRemoved) {
+		return "", false
+	}
+	return old.Digest, true
+}
+
+// sameTemplate reports whether a group of j has the template of the stored job, which may not have a pod block yet.
+func sameTemplate(stored, j *state.Job, g *state.TaskGroup) bool {
+	if before := stored.Group(g.Name); before.Pod != nil {
+		return before.Pod.TemplateHash == g.Pod.TemplateHash
+	}
+	return state.SameWork(withoutDigests(stored, g.Name), withoutDigests(j, g.Name), g.Name)
+}
+
+// withoutDigests returns a job with only one of its groups, whose images are reduced to their tags.
+func withoutDigests(j *state.Job, group string) *state.Job {
+	g := *j.Group(group)
+	g.Tasks = slices.Clone(g.Tasks)
+	for i := range g.Tasks {
+		t := &g.Tasks[i]
+		if _, ref := imageOf(t); ref.Name != "" {
+			t.Config = maps.Clone(t.Config)
+			t.Config["image"] = ref.Name
+		}
+	}
+	return &state.Job{Meta: j.Meta, TaskGroups: []state.TaskGroup{g}}
+}
+
+// keepPodDigest replaces the digest of a resolved tag by PodDigest, and returns a warning if they differ. A request for
+// a single task asks for the tag's current build.
+func (r *Resolver) keepPodDigest(req *api.JobPinRequest, j *state.Job, pin *api.ImagePin) (warnings []string) {
+	digest, keeps := PodDigest(r.Snapshot, j, j.Group(pin.TaskGroup).Task(pin.Task))
+	lacksRequired := digest == "" && req.Pin == api.PinRequired
+	if !keeps || req.Task != "" || lacksRequired || digest == pin.Digest {
+		return nil
+	}
+
+	pin.Digest = digest
+	return []string{fmt.Sprintf("job %q is not updated to the current build of image %s, because its pod template is "+
+		"unchanged; to deploy that build, change the tag or an annotation of the template", j.ID, pin.Image)}
+}
