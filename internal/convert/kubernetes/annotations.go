@@ -54,7 +54,7 @@ func (c *converter) ingressOptions(o *object, spec *ingressSpec) (options routeO
 		if class != "" && class != "nginx" && class != "traefik" {
 			options.entryPoints = []string{entryPointName(class)}
 			options.scopes = []string{entrypoint.ScopeTag(entryPointName(class), classScope)}
-			c.classes[entryPointName(class)] = true
+			c.classes[entryPointName(class)] = o
 		}
 	}
 

@@ -88,7 +88,7 @@ func (c *converter) recordStaticClass(o *object) {
 
 func (c *converter) resolveClaim(w *workload, ref *claimVolumeSource, v *podVolume) {
 	name := string(ref.ClaimName)
-	claim := find[persistentVolumeClaimSpec](c, "PersistentVolumeClaim", w.namespace, ref.ClaimName)
+	claim := refer[persistentVolumeClaimSpec](c, w, "PersistentVolumeClaim", ref.ClaimName)
 	v.readOnly = ref.ReadOnly
 
 	switch member := c.memberVolume(w, name); {
@@ -125,6 +125,7 @@ func (c *converter) memberVolume(user *workload, claim string) string {
 		creates := func(t manifest[persistentVolumeClaimSpec]) bool { return t.Metadata.Name+"-"+w.name == claim[:cut] }
 		if w.stateful != nil && w.namespace == user.namespace &&
 			slices.ContainsFunc(w.stateful.VolumeClaimTemplates, creates) {
+			user.sources.add(w.object, use{via: user.claimName(claim)})
 			return fmt.Sprintf("%s[%d]", claim[:cut], index)
 		}
 	}
@@ -135,7 +136,7 @@ func (c *converter) resolveClaimTemplate(w *workload, template *persistentVolume
 	name := v.name + "-" + w.name
 	existing := c.memberVolumes(w, name, template)
 
-	first := find[persistentVolumeClaimSpec](c, "PersistentVolumeClaim", w.namespace, dnsName(name+"-0"))
+	first := refer[persistentVolumeClaimSpec](c, w, "PersistentVolumeClaim", dnsName(name+"-0"))
 	switch {
 	case len(existing) == 1 && max(w.count, w.maxCount) == 1:
 		c.resolvePersistentVolume(w, name+"-0", existing[0], v)
@@ -164,6 +165,7 @@ func (c *converter) memberVolumes(w *workload, name string, template *persistent
 
 		if isMember || string(template.VolumeName) == o.name || !o.used && template.fits(pv) {
 			all = append(all, pv)
+			w.sources.add(o, use{via: w.claimName(name + "-0")})
 		}
 	}
 	return all
@@ -195,6 +197,7 @@ func (c *converter) poolVolume(name string, claim *persistentVolumeClaimSpec) *v
 
 func (c *converter) resolvePersistentVolume(w *workload, name string, pv *persistentVolumeSpec, v *podVolume) {
 	pv.object.used = true
+	w.sources.add(pv.object, use{via: w.claimName(name)})
 	w.nodeTerms = append(w.nodeTerms, pv.NodeAffinity.Required)
 
 	var flags []string

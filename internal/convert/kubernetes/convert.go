@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/internal/convert/origin"
 )
 
 // MaxInputBytes limits the total size of the files of a conversion.
@@ -50,6 +51,8 @@ type Result struct {
 	Variables []Variable // of Secrets
 	Notes     []hclgen.Note
 	Agent     []byte // agent configuration that the jobs require, if any
+
+	Manifests origin.Manifests
 }
 
 // converter holds the state of one conversion.
@@ -63,9 +66,9 @@ type converter struct {
 
 	namespaces     map[string]bool // as the objects write them, including ""
 	staticClasses  map[string]bool
-	classes        map[string]bool          // the entry points of ingress classes
+	classes        map[string]*object       // an Ingress for the entry point of each class
 	routers        map[objectKey]int        // the number with each name
-	servesAllHosts map[string]bool          // the namespaces with a load balancer on port 80
+	servesAllHosts map[string]*object       // the load balancer on port 80, by namespace
 	routes         []*route                 // for HTTP
 	admissions     map[*workload]*admission // of those that a NetworkPolicy protects
 
@@ -81,7 +84,7 @@ func newConverter(in Input) *converter {
 	return &converter{
 		in: in, objects: map[objectKey]*object{}, byKind: map[string][]*object{}, omitted: map[objectKey]bool{},
 		namespaces: map[string]bool{}, staticClasses: map[string]bool{}, routers: map[objectKey]int{},
-		prereqs: hclgen.NewPrerequisites(), usedSkips: map[string]bool{}, servesAllHosts: map[string]bool{},
+		prereqs: hclgen.NewPrerequisites(), usedSkips: map[string]bool{}, servesAllHosts: map[string]*object{},
 	}
 }
 
@@ -113,6 +116,7 @@ func (c *converter) convert() (*Result, error) {
 	c.attachBudgets()
 
 	result.Jobs = c.jobs()
+	result.Manifests = c.manifests()
 	c.noteUnused()
 	c.noteLevel()
 	if err := c.err(); err != nil {

@@ -91,7 +91,7 @@ func (t *task) addServiceVariables() {
 
 // serviceValue returns the HOST or a PORT of a service, given the parts of a variable's name, or "".
 func (t *task) serviceValue(service, part, port string) string {
-	s := find[serviceSpec](t.converter, "Service", t.w.namespace, dnsName(dnsLabel(service, 63)))
+	s := refer[serviceSpec](t.converter, t.w, "Service", dnsName(dnsLabel(service, 63)))
 	if s == nil || s.isHeadless() {
 		return ""
 	}

@@ -123,6 +123,8 @@ func (c *converter) assignPorts(all []*exposure) {
 		owner := cmp.Or(owners[number], e)
 		if e.number == 0 && owner.service == e.service && owner.Port == e.Port {
 			e.number, owners[number] = number, owner
+		} else if e.number == 0 {
+			c.shapedBy(owner.object, e.service.blocks, use{onlyPresence: true})
 		}
 	}
 
@@ -209,7 +211,7 @@ func (c *converter) expose(e *exposure) {
 		case e.number == httpPort:
 			b.ingress = new(hclgen.Body)
 			b.ingress.Set("tls", "off")
-			c.servesAllHosts[e.object.namespace] = true
+			c.servesAllHosts[e.object.namespace] = e.object
 			c.note(e.position, "port 80 receives the HTTP requests for which no other route exists")
 		default:
 			b.ingress = new(hclgen.Body)

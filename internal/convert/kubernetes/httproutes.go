@@ -9,13 +9,13 @@ import (
 )
 
 func (c *converter) attachHTTPRoutes() {
-	namespaces := map[dnsName]map[string]bool{} // of the Gateways with each name
-	for _, spec := range each[httpRouteSpec](c, "HTTPRoute") {
+	namespaces := map[dnsName]map[string]*object{} // of the Gateways with each name
+	for o, spec := range each[httpRouteSpec](c, "HTTPRoute") {
 		for _, parent := range spec.ParentRefs {
 			if namespaces[parent.Name] == nil {
-				namespaces[parent.Name] = map[string]bool{}
+				namespaces[parent.Name] = map[string]*object{}
 			}
-			namespaces[parent.Name][parent.namespace()] = true
+			namespaces[parent.Name][parent.namespace()] = o
 		}
 	}
 
@@ -27,7 +27,9 @@ func (c *converter) attachHTTPRoutes() {
 
 		var options routeOptions
 		for _, parent := range spec.ParentRefs {
-			name := parent.entryPoint(len(namespaces[parent.Name]) > 1 || c.classes[parent.entryPoint(false)])
+			namesakes := c.namesakes(parent, namespaces[parent.Name])
+			name := parent.entryPoint(len(namesakes) > 0)
+			options.causes = append(options.causes, namesakes...)
 			options.entryPoints = append(options.entryPoints, name)
 			options.scopes = append(options.scopes, entrypoint.ScopeTag(name, parent.namespace()))
 			c.noteEntryPoint(o, name)

@@ -8,7 +8,7 @@ import (
 )
 
 func (c *converter) attachIngresses() {
-	c.classes = map[string]bool{}
+	c.classes = map[string]*object{}
 	ignoresCase := c.regexpHosts()
 	for o, spec := range each[ingressSpec](c, "Ingress") {
 		options, usesTLS := c.ingressOptions(o, spec), spec.tlsMatcher()
@@ -18,8 +18,9 @@ func (c *converter) attachIngresses() {
 			c.checkRewrite(o, r)
 
 			isPrefix := r.pathType == pathElements || r.pathType == pathPrefix
-			if ignoresCase[r.host] && r.isProtected() && isPrefix && r.prefix() != "" {
+			if cause := ignoresCase[r.host]; cause != nil && r.isProtected() && isPrefix && r.prefix() != "" {
 				r.pathType, r.pattern = pathRegexp, "(?i)^"+regexp.QuoteMeta(r.prefix())
+				r.causes = []*object{cause}
 			}
 			c.addRoute(r, c.backend(to.Service.position, to.Service.Name, to.Service.Port.Name, to.Service.Port.Number))
 		}
@@ -53,12 +54,14 @@ func (c *converter) attachIngresses() {
 
 func (p httpIngressPath) isRoot() bool { return cmp.Or(p.Path, "/") == "/" && p.PathType != "Exact" }
 
-// regexpHosts returns the hosts for which an Ingress sets use-regex. ingress-nginx then ignores case in their paths.
-func (c *converter) regexpHosts() map[string]bool {
-	hosts := map[string]bool{}
+// regexpHosts returns an Ingress that sets use-regex, by host. ingress-nginx then ignores case in the paths.
+func (c *converter) regexpHosts() map[string]*object {
+	hosts := map[string]*object{}
 	for o, spec := range each[ingressSpec](c, "Ingress") {
 		for _, rule := range spec.Rules {
-			hosts[rule.Host] = hosts[rule.Host] || usesRegexp(o)
+			if usesRegexp(o) {
+				hosts[rule.Host] = o
+			}
 		}
 	}
 	return hosts

@@ -24,6 +24,8 @@ type object struct {
 	meta  objectMeta
 	value any // a pointer to the struct of its spec, or of the whole object if the kind has no spec
 
+	backends []string // the Services of a route, by their names in origins
+
 	used   bool // by a workload
 	failed bool // it has an error
 }

@@ -178,12 +178,7 @@ func (c *converter) peers(p networkPolicyPeer) (all []client) {
 
 	pods := cmp.Or(p.PodSelector, &labelSelector{})
 	for _, w := range c.workloads {
-		labels := map[string]string{}
-		if ns := find[namespace](c, "Namespace", "", dnsName(w.namespace)); ns != nil {
-			maps.Copy(labels, ns.Metadata.Labels)
-		}
-		labels["kubernetes.io/metadata.name"] = w.namespace
-
+		labels := c.namespaceLabels(w.namespace)
 		if !c.spend(p.position, 4*(len(labels)+p.NamespaceSelector.size()+pods.size())) {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/ingress/rule"
 )
@@ -59,7 +60,7 @@ func (c *converter) overlapping(r *route) (all []*route) {
 	own := r.audiences()
 	isOwn := func(name string) bool { return slices.Contains(own, name) }
 	for _, o := range c.routes {
-		sharesHost := coversHost(r.host, o.host) || coversHost(o.host, r.host)
+		sharesHost := origin.CoversHost(r.host, o.host) || origin.CoversHost(o.host, r.host)
 		if o == r || !sharesHost || o.at.object.namespace != r.at.object.namespace {
 			continue
 		}
@@ -76,13 +77,6 @@ func (c *converter) overlapping(r *route) (all []*route) {
 	return all
 }
 
-func coversHost(pattern, host string) bool {
-	if strings.HasPrefix(pattern, "*") {
-		return strings.HasSuffix(host, strings.TrimLeft(pattern, "*"))
-	}
-	return pattern == "" || pattern == host
-}
-
 // outranks reports whether Kubernetes prefers the route to another one.
 func (r *route) outranks(o *route) bool {
 	if r.priority != 0 || o.priority != 0 {
@@ -92,7 +86,7 @@ func (r *route) outranks(o *route) bool {
 }
 
 func (r *route) specificity() []int {
-	host := math.MaxInt
+	host := math.MaxInt32
 	if r.host == "" || r.host[0] == '*' {
 		host = len(r.host)
 	}
@@ -140,7 +134,7 @@ func (c *converter) exclusiveRule(r *route, others []*route) string {
 func (c *converter) needsRedirect(r *route, others []*route) bool {
 	isPlain := func(o *route) bool { return !o.requiresTLS() }
 	servedPlain := slices.ContainsFunc(others, func(o *route) bool { return isPlain(o) && o.rule == r.rule })
-	byBalancer := r.host != "" && !r.fallback && c.servesAllHosts[r.at.object.namespace]
+	byBalancer := r.host != "" && !r.fallback && c.servesAllHosts[r.at.object.namespace] != nil
 	shadowed := byBalancer || slices.ContainsFunc(others, func(o *route) bool { return isPlain(o) && r.outranks(o) })
 	return r.requiresTLS() && !servedPlain && (shadowed || r.isProtected())
 }

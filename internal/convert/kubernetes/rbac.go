@@ -14,7 +14,7 @@ func (w *workload) accountName() dnsName {
 
 // account returns the workload's service account, which is empty if the input lacks it.
 func (c *converter) account(w *workload) *serviceAccount {
-	return cmp.Or(find[serviceAccount](c, "ServiceAccount", w.namespace, w.accountName()), &serviceAccount{})
+	return cmp.Or(refer[serviceAccount](c, w, "ServiceAccount", w.accountName()), &serviceAccount{})
 }
 
 // checkServiceAccounts refuses the workloads that are meant to call the Kubernetes API.

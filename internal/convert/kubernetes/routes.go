@@ -51,6 +51,7 @@ type routeOptions struct {
 	passthrough bool
 	scheme      string
 	priority    int
+	causes      []*object // other objects that changed these options
 }
 
 func routerTags(protocol, name string, options ...string) (tags []string) {
@@ -98,6 +99,7 @@ func (c *converter) backend(at position, service, name dnsName, number portNumbe
 	if s.object.failed || !c.spend(at, len(s.blocks)) {
 		return nil
 	}
+	at.object.backends = append(at.object.backends, s.object.originName())
 
 	if i := slices.IndexFunc(s.Ports, func(p servicePort) bool { return p.Name == name }); i >= 0 && name != "" {
 		number = s.Ports[i].Port
@@ -154,7 +156,10 @@ func (c *converter) addRoute(r route, blocks []*serviceBlock) {
 func (c *converter) writeRoutes() {
 	for _, r := range c.routes {
 		others := c.overlapping(r)
-		match := []string{"rule=" + c.exclusiveRule(r, others)}
+		exclusive := c.exclusiveRule(r, others)
+		c.recordRoute(r, exclusive, others)
+
+		match := []string{"rule=" + exclusive}
 		if priority := cmp.Or(r.priority, r.precedence()); priority != 0 {
 			match = append(match, fmt.Sprint("priority=", priority))
 		}

@@ -31,7 +31,7 @@ func (t *task) source(at position, kind string, name dnsName, optional bool) sou
 		}
 	} else {
 		s.path = configMapsPrefix + s.name
-		if s.inline = find[configMap](t.converter, kind, t.w.namespace, name); s.inline != nil {
+		if s.inline = refer[configMap](t.converter, t.w, kind, name); s.inline != nil {
 			s.values = t.configValues(s.inline)
 			t.noteReplaces(t.w, s.inline.object.root, "a change of a value that pods use")
 		}

@@ -43,6 +43,8 @@ type workload struct {
 
 	volumes   map[dnsName]*podVolume
 	nodeTerms []nodeSelector // that its volumes require
+
+	sources sources
 }
 
 func workloadKinds() []string {

@@ -1,0 +1,292 @@
+package origin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	maxListed = 10         // problems in a refusal, and warnings for a job
+	maxWork   = 20_000_000 // comparisons
+)
+
+// Manifests describes the input of a conversion. It converts to and from api.ManifestSet.
+type Manifests struct {
+	Objects []state.OriginObject
+	Origins map[string]*state.Origin // see Key
+	Prune   bool
+}
+
+// Apply is a change to check.
+type Apply struct {
+	Manifests
+	Jobs  []*state.Job // see Attach
+	Stops []state.JobAt
+	Stack string
+
+	Stored   []*state.Job
+	Finished func(*state.Job) bool // whether a stored job has run to its end
+}
+
+// Result describes an accepted change.
+type Result struct {
+	Warnings map[*state.Job][]string
+	Close    []state.JobKey // see state.OriginCheck
+}
+
+// Refusal explains why a change was refused.
+type Refusal struct{ Problems, Remedies []string }
+
+// Problem returns the first problems as one sentence.
+func (r *Refusal) Problem() string {
+	text := strings.Join(r.Problems[:min(len(r.Problems), maxListed)], "; ")
+	if len(r.Problems) > maxListed {
+		text += "; and more"
+	}
+	return text
+}
+
+// Remedy returns the remedies as sentences, without the last period.
+func (r *Refusal) Remedy() string { return strings.Join(r.Remedies, ". ") }
+
+// Attach gives a job its origin, if it comes from the manifests, and the count that it keeps. stored may be nil.
+func (m *Manifests) Attach(j, stored *state.Job) {
+	j.Origin = m.Origins[keyOf(j)]
+	j.InheritCount(stored)
+}
+
+// job is a job with what the checks look up in it.
+type job struct {
+	*state.Job
+	access
+	objects    map[string]state.OriginObject
+	references map[string]bool
+	finished   bool
+
+	stored *job // the version that an applied job replaces, if any
+}
+
+func newJob(spec *state.Job) *job {
+	j := &job{Job: spec, access: accessOf(spec), objects: map[string]state.OriginObject{}, references: map[string]bool{}}
+	if j.Origin == nil {
+		return j
+	}
+
+	for _, o := range j.Origin.Objects {
+		j.objects[o.Name] = o
+	}
+	for _, name := range j.Origin.References {
+		j.references[name] = true
+	}
+	return j
+}
+
+// String names the job in messages.
+func (j *job) String() string {
+	if j.Namespace == "default" {
+		return fmt.Sprintf("job %q", j.ID)
+	}
+	return fmt.Sprintf("job %q in namespace %s", j.ID, j.Namespace)
+}
+
+// previous returns the stored version of an applied job, or nil if there is none or it is stopped.
+func (j *job) previous() *job {
+	if j.stored == nil || j.stored.Stop {
+		return nil
+	}
+	return j.stored
+}
+
+// checker holds the state of one check.
+type checker struct {
+	Apply
+	input map[string]state.OriginObject
+
+	applied []*job
+	others  []*job // the converted jobs that stay as they are
+	pruned  []*job // including earlier ones that still run
+
+	result  Result
+	refusal Refusal
+	work    int
+}
+
+func newChecker(a Apply) *checker {
+	c := &checker{Apply: a, input: map[string]state.OriginObject{}, result: Result{Warnings: map[*state.Job][]string{}}}
+	for _, o := range a.Objects {
+		c.input[o.Name] = o
+	}
+
+	applied, stops := map[string]*job{}, map[string]bool{}
+	for _, spec := range a.Jobs {
+		j := newJob(spec)
+		applied[keyOf(spec)] = j
+		if j.Origin != nil {
+			c.applied = append(c.applied, j)
+		}
+	}
+	for _, s := range a.Stops {
+		stops[Key(s.Namespace, s.ID)] = true
+	}
+
+	for _, spec := range a.Stored {
+		switch key := keyOf(spec); {
+		case spec.Purge || spec.ParentID != "":
+		case applied[key] != nil:
+			applied[key].stored = newJob(spec)
+		case !isConverted(spec) || a.Origins[key] != nil: // a dry run omits the jobs that it cannot plan
+		case stops[key] || len(spec.ReplacedBy) > 0:
+			c.pruned = append(c.pruned, newJob(spec))
+		case !spec.Stop:
+			other := newJob(spec)
+			other.finished = state.RunsToEnd(spec.Type) && a.Finished(spec)
+			c.others = append(c.others, other)
+		}
+	}
+	return c
+}
+
+// Check compares a change with the stored jobs. The refusal is nil if the change can be applied.
+func Check(a Apply) (Result, *Refusal) {
+	c := newChecker(a)
+	for _, j := range c.applied {
+		switch {
+		case j.stored == nil || c.Prune:
+		case j.stored.Origin == nil:
+			c.checkLostAccess(j)
+		default:
+			c.checkLostObjects(j)
+		}
+	}
+
+	changed := c.changedObjects()
+	for _, other := range c.others {
+		c.checkStale(other, changed)
+		for _, j := range c.applied {
+			c.checkPair(j, other)
+		}
+	}
+	c.findClosed()
+	return c.result, c.verdict()
+}
+
+// CheckStart reports whether starting a stopped job would restore Services, routes or policies that have changed. later
+// holds the jobs that were changed after it stopped.
+func CheckStart(stopped *state.Job, later []*state.Job) *Refusal {
+	if !isConverted(stopped) {
+		return nil
+	}
+
+	c, old := newChecker(Apply{}), newJob(stopped)
+	for _, spec := range later {
+		if spec.Stop || !isConverted(spec) || spec.Namespace != old.Namespace {
+			continue
+		}
+
+		j := newJob(spec)
+		if j.Origin == nil || old.Origin == nil {
+			if j.restricts(&old.access) {
+				c.refuse("", "%s has taken over its traffic, and admits fewer clients", j)
+			}
+			continue
+		}
+
+		for _, o := range j.Origin.Objects {
+			if hasKind(o.Name, "Service", "Ingress", "HTTPRoute", "NetworkPolicy") && c.isStale(old, o) {
+				c.refuse("", "%s was applied with %s since it stopped", describe(o.Name, stopped), j)
+			}
+		}
+		c.checkRoutes(j, old)
+	}
+
+	c.refusal.Remedies = []string{"Start it with `drover apply` and the current manifests"}
+	return c.verdict()
+}
+
+// checkPair compares an applied job with one that stays as it is.
+func (c *checker) checkPair(j, other *job) {
+	if !c.spend(1) {
+		return
+	}
+	if !other.finished {
+		c.checkClients(j, other)
+	}
+
+	switch {
+	case j.Namespace != other.Namespace:
+	case other.Origin == nil:
+		c.checkSharedAccess(j, other)
+	default:
+		c.checkLeftOut(j, other)
+		c.checkRoutes(j, other)
+	}
+}
+
+// spend counts comparisons, and reports whether they are within the limit.
+func (c *checker) spend(amount int) bool {
+	c.work += amount
+	return c.work <= maxWork
+}
+
+func (c *checker) verdict() *Refusal {
+	switch {
+	case len(c.refusal.Problems) > 0:
+		return &c.refusal
+	case c.work > maxWork:
+		return &Refusal{
+			Problems: []string{"there are too many objects to compare with the stored jobs"},
+			Remedies: []string{"Apply fewer applications at a time"},
+		}
+	}
+	return nil
+}
+
+func (c *checker) refuse(remedy, format string, args ...any) {
+	r := &c.refusal
+	if len(r.Problems) <= maxListed {
+		r.Problems = appendNew(r.Problems, fmt.Sprintf(format, args...))
+		r.Remedies = appendNew(r.Remedies, remedy)
+	}
+}
+
+func (c *checker) warn(j *job, format string, args ...any) {
+	if all := c.result.Warnings[j.Job]; len(all) < maxListed {
+		c.result.Warnings[j.Job] = appendNew(all, fmt.Sprintf(format, args...))
+	}
+}
+
+func appendNew(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
+}
+
+// pruneCommand returns how to delete objects of an applied job. It names a stack where possible, because pruning
+// without one also stops unrelated jobs.
+func (c *checker) pruneCommand(j *job) string {
+	if slices.ContainsFunc(c.Jobs, func(o *state.Job) bool { return o.Namespace != j.Namespace }) {
+		return "apply all jobs of these namespaces with `drover apply --prune`"
+	}
+	return "apply the whole application with `drover apply --stack " +
+		suggest.Quote(cmp.Or(c.Stack, j.stored.Stack, "NAME")) + " --prune`"
+}
+
+// includeOrStop returns the remedy for a job that is not in the input.
+func (c *checker) includeOrStop(other *job) string {
+	include := "Include the manifests of " + other.String()
+	elsewhere := len(c.Jobs) > 0 && c.Jobs[0].Namespace != other.Namespace
+	if c.Stack != "" && (elsewhere || other.Stack != "" && other.Stack != c.Stack) {
+		include += ", without --stack and --prune"
+	}
+
+	if other.Stack != "" && other.Stack == c.Stack && !elsewhere {
+		return include + ", or stop it by applying the whole stack with `drover apply --prune`"
+	}
+	return include + ", or stop it first with " + suggest.Inline("job stop", other.Namespace, other.ID)
+}
