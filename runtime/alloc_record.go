@@ -57,6 +57,10 @@ type record struct {
 	Images  *state.ImageScope  `json:",omitempty"`
 
 	Generation uint64 `json:",omitempty"` // restore generation of a singleton's fencing token
+
+	// Pod is the group's pod block when the allocation arrived. Containers that started without it must keep matching
+	// each other and their files.
+	Pod *state.Pod `json:",omitempty"`
 }
 
 // fault is the event type and message with which the node fails an allocation that the leader has not stopped.
@@ -117,6 +121,7 @@ func newRecord(as Assigned, bootID string) *record {
 	rec := &record{Format: recordFormat, BootID: bootID, Tasks: map[string]taskRecord{},
 		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images}
 	rec.assign(as)
+	rec.Pod = rec.group().Pod
 	return rec
 }
 

@@ -211,7 +211,7 @@ func (a *alloc) cleanup(ctx context.Context) bool {
 	if ok && rec.group().CoreCount() > 0 {
 		a.r.pinTasks() // its cores return to the shared pool
 	}
-	a.updateCPUWeight()
+	a.updateCgroup()
 	return ok
 }
 
@@ -230,6 +230,9 @@ func (a *alloc) stopOrphans(ctx context.Context) bool {
 		}
 	}
 	if !a.unmountVolumes(ctx) {
+		return false
+	}
+	if !a.retry(ctx, "cannot clean up (pod)", func(context.Context) error { return a.removePod() }) {
 		return false
 	}
 	if a.desiredState() == desiredRemove {

@@ -81,6 +81,9 @@ func (a *alloc) emitEvent(task, kind, message string) {
 // steps returns the allocation's steps in execution order, with allocation-wide steps first.
 func (a *alloc) steps(rec *record) []Step {
 	steps := []Step{a.dirStep(rec)}
+	if rec.Pod != nil {
+		steps = append(steps, a.podStep(rec))
+	}
 	if rec.Job != nil {
 		steps = append(steps, payloadSteps(a.dir, rec.Job, rec.group().Tasks)...)
 		steps = append(steps, a.fenceTokenSteps(rec)...)

@@ -65,13 +65,15 @@ func CgroupUsage(v2 bool, at func(controller string) string) Usage {
 	return Usage(cgroup.ReadUsage(v2, at))
 }
 
-// updateCPUWeight sets the weight of the allocation's cgroup from its CPU reservation, or releases it once the
-// allocation has finished.
-func (a *alloc) updateCPUWeight() {
+// updateCgroup sets the weight of the allocation's cgroup from its CPU reservation, or releases it once the
+// allocation has finished. It also limits the memory of a pod.
+func (a *alloc) updateCgroup() {
 	rec := a.record()
 	if a.r.cfg.Weigh == nil || a.r.cfg.Cgroup == "" || rec == nil || rec.Job == nil {
 		return
 	}
+	a.limitPodMemory(rec)
+
 	shares := int64(0)
 	if !rec.Ended {
 		node := a.r.cfg.Node()

@@ -243,6 +243,8 @@ type TaskSpec struct {
 	ImageDefaults bool   // see state.Job.UsesImageDefaults
 	NodeAddress   string // if set, the host name of a container in the node's network resolves to it
 	ImageVolumes  string // with ImageDefaults, the driver keeps the image's VOLUME directories below this path
+
+	Pod *state.Pod `json:",omitempty"` // set if the task is a container of a Kubernetes pod
 }
 
 // TaskDirs are the directories of a task on the host.

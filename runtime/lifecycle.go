@@ -46,7 +46,7 @@ func (r *record) stopReason() *killReason {
 		switch tr := r.Tasks[t.Name]; {
 		case tr.Phase != phaseDead:
 			mainAlive = mainAlive || t.Hook() == "" || t.Sidecar() && sidecarsStay
-		case tr.State.Failed && !(t.MayExit() && tr.State.Exited()):
+		case r.failsSiblings(&t):
 			return &killReason{kind: EventSiblingFailed, message: fmt.Sprintf("task %q failed", t.Name)}
 		case t.Leader:
 			return &killReason{kind: EventLeaderDead, message: fmt.Sprintf("leader task %q exited", t.Name)}
@@ -56,6 +56,12 @@ func (r *record) stopReason() *killReason {
 		return nil
 	}
 	return &killReason{kind: EventMainDead, message: "all main tasks have exited"}
+}
+
+// failsSiblings reports whether a dead task has failed in a way that stops the other tasks.
+func (r *record) failsSiblings(t *state.Task) bool {
+	s := r.Tasks[t.Name].State
+	return s.Failed && !(t.MayExit() && s.Exited()) && !r.podOutlives(t)
 }
 
 // runsToCompletion reports whether a task continues although its allocation is stopping. One-shot tasks continue if the

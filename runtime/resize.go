@@ -124,7 +124,7 @@ func (t *task) resize(ctx context.Context) error {
 	if err := driver.Resize(ctx, spec); err != nil {
 		return t.a.redact(err)
 	}
-	t.a.updateCPUWeight()
+	t.a.updateCgroup()
 	return nil
 }
 

@@ -98,6 +98,8 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 	driver, _ := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(Confiner)
 	if in.inContainer = driver != nil && driver.InContainer(); !in.inContainer {
 		in.base = maps.Clone(a.r.cfg.HostEnv)
+	} else {
+		in.spec.Pod = rec.Pod
 	}
 	in.spec.LocalFiles = a.localFiles(rec, in.inContainer)
 	return in, nil

@@ -220,8 +220,8 @@ func (t *task) start(ctx context.Context) {
 		t.persist(ctx, func(tr *taskRecord) {
 			tr.Phase, tr.State.StartedAt, tr.State.ExposedPort = phaseRunning, at.UnixNano(), started.ExposedPort
 		}, e)
-		t.a.r.pinTasks()      // the shared cores may have changed since the specification was built
-		t.a.updateCPUWeight() // the driver may have recreated the cgroup
+		t.a.r.pinTasks()   // the shared cores may have changed since the specification was built
+		t.a.updateCgroup() // the driver may have recreated the cgroup
 	case t.killCtx.Err() != nil: // the agent is stopping, or the next iteration handles the kill
 	case t.leaseLapsed():
 		t.persist(ctx, func(tr *taskRecord) { tr.Phase = phasePending })

@@ -216,7 +216,7 @@ func writeAll(fd int, text []byte) error {
 }
 
 // Give changes the owner of a task's secrets (see GiveSecrets), of spec.Files and of new pool volumes to the task's
-// user.
+// user. The volumes of a pod belong to root instead.
 func Give(spec TaskSpec, uid, gid int) error {
 	if err := GiveSecrets(spec.Dirs.Secrets, uid, gid); err != nil || unix.Geteuid() != 0 {
 		return err
@@ -241,7 +241,7 @@ func Give(spec TaskSpec, uid, gid int) error {
 			return fmt.Errorf("change the owner of %s to user %d: %w", f.Path, uid, err)
 		}
 	}
-	return nil
+	return ownPodFiles(spec)
 }
 
 // chown changes the file's owner to the configured one, or else to uid and gid.

@@ -113,7 +113,8 @@ func (a *alloc) prepareDirectory(ctx context.Context, key, kind string, m Volume
 	switch {
 	case group != nil:
 		err = a.setVolumeGroup(ctx, key, m.Source, *group)
-	case kind == state.VolumeTypePool && m.SubPath != "": // with a sub-path in it, Give does not recognize it as new
+	case kind == state.VolumeTypePool && (m.SubPath != "" || a.record().Pod != nil):
+		// With a sub-path in it, Give does not recognize it as new. The containers of a pod have different users.
 		err = changeNewVolume(m.Source, func(root *os.File) error { return root.Chmod(0o777) })
 	}
 	if err != nil || m.SubPath == "" {
@@ -133,7 +134,11 @@ func (a *alloc) setVolumeGroup(ctx context.Context, key, root string, gid int) e
 		return err
 	}
 
-	if err := safefs.SetGroup(ctx, root, gid); err != nil {
+	set := safefs.SetGroup
+	if p := a.record().Pod; p != nil && p.FSGroupChange != state.FSGroupOnRootMismatch {
+		set = safefs.ResetGroup
+	}
+	if err := set(ctx, root, gid); err != nil {
 		return fmt.Errorf("change the group to %d: %w", gid, err)
 	}
 	return os.WriteFile(done, nil, 0o600)

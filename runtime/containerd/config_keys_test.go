@@ -475,7 +475,7 @@ func TestStagedMountsAreNotEmptied(t *testing.T) {
 	id := containerID(spec.ID)
 	m := taskconfig.MountOption{Type: taskconfig.MountBind, Source: "local/data", Target: "/x"}
 	for i := range 2 {
-		if _, err := d.stage(s, id, i, spec.Dirs, m); err != nil {
+		if _, err := d.stage(s, id, i, spec, m); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -126,8 +126,8 @@ func (d *Driver) stageTmpfs(s *session, id string, i int, m taskconfig.MountOpti
 
 // createNestedMountPoints creates the mount points that lie in read-only mounts of the allocation's directories, where
 // runc cannot. Read-only volumes and host paths are never changed.
-func createNestedMountPoints(dirs runtime.TaskDirs, o taskconfig.Options, mounts []specs.Mount) error {
-	allocDir, task := filepath.Split(filepath.Dir(dirs.Local))
+func createNestedMountPoints(spec runtime.TaskSpec, o taskconfig.Options, mounts []specs.Mount) error {
+	allocDir, task := filepath.Split(filepath.Dir(spec.Dirs.Local))
 	for _, outer := range o.AllMounts() {
 		if outer.Type != taskconfig.MountBind || outer.IsHostPath() || !outer.ReadOnly {
 			continue
@@ -136,6 +136,7 @@ func createNestedMountPoints(dirs runtime.TaskDirs, o taskconfig.Options, mounts
 		if err != nil {
 			return err
 		}
+		source = podOf(spec).Locate(source)
 
 		for _, inner := range mounts {
 			rest, nested := strings.CutPrefix(inner.Destination, outer.Target+"/")

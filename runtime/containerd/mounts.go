@@ -89,6 +89,8 @@ func (d *Driver) jobMount(s *session, id string, i int, spec runtime.TaskSpec,
 		access = "ro"
 	}
 	switch {
+	case m.Type == taskconfig.MountTmpfs && spec.Pod != nil:
+		return d.podTmpfs(s, spec, m, access)
 	case m.Type == taskconfig.MountTmpfs && m.ReadOnly:
 		return tmpfs(m, access), nil
 	case m.Type == taskconfig.MountTmpfs:
@@ -101,7 +103,7 @@ func (d *Driver) jobMount(s *session, id string, i int, spec runtime.TaskSpec,
 		}
 		return bind(m.Source, m.Target, access, cmp.Or(m.Propagation, defaultPropagation(m.Source, d.cfg.DataDir))), nil
 	}
-	source, err := d.stage(s, id, i, spec.Dirs, m)
+	source, err := d.stage(s, id, i, spec, m)
 	if err != nil {
 		return specs.Mount{}, err
 	}
@@ -163,12 +165,13 @@ func tmpfs(m taskconfig.MountOption, access string) specs.Mount {
 
 // stage bind-mounts a source in the allocation directory to a path that tasks cannot reach, and returns that path.
 // Otherwise another task of the group could replace the source with a symlink between this check and runc's mount.
-func (d *Driver) stage(s *session, id string, i int, dirs runtime.TaskDirs, m taskconfig.MountOption) (string, error) {
-	taskDir := filepath.Dir(dirs.Local)
+func (d *Driver) stage(s *session, id string, i int, spec runtime.TaskSpec, m taskconfig.MountOption) (string, error) {
+	taskDir := filepath.Dir(spec.Dirs.Local)
 	rel, err := taskconfig.AllocPath(filepath.Base(taskDir), m.Source)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", runtime.ErrNotRetryable, err)
 	}
+	rel = podOf(spec).Locate(rel)
 	pid, err := peerPID(s.address)
 	if err != nil {
 		return "", err

@@ -51,6 +51,8 @@ type nodeEnv struct {
 	init      []string      // command prefix that runs the init; nil means no init
 
 	appArmor string // profile; "" means none
+
+	pod []oci.SpecOpts // see joinPod
 }
 
 // specOpts translates a task into containerd's OCI spec options, in the order in which they must be applied.
@@ -79,6 +81,7 @@ func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfi
 	}
 	opts = append(opts, limitOpts(spec, o, env)...)
 	opts = append(opts, isolationOpts(spec, o, env)...)
+	opts = append(opts, env.pod...)
 	opts = append(opts, securityOpts(o, env)...)
 	return append(opts, withJobMounts(env.jobMounts)), nil
 }

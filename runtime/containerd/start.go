@@ -110,10 +110,15 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if o, err = d.resolveVolumeKeys(o.BindExistingVolumes(filepath.Dir(spec.Dirs.Local)), spec); err != nil {
 		return runtime.Started{}, err
 	}
+	podOpts, err := d.joinPod(s, id, spec, o) // first, because it creates the sources of mounts
+	if err != nil {
+		return runtime.Started{}, err
+	}
 	env, err := d.prepareEnv(ctx, s, id, spec, o)
 	if err != nil {
 		return runtime.Started{}, err
 	}
+	env.pod = podOpts
 	so, err := specOpts(spec, o, ic, env)
 	if err != nil {
 		return runtime.Started{}, err
@@ -285,7 +290,7 @@ func (d *Driver) prepareEnv(ctx context.Context, s *session, id string, spec run
 		err = d.stageSubPaths(pid, id, spec.Volumes, env.jobMounts)
 	}
 	if err == nil {
-		err = createNestedMountPoints(spec.Dirs, o, env.jobMounts)
+		err = createNestedMountPoints(spec, o, env.jobMounts)
 	}
 	if err != nil || !o.Init {
 		return env, err

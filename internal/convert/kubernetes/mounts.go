@@ -1,7 +1,6 @@
 package kubernetes
 
 import (
-	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -139,7 +138,7 @@ func (t *task) mountHostPath(m mount, config *hclgen.Body) (entry []string) {
 
 func (t *task) mountEmptyDir(m mount, config *hclgen.Body) {
 	dir := m.volume.emptyDir
-	if dir.Medium == "Memory" && len(m.volume.mounts) == 1 {
+	if m.volume.isTmpfs() {
 		b := config.Block("mount")
 		b.Set("type", "tmpfs")
 		b.Set("target", m.target)
@@ -150,32 +149,18 @@ func (t *task) mountEmptyDir(m mount, config *hclgen.Body) {
 		if dir.SizeLimit > 0 {
 			options.Set("size", hclgen.Mebibytes(dir.SizeLimit.units()))
 		}
-		t.note(dir.field("medium"), "an emptyDir in memory is emptied when its container restarts")
+		if !t.hasPodBlock() {
+			t.note(dir.field("medium"), "an emptyDir in memory is emptied when its container restarts")
+		}
 		return
 	}
 
-	if dir.Medium == "Memory" {
+	inMemory := dir.Medium == "Memory" && t.hasPodBlock()
+	if dir.Medium == "Memory" && !inMemory {
 		t.note(dir.field("medium"), "an emptyDir with several mounts is on the node's disk, not in memory")
 	}
-	if dir.SizeLimit > 0 {
+	if dir.SizeLimit > 0 && !inMemory {
 		t.note(dir.field("sizeLimit"), "omitted: to limit the whole allocation, set `ephemeral_disk.size`")
 	}
-	if pod := t.w.pod.SecurityContext; pod.FSGroup != nil && t.sharesWithOtherUser(m) {
-		t.note(pod.field("fsGroup"), "new files in an emptyDir get the group of their creator; to share them by "+
-			"group, give the containers the same runAsGroup")
-	}
 	t.writeBind(m, "../alloc/data/"+m.volume.name, config)
-}
-
-// sharesWithOtherUser reports whether a container with another runAsUser mounts the same volume.
-func (t *task) sharesWithOtherUser(m mount) bool {
-	user := func(ct *container) int {
-		return valueOr(cmp.Or(ct.SecurityContext.RunAsUser, t.w.pod.SecurityContext.RunAsUser), -1)
-	}
-	sameVolume := func(other volumeMount) bool { return other.Name == m.Name }
-
-	return slices.ContainsFunc(t.w.containers(), func(ct *container) bool {
-		return user(ct) != user(t.ct) && t.spend(m.position, len(ct.VolumeMounts)) &&
-			slices.ContainsFunc(ct.VolumeMounts, sameVolume)
-	})
 }

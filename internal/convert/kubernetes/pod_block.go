@@ -17,6 +17,7 @@ func (c *converter) writePod(w *workload, group *hclgen.Body) {
 	w.podBlock = b
 	b.Set("template_hash", w.templateHash())
 	c.writeEndpoint(w, b)
+	w.writePodRuntime(b)
 }
 
 // noteLevel says what differs on a cluster that cannot store the pod block.
@@ -27,7 +28,7 @@ func (c *converter) noteLevel() {
 
 	c.notes.Add("cluster", "is below feature level 6, so a slow rollout is rolled back, a changed annotation replaces "+
 		"no pod, a changed ConfigMap repeats a Job, a changed Secret restarts containers in place, containers do not "+
-		"share IPC, and fsGroup does not apply to Secrets and ConfigMaps; Services have fewer DNS names, and "+
+		"share IPC, and fsGroup applies only to claims; Services have fewer DNS names, and "+
 		"their edits wait for a rollout; finish `drover upgrade`, then apply the "+
 		"same manifests again")
 }

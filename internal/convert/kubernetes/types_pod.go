@@ -80,6 +80,8 @@ type container struct {
 	SecurityContext securityContext
 	Stdin           bool
 	TTY             bool
+
+	TerminationMessagePath string
 }
 
 type containerPort struct {
@@ -207,14 +209,15 @@ type sleepAction struct {
 
 type podSecurityContext struct {
 	position
-	RunAsUser          *int
-	RunAsGroup         *int
-	RunAsNonRoot       *bool
-	SeccompProfile     *securityProfile
-	AppArmorProfile    *securityProfile
-	FSGroup            *int
-	SupplementalGroups []int
-	Sysctls            []nameValue
+	RunAsUser           *int
+	RunAsGroup          *int
+	RunAsNonRoot        *bool
+	SeccompProfile      *securityProfile
+	AppArmorProfile     *securityProfile
+	FSGroup             *int
+	SupplementalGroups  []int
+	FSGroupChangePolicy string
+	Sysctls             []nameValue
 }
 
 type securityContext struct {

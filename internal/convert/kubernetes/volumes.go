@@ -20,6 +20,8 @@ type podVolume struct {
 	files    *projectedVolumeSource
 	hostPath *hostPathVolumeSource
 	block    *volumeBlock
+
+	isConfigMap bool // files is a configMap volume
 }
 
 // volumeBlock is a volume block of a group.
@@ -78,6 +80,7 @@ func (c *converter) resolveVolume(w *workload, spec *volume, v *podVolume) {
 	case files != nil:
 		only := volumeProjection{ConfigMap: spec.ConfigMap, Secret: spec.Secret, DownwardAPI: spec.DownwardAPI}
 		v.files = &projectedVolumeSource{Sources: []volumeProjection{only}}
+		v.isConfigMap = spec.ConfigMap != nil
 	case spec.Projected != nil && strings.HasPrefix(v.name, "kube-api-access-"):
 	case spec.Projected != nil:
 		v.files = spec.Projected

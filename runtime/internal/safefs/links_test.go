@@ -20,6 +20,10 @@ func TestOperationsFollowNoLinks(t *testing.T) {
 		"owner":    func(dir string) error { return ReplaceOwner(dir, "a/b", uid, uid, gid) },
 		"group":    func(dir string) error { return SetGroup(t.Context(), dir, gid) },
 		"sub-path": func(dir string) error { return MkdirLikeRoot(dir, "a/b/new") },
+		"mkdir":    func(dir string) error { return MkdirWithGroup(dir, "a/b/new", gid, 0o777) },
+		"mode": func(dir string) error {
+			return SetOwnerAndMode(dir, "a/b", uid, gid, func(uint32, bool) uint32 { return 0o777 })
+		},
 		"open": func(dir string) error {
 			f, err := Open(dir, "a/b/file", unix.O_CREAT|unix.O_RDWR, 0o600)
 			return errs.First(err, f.Close())

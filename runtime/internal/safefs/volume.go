@@ -26,6 +26,15 @@ const (
 // files and other file systems. It does nothing if root has these settings, and changes root last, so that the next
 // call completes an interrupted one.
 func SetGroup(ctx context.Context, root string, gid int) error {
+	return setTreeGroup(ctx, root, gid, false)
+}
+
+// ResetGroup is like SetGroup, but also changes the files below a root that has the settings.
+func ResetGroup(ctx context.Context, root string, gid int) error {
+	return setTreeGroup(ctx, root, gid, true)
+}
+
+func setTreeGroup(ctx context.Context, root string, gid int, always bool) error {
 	dir, err := os.Open(root)
 	if err != nil {
 		return err
@@ -36,7 +45,7 @@ func SetGroup(ctx context.Context, root string, gid int) error {
 	if err := unix.Fstat(int(dir.Fd()), &st); err != nil {
 		return err
 	}
-	if int(st.Gid) == gid && st.Mode&groupDirMode == groupDirMode {
+	if !always && int(st.Gid) == gid && st.Mode&groupDirMode == groupDirMode {
 		return nil
 	}
 
