@@ -26,7 +26,10 @@ func (p *Pod) restartFields() *Pod {
 	if p == nil {
 		return nil
 	}
-	return &Pod{TemplateHash: p.TemplateHash, FSGroup: p.FSGroup}
+	return &Pod{
+		TemplateHash: p.TemplateHash, FSGroup: p.FSGroup, FSGroupChange: p.FSGroupChange,
+		RestartPolicy: p.RestartPolicy, TerminationLogs: p.TerminationLogs, Volumes: p.Volumes,
+	}
 }
 
 // podRestartFieldsOf is restartFieldsOf without the pod block, the network policy (see Job.PolicyChanged) and the
