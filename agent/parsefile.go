@@ -101,6 +101,7 @@ func convertManifests(ctx context.Context, req *api.JobConvertRequest) (*api.Job
 	}
 
 	out := &api.JobConvertResponse{AgentConfig: string(c.Result.Agent)}
+	out.Manifests = (*api.ManifestSet)(&c.Result.Manifests)
 	for _, j := range c.Result.Jobs {
 		out.Jobs = append(out.Jobs, api.ConvertedJob{Namespace: j.Namespace, Name: j.Name, JobHCL: string(j.HCL)})
 	}

@@ -21,6 +21,18 @@ type ApplyRequest struct {
 
 	// Variables are written in the same step as the jobs. CheckApply ignores them. From feature level 6 on.
 	Variables []ApplyVariable `json:",omitempty"`
+
+	// Manifests is that of the JobConvertResponse, if the jobs come from Kubernetes manifests. Without it, they replace
+	// the stored jobs like any job files. Servers older than feature level 6 reject it.
+	Manifests *ManifestSet `json:",omitempty"`
+}
+
+// ManifestSet describes converted Kubernetes manifests. The cluster refuses their jobs if the result would differ from
+// that of kubectl because objects or workloads are missing.
+type ManifestSet struct {
+	Objects []state.OriginObject     // all except for Secrets
+	Origins map[string]*state.Origin // of the jobs, by NAMESPACE/ID
+	Prune   bool                     // delete the objects of the applied jobs that Objects lacks
 }
 
 // ApplyPreview extends what CheckApply predicts. Servers older than feature level 5 reject it.

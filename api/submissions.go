@@ -52,6 +52,8 @@ type JobConvertResponse struct {
 
 	Jobs    []ConvertedJob    `json:",omitempty"`
 	Secrets []ConvertedSecret `json:",omitempty"`
+
+	Manifests *ManifestSet `json:",omitempty"` // for the ApplyRequest of Jobs
 }
 
 // ConvertedJob is the job file for a Kubernetes workload.

@@ -31,7 +31,7 @@ func (c *call) updateJob(
 		}
 		job, err := edit(snap, old)
 		if err == nil {
-			err = c.checkMounts(job)
+			err = errs.First(c.checkMounts(job), checkRestart(snap, old, job))
 		}
 		if err == nil && scale == nil { // scaling requires only scale-job
 			err = c.checkCSI(job)
@@ -182,6 +182,9 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 				"version %d of job %s not found", req.JobVersion, old.ID)
 		}
 		j := specOf(version)
+		if j.InheritCount(old); j.SpecEqual(old) { // only the count differs, so that is what the user reverts
+			j = specOf(version)
+		}
 		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
 		return j, nil
 	})

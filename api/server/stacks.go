@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -39,6 +40,7 @@ type applyEnvelope struct {
 	StackModifyIndex uint64
 	Preview          api.ApplyPreview
 	Variables        []api.ApplyVariable
+	Manifests        *origin.Manifests
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -74,6 +76,9 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	var size state.ApplySize
 	for _, a := range req.Jobs {
 		job, warnings, err := c.parseJob(a.Job, "")
+		if err == nil {
+			err = req.attachOrigin(snap, job)
+		}
 		if err != nil {
 			return cmd, nil, err
 		}
@@ -88,6 +93,14 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		warnings = append(warnings, extra...)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), pins})
+	}
+
+	var warnings map[*state.Job][]string
+	if cmd.Origins, warnings, err = c.checkOrigins(snap, req, jobsOf(cmd)); err != nil {
+		return cmd, nil, err
+	}
+	for i, a := range cmd.Jobs {
+		notes[i].warnings = append(notes[i].warnings, warnings[a.Job]...)
 	}
 
 	cmd.Variables, err = c.sealApplied(snap, req.Variables)
@@ -135,11 +148,11 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 		}
 		notes[i].warnings = append(notes[i].warnings, claimed...)
 	}
-	if _, err = c.commit(cmd); errors.Is(err, state.ErrLimit) { // the jobs may fit without their sources
+	if err = c.commitApply(req, cmd); errors.Is(err, state.ErrLimit) { // the jobs may fit without their sources
 		for i := range cmd.Jobs {
 			cmd.Jobs[i].Submission = nil
 		}
-		_, err = c.commit(cmd)
+		err = c.commitApply(req, cmd)
 	}
 	if err != nil {
 		return nil, applyError(err)
@@ -175,6 +188,7 @@ func (c *call) checkBeforeClaims(cmd state.ApplyJobs) error {
 		return nil
 	}
 
+	cmd.Origins = nil // commitApply handles concurrent changes
 	_, err := tryCommand(claimed, cmd)
 	return err
 }
@@ -223,6 +237,9 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
+	if cmd.Origins != nil {
+		cmd.Origins.Index = c.index // concurrent changes do not fail a plan
+	}
 	for _, a := range cmd.Jobs {
 		snap = c.withClaims(snap, a.Job)
 	}
@@ -306,6 +323,9 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		}
 		start := time.Now()
 		job, _, err := c.parseJob(a.Job, "")
+		if err == nil {
+			err = req.attachOrigin(snap, job)
+		}
 		if errors.Is(err, api.ErrForbidden) {
 			return nil, err
 		}
@@ -324,6 +344,10 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		parsed, positions = append(parsed, job), append(positions, i)
 	}
 
+	if _, _, err := c.checkOrigins(snap, req, parsed); err != nil {
+		return nil, err
+	}
+
 	var rejected []error
 	if req.Preview.Stopped {
 		rejected = c.stoppedRejections(next, parsed)
@@ -338,6 +362,15 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		}
 	}
 
+	missing, err := c.prerequisites(snap, next, accepted, req.Preview.Placement)
+	out.Prerequisites = append(out.Prerequisites, missing...)
+	return out, err
+}
+
+// prerequisites returns what snap lacks for the accepted jobs, and with placement, what cannot be placed in next.
+func (c *call) prerequisites(
+	snap, next *state.Snapshot, accepted []*state.Job, placement bool,
+) ([]state.Prerequisite, error) {
 	if c.s.b.Decider.Prerequisites == nil {
 		return nil, api.NewError(api.CodeNotFound, "", "this server does not check prerequisites")
 	}
@@ -345,9 +378,9 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		snap = c.withClaims(snap, job)
 	}
 	itemNames := func(v *state.Variable) []string { return c.readableItemNames(snap, v) }
-	out.Prerequisites = append(out.Prerequisites, c.s.b.Decider.Prerequisites(snap, accepted, itemNames)...)
-	if req.Preview.Placement && len(accepted) > 0 {
-		out.Prerequisites = append(out.Prerequisites, c.unplaced(next, accepted, out.Prerequisites)...)
+	out := c.s.b.Decider.Prerequisites(snap, accepted, itemNames)
+	if placement && len(accepted) > 0 {
+		out = append(out, c.unplaced(next, accepted, out)...)
 	}
 	return out, nil
 }

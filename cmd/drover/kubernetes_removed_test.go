@@ -14,13 +14,13 @@ func TestManifestsLeftOut(t *testing.T) {
 	web := kubeSecret("password: sesame") + kubeConfigMap("a") + kubeWorkload("Deployment", "web")
 
 	h.pipe(web+service+policy, apply, 0, "")
-	h.pipe(web+service, apply, 1, "would lose its network policy")
+	h.pipe(web+service, apply, 1, "lacks NetworkPolicy/web")
 	h.wantJobs("default/web:0")
 
-	h.pipe(web+policy, apply, 0, `loses the service "www"`)
+	h.pipe(web+policy, apply, 1, "lacks Service/www")
 	h.pipe(web+service, apply+" --prune", 0, "")
 	h.pipe(web, apply+" --prune", 0, "")
-	h.wantJobs("default/web:3")
+	h.wantJobs("default/web:2")
 }
 
 func TestGatewaysWithOneName(t *testing.T) {

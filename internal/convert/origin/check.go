@@ -30,7 +30,7 @@ type Apply struct {
 	Stack string
 
 	Stored   []*state.Job
-	Finished func(*state.Job) bool // whether a stored job has run to its end
+	Finished func(*state.Job) bool // whether a stored job has run to its end; optional
 }
 
 // Result describes an accepted change.
@@ -144,7 +144,7 @@ func newChecker(a Apply) *checker {
 			c.pruned = append(c.pruned, newJob(spec))
 		case !spec.Stop:
 			other := newJob(spec)
-			other.finished = state.RunsToEnd(spec.Type) && a.Finished(spec)
+			other.finished = state.RunsToEnd(spec.Type) && a.Finished != nil && a.Finished(spec)
 			c.others = append(c.others, other)
 		}
 	}

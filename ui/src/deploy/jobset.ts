@@ -2,7 +2,7 @@
 import { query, read, write } from "../api";
 import { jobSpec } from "../components/submission";
 import type { ApplyCheckAnswer, ApplyPlanAnswer, ConvertedJob } from "../types";
-import type { JobListItem, JobParseAnswer, StackListItem } from "../types";
+import type { JobConvertAnswer, JobListItem, JobParseAnswer, StackListItem } from "../types";
 import { pinImages } from "./pin";
 
 /** Returns the first entry whose name has the prefix. An exact match sorts first. */
@@ -31,13 +31,17 @@ async function stackFields(name: string, namespace: string) {
 }
 
 /** Returns each job's plan, what the cluster lacks, and a function that registers exactly the planned jobs. */
-export async function planJobSet(files: ConvertedJob[], stack: string) {
+export async function planJobSet(files: ConvertedJob[], manifests: JobConvertAnswer["Manifests"], stack: string) {
   const jobs: Awaited<ReturnType<typeof prepare>>[] = [];
   for (const file of files) jobs.push(await prepare(file)); // an agent limits the parsers that one client can start
   const unresolved = await pinImages(jobs.map((j) => j.entry.Job));
   jobs[0]?.warnings.push(...unresolved); // each names its image
 
-  const request = { Jobs: jobs.map((j) => j.entry), ...(stack && (await stackFields(stack, files[0]!.Namespace))) };
+  const request = {
+    Jobs: jobs.map((j) => j.entry),
+    Manifests: manifests,
+    ...(stack && (await stackFields(stack, files[0]!.Namespace))),
+  };
   const send = <T>(path: string) => write<T>(query(path, { namespace: "*" }), request);
   const plan = await send<ApplyPlanAnswer>("v1/jobs/apply/plan");
   const check = await send<ApplyCheckAnswer>("v1/jobs/apply/check");

@@ -33,7 +33,8 @@ export function ManifestForm({ namespace, pasted }: { namespace: string; pasted:
     void start(async () => {
       const request = { Manifests: v.text, Skip: v.skip };
       const conversion = await write<JobConvertAnswer>(query("v1/jobs/convert", { namespace }), request);
-      setConverted({ conversion, set: conversion.Jobs && (await planJobSet(conversion.Jobs, v.stack.trim())) });
+      const set = conversion.Jobs && (await planJobSet(conversion.Jobs, conversion.Manifests, v.stack.trim()));
+      setConverted({ conversion, set });
       document.querySelector("main")?.scrollTo(0, 0);
       scrollTo(0, 0);
     });

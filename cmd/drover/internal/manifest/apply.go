@@ -30,6 +30,7 @@ type applyOptions struct {
 	skip          []string
 	updateSecrets bool
 	converted     *kubernetes.Result // nil if the input has no manifests
+	level         int                // see clusterLevel
 
 	compose    composeOptions
 	project    *compose.Result // nil if the input has no Compose files
@@ -53,7 +54,8 @@ Files in a directory that define no job, such as variable files, are skipped.
 Kubernetes manifests (*.yaml, *.yml, *.json) run as the jobs that "drover convert"
 writes for them. In a directory, they are read only if it has no job files. Each
 Secret is stored as the variable secrets/NAME. Later applies add new items, but
-change or remove stored ones only with --update-secrets.
+change or remove stored ones only with --update-secrets. Removing any other
+object from a job, such as an Ingress, requires --prune.
 
 A Compose project runs as one job, in a stack of the same name. Later files
 override earlier ones. In a directory without job files or manifests, compose.yml
@@ -133,9 +135,6 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	}
 	s, err := o.buildSet(ctx, a, c, files.valid)
 	if err != nil {
-		return err
-	}
-	if err := o.checkRemoved(ctx, a, c, s); err != nil {
 		return err
 	}
 	if err := o.planConverted(ctx, c, s); err != nil {

@@ -116,7 +116,7 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 // belong to a file that cannot be read.
 func (o *applyOptions) checkRequest(ctx context.Context, a *cli.App, c *api.Client,
 	files *jobFiles) (*api.ApplyRequest, error) {
-	req := &api.ApplyRequest{}
+	req := &api.ApplyRequest{Stack: o.stack, Manifests: o.manifestSet()}
 	for _, f := range files.valid {
 		req.Jobs = append(req.Jobs, api.ApplyJob{Job: f.job})
 	}

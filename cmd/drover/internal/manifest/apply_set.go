@@ -19,8 +19,9 @@ import (
 // jobSet is a set of jobs to apply together, with the modify indexes that they had when the set was built.
 type jobSet struct {
 	api.ApplyRequest
-	pins  [][]api.ImagePin // image pins of each job
-	prune bool
+	pins   [][]api.ImagePin // image pins of each job
+	prune  bool
+	listed []api.JobListItem // the stored jobs of the namespaces
 
 	// Only for manifests and Compose projects.
 	orphans   []string // Compose services to stop
@@ -32,6 +33,9 @@ type jobSet struct {
 func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
 	s, err := o.readSet(ctx, a, c, files)
 	if err != nil {
+		return nil, err
+	}
+	if err := o.checkOrigins(ctx, a, c, s); err != nil {
 		return nil, err
 	}
 
@@ -87,6 +91,7 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 		if err != nil {
 			return nil, err
 		}
+		s.listed = append(s.listed, list...)
 		for _, j := range list {
 			stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = j
 		}

@@ -32,11 +32,13 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 		}
 	}
 
-	o.converted, err = convertManifests(a, sources, o.skip, clusterLevel(ctx, a))
+	o.level = clusterLevel(ctx, a)
+	o.converted, err = convertManifests(a, sources, o.skip, o.level)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
 	}
 	explainManifests(a, o.converted)
+	o.converted.Manifests.Prune = o.prune
 
 	for _, j := range o.converted.Jobs {
 		f, err := parseConverted(a, j)
@@ -75,6 +77,9 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 
 	c, err := a.Client()
 	if err != nil {
+		return err
+	}
+	if err := o.checkWithoutWorkloads(ctx, c); err != nil {
 		return err
 	}
 	secrets, err := o.planSecrets(ctx, c)

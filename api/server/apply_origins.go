@@ -1,0 +1,96 @@
+package server
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/origin"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// maxOriginAttempts limits how often an apply is checked again because others changed its namespaces.
+const maxOriginAttempts = 32
+
+// attachOrigin gives a job from the request's manifests its origin and the count that it keeps.
+func (req *applyEnvelope) attachOrigin(snap *state.Snapshot, job *state.Job) error {
+	if req.Manifests == nil {
+		return nil
+	}
+
+	stored := snap.Job(job.Namespace, job.ID)
+	req.Manifests.Attach(job, stored)
+	if err := job.ValidateScaled(stored); err != nil {
+		return api.NewError(api.CodeInvalid, "set replicas", "job %q cannot keep its count: %s", job.ID, err)
+	}
+	return nil
+}
+
+// checkOrigins compares the request's manifests with the jobs in the namespaces where the caller may submit jobs. It
+// then removes the origins from jobs if the cluster cannot store them, in which case it returns no OriginCheck.
+func (c *call) checkOrigins(
+	snap *state.Snapshot, req *applyEnvelope, jobs []*state.Job,
+) (check *state.OriginCheck, warnings map[*state.Job][]string, err error) {
+	if req.Manifests == nil {
+		return nil, nil, nil
+	}
+
+	visible := filtered(snap.Jobs(), func(j *state.Job) bool { return c.canSee(j.Namespace) })
+	result, refusal := origin.Check(origin.Apply{
+		Manifests: *req.Manifests, Jobs: jobs, Stops: req.Stops, Stack: req.Stack, Stored: slices.Collect(visible),
+		Finished: func(j *state.Job) bool { return snap.JobFinished(j) != 0 },
+	})
+	if refusal != nil {
+		return nil, nil, api.NewError(api.CodeConflict, refusal.Remedy(), "nothing was applied because %s",
+			refusal.Problem())
+	}
+
+	if snap.Level() >= feature.Origins {
+		return &state.OriginCheck{Index: snap.Index(), Close: result.Close}, result.Warnings, nil
+	}
+	for _, j := range jobs {
+		j.Origin = nil
+	}
+	return nil, result.Warnings, nil
+}
+
+func jobsOf(cmd state.ApplyJobs) (jobs []*state.Job) {
+	for _, a := range cmd.Jobs {
+		jobs = append(jobs, a.Job)
+	}
+	return jobs
+}
+
+// commitApply commits a command. If other jobs have changed since its manifests were checked, it checks them again.
+func (c *call) commitApply(req *applyEnvelope, cmd state.ApplyJobs) error {
+	for try := 1; ; try++ {
+		_, err := c.commit(cmd)
+		if !errors.Is(err, state.ErrIndexMismatch) || cmd.Origins == nil || try == maxOriginAttempts {
+			return err
+		}
+
+		snap := c.s.b.State.Snapshot()
+		if cmd.Origins, _, err = c.checkOrigins(snap, req, jobsOf(cmd)); err != nil {
+			return err
+		}
+		if _, err := tryCommand(snap, cmd); err != nil {
+			return err
+		}
+	}
+}
+
+// checkRestart refuses to start a stopped job as spec if that has outdated copies of Kubernetes objects.
+func checkRestart(snap *state.Snapshot, stored, spec *state.Job) error {
+	if !stored.Stop {
+		return nil
+	}
+
+	isLater := func(j *state.Job) bool { return snap.OriginIndex(j) >= stored.JobModifyIndex }
+	refusal := origin.CheckStart(spec, slices.Collect(filtered(snap.JobsByPrefix(stored.Namespace, ""), isLater)))
+	if refusal == nil {
+		return nil
+	}
+	return api.NewError(api.CodeConflict, refusal.Remedy(), "job %q was not started because %s", stored.ID,
+		refusal.Problem())
+}

@@ -1,0 +1,98 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/convert/origin"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// manifestSet returns what the cluster needs to check the manifests. It returns nil if there are none, or if the
+// servers may be too old for that.
+func (o *applyOptions) manifestSet() *api.ManifestSet {
+	if o.converted == nil || o.level != 0 && o.level < feature.Origins {
+		return nil
+	}
+	return (*api.ManifestSet)(&o.converted.Manifests)
+}
+
+// checkOrigins has the cluster check the manifests of a set and keep their counts, or does both in its place.
+func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if s.Manifests = o.manifestSet(); s.Manifests != nil || o.converted == nil {
+		return nil
+	}
+
+	change := origin.Apply{Manifests: o.converted.Manifests, Stops: s.Stops, Stack: s.Stack}
+	stored, err := o.readStored(ctx, a, c, s)
+	if err != nil {
+		return err
+	}
+	for _, key := range cli.SortedKeys(stored) {
+		change.Stored = append(change.Stored, stored[key])
+	}
+	for _, j := range s.Jobs {
+		change.Attach(j.Job, stored[origin.Key(j.Job.Namespace, j.Job.ID)])
+		change.Jobs = append(change.Jobs, j.Job)
+	}
+
+	result, refusal := origin.Check(change)
+	if refusal != nil {
+		return fmt.Errorf("nothing was applied because %s\n  %s", refusal.Problem(), refusal.Remedy())
+	}
+	for _, j := range change.Jobs {
+		j.Origin = nil
+		for _, text := range result.Warnings[j] {
+			fmt.Fprintln(a.Err, "Warning:", text)
+		}
+	}
+	return nil
+}
+
+// readStored fetches the jobs of a set, and the long-running ones in their namespaces, by origin.Key.
+func (o *applyOptions) readStored(
+	ctx context.Context, a *cli.App, c *api.Client, s *jobSet,
+) (map[string]*state.Job, error) {
+	stored, unreadable := map[string]*state.Job{}, false
+	for _, item := range s.listed {
+		key := origin.Key(item.Namespace, item.ID)
+		applied := o.converted.Manifests.Origins[key] != nil
+		if !applied && (item.Stop || state.RunsToEnd(item.Type)) {
+			continue
+		}
+
+		view, _, err := c.Job(ctx, item.ID, api.QueryOptions{Namespace: item.Namespace})
+		switch {
+		case err == nil:
+			stored[key] = view.Job
+		case errors.Is(err, api.ErrForbidden) && (o.prune || !applied):
+			unreadable = true
+		case !cli.IsNotFound(err):
+			return nil, err
+		}
+	}
+
+	if unreadable {
+		fmt.Fprintln(a.Err, "Warning: the token may not read jobs, so counts are not kept, and other jobs may keep "+
+			"serving the routes that this command closes.")
+	}
+	return stored, nil
+}
+
+// checkWithoutWorkloads refuses an input without workloads if its other objects would change stored jobs.
+func (o *applyOptions) checkWithoutWorkloads(ctx context.Context, c *api.Client) error {
+	m := o.manifestSet()
+	if m == nil || len(m.Objects) == 0 {
+		return nil
+	}
+
+	_, err := c.CheckApply(ctx, &api.ApplyRequest{Manifests: m})
+	if errors.Is(err, api.ErrForbidden) { // the token may only write variables, and the notes list what is omitted
+		return nil
+	}
+	return err
+}
