@@ -31,7 +31,7 @@ var (
 // backend returns the API server's dependencies. Those of roles that this agent does not have are nil.
 func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
-		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile, ConvertCompose: convertCompose,
+		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile, ConvertCompose: a.convertCompose,
 		GenerateJob: a.generateJob,
 		ParsePolicy: parsePolicy, FormatPolicy: jobspecs.PolicyText,
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow, Links: links{a},

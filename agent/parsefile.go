@@ -41,14 +41,16 @@ func parseFile(ctx context.Context, source, variables string) (*state.Job, []api
 	return result.Job, notes, nil
 }
 
+func (a *Agent) clusterLevel() int {
+	if a.server != nil {
+		return a.server.Store().Snapshot().Level()
+	}
+	return a.client.ClusterLevel()
+}
+
 // generateJob writes or changes a job file for the API.
 func (a *Agent) generateJob(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
-	if a.server != nil {
-		req.Level = a.server.Store().Snapshot().Level()
-	} else {
-		req.Level = a.client.ClusterLevel()
-	}
-
+	req.Level = a.clusterLevel()
 	result, problem, err := apart.Generate(ctx, req)
 	if errors.Is(err, apart.ErrTooMuch) {
 		return nil, api.NewError(api.CodeInvalid, "use `drover deploy`",
@@ -61,9 +63,9 @@ func (a *Agent) generateJob(ctx context.Context, req *deploy.JobGenerateRequest)
 }
 
 // convertCompose converts a Compose file or manifests submitted through the API.
-func convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+func (a *Agent) convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
 	if req.Manifests != "" {
-		return convertManifests(ctx, req)
+		return convertManifests(ctx, req, a.clusterLevel())
 	}
 
 	c, err := apart.Convert(ctx,
@@ -86,9 +88,9 @@ func convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobCo
 }
 
 // convertManifests converts Kubernetes manifests submitted through the API.
-func convertManifests(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+func convertManifests(ctx context.Context, req *api.JobConvertRequest, level int) (*api.JobConvertResponse, error) {
 	c, err := apart.ConvertManifests(ctx, apart.ManifestRequest{Source: req.Manifests, Namespace: req.Namespace,
-		Skip: strings.Fields(req.Skip), DefaultCaps: containerd.DefaultCaps()})
+		Skip: strings.Fields(req.Skip), Level: level, DefaultCaps: containerd.DefaultCaps()})
 	if errors.Is(err, apart.ErrTooMuch) {
 		return nil, api.NewError(api.CodeInvalid, "run the manifests with `drover apply`",
 			"the agent cannot convert the input: %v", err)

@@ -16,6 +16,7 @@ type ManifestRequest struct {
 	Namespace   string   // of the objects that have none
 	Skip        []string // objects and fields to omit
 	DefaultCaps []string // Linux capabilities that nodes allow by default
+	Level       int      // the cluster's feature level
 }
 
 // ManifestConversion is the result of converting manifests. Result is nil if and only if there are Errors. The items of
@@ -33,12 +34,13 @@ func ConvertManifests(ctx context.Context, r ManifestRequest) (*ManifestConversi
 func (r *ManifestRequest) convert(check jobspecs.Check) (c ManifestConversion) {
 	result, err := kubernetes.Convert(kubernetes.Input{
 		Files:     []kubernetes.Source{{Name: "manifests", Text: []byte(r.Source)}},
-		Namespace: r.Namespace, Skip: r.Skip, DefaultCaps: r.DefaultCaps,
-		Check: func(j kubernetes.Job) error {
-			if _, err := jobspecs.SubmissionParser(check)(&state.Submission{Source: string(j.HCL)}); err != nil {
-				return errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
+		Namespace: r.Namespace, Skip: r.Skip, DefaultCaps: r.DefaultCaps, Level: r.Level,
+		Parse: func(j kubernetes.Job) (*state.Job, error) {
+			job, err := jobspecs.SubmissionParser(check)(&state.Submission{Source: string(j.HCL)})
+			if err != nil {
+				return nil, errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
 			}
-			return nil
+			return job, nil
 		},
 	})
 	if errors.As(err, &c.Errors) {

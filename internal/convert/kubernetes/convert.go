@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/convert/origin"
+	"github.com/drover-io/drover/state"
 )
 
 // MaxInputBytes limits the total size of the files of a conversion.
@@ -28,8 +29,9 @@ type Input struct {
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 	Level       int      // the cluster's feature level; 0 means the latest
 
-	// Check, if set, validates a generated file. Its error is reported at the workload.
-	Check func(Job) error
+	// Parse parses and validates a generated file. Its error is reported at the workload. Without it, batch jobs get no
+	// checksum.
+	Parse func(Job) (*state.Job, error)
 }
 
 // Job is the job file of one workload.
@@ -145,10 +147,10 @@ func (c *converter) jobs() (jobs []Job) {
 		}
 		jobs = append(jobs, job)
 
-		if c.in.Check == nil {
+		if c.in.Parse == nil {
 			continue
 		}
-		if err := c.in.Check(job); err != nil {
+		if _, err := c.in.Parse(job); err != nil {
 			c.fail(w.root.field("spec"), "the job would be invalid: "+err.Error(),
 				"change the manifest, or "+w.skipHint())
 		}

@@ -36,10 +36,7 @@ func parseJob(j Job) (*state.Job, error) {
 func convertText(text string, skip ...string) (*Result, error) {
 	return Convert(Input{
 		Files: []Source{{"app.yaml", []byte(text)}}, Skip: skip, DefaultCaps: state.DefaultCapabilities(),
-		Check: func(j Job) error {
-			_, err := parseJob(j)
-			return err
-		},
+		Parse: parseJob,
 	})
 }
 

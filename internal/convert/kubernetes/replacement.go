@@ -2,18 +2,18 @@ package kubernetes
 
 import (
 	"github.com/drover-io/drover/internal/convert/hclgen"
-	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
 // writeChecksum completes the pod block of a batch job. The checksum covers the job as it is parsed.
 func (c *converter) writeChecksum(w *workload, file *hclgen.Body) {
-	if w.podBlock == nil || w.jobType != state.JobTypeBatch || w.cron != nil || w.failed || c.work > maxWork {
+	runsOnce := w.jobType == state.JobTypeBatch && w.cron == nil
+	if !runsOnce || w.podBlock == nil || c.in.Parse == nil || w.failed || c.work > maxWork {
 		return
 	}
 
-	job, _ := jobspecs.Parse(jobspecs.Source{Data: file.Bytes()}, jobspecs.Inputs{})
-	if job != nil { // otherwise Input.Check reports why
+	job, err := c.in.Parse(Job{Namespace: w.namespace, Name: w.name, HCL: file.Bytes()})
+	if err == nil { // otherwise it is reported for the complete file
 		w.podBlock.Set("checksum", job.PodChecksum(&job.TaskGroups[0]))
 	}
 }

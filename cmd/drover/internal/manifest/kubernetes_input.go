@@ -261,9 +261,9 @@ func convertManifests(a *cli.App, files []kubernetes.Source, skip []string, leve
 
 	return kubernetes.Convert(kubernetes.Input{
 		Files: files, Namespace: namespace, Skip: skip, DefaultCaps: taskconfig.DefaultCaps(), Level: level,
-		Check: func(j kubernetes.Job) error {
-			_, err := parseConverted(a, j)
-			return err
+		Parse: func(j kubernetes.Job) (*state.Job, error) {
+			f, err := parseConverted(a, j)
+			return f.job, err
 		},
 	})
 }
