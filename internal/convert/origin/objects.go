@@ -3,6 +3,7 @@ package origin
 import (
 	"slices"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -88,8 +89,11 @@ func (c *checker) checkLeftOut(j, other *job) {
 			continue
 		}
 		if old == nil || old.Origin == nil || !c.appliesTo(o, old) {
-			c.refuse(includeObjects+". "+c.includeOrStop(other),
+			c.refuse(includeObjects+". If they are obsolete, prune them from "+other.String()+", or stop it with "+
+				suggest.Inline("job stop", other.Namespace, other.ID),
 				"the input lacks %s, which is part of %s and also applies to %s", describe(o.Name, j.Job), other, j)
+		} else if c.Prune && old.objects[o.Name].Name != "" {
+			c.warn(j, "%s is pruned from %s, but stays part of %s", describe(o.Name, j.Job), j, other)
 		}
 	}
 }

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+)
+
+func TestManifestKeepsCount(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+
+	const apply = "apply -f - --stack shop"
+	web := func(mode string) string { return kubeConfigMap(mode) + kubeWorkload("Deployment", "web") }
+	wantCount := func(want int) {
+		t.Helper()
+		j, _, err := h.api.Job(t.Context(), "web", api.QueryOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := j.TaskGroups[0].Count; got != want || j.Origin == nil {
+			t.Errorf("count %d and origin %v, want count %d", got, j.Origin, want)
+		}
+	}
+
+	h.pipe(web("a"), apply, 0, "")
+	h.must("job", "scale", "--detach", "web", "3")
+	wantCount(3)
+	h.pipe(web("a"), apply+" --dry-run", 0, "is unchanged")
+	h.pipe(web("b"), apply, 0, "")
+	wantCount(3)
+
+	h.must("job", "scale", "--detach", "web", "0")
+	h.pipe(web("c"), apply, 0, "")
+	h.must("stack", "revert", "--detach", "shop")
+	wantCount(0)
+
+	h.pipe(strings.Replace(web("c"), "\nspec:\n", "\nspec:\n  replicas: 2\n", 1), apply, 0, "")
+	wantCount(2)
+}
+
+func TestManifestsMoveService(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+
+	release := func(name string) string {
+		return kubeWorkload("Deployment", name) + "---\n{apiVersion: v1, kind: Service, metadata: {name: www}, " +
+			"spec: {selector: {app: " + name + "}, ports: [{port: 80}]}}\n"
+	}
+
+	h.pipe(release("blue")+kubeConfigMap("a"), "apply -f -", 0, "")
+	secret := kubeSecret("password: sesame")
+	green := secret + kubeConfigMap("a") + release("green")
+	for _, flags := range []string{"", " --dry-run", " --stack shop --prune"} {
+		h.pipe(green, "apply -f -"+flags, 1, "drover job stop blue")
+	}
+	h.pipe(secret+kubeConfigMap("b"), "apply -f -", 1, "ConfigMap/settings also changes")
+	h.wantLogin(nil)
+
+	h.must("job", "stop", "--detach", "--yes", "blue")
+	h.pipe(green, "apply -f -", 0, "")
+	h.pipe("", "job start --detach blue", 1, `Service/www was applied with job "green"`)
+	h.wantJobs("default/green:0")
+}
