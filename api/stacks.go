@@ -30,7 +30,7 @@ type ApplyRequest struct {
 // ManifestSet describes converted Kubernetes manifests. The cluster refuses their jobs if the result would differ from
 // that of kubectl because objects or workloads are missing.
 type ManifestSet struct {
-	Objects []state.OriginObject     // all except for Secrets
+	Objects []state.OriginObject     // of Secrets, only the names
 	Origins map[string]*state.Origin // of the jobs, by NAMESPACE/ID
 	Prune   bool                     // delete the objects of the applied jobs that Objects lacks
 }

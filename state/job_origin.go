@@ -11,7 +11,7 @@ type Origin struct {
 	Kind      string // of the workload
 	KeepCount bool   `json:",omitempty"` // the workload sets no replicas
 
-	Objects    []OriginObject `json:",omitempty"` // the other objects that shaped the job, except for Secrets
+	Objects    []OriginObject `json:",omitempty"` // the other objects that shaped the job
 	References []string       `json:",omitempty"` // the objects that the workload names, whether or not they exist
 
 	Labels map[string]string `json:",omitempty"` // of the pods, and of their namespace after "namespace:"

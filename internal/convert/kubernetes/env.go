@@ -141,6 +141,7 @@ func (t *task) addEnvFrom(from envFromSource) {
 	for key := range source.values {
 		if _, defined := t.lookupEnv(from.Prefix + key); defined {
 			t.env[from.Prefix+key] = block.item(key)
+			t.needKeys(source.name)
 		}
 		t.fromSecrets[from.Prefix+key] = block.item(key)
 	}
@@ -175,6 +176,9 @@ func (t *task) addKeyRef(name, kind string, ref *keySelector) {
 	block := t.secretFor(source)
 	if _, known := source.values[ref.Key]; known || !ref.Optional {
 		t.setEnv(name, block.item(ref.Key))
+		if ref.Optional {
+			t.needKeys(source.name)
+		}
 		return
 	}
 
@@ -189,6 +193,7 @@ func (t *task) addKeyRef(name, kind string, ref *keySelector) {
 
 func (t *task) expandEnv(at position, s string) text {
 	return t.expand(at, s, func(name string) (text, bool) {
+		t.needKeysFor(name)
 		if value, found := t.lookupEnv(name); found || !upperCaseName.MatchString(name) {
 			return value, found
 		}
@@ -210,6 +215,26 @@ func (t *task) expandEnv(at position, s string) text {
 		}
 		return "", false
 	})
+}
+
+// needKeysFor records the Secrets without which $(name) would expand differently.
+func (t *task) needKeysFor(name string) {
+	_, fromSecret := t.fromSecrets[name]
+	if !fromSecret || !t.spend(t.ct.position, len(t.ct.EnvFrom)) {
+		return
+	}
+
+	var secrets []string
+	for _, from := range t.ct.EnvFrom {
+		if from.SecretRef != nil {
+			secrets = append(secrets, string(from.SecretRef.Name))
+		}
+	}
+	if len(secrets) > 1 || !upperCaseName.MatchString(name) {
+		for _, secret := range secrets {
+			t.needKeys(secret)
+		}
+	}
 }
 
 // arguments returns the words of a command with their variables expanded.

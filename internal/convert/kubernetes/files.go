@@ -53,6 +53,9 @@ func (t *task) addFiles(m mount) (dir string) {
 		// A later source replaces the files of earlier ones, but a template would take precedence over a secret.
 		for _, item := range t.items(p) {
 			if _, exists := p.values[item.Key]; exists || !p.optional {
+				if _, replaces := t.files[path.Join(dir, item.Path)]; replaces && exists {
+					t.needKeys(p.name)
+				}
 				delete(t.files, path.Join(dir, item.Path))
 			}
 		}

@@ -51,6 +51,14 @@ func refer[T any](c *converter, w *workload, kind string, name dnsName) *T {
 	return find[T](c, kind, w.namespace, name)
 }
 
+// needKeys records a Secret whose list of keys has shaped the job. Others can be left out, as their variables stay.
+func (t *task) needKeys(name string) {
+	key := objectKey{"Secret", t.w.namespace, name}
+	if o := t.objects[key]; o != nil {
+		t.w.sources.add(o, use{via: key.originName()})
+	}
+}
+
 // claimName returns the name of a claim in the workload's origin.
 func (w *workload) claimName(claim string) string {
 	return origin.Name(w.namespace, "PersistentVolumeClaim", claim)
@@ -65,10 +73,6 @@ func (c *converter) manifests() origin.Manifests {
 
 	described, byTarget := map[*object]state.OriginObject{}, map[string][]*object{}
 	for _, o := range slices.SortedFunc(maps.Values(c.objects), compareObjects) {
-		if o.kind == "Secret" { // its variable outlives an apply without it
-			continue
-		}
-
 		d := state.OriginObject{Name: o.originName(), Digest: o.digest(), Targets: o.targets()}
 		if s := o.podSelector(); s != nil {
 			d.Selector = append(inNamespace(o.namespace), s.terms("")...)
@@ -237,7 +241,7 @@ func termsCost(terms []state.OriginTerm) (cost int) {
 func (o *object) digest() string {
 	sum := sha256.New()
 	switch {
-	case isWorkload(o.kind):
+	case isWorkload(o.kind), o.kind == "Secret": // readers of the job could test guesses against a digest
 		return ""
 	case o.kind == "ServiceAccount" && isEmpty(o.root.field("imagePullSecrets").node):
 		return origin.NoEffect

@@ -169,6 +169,8 @@ func TestPartialAppliesOfOtherObjects(t *testing.T) {
 	a, config := d.reader("a", "c"), d.config("c", "A: x, B: z")
 	both := a.reader("b", "c") + config
 	web := d.app("web", "web")
+	login, secretOnly := d.add("v1", "Secret", "s", "stringData: {A: b}"), d.reader("a", "s").with("configMap", "secret")
+	overridden := a.with("{name: c}}", "{name: c}}, {secretRef: {name: s}}") + config
 	scaler := d.add("autoscaling/v2", "HorizontalPodAutoscaler", "h",
 		"spec: {maxReplicas: 3, scaleTargetRef: {kind: Deployment, name: web}}")
 	budget := d.add("policy/v1", "PodDisruptionBudget", "b", "spec: {maxUnavailable: 1, selector: {}}")
@@ -191,13 +193,15 @@ func TestPartialAppliesOfOtherObjects(t *testing.T) {
 		{"left-out claim", mounter + claim, mounter, "lacks PersistentVolumeClaim/v", ""},
 		{"left-out volume", mounter + claim + volume, mounter + claim, "lacks PersistentVolume/v", ""},
 		{"unmounted claim", mounter + claim + volume, web, "", ""},
+		{"left-out Secret", secretOnly + login, secretOnly, "", ""},
+		{"overriding Secret", overridden + login, overridden, "lacks Secret/s", ""},
 		{"other kind", web, web.with("Deployment", "StatefulSet"), "would replace Deployment/web", ""},
 	})
 }
 
 // TestEveryShapingObjectIsRecorded leaves out each object of the examples. No job may change unless that is refused.
 func TestEveryShapingObjectIsRecorded(t *testing.T) {
-	tier.Slow(t)
+	tier.Slow(t, "converts each example once for each object")
 	for _, file := range examples(t) {
 		if strings.Contains(file, "refused") {
 			continue

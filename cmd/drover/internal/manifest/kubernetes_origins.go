@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -86,7 +87,7 @@ func (o *applyOptions) readStored(
 // checkWithoutWorkloads refuses an input without workloads if its other objects would change stored jobs.
 func (o *applyOptions) checkWithoutWorkloads(ctx context.Context, c *api.Client) error {
 	m := o.manifestSet()
-	if m == nil || len(m.Objects) == 0 {
+	if m == nil || !slices.ContainsFunc(m.Objects, func(x state.OriginObject) bool { return x.Digest != "" }) {
 		return nil
 	}
 
