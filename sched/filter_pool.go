@@ -19,6 +19,7 @@ type poolLedger struct {
 	writers   map[string]placedWriters      // by key
 
 	running map[string][]state.VolumeWriter // cache of Snapshot.PrimaryWriters, by key
+	links   map[string]volumeLinks          // cache of newVolumeLinks, by namespace
 
 	relocating []string // keys of the volumes that are assumed to be on the node being considered
 	predicts   bool     // volumes on a draining node are assumed to move wherever they can
@@ -48,7 +49,7 @@ func (jl *jobLayout) ledger() *poolLedger {
 		l.snap, l.used = jl.snap, jl.snap.PoolUsage()
 		l.charged, l.created = map[string]int{}, map[string]createdVolume{}
 		l.templates, l.writers = map[poolRequest]*state.Volume{}, map[string]placedWriters{}
-		l.running = map[string][]state.VolumeWriter{}
+		l.running, l.links = map[string][]state.VolumeWriter{}, map[string]volumeLinks{}
 	}
 	return jl.pools
 }

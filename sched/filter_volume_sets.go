@@ -158,7 +158,12 @@ func (jl *jobLayout) wasPlaced(spec *groupSpec) bool {
 
 // missingOn returns the resources of those of the group's allocations that are not on a node.
 func (spec *groupSpec) missingOn(n *candidateNode) resources {
-	each, count := spec.resourcesOn(n.node), max(0, spec.count-n.layout.nodes[spec.group.Name][n.pos])
+	return spec.resourcesOf(max(0, spec.count-n.layout.nodes[spec.group.Name][n.pos]), n.node)
+}
+
+// resourcesOf returns the resources of a number of the group's allocations on a node.
+func (spec *groupSpec) resourcesOf(count int, n *state.Node) resources {
+	each := spec.resourcesOn(n)
 	return resources{CPU: count * each.CPU, MemoryMB: count * each.MemoryMB, DiskMB: count * each.DiskMB}
 }
 
