@@ -30,6 +30,8 @@ const (
 const (
 	// maxChildren limits the blocks directly inside one block. The limits of their kinds add up to less.
 	maxChildren = 2000
+	// maxWithTemplates replaces maxChildren in a task.
+	maxWithTemplates = 7000
 	// maxHints limits the unknown names of a job for which a similar name is searched.
 	maxHints = 1000
 	// maxPatternCost limits the regular expressions, and their ranges, that are parsed to report exact positions.

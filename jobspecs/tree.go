@@ -96,8 +96,13 @@ func (n *node) has(name string) bool {
 // adopt adds a nested block to n. It rejects a duplicate of a single block or of a label, except
 // where Nomad accepts one.
 func (c *collector) adopt(n, child *node) {
-	if len(n.children) >= maxChildren {
-		c.abort(child.at, "%s has more than %d blocks", n.Name(), maxChildren)
+	limit := maxChildren
+	if n.Name() == "task" {
+		limit = maxWithTemplates
+	}
+
+	if len(n.children) >= limit {
+		c.abort(child.at, "%s has more than %d blocks", n.Name(), limit)
 		return
 	}
 	if child.Type == TypeBlocks || child.Path == "resources.device" { // may be repeated

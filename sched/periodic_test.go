@@ -17,6 +17,8 @@ func periodicOf(j *state.Job, k, v string) {
 		j.Periodic = &state.Periodic{Enabled: true}
 	}
 	switch {
+	case k == "cron" && strings.HasPrefix(v, "@every"):
+		j.Periodic.Spec = v
 	case k == "cron":
 		j.Periodic.Specs = strings.Split(v, ";")
 	case k == "zone":

@@ -25,7 +25,7 @@ func Interpolate(expression string) string { return marker + expression + marker
 func (b *Body) expression(value any) string {
 	switch v := value.(type) {
 	case string:
-		if v = b.rewrite(v); isMultiline(v) {
+		if v = b.rewrite(v); isMultiline(v) && !isLong(v) {
 			return heredoc(v)
 		}
 		return Quote(v)
@@ -79,8 +79,13 @@ func (b *Body) list(texts []string) string {
 	return "[" + strings.Join(values, ", ") + "]"
 }
 
-// Quote formats text as a quoted HCL string, or as a bare reference if it is just an input variable.
+// Quote formats text as a quoted HCL string, or as a bare reference if it is just an input variable. A long text
+// becomes a call of join.
 func Quote(text string) string {
+	if isLong(text) {
+		return joined(text)
+	}
+
 	parts := strings.Split(text, marker)
 	if len(parts) == 3 && parts[0]+parts[2] == "" && strings.HasPrefix(parts[1], "var.") {
 		return parts[1]

@@ -96,7 +96,7 @@ func Convert(in Input) (*Result, error) {
 
 	// Without all files, references between objects would cause misleading errors.
 	objects, complete := c.read()
-	c.load(objects)
+	c.load(c.omitEncrypted(objects))
 	if !complete {
 		return nil, c.err()
 	}
@@ -141,19 +141,12 @@ func (c *converter) jobs() (jobs []Job) {
 			continue
 		}
 
-		job := Job{Namespace: w.namespace, Name: w.name, File: w.name + ".nomad.hcl", HCL: file.Bytes()}
+		job := Job{Namespace: w.namespace, Name: w.name, File: w.name + ".nomad.hcl"}
 		if names[w.name] > 1 {
 			job.File = w.namespace + "_" + job.File
 		}
+		c.finishJob(w, &job, file)
 		jobs = append(jobs, job)
-
-		if c.in.Parse == nil {
-			continue
-		}
-		if _, err := c.in.Parse(job); err != nil {
-			c.fail(w.root.field("spec"), "the job would be invalid: "+err.Error(),
-				"change the manifest, or "+w.skipHint())
-		}
 	}
 	return jobs
 }

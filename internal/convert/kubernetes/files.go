@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -173,17 +172,6 @@ func (t *task) writeFiles(parent *hclgen.Body) {
 		b := parent.Block("template")
 		b.Set("destination", t.value(f.at, literal(destination)))
 		setUnless(b, "perms", permissions(f.mode), permissions(defaultMode))
-
-		switch {
-		case strings.TrimSpace(f.data) == "":
-			b.Set("data", fmt.Sprintf("{{ %+q }}", f.data))
-		case f.isTemplate:
-			b.Set("data", f.data)
-		case !hclgen.CanContain(f.data):
-			b.Set("data", encodedTemplate(f.data))
-		default:
-			b.SetDelimiters(f.data)
-			b.Set("data", f.data)
-		}
+		t.writeContent(b, f)
 	}
 }

@@ -37,14 +37,13 @@ func (c *converter) jobFile(w *workload) *hclgen.Body {
 		c.writeTTL(w.batch, job)
 	}
 	if w.cron != nil {
-		writePeriodic(w.cron, job.Block("periodic"))
+		c.writePeriodic(w.cron, job.Block("periodic"))
 		if w.allowFrom != nil || len(w.services) > 0 {
 			c.note(w.cron.position, "a change of Services, routes or policies applies from the next run on")
 		}
 	}
 
 	c.writeGroup(w, job.Block("group", w.name))
-	c.writeChecksum(w, file)
 	c.noteReplacements(w)
 	return file
 }
@@ -59,21 +58,6 @@ func (c *converter) writeTTL(spec *jobSpec, job *hclgen.Body) {
 	if ttl > 0 || c.hasPodBlock() {
 		job.Set("keep_for", min(max(ttl, shortest), longest))
 	}
-}
-
-func writePeriodic(spec *cronJobSpec, b *hclgen.Body) {
-	schedule, zone := strings.TrimSpace(spec.Schedule), spec.TimeZone
-	if rest, hasZone := strings.CutPrefix(strings.TrimPrefix(schedule, "CRON_"), "TZ="); hasZone {
-		zone, schedule, _ = strings.Cut(rest, " ")
-	}
-
-	b.Set("cron", schedule)
-	b.SetNonEmpty("time_zone", zone)
-	b.SetNonEmpty("prohibit_overlap", spec.ConcurrencyPolicy == "Forbid")
-	if spec.ConcurrencyPolicy == "Replace" {
-		b.Set("overlap", "replace")
-	}
-	setUnless(b, "enabled", !spec.Suspend, true)
 }
 
 func (c *converter) writeGroup(w *workload, b *hclgen.Body) {

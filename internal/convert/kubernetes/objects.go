@@ -35,6 +35,10 @@ func (o *object) String() string { return strings.Trim(shorten(o.kind)+"/"+short
 
 func (o *object) skipHint() string { return "omit it with --skip " + suggest.Quote(o.String()) }
 
+func (o *object) matchesSkip(skip string) bool {
+	return strings.EqualFold(skip, o.String()) || strings.EqualFold(skip, o.kind+"/*")
+}
+
 // decoder decodes an object of one kind.
 type decoder func(*converter, *object)
 
@@ -123,7 +127,7 @@ func compareObjects(a, b *object) int {
 // reasonToOmit returns the note for an object that is not converted although its kind may be, or "".
 func (c *converter) reasonToOmit(o *object, present map[objectKey]bool) string {
 	for _, skip := range c.in.Skip {
-		if strings.EqualFold(skip, o.String()) || strings.EqualFold(skip, o.kind+"/*") {
+		if o.matchesSkip(skip) {
 			c.usedSkips[skip] = true
 			return "omitted by --skip"
 		}
@@ -158,6 +162,12 @@ func isOwned(o *object, present map[objectKey]bool) bool {
 		}
 	}
 	return false
+}
+
+// isReported reports whether the objects of a kind are omitted with a note.
+func isReported(kind string) bool {
+	f := sectionOf(kindsSection).ByName[kind]
+	return f != nil && f.Treatment == fieldtable.Reported
 }
 
 // checkKind classifies the kind of an object, and reports whether to decode it.

@@ -6,7 +6,7 @@ import (
 )
 
 // hasPodBlock reports whether the cluster can store the pod block, and the other settings of its level.
-func (c *converter) hasPodBlock() bool { return c.in.Level == 0 || c.in.Level >= feature.PodBlock }
+func (c *converter) hasPodBlock() bool { return c.hasLevel(feature.PodBlock) }
 
 func (c *converter) writePod(w *workload, group *hclgen.Body) {
 	if !c.hasPodBlock() {

@@ -1,21 +1,19 @@
 package kubernetes
 
 import (
-	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/state"
 )
 
-// writeChecksum completes the pod block of a batch job. The checksum covers the job as it is parsed.
-func (c *converter) writeChecksum(w *workload, file *hclgen.Body) {
+// writeChecksum completes the pod block of a batch job, and reports whether it did. The checksum covers the job as it
+// is parsed.
+func (w *workload) writeChecksum(parsed *state.Job) bool {
 	runsOnce := w.jobType == state.JobTypeBatch && w.cron == nil
-	if !runsOnce || w.podBlock == nil || c.in.Parse == nil || w.failed || c.work > maxWork {
-		return
+	if !runsOnce || w.podBlock == nil || parsed == nil {
+		return false
 	}
 
-	job, err := c.in.Parse(Job{Namespace: w.namespace, Name: w.name, HCL: file.Bytes()})
-	if err == nil { // otherwise it is reported for the complete file
-		w.podBlock.Set("checksum", job.PodChecksum(&job.TaskGroups[0]))
-	}
+	w.podBlock.Set("checksum", parsed.PodChecksum(&parsed.TaskGroups[0]))
+	return true
 }
 
 // noteReplaces reports something outside of the pod template whose change replaces a workload's long-running pods.

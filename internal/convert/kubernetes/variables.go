@@ -26,12 +26,19 @@ func Variables(in Input) ([]Variable, error) {
 	c := newConverter(in)
 	objects, _ := c.read() // an incomplete input has an error
 
-	objects = slices.DeleteFunc(objects, func(o *object) bool { return o.kind != "Secret" && o.kind != "ConfigMap" })
-	for _, o := range objects {
-		if isEncrypted(o) {
-			c.fail(o.root, "is encrypted", "decrypt it first, as in `sops decrypt FILE | drover var import -`")
+	const decrypt = "decrypt it first, as in `sops decrypt FILE | drover var import -`"
+	objects = slices.DeleteFunc(objects, func(o *object) bool {
+		switch {
+		case isWhollyEncrypted(o) && holdsOnlyValues(o):
+			c.fail(o.unnamed(), "the object is encrypted", decrypt)
+		case o.kind != "Secret" && o.kind != "ConfigMap":
+		case isEncrypted(o):
+			c.fail(o.root, "is encrypted", decrypt)
+		default:
+			return false
 		}
-	}
+		return true
+	})
 	c.load(objects)
 
 	all := c.secretVariables()
@@ -43,14 +50,6 @@ func Variables(in Input) ([]Variable, error) {
 		return nil, err
 	}
 	return all, nil
-}
-
-// isEncrypted reports whether SOPS has encrypted an object's values.
-func isEncrypted(o *object) (found bool) {
-	for _, name := range []string{"data", "stringData"} {
-		eachScalar(o.root.field(name).node, func(s string) { found = found || strings.HasPrefix(s, "ENC[AES") })
-	}
-	return found || o.root.field("sops").node != nil
 }
 
 func isClusterSecret(o *object) bool {

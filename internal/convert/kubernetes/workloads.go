@@ -44,6 +44,8 @@ type workload struct {
 	volumes   map[dnsName]*podVolume
 	nodeTerms []nodeSelector // that its volumes require
 
+	copiedFiles []*copiedFile
+
 	sources sources
 }
 

@@ -130,6 +130,7 @@ func encodingFuncs() map[string]any {
 		"base64Decode":          base64Decoder(base64.StdEncoding),
 		"base64URLEncode":       func(s string) string { return base64.URLEncoding.EncodeToString([]byte(s)) },
 		"base64URLDecode":       base64Decoder(base64.URLEncoding),
+		"droverGunzip":          gunzip,
 		"toJSON":                toJSON(true, ""),
 		"toJSONPretty":          toJSON(true, "  "),
 		"toUnescapedJSON":       toJSON(false, ""),
