@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -17,6 +18,8 @@ import (
 const (
 	clusterLocal = "cluster.local"
 	specVersion  = "1.1.0"
+
+	kubernetesWait = 500 * time.Millisecond // see probeKubernetes
 )
 
 func isOfPods(s *state.NetService) bool { return s != nil && s.Catalog != nil && s.Catalog.OfPods }
@@ -116,10 +119,31 @@ func (z *Zone) answerClusterLocal(q dns.Question, name, client string) (a Answer
 	return a, hasChildren && (rest == "" || exists(rest))
 }
 
-// isUnclaimed reports whether a name is in Kubernetes' domain, and the machine's resolvers gave no answer for it. m is
-// their response, or nil. Some resolvers fail for all of .local, which clients would take for an outage.
-func isUnclaimed(name string, m *dns.Msg) bool {
+func isKubernetesName(name string) bool {
 	name = strings.ToLower(name)
-	answered := m != nil && (m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError)
-	return !answered && (strings.HasSuffix(name, "."+clusterLocal+".") || strings.HasSuffix(name, ".svc."))
+	return strings.HasSuffix(name, "."+clusterLocal+".") || strings.HasSuffix(name, ".svc.")
+}
+
+// probeKubernetes forwards a query that only a Kubernetes cluster behind the machine's resolvers could answer. Until
+// one has, a failure means that the name does not exist: many resolvers reject or drop all queries for .local.
+func (s *server) probeKubernetes(r *dns.Msg, from client, tcp bool) *dns.Msg {
+	response := make(chan *dns.Msg, 1)
+	go func() { // ends with the resolvers' timeout
+		defer s.panics.Recover("dns")
+
+		m := s.forward(r, from, tcp)
+		if len(m.Answer) > 0 {
+			s.hasKubernetes.Store(true)
+		}
+		response <- m
+	}()
+
+	select {
+	case m := <-response:
+		if m.Rcode == dns.RcodeSuccess {
+			return m
+		}
+	case <-time.After(kubernetesWait):
+	}
+	return reply(r, Answer{Rcode: dns.RcodeNameError})
 }

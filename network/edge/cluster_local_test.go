@@ -69,20 +69,26 @@ func TestNamesOfPods(t *testing.T) {
 
 func TestUnknownKubernetesNameWithFailingResolver(t *testing.T) {
 	resolver := newMockResolver(t, "127.0.0.77", func(name string) (int, []string) {
-		if strings.HasPrefix(name, "theirs.") {
-			return dns.RcodeSuccess, nil
+		switch label, _, _ := strings.Cut(name, "."); label {
+		case "theirs":
+			return dns.RcodeSuccess, []string{"A 192.0.2.1"}
+		case "dropped":
+			return -1, nil
 		}
 		return dns.RcodeServerFailure, nil
 	})
 
 	s := startServer(t, resolver.addr)
-	for name, want := range map[string]int{
-		"gone.prod.svc.cluster.local.":   dns.RcodeNameError,
-		"theirs.prod.svc.cluster.local.": dns.RcodeSuccess,
-		"example.com.":                   dns.RcodeServerFailure,
+	for _, step := range []string{
+		"example.com. SERVFAIL",
+		"gone.prod.svc.cluster.local. NXDOMAIN",
+		"dropped.prod.svc. NXDOMAIN",
+		"theirs.prod.svc.cluster.local. NOERROR",
+		"gone.prod.svc.cluster.local. SERVFAIL", // that cluster may have the name
 	} {
-		if m := s.query(t, "udp", "", name, dns.TypeA, 0); m.Rcode != want {
-			t.Errorf("%s: got %s, want %s", name, summarize(m), dns.RcodeToString[want])
+		name, want, _ := strings.Cut(step, " ")
+		if got := summarize(s.query(t, "udp", "", name, dns.TypeA, 0)); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
 	}
 }

@@ -39,6 +39,8 @@ type server struct {
 	snapshot atomic.Pointer[snapshot]
 	upstream *upstream
 
+	hasKubernetes atomic.Bool // the machine's resolvers have resolved a name in cluster.local
+
 	panics   *panics.Recorder
 	rejected atomic.Uint64 // connections rejected by a limit
 }
@@ -131,15 +133,20 @@ func (s *server) respond(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 	if a, found := snap.agent.answer(q); found {
 		return reply(r, a)
 	}
-	return s.forward(r, snap, from, tcp)
+	return s.resolverFor(q.Name, snap)(r, client{from, snap.pods[from]}, tcp)
+}
+
+// resolverFor returns the function that answers for a name outside the zone.
+func (s *server) resolverFor(name string, snap *snapshot) func(r *dns.Msg, from client, tcp bool) *dns.Msg {
+	if snap.zone != nil && isKubernetesName(name) && !s.hasKubernetes.Load() {
+		return s.probeKubernetes
+	}
+	return s.forward
 }
 
 // forward answers a query through the machine's resolvers.
-func (s *server) forward(r *dns.Msg, snap *snapshot, from netip.Addr, tcp bool) *dns.Msg {
-	m, err := s.upstream.forward(r, client{from, snap.pods[from]}, tcp)
-	if snap.zone != nil && isUnclaimed(r.Question[0].Name, m) {
-		return reply(r, Answer{Rcode: dns.RcodeNameError})
-	}
+func (s *server) forward(r *dns.Msg, from client, tcp bool) *dns.Msg {
+	m, err := s.upstream.forward(r, from, tcp)
 	if err != nil {
 		return errorResponse(r, dns.RcodeServerFailure, err.Error())
 	}
