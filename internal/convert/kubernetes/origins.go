@@ -51,6 +51,12 @@ func refer[T any](c *converter, w *workload, kind string, name dnsName) *T {
 	return find[T](c, kind, w.namespace, name)
 }
 
+// findSecret is like refer, but records only the reference.
+func (t *task) findSecret(name dnsName) *secret {
+	t.w.sources.references = append(t.w.sources.references, origin.Name(t.w.namespace, "Secret", string(name)))
+	return find[secret](t.converter, "Secret", t.w.namespace, name)
+}
+
 // needKeys records a Secret whose list of keys has shaped the job. Others can be left out, as their variables stay.
 func (t *task) needKeys(name string) {
 	key := objectKey{"Secret", t.w.namespace, name}

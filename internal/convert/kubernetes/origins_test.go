@@ -117,7 +117,7 @@ func TestPartialAppliesOfRoutes(t *testing.T) {
 	site, admin := d.ingress("site", "a.test", "/", "web"), d.ingress("admin"+allowList, "a.test", "/admin", "web")
 	otherAdmin := other.ingress("admin"+allowList, "a.test", "/admin", "other")
 	canary := d.app("canary", "web").service("web", "web")
-	wildAdmin := otherAdmin.with("a.test", "*.test")
+	wildAdmin := otherAdmin.with("a.test", "*.a.test")
 	pattern := web.ingress(`all, annotations: {nginx.ingress.kubernetes.io/use-regex: "true"}`, "*.test", "/.+", "web")
 
 	testPartialApplies(t, []partialApply{

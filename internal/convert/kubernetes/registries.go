@@ -81,7 +81,7 @@ func (t *task) writeAuth(b *hclgen.Body) {
 
 	var matching, absent dnsName
 	for _, ref := range refs {
-		switch s := find[secret](t.converter, "Secret", t.w.namespace, ref.Name); {
+		switch s := t.findSecret(ref.Name); {
 		case s != nil && s.logins[password] != "":
 			matching = cmp.Or(matching, ref.Name)
 		case s == nil && absent != "":
@@ -99,6 +99,8 @@ func (t *task) writeAuth(b *hclgen.Body) {
 	s := source{kind: "Secret", name: name, path: registriesPrefix + name, optional: matching == ""}
 	if s.optional {
 		t.noteAbsent(t.ct.position, s)
+	} else {
+		t.needKeys(name)
 	}
 
 	block := t.secretFor(s)

@@ -26,8 +26,7 @@ func (t *task) source(at position, kind string, name dnsName, optional bool) sou
 	s := source{kind: kind, name: string(name), optional: optional}
 	if kind == "Secret" {
 		s.path = secretsPrefix + s.name
-		t.w.sources.references = append(t.w.sources.references, objectKey{kind, t.w.namespace, s.name}.originName())
-		if found := find[secret](t.converter, kind, t.w.namespace, name); found != nil {
+		if found := t.findSecret(name); found != nil {
 			s.values = found.values
 		}
 	} else {
