@@ -160,6 +160,12 @@ func TestGroupBecomesPodWithItsValues(t *testing.T) {
 		p.put("a=2")
 		p.expect("2", 2)
 	})
+}
+
+func TestGroupBecomesPodWithNewValues(t *testing.T) {
+	plain := secretPod("a")
+	plain.TaskGroups[0].Pod = nil
+
 	withSecretPod(t, plain, func(_ *testing.T, p podSecrets) {
 		p.check(p.apply(secretPod("a"), p.jobIndex(), "a=2"))
 		p.expect("2", 2)
