@@ -140,7 +140,8 @@ func TestManifestsSecondApply(t *testing.T) {
 
 	h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets", 0, "password changed; new, old removed")
 	h.wantLogin(map[string]string{"password": "sesame3"})
-	h.wantJobs("default/migrate:0 default/web:0")
+	h.pipe(kubeShop("password: sesame3", "a"), apply, 0, "version 1") // whether or not the leader was faster
+	h.wantJobs("default/migrate:0 default/web:1")
 
 	h.pipe(kubeShop("password: sesame4", "a"), "convert -f - -o $TMP/jobs", 0, "| drover var import -")
 	h.pipe("", "apply -f $TMP/jobs --stack shop", 0, `"web" is unchanged`)
@@ -170,7 +171,7 @@ func TestManifestsRevert(t *testing.T) {
 	h.pipe(kubeShop("password: sesame2", "green"), "apply -f - --stack shop --update-secrets", 0, "to version 1")
 	h.pipe("", "job inspect web", 0, `"green"`)
 
-	h.must("stack", "revert", "shop", "--detach")
+	h.pipe("", "stack revert shop --detach", 0, "secrets/login has changed since, and is not reverted")
 	h.pipe("", "job inspect web", 0, `"blue"`)
 	h.wantLogin(map[string]string{"password": "sesame2"})
 }

@@ -28,6 +28,7 @@ func (t *task) source(at position, kind string, name dnsName, optional bool) sou
 		s.path = secretsPrefix + s.name
 		if found := t.findSecret(name); found != nil {
 			s.values = found.values
+			t.noteReplaces(t.w, found.object.root, "a change of a value that pods use")
 		}
 	} else {
 		s.path = configMapsPrefix + s.name

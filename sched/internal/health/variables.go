@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,13 +64,11 @@ func (o *overview) onlyPodVariables(j *state.Job, d *delivery) bool {
 	})
 }
 
-// podsStalled reports whether pods should be replaced and their deployment does not proceed.
+// podsStalled reports whether pods should be replaced and their deployment does not proceed. A failed preparation
+// is a problem of its own.
 func (o *overview) podsStalled(j *state.Job, g *state.TaskGroup) bool {
 	if j.Rollout == nil {
 		return false
-	}
-	if row := jobcondition.Unprepared(o.snap, j, g.Name); row != nil && row.Status.Failed {
-		return true
 	}
 
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
