@@ -256,8 +256,9 @@ func (c *converter) identities(w *workload, indexes []int) (names []string) {
 
 // identity returns the name of a service that only the workload provides, and adds one if there is none.
 func (c *converter) identity(w *workload) string {
+	isForeign := func(b *serviceBlock) bool { return b.workload != w }
 	for _, s := range w.services {
-		if s.index == nil && !slices.ContainsFunc(s.spec.blocks, func(b *serviceBlock) bool { return b.workload != w }) {
+		if s.index == nil && !slices.ContainsFunc(s.spec.blocks, isForeign) {
 			return s.name
 		}
 	}
