@@ -154,16 +154,24 @@ test-peers: deps-test build peers ## run Nomad's command line, Traefik, Promethe
 	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/peers -run '$(RUN)'
 
 APPS_CACHE ?= $(BIN)/apps
+APPS_PARTS = $(or $(shell echo '$(RUN)' | tr , ' '),applications docker kubernetes)
 .PHONY: test-apps
 
-test-apps: build ## take real servers through updates and failures, and compare Compose projects with Docker (RUN=docker, RUN=etcd,redis)
+test-apps: build ## take real servers through updates and failures, and compare with Docker and Kubernetes (RUN=docker, RUN=kubernetes, RUN=etcd,redis)
 	@[ "$$(id -u)" = 0 ] || { echo "make test-apps runs containers; run it as root" >&2; exit 1; }
 	@WITH_APPS=1 WITH_REGISTRY=1 bash dist/deps.sh
+ifneq ($(filter kubernetes%,$(APPS_PARTS)),)
+	@bash dist/peers.sh $(abspath $(PEERS)) kube-apiserver:kubernetes-server=1.34 kubelet:kubernetes-node=1.34 \
+	  kubectl:kubernetes-client=1.34 etcd:etcd coredns:coredns traefik:traefik
+endif
+ifneq ($(filter-out kubernetes%,$(APPS_PARTS)),)
 	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose
 	@bash e2e/apps/install-docker.sh $(abspath $(PEERS))
 	@bash e2e/apps/testdata/images/base.sh $(abspath $(APPS_CACHE))
+endif
 	DROVER_BIN=$(abspath $(BIN))/drover PEERS_BIN=$(abspath $(PEERS))/bin APPS_LAYER=$(abspath $(APPS_CACHE))/layer.tar.gz \
-	  APPS_RUN='$(RUN)' $(GO) test -count=1 -timeout 60m -parallel 8 -v ./e2e/apps
+	  APPS_RUN='$(RUN)' APPS_SEED='$(SEED)' APPS_SEQUENCES='$(SEQUENCES)' \
+	  $(GO) test -count=1 -timeout 60m -parallel 8 -v ./e2e/apps
 
 test-otlp: build ## forward a real agent's task logs to the OpenTelemetry Collector's OTLP receiver
 	cd e2e/otlp && DROVER_BIN=$(CURDIR)/$(BIN)/drover $(GO) test -count=1 ./...

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// cluster is a secure cluster of three servers that is logged in to a private registry with all images.
+// cluster is a secure cluster that is logged in to a private registry.
 type cluster struct {
 	*testbed.Testbed
 	via      *testbed.Node // receives the commands
@@ -28,7 +28,15 @@ type cluster struct {
 	password string // of the registry and of every application
 }
 
+// newCluster returns a cluster of three servers whose registry has all images.
 func newCluster(t *testing.T, workers int) *cluster {
+	t.Helper()
+	c := startCluster(t, 3, workers, nil)
+	c.pushImages(t)
+	return c
+}
+
+func startCluster(t *testing.T, servers, workers int, prepare func(*testbed.Node) error) *cluster {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "apps-") // short, because a socket path is limited to 107 bytes
 	must(t, err)
@@ -36,9 +44,9 @@ func newCluster(t *testing.T, workers int) *cluster {
 
 	c := &cluster{password: rand.Text()}
 	c.registry = &testbed.Registry{Dir: dir, User: "ci", Password: c.password}
-	c.Testbed, err = testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: 3,
+	c.Testbed, err = testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: servers,
 		Clients: workers, Driver: testbed.DriverContainerd, OwnDisks: true, NoWireGuardGo: true,
-		ConfigFor: c.registry.AgentConfig})
+		ConfigFor: c.registry.AgentConfig, Prepare: prepare})
 	must(t, err)
 	c.via = c.Nodes[len(c.Nodes)-1]
 	t.Cleanup(func() {
@@ -50,14 +58,18 @@ func newCluster(t *testing.T, workers int) *cluster {
 
 	t.Cleanup(c.registry.Stop)
 	must(t, c.registry.Start(t.Context()))
-	c.pushImages(t)
 
 	_, err = c.WaitReady(t.Context(), patience)
 	must(t, err)
-	_, err = c.shell(t.Context(), dir,
-		`echo "$PASSWORD" | drover registry login --username ci --password-stdin `+c.registry.Addr())
-	must(t, err)
+	c.logIn(t, "default")
 	return c
+}
+
+func (c *cluster) logIn(t *testing.T, namespace string) {
+	t.Helper()
+	_, err := c.shell(t.Context(), c.Dir, `echo "$PASSWORD" | drover registry login --username ci --password-stdin `+
+		c.registry.Addr()+" --namespace "+namespace)
+	must(t, err)
 }
 
 func (c *cluster) runJob(t *testing.T, text string) {

@@ -1,4 +1,4 @@
 // Package apps judges Drover by real software. TestApplications takes the servers of examples/apps through updates and
-// failures, and TestDocker compares Compose projects on Drover and on a Docker engine. Both run only in
-// `make test-apps`; see README.md.
+// failures. TestDocker compares Compose projects with a Docker engine, and TestKubernetes compares manifests and their
+// edits with a Kubernetes cluster. They run only in `make test-apps`; see README.md.
 package apps

@@ -8,27 +8,35 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // engine is a Docker engine on a machine of the testbed.
 type engine struct{ env []string }
 
-// startEngine starts an engine that is logged in to the cluster's registry.
-func startEngine(t *testing.T, c *cluster) *engine {
+// bootPeer boots a machine for another platform, which must keep its containers below the returned cgroup.
+func (c *cluster) bootPeer(t *testing.T, name string) (m *testbed.Machine, cgroup string) {
 	t.Helper()
-	m, err := c.Wire.NewMachine("docker", filepath.Join(c.Dir, "docker"), false)
+	m, err := c.Wire.NewMachine(name, filepath.Join(c.Dir, name), false)
 	must(t, err)
 	must(t, m.Boot())
 
-	cgroup := "docker-" + filepath.Base(c.Dir)
+	cgroup = name + "-" + filepath.Base(c.Dir)
 	t.Cleanup(func() {
 		must(t, m.PowerOff())
 		must(t, eventually(context.Background(), func(context.Context) error { return removeCgroup(cgroup) }))
 	})
+	return m, cgroup
+}
 
+// startEngine starts an engine that is logged in to the cluster's registry.
+func startEngine(t *testing.T, c *cluster) *engine {
+	t.Helper()
+	m, cgroup := c.bootPeer(t, "docker")
 	e := &engine{env: []string{"PATH=" + os.Getenv("PEERS_BIN") + ":" + os.Getenv("PATH"), "HOME=" + m.Dir,
 		"DOCKER_HOST=unix://" + m.Dir + "/docker.sock", "SSL_CERT_FILE=" + c.registry.CAFile()}}
-	_, err = m.Start("agent.log", e.env, "bash", "testdata/dockerd.sh", m.Dir, cgroup)
+	_, err := m.Start("agent.log", e.env, "bash", "testdata/dockerd.sh", m.Dir, cgroup)
 	must(t, err)
 
 	err = eventually(t.Context(), func(ctx context.Context) error {

@@ -21,7 +21,7 @@ const patience = 4 * time.Minute
 // baseLayer returns the path of the file that testdata/images/base.sh builds.
 func baseLayer() string { return os.Getenv("APPS_LAYER") }
 
-// selection returns the names of the parts, applications and projects to run. None means all.
+// selection returns the names of the parts, applications, projects and stories to run. None means all.
 func selection() []string { return strings.Fields(strings.ReplaceAll(os.Getenv("APPS_RUN"), ",", " ")) }
 
 func TestMain(m *testing.M) {
@@ -30,7 +30,8 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 
-	known := slices.Concat([]string{"applications", "docker"}, names(applications()), names(projects()))
+	known := slices.Concat([]string{"applications", "docker", "kubernetes"}, names(applications()),
+		names(projects()), names(stories()))
 	for _, name := range selection() {
 		if !slices.Contains(known, name) {
 			fmt.Fprintf(os.Stderr, "RUN has the unknown name %q; use %s\n", name, strings.Join(known, ", "))

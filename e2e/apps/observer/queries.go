@@ -1,0 +1,155 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// requests is enough to reach each of a few backends that are chosen at random.
+const requests = 16
+
+var errNoRoute = errors.New("status 404")
+
+func answer(query string) (string, error) {
+	verb, rest, _ := strings.Cut(query, " ")
+	first, second, _ := strings.Cut(rest, " ")
+	switch verb {
+	case "env":
+		return environment(), nil
+	case "files":
+		return distinct(files(rest))
+	case "dns":
+		return distinct(lookUp(first, second))
+	case "get":
+		return distinct(responses(first, second))
+	case "absent":
+		return absence(rest)
+	case "sh":
+		out, err := exec.Command("/bin/sh", "-eo", "pipefail", "-c", rest).CombinedOutput()
+		if err != nil {
+			return "", fmt.Errorf("%w: %s", err, out)
+		}
+		return strings.TrimSpace(string(out)), nil
+	}
+	return "", fmt.Errorf("unknown query %q", query)
+}
+
+func distinct(values []string, err error) (string, error) {
+	slices.Sort(values)
+	return strings.Join(slices.Compact(values), ", "), err
+}
+
+func absence(query string) (string, error) {
+	text, err := answer(query)
+	var lookup *net.DNSError
+	switch {
+	case err == nil:
+		return "", fmt.Errorf("present: %s", text)
+	case errors.As(err, &lookup) && lookup.IsNotFound:
+		return "no such name", nil
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "refused", nil
+	case errors.Is(err, errNoRoute):
+		return "no route", nil
+	}
+	return "", err
+}
+
+func environment() string {
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return !strings.HasPrefix(v, "APP_") })
+	slices.Sort(env)
+	return strings.Join(env, " ")
+}
+
+// files follows links, and omits the directories through which the kubelet swaps a volume's files.
+func files(path string) (found []string, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if owner, ok := info.Sys().(*syscall.Stat_t); ok && !info.IsDir() {
+		data, err := os.ReadFile(path)
+		return []string{fmt.Sprintf("%s %d:%d %o %q", path, owner.Uid, owner.Gid, info.Mode().Perm(), data)}, err
+	}
+
+	entries, err := os.ReadDir(path)
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), "..") && e.Name() != "lost+found" {
+			more, moreErr := files(filepath.Join(path, e.Name()))
+			found, err = append(found, more...), errors.Join(err, moreErr)
+		}
+	}
+	return found, err
+}
+
+func lookUp(kind, name string) (found []string, err error) {
+	switch kind {
+	case "A":
+		return net.LookupHost(name)
+	case "PTR":
+		return net.LookupAddr(name)
+	case "CNAME":
+		target, err := net.LookupCNAME(name)
+		return []string{target}, err
+	case "SRV":
+		_, records, err := net.LookupSRV("", "", name)
+		for _, r := range records {
+			found = append(found, fmt.Sprintf("%s:%d", r.Target, r.Port))
+		}
+		return found, err
+	}
+	return nil, fmt.Errorf("unknown record type %q", kind)
+}
+
+func responses(url, host string) (found []string, err error) {
+	req, err := http.NewRequest(http.MethodGet, "http://"+url, nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Host, req.Close = host, true
+
+	// One lookup serves all requests.
+	addresses, err := net.LookupHost(req.URL.Hostname())
+	if err != nil {
+		return nil, err
+	}
+	for i := range requests {
+		req.URL.Host = net.JoinHostPort(addresses[i%len(addresses)], req.URL.Port())
+		body, err := send(req)
+		if err != nil && i > 0 {
+			return nil, fmt.Errorf("only %d requests succeeded: %s", i, err.Error()) // which is no absence
+		}
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, body)
+	}
+	return found, nil
+}
+
+func send(req *http.Request) (string, error) {
+	resp, err := (&http.Client{Timeout: 5 * time.Second}).Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+
+	if resp.StatusCode == http.StatusNotFound {
+		return "", errNoRoute
+	}
+	if resp.StatusCode != http.StatusOK {
+		return "", errors.New(resp.Status)
+	}
+	body, err := io.ReadAll(resp.Body)
+	return string(body), err
+}
