@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -80,17 +81,21 @@ func (c *call) commitApply(req *applyEnvelope, cmd state.ApplyJobs) error {
 	}
 }
 
-// checkRestart refuses to start a stopped job as spec if that has outdated copies of Kubernetes objects.
-func checkRestart(snap *state.Snapshot, stored, spec *state.Job) error {
-	if !stored.Stop {
+// checkRestart refuses to start a stopped job as spec if that has outdated copies of Kubernetes objects. It
+// ignores the jobs of the stack that is being reverted, if any. Either job may be nil.
+func checkRestart(snap *state.Snapshot, stored, spec *state.Job, reverted string) error {
+	if spec == nil || stored != nil && !stored.Stop {
 		return nil
 	}
 
-	isLater := func(j *state.Job) bool { return snap.OriginIndex(j) >= stored.JobModifyIndex }
-	refusal := origin.CheckStart(spec, slices.Collect(filtered(snap.JobsByPrefix(stored.Namespace, ""), isLater)))
+	isLater := func(j *state.Job) bool {
+		stays := reverted == "" || j.Stack != reverted
+		return stays && snap.OriginIndex(j) >= cmp.Or(stored, spec).JobModifyIndex
+	}
+	refusal := origin.CheckStart(spec, slices.Collect(filtered(snap.JobsByPrefix(spec.Namespace, ""), isLater)))
 	if refusal == nil {
 		return nil
 	}
-	return api.NewError(api.CodeConflict, refusal.Remedy(), "job %q was not started because %s", stored.ID,
+	return api.NewError(api.CodeConflict, refusal.Remedy(), "job %q was not started because %s", spec.ID,
 		refusal.Problem())
 }

@@ -31,7 +31,7 @@ func (c *call) updateJob(
 		}
 		job, err := edit(snap, old)
 		if err == nil {
-			err = errs.First(c.checkMounts(job), checkRestart(snap, old, job))
+			err = errs.First(c.checkMounts(job), checkRestart(snap, old, job, ""))
 		}
 		if err == nil && scale == nil { // scaling requires only scale-job
 			err = c.checkCSI(job)

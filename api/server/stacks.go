@@ -451,9 +451,10 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 		return nil, api.NewError(api.CodeNotFound, "see "+c.command("stack status", k.Name),
 			"version %d of stack %s not found", req.Version, k.Name)
 	}
+	snap := c.s.b.State.Snapshot()
 	for _, j := range version.Jobs {
-		job := c.s.b.State.Snapshot().JobVersion(k.Namespace, j.ID, j.Version)
-		if err := errs.First(c.checkMounts(job), c.checkCSI(job)); err != nil {
+		job, stored := snap.JobVersion(k.Namespace, j.ID, j.Version), snap.Job(k.Namespace, j.ID)
+		if err := errs.First(c.checkMounts(job), c.checkCSI(job), checkRestart(snap, stored, job, k.Name)); err != nil {
 			return nil, err
 		}
 	}

@@ -49,7 +49,8 @@ func TestManifestsMoveService(t *testing.T) {
 			"spec: {selector: {app: " + name + "}, ports: [{port: 80}]}}\n"
 	}
 
-	h.pipe(release("blue")+kubeConfigMap("a"), "apply -f -", 0, "")
+	h.pipe(release("blue")+kubeConfigMap("c"), "apply -f - --stack old", 0, "")
+	h.pipe(release("blue")+kubeConfigMap("a"), "apply -f - --stack old", 0, "")
 	secret := kubeSecret("password: sesame")
 	green := secret + kubeConfigMap("a") + release("green")
 	for _, flags := range []string{"", " --dry-run", " --stack shop --prune"} {
@@ -61,5 +62,6 @@ func TestManifestsMoveService(t *testing.T) {
 	h.must("job", "stop", "--detach", "--yes", "blue")
 	h.pipe(green, "apply -f -", 0, "")
 	h.pipe("", "job start --detach blue", 1, `Service/www was applied with job "green"`)
+	h.pipe("", "stack revert --detach old", 1, `job "blue" was not started`)
 	h.wantJobs("default/green:0")
 }
