@@ -293,7 +293,8 @@ Disconnect: LostAfter StopOnClientAfter Replace Reconcile
 Scaling: Min Max Enabled Policy
 ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle
 ScalingMetric: Name PortLabel Path Labels MilliTarget
-Pod: TemplateHash Checksum FSGroup Labels Ports DNSName
+Pod: TemplateHash Checksum FSGroup FSGroupChange RestartPolicy TerminationLogs Volumes Labels Ports DNSName
+PodVolume: Name Type SizeMB
 Blocked: Since Groups Reason
 Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline

@@ -33,7 +33,8 @@ func (w *workload) rollsOut() bool { return w.jobType != state.JobTypeBatch && w
 
 // versionLabels returns the labels that may differ between the workload's templates. Those in its selector cannot.
 func (w *workload) versionLabels(labels map[string]string) map[string]string {
-	if !w.rollsOut() {
+	selector := w.root.field("spec", "selector") // defaults to all labels
+	if !w.rollsOut() || isEmpty(selector.node) {
 		return nil
 	}
 
@@ -41,7 +42,7 @@ func (w *workload) versionLabels(labels map[string]string) map[string]string {
 	for key := range w.indexLabels(0) {
 		delete(labels, key)
 	}
-	if fixed := resolve(w.root.field("spec", "selector", "matchLabels").node); fixed != nil {
+	if fixed := resolve(selector.field("matchLabels").node); fixed != nil {
 		for i := 0; i < len(fixed.Content); i += 2 {
 			delete(labels, fixed.Content[i].Value)
 		}
