@@ -205,7 +205,11 @@ func (t *task) expandEnv(at position, s string) text {
 		case len(candidates) == 0:
 			t.note(at, shown+" stays as text, because the input does not define it")
 		case len(candidates) == 1:
-			t.note(at, shown+" is expected in the variable "+candidates[0].path)
+			note := shown + " is expected in the variable " + candidates[0].path
+			if candidates[0].optional {
+				note += "; otherwise it becomes empty, so write $" + shown + " to keep the text"
+			}
+			t.note(at, note)
 			return candidates[0].item(strings.TrimPrefix(name, candidates[0].envPrefix)), true
 		case t.envResolved:
 			t.note(at, shown+" is expected in one of the sources that are not in the input")

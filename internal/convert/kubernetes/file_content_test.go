@@ -51,6 +51,8 @@ func checkFilesArrive(t *testing.T, files map[string]string) *state.TaskGroup {
 
 // Allocated bytes stand in for time, because they do not depend on the load.
 func TestConversionIsLinearInTheSizeOfAFile(t *testing.T) {
+	tier.Slow(t, "converts long files")
+
 	allocated := func(data string) uint64 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

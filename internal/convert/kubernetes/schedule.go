@@ -102,6 +102,8 @@ var (
 		{last: 6, names: "sun mon tue wed thu fri sat", isDay: true},
 	}
 	cronRange = regexp.MustCompile(`^(?:([*?])(?:-[^/]*)?|([+\w]+)(?:-([+\w]+))?)(?:/(\+?\d+))?$`)
+	// In job files, the weekday 03 is Sunday, and 0-0 is the whole week.
+	misreadWeekday = regexp.MustCompile(`(?i)0\d|-(0|sun)`)
 )
 
 // translate returns the field at an index in Drover's syntax, or "" if Kubernetes rejects it.
@@ -117,6 +119,7 @@ func (f cronField) translate(index int, text string) string {
 		return ""
 	case wildcard && f.isDay && text != "?":
 		return "*"
+	case index == len(cronFields)-1 && misreadWeekday.MatchString(text):
 	case len(text) <= maxKeptBytes && isCron(strings.Join(alone, " ")):
 		return text
 	}
