@@ -176,8 +176,6 @@ func (e *exposure) needsStaticPort() bool {
 }
 
 func (c *converter) addStaticPort(e *exposure, hostIP string) {
-	c.note(e.position, "becomes a static port, so adding, changing or removing it replaces the pods")
-
 	for _, b := range e.service.blocksOf(e.Port) {
 		if b.index != nil && !c.widen(e.position, b.workload, podSet{exceptions: []int{*b.index}}, "") {
 			c.fail(e.position, "a published UDP or DNS port cannot be limited to one pod of "+b.workload.String(),
