@@ -1,0 +1,122 @@
+package agenttest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/kubernetes"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+// migratingWorkload takes a kind, fields of its spec, and the tag of its images.
+const migratingWorkload = `{apiVersion: apps/v1, kind: %s, metadata: {name: shop}, spec: {%s template: {spec: {
+  initContainers: [{name: init, image: init%[3]d}], containers: [{name: web, image: web%[3]d}]}}}}`
+
+// seedJob takes a value of its ConfigMap, and fields of its spec.
+const seedJob = `{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {A: %s}}
+---
+{apiVersion: batch/v1, kind: Job, metadata: {name: shop}, spec: {%s template: {spec: {
+  restartPolicy: Never, containers: [{name: seed, image: seed, envFrom: [{configMapRef: {name: c}}]}]}}}}`
+
+// applyWorkload is like apply for a Kubernetes workload, which is converted for a feature level.
+func (p *composeProject) applyWorkload(level int, manifest string, args ...any) {
+	p.t.Helper()
+	var job *state.Job
+	parse := func(j kubernetes.Job) (_ *state.Job, err error) {
+		if job, err = jobspecs.SubmissionParser(nil)(&state.Submission{Source: string(j.HCL)}); err != nil {
+			return nil, err
+		}
+
+		g := &job.TaskGroups[0]
+		g.Networks = nil
+		for i, task := range g.Tasks {
+			g.Tasks[i].Driver, g.Tasks[i].Config = "fake", map[string]any{"stdout": task.Config["image"]}
+		}
+		return job, nil
+	}
+
+	source := kubernetes.Source{Name: "shop.yaml", Text: fmt.Appendf(nil, manifest, args...)}
+	p.succeed(kubernetes.Convert(kubernetes.Input{Files: []kubernetes.Source{source}, Level: level, Parse: parse}))
+	p.succeed(nil, p.Run(p.via, job))
+	time.Sleep(20 * time.Second)
+}
+
+func (p *composeProject) wantAllocs(count int, running string) {
+	p.t.Helper()
+	all, err := p.Allocs(p.via, "shop")
+	if err != nil || len(all) != count || p.running() != running {
+		p.t.Fatalf("%d allocations run %q, want %d and %q: %v", len(all), p.running(), count, running, err)
+	}
+}
+
+func TestPodRolloutContinuesPastItsDeadline(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	const spec = "replicas: 2, progressDeadlineSeconds: 100, strategy: {rollingUpdate: {maxSurge: 0}},"
+	withProject(t, 0, func(p *composeProject) {
+		p.applyWorkload(0, migratingWorkload, "Deployment", spec, 1)
+		p.exit("init1", 0)
+		p.exit("init1", 0)
+
+		p.applyWorkload(0, migratingWorkload, "Deployment", spec, 2)
+		time.Sleep(2 * time.Minute)
+		p.want("init2 web1", state.RolloutFailed, false)
+
+		p.exit("init2", 0)
+		p.want("init2 web2", state.RolloutFailed, false)
+		p.exit("init2", 0)
+		p.want("web2 web2", state.RolloutSuccessful, true)
+		p.wantAllocs(4, "web2 web2")
+	})
+}
+
+func TestPodRolloutWithoutADeadline(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	for _, kind := range []string{"StatefulSet", "DaemonSet"} {
+		withProject(t, 0, func(p *composeProject) {
+			p.applyWorkload(feature.Pods, migratingWorkload, kind, "", 1)
+			p.exit("init1", 0)
+			p.applyWorkload(0, migratingWorkload, kind, "", 1)
+
+			p.applyWorkload(0, migratingWorkload, kind, "", 2)
+			time.Sleep(12 * time.Minute)
+			p.want("init2", state.RolloutRunning, false)
+
+			p.applyWorkload(0, migratingWorkload, kind, "", 3)
+			time.Sleep(6 * time.Minute)
+			p.exit("init3", 0)
+			p.want("web3", state.RolloutSuccessful, true)
+			p.wantAllocs(3, "web3")
+		})
+	}
+}
+
+func TestPodOfAJobRunsOnce(t *testing.T) {
+	for code := range 2 {
+		withProject(t, 0, func(p *composeProject) {
+			p.applyWorkload(feature.Pods, seedJob, "a", "backoffLimit: 0,")
+			p.exit("seed", code)
+			p.applyWorkload(0, seedJob, "a", "backoffLimit: 0,")
+
+			for _, spec := range []string{"backoffLimit: 3,", "suspend: true,", ""} {
+				p.applyWorkload(0, seedJob, "b", spec)
+				p.succeed(p.via.API.CollectGarbage(p.t.Context()))
+				p.wantAllocs(1, "")
+			}
+
+			p.succeed(p.via.API.RunJobAgain(p.t.Context(), "shop", api.WriteOptions{}))
+			time.Sleep(5 * time.Second)
+			p.applyWorkload(0, seedJob, "c", "ttlSecondsAfterFinished: 0,")
+			p.exit("seed", 0)
+			p.wantAllocs(2, "")
+
+			p.succeed(p.via.API.CollectGarbage(p.t.Context()))
+			p.applyWorkload(0, seedJob, "c", "ttlSecondsAfterFinished: 0,")
+			p.wantAllocs(1, "seed")
+		})
+	}
+}
