@@ -54,6 +54,10 @@ func (p *composeProject) wantAllocs(count int, running string) {
 	}
 }
 
+func runWithProject(t *testing.T, name string, f func(p *composeProject)) {
+	t.Run(name, func(t *testing.T) { withProject(t, 0, f) })
+}
+
 func TestPodRolloutContinuesPastItsDeadline(t *testing.T) {
 	tier.Slow(t, "simulates long waits")
 	const spec = "replicas: 2, progressDeadlineSeconds: 100, strategy: {rollingUpdate: {maxSurge: 0}},"
@@ -77,7 +81,7 @@ func TestPodRolloutContinuesPastItsDeadline(t *testing.T) {
 func TestPodRolloutWithoutADeadline(t *testing.T) {
 	tier.Slow(t, "simulates long waits")
 	for _, kind := range []string{"StatefulSet", "DaemonSet"} {
-		withProject(t, 0, func(p *composeProject) {
+		runWithProject(t, kind, func(p *composeProject) {
 			p.applyWorkload(feature.Pods, migratingWorkload, kind, "", 1)
 			p.exit("init1", 0)
 			p.applyWorkload(0, migratingWorkload, kind, "", 1)
@@ -97,7 +101,7 @@ func TestPodRolloutWithoutADeadline(t *testing.T) {
 
 func TestPodOfAJobRunsOnce(t *testing.T) {
 	for code := range 2 {
-		withProject(t, 0, func(p *composeProject) {
+		runWithProject(t, fmt.Sprint("exit code ", code), func(p *composeProject) {
 			p.applyWorkload(feature.Pods, seedJob, "a", "backoffLimit: 0,")
 			p.exit("seed", code)
 			p.applyWorkload(0, seedJob, "a", "backoffLimit: 0,")

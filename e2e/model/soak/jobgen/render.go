@@ -85,6 +85,7 @@ func (f *file) group(g *Group) {
 	}
 	f.lineIf(g.FailOnTimeout, "max_run_duration = \"24h\"\nfail_on_timeout = true")
 	f.lineIf(g.OnFailure, "restart {\non_failure = true\n}")
+	f.podBlock(g)
 	f.update(g)
 	f.scaling(g)
 	f.network(g)
@@ -107,6 +108,14 @@ func (f *file) group(g *Group) {
 	}
 	f.initTasks(g)
 	f.line("}")
+}
+
+// podBlock marks some groups as pods, where that leaves their replacement as it is: they have no fallback and read no
+// variables, and the hash changes with the network policy.
+func (f *file) podBlock(g *Group) {
+	readsVariables := func(t *Task) bool { return t.Secret != NoSecret || len(t.Templates) > 0 || t.CannotStart() }
+	isPod := g.OnFailure && g.ImmediateAccess && !slices.ContainsFunc(g.Tasks, readsVariables)
+	f.lineIf(isPod, "pod {\ntemplate_hash = %q\n}", g.AllowFrom)
 }
 
 // update gives a broken version short deadlines, and a good one deadlines that outlast the faults of the soak test.
