@@ -169,7 +169,8 @@ func TestPartialAppliesOfOtherObjects(t *testing.T) {
 	a, config := d.reader("a", "c"), d.config("c", "A: x, B: z")
 	both := a.reader("b", "c") + config
 	web := d.app("web", "web")
-	login, secretOnly := d.add("v1", "Secret", "s", "stringData: {A: b}"), d.reader("a", "s").with("configMap", "secret")
+	login := d.add("v1", "Secret", "s", "stringData: {A: b}")
+	secretOnly := d.reader("a", "s").with("configMap", "secret")
 	overridden := a.with("{name: c}}", "{name: c}}, {secretRef: {name: s}}") + config
 	scaler := d.add("autoscaling/v2", "HorizontalPodAutoscaler", "h",
 		"spec: {maxReplicas: 3, scaleTargetRef: {kind: Deployment, name: web}}")

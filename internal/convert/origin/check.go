@@ -72,11 +72,12 @@ type job struct {
 }
 
 func newJob(spec *state.Job) *job {
-	j := &job{Job: spec, access: accessOf(spec), objects: map[string]state.OriginObject{}, references: map[string]bool{}}
+	j := &job{Job: spec, access: accessOf(spec)}
 	if j.Origin == nil {
 		return j
 	}
 
+	j.objects, j.references = map[string]state.OriginObject{}, map[string]bool{}
 	for _, o := range j.Origin.Objects {
 		j.objects[o.Name] = o
 	}
