@@ -27,7 +27,7 @@ func TestFailedContainerOfAPod(t *testing.T) {
 					as := batch(c.failing, task("b", conf{"run_for": "1m"}), hookTask("prestart sidecar", "c", nil))
 					as.Job.Version += uint64(i)
 					as.Alloc.JobVersion = as.Job.Version
-					as.Job.TaskGroups[0].Pod = pod
+					as.Job.Group("g").Pod = pod
 					h.run(as)
 				}
 
