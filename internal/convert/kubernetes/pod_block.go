@@ -17,7 +17,7 @@ func (c *converter) writePod(w *workload, group *hclgen.Body) {
 	w.podBlock = b
 	b.Set("template_hash", w.templateHash())
 	c.writeEndpoint(w, b)
-	w.writePodRuntime(b)
+	c.writePodRuntime(w, b)
 }
 
 // noteLevel says what differs on a cluster that cannot store the pod block.

@@ -9,7 +9,7 @@ import (
 )
 
 // writePodRuntime writes the settings of the pod block that nodes apply.
-func (w *workload) writePodRuntime(b *hclgen.Body) {
+func (c *converter) writePodRuntime(w *workload, b *hclgen.Body) {
 	if security := w.pod.SecurityContext; security.FSGroup != nil {
 		b.Set("fs_group", *security.FSGroup)
 		if security.FSGroupChangePolicy == "OnRootMismatch" {
@@ -25,6 +25,7 @@ func (w *workload) writePodRuntime(b *hclgen.Body) {
 		file := path.Join("/", cmp.Or(ct.TerminationMessagePath, state.DefaultTerminationLog))
 		if file != state.DefaultTerminationLog {
 			logs[string(ct.Name)] = file
+			c.note(ct.field("terminationMessagePath"), "the file is not read: a failure shows the task's last output")
 		}
 	}
 	b.SetNonEmpty("termination_logs", logs)

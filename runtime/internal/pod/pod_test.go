@@ -41,7 +41,8 @@ func TestOwnersAndModes(t *testing.T) {
 			must(t, os.WriteFile(file, nil, 0o400), os.Chown(file, 5, 5))
 		}
 
-		must(t, p.Hide("c"), p.OwnFiles("c"), p.CreateEmptyDir("alloc/data/disk/a/b"), os.Chmod("alloc/data/disk", 0o700),
+		must(t, p.Hide("c"), p.OwnFiles("c"))
+		must(t, p.CreateEmptyDir("alloc/data/disk/a/b"), os.Chmod("alloc/data/disk", 0o700),
 			p.CreateEmptyDir("alloc/data/disk"), p.CreateEmptyDir("alloc/data/memory/a"),
 			p.CreateEmptyDir("alloc/data/memory"))
 
