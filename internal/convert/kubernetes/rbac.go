@@ -75,8 +75,8 @@ func (c *converter) checkServiceAccounts() {
 	exact, unmatched := c.apiBindings()
 	for _, w := range c.workloads {
 		name := string(w.accountName())
-		binding := cmp.Or(exact[grantee{w.namespace, name}], exact[grantee{w.namespace, ""}], exact[grantee{name: name}],
-			exact[grantee{}])
+		binding := cmp.Or(exact[grantee{w.namespace, name}], exact[grantee{w.namespace, ""}],
+			exact[grantee{name: name}], exact[grantee{}])
 		if w.writtenNamespace() == "" {
 			binding = cmp.Or(binding, unmatched[name], unmatched[""])
 		}
