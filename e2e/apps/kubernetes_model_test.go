@@ -47,7 +47,8 @@ func (o object) manifest() string {
 	case "ConfigMap":
 		return text + fmt.Sprintf("data: {KEY: value-%d, OTHER%d: other}", o.version, o.unused)
 	case "Secret":
-		return text + fmt.Sprintf("stringData: {KEY: password-%d, OTHER%d: other}", o.version, o.unused)
+		// kubectl cannot remove a key of stringData; see the story "secret-keys".
+		return text + fmt.Sprintf("stringData: {KEY: password-%d}\ndata: {OTHER%d: b3RoZXI=}", o.version, o.unused)
 	case "PodDisruptionBudget":
 		return text + fmt.Sprintf("spec: {maxUnavailable: %d, selector: {matchLabels: {app: %s}}}", o.version+1, target)
 	case "Ingress":

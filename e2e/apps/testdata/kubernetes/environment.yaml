@@ -15,7 +15,6 @@
             envFrom:
               - configMapRef: {name: first}
               - configMapRef: {name: second}
-              - configMapRef: {name: missing, optional: true}
               - {prefix: S_, secretRef: {name: login}}
             env:
               - {name: C, value: literal}
@@ -33,7 +32,10 @@
               - {name: MEMORY, valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: 1Mi}}}
               - {name: CPU, valueFrom: {resourceFieldRef: {resource: requests.cpu, divisor: 1m}}}
               - {name: LINK, value: $(DB_SERVICE_PORT)}
-          - {name: plain, args: [observer, serve, plain, "8081"]}
+          - name: plain
+            args: [observer, serve, plain, "8081"]
+            envFrom: [{configMapRef: {name: missing, optional: true}}]
+            env: [{name: UNKNOWN, value: "[$(MAYBE)]"}]
   observe:
     a later envFrom overrides an earlier one: web sh echo $A $B
     env overrides envFrom: web sh echo $C
@@ -57,3 +59,8 @@
     command replaces the entrypoint: web sh echo ${ENTRYPOINT-none}
     args keep the entrypoint: plain sh echo $ENTRYPOINT
     host aliases resolve: web dns A legacy
+    a variable that an absent optional source lacks stays text: plain sh echo "$UNKNOWN"
+  differs:
+    a variable that an absent optional source lacks stays text:
+      value: "[]"
+      note: \$\(MAYBE\) is expected in the variable configmaps/missing; otherwise it becomes empty
