@@ -182,7 +182,8 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 				"version %d of job %s not found", req.JobVersion, old.ID)
 		}
 		j := specOf(version)
-		if j.InheritCount(old); j.SpecEqual(old) { // only the count differs, so that is what the user reverts
+		j.InheritCount(old)
+		if j.SpecEqual(old) { // only the count differs, so that is what the user reverts
 			j = specOf(version)
 		}
 		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
