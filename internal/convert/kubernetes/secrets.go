@@ -47,7 +47,8 @@ func (t *task) source(at position, kind string, name dnsName, optional bool) sou
 func (t *task) noteAbsent(at position, s source) {
 	effect := "the job waits for the variable " + s.path
 	if s.optional {
-		effect = "the job reads the variable " + s.path + " if it exists"
+		effect = "the job reads the variable " + s.path +
+			" if it exists (--prune keeps it, `drover var purge` deletes it)"
 	}
 
 	hint := t.namespaceHint(t.w.object)
