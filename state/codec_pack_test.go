@@ -315,6 +315,7 @@ RegionalCopy: Regions Digest
 Origin: Kind KeepCount Objects References Labels Peers Routes
 OriginObject: Name Digest Via Selector Targets
 OriginTerm: Key Values Not
+OriginPeer: Selector
 OriginRoute: Object Host Prefix EntryPoints Protected Rank Priority
 PodVariable: Path Keys Index Adopted
 Submission: Source Format Variables VariableFlags`

@@ -15,7 +15,7 @@ type Origin struct {
 	References []string       `json:",omitempty"` // the objects that the workload names, whether or not they exist
 
 	Labels map[string]string `json:",omitempty"` // of the pods, and of their namespace after "namespace:"
-	Peers  [][]OriginTerm    `json:",omitempty"` // selectors for the pods that its network policies admit
+	Peers  []OriginPeer      `json:",omitempty"`
 	Routes []OriginRoute     `json:",omitempty"`
 }
 
@@ -26,6 +26,11 @@ type OriginObject struct {
 	Via      string       `json:",omitempty"` // the reference without which the job does not need the object
 	Selector []OriginTerm `json:",omitempty"` // for the pods that it applies to
 	Targets  []string     `json:",omitempty"` // the Services or the workload that it applies to
+}
+
+// OriginPeer selects pods that a network policy of the job admits.
+type OriginPeer struct {
+	Selector []OriginTerm `json:",omitempty"`
 }
 
 // OriginTerm is one condition of a label selector.

@@ -20,7 +20,7 @@ const namespaceNameLabel = "kubernetes.io/metadata.name"
 type sources struct {
 	uses       map[*object]use
 	references []string
-	peers      [][]state.OriginTerm
+	peers      []state.OriginPeer
 	routes     []state.OriginRoute
 }
 
@@ -117,7 +117,7 @@ func (c *converter) recordSelection(o *object, w *workload) {
 
 			terms = append(terms, cmp.Or(p.PodSelector, &labelSelector{}).terms("")...)
 			if cmp.Or(p.PodSelector, p.NamespaceSelector) != nil && c.spend(p.position, termsCost(terms)) {
-				w.sources.peers = append(w.sources.peers, terms)
+				w.sources.peers = append(w.sources.peers, state.OriginPeer{Selector: terms})
 			}
 		}
 	}

@@ -22,8 +22,8 @@ func (c *checker) admission(server, client *job) (a admission) {
 	a.listed = slices.ContainsFunc(server.callers, func(name string) bool { return client.services[name] != nil })
 	a.known = server.Origin != nil && client.Origin != nil
 	if a.known && c.spend(len(server.Origin.Peers)) {
-		a.selected = slices.ContainsFunc(server.Origin.Peers, func(peer []state.OriginTerm) bool {
-			return c.selects(peer, client)
+		a.selected = slices.ContainsFunc(server.Origin.Peers, func(peer state.OriginPeer) bool {
+			return c.selects(peer.Selector, client)
 		})
 	}
 	return a
