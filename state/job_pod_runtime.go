@@ -29,7 +29,7 @@ const DefaultTerminationLog = "/dev/termination-log"
 // PodVolume says which kind of Kubernetes volume a directory of the allocation is. The directory is ../alloc/data/NAME
 // for an emptyDir, and otherwise local/NAME or secrets/NAME of each task.
 type PodVolume struct {
-	Name   string
+	Name   string `diff:",label"`
 	Type   string
 	SizeMB int `json:",omitempty" diff:"size"` // of PodVolumeMemory; 0 means half of the node's memory
 }
