@@ -351,7 +351,8 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 			reason += ": " + jobcondition.DescribePreparation(d.snap, row)
 		}
 		return reason
-	case !patient && progress.nonCanaryFailed && g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll()):
+	case !patient && progress.nonCanaryFailed && g.unavailable == len(g.slots) &&
+		(g.hasNewVersion() || g.displacedAll()):
 		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:
 		d.due = earlier(d.due, due)

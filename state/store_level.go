@@ -65,7 +65,8 @@ func (j *Job) needsLevel6() bool {
 }
 
 func groupNeedsLevel6(g TaskGroup) bool {
-	return g.Update.FailFast || g.Update.NoFallback || hasOrder(g.DependsOn) || g.Pod != nil || g.DockerFeature() != "" ||
+	return g.Update.FailFast || g.Update.NoFallback || hasOrder(g.DependsOn) || g.Pod != nil ||
+		g.DockerFeature() != "" ||
 		g.hasSelectors()
 }
 
