@@ -52,7 +52,8 @@ func TestSequencesRepeatAndCoverAllEdits(t *testing.T) {
 type echo struct{}
 
 func (echo) Ask(query string, text *string) error {
-	if *text = query; query == "fail" {
+	*text = query
+	if query == "fail" {
 		return errors.New("failed")
 	}
 	return nil

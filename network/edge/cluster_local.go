@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// The services of pods have the records that CoreDNS derives from Kubernetes' DNS specification:
-// https://github.com/kubernetes/dns/blob/master/docs/specification.md
+// The services of pods have the records that CoreDNS derives from Kubernetes' DNS specification, which is in
+// https://github.com/kubernetes/dns.
 
 const (
 	clusterLocal = "cluster.local"

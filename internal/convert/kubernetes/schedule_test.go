@@ -25,7 +25,8 @@ func TestSchedules(t *testing.T) {
 		got := "refused"
 		if r, err := convertText(cronJobAt(schedule)); err == nil {
 			job, _ := parseJob(r.Jobs[0])
-			if got = job.Periodic.Spec; !job.Periodic.Enabled {
+			got = job.Periodic.Spec
+			if !job.Periodic.Enabled {
 				got = "disabled"
 			}
 		}

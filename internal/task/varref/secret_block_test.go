@@ -27,7 +27,8 @@ func TestUsedItems(t *testing.T) {
 		for _, item := range UsedItems([]string{c.template}, c.definition) {
 			got = append(got, item.Name)
 		}
-		if slices.Sort(got); strings.Join(got, " ") != c.want {
+		slices.Sort(got)
+		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s with %s uses %q, want %q", c.template, c.definition, got, c.want)
 		}
 	}

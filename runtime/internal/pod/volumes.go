@@ -65,7 +65,8 @@ func (p Pod) CreateEmptyDir(rel string) (err error) {
 		return nil
 	}
 
-	if gid, _ := p.Group(); v.Type == state.PodVolumeMemory {
+	gid, _ := p.Group()
+	if v.Type == state.PodVolumeMemory {
 		_, err = p.Mount(Tmpfs{Name: path.Base(dir), Size: int64(v.SizeMB) << 20, Mode: p.rootMode(v), GID: gid})
 	} else {
 		err = safefs.MkdirWithGroup(p.Root, dir, gid, p.rootMode(v))

@@ -222,10 +222,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	s.secrets.logIn(ctx, a, c) // a node may pull as soon as the jobs are registered
 
 	started := time.Now()
-	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
-	if cli.IsUpgradePending(err) && s.Stack == "" && len(s.Variables) == 0 {
-		resp, err = applyEach(ctx, c, &s.ApplyRequest)
-	}
+	resp, err := s.submit(ctx, c)
 	if err != nil {
 		return s.abandon(ctx, c, err)
 	}
@@ -267,6 +264,14 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		s.checklist.write(a.Out)
 	}
 	return err
+}
+
+func (s *jobSet) submit(ctx context.Context, c *api.Client) (*api.ApplyResponse, error) {
+	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
+	if cli.IsUpgradePending(err) && s.Stack == "" && len(s.Variables) == 0 {
+		return applyEach(ctx, c, &s.ApplyRequest)
+	}
+	return resp, err
 }
 
 func printStopped(w io.Writer, jobs []state.JobKey) (err error) {

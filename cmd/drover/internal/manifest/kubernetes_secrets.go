@@ -80,7 +80,8 @@ func (all secretChanges) awaitPods(
 			if err != nil && !cli.IsNotFound(err) {
 				return err
 			}
-			if done[key] = j != nil; j != nil {
+			done[key] = j != nil
+			if j != nil {
 				renewed = append(renewed, *j)
 			}
 		}
