@@ -317,7 +317,7 @@ OriginObject: Name Digest Via Selector Targets
 OriginTerm: Key Values Not
 OriginPeer: Selector
 OriginRoute: Object Host Prefix EntryPoints Protected Rank Priority
-PodVariable: Path Keys Index Adopted
+PodVariable: Path Keys Index Adopted Revision
 Submission: Source Format Variables VariableFlags`
 
 func BenchmarkPack(b *testing.B) {

@@ -201,7 +201,7 @@ func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 		return t.registerStopped(old, c.Job)
 	case same && old.Rollout.unsuccessful() && !c.Scales:
 		return t.retryVersion(old, c.Job)
-	case same && t.next.hasOutdatedPods(old):
+	case same && t.next.hasOutdatedPods(old) && (old.Stop || !c.Scales):
 		return t.renewPods(old)
 	case same && old.cause() != cause.RegisteredStopped: // otherwise the first start needs a version with a rollout
 		return t.restartJob(old)
@@ -260,6 +260,9 @@ func (t *tx) newVersion(old, spec *Job) Job {
 // must not change.
 func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) RegisterJobResult {
 	j := t.newVersion(old, spec)
+	if scales && old != nil && !old.Stop {
+		j.PodVariables = old.PodVariables // new values would start a deployment, even during a pause
+	}
 	j.Cause = why.AtLevel(t.next.meta.Level)
 	j.StartIndex = t.startIndex(old, &j)
 	old = t.recordProgress(old)

@@ -20,6 +20,13 @@ type PodVariable struct {
 	Index uint64 `json:",omitempty"`
 	// Adopted is set if the group already had these values before it got its pod block.
 	Adopted bool `json:",omitempty"`
+	// Revision identifies the values, but is not derived from them. Unlike Index, it repeats when a change is undone.
+	Revision string `json:",omitempty"`
+}
+
+// matches reports whether a version of the variable, which may be nil, has the values of long-running pods.
+func (used *PodVariable) matches(v *Variable) bool {
+	return v.lastChange(used.Keys) == used.Index || v.revision(used.Keys) == used.Revision
 }
 
 // podVariableKeys returns the keys that the secret blocks of a pod use, by path. Pull secrets do not count.
@@ -75,7 +82,8 @@ func (t *tx) podVariables(old, j *Job) map[string][]PodVariable {
 		for _, path := range sortedKeys(keys) {
 			v := PodVariable{Path: path, Keys: sortedSet(keys[path])}
 			if !RunsToEnd(j.Type) {
-				v.Index = t.next.Variable(j.Namespace, path).lastChange(v.Keys)
+				stored := t.next.Variable(j.Namespace, path)
+				v.Index, v.Revision = stored.lastChange(v.Keys), stored.revision(v.Keys)
 				v.Adopted = old != nil && t.adopts(old, g.Name, v)
 			}
 			all[g.Name] = append(all[g.Name], v)
@@ -100,7 +108,7 @@ func (t *tx) adopts(old *Job, group string, v PodVariable) bool {
 	}
 
 	for _, version := range t.next.JobVersions(old.Namespace, old.ID) {
-		if had := version.PodVariable(group, v.Path); had != nil && had.Index == v.Index {
+		if had := version.PodVariable(group, v.Path); had != nil && had.Revision == v.Revision {
 			return had.Adopted
 		}
 	}
@@ -124,7 +132,7 @@ func (j *Job) PodVariable(group, path string) *PodVariable {
 func (j *Job) podValues(group string) (values []PodVariable) {
 	for _, v := range j.PodVariables[group] {
 		if !v.Adopted && !RunsToEnd(j.Type) {
-			values = append(values, v)
+			values = append(values, PodVariable{Path: v.Path, Keys: v.Keys, Revision: v.Revision})
 		}
 	}
 	return values
@@ -139,13 +147,13 @@ func (s *Snapshot) OutdatedPodVariables(j *Job) (paths []string, at int64) {
 
 	for _, group := range sortedKeys(j.PodVariables) {
 		for _, used := range j.PodVariables[group] {
-			index := s.Variable(j.Namespace, used.Path).lastChange(used.Keys)
-			if index == used.Index {
+			newest := s.Variable(j.Namespace, used.Path)
+			if used.matches(newest) {
 				continue
 			}
 
 			paths = append(paths, used.Path)
-			if v := s.VariableAt(j.Namespace, used.Path, index); v != nil {
+			if v := s.VariableAt(j.Namespace, used.Path, newest.lastChange(used.Keys)); v != nil {
 				at = max(at, v.ModifyTime)
 			}
 		}
@@ -161,10 +169,10 @@ func (s *Snapshot) stalePodVariables(a *Alloc) (paths []string) {
 	}
 
 	for _, used := range j.PodVariables[a.TaskGroup] {
-		index := s.Variable(j.Namespace, used.Path).lastChange(used.Keys)
-		stale := index != used.Index
+		newest := s.Variable(j.Namespace, used.Path)
+		stale := !used.matches(newest)
 		if RunsToEnd(j.Type) {
-			stale = a.hasReadBefore(used.Path, index)
+			stale = a.hasReadBefore(used.Path, newest.lastChange(used.Keys))
 		}
 		if stale {
 			paths = append(paths, used.Path)
@@ -190,7 +198,7 @@ func (s *Snapshot) keepsVariable(a *Alloc, version *Job, path string) bool {
 }
 
 // VariableFor returns the version of a variable that an allocation gets when it asks for the one at a Raft index. A
-// long-running pod gets the values of its job version instead, or nil if they are not stored.
+// long-running pod gets the values of its job version instead, or the current ones if those are no longer stored.
 func (s *Snapshot) VariableFor(a *Alloc, namespace, path string, index uint64) (found *Variable) {
 	index = max(index, a.ReadsAt())
 	if namespace != a.Namespace || RunsToEnd(a.JobType) {
@@ -199,17 +207,30 @@ func (s *Snapshot) VariableFor(a *Alloc, namespace, path string, index uint64) (
 
 	used := s.JobVersion(a.Namespace, a.JobID, a.JobVersion).PodVariable(a.TaskGroup, path)
 	if used == nil {
-		next := s.Job(a.Namespace, a.JobID).PodVariable(a.TaskGroup, path)
-		if next != nil && !next.Adopted && next.Index > a.ReadsAt() {
-			index = min(index, next.Index-1) // the new values are for its successor
-		}
-		return s.VariableAt(namespace, path, index)
+		return s.VariableAt(namespace, path, s.beforeSuccessors(a, path, index))
 	}
 
 	for v := range s.VariableVersions(namespace, path) {
-		if (found == nil || found.ModifyIndex > index) && v.lastChange(used.Keys) == used.Index {
+		if (found == nil || found.ModifyIndex > index) && used.matches(v) {
 			found = v
 		}
 	}
+	if found == nil && used.Revision != "" {
+		return s.Variable(namespace, path)
+	}
 	return found
+}
+
+// beforeSuccessors lowers a Raft index to exclude the values that are meant for the pods that replace an allocation.
+func (s *Snapshot) beforeSuccessors(a *Alloc, path string, index uint64) uint64 {
+	if s.Job(a.Namespace, a.JobID).PodVariable(a.TaskGroup, path) == nil {
+		return index
+	}
+
+	for _, version := range s.JobVersions(a.Namespace, a.JobID) {
+		if next := version.PodVariable(a.TaskGroup, path); next != nil && !next.Adopted && next.Index > a.ReadsAt() {
+			index = min(index, next.Index-1)
+		}
+	}
+	return index
 }

@@ -28,6 +28,8 @@ type Variable struct {
 	// Changed holds, by VariableKeyID, the Raft index at which a key was last added, changed or removed. Without it,
 	// all keys count as changed by this version. From level 6 on.
 	Changed map[string]uint64 `json:",omitempty"`
+	// Restored holds the ValueIndex of the keys whose last change returned to an earlier value. From level 6 on.
+	Restored map[string]uint64 `json:",omitempty"`
 }
 
 // LockOnlyLevel is the feature level from which a variable's lock can change without a new version.
@@ -166,7 +168,7 @@ func (c PutVariable) info() commandInfo {
 		if c.LockOnlyAt != 0 || c.Variable.LockIndex != 0 {
 			s.level = LockOnlyLevel
 		}
-		if c.Changes != nil || c.Variable.Changed != nil {
+		if c.Changes != nil || c.Variable.Changed != nil || c.Variable.Restored != nil {
 			s.level = feature.PodVariables
 		}
 	}
@@ -189,7 +191,7 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	v.CreateTime = t.now
 	v.ModifyTime = t.now
 	old := t.next.Variable(v.Namespace, v.Path)
-	v.Changed = c.Changes.after(old, t.index)
+	v.Changed, v.Restored = c.Changes.after(old, t.index)
 	last := uint64(0)
 	if old != nil {
 		v.CreateIndex = old.CreateIndex

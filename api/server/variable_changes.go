@@ -32,19 +32,46 @@ func (s *Server) keyChanges(snap *state.Snapshot, next *state.Variable, items ma
 		before = stored.Items
 	}
 
-	var ids []string
-	compare := func(a, b map[string]string) {
-		for name, value := range a {
-			if other, found := b[name]; (!found || other != value) && name != varitem.Placeholder {
-				ids = append(ids, state.VariableKeyID(next.Path, strings.TrimSuffix(name, varitem.BinarySuffix)))
+	ids := differentKeys(next.Path, before, items)
+	return &state.KeyChanges{IDs: ids, Restored: s.restoredKeys(snap, next, items, ids)}
+}
+
+// restoredKeys returns KeyChanges.Restored for the changed keys of a variable's next version.
+func (s *Server) restoredKeys(
+	snap *state.Snapshot, next *state.Variable, items map[string]string, changed []string,
+) map[string]uint64 {
+	restored := map[string]uint64{}
+	for version := range snap.VariableVersions(next.Namespace, next.Path) {
+		stored, err := s.decryptVariable(snap, version)
+		if err != nil {
+			break // like a version that is no longer stored
+		}
+
+		different := differentKeys(next.Path, stored.Items, items)
+		for _, id := range changed {
+			_, differs := slices.BinarySearch(different, id)
+			if _, found := restored[id]; !found && !differs {
+				restored[id] = version.ValueIndex(id)
 			}
 		}
 	}
-	compare(before, items)
-	compare(items, before)
+	return restored
+}
+
+// differentKeys returns the sorted IDs of the keys in which two versions of a variable differ.
+func differentKeys(path string, before, after map[string]string) (ids []string) {
+	compare := func(a, b map[string]string) {
+		for name, value := range a {
+			if other, found := b[name]; (!found || other != value) && name != varitem.Placeholder {
+				ids = append(ids, state.VariableKeyID(path, strings.TrimSuffix(name, varitem.BinarySuffix)))
+			}
+		}
+	}
+	compare(before, after)
+	compare(after, before)
 
 	slices.Sort(ids)
-	return &state.KeyChanges{IDs: slices.Compact(ids)}
+	return slices.Compact(ids)
 }
 
 // sealApplied authorizes and encrypts the variables of an apply request.
