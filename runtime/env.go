@@ -67,6 +67,9 @@ func (in envInput) environment() (map[string]string, error) {
 	x := first.expansion()
 	x.keepUndefined = true
 	for _, name := range slices.Sorted(maps.Keys(in.task.Env)) {
+		if in.staysUnset(in.task.Env[name]) {
+			continue
+		}
 		key, err := x.replace(name, false)
 		if err != nil {
 			return nil, fmt.Errorf("env %s: %w", name, err)

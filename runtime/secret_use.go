@@ -158,6 +158,10 @@ func (r *renderer) affectsTask(i int, text []byte) bool {
 // checkEnv returns an error if new contents of an environment file lack a value that the task needs and now has.
 func (r *renderer) checkEnv(i int, text []byte) error {
 	use, file := r.secretUse(i), r.files[i].Path
+	if err := requireItems(r.missingPodItems(use, text, file), func(varref.Item) bool { return true }); err != nil {
+		return err
+	}
+
 	missing := use.missingItems(text, file)
 	if r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
 		return requireItems(missing, r.t.variables.awaits)
