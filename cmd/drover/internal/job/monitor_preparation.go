@@ -15,7 +15,7 @@ import (
 func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 	p := m.preparation
 	if p == nil || p.Status.Error == "" || m.job.Rollout.Failed() {
-		return nil
+		return m.checkPodVariables(ctx)
 	}
 
 	name, reason := state.CopyName(p.JobID, p.TaskGroup, p.Index), cli.OneLine(p.Status.Error)
@@ -34,7 +34,37 @@ func (m *versionMonitor) checkPreparation(ctx context.Context) error {
 	if m.failFast && m.revertReason == "" {
 		return m.giveUp(ctx, reason)
 	}
+	return m.finishUnstartable(ctx)
+}
 
+// checkPodVariables returns the error that ends the command if a pod that was placed beside its predecessor lacks a
+// variable or a key. Such a pod has no preparation.
+func (m *versionMonitor) checkPodVariables(ctx context.Context) error {
+	if !m.deploysPods() || !m.replacesOlderVersion() || m.failFast {
+		return nil
+	}
+
+	waits, serves := false, false
+	for _, x := range m.allocs {
+		waits = waits || shouldRun(x) && m.runsVersion(x) && waitsForVariable(x)
+		serves = serves || shouldRun(x) && !m.runsVersion(x) && x.ClientStatus == state.ClientRunning
+	}
+	if !waits || !serves {
+		return nil
+	}
+	return m.finishUnstartable(ctx)
+}
+
+func waitsForVariable(x api.AllocListItem) bool {
+	for _, t := range x.TaskStates {
+		if n := len(t.Events); n > 0 && t.Events[n-1].Type == state.TaskEventMissing {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *versionMonitor) finishUnstartable(ctx context.Context) error {
 	err := m.printf("Version %d cannot start. The old allocations keep running while the node retries. See: %s\n",
 		m.version, m.command("status"))
 	m.readCondition(ctx)

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/varitem"
@@ -76,7 +78,7 @@ func (all secretChanges) awaitPods(
 			if done[key] {
 				continue
 			}
-			j, err := s.awaitRenewal(ctx, c, user.JobID, timeout)
+			j, err := s.awaitRenewal(ctx, a, c, user.JobID, timeout)
 			if err != nil && !cli.IsNotFound(err) {
 				return err
 			}
@@ -91,21 +93,35 @@ func (all secretChanges) awaitPods(
 
 // awaitRenewal returns the version of a job that has the written values, or nil if the job's pods need none.
 func (s *secretChange) awaitRenewal(
-	ctx context.Context, c *api.Client, id string, timeout time.Duration,
+	ctx context.Context, a *cli.App, c *api.Client, id string, timeout time.Duration,
 ) (*api.JobRegisterResponse, error) {
 	q, deadline := api.QueryOptions{Namespace: s.namespace}, time.Now().Add(timeout)
-	for {
+	stale := func(x api.AllocListItem) bool { return slices.Contains(x.StaleVariables, s.path) }
+	for first := true; ; first = false {
+		allocs, _, err := api.All(ctx, cli.JobAllocs(c, id), q)
+		if err != nil {
+			return nil, err
+		}
 		j, _, err := c.Job(ctx, id, q)
 		if err != nil || j.Stop || state.RunsToEnd(j.Type) || !s.affectsPods(j.Job) {
 			return nil, err
 		}
-		if j.JobModifyIndex > s.writtenIndex {
+
+		if s.isIn(j.Job) {
 			return &api.JobRegisterResponse{
 				Namespace: j.Namespace, ID: j.ID, Version: j.Version, JobModifyIndex: j.JobModifyIndex,
 				Changed: true, Reason: j.Reason, Index: j.JobModifyIndex,
 			}, nil
 		}
+		idle := !slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Count > 0 })
+		if !slices.ContainsFunc(allocs, stale) && (idle || slices.ContainsFunc(allocs, alloc.IsHealthy)) {
+			return nil, nil // no version follows a write that undoes a change before its deployment
+		}
 
+		if first && j.Rollout != nil && j.Rollout.Status == state.RolloutPaused {
+			fmt.Fprintf(a.Out, "The deployment of job %q is paused. Waiting for %s.\n", id,
+				suggest.Inline("deployment resume", s.namespace, id))
+		}
 		if timeout > 0 && time.Now().After(deadline) {
 			return nil, fmt.Errorf("job %q has not begun to deploy %s after %s; see %s", id, s, timeout,
 				suggest.Inline("job status", s.namespace, id))
@@ -114,6 +130,14 @@ func (s *secretChange) awaitRenewal(
 			return nil, err
 		}
 	}
+}
+
+// isIn reports whether a version of a job has the written values, or later ones.
+func (s *secretChange) isIn(j *state.Job) bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		used := j.PodVariable(g.Name, s.path)
+		return used != nil && used.Index >= s.writtenIndex
+	})
 }
 
 // affectsPods reports whether the pods of a job use a key that the change adds, changes or removes.
@@ -158,9 +182,31 @@ func printUnreverted(ctx context.Context, w io.Writer, c *api.Client, stack *api
 func addChangedPaths(paths map[string]bool, before, after *state.Job) {
 	for group, all := range before.PodVariables {
 		for _, had := range all {
-			if has := after.PodVariable(group, had.Path); has != nil && has.Index != had.Index {
+			if has := after.PodVariable(group, had.Path); has != nil && has.Revision != had.Revision {
 				paths[had.Path] = true
 			}
 		}
 	}
+}
+
+// renewedJobs returns the jobs of a stack that differ from their applied versions only in the values of variables.
+func renewedJobs(ctx context.Context, c *api.Client, stack *api.StackView) (ids []string) {
+	for _, applied := range stack.Versions[0].Jobs {
+		changed := func(j api.JobListItem) bool { return j.ID == applied.ID && j.Version != applied.Version }
+		if !slices.ContainsFunc(stack.Jobs, changed) {
+			continue
+		}
+		history, _, err := c.JobVersions(ctx, applied.ID, api.QueryOptions{Namespace: stack.Namespace})
+		if err != nil {
+			continue // the token may only list the job, so only its version is known
+		}
+
+		for _, v := range history.Versions {
+			newest := history.Versions[0]
+			if v.Version == applied.Version && newest.Cause == cause.VariablesChanged && v.SpecEqual(newest) {
+				ids = append(ids, applied.ID)
+			}
+		}
+	}
+	return ids
 }

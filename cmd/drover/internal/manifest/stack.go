@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -60,7 +61,9 @@ func newStackStatus(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.PrintNamed(a.Out, stack, stack.Name, func(w io.Writer) error { return writeStack(w, stack) })
+			return s.PrintNamed(a.Out, stack, stack.Name, func(w io.Writer) error {
+				return writeStack(w, stack, renewedJobs(ctx, c, stack))
+			})
 		}),
 		ValidArgsFunction: completeStacks(a),
 	}
@@ -69,7 +72,7 @@ func newStackStatus(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func writeStack(w io.Writer, stack *api.StackView) error {
+func writeStack(w io.Writer, stack *api.StackView, renewed []string) error {
 	latest := stack.Versions[0]
 	if err := cli.WriteKeyValues(w, "Name", stack.Name, "Namespace", stack.Namespace, "Version",
 		strconv.FormatUint(latest.Version,
@@ -86,7 +89,7 @@ func writeStack(w io.Writer, stack *api.StackView) error {
 	for _, j := range stack.Jobs {
 		version, inStack := applied[j.ID]
 		rows = append(rows, []string{j.ID, j.Type, j.Status, strconv.FormatUint(j.Version, 10),
-			describeDrift(&j, version, inStack)})
+			describeDrift(&j, version, inStack, slices.Contains(renewed, j.ID))})
 	}
 	if err := cli.WriteTable(w, "ID|Type|Status|Version|Since Applied", rows); err != nil {
 		return err
@@ -103,7 +106,7 @@ func writeStack(w io.Writer, stack *api.StackView) error {
 
 // describeDrift returns how a job has changed since its stack was last applied. inStack reports whether that apply
 // included the job, and appliedVersion is the job version that it registered.
-func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack bool) string {
+func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack, renewed bool) string {
 	switch {
 	case j.Stop && !inStack:
 		return "not in the stack"
@@ -111,6 +114,8 @@ func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack bool) stri
 		return "stopped"
 	case !inStack:
 		return "started"
+	case renewed:
+		return "unchanged, with new values of variables"
 	case appliedVersion != j.Version:
 		return fmt.Sprintf("changed, was version %d", appliedVersion)
 	}
