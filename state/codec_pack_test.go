@@ -312,7 +312,7 @@ Multiregion: Strategy Regions
 MultiregionStrategy: MaxParallel OnFailure
 MultiregionRegion: Name Count Datacenters NodePool Meta
 RegionalCopy: Regions Digest
-Origin: Kind KeepCount Objects References Labels Peers Routes
+Origin: Kind KeepCount Edited Objects References Labels Peers Routes
 OriginObject: Name Digest Via Selector Targets
 OriginTerm: Key Values Not
 OriginPeer: Selector

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -10,6 +11,7 @@ import (
 type Origin struct {
 	Kind      string // of the workload
 	KeepCount bool   `json:",omitempty"` // the workload sets no replicas
+	Edited    bool   `json:",omitempty"` // its services, routes, ports or policy were changed without manifests
 
 	Objects    []OriginObject `json:",omitempty"` // the other objects that shaped the job
 	References []string       `json:",omitempty"` // the objects that the workload names, whether or not they exist
@@ -134,8 +136,31 @@ func (j *Job) InheritCount(stored *Job) {
 
 	j.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range j.TaskGroups {
-		if g := &j.TaskGroups[i]; stored.Group(g.Name) != nil {
-			g.Count = stored.PreservedCount(g)
+		g := &j.TaskGroups[i]
+		before := stored.Group(g.Name)
+		if before == nil {
+			continue
+		}
+
+		if before.Count == 0 && before.Scaling == nil && !g.Scaling.ScalesToZero() {
+			g.Scaling = nil // Kubernetes suspends an autoscaler at 0 replicas
+		}
+		g.Count = stored.PreservedCount(g)
+		if g.Scaling != nil && g.Scaling.Policy == nil {
+			g.Count = before.Count // only an autoscaler may remove pods; other bounds refuse the count
+		}
+		g.keepSharedVolumes(before)
+	}
+}
+
+// keepSharedVolumes keeps the access mode that the converter writes only if it knows of several pods.
+func (g *TaskGroup) keepSharedVolumes(before *TaskGroup) {
+	g.Volumes = maps.Clone(g.Volumes)
+	for name, r := range g.Volumes {
+		mode := before.Volumes[name].AccessMode
+		if g.Count > 1 && r.CapacityMB > 0 && r.AccessMode == "" && mode == "single-node-multi-writer" {
+			r.AccessMode = mode
+			g.Volumes[name] = r
 		}
 	}
 }

@@ -44,3 +44,38 @@ func TestOriginCheckClosesPrunedJob(t *testing.T) {
 		t.Errorf("the job keeps running for %q", got)
 	}
 }
+
+func TestAutoscalerKeepsCountOfZero(t *testing.T) {
+	for stored, want := range map[int]int{0: 0, 1: 2, 3: 3} {
+		j := testJob("web", 2)
+		j.Origin, group(j).Scaling = &Origin{KeepCount: true}, &Scaling{Min: 2, Max: 5, Policy: &ScalingPolicy{}}
+		j.InheritCount(testJob("web", stored))
+		if got := group(j).Count; got != want || j.HasScaling() != (want > 0) {
+			t.Errorf("%d became %d, want %d; scaling: %t", stored, got, want, j.HasScaling())
+		}
+	}
+}
+
+func TestPolicyAdmitsOutdatedPodsByTheirLabels(t *testing.T) {
+	for port, want := range map[string]int{"": 0, "81": 1} {
+		h := newTestStore(t).raise()
+		h.node("n1")
+		h.place(h.job(podsWith("v1", "81")), 0, "n1", 20001, 20011)
+
+		s := selecting(port, ServiceSelector{Labels: map[string]string{"version": "v2"}})
+		s.Tags = nil
+		h.job(podsWith("v2", "81", s))
+		if got := len(h.snap().clientsOf(ServiceKey{"default", s.Name})); got != want {
+			t.Errorf("port %q: %d clients, want %d", port, got, want)
+		}
+	}
+}
+
+func TestKeptCountKeepsSharingVolume(t *testing.T) {
+	stored, j := testJob("web", 2), testJob("web", 1)
+	group(stored).Volumes = map[string]VolumeRequest{"v": {CapacityMB: 64, AccessMode: "single-node-multi-writer"}}
+	j.Origin, group(j).Volumes = &Origin{KeepCount: true}, map[string]VolumeRequest{"v": {CapacityMB: 64}}
+	if j.InheritCount(stored); !j.SpecEqual(stored) {
+		t.Errorf("the job changes: %v", DiffJobs(stored, j))
+	}
+}

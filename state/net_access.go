@@ -219,12 +219,22 @@ func (s *Snapshot) clientsOf(k ServiceKey) (all []*Alloc) {
 		}
 
 		for a := range s.AllocsByJob(k.Namespace, id) {
-			g := j.accessGroup(s.JobVersion(k.Namespace, id, a.JobVersion), a.TaskGroup)
-			isListed := func(def Service) bool { return def.Name == k.Name && def.includes(a.Index) }
+			old := s.JobVersion(k.Namespace, id, a.JobVersion)
+			g := j.accessGroup(old, a.TaskGroup)
+			isListed := func(def Service) bool {
+				return def.Name == k.Name && def.includes(a.Index) && def.identifies(old.Group(a.TaskGroup))
+			}
 			if g != nil && !s.isGone(a) && slices.ContainsFunc(g.AllServices(), isListed) {
 				all = append(all, a)
 			}
 		}
 	}
 	return all
+}
+
+// identifies reports whether a policy that lists the service admits the allocations of an older group, which may be
+// nil. A selector limits them only in a service that exists for policies alone, because others select backends.
+func (s *Service) identifies(old *TaskGroup) bool {
+	return s.PortLabel != "" || s.Headless || s.Selector == nil || old == nil || old.Pod == nil ||
+		s.Selector.matches(old.Pod)
 }
