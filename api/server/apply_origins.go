@@ -28,20 +28,37 @@ func (req *applyEnvelope) attachOrigin(snap *state.Snapshot, job *state.Job) err
 	return nil
 }
 
+// recognize completes a job that a client has converted without sending Manifests, and has checkOrigins check it. Below
+// feature.Origins, the CLI omits them and checks the jobs itself.
+func (req *applyEnvelope) recognize(snap *state.Snapshot, job *state.Job, text *state.Submission) (warnings []string) {
+	stored := snap.Job(job.Namespace, job.ID)
+	if req.Manifests != nil || snap.Level() < feature.Origins || !origin.IsConversion(job, text, stored) {
+		return nil
+	}
+
+	req.undescribed = append(req.undescribed, job)
+	return origin.Complete(job, stored)
+}
+
 // checkOrigins compares the request's manifests with the jobs in the namespaces where the caller may submit jobs. It
 // then removes the origins from jobs if the cluster cannot store them, in which case it returns no OriginCheck.
 func (c *call) checkOrigins(
 	snap *state.Snapshot, req *applyEnvelope, jobs []*state.Job,
 ) (check *state.OriginCheck, warnings map[*state.Job][]string, err error) {
-	if req.Manifests == nil {
+	if req.Manifests == nil && req.undescribed == nil {
 		return nil, nil, nil
 	}
 
 	visible := filtered(snap.Jobs(), func(j *state.Job) bool { return c.canSee(j.Namespace) })
-	result, refusal := origin.Check(origin.Apply{
-		Manifests: *req.Manifests, Jobs: jobs, Stops: req.Stops, Stack: req.Stack, Stored: slices.Collect(visible),
+	compare, change := origin.CheckUndescribed, origin.Apply{
+		Jobs: req.undescribed, Stops: req.Stops, Stack: req.Stack, Stored: slices.Collect(visible),
 		Finished: func(j *state.Job) bool { return snap.JobFinished(j) != 0 },
-	})
+	}
+	if req.Manifests != nil {
+		compare, change.Manifests, change.Jobs = origin.Check, *req.Manifests, jobs
+	}
+
+	result, refusal := compare(change)
 	if refusal != nil {
 		return nil, nil, api.NewError(api.CodeConflict, refusal.Remedy(), "nothing was applied because %s",
 			refusal.Problem())

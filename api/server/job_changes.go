@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -167,7 +169,9 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 		return nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
 			c.id(), req.JobID)
 	}
-	return c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
+
+	var opened []string
+	out, err := c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if prior := req.EnforcePriorVersion; prior != nil && *prior != old.Version {
 			return nil, api.NewError(api.CodeConflict, "see "+jobCommand("history", old),
 				"job %s is at version %d, not %d", old.ID, old.Version, *prior)
@@ -187,8 +191,14 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			j = specOf(version)
 		}
 		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
+		opened = origin.Openings(j, old)
 		return j, nil
 	})
+	if err == nil && len(opened) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the revert makes job %q %s; to undo that, apply the current "+
+			"routes and policies with the earlier pod template", out.ID, strings.Join(opened, ", and ")))
+	}
+	return out, err
 }
 
 // preserveSettings copies the counts and resources that req preserves from old to job.

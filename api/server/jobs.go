@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -125,7 +126,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
 	job = specOf(job) // the request may contain a job that was read from the cluster
-	job.Origin = nil
+	origin.Inherit(job, c.s.b.State.Snapshot().Job(job.Namespace, job.ID))
 	if id != "" && id != job.ID {
 		return nil, nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
 			id, job.ID)

@@ -41,6 +41,8 @@ type applyEnvelope struct {
 	Preview          api.ApplyPreview
 	Variables        []api.ApplyVariable
 	Manifests        *origin.Manifests
+
+	undescribed []*state.Job // the conversions among Jobs, if Manifests is missing
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -90,7 +92,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 			return cmd, nil, err
 		}
 		text, extra := storableSubmission(a.Submission)
-		warnings = append(warnings, extra...)
+		warnings = slices.Concat(warnings, extra, req.recognize(snap, job, a.Submission))
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), pins})
 	}

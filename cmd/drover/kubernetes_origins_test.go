@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -64,4 +65,32 @@ func TestManifestsMoveService(t *testing.T) {
 	h.pipe("", "job start --detach blue", 1, `Service/www was applied with job "green"`)
 	h.pipe("", "stack revert --detach old", 1, `job "blue" was not started`)
 	h.wantJobs("default/green:0")
+}
+
+func TestConversionWithoutManifests(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+
+	const policy = "---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: web}, " +
+		"spec: {ingress: [{from: [{podSelector: {}}]}]}}\n"
+	web := kubeConfigMap("a") + kubeWorkload("Deployment", "web")
+	h.pipe(web+policy, "apply -f -", 0, "")
+
+	j, _, err := h.api.Job(t.Context(), "web", api.QueryOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.TaskGroups[0].Networks[0].AllowFrom = nil
+	req := &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: j.Job, JobModifyIndex: j.JobModifyIndex}}}
+	if _, err := h.api.ApplyJobs(t.Context(), req, api.WriteOptions{}); !errors.Is(err, api.ErrConflict) {
+		t.Fatalf("got %v for a conversion that lacks the policy", err)
+	}
+
+	dir := t.TempDir()
+	h.pipe(web, "convert - -o "+dir, 0, "")
+	h.must("apply", "-f", dir)
+	h.pipe(web, "apply -f -", 1, "lacks NetworkPolicy/web")
+
+	h.pipe(web+policy, "apply -f -", 0, "")
+	h.pipe("", "job revert --detach web 1", 0, "lose its network policy")
 }

@@ -78,12 +78,17 @@ func (c *converter) manifests() origin.Manifests {
 	}
 
 	described, byTarget := map[*object]state.OriginObject{}, map[string][]*object{}
+	idle := map[string][]state.OriginObject{} // by namespace
 	for _, o := range slices.SortedFunc(maps.Values(c.objects), compareObjects) {
 		d := state.OriginObject{Name: o.originName(), Digest: o.digest(), Targets: o.targets()}
 		if s := o.podSelector(); s != nil {
 			d.Selector = append(inNamespace(o.namespace), s.terms("")...)
-			for _, w := range c.selected(o.namespace, s) {
+			selected := c.selected(o.namespace, s)
+			for _, w := range selected {
 				c.recordSelection(o, w)
+			}
+			if len(selected) == 0 && o.kind == "NetworkPolicy" {
+				idle[o.namespace] = append(idle[o.namespace], origin.Idle(d))
 			}
 		}
 		for _, target := range d.Targets {
@@ -94,7 +99,13 @@ func (c *converter) manifests() origin.Manifests {
 
 	for _, w := range c.workloads {
 		w.recordTargeting(byTarget)
-		m.Origins[origin.Key(w.namespace, w.name)] = c.originOf(w, described)
+		record := c.originOf(w, described)
+		for _, d := range idle[w.namespace] {
+			if c.spend(w.root, nodeCost+termsCost(d.Selector)) {
+				record.Objects = append(record.Objects, d)
+			}
+		}
+		m.Origins[origin.Key(w.namespace, w.name)] = record
 	}
 	return m
 }

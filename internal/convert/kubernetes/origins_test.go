@@ -47,6 +47,11 @@ func (d docs) policy(target, client string) docs {
 
 func (d docs) with(old, text string) docs { return docs(strings.ReplaceAll(string(d), old, text)) }
 
+func (d docs) asJob() docs {
+	return d.with("apps/v1, kind: Deployment", "batch/v1, kind: Job").
+		with("containers:", "restartPolicy: Never, containers:")
+}
+
 func applyOf(t *testing.T, r *Result) origin.Apply {
 	t.Helper()
 	a := origin.Apply{Manifests: r.Manifests}
@@ -84,7 +89,7 @@ func wantVerdict(t *testing.T, a origin.Apply, want string) {
 		got = "warning: " + warnings[0]
 	}
 	if refusal != nil {
-		got = refusal.Problem()
+		got = "refused: " + refusal.Problem()
 	}
 	if !strings.Contains(got, want) || want == "" && got != "" {
 		t.Errorf("got %q, want %q", got, want)
@@ -155,12 +160,17 @@ func TestPartialAppliesOfPolicies(t *testing.T) {
 		{"deselected", db, d.app("db", "db").policy("x", "web"), "", "lose its network policy"},
 		{"renamed workload", db, d.app("db2", "db"), "lacks NetworkPolicy/p", "warning: "},
 		{"policy for another job", d.app("db", "db"), web.policy("db", "web"), `also changes job "db"`, ""},
-		{"left-out client", db + web, db, "no longer admit", "no longer admit"},
-		{"client in another namespace", remoteDB + remoteWeb, remoteDB, "no longer admit", "no longer admit"},
-		{"client alone", db + web, web, "no longer admit", "no longer admit"},
+		{"left-out client", db + web, db, "", "no longer admit"},
+		{"client in another namespace", remoteDB + remoteWeb, remoteDB, "", "no longer admit"},
+		{"client alone", db + web, web, "", "no longer admit"},
 		{"client with a Service", db + served, served, "", ""},
 		{"relabeled client", db + served, served.with("app: web", "app: x"), "does not select", ""},
-		{"new client", db, web, "warning: ", "warning: "},
+		{"new client", db, web, "refused: the network policy", "warning: "},
+		{"idle policy", web.policy("db", "x"), d.app("db", "db"), "lacks NetworkPolicy/p", ""},
+		{"relabeled for an idle policy", web.policy("db", "x"), d.app("web", "db"), "lacks NetworkPolicy/p", ""},
+		{"new node port", d.app("v1", "web").policy("web", "x"), nodePort, "lacks NetworkPolicy/p", "would publish"},
+		{"traceless policy", d.app("v1", "web") + podsOnly, nodePort, "lacks NetworkPolicy/p", "warning: "},
+		{"left-out Job", db + web.asJob(), db, "", "no longer admit"},
 	})
 }
 
@@ -231,8 +241,7 @@ func TestEveryShapingObjectIsRecorded(t *testing.T) {
 
 func TestFinishedJobKeepsItsConfigMap(t *testing.T) {
 	var d docs
-	job := d.reader("seed", "c").with("apps/v1, kind: Deployment", "batch/v1, kind: Job").
-		with("containers:", "restartPolicy: Never, containers:")
+	job := d.reader("seed", "c").asJob()
 	a := d.reader("a", "c").config("c", "A: z").over(t, job.config("c", "A: x"), true)
 	wantVerdict(t, a, `also changes job "seed"`)
 

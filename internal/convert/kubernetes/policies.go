@@ -17,8 +17,9 @@ var ingressController = regexp.MustCompile(`^(ingress|(rke2-)?ingress-nginx|(ngi
 
 // admission is the union of the rules that apply to a workload.
 type admission struct {
-	selectors []*labelSelector    // of its policies
-	clients   map[*workload][]int // see client.index
+	selectors []*labelSelector // of its policies
+	clients   map[*workload][]client
+	peers     []networkPolicyPeer
 
 	open       []networkPolicyIngressRule // those that admit every pod
 	restricted []networkPolicyIngressRule // those that admit some pods, other than the workload's own
@@ -44,7 +45,7 @@ func (c *converter) attachPolicies() {
 		}
 
 		for _, w := range workloads {
-			c.admissions[w] = cmp.Or(c.admissions[w], &admission{clients: map[*workload][]int{}})
+			c.admissions[w] = cmp.Or(c.admissions[w], &admission{clients: map[*workload][]client{}})
 			c.admissions[w].selectors = append(c.admissions[w].selectors, &policy.PodSelector)
 		}
 		for _, rule := range policy.Ingress {
@@ -81,13 +82,14 @@ func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload) 
 	isOpen := isExternal || slices.ContainsFunc(rule.From, networkPolicyPeer.matchesAll)
 
 	clients, ingress, hasOutsiders := c.clientsOf(rule, isOpen)
-	if !c.spend(rule.position, 8*len(workloads)*(nodeCost+len(clients))) {
+	if !c.spend(rule.position, 8*len(workloads)*(nodeCost+len(clients)+len(rule.From))) {
 		return
 	}
 	for _, w := range workloads {
 		a := c.admissions[w]
+		a.peers = append(a.peers, rule.From...)
 		for _, from := range clients {
-			a.clients[from.workload] = append(a.clients[from.workload], from.index)
+			a.clients[from.workload] = append(a.clients[from.workload], from)
 		}
 
 		if isExternal {
@@ -96,9 +98,11 @@ func (c *converter) admit(rule networkPolicyIngressRule, workloads []*workload) 
 		if isOpen || ingress {
 			a.proxied = append(a.proxied, rule)
 		}
+
+		isSelf := func(from client) bool { return from.workload == w && from.index == allPods }
 		if isOpen {
 			a.open = append(a.open, rule)
-		} else if hasOutsiders || !slices.Contains(clients, client{w, allPods}) {
+		} else if hasOutsiders || !slices.ContainsFunc(clients, isSelf) {
 			a.restricted = append(a.restricted, rule)
 		}
 	}
@@ -203,7 +207,7 @@ func (c *converter) applyAdmission(w *workload, a *admission) {
 		w.allowFrom = []string{allowIngress}
 	}
 	for _, client := range c.workloads {
-		for _, name := range c.identities(client, a.clients[client]) {
+		for _, name := range c.identities(client, a) {
 			if client.namespace != w.namespace || name == allowIngress || name == allowNone {
 				name = client.namespace + "/" + name
 			}
@@ -240,33 +244,4 @@ func (c *converter) checkOpenPorts(w *workload, a *admission) {
 // String returns the range and its protocol.
 func (p networkPolicyPort) String() string {
 	return fmt.Sprintf("%s-%d/%s", p.Port, p.EndPort, cmp.Or(p.Protocol, "TCP"))
-}
-
-// identities returns the services by which allow_from names some pods of a workload.
-func (c *converter) identities(w *workload, indexes []int) (names []string) {
-	if slices.Contains(indexes, allPods) {
-		return []string{c.identity(w)}
-	}
-
-	for _, index := range indexes {
-		names = append(names, c.podIdentity(w, index))
-	}
-	return unique(names)
-}
-
-// identity returns the name of a service that only the workload provides, and adds one if there is none.
-func (c *converter) identity(w *workload) string {
-	isForeign := func(b *serviceBlock) bool { return b.workload != w }
-	for _, s := range w.services {
-		if s.index == nil && !slices.ContainsFunc(s.spec.blocks, isForeign) {
-			return s.name
-		}
-	}
-
-	name := dnsLabel(w.name, 48) + "-pods"
-	if name != w.name+"-pods" || c.objects[objectKey{"Service", w.namespace, name}] != nil {
-		name += fmt.Sprintf("-%08x", checksum(w.name))
-	}
-	w.services = append(w.services, &serviceBlock{name: name, spec: &serviceSpec{}, workload: w})
-	return name
 }

@@ -125,6 +125,7 @@ const allPods = -1
 type client struct {
 	workload *workload
 	index    int
+	selector *labelSelector
 }
 
 // clientsIn returns the pods of a workload that a policy's peer selects.
@@ -134,13 +135,13 @@ func (c *converter) clientsIn(w *workload, s *labelSelector) (all []client) {
 	case pods.isEmpty():
 		return nil
 	case !pods.isPartial(), !c.hasPodBlock() && c.widen(s.position, w, pods, untilUpgraded):
-		return []client{{w, allPods}}
+		return []client{{w, allPods, s}}
 	case !c.hasPodBlock():
 		c.note(s.position, "admits no pod of "+w.String()+untilUpgraded)
 		return nil
 	case !pods.most:
 		for _, index := range pods.exceptions {
-			all = append(all, client{w, index})
+			all = append(all, client{w, index, s})
 		}
 		return all
 	}
@@ -148,7 +149,7 @@ func (c *converter) clientsIn(w *workload, s *labelSelector) (all []client) {
 	c.note(s.position, "does not admit the pods that scaling adds to "+w.String())
 	for index := 0; index < w.count && c.spend(s.position, nodeCost+len(pods.exceptions)); index++ {
 		if pods.has(index) {
-			all = append(all, client{w, index})
+			all = append(all, client{w, index, s})
 		}
 	}
 	return all

@@ -41,10 +41,15 @@ func routeName(router string) string {
 	return routerSuffix.ReplaceAllString(name, "")
 }
 
-// isConverted reports whether a job has an origin, or else the shape of a converted long-running workload.
+// isConverted reports whether a job has an origin, or else the shape of a converted workload that others affect.
 func isConverted(j *state.Job) bool {
-	groups := j.TaskGroups
-	return j.Origin != nil || len(groups) == 1 && groups[0].Name == j.ID && groups[0].Update.ImmediateAccess
+	g := j.Group(j.ID)
+	if j.Origin != nil || g == nil || len(j.TaskGroups) > 1 {
+		return j.Origin != nil
+	}
+
+	isClient := func(s state.Service) bool { return isIdentity(&s) && identityService.MatchString(s.Name) }
+	return g.Update.ImmediateAccess || g.Pod != nil || slices.ContainsFunc(g.Services, isClient)
 }
 
 func accessOf(j *state.Job) access {

@@ -13,6 +13,8 @@ import (
 const (
 	maxListed = 10         // problems in a refusal, and warnings for a job
 	maxWork   = 20_000_000 // comparisons
+
+	messageCost = 100 // in comparisons
 )
 
 // Manifests describes the input of a conversion. It converts to and from api.ManifestSet.
@@ -56,14 +58,17 @@ func (r *Refusal) Remedy() string { return strings.Join(r.Remedies, ". ") }
 
 // Attach gives a job its origin, if it comes from the manifests, and the count that it keeps. stored may be nil.
 func (m *Manifests) Attach(j, stored *state.Job) {
-	j.Origin = m.Origins[keyOf(j)]
-	j.InheritCount(stored)
+	if record := m.Origins[keyOf(j)]; record != nil {
+		j.Origin = record
+		j.InheritCount(stored)
+	}
 }
 
 // job is a job with what the checks look up in it.
 type job struct {
 	*state.Job
 	access
+	workload   string // its Name
 	objects    map[string]state.OriginObject
 	references map[string]bool
 	finished   bool
@@ -77,6 +82,7 @@ func newJob(spec *state.Job) *job {
 		return j
 	}
 
+	j.workload = Name(j.Namespace, j.Origin.Kind, j.ID)
 	j.objects, j.references = map[string]state.OriginObject{}, map[string]bool{}
 	for _, o := range j.Origin.Objects {
 		j.objects[o.Name] = o
@@ -94,6 +100,9 @@ func (j *job) String() string {
 	}
 	return fmt.Sprintf("job %q in namespace %s", j.ID, j.Namespace)
 }
+
+// isRecorded reports whether the job's origin accounts for all of its services, routes, ports and policies.
+func (j *job) isRecorded() bool { return j.Origin != nil && !j.Origin.Edited }
 
 // previous returns the stored version of an applied job, or nil if there is none or it is stopped.
 func (j *job) previous() *job {
@@ -127,7 +136,7 @@ func newChecker(a Apply) *checker {
 	for _, spec := range a.Jobs {
 		j := newJob(spec)
 		applied[keyOf(spec)] = j
-		if j.Origin != nil {
+		if a.Origins[keyOf(spec)] != nil {
 			c.applied = append(c.applied, j)
 		}
 	}
@@ -152,16 +161,13 @@ func newChecker(a Apply) *checker {
 	return c
 }
 
-// Check compares a change with the stored jobs. The refusal is nil if the change can be applied.
+// Check compares a change with the stored jobs, and adds to its jobs what they keep of those. The refusal is nil if the
+// change can be applied.
 func Check(a Apply) (Result, *Refusal) {
 	c := newChecker(a)
 	for _, j := range c.applied {
-		switch {
-		case j.stored == nil || c.Prune:
-		case j.stored.Origin == nil:
-			c.checkLostAccess(j)
-		default:
-			c.checkLostObjects(j)
+		if j.stored != nil {
+			c.checkUpdate(j)
 		}
 	}
 
@@ -174,6 +180,24 @@ func Check(a Apply) (Result, *Refusal) {
 	}
 	c.findClosed()
 	return c.result, c.verdict()
+}
+
+// checkUpdate compares an applied job with its stored version.
+func (c *checker) checkUpdate(j *job) {
+	if j.stored.Origin != nil {
+		c.keepRecords(j)
+		c.keepAdmissions(j)
+	}
+	if j.stored.Origin != nil && !c.Prune {
+		c.checkLostObjects(j)
+	}
+	if !j.stored.isRecorded() && !c.Prune {
+		c.checkLostAccess(j)
+	}
+
+	if j.Origin.KeepCount && j.has("HorizontalPodAutoscaler") && !j.HasScaling() {
+		c.warn(j, "the autoscaler of %s is omitted, because its count is 0; after scaling it up, apply again", j)
+	}
 }
 
 // CheckStart reports whether starting a stopped job would restore Services, routes or policies that have changed. later
@@ -190,7 +214,7 @@ func CheckStart(stopped *state.Job, later []*state.Job) *Refusal {
 		}
 
 		j := newJob(spec)
-		if j.Origin == nil || old.Origin == nil {
+		if !j.isRecorded() || !old.isRecorded() {
 			if j.restricts(&old.access) {
 				c.refuse("", "%s has taken over its traffic, and admits fewer clients", j)
 			}
@@ -218,11 +242,11 @@ func (c *checker) checkPair(j, other *job) {
 		c.checkClients(j, other)
 	}
 
-	switch {
-	case j.Namespace != other.Namespace:
-	case other.Origin == nil:
+	if j.Namespace == other.Namespace && !other.isRecorded() && !other.finished {
+		c.checkUnknownPolicies(j, other)
 		c.checkSharedAccess(j, other)
-	default:
+	}
+	if j.Namespace == other.Namespace && other.Origin != nil {
 		c.checkLeftOut(j, other)
 		c.checkRoutes(j, other)
 	}
@@ -248,6 +272,7 @@ func (c *checker) verdict() *Refusal {
 }
 
 func (c *checker) refuse(remedy, format string, args ...any) {
+	c.spend(messageCost)
 	r := &c.refusal
 	if len(r.Problems) <= maxListed {
 		r.Problems = appendNew(r.Problems, fmt.Sprintf(format, args...))
@@ -256,6 +281,7 @@ func (c *checker) refuse(remedy, format string, args ...any) {
 }
 
 func (c *checker) warn(j *job, format string, args ...any) {
+	c.spend(messageCost)
 	if all := c.result.Warnings[j.Job]; len(all) < maxListed {
 		c.result.Warnings[j.Job] = appendNew(all, fmt.Sprintf(format, args...))
 	}
@@ -274,8 +300,10 @@ func (c *checker) pruneCommand(j *job) string {
 	if slices.ContainsFunc(c.Jobs, func(o *state.Job) bool { return o.Namespace != j.Namespace }) {
 		return "apply all jobs of these namespaces with `drover apply --prune`"
 	}
+
+	stored := cmp.Or(j.stored, j)
 	return "apply the whole application with `drover apply --stack " +
-		suggest.Quote(cmp.Or(c.Stack, j.stored.Stack, "NAME")) + " --prune`"
+		suggest.Quote(cmp.Or(c.Stack, stored.Stack, "NAME")) + " --prune`"
 }
 
 // includeOrStop returns the remedy for a job that is not in the input.

@@ -39,6 +39,9 @@ func (c *checker) checkClients(j, other *job) {
 		case after.known && after.listed && !after.selected && (before.known || !before.listed):
 			c.refuse(c.includeOrStop(other), "the network policy of %s would admit %s, which it does not select",
 				server, client)
+		case after.selected && !after.listed && !c.Prune && (before.known || j.previous() == nil):
+			c.refuse(c.includeOrStop(other)+". To keep the client out, "+c.pruneCommand(j),
+				"the network policy of %s selects %s, but admits it only if both are applied together", server, client)
 		case after.selected && !after.listed:
 			c.warn(j, "the network policy of %s selects %s, but admits it only if both are applied together", server,
 				client)

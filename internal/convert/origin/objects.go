@@ -2,6 +2,7 @@ package origin
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -23,7 +24,7 @@ func (c *checker) checkLostObjects(j *job) {
 	}
 
 	for _, o := range old.Origin.Objects {
-		if c.lacks(o.Name) && (o.Via == "" || j.references[o.Via]) {
+		if c.lacks(o.Name) && (o.Via == "" || j.references[o.Via] || isIdle(o) && c.appliesTo(o, j)) {
 			c.refuse(includeObjects+". To delete them, "+c.pruneCommand(j),
 				"the input lacks %s, which is part of %s", describe(o.Name, j.Job), j)
 		}
@@ -41,7 +42,8 @@ func (c *checker) changedObjects() map[string][]state.OriginObject {
 
 		presumed := old.Origin == nil && old.equal(&j.access)
 		for name, o := range j.objects {
-			unchanged[name] = unchanged[name] || presumed || o.Digest != "" && old.objects[name].Digest == o.Digest
+			same := o.Digest != "" && old.objects[name].Digest == o.Digest
+			unchanged[name] = unchanged[name] || same || presumed && !isIdle(o)
 		}
 	}
 
@@ -104,17 +106,19 @@ func (c *checker) appliesTo(o state.OriginObject, j *job) bool {
 		return j.references[o.Name] && o.Digest != NoEffect
 	}
 
-	isTarget := func(name string) bool {
-		return j.services[name] != nil || name == Name(j.Namespace, j.Origin.Kind, j.ID)
-	}
+	isTarget := func(name string) bool { return j.services[name] != nil || name == j.workload }
 	return c.selects(o.Selector, j) || c.spend(len(o.Targets)) && slices.ContainsFunc(o.Targets, isTarget)
 }
 
 // selects reports whether a selector matches the pods of a job. An empty selector matches none.
 func (c *checker) selects(selector []state.OriginTerm, j *job) bool {
 	for _, term := range selector {
-		if !c.spend(1 + len(term.Values)) {
+		if !c.spend(1 + len(term.Values) + len(term.Key)/64) {
 			return false
+		}
+
+		if j.someMayMatch(term) {
+			continue
 		}
 
 		value, found := j.Origin.Labels[term.Key]
@@ -123,4 +127,15 @@ func (c *checker) selects(selector []state.OriginTerm, j *job) bool {
 		}
 	}
 	return len(selector) > 0
+}
+
+// someMayMatch reports whether a term names pods of a StatefulSet by a label that differs between them.
+func (j *job) someMayMatch(term state.OriginTerm) bool {
+	if j.Origin.Kind != "StatefulSet" || term.Not {
+		return false
+	}
+
+	isPod := func(name string) bool { return strings.TrimRight(name, "0123456789") == j.ID+"-" }
+	return term.Key == "apps.kubernetes.io/pod-index" ||
+		term.Key == "statefulset.kubernetes.io/pod-name" && slices.ContainsFunc(term.Values, isPod)
 }

@@ -47,7 +47,7 @@ func (c *checker) hadRoute(j *job, r state.OriginRoute) bool {
 	case old.Origin == nil:
 		return c.spend(len(j.routers)) && old.equal(&j.access)
 	}
-	return c.spend(len(old.Origin.Routes)) &&
+	return c.spend(messageCost*len(old.Origin.Routes)) &&
 		slices.ContainsFunc(old.Origin.Routes, func(o state.OriginRoute) bool { return reflect.DeepEqual(o, r) })
 }
 

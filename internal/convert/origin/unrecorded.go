@@ -18,26 +18,20 @@ func (c *checker) checkLostAccess(j *job) {
 			"%s would %s", j, effect)
 	}
 
-	// Policies only add to each other, so leaving out some of them opens nothing.
-	if !j.has("NetworkPolicy") {
-		if old.hasPolicy {
-			refuse("lose its network policy")
-		}
-		for _, port := range sorted(j.ports) {
-			if !old.ports[port] {
-				refuse("publish " + port + ", which a NetworkPolicy may have closed")
-			}
-		}
+	for _, effect := range c.openings(j, j.has("NetworkPolicy")) {
+		refuse(effect)
 	}
-
 	for _, name := range sorted(old.services) {
 		if j.services[name] == nil && c.lacks(name) && !identityService.MatchString(name) {
 			refuse("lose " + describe(name, j.Job))
 		}
 	}
 	for _, name := range sorted(old.routers) {
-		if effect := c.routeLoss(j, name); effect != "" {
-			refuse(effect + " " + routeName(name))
+		_, kept := j.routers[name]
+		lacksObject := c.lacks(Name(j.Namespace, "Ingress", routeName(name))) &&
+			c.lacks(Name(j.Namespace, "HTTPRoute", routeName(name)))
+		if !kept && lacksObject && strings.HasPrefix(name, "http.") && old.routers[name].guard == "" {
+			refuse("lose the route " + routeName(name))
 		}
 	}
 	if old.HasScaling() && !j.has("HorizontalPodAutoscaler") {
@@ -45,17 +39,44 @@ func (c *checker) checkLostAccess(j *job) {
 	}
 }
 
+// openings describes what a job would open that its stored version closes.
+func (c *checker) openings(j *job, hasPolicy bool) (effects []string) {
+	old := j.stored
+
+	// Policies only add to each other, so leaving out some of them opens nothing.
+	if !hasPolicy && old.hasPolicy {
+		effects = append(effects, "lose its network policy")
+	}
+	if !hasPolicy && (!old.isRecorded() || old.has("NetworkPolicy")) {
+		for _, port := range j.newPorts() {
+			effects = append(effects, "publish "+port+", which a NetworkPolicy may have closed")
+		}
+	}
+
+	for _, name := range sorted(old.routers) {
+		if effect := c.routeLoss(j, name); effect != "" {
+			effects = append(effects, effect+" "+routeName(name))
+		}
+	}
+	return effects
+}
+
+func (j *job) newPorts() []string {
+	return slices.DeleteFunc(sorted(j.ports), func(port string) bool { return j.stored != nil && j.stored.ports[port] })
+}
+
 // identityService matches the services that the converter adds for network policies, which checkClients covers.
 var identityService = regexp.MustCompile(`-pods(-[0-9a-f]{8})?$`)
 
 func (j *job) has(kind string) bool {
-	return slices.ContainsFunc(j.Origin.Objects, func(o state.OriginObject) bool { return hasKind(o.Name, kind) })
+	return slices.ContainsFunc(j.Origin.Objects, func(o state.OriginObject) bool {
+		return hasKind(o.Name, kind) && !isIdle(o)
+	})
 }
 
-// routeLoss describes what a job would lose of one of its stored routers, or returns "".
+// routeLoss describes which restriction a job would lose of one of its stored routers, or returns "".
 func (c *checker) routeLoss(j *job, name string) string {
-	before := j.stored.routers[name]
-	after, kept := j.routers[name]
+	before, after := j.stored.routers[name], j.routers[name]
 	if !c.spend(len(j.routers)) {
 		return ""
 	}
@@ -65,18 +86,37 @@ func (c *checker) routeLoss(j *job, name string) string {
 		return r.rule == before.rule && r.guard != ""
 	})
 	_, excluded, _ := strings.Cut(before.rule, " && !(")
-	lacksObject := c.lacks(Name(j.Namespace, "Ingress", routeName(name))) &&
-		c.lacks(Name(j.Namespace, "HTTPRoute", routeName(name)))
 
 	switch {
-	case before.guard != "" && !stillGuarded:
+	case before.guard != "" && after.guard == "" && !stillGuarded:
 		return "lose the restricted route"
 	case !strings.Contains(after.rule, excluded):
 		return "serve the requests of other routes through the route"
-	case !kept && lacksObject && strings.HasPrefix(name, "http."):
-		return "lose the route"
 	}
 	return ""
+}
+
+// checkUnknownPolicies reports what a job publishes beside one without an origin, whose policies may select both.
+func (c *checker) checkUnknownPolicies(j, other *job) {
+	if !c.spend(len(j.objects)+len(j.ports)) || j.has("NetworkPolicy") {
+		return
+	}
+
+	isNew, opened := j.stored == nil, j.newPorts()
+	if isNew && other.hasPolicy && !other.admitsIngress && len(j.routers) > 0 {
+		opened = append(opened, "its routes")
+	}
+
+	switch {
+	case other.hasPolicy && len(opened) > 0 && !c.Prune:
+		c.refuse(c.includeOrStop(other)+". If its policy does not select both, "+c.pruneCommand(j),
+			"%s would publish %s, which the network policy of %s may close", j, opened[0], other)
+	case other.hasPolicy && (isNew || len(opened) > 0):
+		c.warn(j, "the network policy of %s does not protect %s; include it if it selects both", other, j)
+	case len(opened) > 0: // a policy that admits all pods leaves no trace in a job
+		c.warn(j, "%s publishes %s; if a NetworkPolicy that was applied with other jobs selects it, include that", j,
+			opened[0])
+	}
 }
 
 // checkSharedAccess refuses the changes of Services and routes that another job without an origin also has.
@@ -84,8 +124,6 @@ func (c *checker) checkSharedAccess(j, other *job) {
 	var old access
 	if previous := j.previous(); previous != nil {
 		old = previous.access
-	} else if other.hasPolicy && !j.has("NetworkPolicy") {
-		c.warn(j, "the network policy of %s does not protect %s; include it if it selects both", other, j)
 	}
 	if !c.spend(len(j.services) + len(j.routers)*(1+len(other.routers))) {
 		return
@@ -99,13 +137,20 @@ func (c *checker) checkSharedAccess(j, other *job) {
 				describe(name, j.Job), other)
 		}
 	}
+	c.checkRivals(j, other, true)
+}
 
+// checkRivals refuses the changed routers that may bypass those of another job, or the reverse. With namesakes, it also
+// refuses those that the other job has too.
+func (c *checker) checkRivals(j, other *job, namesakes bool) {
+	old := cmp.Or(j.previous(), &job{})
 	theirs := sorted(other.routers)
 	for _, name := range sorted(j.routers) {
 		own := j.routers[name]
 		for _, rival := range theirs {
 			r := other.routers[rival]
-			if own != old.routers[name] && (name == rival || own.mayBypass(r) || r.mayBypass(own)) {
+			competes := namesakes && name == rival || own != r && (own.mayBypass(r) || r.mayBypass(own))
+			if own != old.routers[name] && competes {
 				c.refuse(c.includeOrStop(other), "the route %s competes with one of %s, which is not in the input",
 					routeName(name), other)
 			}

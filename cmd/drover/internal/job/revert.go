@@ -55,6 +55,9 @@ deployments, such as a batch job, it is the newest that is not known to have fai
 			}
 			fmt.Fprintf(a.Out, "Reverted job %q to version %d; the new version is %d.\n", job.ID, to.Version,
 				resp.Version)
+			for _, w := range resp.Warnings {
+				fmt.Fprintln(a.Err, "Warning:", w)
+			}
 			return f.Monitor(ctx, a, c, resp, started)
 		}),
 		ValidArgsFunction: completeVersions(a),

@@ -24,7 +24,14 @@ func (o *applyOptions) manifestSet() *api.ManifestSet {
 
 // checkOrigins has the cluster check the manifests of a set and keep their counts, or does both in its place.
 func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	if s.Manifests = o.manifestSet(); s.Manifests != nil || o.converted == nil {
+	if o.converted == nil {
+		isConversion := func(j api.ApplyJob) bool { return origin.IsConversion(j.Job, j.Submission, nil) }
+		if slices.ContainsFunc(s.Jobs, isConversion) && clusterLevel(ctx, a) >= feature.Origins {
+			s.Manifests = &api.ManifestSet{} // a job file is complete, whatever wrote it
+		}
+		return nil
+	}
+	if s.Manifests = o.manifestSet(); s.Manifests != nil {
 		return nil
 	}
 
@@ -54,7 +61,7 @@ func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Clie
 	return nil
 }
 
-// readStored fetches the jobs of a set, and the long-running ones in their namespaces, by origin.Key.
+// readStored fetches the jobs of a set, and the unfinished ones in their namespaces, by origin.Key.
 func (o *applyOptions) readStored(
 	ctx context.Context, a *cli.App, c *api.Client, s *jobSet,
 ) (map[string]*state.Job, error) {
@@ -62,7 +69,7 @@ func (o *applyOptions) readStored(
 	for _, item := range s.listed {
 		key := origin.Key(item.Namespace, item.ID)
 		applied := o.converted.Manifests.Origins[key] != nil
-		if !applied && (item.Stop || state.RunsToEnd(item.Type)) {
+		if !applied && (item.Stop || item.ParentID != "" || item.Status == state.JobStatusDead) {
 			continue
 		}
 

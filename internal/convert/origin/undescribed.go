@@ -1,0 +1,158 @@
+package origin
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+var conversionHeader = regexp.MustCompile(`^# Converted from [A-Z][A-Za-z]+/`)
+
+// IsConversion reports whether a job appears to come from the converter. source and stored may be nil.
+func IsConversion(j *state.Job, source *state.Submission, stored *state.Job) bool {
+	if len(j.TaskGroups) != 1 || j.TaskGroups[0].Name != j.ID {
+		return false
+	}
+	if source != nil {
+		return conversionHeader.MatchString(source.Source)
+	}
+	return j.TaskGroups[0].Pod != nil || stored != nil && stored.Origin != nil
+}
+
+// Inherit sets the origin of a job that is submitted without Manifests. stored may be nil.
+func Inherit(j, stored *state.Job) {
+	j.Origin = nil
+	if stored == nil || stored.Origin == nil || stored.Purge || !isConverted(j) && j.Type != state.JobTypeBatch {
+		return
+	}
+
+	before, after := accessOf(stored), accessOf(j)
+	j.Origin = new(*stored.Origin)
+	j.Origin.Edited = j.Origin.Edited || !before.equal(&after)
+}
+
+// Complete gives a conversion that is applied without Manifests what it lacks of the stored job, which may be nil.
+func Complete(j, stored *state.Job) (warnings []string) {
+	if j.Origin == nil || stored == nil || stored.Group(j.ID) == nil {
+		return nil
+	}
+
+	g := &j.TaskGroups[0]
+	if pod := stored.Group(j.ID).Pod; pod != nil && (g.Pod == nil || g.Pod == pod) {
+		keepPod(j, stored)
+	}
+
+	declared := g.Count
+	if declared != 1 && (g.Scaling == nil || declared != g.Scaling.Min) {
+		j.Origin.KeepCount = false
+	}
+	if j.InheritCount(stored); j.TaskGroups[0].Count == declared {
+		return nil
+	}
+	return []string{fmt.Sprintf("job %q keeps its count of %d, because its last known manifest sets no replicas; "+
+		"to change it, use `drover job scale`", j.ID, j.TaskGroups[0].Count)}
+}
+
+// keepPod adds what converters below feature.PodBlock do not write, if the tasks are unchanged.
+func keepPod(j, stored *state.Job) {
+	withValues := *j
+	withValues.PodVariables = stored.PodVariables
+	if !state.SameWork(stored, &withValues, j.ID) {
+		return
+	}
+
+	g, before := &j.TaskGroups[0], stored.Group(j.ID)
+	g.Pod = before.Pod
+	if j.Origin.Kind != "Deployment" {
+		g.Update.ProgressDeadline = before.Update.ProgressDeadline
+	}
+
+	for i := range g.Services {
+		s := &g.Services[i]
+		k := slices.IndexFunc(before.Services, func(old state.Service) bool {
+			return old.Name == s.Name && old.PortLabel == s.PortLabel && old.Listen == s.Listen
+		})
+		if k < 0 {
+			continue
+		}
+
+		old := &before.Services[k]
+		if old.Selector != nil && (old.Selector.Index == nil || g.Count <= 1) { // they select a pod only if it is alone
+			s.Selector = old.Selector
+		}
+		if len(s.Meta) == 0 || s.Meta[state.MetaPortName] == old.Meta[state.MetaPortName] {
+			s.Meta = old.Meta
+		}
+	}
+}
+
+// Openings describes what replacing a converted job, which may be nil, would open that is closed now.
+func Openings(spec, stored *state.Job) []string {
+	if stored == nil || !isConverted(stored) {
+		return nil
+	}
+
+	j := newJob(spec)
+	j.stored = newJob(stored)
+	return newChecker(Apply{}).openings(j, j.hasPolicy)
+}
+
+// CheckUndescribed is Check for conversions that are applied without Manifests. It cannot tell a left-out object from
+// a deleted one, so it refuses only what would open a route or a port, or leave it open.
+func CheckUndescribed(a Apply) (Result, *Refusal) {
+	a.Origins = map[string]*state.Origin{}
+	for _, j := range a.Jobs {
+		a.Origins[keyOf(j)] = &state.Origin{}
+	}
+
+	c := newChecker(a)
+	for _, j := range c.applied {
+		if j.stored != nil {
+			c.keepSelectedPods(j)
+			for _, effect := range c.openings(j, j.hasPolicy) {
+				c.refuse("", "%s would %s", j, effect)
+			}
+		}
+		if old := j.previous(); old != nil && old.equal(&j.access) {
+			continue
+		}
+
+		for _, other := range c.others {
+			if other.Namespace != j.Namespace || other.finished ||
+				!c.spend(1+len(j.services)+len(other.services)+(1+len(j.routers))*(1+len(other.routers))) {
+				continue
+			}
+			if j.restricts(&other.access) || other.restricts(&j.access) {
+				c.refuse("", "%s and %s would share traffic, but not its restrictions", j, other)
+			}
+			c.checkRivals(j, other, false)
+		}
+	}
+
+	c.findClosed()
+	c.refusal.Remedies = []string{"Include all objects of the application. If the change is intended, apply it with " +
+		"the servers' version of `drover`, or send the Manifests field; for job files, use `drover job run`"}
+	return c.result, c.verdict()
+}
+
+// keepSelectedPods restores the services by which other jobs admit some pods of a job. Older converters omit them.
+func (c *checker) keepSelectedPods(j *job) {
+	g := &j.TaskGroups[0]
+	for _, s := range j.stored.TaskGroups[0].Services {
+		name := Name(j.Namespace, "Service", s.Name)
+		if !isIdentity(&s) || s.Selector == nil || j.services[name] != nil {
+			continue
+		}
+
+		lists := func(other *job) bool { return c.spend(1+len(other.callers)) && slices.Contains(other.callers, name) }
+		switch i := slices.IndexFunc(c.others, lists); {
+		case i < 0:
+		case fits(s.Selector, g.Pod):
+			g.Services = append(g.Services, s)
+		default:
+			c.refuse("", "the network policy of %s would no longer admit %s", c.others[i], j)
+		}
+	}
+}
