@@ -26,7 +26,10 @@ func (z *Zone) findKubernetes(name, namespace string) (target, bool) {
 	prefix, service := cutLastLabel(name)
 	s := z.service(service, namespace)
 	if isOfPods(s) {
-		return z.findOfPods(s, prefix), true
+		t := z.findOfPods(s, prefix)
+		if isDroverName := prefix == "pods" || strings.Trim(prefix, "0123456789") == ""; !t.absent || !isDroverName {
+			return t, true
+		}
 	}
 
 	if t, found := z.find(name, namespace); found {
