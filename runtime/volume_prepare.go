@@ -121,7 +121,11 @@ func (a *alloc) prepareDirectory(ctx context.Context, key, kind string, m Volume
 		return err
 	}
 
-	if err := safefs.MkdirLikeRoot(m.Source, m.SubPath); err != nil {
+	mkdir := safefs.MkdirLikeRoot
+	if a.record().Pod != nil {
+		mkdir = safefs.MkdirWithRootMode
+	}
+	if err := mkdir(m.Source, m.SubPath); err != nil {
 		return fmt.Errorf("create sub_path %s: %w", m.SubPath, err)
 	}
 	return nil

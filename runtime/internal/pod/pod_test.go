@@ -45,6 +45,7 @@ func TestOwnersAndModes(t *testing.T) {
 		must(t, p.CreateEmptyDir("alloc/data/disk/a/b"), os.Chmod("alloc/data/disk", 0o700),
 			p.CreateEmptyDir("alloc/data/disk"), p.CreateEmptyDir("alloc/data/memory/a"),
 			p.CreateEmptyDir("alloc/data/memory"))
+		must(t, os.Chown(p.Locate("alloc/data/memory"), 5, -1), p.CreateEmptyDir("alloc/data/memory/b"))
 
 		for path, want := range map[string][2]string{
 			"c":                   {"0:0 700", "0:0 700"},
@@ -55,6 +56,7 @@ func TestOwnersAndModes(t *testing.T) {
 			"c/secrets/other":     {"5:5 400", "5:5 400"},
 			"alloc/data/disk":     {"0:0 700", "0:7 700"},
 			"alloc/data/disk/a/b": {"0:0 777", "0:7 2777"},
+			"alloc/data/memory/b": {"0:0 1777", "0:7 3777"},
 			"alloc/data/memory/a": {"0:0 1777", "0:7 3777"},
 		} {
 			var st unix.Stat_t

@@ -80,7 +80,7 @@ func (p Pod) CreateEmptyDir(rel string) (err error) {
 		return err
 	}
 	defer root.Close()
-	return safefs.MkdirLikeRoot(fmt.Sprintf("/proc/self/fd/%d", root.Fd()), subPath)
+	return safefs.MkdirWithRootMode(fmt.Sprintf("/proc/self/fd/%d", root.Fd()), subPath)
 }
 
 // Hide keeps the node's users out of a container's directory, which the container itself does not mount. They may have

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -168,10 +169,18 @@ func (c treeChange) applyBelow(ctx context.Context, at int, rel string, depth in
 
 // MkdirLikeRoot creates the missing parts of rel as directories with the mode, owner and group of root. An existing
 // last part may be of any type.
-func MkdirLikeRoot(root, rel string) error {
+func MkdirLikeRoot(root, rel string) error { return mkdirBelow(root, rel, true) }
+
+// MkdirWithRootMode is like MkdirLikeRoot, but copies only the mode, as the kubelet does.
+func MkdirWithRootMode(root, rel string) error { return mkdirBelow(root, rel, false) }
+
+func mkdirBelow(root, rel string, copyOwner bool) error {
 	var like unix.Stat_t
 	if err := unix.Stat(root, &like); err != nil || filepath.Clean(rel) == "." {
 		return err
+	}
+	if !copyOwner {
+		like.Uid, like.Gid = math.MaxUint32, math.MaxUint32 // chown leaves both unchanged
 	}
 
 	parts := strings.Split(filepath.Clean(rel), "/")
