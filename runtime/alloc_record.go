@@ -59,7 +59,7 @@ type record struct {
 	Generation uint64 `json:",omitempty"` // restore generation of a singleton's fencing token
 
 	// Pod is the group's pod block when the allocation arrived. Containers that started without it must keep matching
-	// each other and their files.
+	// each other and their files. It is nil for an adopted group.
 	Pod *state.Pod `json:",omitempty"`
 }
 
@@ -121,7 +121,9 @@ func newRecord(as Assigned, bootID string) *record {
 	rec := &record{Format: recordFormat, BootID: bootID, Tasks: map[string]taskRecord{},
 		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images}
 	rec.assign(as)
-	rec.Pod = rec.group().Pod
+	if !rec.Job.IsAdopted(rec.group()) {
+		rec.Pod = rec.group().Pod
+	}
 	return rec
 }
 

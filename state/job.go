@@ -115,6 +115,10 @@ type Job struct {
 	// keep the policy that an allocation started with, so NetAccess overrides it from then on. Set by the cluster. From
 	// level 6 on.
 	PolicyChanged bool `json:",omitempty"`
+
+	// AdoptedPods identifies the pod blocks that groups have gained in place; see IsAdopted. Set by the cluster. From
+	// level 6 on.
+	AdoptedPods []string `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -442,7 +446,7 @@ func (j *Job) ClearClusterFields() {
 	j.Scaled = nil
 	j.Replaces, j.ReplacedBy = nil, nil
 	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
-	j.Origin = nil
+	j.Origin, j.AdoptedPods = nil, nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -92,19 +92,25 @@ func (g *TaskGroup) hasSelectors() bool {
 }
 
 // replacesServicesOf reports whether the group's services apply to the allocations of an older version. They cannot if
-// they need a check, a task or a port block, which that version may lack. Either group may be nil.
+// they need a check, a task or a port block, which that version may lack, or labels and port names, which only its pod
+// block has. Either group may be nil.
 func (g *TaskGroup) replacesServicesOf(old *TaskGroup) bool {
-	if g == nil || old == nil || g.Pod == nil || old.Pod == nil {
+	if g == nil || old == nil || g.Pod == nil || old.Pod == nil && !old.Update.ImmediateAccess {
 		return false
 	}
 
 	return !slices.ContainsFunc(g.sharedServices(), func(s Service) bool {
+		if old.Pod == nil && s.Selector != nil && !s.Selector.matches(&Pod{}) {
+			return true
+		}
+
 		usesPortBlock := s.PortLabel != "" && !isPortNumber(s.PortLabel)
 		return usesPortBlock || len(s.Checks) > 0 || s.TaskName != "" || isInterpolated(s.Name)
 	})
 }
 
 // servicesFor returns the group's services that select the pods of an older version, with the ports of those pods.
+// old may be nil if no selector has labels or a port.
 func (g *TaskGroup) servicesFor(old *Pod) (all []Service) {
 	for _, s := range g.Services {
 		selector := cmp.Or(s.Selector, &ServiceSelector{})
@@ -156,8 +162,12 @@ func (b *catalogBuilder) addPodPort(def *Service, listen int) {
 	}
 }
 
-// endpointName returns Endpoint.Hostname. A pod has one only in the service that is its subdomain.
+// endpointName returns Endpoint.Hostname. A pod has one only in its subdomain, unless it is adopted.
 func (b *catalogBuilder) endpointName(o *Offer) string {
+	hasOwnName := b.headless && o.Group.Pod != nil && o.Group.network().Hostname != ""
+	if hasOwnName && b.snap.Job(o.Namespace, o.JobID).IsAdopted(o.Group) {
+		return b.snap.hostname(o)
+	}
 	if o.Group.Pod == nil {
 		inSubdomain := strings.EqualFold(o.Group.network().Subdomain, o.Service.Name)
 		if outdatedPod := b.catalog.OfPods && inSubdomain; b.headless || outdatedPod {

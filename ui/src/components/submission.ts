@@ -42,6 +42,7 @@ const nonSpecFields = new Set([
   "ReplacedBy",
   "Defaults",
   "PolicyChanged",
+  "AdoptedPods",
   "Origin",
   "PodVariables",
   "PurgeIndex",
