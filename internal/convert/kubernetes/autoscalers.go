@@ -24,6 +24,9 @@ func (c *converter) attachAutoscalers() {
 			c.fail(ref.position, "another autoscaler has the same target", "merge their metrics, or "+o.skipHint())
 		case c.workloads[i].count == 0:
 			c.note(o.root, "omitted, because its target has 0 replicas")
+		case c.workloads[i].fixedBy != nil && spec.MaxReplicas > 1:
+			c.fail(ref.position, "must not have a second pod, which "+c.workloads[i].fixedBy.String()+" would select",
+				"select the whole workload there, or "+o.skipHint())
 		default:
 			c.attachAutoscaler(c.workloads[i], spec)
 		}

@@ -211,6 +211,9 @@ func (c *converter) resolvePersistentVolume(w *workload, name string, pv *persis
 	case pv.Local != nil:
 		v.hostPath = pv.Local
 		v.hostPath.Type = "Directory"
+		if w.pod.SecurityContext.FSGroup != nil {
+			c.note(pv.Local.position, "fsGroup does not change a local volume; set its group and modes on the node")
+		}
 	case pv.NFS != nil:
 		v.block = c.share(w, pv.NFS.position, name, "nfs", pv.NFS.address(), flags...)
 		v.readOnly = v.readOnly || pv.NFS.ReadOnly

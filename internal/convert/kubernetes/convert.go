@@ -120,6 +120,7 @@ func (c *converter) convert() (*Result, error) {
 	result.Jobs = c.jobs()
 	result.Manifests = c.manifests()
 	c.noteUnused()
+	c.noteAPIName()
 	c.noteLevel()
 	if err := c.err(); err != nil {
 		return nil, err

@@ -20,6 +20,18 @@ func isWhollyEncrypted(o *object) bool {
 	return slices.ContainsFunc([]string{o.apiVersion, o.kind, o.name}, isCiphertext)
 }
 
+// hasEncryptedSettings reports whether SOPS has encrypted values that would be copied into a job.
+func hasEncryptedSettings(o *object) (found bool) {
+	if o.root.field("sops").node == nil || o.kind != "ConfigMap" && !isWorkload(o.kind) {
+		return false
+	}
+
+	for _, name := range []string{"data", "binaryData", "spec"} {
+		eachScalar(o.root.field(name).node, func(s string) { found = found || isCiphertext(s) })
+	}
+	return found
+}
+
 // holdsOnlyValues reports whether an object has the fields of a Secret or a ConfigMap. SOPS does not encrypt keys.
 func holdsOnlyValues(o *object) bool {
 	has := func(name string) bool { return o.root.field(name).node != nil }
@@ -31,12 +43,12 @@ func (o *object) unnamed() position {
 	return position{object: &object{file: o.file}, line: o.root.line}
 }
 
-// omitEncrypted removes the wholly encrypted objects. Jobs wait for an absent Secret or ConfigMap, but any other object
+// omitEncrypted removes the encrypted objects. Jobs wait for an absent Secret or ConfigMap, but any other object
 // could be a workload, or a policy that protects one.
 func (c *converter) omitEncrypted(objects []*object) []*object {
 	return slices.DeleteFunc(objects, func(o *object) bool {
 		switch {
-		case !isWhollyEncrypted(o), slices.ContainsFunc(c.in.Skip, o.matchesSkip):
+		case !isWhollyEncrypted(o) && !hasEncryptedSettings(o), slices.ContainsFunc(c.in.Skip, o.matchesSkip):
 			return false
 		case holdsOnlyValues(o):
 			c.notes.Add(o.file, "a Secret or ConfigMap is omitted, because it is encrypted with SOPS; import its "+

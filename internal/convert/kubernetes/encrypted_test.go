@@ -28,3 +28,18 @@ func TestWhollyEncryptedFile(t *testing.T) {
 		t.Errorf("import: %v", err)
 	}
 }
+
+func TestCiphertextReachesNoJob(t *testing.T) {
+	const value = `"ENC[AES256_GCM,data:YQ==]"`
+
+	for _, input := range []docs{
+		docs("").reader("a", "c").config("c", "k: "+value),
+		docs("").app("a", "a").with("volumeMounts: []", "args: ["+value+"]"),
+	} {
+		text := []byte(input.with("kind:", "sops: {version: x}, kind:"))
+		got := output(Convert(Input{Files: []Source{{"app.yaml", text}}, Skip: []string{"sops"}}))
+		if strings.Contains(got, "ENC[") || !strings.Contains(got, "sops decrypt") {
+			t.Errorf("%s", got)
+		}
+	}
+}

@@ -32,6 +32,7 @@ type projection struct {
 // addFiles makes the task provide the files that a mount shows, and returns their directory.
 func (t *task) addFiles(m mount) (dir string) {
 	all := t.projections(m.volume.files)
+	t.noteFiles(m, all)
 	readsVariable := func(p projection) bool { return p.kind != "" && p.inline == nil }
 
 	dir = "local/" + m.volume.name

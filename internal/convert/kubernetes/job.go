@@ -45,6 +45,7 @@ func (c *converter) jobFile(w *workload) *hclgen.Body {
 
 	c.writeGroup(w, job.Block("group", w.name))
 	c.noteReplacements(w)
+	c.notePodRuntime(w)
 	return file
 }
 
@@ -76,9 +77,7 @@ func (c *converter) writeGroup(w *workload, b *hclgen.Body) {
 	if w.disruptions > 1 {
 		b.Block("migrate").Set("max_parallel", w.disruptions)
 	}
-	if w.scaling != nil {
-		b.Block("scaling").Append(w.scaling)
-	}
+	w.writeScaling(b)
 
 	c.writePlacement(w, b)
 	c.writeNetwork(w, b.Block("network"))

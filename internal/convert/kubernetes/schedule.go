@@ -19,7 +19,11 @@ func (c *converter) writePeriodic(spec *cronJobSpec, b *hclgen.Body) {
 		zone, schedule, _ = strings.Cut(rest, " ")
 	}
 
-	schedule, occurs := translateSchedule(schedule)
+	written := schedule
+	schedule, occurs := translateSchedule(written)
+	if occurs && schedule != written && schedule[0] != '@' && isCron(written) {
+		c.note(at, "becomes "+strconv.Quote(schedule)+", which is what it means in Kubernetes")
+	}
 	if !occurs {
 		c.note(at, "matches no date, so the schedule is disabled; start runs with `drover job periodic force`")
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/convert/hclgen"
 )
 
 // podSet holds the pods of a workload that a selector matches, at any count.
@@ -76,14 +78,29 @@ func (s *labelSelector) indexesOf(w *workload) (indexes []int, mentioned bool) {
 	return slices.Compact(indexes), mentioned
 }
 
-// widen reports whether a partial selection is the workload's only pod, and then notes that it stands for all of them.
+// isWhole reports whether a partial selection is the workload's only pod.
+func (p podSet) isWhole(w *workload) bool { return w.count <= 1 && p.has(0) }
+
+// widen reports whether a partial selection can stand for its workload, and then keeps that from being scaled.
 func (c *converter) widen(at position, w *workload, pods podSet, until string) bool {
-	if w.count > 1 || !pods.has(0) {
+	if !pods.isWhole(w) || w.stateful == nil {
 		return false
 	}
 
-	c.note(at, "also selects the pods that scaling adds to "+w.String()+until)
+	w.fixedBy = at.object
+	c.note(at, "would also select further pods, so "+w.String()+" cannot be scaled"+until)
 	return true
+}
+
+func (w *workload) writeScaling(group *hclgen.Body) {
+	switch {
+	case w.scaling != nil:
+		group.Block("scaling").Append(w.scaling)
+	case w.fixedBy != nil:
+		b := group.Block("scaling")
+		b.Set("min", w.count)
+		b.Set("max", w.count)
+	}
 }
 
 const untilUpgraded = ", until you apply it to a cluster of feature level 6"
@@ -111,7 +128,11 @@ func (c *converter) checkProtectedPods(w *workload, selectors []*labelSelector) 
 			return theirs.most != pods.most || !slices.Equal(theirs.exceptions, pods.exceptions)
 		}
 
-		if pods.isPartial() && (slices.ContainsFunc(selectors, differs) || !c.widen(s.position, w, pods, "")) {
+		switch {
+		case !pods.isPartial():
+		case pods.isWhole(w) && !slices.ContainsFunc(selectors, differs):
+			c.note(s.position, "also selects the pods that scaling adds to "+w.String())
+		default:
 			c.fail(s.position, "selects only some pods of "+w.String()+", but they all share one policy",
 				"select the whole workload, or "+s.object.skipHint())
 		}

@@ -31,6 +31,10 @@ func TestSelectorsForSinglePods(t *testing.T) {
 			"maxUnavailable: 3, selector: {matchLabels: {"+labels+"}}")
 	}
 
+	autoscaler := object("autoscaling/v2", "HorizontalPodAutoscaler", "db",
+		"maxReplicas: 2, scaleTargetRef: {kind: StatefulSet, name: db}")
+
+	const fixed = "scaling { min = 1 max = 1 }"
 	const first, job = podNameLabel + ": db-0", "job-name: work"
 	const notFirst = "matchExpressions: [{key: apps.kubernetes.io/pod-index, operator: NotIn, values: ['0']}]"
 	admitted := func(index int) string { return fmt.Sprintf(`allow_from = ["db-%d-%08x"`, index, checksum("db")) }
@@ -47,7 +51,10 @@ func TestSelectorsForSinglePods(t *testing.T) {
 		{1, 0, service("app: db, v: a", "targetPort: sql"), `selector { labels = { v = "a" } port = "sql" }`},
 		{1, 0, service("app: db", "name: a, protocol: UDP"), `srv_names = "_a._udp"`},
 		{2, 0, service(first, "protocol: UDP"), "cannot be limited to one pod"},
-		{1, 5, service(first, ""), "also selects the pods that scaling adds"},
+		{1, 0, service(first, "protocol: UDP"), fixed},
+		{1, 0, service(first, "protocol: UDP") + autoscaler, "must not have a second pod"},
+		{1, 5, service(first, ""), fixed},
+		{1, 5, policy("a", job, "matchLabels: {"+first+"}"), fixed},
 		{2, 5, service(first, ""), "requires feature level 6"},
 
 		{1, 0, policy("a", job, "matchLabels: {"+first+"}"), admitted(0) + "]"},

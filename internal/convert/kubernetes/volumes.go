@@ -148,9 +148,13 @@ func (w *workload) writeVolumes(group *hclgen.Body) {
 		}
 		b.SetNonEmpty("access_mode", v.block.accessMode)
 
-		// As in Kubernetes, fsGroup does not change the files of a share.
-		if gid := w.pod.SecurityContext.FSGroup; gid != nil && v.block.written && v.block.kind == "" {
+		if gid := w.pod.SecurityContext.FSGroup; gid != nil && v.takesFSGroup() {
 			b.Set("group", *gid)
 		}
 	}
+}
+
+// takesFSGroup reports whether fsGroup changes a claim's files. As in Kubernetes, it does not change those of a share.
+func (v *podVolume) takesFSGroup() bool {
+	return v.block != nil && v.block.written && v.block.kind == ""
 }

@@ -39,7 +39,8 @@ type workload struct {
 	allowFrom   []string // nil without a policy
 	disruptions int      // 0 without a budget
 	scaling     *hclgen.Body
-	maxCount    int // 0 without an autoscaler
+	maxCount    int     // 0 without an autoscaler
+	fixedBy     *object // selects the only pod, and would select further ones
 
 	volumes   map[dnsName]*podVolume
 	nodeTerms []nodeSelector // that its volumes require
