@@ -168,6 +168,7 @@ func Check(a Apply) (Result, *Refusal) {
 	for _, j := range c.applied {
 		if j.stored != nil {
 			c.checkUpdate(j)
+			c.warnOfPodRules(j)
 		}
 	}
 

@@ -4,9 +4,6 @@ package origin
 func (c *checker) warnOfPodRules(j *job) {
 	const rules = "keys and new claims belong to root, fsGroup changes claims for every pod, containers share IPC, a " +
 		"Memory emptyDir counts as memory, and host names resolve only in their subdomain"
-	if j.stored == nil {
-		return
-	}
 
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]

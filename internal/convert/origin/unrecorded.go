@@ -34,7 +34,9 @@ func (c *checker) checkLostAccess(j *job) {
 			refuse("lose the route " + routeName(name))
 		}
 	}
-	if old.HasScaling() && !j.has("HorizontalPodAutoscaler") {
+
+	autoscales := func(g state.TaskGroup) bool { return g.Scaling != nil && g.Scaling.Policy != nil }
+	if slices.ContainsFunc(old.TaskGroups, autoscales) && !j.has("HorizontalPodAutoscaler") {
 		refuse("lose its autoscaler")
 	}
 }
