@@ -140,7 +140,7 @@ func (m *model) render(j *job, s spec, count int) (*state.Job, error) {
 		"Plugin": plugin, "SomeNode": m.nodes[s.Release%len(m.nodes)].name,
 		"Middlewares": []string{OpenMiddleware, ClosedMiddleware},
 		"Release":     s.Release, "Broken": s.Broken, "Canary": s.Canary, "Tag": s.Tag, "Check": s.Check,
-		"Size": s.Size, "Tags": j.tags, "Regions": regions,
+		"Size": s.Size, "Tags": j.tags, "Regions": regions, "Interval": m.Seed%2 == 1,
 		"Bridge": m.kernel != nil, "Container": m.cluster.Driver(true), "Native": m.cluster.Driver(false),
 		"EntryPoints": []string{OpenEntryPoint, ClosedEntryPoint},
 	}); err != nil {

@@ -163,7 +163,7 @@ func reportJob() *job {
 	return &job{id: "report", kind: periodic, file: `
 type = "batch"
 periodic {
-  cron             = "*/10 * * * * * *"
+  cron             = "[[if .Interval]]@every 10s[[else]]*/10 * * * * * *[[end]]"
   prohibit_overlap = true
 }
 group "g" {

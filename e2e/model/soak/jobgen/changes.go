@@ -20,6 +20,7 @@ func changes() []change {
 		{"time-limit", 1, 0, setTimeLimit},
 		{"fail-on-timeout", 0, 8, func(e *editor) { toggle(&e.group.FailOnTimeout) }},
 		{"immediate-access", 5, 1, func(e *editor) { toggle(&e.group.ImmediateAccess) }},
+		{"pod", 3, 1, (*editor).makePod},
 		{"on-failure", 3, 1, func(e *editor) { toggle(&e.group.OnFailure); e.group.AutoRevert = true }},
 		{"multiregion", 2, 1, func(e *editor) { toggle(&e.job.Multiregion) }},
 	}...)

@@ -110,14 +110,6 @@ func (f *file) group(g *Group) {
 	f.line("}")
 }
 
-// podBlock marks some groups as pods, where that leaves their replacement as it is: they have no fallback and read no
-// variables, and the hash changes with the network policy.
-func (f *file) podBlock(g *Group) {
-	readsVariables := func(t *Task) bool { return t.Secret != NoSecret || len(t.Templates) > 0 || t.CannotStart() }
-	isPod := g.OnFailure && g.ImmediateAccess && !slices.ContainsFunc(g.Tasks, readsVariables)
-	f.lineIf(isPod, "pod {\ntemplate_hash = %q\n}", g.AllowFrom)
-}
-
 // update gives a broken version short deadlines, and a good one deadlines that outlast the faults of the soak test.
 func (f *file) update(g *Group) {
 	switch {
@@ -179,6 +171,7 @@ func (f *file) service(g *Group, s *Service) {
 	f.lineIf(s.Locality != "", "locality = %q", s.Locality)
 	f.lineIf(s.Failover, `failover = ["global", "other"]`)
 	f.lineIf(s.Export, `export = ["other"]`)
+	f.lineIf(g.isPod() && !s.InTask, "selector {\nlabels = { app = \"soak\" }\n}")
 	f.routes(s)
 
 	for _, kind := range s.Checks {
