@@ -82,10 +82,18 @@ func (g *groupDiff) mayFallBack(d *jobDiff, s *slot) bool {
 	}
 
 	isStable := func(a *state.Alloc) bool { return d.runsVersion(a, g.stable.job) && !d.snap.Exited(a) }
-	if last := s.incumbent(); last != nil {
+	stillRuns := func() bool {
+		return slices.ContainsFunc(g.slots, func(o slot) bool { return slices.ContainsFunc(o.live, isStable) })
+	}
+
+	last := s.incumbent()
+	switch {
+	case g.isPodWithData(): // a new slot may have a volume from earlier, and slots may share one
+		return last != nil && isStable(last) && (stillRuns() || !g.hasPlacedNewer(d))
+	case last != nil:
 		return isStable(last)
 	}
-	return slices.ContainsFunc(g.slots, func(o slot) bool { return slices.ContainsFunc(o.live, isStable) })
+	return stillRuns()
 }
 
 // permittedSpec is like targetSpec, but respects ordered dependencies and forbidsFallback. It returns nil if the slot

@@ -23,3 +23,45 @@ func effectiveStatus(r *state.Rollout) string {
 	}
 	return r.Status
 }
+
+func (g *groupDiff) isPodWithData() bool { return g.spec.group.Pod != nil && g.spec.group.KeepsData() }
+
+// hasPlacedNewer reports whether any slot has had a later version than the stable one.
+func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
+	isNewer := func(a *state.Alloc) bool {
+		return a != nil && a.JobVersion > g.stable.job.Version && !d.runsVersion(a, g.stable.job)
+	}
+	return slices.ContainsFunc(g.slots, func(s slot) bool {
+		return isNewer(s.terminal) || isNewer(s.stopped) || slices.ContainsFunc(s.live, isNewer)
+	})
+}
+
+// healBesideSuccessor replaces an old pod without data that was lost while its successor was starting, which may never
+// become ready. It reports whether it has handled the slot.
+func (g *groupDiff) healBesideSuccessor(d *jobDiff, s *slot) bool {
+	group := g.spec.group
+	if group.Pod == nil || g.stable == nil || g.system != nil || len(s.live) != 1 || !g.rolling() {
+		return false
+	}
+	if group.Alone() || group.KeepsData() || group.MayComplete() || !d.outlastsDeadline() {
+		return false
+	}
+
+	next := s.live[0]
+	isStarting := d.runsVersion(next, d.job) && next.Health != state.HealthHealthy && !d.healthy(next)
+	if !isStarting || d.unreachable[next] || d.moveReason(next, g.spec).stops() {
+		return false
+	}
+
+	old := s.terminal
+	if old == nil && s.stopped != nil && s.stopped.DesiredTime > next.CreateTime { // drained or preempted
+		old = s.stopped
+	}
+	if old == nil || !d.runsVersion(old, g.stable.job) {
+		return false
+	}
+
+	d.live = append(d.live, next)
+	g.addRequest(d, request{index: s.index, spec: g.stable, alongside: next}, s.terminal)
+	return true
+}

@@ -22,7 +22,7 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		if g.settle(d, s) {
+		if g.healBesideSuccessor(d, s) || g.settle(d, s) {
 			continue
 		}
 		to := g.permittedSpec(d, s)
