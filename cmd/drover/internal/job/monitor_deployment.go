@@ -38,7 +38,7 @@ func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
 		}
 		return observed
 	}
-	if m.defaultTimeout {
+	if m.defaultTimeout && !m.mayNeverEnd() {
 		m.deadline = time.Time{}
 	}
 	r := m.job.Rollout

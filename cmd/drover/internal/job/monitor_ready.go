@@ -69,12 +69,19 @@ func (m *versionMonitor) deploysPods() bool {
 	return m.job.Rollout != nil && !m.job.Rollout.Ended() && slices.ContainsFunc(m.job.TaskGroups, isPod)
 }
 
+// mayNeverEnd reports whether the job has pods whose deployment has no deadline.
+func (m *versionMonitor) mayNeverEnd() bool {
+	return slices.ContainsFunc(m.job.TaskGroups, func(g state.TaskGroup) bool {
+		return g.Pod != nil && g.Update.ProgressDeadline == 0
+	})
+}
+
 // extendTimeout extends the default timeout past the healthy_deadline of every group with health checks.
 func (m *versionMonitor) extendTimeout() {
 	if !m.defaultTimeout || m.deadline.IsZero() {
 		return
 	}
-	if m.outlastsDefaultTimeout() || m.deploysPods() {
+	if m.outlastsDefaultTimeout() || m.deploysPods() && !m.mayNeverEnd() {
 		m.deadline = time.Time{}
 		return
 	}

@@ -1,0 +1,23 @@
+package job
+
+import (
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+func TestDefaultTimeoutAppliesToPodsWithoutADeadline(t *testing.T) {
+	for _, deadline := range []time.Duration{0, time.Hour} {
+		g := state.TaskGroup{Pod: &state.Pod{}, Update: state.UpdateStrategy{ProgressDeadline: deadline}}
+		j := &state.Job{TaskGroups: []state.TaskGroup{g}, Rollout: &state.Rollout{Status: state.RolloutRunning}}
+		m := &versionMonitor{jobWatcher: &jobWatcher{job: j}, defaultTimeout: true}
+		m.deadline = time.Now()
+
+		m.extendTimeout()
+		m.deploymentOutcome(outcomeInProgress)
+		if got, want := m.deadline.IsZero(), deadline > 0; got != want {
+			t.Errorf("progress deadline %s: waits without a timeout is %t, want %t", deadline, got, want)
+		}
+	}
+}
