@@ -66,6 +66,7 @@ type ApplyJob struct {
 type ApplyResponse struct {
 	Jobs      []JobRegisterResponse // in the order of the request
 	Stopped   []state.JobKey        // jobs that it stopped
+	Warnings  []string              `json:",omitempty"` // about a revert
 	Index     uint64
 	RequestID string
 }

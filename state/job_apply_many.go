@@ -321,7 +321,7 @@ func (s *Snapshot) changeSince(k JobKey, seen uint64) string {
 }
 
 // RevertStack atomically reverts all jobs of a stack to an earlier stack version, and stops the jobs that were not part
-// of that version. From level 3 on.
+// of that version. See Snapshot.RevertSkips for the exception. From level 3 on.
 type RevertStack struct {
 	RequestID string
 	Namespace string
@@ -359,7 +359,12 @@ func (c RevertStack) apply(t *tx) (any, error) {
 			return nil, fmt.Errorf("revert stack %q: version %d of job %q: %w", name, member.Version, member.ID,
 				ErrNotFound)
 		}
+		if t.next.RevertSkips(v) {
+			continue
+		}
+
 		spec := *v
+		t.next.KeepPods(&spec)
 		spec.Reason = reason
 		spec.InheritCount(t.next.Job(c.Namespace, member.ID))
 		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, member.ID,

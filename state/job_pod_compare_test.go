@@ -35,3 +35,12 @@ func TestKubernetesJobExpiresInAStack(t *testing.T) {
 		}
 	}
 }
+
+func TestPodChecksumIgnoresConfinement(t *testing.T) {
+	c := statetest.New(t)
+	want := c.Job.PodChecksum(&c.Job.TaskGroups[0])
+	statetest.Request(func(r *state.VolumeRequest) { r.Create = true })(c)
+	if got := c.Job.PodChecksum(&c.Job.TaskGroups[0]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

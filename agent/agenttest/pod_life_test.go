@@ -1,7 +1,9 @@
 package agenttest
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,7 +28,12 @@ const seedJob = `{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {A
 // applyWorkload is like apply for a Kubernetes workload, which is converted for a feature level.
 func (p *composeProject) applyWorkload(level int, manifest string, args ...any) {
 	p.t.Helper()
-	var job *state.Job
+	p.succeed(nil, p.Run(p.via, p.convertWorkload(level, manifest, args...)))
+	time.Sleep(20 * time.Second)
+}
+
+func (p *composeProject) convertWorkload(level int, manifest string, args ...any) (job *state.Job) {
+	p.t.Helper()
 	parse := func(j kubernetes.Job) (_ *state.Job, err error) {
 		if job, err = jobspecs.SubmissionParser(nil)(&state.Submission{Source: string(j.HCL)}); err != nil {
 			return nil, err
@@ -42,8 +49,10 @@ func (p *composeProject) applyWorkload(level int, manifest string, args ...any) 
 
 	source := kubernetes.Source{Name: "shop.yaml", Text: fmt.Appendf(nil, manifest, args...)}
 	p.succeed(kubernetes.Convert(kubernetes.Input{Files: []kubernetes.Source{source}, Level: level, Parse: parse}))
-	p.succeed(nil, p.Run(p.via, job))
-	time.Sleep(20 * time.Second)
+	if len(p.Nodes) > 1 {
+		job.Constraints = []state.Constraint{{LTarget: "${node.unique.id}", Operand: "!=", RTarget: p.via.ID()}}
+	}
+	return job
 }
 
 func (p *composeProject) wantAllocs(count int, running string) {
@@ -121,6 +130,83 @@ func TestPodOfAJobRunsOnce(t *testing.T) {
 			p.succeed(p.via.API.CollectGarbage(p.t.Context()))
 			p.applyWorkload(0, seedJob, "c", "ttlSecondsAfterFinished: 0,")
 			p.wantAllocs(1, "seed")
+		})
+	}
+}
+
+// applyStack applies a job as the only one of a stack.
+func (p *composeProject) applyStack(job *state.Job) (*api.ApplyResponse, error) {
+	req := &api.ApplyRequest{Stack: "shop", Jobs: []api.ApplyJob{{Job: job}}}
+	if stack, _, err := p.via.API.Stack(p.t.Context(), "shop", api.QueryOptions{}); err == nil {
+		req.StackModifyIndex, req.Jobs[0].JobModifyIndex = stack.ModifyIndex, stack.Jobs[0].JobModifyIndex
+	}
+
+	defer time.Sleep(5 * time.Second)
+	return p.via.API.ApplyJobs(p.t.Context(), req, api.WriteOptions{})
+}
+
+func TestPodOfAnUnknownTemplateIsNotRepeated(t *testing.T) {
+	withProject(t, 0, func(p *composeProject) {
+		p.succeed(p.applyStack(p.convertWorkload(feature.Pods, seedJob, "a", "")))
+		p.exit("seed", 0)
+		if _, err := p.applyStack(p.convertWorkload(0, seedJob, "b", "")); !errors.Is(err, api.ErrConflict) {
+			p.t.Fatalf("got %v, want a conflict", err)
+		}
+
+		resp, err := p.applyStack(p.convertWorkload(0, seedJob, "a", ""))
+		if err != nil || !strings.Contains(fmt.Sprint(resp.Jobs[0].Warnings), "not recorded") {
+			p.t.Fatalf("got %+v, %v, want a warning", resp, err)
+		}
+		p.succeed(p.applyStack(p.convertWorkload(0, seedJob, "b", "")))
+		p.wantAllocs(1, "")
+	})
+}
+
+func TestPodOfAJobIsNotRunByAStackRevert(t *testing.T) {
+	withProject(t, 0, func(p *composeProject) {
+		for _, image := range []string{"old", "new"} {
+			manifest := strings.Replace(seedJob, "image: seed", "image: "+image, 1)
+			p.succeed(p.applyStack(p.convertWorkload(0, manifest, "a", "")))
+			p.exit(image, 0)
+		}
+
+		resp, err := p.via.API.RevertStack(p.t.Context(), "shop", 0, api.WriteOptions{})
+		time.Sleep(5 * time.Second)
+		p.wantAllocs(2, "")
+		if err != nil || len(resp.Jobs) > 0 || !strings.Contains(fmt.Sprint(resp), "drover job revert shop 0") {
+			p.t.Errorf("got %+v, %v, want only a warning", resp, err)
+		}
+	})
+}
+
+// A rollout of pods may never end, so an old pod that serves meanwhile is replaced by another old one.
+func TestPodBesideAStuckSuccessorIsHealed(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	for name, disrupt := range map[string]func(p *composeProject, n *Node){
+		"death": func(_ *composeProject, n *Node) { n.Die() },
+		"drain": func(p *composeProject, n *Node) {
+			drain := api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Second}}
+			p.succeed(p.via.API.DrainNode(p.t.Context(), n.ID(), drain, api.WriteOptions{}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withProject(t, 3, func(p *composeProject) {
+				p.applyWorkload(0, migratingWorkload, "Deployment", "", 1)
+				p.exit("init1", 0)
+				n, _ := p.find("web1")
+
+				job := p.convertWorkload(0, migratingWorkload, "Deployment", "", 2)
+				job.Constraints[0].RTarget = n.ID()
+				p.succeed(nil, p.Run(p.via, job))
+				time.Sleep(20 * time.Second)
+
+				disrupt(p, n)
+				time.Sleep(2 * time.Minute)
+				p.exit("init1", 0)
+				p.wantAllocs(3, "init2 web1")
+				p.exit("init2", 0)
+				p.wantAllocs(3, "web2")
+			})
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/suggest"
@@ -170,7 +171,7 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			c.id(), req.JobID)
 	}
 
-	var opened []string
+	var opened, warnings []string
 	out, err := c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if prior := req.EnforcePriorVersion; prior != nil && *prior != old.Version {
 			return nil, api.NewError(api.CodeConflict, "see "+jobCommand("history", old),
@@ -191,10 +192,16 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			j = specOf(version)
 		}
 		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
+		warnings = podlife.Keep(snap, j)
 		opened = origin.Openings(j, old)
 		return j, nil
 	})
-	if err == nil && len(opened) > 0 {
+	if err != nil {
+		return nil, err
+	}
+
+	out.Warnings = warnings
+	if len(opened) > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("the revert makes job %q %s; to undo that, apply the current "+
 			"routes and policies with the earlier pod template", out.ID, strings.Join(opened, ", and ")))
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
@@ -91,6 +92,7 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if err != nil {
 		return nil, err
 	}
+	warnings = append(warnings, podlife.Keep(c.s.b.State.Snapshot(), job)...)
 	text, extra := storableSubmission(req.Submission)
 	req.Submission = text
 	warnings = append(warnings, extra...)
@@ -207,6 +209,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnings = append(warnings, podlife.Keep(snap, job)...)
 	claimed := c.withClaims(snap, job)
 	if job.RegionalCopy != nil { // a rollout must learn of a refusal before it changes another region
 		if err := claimed.TryRegistrations([]*state.Job{job}, false, cmd.Time)[0]; err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
@@ -91,6 +92,10 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
+		warnings = append(warnings, podlife.Keep(snap, job)...)
+		if err := podlife.CheckRepeat(snap, job); err != nil {
+			return cmd, nil, err
+		}
 		text, extra := storableSubmission(a.Submission)
 		warnings = slices.Concat(warnings, extra, req.recognize(snap, job, a.Submission))
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
@@ -103,6 +108,10 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	}
 	for i, a := range cmd.Jobs {
 		notes[i].warnings = append(notes[i].warnings, warnings[a.Job]...)
+	}
+
+	if len(notes) > 0 {
+		notes[0].warnings = append(notes[0].warnings, podlife.AdoptionWarnings(snap, jobsOf(cmd))...)
 	}
 
 	cmd.Variables, err = c.sealApplied(snap, req.Variables)
@@ -454,7 +463,8 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 			"version %d of stack %s not found", req.Version, k.Name)
 	}
 	snap := c.s.b.State.Snapshot()
-	for _, j := range version.Jobs {
+	members, warnings := podlife.SplitRevert(snap, k.Namespace, version.Jobs)
+	for _, j := range members {
 		job, stored := snap.JobVersion(k.Namespace, j.ID, j.Version), snap.Job(k.Namespace, j.ID)
 		if err := errs.First(c.checkMounts(job), c.checkCSI(job), checkRestart(snap, stored, job, k.Name)); err != nil {
 			return nil, err
@@ -467,10 +477,11 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 		return nil, err
 	}
 	var jobs []state.JobKey
-	for _, j := range version.Jobs {
+	for _, j := range members {
 		jobs = append(jobs, state.JobKey{Namespace: k.Namespace, ID: j.ID})
 	}
 	out := c.applyResponse(jobs)
+	out.Warnings = warnings
 	for j := range c.s.b.State.Snapshot().JobsOfStack(k.Namespace, k.Name) {
 		if j.Stop && j.JobModifyIndex == c.index {
 			out.Stopped = append(out.Stopped, state.JobKey{Namespace: j.Namespace, ID: j.ID})

@@ -157,6 +157,9 @@ Exit codes are the same as for "drover job run".`,
 				return err
 			}
 			fmt.Fprintf(a.Out, "Reverted stack %q to version %d.\n", stack.Name, *to.Value)
+			for _, w := range resp.Warnings {
+				fmt.Fprintln(a.Err, "Warning:", w)
+			}
 			if err := printStopped(a.Out, resp.Stopped); err != nil {
 				return err
 			}

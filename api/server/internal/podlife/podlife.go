@@ -1,0 +1,144 @@
+package podlife
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// Keep calls Snapshot.KeepPods, and describes the result. The job's images must be pinned already, because the
+// block would hold back a moved tag.
+func Keep(snap *state.Snapshot, j *state.Job) (warnings []string) {
+	submitted := j.TaskGroups
+	lost := snap.KeepPods(j)
+	if !slices.EqualFunc(submitted, j.TaskGroups, func(a, b state.TaskGroup) bool { return a.Pod == b.Pod }) {
+		return []string{fmt.Sprintf("job %q keeps the pod block of a stored version with the same tasks; to change "+
+			"the pod's annotations, labels or fsGroup, apply its manifests with a current drover", j.ID)}
+	}
+
+	if !lost {
+		return nil
+	}
+	return []string{fmt.Sprintf("job %q now lacks its pod block, and with it shared IPC, fsGroup for files, and the "+
+		"rules for replacing pods; apply its manifests with a current drover to restore them", j.ID)}
+}
+
+// CheckRepeat refuses to run a Kubernetes Job again unless its template is known to have changed.
+func CheckRepeat(snap *state.Snapshot, j *state.Job) error {
+	stored := snap.Job(j.Namespace, j.ID)
+	if stored == nil || stored.Stop || !snap.StartsKubernetesJob(j) || !hasStarted(snap, stored) {
+		return nil
+	}
+
+	after := &j.TaskGroups[0]
+	before := stored.Group(after.Name)
+	if before == nil || !slices.EqualFunc(before.Tasks, after.Tasks, sameTag) {
+		return nil
+	}
+
+	var why, remedy string
+	switch {
+	case before.Pod == nil && after.Pod == nil, after.Pod != nil && after.Pod.Checksum != j.PodChecksum(after):
+		return nil // the rules for job files apply
+	case before.Pod == nil:
+		why = "its stored version does not tell whether the template has changed, or only an object such as a ConfigMap"
+		remedy = "first apply the previous manifests unchanged"
+	case after.Pod == nil:
+		why = "the request does not tell whether the template has changed, or only an object such as a ConfigMap"
+		remedy = "apply the manifests with a current drover"
+	case before.Pod.TemplateHash == after.Pod.TemplateHash:
+		why = "its template is unchanged; the stored job was edited, or has another build of the image"
+		remedy = "use a current drover without options for pinning, or add --skip for the Job"
+	default:
+		return nil
+	}
+	return api.NewError(api.CodeConflict, fmt.Sprintf("to keep its result, %s; to run it again, first run %s", remedy,
+		suggest.Inline("job stop", j.Namespace, j.ID)),
+		"nothing was applied because job %q would run again, and %s", j.ID, why)
+}
+
+// hasStarted reports whether a task of the job may have changed any data.
+func hasStarted(snap *state.Snapshot, j *state.Job) bool {
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		for _, t := range a.TaskStates.Map() {
+			if t.StartedAt != 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func sameTag(a, b state.Task) bool {
+	tag := func(t state.Task) string {
+		image, _ := t.TaskImage()
+		ref, _ := state.ParseImage(image) // the driver reports an invalid name
+		return ref.Name
+	}
+	return a.Name == b.Name && tag(a) == tag(b)
+}
+
+// AdoptionWarnings says what the first version with a pod block means for the jobs that keep their allocations.
+func AdoptionWarnings(snap *state.Snapshot, jobs []*state.Job) (warnings []string) {
+	var adopted []string
+	for _, j := range jobs {
+		g, stored := &j.TaskGroups[0], snap.Job(j.Namespace, j.ID)
+		if g.Pod == nil || stored == nil || stored.Stop || j.StartsRuns() {
+			continue
+		}
+		if !state.SameWork(stored, j, g.Name) || stored.Group(g.Name).Pod != nil {
+			continue
+		}
+
+		adopted = append(adopted, j.ID)
+		if j.KeepFor > 0 && (stored.KeptByStack() || stored.KeepFor == 0) {
+			warnings = append(warnings, fmt.Sprintf("job %q is now deleted after its ttlSecondsAfterFinished, and the "+
+				"next apply then runs it again; if it must not, remove it from the manifests", j.ID))
+		}
+	}
+
+	if len(adopted) == 0 {
+		return nil
+	}
+	return append(warnings, fmt.Sprintf("the previous pod templates of %s were not recorded, so a change of only their "+
+		"annotations, labels or fsGroup replaces no pod this time; if you made one, change an annotation and apply again",
+		strings.Join(adopted, ", ")))
+}
+
+// SplitRevert returns the jobs that a revert to a stack version restores, and what its user must know.
+func SplitRevert(snap *state.Snapshot, namespace string, all []state.StackJob) (jobs []state.StackJob, notes []string) {
+	for _, member := range all {
+		v := snap.JobVersion(namespace, member.ID, member.Version)
+		if snap.RevertSkips(v) {
+			notes = append(notes, fmt.Sprintf("job %q was not reverted, because an earlier Job would run on the "+
+				"current data; to run it, %s", v.ID, runAdvice(snap, v)))
+			continue
+		}
+
+		jobs = append(jobs, member)
+		if v == nil { // the command reports it
+			continue
+		}
+
+		spec := *v
+		notes = append(notes, Keep(snap, &spec)...)
+		if snap.StartsKubernetesJob(&spec) {
+			notes = append(notes, fmt.Sprintf("job %q runs again, because the cluster is below feature level 6", v.ID))
+		}
+	}
+	return jobs, notes
+}
+
+func runAdvice(snap *state.Snapshot, v *state.Job) string {
+	switch stored := snap.Job(v.Namespace, v.ID); {
+	case stored == nil || stored.CreateIndex != v.CreateIndex:
+		return "apply its manifest"
+	case stored.Version == v.Version:
+		return "use " + suggest.Inline("job start", v.Namespace, v.ID)
+	}
+	return "use " + suggest.Inline("job revert", v.Namespace, v.ID, fmt.Sprint(v.Version))
+}

@@ -1,0 +1,70 @@
+package podlife
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+// converted returns a cluster with a started Job. It has no pod block if hash is "".
+func converted(t *testing.T, hash, image, setting string) *statetest.Cluster {
+	c := statetest.New(t, statetest.Stateless)
+	c.Job.Type = state.JobTypeBatch
+
+	g := &c.Job.TaskGroups[0]
+	g.Tasks[0].Config = map[string]any{"image": image, "mount_task_dirs": false}
+	g.Tasks[0].Env, g.Tasks[0].ExpandEnv = map[string]string{"A": setting}, new(false)
+	if hash != "" {
+		g.Pod = &state.Pod{TemplateHash: hash, Checksum: c.Job.PodChecksum(g)}
+	}
+	return c
+}
+
+func TestCheckRepeat(t *testing.T) {
+	for name, tc := range map[string]struct {
+		stored, hash, image, setting string
+		refused                      bool
+	}{
+		"first hash":                 {"", "x", "app:1", "a", false},
+		"first hash, other setting":  {"", "x", "app:1", "b", true},
+		"first hash, other tag":      {"", "x", "app:2", "b", false},
+		"older client":               {"x", "", "app:1", "a", false},
+		"older client, other value":  {"x", "", "app:1", "b", true},
+		"no hashes":                  {"", "", "app:1", "b", false},
+		"other template":             {"x", "y", "app:1", "b", false},
+		"same template, other build": {"x", "x", "app:1@sha256:" + strings.Repeat("a", 64), "a", true},
+	} {
+		snap := converted(t, tc.stored, "app:1", "a").Snapshot()
+		j := converted(t, tc.hash, tc.image, tc.setting).Job
+		Keep(snap, j)
+		if err := CheckRepeat(snap, j); (err != nil) != tc.refused {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestKeep(t *testing.T) {
+	for setting, keeps := range map[string]bool{"a": true, "b": false} {
+		j := converted(t, "", "app:1", setting).Job
+		j.TaskGroups[0].Update = state.UpdateStrategy{HealthCheck: "checks", MaxParallel: 1}
+
+		warnings := Keep(converted(t, "x", "app:1", "a").Snapshot(), j)
+		if g := j.TaskGroups[0]; (g.Pod != nil) != keeps || g.Update.NoFallback == keeps || len(warnings) != 1 {
+			t.Errorf("setting %s: got %+v, %+v and %q", setting, g.Pod, g.Update, warnings)
+		}
+	}
+}
+
+func TestRevertOfAPrunedJobDependsOnTheLevel(t *testing.T) {
+	for level, want := range map[int]int{5: 1, 6: 0} {
+		c := converted(t, "", "app:1", "a")
+		c.Level, c.Job.Stop = level, true
+
+		jobs, notes := SplitRevert(c.Snapshot(), c.Job.Namespace, []state.StackJob{{ID: c.Job.ID}})
+		if len(jobs) != want || len(notes) != 1 {
+			t.Errorf("level %d: got %v and %q", level, jobs, notes)
+		}
+	}
+}
