@@ -104,9 +104,9 @@ func AdoptionWarnings(snap *state.Snapshot, jobs []*state.Job) (warnings []strin
 	if len(adopted) == 0 {
 		return nil
 	}
-	return append(warnings, fmt.Sprintf("the previous pod templates of %s were not recorded, so a change of only their "+
-		"annotations, labels or fsGroup replaces no pod this time; if you made one, change an annotation and apply again",
-		strings.Join(adopted, ", ")))
+	return append(warnings, fmt.Sprintf("the previous pod templates of %s were not recorded, so a change of only "+
+		"their annotations, labels or fsGroup replaces no pod this time; if you made one, change an annotation and "+
+		"apply again", strings.Join(adopted, ", ")))
 }
 
 // SplitRevert returns the jobs that a revert to a stack version restores, and what its user must know.
