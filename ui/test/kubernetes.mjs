@@ -116,4 +116,21 @@ describe("Kubernetes manifests", () => {
     const { Jobs } = await get("/v1/stack/shop");
     assert.deepEqual(Object.fromEntries(Jobs.map((j) => [j.ID, j.Version])), { web: 0, "web-admin": 1 });
   });
+
+  test("are applied with a warning if the leader is too old to check them", async () => {
+    const json = { Code: "invalid", Cause: "unknown_field", Message: 'the body has an unknown field "Manifests"' };
+    await page.route(/v1\/jobs\/apply/, (route) =>
+      route.request().postDataJSON().Manifests ? route.fulfill({ status: 400, json }) : route.continue(),
+    );
+
+    await page.goto(`${cluster.url}/ui/deploy?from=kubernetes`);
+    await field("Manifests").fill(secret + deployment("cart") + deployment("mail"));
+    await button("Convert and plan").click();
+    await page.getByText("Until the servers are upgraded").waitFor();
+    assert.match(browserErrors.pop(), /status of 400/);
+
+    const applied = page.waitForResponse(/jobs\/apply\?/);
+    await button("Run 2 jobs").click();
+    assert.equal((await applied).status(), 200);
+  });
 });
