@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
@@ -171,7 +170,7 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			c.id(), req.JobID)
 	}
 
-	var opened, warnings []string
+	var warnings []string
 	out, err := c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if prior := req.EnforcePriorVersion; prior != nil && *prior != old.Version {
 			return nil, api.NewError(api.CodeConflict, "see "+jobCommand("history", old),
@@ -192,8 +191,7 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			j = specOf(version)
 		}
 		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
-		warnings = podlife.Keep(snap, j)
-		opened = origin.Openings(j, old)
+		warnings = append(podlife.Keep(snap, j), origin.RevertWarnings(j, old)...)
 		return j, nil
 	})
 	if err != nil {
@@ -201,11 +199,7 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 	}
 
 	out.Warnings = warnings
-	if len(opened) > 0 {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("the revert makes job %q %s; to undo that, apply the current "+
-			"routes and policies with the earlier pod template", out.ID, strings.Join(opened, ", and ")))
-	}
-	return out, err
+	return out, nil
 }
 
 // preserveSettings copies the counts and resources that req preserves from old to job.

@@ -92,12 +92,13 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
+		warnings = append(warnings, req.recognize(snap, job, a.Submission)...)
 		warnings = append(warnings, podlife.Keep(snap, job)...)
 		if err := podlife.CheckRepeat(snap, job); err != nil {
 			return cmd, nil, err
 		}
 		text, extra := storableSubmission(a.Submission)
-		warnings = slices.Concat(warnings, extra, req.recognize(snap, job, a.Submission))
+		warnings = append(warnings, extra...)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), pins})
 	}
@@ -469,6 +470,7 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 		if err := errs.First(c.checkMounts(job), c.checkCSI(job), checkRestart(snap, stored, job, k.Name)); err != nil {
 			return nil, err
 		}
+		warnings = append(warnings, origin.RevertWarnings(job, stored)...)
 	}
 	_, err := c.commit(state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),

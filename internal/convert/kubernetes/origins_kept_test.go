@@ -62,6 +62,13 @@ func TestRevokedClientIsNotKept(t *testing.T) {
 	}
 }
 
+func TestClientOfRelabeledNamespaceIsNotKept(t *testing.T) {
+	db := docs("").app("db", "db").policy("db", "web").add("v1", "Namespace", "qa, labels: {a: b}", "").
+		with("[{podSelector", "[{namespaceSelector: {matchLabels: {a: b}}, podSelector")
+	input := db.with("qa, labels: {a: b}", "qa")
+	wantVerdict(t, input.over(t, db.app("web, namespace: qa", "web"), true), "no longer admit")
+}
+
 func TestPolicyRequiresLabelsOfOldPods(t *testing.T) {
 	one := labeledClient.service("web", "web").app("db", "db").policy("db", "web")
 	jobs := applyOf(t, mustConvert(t, string(one))).Jobs
@@ -103,8 +110,12 @@ func (d docs) undescribed(t *testing.T, stored docs, recorded bool) (origin.Appl
 		if !origin.IsConversion(j, &state.Submission{Source: string(r.Jobs[i].HCL)}, nil) {
 			t.Errorf("job %s is not recognized", j.ID)
 		}
-		origin.Inherit(j, storedVersion(a, j))
-		origin.Complete(j, storedVersion(a, j))
+
+		old := storedVersion(a, j)
+		origin.Inherit(j, old)
+		if origin.Complete(j, old); old != nil {
+			j.TaskGroups[0].Pod = old.TaskGroups[0].Pod // as Snapshot.KeepPods does
+		}
 	}
 	if _, refusal := origin.CheckUndescribed(a); refusal != nil {
 		return a, refusal.Problem()
@@ -150,4 +161,11 @@ func TestOlderClientChangesNothing(t *testing.T) {
 			t.Errorf("job %s changes: %v %s", j.ID, state.DiffJobs(old, j), refusal)
 		}
 	}
+}
+
+func TestRemovedReplicasAreReported(t *testing.T) {
+	web := docs("").app("web", "web")
+	a := web.over(t, web.with("spec: {temp", "spec: {replicas: 3, temp"), true)
+	a.Attach(a.Jobs[0], a.Stored[0])
+	wantVerdict(t, a, "kubectl would reset it")
 }

@@ -196,7 +196,17 @@ func (c *checker) checkUpdate(j *job) {
 		c.checkLostAccess(j)
 	}
 
-	if j.Origin.KeepCount && j.has("HorizontalPodAutoscaler") && !j.HasScaling() {
+	if j.Origin.KeepCount {
+		c.warnOfCount(j)
+	}
+}
+
+// warnOfCount reports where a kept count differs from the result of kubectl.
+func (c *checker) warnOfCount(j *job) {
+	if old := j.previous(); old != nil && old.Origin != nil && !old.Origin.KeepCount && j.TaskGroups[0].Count != 1 {
+		c.warn(j, "%s keeps its count, although kubectl would reset it to 1 when replicas is removed", j)
+	}
+	if j.has("HorizontalPodAutoscaler") && !j.HasScaling() {
 		c.warn(j, "the autoscaler of %s is omitted, because its count is 0; after scaling it up, apply again", j)
 	}
 }

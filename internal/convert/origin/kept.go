@@ -44,7 +44,9 @@ func (c *checker) keepAdmissions(j *job) {
 	samePeers := j.hasPolicy && reflect.DeepEqual(j.Origin.Peers, old.Origin.Peers)
 	clients, identities := map[string]bool{}, map[string]bool{}
 	for _, other := range c.others {
-		if samePeers && c.admission(j, other).selected && c.spend(len(old.callers)) {
+		namespace := Name("", "Namespace", other.Namespace)
+		sameLabels := j.objects[namespace].Digest == old.objects[namespace].Digest
+		if samePeers && sameLabels && c.admission(j, other).selected && c.spend(len(old.callers)) {
 			for _, name := range old.callers {
 				clients[name] = clients[name] || other.services[name] != nil
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/state"
 )
@@ -40,8 +41,8 @@ func Complete(j, stored *state.Job) (warnings []string) {
 	}
 
 	g := &j.TaskGroups[0]
-	if pod := stored.Group(j.ID).Pod; pod != nil && (g.Pod == nil || g.Pod == pod) {
-		keepPod(j, stored)
+	if g.Pod == nil && stored.Group(j.ID).Pod != nil {
+		keepPodSettings(j, stored)
 	}
 
 	declared := g.Count
@@ -55,16 +56,13 @@ func Complete(j, stored *state.Job) (warnings []string) {
 		"to change it, use `drover job scale`", j.ID, j.TaskGroups[0].Count)}
 }
 
-// keepPod adds what converters below feature.PodBlock do not write, if the tasks are unchanged.
-func keepPod(j, stored *state.Job) {
-	withValues := *j
-	withValues.PodVariables = stored.PodVariables
-	if !state.SameWork(stored, &withValues, j.ID) {
+// keepPodSettings adds what the converter writes only with a pod block, if Snapshot.KeepPods will restore that block.
+func keepPodSettings(j, stored *state.Job) {
+	g, before := &j.TaskGroups[0], stored.Group(j.ID)
+	if !g.IsFromKubernetes() || stored.PodChecksum(before) != j.PodChecksum(g) {
 		return
 	}
 
-	g, before := &j.TaskGroups[0], stored.Group(j.ID)
-	g.Pod = before.Pod
 	if j.Origin.Kind != "Deployment" {
 		g.Update.ProgressDeadline = before.Update.ProgressDeadline
 	}
@@ -88,15 +86,20 @@ func keepPod(j, stored *state.Job) {
 	}
 }
 
-// Openings describes what replacing a converted job, which may be nil, would open that is closed now.
-func Openings(spec, stored *state.Job) []string {
-	if stored == nil || !isConverted(stored) {
+// RevertWarnings describes what reverting a converted job to spec opens. Either job may be nil.
+func RevertWarnings(spec, stored *state.Job) []string {
+	if spec == nil || stored == nil || !isConverted(stored) {
 		return nil
 	}
 
 	j := newJob(spec)
 	j.stored = newJob(stored)
-	return newChecker(Apply{}).openings(j, j.hasPolicy)
+	opened := newChecker(Apply{}).openings(j, j.hasPolicy)
+	if len(opened) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the revert makes %s %s; to undo that, apply the current routes and policies with "+
+		"the earlier pod template", j, strings.Join(opened, ", and "))}
 }
 
 // CheckUndescribed is Check for conversions that are applied without Manifests. It cannot tell a left-out object from
