@@ -37,3 +37,21 @@ func TestServicesApplyToAllocationsWithoutPodBlock(t *testing.T) {
 		}
 	}
 }
+
+func TestAdoptedPodKeepsItsHostName(t *testing.T) {
+	spec := func(pod *Pod) *Job {
+		j := podsWith("v1", "81", tagBlock("81"))
+		g := group(j)
+		g.Pod, g.Services[0].Headless, g.Networks[0].Hostname = pod, true, "a"
+		return j
+	}
+
+	h := newTestStore(t).raise()
+	h.node("n1")
+	h.reportCheck(h.place(h.job(spec(nil)), 0, "n1", 20001, 20011), 1, TaskRunning, "")
+	h.job(spec(&Pod{TemplateHash: "v1"}))
+
+	if got := h.shopService().Endpoints; len(got) != 1 || got[0].Hostname != "a" {
+		t.Errorf("got %+v", got)
+	}
+}
