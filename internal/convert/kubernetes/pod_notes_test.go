@@ -41,7 +41,7 @@ func TestNotesAboutPods(t *testing.T) {
 
 func TestApplyAnnouncesTheRulesOfPods(t *testing.T) {
 	app := docs("").app("a", "a")
-	for input, want := range map[docs]string{app: "the next change", app.with("image: i", "image: j"): "new pods"} {
+	for input, want := range map[docs]string{app: "next changes", app.with("image: i", "image: j"): "new pods"} {
 		a := input.over(t, app, false)
 		a.Stored[0].TaskGroups[0].Pod = nil
 		wantVerdict(t, a, want)
@@ -54,10 +54,12 @@ func TestFixedCountIsNoAutoscaler(t *testing.T) {
 	a := db.over(t, db, false)
 	wantVerdict(t, a, "")
 
-	scaled := &a.Stored[0].TaskGroups[0]
-	scaled.Count, scaled.Scaling = 3, nil
-	a.Attach(a.Jobs[0], a.Stored[0])
-	if a.Jobs[0].ValidateScaled(a.Stored[0]) == nil {
-		t.Errorf("three pods become %d", a.Jobs[0].TaskGroups[0].Count)
+	for _, count := range []int{3} {
+		scaled := &a.Stored[0].TaskGroups[0]
+		scaled.Count, scaled.Scaling = count, nil
+		a.Attach(a.Jobs[0], a.Stored[0])
+		if g := a.Jobs[0].TaskGroups[0]; a.Jobs[0].ValidateScaled(a.Stored[0]) == nil {
+			t.Errorf("%d pods become %d, with the bounds %+v", count, g.Count, g.Scaling)
+		}
 	}
 }

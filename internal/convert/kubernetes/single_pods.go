@@ -100,6 +100,7 @@ func (w *workload) writeScaling(group *hclgen.Body) {
 		b := group.Block("scaling")
 		b.Set("min", w.count)
 		b.Set("max", w.count)
+		b.Set("enabled", false)
 	}
 }
 

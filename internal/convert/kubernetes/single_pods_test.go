@@ -34,7 +34,7 @@ func TestSelectorsForSinglePods(t *testing.T) {
 	autoscaler := object("autoscaling/v2", "HorizontalPodAutoscaler", "db",
 		"maxReplicas: 2, scaleTargetRef: {kind: StatefulSet, name: db}")
 
-	const fixed = "scaling { min = 1 max = 1 }"
+	const fixed = "scaling { min = 1 max = 1 enabled = false }"
 	const first, job = podNameLabel + ": db-0", "job-name: work"
 	const notFirst = "matchExpressions: [{key: apps.kubernetes.io/pod-index, operator: NotIn, values: ['0']}]"
 	admitted := func(index int) string { return fmt.Sprintf(`allow_from = ["db-%d-%08x"`, index, checksum("db")) }

@@ -168,7 +168,6 @@ func Check(a Apply) (Result, *Refusal) {
 	for _, j := range c.applied {
 		if j.stored != nil {
 			c.checkUpdate(j)
-			c.warnOfPodRules(j)
 		}
 	}
 
@@ -180,6 +179,7 @@ func Check(a Apply) (Result, *Refusal) {
 		}
 	}
 	c.findClosed()
+	c.warnOfPodRules()
 	return c.result, c.verdict()
 }
 

@@ -35,7 +35,7 @@ func (c *checker) checkLostAccess(j *job) {
 		}
 	}
 
-	autoscales := func(g state.TaskGroup) bool { return g.Scaling != nil && g.Scaling.Policy != nil }
+	autoscales := func(g state.TaskGroup) bool { return g.Scaling.Automatic() }
 	if slices.ContainsFunc(old.TaskGroups, autoscales) && !j.has("HorizontalPodAutoscaler") {
 		refuse("lose its autoscaler")
 	}
