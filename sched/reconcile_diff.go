@@ -138,6 +138,7 @@ type slot struct {
 	hadStop  bool           // some allocation has a terminal desired status
 	stopping *state.Alloc   // newest such allocation that is still stopping on a reachable node
 	stopped  *state.Alloc   // the allocation that was stopped last
+	outdated *state.Alloc   // the newest stopped pod of another version
 
 	canary, terminalCanary *state.Alloc
 
@@ -272,6 +273,9 @@ func (s *slot) add(d *jobDiff, a *state.Alloc) {
 		s.hadStop = true
 		if s.stopped == nil || stoppedLater(a, s.stopped) {
 			s.stopped = a
+		}
+		if d.isOutdatedPod(a) && (s.outdated == nil || newer(a, s.outdated)) {
+			s.outdated = a
 		}
 		if reachable && (s.stopping == nil || newer(a, s.stopping)) {
 			s.stopping = a

@@ -26,6 +26,11 @@ func effectiveStatus(r *state.Rollout) string {
 
 func (g *groupDiff) isPodWithData() bool { return g.spec.group.Pod != nil && g.spec.group.KeepsData() }
 
+func (d *jobDiff) isOutdatedPod(a *state.Alloc) bool {
+	g := d.job.Group(a.TaskGroup)
+	return g != nil && g.Pod != nil && !d.runsVersion(a, d.job)
+}
+
 // hasPlacedNewer reports whether any slot has had a later version than the stable one.
 func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
 	isNewer := func(a *state.Alloc) bool {
@@ -54,8 +59,8 @@ func (g *groupDiff) healBesideSuccessor(d *jobDiff, s *slot) bool {
 	}
 
 	old := s.terminal
-	if old == nil && s.stopped != nil && s.stopped.DesiredTime > next.CreateTime { // drained or preempted
-		old = s.stopped
+	if old == nil && s.outdated != nil && s.outdated.DesiredTime >= next.CreateTime { // it did not stop to make room
+		old = s.outdated
 	}
 	if old == nil || !d.runsVersion(old, g.stable.job) {
 		return false

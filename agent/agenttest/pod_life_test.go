@@ -210,3 +210,21 @@ func TestPodBesideAStuckSuccessorIsHealed(t *testing.T) {
 		})
 	}
 }
+
+func TestPodLostWithItsStuckSuccessorIsHealed(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	withProject(t, 1, func(p *composeProject) {
+		p.applyWorkload(0, migratingWorkload, "Deployment", "", 1)
+		p.exit("init1", 0)
+		p.applyWorkload(0, migratingWorkload, "Deployment", "", 2)
+
+		n, _ := p.find("web1")
+		p.Add(false).Start()
+		p.Add(false).Start()
+		time.Sleep(20 * time.Second)
+		n.Die()
+		time.Sleep(2 * time.Minute)
+		p.exit("init1", 0)
+		p.wantAllocs(4, "init2 web1")
+	})
+}
