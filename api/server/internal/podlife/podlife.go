@@ -52,7 +52,7 @@ func CheckRepeat(snap *state.Snapshot, j *state.Job) error {
 		remedy = "apply the manifests with a current drover"
 	case before.Pod.TemplateHash == after.Pod.TemplateHash:
 		why = "its template is unchanged; the stored job was edited, or has another build of the image"
-		remedy = "use a current drover without options for pinning, or add --skip for the Job"
+		remedy = "use a current drover without options for pinning, or --skip the Job without --prune"
 	default:
 		return nil
 	}
