@@ -142,7 +142,7 @@ func (j *Job) InheritCount(stored *Job) {
 			continue
 		}
 
-		if before.Count == 0 && before.Scaling == nil && !g.Scaling.ScalesToZero() {
+		if before.Count == 0 && before.Scaling == nil && g.Scaling.Automatic() && !g.Scaling.ScalesToZero() {
 			g.Scaling = nil // Kubernetes suspends an autoscaler at 0 replicas
 		}
 		g.Count = stored.PreservedCount(g)

@@ -54,7 +54,7 @@ func TestFixedCountIsNoAutoscaler(t *testing.T) {
 	a := db.over(t, db, false)
 	wantVerdict(t, a, "")
 
-	for _, count := range []int{3} {
+	for _, count := range []int{3, 0} {
 		scaled := &a.Stored[0].TaskGroups[0]
 		scaled.Count, scaled.Scaling = count, nil
 		a.Attach(a.Jobs[0], a.Stored[0])
