@@ -48,7 +48,8 @@ func TestOriginCheckClosesPrunedJob(t *testing.T) {
 func TestAutoscalerKeepsCountOfZero(t *testing.T) {
 	for stored, want := range map[int]int{0: 0, 1: 2, 3: 3} {
 		j := testJob("web", 2)
-		j.Origin, group(j).Scaling = &Origin{KeepCount: true}, &Scaling{Min: 2, Max: 5, Policy: &ScalingPolicy{}}
+		j.Origin = &Origin{KeepCount: true}
+		group(j).Scaling = &Scaling{Min: 2, Max: 5, Enabled: true, Policy: &ScalingPolicy{}}
 		j.InheritCount(testJob("web", stored))
 		if got := group(j).Count; got != want || j.HasScaling() != (want > 0) {
 			t.Errorf("%d became %d, want %d; scaling: %t", stored, got, want, j.HasScaling())
