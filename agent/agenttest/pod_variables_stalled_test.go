@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -19,6 +18,13 @@ func keyRefPod(key string, optional bool) *state.Job {
 	task := &j.TaskGroups[0].Tasks[0]
 	task.Templates[0].EmbeddedTmpl = fmt.Sprintf(`{{ droverSecretEnv "secrets/db" %t "db" }}`, optional)
 	task.Env = map[string]string{"VALUE": "${secret.db." + key + "}", "TEXT": "$${secret.db.escaped}"}
+	return j
+}
+
+// stuckPod returns a secretPod that never starts.
+func stuckPod() *state.Job {
+	j := secretPod("a")
+	j.TaskGroups[0].Tasks[0].Templates[0].EmbeddedTmpl += `{{ droverSecretEnv "secrets/absent" false "x" }}`
 	return j
 }
 
@@ -69,22 +75,21 @@ func TestPodOfAllKeysComparesEachKey(t *testing.T) {
 }
 
 func TestPodOutlivesTheHistoryOfItsValues(t *testing.T) {
-	withSecretPod(t, secretPod("a"), func(t *testing.T, p podSecrets) {
+	withSecretPod(t, secretPod("a"), func(_ *testing.T, p podSecrets) {
 		n := p.Nodes[0]
 		id := n.Machine.Running()[0]
 		spec, _ := n.Machine.Spec(id)
-		p.stall()
-		p.pause()
+		p.check(p.apply(stuckPod(), p.jobIndex(), "a=2"))
 		for i := range state.MaxVariableVersions {
 			p.put(fmt.Sprint("a=2 b=", i))
 		}
 
+		p.check(n.Machine.Exit(id, runtime.Exit{Code: 1}))
+		p.expect("1", 2)
+
 		p.check(os.Remove(filepath.Join(spec.Dirs.Secrets, ".db.env"))) // as a reboot does
 		p.check(n.Machine.Exit(id, runtime.Exit{Code: 1}))
-		time.Sleep(time.Minute)
-		if !slices.Contains(n.Machine.Running(), id) {
-			t.Fatal("the pod does not start with the current values")
-		}
+		p.expect("2", 2)
 	})
 }
 
@@ -108,12 +113,11 @@ func TestPodScalesWithoutEndingAPause(t *testing.T) {
 }
 
 func TestPodPredecessorGetsNoIntermediateValues(t *testing.T) {
-	plain, stuck := secretPod("a"), secretPod("a")
+	plain := secretPod("a")
 	plain.TaskGroups[0].Pod = nil
-	stuck.TaskGroups[0].Tasks[0].Templates[0].EmbeddedTmpl += `{{ droverSecretEnv "secrets/absent" false "x" }}`
 
 	withSecretPod(t, plain, func(_ *testing.T, p podSecrets) {
-		p.check(p.apply(stuck, p.jobIndex(), "a=2"))
+		p.check(p.apply(stuckPod(), p.jobIndex(), "a=2"))
 		p.expect("1", 2)
 		p.put("a=3")
 		p.expect("1", 3)
