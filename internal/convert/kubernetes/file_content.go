@@ -100,6 +100,9 @@ func (w *workload) copiedBytes() (size int) {
 func (w *workload) compressFiles() (changed bool) {
 	var compressor templates.Compressor
 	for _, f := range w.copiedFiles {
+		if len(f.data) > templates.MaxOutput {
+			continue // no node would decompress it
+		}
 		if text := compressor.Template(f.data); storedSize(text) < storedSize(f.text) {
 			*f.block, f.text, changed = f.header, text, true
 			f.block.Set("data", text)

@@ -119,6 +119,11 @@ func TestLargestConfigMaps(t *testing.T) {
 		t.Errorf("random data: %.300s", got)
 	}
 
+	text = jobWithFiles(map[string]string{"f": strings.Repeat("a", templates.MaxOutput+1)})
+	if got := output(convertText(text)); !strings.Contains(got, "move large files") {
+		t.Errorf("a file that no node would decompress: %.300s", got)
+	}
+
 	bomb := templates.Template{Text: new(templates.Compressor).Template(strings.Repeat("a", templates.MaxOutput+1))}
 	bomb.Text = strings.Replace(bomb.Text, "}}", "| len }}", 1)
 	if _, err := bomb.Render(t.Context(), nil); err == nil {

@@ -29,6 +29,9 @@ func (t *task) source(at position, kind string, name dnsName, optional bool) sou
 		if found := t.findSecret(name); found != nil {
 			s.values = found.values
 			t.noteReplaces(t.w, found.object.root, "a change of a value that pods use")
+			if len(found.StringData) > 0 {
+				t.note(found.field("stringData"), "--update-secrets deletes a key that you remove, which kubectl keeps")
+			}
 		}
 	} else {
 		s.path = configMapsPrefix + s.name
