@@ -64,9 +64,8 @@ func TestPolicyAdmitsOutdatedPodsByTheirLabels(t *testing.T) {
 		h.place(h.job(podsWith("v1", "81")), 0, "n1", 20001, 20011)
 
 		s := selecting(port, ServiceSelector{Labels: map[string]string{"version": "v2"}})
-		s.Tags = nil
 		h.job(podsWith("v2", "81", s))
-		if got := len(h.snap().clientsOf(ServiceKey{"default", s.Name})); got != want {
+		if got := len(h.snap().clientsOf(ServiceKey{"default", "shop"})); got != want {
 			t.Errorf("port %q: %d clients, want %d", port, got, want)
 		}
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
@@ -115,4 +116,13 @@ func checkRestart(snap *state.Snapshot, stored, spec *state.Job, reverted string
 	}
 	return api.NewError(api.CodeConflict, refusal.Remedy(), "job %q was not started because %s", spec.ID,
 		refusal.Problem())
+}
+
+// stackRevertWarnings says what reverting a job of a stack to spec may open. Either job may be nil.
+func stackRevertWarnings(snap *state.Snapshot, stored, spec *state.Job) []string {
+	if checkRestart(snap, stored, spec, "") == nil {
+		return origin.RevertWarnings(spec, stored)
+	}
+	return []string{fmt.Sprintf("job %q starts with its earlier Services, routes and policies, which may admit more "+
+		"clients", spec.ID)}
 }

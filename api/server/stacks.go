@@ -470,7 +470,7 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 		if err := errs.First(c.checkMounts(job), c.checkCSI(job), checkRestart(snap, stored, job, k.Name)); err != nil {
 			return nil, err
 		}
-		warnings = append(warnings, origin.RevertWarnings(job, stored)...)
+		warnings = append(warnings, stackRevertWarnings(snap, stored, job)...)
 	}
 	_, err := c.commit(state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),

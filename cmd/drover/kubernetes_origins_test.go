@@ -65,6 +65,9 @@ func TestManifestsMoveService(t *testing.T) {
 	h.pipe("", "job start --detach blue", 1, `Service/www was applied with job "green"`)
 	h.pipe("", "stack revert --detach old", 1, `job "blue" was not started`)
 	h.wantJobs("default/green:0")
+
+	h.pipe(green, "apply -f - --stack old", 0, "")
+	h.pipe("", "stack revert --detach old", 0, "may admit more clients")
 }
 
 func TestConversionWithoutManifests(t *testing.T) {

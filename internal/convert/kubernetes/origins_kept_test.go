@@ -169,3 +169,10 @@ func TestRemovedReplicasAreReported(t *testing.T) {
 	a.Attach(a.Jobs[0], a.Stored[0])
 	wantVerdict(t, a, "kubectl would reset it")
 }
+
+func TestLongNamesInOriginsAreLimited(t *testing.T) {
+	a := docs("").app("a", "a").over(t, docs("").app("b", "b"), true)
+	a.Stored[0].Origin.Routes = []state.OriginRoute{{Object: strings.Repeat("x", 1<<20)}}
+	a.Jobs[0].Origin.Routes = make([]state.OriginRoute, 5000)
+	wantVerdict(t, a, "too many objects")
+}

@@ -283,19 +283,25 @@ func (c *checker) verdict() *Refusal {
 }
 
 func (c *checker) refuse(remedy, format string, args ...any) {
-	c.spend(messageCost)
-	r := &c.refusal
+	r, text := &c.refusal, c.format(format, args...)
 	if len(r.Problems) <= maxListed {
-		r.Problems = appendNew(r.Problems, fmt.Sprintf(format, args...))
+		r.Problems = appendNew(r.Problems, text)
 		r.Remedies = appendNew(r.Remedies, remedy)
 	}
 }
 
 func (c *checker) warn(j *job, format string, args ...any) {
-	c.spend(messageCost)
+	text := c.format(format, args...)
 	if all := c.result.Warnings[j.Job]; len(all) < maxListed {
-		c.result.Warnings[j.Job] = appendNew(all, fmt.Sprintf(format, args...))
+		c.result.Warnings[j.Job] = appendNew(all, text)
 	}
+}
+
+// format returns a message of limited length, and counts its cost. Clients choose the names in it.
+func (c *checker) format(format string, args ...any) string {
+	text := fmt.Sprintf(format, args...)
+	c.spend(messageCost + len(text))
+	return fmt.Sprintf("%.1000s", text)
 }
 
 func appendNew(list []string, text string) []string {

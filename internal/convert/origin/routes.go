@@ -25,6 +25,10 @@ func (c *checker) checkRoutes(j, other *job) {
 
 	for _, theirs := range other.Origin.Routes {
 		for _, own := range j.Origin.Routes {
+			if !c.spend(routeCost(own) + routeCost(theirs)) {
+				return
+			}
+
 			open, protected := own, theirs
 			if !c.bypasses(open, protected) {
 				open, protected = theirs, own
@@ -37,6 +41,11 @@ func (c *checker) checkRoutes(j, other *job) {
 			}
 		}
 	}
+}
+
+// routeCost returns the additional comparisons that an unusually large route takes.
+func routeCost(r state.OriginRoute) int {
+	return (len(r.Object)+len(r.Host)+len(r.Prefix))/256 + (len(r.Rank)+len(r.Priority))/32
 }
 
 func (c *checker) hadRoute(j *job, r state.OriginRoute) bool {
