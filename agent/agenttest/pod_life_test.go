@@ -228,3 +228,20 @@ func TestPodLostWithItsStuckSuccessorIsHealed(t *testing.T) {
 		p.wantAllocs(4, "init2 web1")
 	})
 }
+
+func TestPodOfAJobKeepsItsResultWithoutItsNode(t *testing.T) {
+	tier.Slow(t, "simulates long waits")
+	withProject(t, 2, func(p *composeProject) {
+		p.applyWorkload(0, seedJob, "a", "")
+		n, _ := p.find("seed")
+		id := n.ID()
+		p.exit("seed", 0)
+
+		n.Die()
+		time.Sleep(time.Minute)
+		p.remove(p.via, id)
+		p.succeed(p.via.API.CollectGarbage(p.t.Context()))
+		p.applyWorkload(0, seedJob, "a", "")
+		p.wantAllocs(1, "")
+	})
+}
