@@ -75,7 +75,8 @@ func TestKeptCountKeepsSharingVolume(t *testing.T) {
 	stored, j := testJob("web", 2), testJob("web", 1)
 	group(stored).Volumes = map[string]VolumeRequest{"v": {CapacityMB: 64, AccessMode: "single-node-multi-writer"}}
 	j.Origin, group(j).Volumes = &Origin{KeepCount: true}, map[string]VolumeRequest{"v": {CapacityMB: 64}}
-	if j.InheritCount(stored); !j.SpecEqual(stored) {
+	j.InheritCount(stored)
+	if !j.SpecEqual(stored) {
 		t.Errorf("the job changes: %v", DiffJobs(stored, j))
 	}
 }

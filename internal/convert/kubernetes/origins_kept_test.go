@@ -113,7 +113,8 @@ func (d docs) undescribed(t *testing.T, stored docs, recorded bool) (origin.Appl
 
 		old := storedVersion(a, j)
 		origin.Inherit(j, old)
-		if origin.Complete(j, old); old != nil {
+		origin.Complete(j, old)
+		if old != nil {
 			j.TaskGroups[0].Pod = old.TaskGroups[0].Pod // as Snapshot.KeepPods does
 		}
 	}

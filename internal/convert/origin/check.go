@@ -174,10 +174,13 @@ func Check(a Apply) (Result, *Refusal) {
 	changed := c.changedObjects()
 	for _, other := range c.others {
 		c.checkStale(other, changed)
+		c.warnOfUnknownLabels(other, changed[other.Namespace])
 		for _, j := range c.applied {
 			c.checkPair(j, other)
 		}
 	}
+
+	c.checkDroppedPolicies()
 	c.findClosed()
 	c.warnOfPodRules()
 	return c.result, c.verdict()

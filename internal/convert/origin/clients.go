@@ -31,27 +31,37 @@ func (c *checker) admission(server, client *job) (a admission) {
 
 // checkClients checks the network policies between an applied job and another one, in both directions.
 func (c *checker) checkClients(j, other *job) {
-	compare := func(server, client *job, before admission) {
-		switch after := c.admission(server, client); {
-		case after == before:
-		case before.listed && !after.listed && (after.selected || !after.known):
-			c.refuse(c.includeOrStop(other), "the network policy of %s would no longer admit %s", server, client)
-		case after.known && after.listed && !after.selected && (before.known || !before.listed):
-			c.refuse(c.includeOrStop(other), "the network policy of %s would admit %s, which it does not select",
-				server, client)
-		case after.selected && !after.listed && !c.Prune && (before.known || j.previous() == nil):
-			c.refuse(c.includeOrStop(other)+". To keep the client out, "+c.pruneCommand(j),
-				"the network policy of %s selects %s, but admits it only if both are applied together", server, client)
-		case after.selected && !after.listed:
-			c.warn(j, "the network policy of %s selects %s, but admits it only if both are applied together", server,
-				client)
-		}
-	}
-
 	if j.hasPolicy {
-		compare(j, other, c.admission(j.previous(), other))
+		c.checkAdmission(j, other, j, c.admission(j.previous(), other))
 	}
 	if other.hasPolicy {
-		compare(other, j, c.admission(other, j.previous()))
+		c.checkAdmission(j, other, other, c.admission(other, j.previous()))
 	}
 }
+
+// checkAdmission checks the policy of server, which is j or other.
+func (c *checker) checkAdmission(j, other, server *job, before admission) {
+	client := j
+	if server == j {
+		client = other
+	}
+
+	const separate = "the network policy of %s selects %s, but admits it only if both are applied together"
+	switch after := c.admission(server, client); {
+	case after == before:
+	case before.listed && after.mayBeMissing():
+		c.refuse(c.includeOrStop(other), "the network policy of %s would no longer admit %s", server, client)
+	case after.isUnwanted() && (before.known || !before.listed):
+		c.refuse(c.includeOrStop(other), "the network policy of %s would admit %s, which it does not select",
+			server, client)
+	case !after.selected || after.listed:
+	case !c.Prune && (before.known || j.previous() == nil):
+		c.refuse(c.includeOrStop(other)+". To keep the client out, "+c.pruneCommand(j), separate, server, client)
+	default:
+		c.warn(j, separate, server, client)
+	}
+}
+
+func (a admission) mayBeMissing() bool { return !a.listed && (a.selected || !a.known) }
+
+func (a admission) isUnwanted() bool { return a.known && a.listed && !a.selected }

@@ -9,7 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-var conversionHeader = regexp.MustCompile(`^# Converted from [A-Z][A-Za-z]+/`)
+// conversionHeader matches the start of a job file as the converter writes it.
+var conversionHeader = regexp.MustCompile(`^# Converted from [A-Z][A-Za-z]+/.*\n(#.*\n|\n)*job "`)
 
 // IsConversion reports whether a job appears to come from the converter. source and stored may be nil.
 func IsConversion(j *state.Job, source *state.Submission, stored *state.Job) bool {
@@ -17,7 +18,7 @@ func IsConversion(j *state.Job, source *state.Submission, stored *state.Job) boo
 		return false
 	}
 	if source != nil {
-		return conversionHeader.MatchString(source.Source)
+		return source.Variables == "" && len(source.VariableFlags) == 0 && conversionHeader.MatchString(source.Source)
 	}
 	return j.TaskGroups[0].Pod != nil || stored != nil && stored.Origin != nil
 }
@@ -49,7 +50,8 @@ func Complete(j, stored *state.Job) (warnings []string) {
 	if declared != 1 && (g.Scaling == nil || declared != g.Scaling.Min) {
 		j.Origin.KeepCount = false
 	}
-	if j.InheritCount(stored); j.TaskGroups[0].Count == declared {
+	j.InheritCount(stored)
+	if j.TaskGroups[0].Count == declared {
 		return nil
 	}
 	return []string{fmt.Sprintf("job %q keeps its count of %d, because its last known manifest sets no replicas; "+
@@ -114,9 +116,7 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 	for _, j := range c.applied {
 		if j.stored != nil {
 			c.keepSelectedPods(j)
-			for _, effect := range c.openings(j, j.hasPolicy) {
-				c.refuse("", "%s would %s", j, effect)
-			}
+			c.checkOpenings(j)
 		}
 		if old := j.previous(); old != nil && old.equal(&j.access) {
 			continue
@@ -131,13 +131,73 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 				c.refuse("", "%s and %s would share traffic, but not its restrictions", j, other)
 			}
 			c.checkRivals(j, other, false)
+			c.warnOfPolicy(j, other)
 		}
 	}
 
 	c.findClosed()
-	c.refusal.Remedies = []string{"Include all objects of the application. If the change is intended, apply it with " +
-		"the servers' version of `drover`, or send the Manifests field; for job files, use `drover job run`"}
+	c.refusal.Remedies = []string{
+		"Include all objects of the application",
+		"If the change is intended, apply job files without their first line, `# Converted from`; `drover convert` " +
+			"writes them for manifests",
+		"You can also upgrade `drover`, or send the Manifests field to the API",
+	}
 	return c.result, c.verdict()
+}
+
+// checkOpenings refuses to open what the stored version of a job closes. Only a client that prunes sends stops, and its
+// input is complete.
+func (c *checker) checkOpenings(j *job) {
+	effects := c.openings(j, j.hasPolicy)
+	closed := effects
+	if j.stored.Origin == nil || !j.stored.has("NetworkPolicy") {
+		closed = c.openings(j.withoutNewServices(), j.hasPolicy)
+	}
+
+	if len(c.Stops) == 0 {
+		for _, effect := range closed {
+			c.refuse("", "%s would %s", j, effect)
+		}
+	}
+	for _, effect := range effects {
+		c.warn(j, "the apply makes %s %s", j, effect)
+	}
+}
+
+// withoutNewServices returns a copy of an updated job that lacks the ports of its new services. A Service that a policy
+// has closed is part of the stored job.
+func (j *job) withoutNewServices() *job {
+	known := map[string]bool{}
+	for _, s := range j.stored.TaskGroups[0].Services {
+		known[fmt.Sprint(s.Name, " ", s.Listen)], known[s.Name+"/"+s.PortLabel] = true, true
+	}
+
+	spec, g := *j.Job, j.TaskGroups[0]
+	g.Services = slices.DeleteFunc(slices.Clone(g.Services), func(s state.Service) bool {
+		return !known[fmt.Sprint(s.Name, " ", s.Listen)] && !known[s.Name+"/"+s.PortLabel]
+	})
+	if len(g.Services) == 0 {
+		g.Networks = nil // no Service can account for its static ports
+	}
+	spec.TaskGroups = []state.TaskGroup{g}
+
+	out := *j
+	out.ports = accessOf(&spec).ports
+	return &out
+}
+
+// warnOfPolicy reports that a policy of another job may select a job whose labels are unknown.
+func (c *checker) warnOfPolicy(j, other *job) {
+	if j.hasPolicy || !c.spend(len(j.ports)+len(other.objects)) {
+		return
+	}
+
+	switch opened := j.newPorts(); {
+	case other.hasPolicy && j.stored == nil:
+		c.warn(j, unprotected, other, j)
+	case len(opened) > 0 && (!other.isRecorded() || other.has("NetworkPolicy")):
+		c.warn(j, published, j, opened[0])
+	}
 }
 
 // keepSelectedPods restores the services by which other jobs admit some pods of a job. Older converters omit them.

@@ -98,29 +98,6 @@ func (c *checker) routeLoss(j *job, name string) string {
 	return ""
 }
 
-// checkUnknownPolicies reports what a job publishes beside one without an origin, whose policies may select both.
-func (c *checker) checkUnknownPolicies(j, other *job) {
-	if !c.spend(len(j.objects)+len(j.ports)) || j.has("NetworkPolicy") {
-		return
-	}
-
-	isNew, opened := j.stored == nil, j.newPorts()
-	if isNew && other.hasPolicy && !other.admitsIngress && len(j.routers) > 0 {
-		opened = append(opened, "its routes")
-	}
-
-	switch {
-	case other.hasPolicy && len(opened) > 0 && !c.Prune:
-		c.refuse(c.includeOrStop(other)+". If its policy does not select both, "+c.pruneCommand(j),
-			"%s would publish %s, which the network policy of %s may close", j, opened[0], other)
-	case other.hasPolicy && (isNew || len(opened) > 0):
-		c.warn(j, "the network policy of %s does not protect %s; include it if it selects both", other, j)
-	case len(opened) > 0: // a policy that admits all pods leaves no trace in a job
-		c.warn(j, "%s publishes %s; if a NetworkPolicy that was applied with other jobs selects it, include that", j,
-			opened[0])
-	}
-}
-
 // checkSharedAccess refuses the changes of Services and routes that another job without an origin also has.
 func (c *checker) checkSharedAccess(j, other *job) {
 	var old access
