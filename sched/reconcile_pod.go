@@ -41,14 +41,19 @@ func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
 	})
 }
 
+// healsOldPods reports whether the group is in a rollout that may never end, and may run two versions in one slot.
+func (g *groupDiff) healsOldPods(d *jobDiff) bool {
+	group := g.spec.group
+	if group.Pod == nil || g.stable == nil || g.system != nil || !g.rolling() {
+		return false
+	}
+	return !group.Alone() && !group.KeepsData() && !group.MayComplete() && d.outlastsDeadline()
+}
+
 // healBesideSuccessor replaces an old pod without data that was lost while its successor was starting, which may never
 // become ready. It reports whether it has handled the slot.
 func (g *groupDiff) healBesideSuccessor(d *jobDiff, s *slot) bool {
-	group := g.spec.group
-	if group.Pod == nil || g.stable == nil || g.system != nil || len(s.live) != 1 || !g.rolling() {
-		return false
-	}
-	if group.Alone() || group.KeepsData() || group.MayComplete() || !d.outlastsDeadline() {
+	if len(s.live) != 1 || !g.healsOldPods(d) {
 		return false
 	}
 

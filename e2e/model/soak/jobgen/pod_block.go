@@ -17,7 +17,8 @@ func (g *Group) IsPodWithVariables() bool {
 
 func (e *editor) makePod() {
 	g := e.group
-	g.OnFailure, g.AutoRevert, g.ImmediateAccess, g.FailOnTimeout = true, true, true, true
+	g.OnFailure, g.AutoRevert = true, true
+	g.ImmediateAccess, g.FailOnTimeout = true, true
 	if g.Update == NoUpdateBlock && !e.job.Batch() {
 		g.Update = StopFirst
 	}
