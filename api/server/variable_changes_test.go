@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 // A developer may write variables, but must not test guesses of their values with a plan.
@@ -13,5 +14,33 @@ func TestAppliedVariablesNeedReadAccess(t *testing.T) {
 			{Namespace: "default", Path: "secrets/db", Items: map[string]string{"password": "guess"}},
 		}})
 		wantCode(t, err, api.CodeForbidden)
+	})
+}
+
+func TestAppliedVariablesNeedWriteAccess(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		policy := granting("default", api.CapSubmitJob)
+		policy.Namespaces[0].Variables = []state.VariableRule{
+			{Path: "theirs", Capabilities: []string{state.VariableRead}},
+			{Path: "ours", Capabilities: []string{state.VariableRead, state.VariableWrite}},
+		}
+		h.must(state.PutACLPolicy{Policy: policy})
+		h.token("custom")
+
+		for path, want := range map[string]bool{"theirs": false, "ours": true} {
+			job := testJob(path, 1)
+			job.TaskGroups[0].Tasks[0].Driver = "docker"
+			job.TaskGroups[0].Tasks[0].Config = map[string]any{"image": "app:1"}
+
+			_, err := h.as("s1", "custom").ApplyJobs(t.Context(), &api.ApplyRequest{
+				Jobs:      []api.ApplyJob{{Job: job}},
+				Variables: []api.ApplyVariable{{Namespace: "default", Path: path, Items: map[string]string{"a": "b"}}},
+			}, api.WriteOptions{})
+			wantAllowed(t, path, err, want)
+
+			if _, _, err := h.asRoot("s1").Variable(t.Context(), path, nil, api.QueryOptions{}); (err == nil) != want {
+				t.Errorf("reading %s: got %v", path, err)
+			}
+		}
 	})
 }
