@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,7 +61,32 @@ func finalize(ctx context.Context, a *cli.App, c *api.Client, yes bool) error {
 		return err
 	}
 	fmt.Fprintln(a.Out, "Finalized the upgrade.")
-	return nil
+	return awaitLevel(ctx, a, c)
+}
+
+// levelTimeout exceeds the time that gossip needs to spread the feature level of a restarted server.
+const levelTimeout = time.Minute
+
+// awaitLevel waits for the feature level to rise, so that the next command follows the new rules.
+func awaitLevel(ctx context.Context, a *cli.App, c *api.Client) error {
+	for deadline := time.Now().Add(levelTimeout); ; {
+		info, err := c.AccessInfo(ctx)
+		switch {
+		case err != nil:
+			fmt.Fprintf(a.Err, "Warning: the cluster's feature level is unknown: %s\n", humanize.BriefError(err))
+			return nil
+		case info.Level == 0 || info.Level >= state.MaxLevel: // older servers omit it
+			return nil
+		case time.Now().After(deadline):
+			fmt.Fprintf(a.Err, "Warning: the cluster stays at feature level %d until all servers support a higher one\n",
+				info.Level)
+			return nil
+		}
+
+		if err := pause.For(ctx, time.Second); err != nil {
+			return err
+		}
+	}
 }
 
 // warnOfNamespaceChanges prints the warnings of `drover health` about what the upgrade changes for namespaces.

@@ -169,3 +169,26 @@ func shortNamesWarning() *state.Overview {
 		Suggestions: []state.Suggested{{Text: "Allow", Command: "drover namespace apply"}},
 	}}}
 }
+
+func TestFinalizeWaitsForTheLevel(t *testing.T) {
+	old, raised := api.AccessInfo{Level: state.MaxLevel - 1}, api.AccessInfo{Level: state.MaxLevel}
+	for want, levels := range map[time.Duration][]any{
+		0:                          {api.AccessInfo{}},
+		2 * time.Second:            {old, old, raised},
+		levelTimeout + time.Second: {old},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			s := script{
+				"GET /v1/upgrade":          {state.Upgrade{Status: state.UpgradeComplete}},
+				"PUT /v1/upgrade/finalize": {struct{}{}},
+				"GET /v1/status/access":    levels,
+			}
+
+			started := time.Now()
+			got := s.execute(t, "finalize --yes", "")
+			if took := time.Since(started); took != want || strings.Contains(got, "stays at") != (want > levelTimeout) {
+				t.Errorf("took %s, want %s:\n%s", took, want, got)
+			}
+		})
+	}
+}
