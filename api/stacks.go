@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"errors"
 	"reflect"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -105,7 +107,11 @@ type StackListItem struct {
 }
 
 // StackRevertRequest specifies the stack version to revert to.
-type StackRevertRequest struct{ Version uint64 }
+type StackRevertRequest struct {
+	Version uint64
+	// SkipJobs accepts a revert that leaves out Kubernetes Jobs, which would run again. The warnings name them.
+	SkipJobs bool `json:",omitempty"`
+}
 
 func stackRoutes() []Route {
 	return []Route{
@@ -177,7 +183,14 @@ func (c *Client) Stack(ctx context.Context, name string, q QueryOptions) (*Stack
 	return readInto[*StackView](ctx, c, "stack.read", name, q, nil)
 }
 
-// RevertStack reverts all jobs of a stack to an earlier version of the stack.
+// RevertStack reverts all jobs of a stack to an earlier version of the stack. It sets SkipJobs.
 func (c *Client) RevertStack(ctx context.Context, name string, version uint64, w WriteOptions) (*ApplyResponse, error) {
-	return writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil, StackRevertRequest{Version: version})
+	req := StackRevertRequest{Version: version, SkipJobs: true}
+	resp, err := writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil, req)
+	if e, ok := errors.AsType[*Error](err); !ok || cause.OfRejection(e.Cause, e.Message) != cause.UnknownField {
+		return resp, err
+	}
+
+	req.SkipJobs = false // an older leader skips none
+	return writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil, req)
 }

@@ -8,7 +8,9 @@ import (
 
 // IsFromKubernetes reports whether a group stands for a pod, even if it was converted below level 6.
 func (g *TaskGroup) IsFromKubernetes() bool {
-	return g.Pod != nil || slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.isPodContainer() })
+	return g.Pod != nil || slices.ContainsFunc(g.Tasks, func(t Task) bool {
+		return t.isPodContainer() && t.Config["docker_defaults"] == nil // Compose services set it
+	})
 }
 
 // KeepPods completes a job that lacks the pod blocks of its stored versions, as one from an older client or from before
@@ -68,5 +70,8 @@ func (s *Snapshot) RevertSkips(version *Job) bool {
 
 	spec := *version
 	s.KeepPods(&spec)
-	return s.StartsKubernetesJob(&spec)
+
+	source := s.Submission(version.Namespace, version.ID, version.Version)
+	isHandwritten := !spec.isKubernetesJob() && source != nil && !conversionHeading().MatchString(source.Source)
+	return !isHandwritten && s.StartsKubernetesJob(&spec)
 }

@@ -94,7 +94,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		}
 		warnings = append(warnings, req.recognize(snap, job, a.Submission)...)
 		warnings = append(warnings, podlife.Keep(snap, job)...)
-		if err := podlife.CheckRepeat(snap, job); err != nil {
+		if err := podlife.CheckRepeat(snap, job, a.Submission); err != nil {
 			return cmd, nil, err
 		}
 		text, extra := storableSubmission(a.Submission)
@@ -464,7 +464,10 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 			"version %d of stack %s not found", req.Version, k.Name)
 	}
 	snap := c.s.b.State.Snapshot()
-	members, warnings := podlife.SplitRevert(snap, k.Namespace, version.Jobs)
+	members, warnings, err := podlife.SplitRevert(snap, k.Namespace, version.Jobs, req.SkipJobs)
+	if err != nil {
+		return nil, err
+	}
 	for _, j := range members {
 		job, stored := snap.JobVersion(k.Namespace, j.ID, j.Version), snap.Job(k.Namespace, j.ID)
 		if err := errs.First(c.checkMounts(job), c.checkCSI(job), checkRestart(snap, stored, job, k.Name)); err != nil {
@@ -472,7 +475,7 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 		}
 		warnings = append(warnings, stackRevertWarnings(snap, stored, job)...)
 	}
-	_, err := c.commit(state.RevertStack{
+	_, err = c.commit(state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),
 	})
 	if err != nil {

@@ -34,6 +34,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.Alloc](f, "allocs")
 	writeTable[state.Volume](f, "volumes")
 	writeTable[state.ServiceName](f, "services")
+	writeTable[state.VersionSubmission](f, "submissions")
 	writeTable[state.Keyring](f, "keyring")
 	writeTable[state.TrustedNode](f, "trusted-nodes")
 	writeTable[state.ACLToken](f, "acl-tokens")

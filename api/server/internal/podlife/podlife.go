@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -27,8 +28,8 @@ func Keep(snap *state.Snapshot, j *state.Job) (warnings []string) {
 		"rules for replacing pods; apply its manifests with a current drover to restore them", j.ID)}
 }
 
-// CheckRepeat refuses to run a Kubernetes Job again unless its template is known to have changed.
-func CheckRepeat(snap *state.Snapshot, j *state.Job) error {
+// CheckRepeat refuses to run a Kubernetes Job again unless its template is known to have changed. source may be nil.
+func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission) error {
 	stored := snap.Job(j.Namespace, j.ID)
 	if stored == nil || stored.Stop || !snap.StartsKubernetesJob(j) || !hasStarted(snap, stored) {
 		return nil
@@ -36,7 +37,8 @@ func CheckRepeat(snap *state.Snapshot, j *state.Job) error {
 
 	after := &j.TaskGroups[0]
 	before := stored.Group(after.Name)
-	if before == nil || !slices.EqualFunc(before.Tasks, after.Tasks, sameTag) {
+	same := func(a, b state.Task) bool { return a.Name == b.Name && !namesOtherImage(&a, &b, source) }
+	if before == nil || !slices.EqualFunc(before.Tasks, after.Tasks, same) {
 		return nil
 	}
 
@@ -73,13 +75,18 @@ func hasStarted(snap *state.Snapshot, j *state.Job) bool {
 	return false
 }
 
-func sameTag(a, b state.Task) bool {
-	tag := func(t state.Task) string {
+// namesOtherImage reports whether a task has another tag than before, or another digest that pinning did not add.
+func namesOtherImage(before, after *state.Task, source *state.Submission) bool {
+	parse := func(t *state.Task) state.ImageRef {
 		image, _ := t.TaskImage()
 		ref, _ := state.ParseImage(image) // the driver reports an invalid name
-		return ref.Name
+		return ref
 	}
-	return a.Name == b.Name && tag(a) == tag(b)
+
+	old, ref := parse(before), parse(after)
+	image, _ := after.TaskImage()
+	isWritten := ref.Digest != "" && source != nil && strings.Contains(source.Source, image)
+	return old.Name != ref.Name || isWritten && old.Digest != ref.Digest
 }
 
 // AdoptionWarnings says what the first version with a pod block means for the jobs that keep their allocations.
@@ -109,11 +116,20 @@ func AdoptionWarnings(snap *state.Snapshot, jobs []*state.Job) (warnings []strin
 		"apply again", strings.Join(adopted, ", ")))
 }
 
-// SplitRevert returns the jobs that a revert to a stack version restores, and what its user must know.
-func SplitRevert(snap *state.Snapshot, namespace string, all []state.StackJob) (jobs []state.StackJob, notes []string) {
+// SplitRevert returns the jobs that a revert to a stack version restores, and what its user must know. Without
+// maySkip it refuses to leave out a job, because an older client would report a complete revert.
+func SplitRevert(
+	snap *state.Snapshot, namespace string, all []state.StackJob, maySkip bool,
+) (jobs []state.StackJob, notes []string, err error) {
 	for _, member := range all {
 		v := snap.JobVersion(namespace, member.ID, member.Version)
 		if snap.RevertSkips(v) {
+			if !maySkip {
+				return nil, nil, api.NewError(api.CodeConflict, "to revert the other jobs, use a current drover, send "+
+					"SkipJobs in the request, or run `drover job revert` for each",
+					"nothing was reverted because job %q, an earlier Job, would run on the current data", v.ID)
+			}
+
 			notes = append(notes, fmt.Sprintf("job %q was not reverted, because an earlier Job would run on the "+
 				"current data; to run it, %s", v.ID, runAdvice(snap, v)))
 			continue
@@ -126,11 +142,11 @@ func SplitRevert(snap *state.Snapshot, namespace string, all []state.StackJob) (
 
 		spec := *v
 		notes = append(notes, Keep(snap, &spec)...)
-		if snap.StartsKubernetesJob(&spec) {
+		if snap.Level() < feature.PodBlock && snap.StartsKubernetesJob(&spec) {
 			notes = append(notes, fmt.Sprintf("job %q runs again, because the cluster is below feature level 6", v.ID))
 		}
 	}
-	return jobs, notes
+	return jobs, notes, nil
 }
 
 func runAdvice(snap *state.Snapshot, v *state.Job) string {

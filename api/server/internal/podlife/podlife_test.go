@@ -39,7 +39,7 @@ func TestCheckRepeat(t *testing.T) {
 		snap := converted(t, tc.stored, "app:1", "a").Snapshot()
 		j := converted(t, tc.hash, tc.image, tc.setting).Job
 		Keep(snap, j)
-		if err := CheckRepeat(snap, j); (err != nil) != tc.refused {
+		if err := CheckRepeat(snap, j, nil); (err != nil) != tc.refused {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -62,9 +62,49 @@ func TestRevertOfAPrunedJobDependsOnTheLevel(t *testing.T) {
 		c := converted(t, "", "app:1", "a")
 		c.Level, c.Job.Stop = level, true
 
-		jobs, notes := SplitRevert(c.Snapshot(), c.Job.Namespace, []state.StackJob{{ID: c.Job.ID}})
-		if len(jobs) != want || len(notes) != 1 {
-			t.Errorf("level %d: got %v and %q", level, jobs, notes)
+		all := []state.StackJob{{ID: c.Job.ID}}
+		jobs, notes, err := SplitRevert(c.Snapshot(), c.Job.Namespace, all, true)
+		if err != nil || len(jobs) != want || len(notes) != 1 {
+			t.Errorf("level %d: got %v, %q and %v", level, jobs, notes, err)
+		}
+		if _, _, err := SplitRevert(c.Snapshot(), c.Job.Namespace, all, false); (err != nil) != (want == 0) {
+			t.Errorf("level %d, older client: got %v", level, err)
+		}
+	}
+}
+
+func TestDigestInAManifestChangesTheTemplate(t *testing.T) {
+	image := "app:1@sha256:" + strings.Repeat("b", 64)
+	snap := converted(t, "", "app:1@sha256:"+strings.Repeat("a", 64), "a").Snapshot()
+
+	for written, refused := range map[string]bool{image: false, "app:1": true} {
+		err := CheckRepeat(snap, converted(t, "x", image, "a").Job, &state.Submission{Source: written})
+		if (err != nil) != refused {
+			t.Errorf("%s: got %v", written, err)
+		}
+	}
+}
+
+func TestComposeServiceKeepsNothingOfAPod(t *testing.T) {
+	j := converted(t, "", "app:1", "a").Job
+	j.TaskGroups[0].Tasks[0].Config["docker_defaults"] = true
+
+	if warnings := Keep(converted(t, "x", "app:1", "a").Snapshot(), j); warnings != nil {
+		t.Errorf("got %q", warnings)
+	}
+}
+
+func TestRevertRestoresAHandwrittenBatchJob(t *testing.T) {
+	for source, want := range map[string]int{"job {}": 1, "# Converted from Job/a by `drover convert`.": 0} {
+		c := converted(t, "", "app:1", "a")
+		c.Job.Stop = true
+		c.Add(&state.VersionSubmission{
+			Namespace: c.Job.Namespace, JobID: c.Job.ID, Submission: state.Submission{Source: source},
+		})
+
+		jobs, notes, err := SplitRevert(c.Snapshot(), c.Job.Namespace, []state.StackJob{{ID: c.Job.ID}}, true)
+		if err != nil || len(jobs) != want || len(notes) != 1-want {
+			t.Errorf("%s: got %v, %q and %v", source, jobs, notes, err)
 		}
 	}
 }
