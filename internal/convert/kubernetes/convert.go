@@ -121,6 +121,7 @@ func (c *converter) convert() (*Result, error) {
 	result.Manifests = c.manifests()
 	c.noteUnused()
 	c.noteAPIName()
+	c.noteStuckRollouts()
 	c.noteLevel()
 	if err := c.err(); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
@@ -46,6 +47,14 @@ func (c *converter) writeUpdateDeadlines(w *workload, b *hclgen.Body) {
 	}
 	setUnless(b, "healthy_deadline", healthy, defaultHealthy)
 	setUnless(b, "progress_deadline", progress, defaultProgress)
+}
+
+// noteStuckRollouts says, once for all workloads, what differs while a rollout cannot finish.
+func (c *converter) noteStuckRollouts() {
+	if c.hasPodBlock() && slices.ContainsFunc(c.workloads, (*workload).rollsOut) {
+		c.notes.Add("rollouts", "while one is stuck, a drain waits until its deadline, and a lost pod keeps its old "+
+			"template unless the new one may have changed its data")
+	}
 }
 
 // pace returns max_parallel, and max_surge or nil.
