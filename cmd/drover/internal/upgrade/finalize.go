@@ -78,7 +78,7 @@ func awaitLevel(ctx context.Context, a *cli.App, c *api.Client) error {
 		case info.Level == 0 || info.Level >= state.MaxLevel: // older servers omit it
 			return nil
 		case time.Now().After(deadline):
-			fmt.Fprintf(a.Err, "Warning: the cluster stays at feature level %d until all servers support a higher one\n",
+			fmt.Fprintf(a.Err, "Warning: the cluster stays at feature level %d until all servers are upgraded\n",
 				info.Level)
 			return nil
 		}
