@@ -102,7 +102,7 @@ func TestFilterErrors(t *testing.T) {
 			strings.Repeat("(", 60) + `ID == "a"` + strings.Repeat(")", 60): "nested",
 			deep:                "more than 2 levels deep",
 			`TaskGroups == "x"`: "cannot apply",
-			`Nonsense is empty`: "valid fields are Affinities, AllAtOnce, ",
+			`Nonsense is empty`: "valid fields are AdoptedPods, Affinities, ",
 		} {
 			start := time.Now()
 			res, data := h.raw("s1:4646", "GET", "/v1/jobs?filter="+url.QueryEscape(filter), nil, nil)
