@@ -169,7 +169,7 @@ func TestPartialAppliesOfPolicies(t *testing.T) {
 		{"idle policy", web.policy("db", "x"), d.app("db", "db"), "lacks NetworkPolicy/p", ""},
 		{"relabeled for an idle policy", web.policy("db", "x"), d.app("web", "db"), "lacks NetworkPolicy/p", ""},
 		{"new node port", d.app("v1", "web").policy("web", "x"), nodePort, "lacks NetworkPolicy/p", "would publish"},
-		{"traceless policy", d.app("v1", "web") + podsOnly, nodePort, "lacks NetworkPolicy/p", "refused: "},
+		{"traceless policy", d.app("v1", "web") + podsOnly, nodePort, "lacks NetworkPolicy/p", "warning: "},
 		{"left-out Job", db + web.asJob(), db, "", "no longer admit"},
 	})
 }

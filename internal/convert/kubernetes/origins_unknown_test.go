@@ -14,6 +14,7 @@ func TestPruneOverridesUnknownPolicies(t *testing.T) {
 	web := docs("").app("web", "web").service("web", "web").with("ClusterIP", "NodePort")
 	for _, stored := range []docs{db, db.policy("db", "x")} {
 		a := web.over(t, stored, false)
+		a.Stack, a.Stored[0].Stack = "shop", "shop"
 		wantVerdict(t, a, "refused: ")
 
 		a.Prune = true
@@ -24,7 +25,7 @@ func TestPruneOverridesUnknownPolicies(t *testing.T) {
 func TestRelabelingBesideUnknownPolicy(t *testing.T) {
 	a := docs("").app("web", "db").over(t, docs("").app("db", "db").policy("db", "x").app("web", "web"), true)
 	a.Stored[0].Origin = nil
-	wantVerdict(t, a, "does not protect")
+	wantVerdict(t, a, "refused: ")
 }
 
 func TestPolicyWithoutWorkloadsInItsNamespace(t *testing.T) {
@@ -99,6 +100,23 @@ func TestAdmissionByNewLabelsIsNoted(t *testing.T) {
 		r := mustConvert(t, string(input.with("matchLabels: {app: web}", selector)))
 		if !strings.Contains(fmt.Sprint(r.Notes), "StatefulSet/web by its new labels") {
 			t.Errorf("%s: got %v", selector, r.Notes)
+		}
+	}
+}
+
+func TestUnrelatedApplicationPublishesPort(t *testing.T) {
+	web := docs("").app("web", "web").service("web", "web").with("ClusterIP", "NodePort")
+	a := web.over(t, docs("").app("db", "db"), false)
+	a.Stack, a.Stored[0].Stack = "blog", "shop"
+	wantVerdict(t, a, "warning: ")
+}
+
+func TestOlderClientIsWarnedOfRecordedPolicy(t *testing.T) {
+	for _, input := range []docs{docs("").app("web", "db"), docs("").app("db", "db")} {
+		a, _ := input.undescribed(t, docs("").app("web", "web").policy("db", "x"), true)
+		result, refusal := origin.CheckUndescribed(a)
+		if refusal != nil || !strings.Contains(fmt.Sprint(result.Warnings), "NetworkPolicy/p does not protect") {
+			t.Errorf("refusal %v, warnings %v", refusal, result.Warnings)
 		}
 	}
 }

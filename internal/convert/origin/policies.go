@@ -33,25 +33,27 @@ func (c *checker) checkUnknownPolicies(j, other *job) {
 		}
 	}
 
-	// A policy that admits all pods leaves no trace, except that the job's ports are not published.
-	mayClose := other.hasPolicy || other.Origin == nil && len(other.ports) == 0
+	// A policy that admits all pods leaves no trace, except that the job's ports are not published. That is true
+	// of most jobs, so it counts only within one application.
+	mayHidePolicy := other.Origin == nil && len(other.ports) == 0 && c.Stack != "" && other.Stack == c.Stack
+	mayClose := other.hasPolicy || mayHidePolicy
 	switch {
 	case len(opened) > 0 && mayClose:
 		report("%s would publish %s, and the cluster cannot tell whether a NetworkPolicy of %s closes it", j,
 			opened[0], other)
 	case len(opened) > 0:
 		c.warn(j, published, j, opened[0])
-	case other.hasPolicy && isNew:
+	case other.hasPolicy && (isNew || j.isRelabeled()):
 		report("%s would admit all clients, and the cluster cannot tell whether the network policy of %s selects it",
 			j, other)
-	case other.hasPolicy && j.isRelabeled():
+	case other.hasPolicy && j.stored.Origin == nil:
 		c.warn(j, unprotected, other, j)
 	}
 }
 
-// isRelabeled reports whether the labels of an updated job have changed, or are recorded for the first time.
+// isRelabeled reports whether the labels of an updated job are known to have changed.
 func (j *job) isRelabeled() bool {
-	return j.stored.Origin == nil || !maps.Equal(j.Origin.Labels, j.stored.Origin.Labels)
+	return j.stored.Origin != nil && !maps.Equal(j.Origin.Labels, j.stored.Origin.Labels)
 }
 
 // warnOfUnknownLabels reports the changed policies that may select a job without an origin.
@@ -110,4 +112,22 @@ func (c *checker) dropPolicy(o state.OriginObject) {
 		omit = "remove it from the input"
 	}
 	c.refuse("Apply the policy with the workloads that it selects, or "+omit, problem, name, namespace)
+}
+
+// warnOfRecordedPolicy reports that a client has not sent the labels by which a recorded policy may select a job.
+func (c *checker) warnOfRecordedPolicy(j *job) {
+	if j.hasPolicy {
+		return
+	}
+
+	for _, other := range append([]*job{j.stored}, c.others...) {
+		if other == nil || other.Origin == nil || other.Namespace != j.Namespace || !c.spend(1+len(other.objects)) {
+			continue
+		}
+		if i := slices.IndexFunc(other.Origin.Objects, isIngressPolicy); i >= 0 {
+			c.warn(j, "%s does not protect %s, whose labels this client does not send; include it if it selects "+
+				"that job", describe(other.Origin.Objects[i].Name, other.Job), j)
+			return
+		}
+	}
 }

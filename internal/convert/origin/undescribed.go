@@ -118,6 +118,7 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 			c.keepSelectedPods(j)
 			c.checkOpenings(j)
 		}
+		c.warnOfRecordedPolicy(j)
 		if old := j.previous(); old != nil && old.equal(&j.access) {
 			continue
 		}
