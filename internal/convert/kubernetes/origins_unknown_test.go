@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,4 +120,20 @@ func TestOlderClientIsWarnedOfRecordedPolicy(t *testing.T) {
 			t.Errorf("refusal %v, warnings %v", refusal, result.Warnings)
 		}
 	}
+}
+
+func TestExpiredJobBesideUnknownPolicy(t *testing.T) {
+	db, seed := docs("").app("db", "db").policy("db", "x"), docs("").app("seed", "seed").asJob()
+	wantVerdict(t, seed.over(t, db, false), "warning: ")
+	wantVerdict(t, seed.service("seed", "seed").over(t, db, false), "refused: ")
+}
+
+func TestDroppedPolicyOutlivesJob(t *testing.T) {
+	input := docs("").app("migrate", "m").asJob().app("web", "web").policy("db", "x").
+		with("{name: p}", "{name: p, namespace: qa}")
+	first, second := input.over(t, input, false), input.over(t, input, false)
+	wantVerdict(t, first, "warning: NetworkPolicy/p")
+
+	second.Stored = slices.DeleteFunc(first.Jobs, func(j *state.Job) bool { return j.ID == "migrate" })
+	wantVerdict(t, second, "warning: NetworkPolicy/p")
 }

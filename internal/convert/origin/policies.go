@@ -33,16 +33,14 @@ func (c *checker) checkUnknownPolicies(j, other *job) {
 		}
 	}
 
-	// A policy that admits all pods leaves no trace, except that the job's ports are not published. That is true
-	// of most jobs, so it counts only within one application.
-	mayHidePolicy := other.Origin == nil && len(other.ports) == 0 && c.Stack != "" && other.Stack == c.Stack
-	mayClose := other.hasPolicy || mayHidePolicy
 	switch {
-	case len(opened) > 0 && mayClose:
+	case len(opened) > 0 && c.mayClosePorts(other):
 		report("%s would publish %s, and the cluster cannot tell whether a NetworkPolicy of %s closes it", j,
 			opened[0], other)
 	case len(opened) > 0:
 		c.warn(j, published, j, opened[0])
+	case other.hasPolicy && isNew && j.mayExpire() && !j.has("Service"):
+		c.warn(j, unprotected, other, j)
 	case other.hasPolicy && (isNew || j.isRelabeled()):
 		report("%s would admit all clients, and the cluster cannot tell whether the network policy of %s selects it",
 			j, other)
@@ -50,6 +48,16 @@ func (c *checker) checkUnknownPolicies(j, other *job) {
 		c.warn(j, unprotected, other, j)
 	}
 }
+
+// mayClosePorts reports whether a job may have a policy. One that admits all pods leaves no trace, except that the
+// job's ports are not published. That is true of most jobs, so it counts only within one stack.
+func (c *checker) mayClosePorts(other *job) bool {
+	sameStack := c.Stack != "" && other.Stack == c.Stack
+	return other.hasPolicy || sameStack && other.Origin == nil && len(other.ports) == 0
+}
+
+// mayExpire reports whether the cluster may delete a job although its manifest stays.
+func (j *job) mayExpire() bool { return j.Type == state.JobTypeBatch && !j.StartsRuns() }
 
 // isRelabeled reports whether the labels of an updated job are known to have changed.
 func (j *job) isRelabeled() bool {
@@ -94,15 +102,19 @@ func (c *checker) dropPolicy(o state.OriginObject) {
 	const problem = "%s protects nothing, as the input has no workload in its namespace %s"
 	namespace, name, _ := strings.Cut(o.Name, "/")
 
+	var holder *job
 	for _, j := range c.applied {
-		if j.stored == nil || j.stored.Origin != nil && j.stored.objects[o.Name].Name == "" {
-			continue
+		mayHaveHad := j.stored != nil && (j.stored.Origin == nil || j.stored.objects[o.Name].Name != "")
+		if mayHaveHad && (holder == nil || holder.mayExpire()) {
+			holder = j
 		}
+	}
 
-		if j.objects[o.Name].Name == "" {
-			j.Origin.Objects, j.objects[o.Name] = append(j.Origin.Objects, Idle(o)), Idle(o)
+	if holder != nil {
+		if holder.objects[o.Name].Name == "" {
+			holder.Origin.Objects, holder.objects[o.Name] = append(holder.Origin.Objects, Idle(o)), Idle(o)
 		}
-		c.warn(j, problem, name, namespace)
+		c.warn(holder, problem, name, namespace)
 		return
 	}
 
