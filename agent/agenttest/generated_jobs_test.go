@@ -73,6 +73,7 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-route,add-volume,run,unreachable-image,revert",
 		"nodes:1,add-route,publish-port:00002,secret,run,missing-secret,release",
 		"nodes:1,add-route,add-volume,run,missing-secret:00002,release,prune",
+		"nodes:1,run,unreachable-image,break,break:503541", // a renamed group's serving allocation was not counted
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

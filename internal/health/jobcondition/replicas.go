@@ -161,10 +161,15 @@ func (s *survey) wantedIn(g *state.TaskGroup) []replica {
 	}
 
 	all = slices.DeleteFunc(all, func(r replica) bool {
-		if r.newest == nil || r.newest.TerminalDesired() || s.removedWithNode(r.newest) {
+		a := r.newest
+		if r.ready != nil && a.TerminalDesired() { // only its replacement was stopped
+			a = r.ready
+		}
+
+		if a == nil || a.TerminalDesired() || s.removedWithNode(a) {
 			return true
 		}
-		return !retained && !s.snap.WantsSlot(s.job, r.newest)
+		return !retained && !s.snap.WantsSlot(s.job, a)
 	})
 	return append(all, make([]replica, s.unplacedIn(g.Name))...)
 }
