@@ -107,7 +107,9 @@ describe("Kubernetes manifests", () => {
 
   test("update only the jobs that have changed", async () => {
     await page.goto(`${cluster.url}/ui/deploy?from=kubernetes`);
-    await field("Manifests").fill(secret + deployment("web") + deployment("web-admin").replace("PASSWORD", "KEY"));
+    const unchanged = secret + deployment("web", "shareProcessNamespace: true");
+    await field("Manifests").fill(unchanged + deployment("web-admin").replace("PASSWORD", "KEY"));
+    await field("Skip").fill("shareProcessNamespace");
     await field("Stack").fill("shop");
     await button("Convert and plan").click();
     await button("Run 2 jobs").click();
