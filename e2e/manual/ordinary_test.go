@@ -21,6 +21,7 @@ var prepare = map[string]func(*machine){
 	"health-checks.md":       provideNginx,
 	"ingress-middlewares.md": provideNginx,
 	"job-files.md":           provideNginx,
+	"kubernetes-updates.md":  runMigration,
 }
 
 func runHello(m *machine) {
@@ -34,6 +35,11 @@ func runWeb(m *machine) {
 }
 
 func runShop(m *machine) { m.sh("drover job run --var hello=" + env.bin + "/hello ingress.nomad.hcl") }
+
+func runMigration(m *machine) {
+	m.importStandIn("migrate:1", image.Config{}, "/bin/sh")
+	m.sh("drover apply -f k8s/ --stack shop --wait")
+}
 
 // saveImage writes app.tar, as `docker save` does. The image has no shell.
 func saveImage(m *machine) {
