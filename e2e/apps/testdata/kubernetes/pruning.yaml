@@ -33,8 +33,12 @@
   put: {ConfigMap/settings: *settings}
   observe: {a restored ConfigMap replaces nothing: web history}
 
-- do: prune an optional Secret, and change the template
+# kubectl prunes last, so a pod of the same apply could still read the Secret.
+- do: prune an optional Secret
   omit: [Secret/extra]
+  prune: true
+
+- do: change the template
   replace: {sum-1: sum-2}
   prune: true
   differs:
