@@ -113,13 +113,14 @@ func reconcileCertificates(
 	snap *state.Snapshot, wanted map[string]state.CertificateWish, date int64,
 ) (cmd state.WantCertificates, left int) {
 	left = limitCertificates(snap, wanted, date)
+	certain := date - int64(snap.DateDoubt())
 	for c := range snap.Certificates() {
 		w, stillWanted := wanted[c.Host]
 		delete(wanted, c.Host)
 		switch {
 		case c.API:
 			continue
-		case stillWanted || validCertificate(snap, c.Host, date) != nil:
+		case stillWanted || validCertificate(snap, c.Host, certain) != nil:
 		case !remembered(c, date):
 			cmd.Forget = append(cmd.Forget, c.Host)
 			continue

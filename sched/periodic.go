@@ -8,13 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// launchBatch limits the runs that one command starts. Each run is a new job.
-	launchBatch = 500
-	// clockError is how far a schedule may be ahead of the wall clock. Beyond that, the clock is assumed to have been
-	// wrong and the schedule restarts from the current time.
-	clockError = 24 * time.Hour
-)
+// launchBatch limits the runs that one command starts. Each run is a new job.
+const launchBatch = 500
 
 // Calendar caches the next launch time of each periodic job between calls of Launches. With the zero Calendar, Launches
 // scans all jobs and returns the same result.
@@ -22,7 +17,7 @@ type Calendar struct {
 	cluster    string
 	generation uint64
 	index      uint64
-	date       int64
+	ahead      int64 // of the date, relative to cluster time
 	jobs       map[state.JobKey]parsedSchedule
 	due        orderedSet[dueJob] // ordered by launch time
 }
@@ -34,7 +29,7 @@ type parsedSchedule struct {
 	due      int64 // next launch, in Unix nanoseconds
 }
 
-// Launches returns the commands that start the periodic jobs that are due at date, the leader's wall clock time. If
+// Launches returns the commands that start the periodic jobs that are due at the date that the leader has accepted. If
 // several launches were missed, only the latest is started. wake is the cluster time at which to call Launches again,
 // or 0 for never.
 func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state.Command, wake int64) {
@@ -100,37 +95,30 @@ func stopReplacedRuns(snap *state.Snapshot, j *state.Job, now int64) (stops []st
 	return stops, wait
 }
 
-// launchedUntil returns the time, in Unix seconds, up to which a job's schedule has been processed.
-func launchedUntil(j *state.Job, date int64) int64 {
-	if now := date / int64(time.Second); j.Runs.Until-now > int64(clockError/time.Second) {
-		return now
-	}
-	return j.Runs.Until
-}
-
 // advance updates the calendar to a snapshot.
 func (c *Calendar) advance(snap *state.Snapshot, date int64) {
+	ahead := snap.Date(snap.LatestTime()) - snap.LatestTime()
 	if c.due == nil || c.cluster != snap.ClusterID() || c.generation != snap.Generation() || c.index > snap.Index() ||
-		c.index < snap.DirtyFloor() || c.date-date > int64(time.Minute) {
+		c.index < snap.DirtyFloor() || c.ahead != ahead {
 		*c = Calendar{jobs: map[state.JobKey]parsedSchedule{}, due: newIndex(func(a, b dueJob) int {
 			return cmp.Or(cmp.Compare(a.at, b.at), compareKeys(a.key, b.key))
 		})}
 		for j := range snap.Jobs() {
-			c.update(keyOf(j), j, date)
+			c.update(snap, keyOf(j), j, date)
 		}
 	} else {
 		for k := range snap.JobsNewsSince(c.index) {
-			c.update(k, snap.Job(k.Namespace, k.ID), date)
+			c.update(snap, k, snap.Job(k.Namespace, k.ID), date)
 		}
 	}
 	c.cluster = snap.ClusterID()
 	c.generation = snap.Generation()
 	c.index = snap.Index()
-	c.date = date
+	c.ahead = ahead
 }
 
 // update records a job's next launch time. A nil job is removed.
-func (c *Calendar) update(key state.JobKey, j *state.Job, date int64) {
+func (c *Calendar) update(snap *state.Snapshot, key state.JobKey, j *state.Job, date int64) {
 	t, known := c.jobs[key]
 	if known {
 		c.due.Delete(dueJob{t.due, key})
@@ -146,9 +134,7 @@ func (c *Calendar) update(key state.JobKey, j *state.Job, date int64) {
 		}
 		t = parsedSchedule{source: j.Periodic, schedule: schedule}
 	}
-	until := launchedUntil(j, date)
-	t.schedule.CountFrom(until)
-	next := t.schedule.Next(time.Unix(until, 0))
+	next := snap.NextSlotOf(j, t.schedule, date)
 	if next.IsZero() {
 		return
 	}

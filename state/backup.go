@@ -124,7 +124,9 @@ func backupTable() tableSpec[Backup] {
 }
 
 // Backups returns the off-site backups, oldest first.
-func (s *Snapshot) Backups() []*Backup { return slices.Collect(tableOf[Backup](s).all()) }
+func (s *Snapshot) Backups() []*Backup {
+	return s.misdatedFirst(slices.Collect(tableOf[Backup](s).all()))
+}
 
 // Incarnation tells a namespace from deleted ones of the same name, which may have belonged to other teams.
 func (s *Snapshot) Incarnation(namespace string) uint64 {

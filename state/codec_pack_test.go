@@ -302,7 +302,9 @@ Predecessor: Group Version Count Successors Removed
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional
-Runs: Until Skipped Stopped
+Runs: Until Skipped Stopped History
+RunHistory: Began Processed
+Span: From To
 GroupScale: Declared Count Override Events Tasks
 ScalingOverride: Count Ceiling Since
 ScalingEvent: Time Index From To By Actor Message Resize

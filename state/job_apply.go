@@ -139,6 +139,9 @@ func (j *Job) times() []int64 {
 	}
 	if j.Runs != nil {
 		out = append(out, j.Runs.Stopped)
+		if h := j.Runs.History; h != nil {
+			out = append(out, h.Began)
+		}
 	}
 	for _, name := range sortedKeys(j.Scaled) {
 		out = append(out, j.Scaled[name].times()...)
@@ -410,7 +413,7 @@ func (c StopJob) apply(t *tx) (any, error) {
 	j.Blocked = nil
 	j.JobModifyIndex = t.index
 	if j.Runs != nil {
-		j.Runs = &Runs{Until: j.Runs.Until, Stopped: t.now}
+		j.Runs = &Runs{Until: j.Runs.Until, Stopped: t.now, History: j.Runs.History}
 	}
 	t.endRollout(&j, RolloutCancelled, "the job was stopped")
 	t.putJob(&j)

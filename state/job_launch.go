@@ -47,11 +47,13 @@ func (c LaunchJobs) apply(t *tx) (any, error) {
 			continue // the active run is being replaced
 		}
 		active = active || t.next.waitingRuns(j) >= MaxWaitingRuns
+		runs, repeated := t.processSlot(j, l.Slot)
 		after := *j
-		after.Runs = &Runs{Until: l.Slot, Skipped: active}
+		after.Runs, runs.Skipped = runs, active && !repeated
 		t.putJob(&after)
 		id := PeriodicID(j.ID, l.Slot)
 		switch {
+		case repeated:
 		case active:
 			out.Skipped++
 		case t.next.Job(j.Namespace, id) == nil: // otherwise a user forced a run in the same second
@@ -196,7 +198,7 @@ func (t *tx) nextRuns(old, j *Job) *Runs {
 	case j.Periodic == nil:
 		return &Runs{}
 	}
-	return &Runs{Until: t.next.Date(t.now) / int64(1e9)}
+	return t.startSchedule(old, j.Periodic)
 }
 
 // checkSameKind returns an error if the job would switch between periodic, parameterized and regular. The runs or

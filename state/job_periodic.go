@@ -64,6 +64,8 @@ type Runs struct {
 	// pending.
 	Skipped bool  `json:",omitempty"`
 	Stopped int64 `json:",omitempty"` // cluster time at which the job was stopped; 0 if it is not
+
+	History *RunHistory `json:",omitempty"` // of a periodic job; from level 6 on
 }
 
 const (
@@ -136,13 +138,15 @@ func (j *Job) Next(after time.Time, n int) []time.Time {
 		return nil
 	}
 
+	var history *RunHistory
 	s.CountFrom(after.Unix())
 	if j.Runs != nil {
 		s.CountFrom(j.Runs.Until)
+		history = j.Runs.History
 	}
 
 	var out []time.Time
-	for at := s.Next(after); len(out) < n && !at.IsZero(); at = s.Next(at) {
+	for at := history.next(s, after); len(out) < n && !at.IsZero(); at = history.next(s, at) {
 		out = append(out, at)
 	}
 	return out

@@ -85,7 +85,7 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	next.meta.LatestTime = max(backup.meta.LatestTime, s.meta.LatestTime)
 	now := next.meta.LatestTime
 	if ahead := s.meta.Dates.offsetAt(now); ahead != next.meta.Dates.offsetAt(now) {
-		next.meta.Dates = next.meta.Dates.with(clockOffset{now, ahead})
+		next.meta.Dates = next.meta.Dates.with(clockOffset{From: now, Ahead: ahead})
 	}
 	if s.Passive() {
 		next.isolate(*s.meta.Passive, func(id string) bool { return s.TrustedNode(id) != nil && !s.IsFormerMember(id) })

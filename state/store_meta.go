@@ -248,6 +248,9 @@ func (t *tx) migrate(before, level int) {
 		t.adoptVolumes()
 		t.adoptImages()
 	}
+	if before < 6 && level >= 6 {
+		t.redate(dateChange{date: t.next.Date(t.now)})
+	}
 }
 
 func (c AllowEvictions) apply(t *tx) (any, error) {

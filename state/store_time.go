@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Cluster time pauses while there is no leader, so that no deadline passes unobserved. Users are shown wall-clock
@@ -20,6 +22,8 @@ type clockOffsets []clockOffset
 type clockOffset struct {
 	From  int64         // cluster time at which the period starts
 	Ahead time.Duration // negative if the wall clock is behind
+
+	Correction time.Duration `json:",omitempty"` // see dateChange; from level 6 on
 }
 
 // maxClockOffsets limits the history, which grows by one for each leader elected after a pause.
@@ -30,18 +34,34 @@ type SetDates struct {
 	Term  uint64
 	Ahead time.Duration
 	Time  int64
+
+	// Stepped means that the clock was set during the term, so the change is not an outage. From level 6 on.
+	Stepped bool `json:",omitempty"`
 }
 
 func (c SetDates) info() commandInfo {
-	return commandInfo{kind: "SetDates", level: 3, at: c.Time, leader: true, term: c.Term}
+	level := 3
+	if c.Stepped {
+		level = feature.DateChanges
+	}
+	return commandInfo{kind: "SetDates", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c SetDates) apply(t *tx) (any, error) {
 	if date := t.now + int64(c.Ahead); date < 0 || date > maxTime {
 		return nil, fmt.Errorf("set dates ahead of cluster time by %s: %w", c.Ahead, ErrInvalid)
 	}
+
 	meta := t.next.meta
-	meta.Dates = meta.Dates.with(clockOffset{t.now, c.Ahead})
+	change := dateChange{date: t.now + int64(c.Ahead), step: c.Ahead - meta.Dates.offsetAt(t.now)}
+	if meta.Level >= feature.DateChanges && change.step.Abs() >= minDateJump {
+		if c.Stepped || change.step < 0 {
+			change.correction = change.step
+		}
+		t.redate(change)
+	}
+
+	meta.Dates = meta.Dates.with(clockOffset{From: t.now, Ahead: c.Ahead, Correction: change.correction})
 	return Done{Index: t.index}, nil
 }
 
@@ -112,6 +132,9 @@ func (s *Snapshot) DatedJob(j *Job) *Job {
 	if j.Runs != nil {
 		r := *j.Runs
 		r.Stopped = s.Date(r.Stopped)
+		if h := r.History; h != nil {
+			r.History = &RunHistory{Began: s.Date(h.Began), Processed: h.Processed}
+		}
 		d.Runs = &r
 	}
 	if j.Rollout != nil {

@@ -131,16 +131,17 @@ func (s *Snapshot) ReplicaLoss(v *Volume, m *PoolMember, date int64) PoolLoss {
 
 // WithinMaxLoss reports whether a failover to a member at a cluster time is known to lose no more than is allowed.
 func (s *Snapshot) WithinMaxLoss(v *Volume, m *PoolMember, now int64) bool {
-	return m.AsOf != 0 && s.ReplicaLoss(v, m, s.Date(now)).AtMost <= v.Pool.Policy.LossLimit()
+	misdated := s.meta.Level >= feature.DateChanges && m.AsOf > s.Date(now)+int64(minDateJump)
+	return m.AsOf != 0 && !misdated && s.ReplicaLoss(v, m, s.Date(now)).AtMost <= v.Pool.Policy.LossLimit()
 }
 
 // lastWrite returns the latest date, up to the given one, at which a task may have written to a pool volume.
 func (s *Snapshot) lastWrite(v *Volume, date int64) int64 {
 	if m := v.Pool.Primary(); s.ownState(m) == CopyFailed && m.MissingSince != 0 {
-		date = min(date, s.Date(m.MissingSince))
+		date = min(date, s.latestDate(m.MissingSince))
 	}
 	if at, ended := s.writersEnded(v); ended {
-		return min(date, s.Date(at))
+		return min(date, s.latestDate(at))
 	}
 	return s.lastWriteByNode(v, date)
 }
@@ -184,13 +185,13 @@ func (s *Snapshot) lastWriteByNode(v *Volume, date int64) int64 {
 	if n == nil || n.Status == NodeStatusReady {
 		return date
 	}
-	last := s.Date(n.StatusUpdatedAt)
+	last := s.latestDate(n.StatusUpdatedAt)
 	for a := range s.AllocsByNode(n.ID) {
 		switch {
 		case a.TerminalClient() || !s.usesImage(a, v.Key()):
 		case s.meta.Level >= feature.PoolCopies && len(s.appendWriter(nil, a, v.Key())) == 0: // it only reads
 		case s.Fenced(a):
-			last = max(last, s.Date(a.DesiredTime))
+			last = max(last, s.latestDate(a.DesiredTime))
 		default:
 			return date
 		}

@@ -80,6 +80,7 @@ const (
 	BackupContents = 6 // backups record allocated sizes and units, and can be compared with their snapshots
 	BackupRepair   = 6 // backups continue after damage to the location
 	BackupWriters  = 6 // each backup records the cluster that wrote it
+	DateChanges    = 6 // schedules and waits are adjusted when the accepted date jumps
 	Docker         = 6 // the settings that state.TaskGroup.DockerFeature lists
 	PassiveCluster = 6 // a restored cluster is passive until it is declared the replacement
 	FailFast       = 6 // the leader fails a deployment whose tasks crash

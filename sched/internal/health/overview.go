@@ -49,6 +49,8 @@ type overview struct {
 	slowUpdates, rollbacks int // number of warnings
 
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
+
+	earlyRuns int // warnings of checkEarlyRuns
 }
 
 func newOverview(in Input) *overview {
@@ -266,6 +268,9 @@ func (o *overview) checkJobs() {
 	for j := range o.snap.Jobs() {
 		if _, known := namespaces[j.Namespace]; !known {
 			namespaces[j.Namespace] = o.visible(j.Namespace)
+		}
+		if namespaces[j.Namespace] {
+			o.checkEarlyRuns(j)
 		}
 		if !namespaces[j.Namespace] || j.StartsRuns() {
 			continue

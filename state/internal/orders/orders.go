@@ -13,6 +13,8 @@ const (
 	minLimitedLifetime = 6 * 24 * time.Hour
 	// maxDuration is longer than any order takes.
 	maxDuration = 2 * time.Hour
+	// maxDrift is more than the date changes without a call of Redated.
+	maxDrift = time.Minute
 	// maxEntries limits the orders and the records in a history.
 	maxEntries = 32
 )

@@ -1,0 +1,26 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// checkEarlyRuns warns about a periodic job that skips scheduled times after the date was set back.
+func (o *overview) checkEarlyRuns(j *state.Job) {
+	const maxWarnings = 10
+	if o.earlyRuns == maxWarnings || !o.snap.RanEarly(j, o.out.Now) {
+		return
+	}
+	o.earlyRuns++
+
+	why := "The leader's clock was set back, and no scheduled time runs twice."
+	if next := o.snap.NextSlot(j, o.out.Now); !next.IsZero() {
+		why += fmt.Sprintf(" The schedule continues at %s UTC.", next.UTC().Format(time.DateTime))
+	}
+	o.warn(state.Problem{
+		Kind: state.ProblemFailing, Subject: subjectOf(j),
+		What: "the next scheduled run has already taken place", Why: why,
+	})
+}
