@@ -200,6 +200,7 @@ func TestUnitSettings(t *testing.T) {
 		{Unit(), "KillMode", "process"},
 		{Unit(), "Wants", "drover-shutdown.service"},
 		{ShutdownUnit(), "After", "drover.service"},
+		{Unit(), "After", "time-sync.target"},
 		{ShutdownUnit(), "After", "network-online.target"},
 	} {
 		_, rest, _ := strings.Cut(c.unit, "\n"+c.key+"=")

@@ -29,15 +29,19 @@ type Request struct {
 	Identity *state.WorkloadIdentity
 }
 
+// alwaysValid, the start of 2000, is the nbf of a token without a TTL. Such a token is never renewed, so it would keep
+// the date of a wrong clock.
+const alwaysValid jwt.NumericDate = 946684800
+
 // NewClaims returns the claims of a token that is issued at the given wall-clock time.
 func NewClaims(r Request, now time.Time) *Claims {
 	c := &Claims{Namespace: r.Alloc.Namespace, JobID: r.Job.IdentityID(), AllocID: r.Alloc.ID,
 		Task: r.Task}
 	c.Subject = strings.Join([]string{r.Region, c.Namespace, c.JobID, r.Alloc.TaskGroup, r.Task, r.Identity.Name}, ":")
 	c.ID, c.Issuer, c.Audience = rand.Text(), r.Issuer, r.Identity.Audiences()
-	c.IssuedAt, c.NotBefore = jwt.NewNumericDate(now), jwt.NewNumericDate(now)
+	c.IssuedAt, c.NotBefore = jwt.NewNumericDate(now), new(alwaysValid)
 	if r.Identity.TTL > 0 {
-		c.Expiry = jwt.NewNumericDate(now.Add(r.Identity.TTL))
+		c.NotBefore, c.Expiry = c.IssuedAt, jwt.NewNumericDate(now.Add(r.Identity.TTL))
 	}
 	return c
 }

@@ -139,3 +139,22 @@ func TestExpiredTokenStaysExpired(t *testing.T) {
 		}
 	})
 }
+
+func TestStepIsAcceptedOnceItLasts(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		n := c.Nodes[0]
+		for _, step := range []struct{ skew, wait, want time.Duration }{
+			{0, 5 * time.Second, 0}, {day, 20 * time.Second, 0}, {day, 15 * time.Second, day}, {0, 3 * time.Second, 0},
+		} {
+			n.Skew.Store(int64(step.skew))
+			time.Sleep(step.wait)
+			token, err := n.Root().CreateACLToken(t.Context(), &api.ACLTokenRequest{Type: state.TokenManagement})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := time.Until(token.CreateTime).Round(time.Minute); got != step.want {
+				t.Errorf("%+v: the date is ahead by %s", step, got)
+			}
+		}
+	})
+}

@@ -139,7 +139,7 @@ func (s *Server) overview(
 	}
 	problems = append(problems, s.verticalProblems(visible)...)
 	problems = append(problems, pools.NameConflicts(snap, s.orphans(snap), visible)...)
-	problems = append(problems, offsite.Problems(snap, visible, s.cfg.Clock())...)
+	problems = append(problems, offsite.Problems(snap, visible, s.Date())...)
 
 	out := sched.OverviewWith(snap, cluster, visible, now, problems)
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)

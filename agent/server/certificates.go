@@ -64,7 +64,7 @@ func (t *term) manageCertificates(ctx context.Context) error {
 func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	cfg := t.s.agent.Config().Ingress
 	options := certificateOptions(cfg)
-	date := t.s.cfg.Clock().UnixNano()
+	date := t.date().UnixNano()
 	wanted, skipped := options.Wishes(t.s.store.Snapshot(), table, date)
 	if skipped > 0 {
 		t.warnOnce("certificates", "the certificate limit is reached; some hosts get no certificate", "hosts", skipped,
@@ -114,7 +114,7 @@ func (t *term) startOrders(ctx context.Context, hosts []string, directory string
 	if snap.Level() < 4 {
 		return hosts, nil
 	}
-	start := state.StartOrders{Term: t.number, Budget: snap.OrderBudget(), Date: t.s.cfg.Clock().UnixNano(),
+	start := state.StartOrders{Term: t.number, Budget: snap.OrderBudget(), Date: t.date().UnixNano(),
 		Time: t.clock.Now()}
 	for _, host := range hosts {
 		if budget, ok := start.Budget.Take(directory, limit, start.Date); ok {
@@ -161,7 +161,7 @@ func (t *term) order(ctx context.Context, session *acme.Session, host string, pr
 				result.Cause = cause.HTTPChallenge.AtLevel(t.s.store.Snapshot().Level())
 			}
 			if failure.RetryAfter > 0 {
-				result.RetryAfter = t.s.cfg.Clock().Add(failure.RetryAfter).UnixNano()
+				result.RetryAfter = t.date().Add(failure.RetryAfter).UnixNano()
 			}
 		}
 		t.log.Warn("certificate order failed", "host", host, "error", err)
@@ -177,7 +177,7 @@ func (t *term) order(ctx context.Context, session *acme.Session, host string, pr
 		}
 		t.log.Info("certificate issued", "host", host, "until", got.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	result.Date, result.Time = t.s.cfg.Clock().UnixNano(), t.clock.Now()
+	result.Date, result.Time = t.date().UnixNano(), t.clock.Now()
 	_, _, err = t.s.commit(ctx, result)
 	return err
 }
@@ -221,7 +221,7 @@ func (t *term) removeRecords(ctx context.Context, host string, provider *acme.DN
 	if row == nil || len(row.Orders.Leftovers()) == 0 || ctx.Err() != nil {
 		return
 	}
-	now := t.s.cfg.Clock().UnixNano()
+	now := t.date().UnixNano()
 	giveUp := !row.Orders.InProgress(now) && now > row.Tried+int64(cleanupPeriod)
 	cmd := state.SetChallengeRecords{Term: t.number, Host: host}
 	for _, r := range row.Orders.Leftovers() {

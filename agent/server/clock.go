@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -54,29 +55,57 @@ func (c *clusterClock) Now() int64 {
 // and each correction costs a log entry.
 const maxDateError = time.Second
 
-// syncDates aligns displayed dates with this leader's wall clock, independently of cluster time. If a quorum disagrees
-// with that clock, it transfers leadership instead. See state.SetDates.
+// stepDelay is how long a large step of the leader's clock must last before it is accepted.
+const stepDelay = 30 * time.Second
+
+// date returns the accepted date. See docs/operate/clocks.md.
+func (t *term) date() time.Time {
+	return t.s.store.Snapshot().AcceptedDate(t.clock.Now(), t.s.cfg.Clock())
+}
+
+// Date returns the accepted date on the leader. Other servers do not know the cluster time, and use their own clocks.
+func (s *Server) Date() time.Time {
+	if t := s.term.Load(); t != nil {
+		return t.date()
+	}
+	return s.cfg.Clock()
+}
+
+// syncDates accepts the date of this leader's wall clock, independently of cluster time. If a quorum disagrees with
+// that clock, it transfers leadership instead. See state.SetDates.
 func (t *term) syncDates(ctx context.Context) error {
 	snap, now := t.s.store.Snapshot(), t.clock.Now()
 	off := time.Duration(t.s.cfg.Clock().UnixNano() - snap.Date(now))
-	if snap.Level() < 3 || off.Abs() < maxDateError {
+	if snap.Level() < 3 {
 		return nil
 	}
+	if off.Abs() < maxDateError {
+		t.clockAgreed = now
+		return nil
+	}
+
+	stepped := t.clockAgreed != 0
 	if off.Abs() > maxClockError {
 		if successor, offset := t.clockOutvoted(ctx); successor != "" {
 			t.log.Warn("this server's clock differs from the other servers' clocks; transferring leadership",
 				"by", offset.Round(time.Second), "to", t.s.members.NameOf(successor))
 			return errors.Join(errors.New("this server's clock is wrong"), t.s.raft.Transfer(ctx, successor))
 		}
-		now = t.clock.Now()
+		if stepped && time.Duration(now-t.clockAgreed) < stepDelay && !snap.UndoesDateJump(off) {
+			return nil
+		}
 	}
-	ahead := time.Duration(t.s.cfg.Clock().UnixNano() - now)
-	_, _, err := t.s.commit(ctx, state.SetDates{Term: t.number, Ahead: ahead, Time: now})
+
+	_, _, err := t.s.commit(ctx, state.SetDates{
+		Term: t.number, Ahead: time.Duration(snap.Date(now)-now) + off, Time: t.clock.Now(),
+		Stepped: stepped && snap.Level() >= feature.DateChanges,
+	})
 	if errors.Is(err, state.ErrInvalid) {
 		t.warnOnce("the clock", "this server's clock is too far off; displayed dates were not adjusted", "reason", err)
 		return nil
 	}
 	if err == nil {
+		t.clockAgreed = now
 		t.log.Info("adjusted displayed dates to this server's clock", "were_off_by", off.Round(time.Millisecond))
 	}
 	return err

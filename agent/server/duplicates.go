@@ -101,7 +101,7 @@ func (s *Server) recordDuplicate(n *state.Node, dir string) {
 }
 
 func (s *Server) storeDuplicate(nodeID string, d duplicate) {
-	d.seen, d.Since = time.Now(), s.cfg.Clock().UnixNano()
+	d.seen, d.Since = time.Now(), s.Date().UnixNano()
 	if old, ok := s.duplicates.Load(nodeID); ok && old.(duplicate).Code == d.Code {
 		d.Since = old.(duplicate).Since
 	}

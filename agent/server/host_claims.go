@@ -72,7 +72,7 @@ func (s *Server) webCertificate(ctx context.Context, node *state.TrustedNode, ke
 	slices.Sort(hosts)
 	ring := snap.Keyring()
 	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
-	cert, err := authority.SignWeb(key, slices.Compact(hosts), s.cfg.Clock())
+	cert, err := authority.SignWeb(key, slices.Compact(hosts), s.Date())
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}

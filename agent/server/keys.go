@@ -58,7 +58,7 @@ func (s *Server) issueKeys(node *state.TrustedNode, public []byte) (*api.MemberK
 	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
 	out := &api.MemberKeys{
 		Keys: ring.ModifyIndex, Server: node.Server, Authorities: [][]byte{ring.Certificate},
-		GossipKeys: [][]byte{ring.GossipKey}, Links: ring.Links, Pool: node.Pool, Date: s.cfg.Clock().UnixNano(),
+		GossipKeys: [][]byte{ring.GossipKey}, Links: ring.Links, Pool: node.Pool, Date: s.Date().UnixNano(),
 	}
 	if node.Server {
 		out.RecoveryCode = s.store.Snapshot().RecoveryCode()

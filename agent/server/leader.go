@@ -46,6 +46,7 @@ type term struct {
 	waking           chan struct{} // has an element while a wake is being committed
 	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
 	reachableAt      time.Time     // owned by transferIfImpaired
+	clockAgreed      int64         // cluster time at which the clock last had the accepted date; owned by syncDates
 	warned           sync.Map      // keys already logged by warnOnce
 	done             chan struct{} // closed when the term's goroutines have exited
 	expiry           struct {      // next token or invitation expiry, cached by index; see recordTime

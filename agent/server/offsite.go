@@ -21,7 +21,7 @@ const offsiteDir = "offsite"
 func (t *term) newOffsite() *offsite.Service {
 	s := t.s
 	return offsite.New(offsite.Config{
-		Store: s.store, Term: t.number, Now: t.clock.Now, Clock: s.cfg.Clock, Seal: t.encryptKey,
+		Store: s.store, Term: t.number, Now: t.clock.Now, Clock: t.date, Seal: t.encryptKey,
 		Peer: s.peers.To, Gateway: s.cfg.PeerAddr, Dir: s.path(offsiteDir), FencingDelay: offsite.FencingDelay,
 		Conditions: s.conditions, Orphans: s.orphans, Log: t.log.Named("backup"),
 		Failed: func(operation string) { s.counters.offsiteFailures.WithLabelValues(operation).Inc() },
@@ -134,7 +134,7 @@ func (b leaderBackups) Activity() (progress *api.BackupProgress, next int64, fai
 func (s *Server) registerOffsiteGauges(m *metrics.Registry) {
 	snapshot := s.store.Snapshot
 	m.Gauge("drover_backups", func() float64 { return float64(len(snapshot().Backups())) })
-	m.Gauge("drover_backup_overdue", func() float64 { return metrics.Bool(offsite.Overdue(snapshot(), s.cfg.Clock())) })
+	m.Gauge("drover_backup_overdue", func() float64 { return metrics.Bool(offsite.Overdue(snapshot(), s.Date())) })
 	m.Gauge("drover_backup_partial", func() float64 {
 		all := snapshot().OwnBackups()
 		return metrics.Bool(len(all) > 0 && all[len(all)-1].Partial())

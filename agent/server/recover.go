@@ -272,5 +272,5 @@ type recoveryFSM struct {
 // Snapshot captures the state as the start of a new history.
 func (r *recoveryFSM) Snapshot() func(io.Writer) error {
 	snap := r.store.Snapshot()
-	return snap.Recovered(r.epoch, nextGeneration(snap)).Save
+	return snap.Recovered(r.epoch, nextGeneration(time.Now(), snap)).Save
 }

@@ -164,9 +164,9 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 	return len(results) > 0, wake, nil
 }
 
-// launch starts periodic jobs, which follow the wall clock rather than cluster time.
+// launch starts periodic jobs, which follow the accepted date rather than cluster time.
 func (sc *scheduler) launch(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return sc.launcher.launches(snap, now, time.Now().UnixNano())
+	return sc.launcher.launches(snap, now, snap.AcceptedDate(now, sc.s.cfg.Clock()).UnixNano())
 }
 
 // reconcile places and stops allocations, continuing from the previous pass.

@@ -44,7 +44,7 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 	}
 	s.awaitLevel(ctx, saved.Level())
 	current := s.store.Snapshot()
-	next, err := current.Adopt(saved, nextGeneration(current, saved))
+	next, err := current.Adopt(saved, nextGeneration(t.date().Add(-current.DateDoubt()), current, saved))
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func Refound(dataDir string, saved *state.Snapshot, self state.TrustedNode, peer
 	if err != nil {
 		return err
 	}
-	next := saved.Refounded(self, epoch, nextGeneration(saved), time.Now().UnixNano())
+	next := saved.Refounded(self, epoch, nextGeneration(time.Now(), saved), time.Now().UnixNano())
 	return consensus.Seed(filepath.Join(dataDir, "raft"), consensus.Server{ID: self.NodeID, Addr: peerAddr},
 		next.Index(), next.Save)
 }
@@ -77,8 +77,8 @@ func Refound(dataDir string, saved *state.Snapshot, self state.TrustedNode, peer
 // nextGeneration returns a restore generation above that of every given state. It is at least the Unix time in seconds,
 // because a cluster that lost all its logs starts counting again, and its nodes must see a generation above any they
 // know.
-func nextGeneration(states ...*state.Snapshot) uint64 {
-	next := uint64(max(time.Now().Unix(), 0))
+func nextGeneration(date time.Time, states ...*state.Snapshot) uint64 {
+	next := uint64(max(date.Unix(), 0))
 	for _, s := range states {
 		next = max(next, s.Generation()+1)
 	}

@@ -344,3 +344,11 @@ func (s *Server) refuseStaleACL(c *call) error {
 	return api.NewError(api.CodeNoLeader, "use sudo on this server, or use another server",
 		"%s: this server cannot verify that your token is still valid", s.noLeader())
 }
+
+// date returns the date by which schedules, certificates and identities are judged.
+func (s *Server) date() time.Time {
+	if s.b.Date == nil {
+		return time.Now()
+	}
+	return s.b.Date()
+}

@@ -106,6 +106,8 @@ type Backend struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error) // connects to peer listeners
 	// Now returns cluster time in nanoseconds since the Unix epoch. It is only used on the leader.
 	Now func() int64
+	// Date returns the accepted date. If it is nil, the machine's clock is used.
+	Date func() time.Time
 	// Metrics is the agent's registry, to which the server adds its metrics. nil means a new registry.
 	Metrics *prometheus.Registry
 	Logger  hclog.Logger

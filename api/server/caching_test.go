@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
@@ -48,7 +49,7 @@ func TestCachedJobResponses(t *testing.T) {
 				h.must(step.cmd)
 			}
 			snap := s1.store.Snapshot()
-			want, err := json.Marshal(jobView(snap, snap.Job("default", "web")))
+			want, err := json.Marshal(jobView(snap, snap.Job("default", "web"), time.Now()))
 			if err != nil {
 				t.Fatal(err)
 			}

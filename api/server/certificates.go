@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/ingress/rule"
@@ -31,11 +30,11 @@ func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) 
 			strings.HasPrefix(r.Host, c.opts.prefix)
 	})
 	return page(c, rows, func(r *state.Certificate) string { return r.Host },
-		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
+		func(r *state.Certificate) api.Certificate { return c.certificateView(snap, r) })
 }
 
-func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate {
-	now := time.Now().UnixNano()
+func (c *call) certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate {
+	now := c.s.date().UnixNano()
 	next := snap.NextAttempt(r, now)
 	v := api.Certificate{Host: r.Host, Namespace: r.Namespace, Service: r.Service, Status: api.CertificateValid,
 		NextOrder: next.Until, Problem: r.Problem, Waiting: next.Reason}
@@ -80,7 +79,7 @@ func listAPICertificates(c *call, snap *state.Snapshot) ([]api.Certificate, erro
 		return r.API && strings.HasPrefix(r.Host, c.opts.prefix)
 	})
 	return page(c, rows, func(r *state.Certificate) string { return r.Host },
-		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
+		func(r *state.Certificate) api.Certificate { return c.certificateView(snap, r) })
 }
 
 // pathHost returns the host name in the path, in canonical form if it is valid.

@@ -34,11 +34,11 @@ const (
 var errClientGone = errors.New("the client has disconnected")
 
 // lastSeen records when the client last sent a message.
-type lastSeen struct{ at atomic.Int64 }
+type lastSeen struct{ at atomic.Pointer[time.Time] }
 
-func (l *lastSeen) update() { l.at.Store(time.Now().UnixNano()) }
+func (l *lastSeen) update() { l.at.Store(new(time.Now())) }
 
-func (l *lastSeen) since() time.Duration { return time.Since(time.Unix(0, l.at.Load())) }
+func (l *lastSeen) since() time.Duration { return time.Since(*l.at.Load()) }
 
 // execServer is the agent's side of one exec session.
 type execServer struct {

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
@@ -72,7 +71,7 @@ func signIdentity(c *call, req *api.IdentityRequest) (*api.IdentityResponse, err
 		return nil, err
 	}
 	token, err := c.s.signing.Sign(key, identity.NewClaims(identity.Request{Issuer: c.s.b.Issuer,
-		Region: c.s.self().Region, Job: job, Alloc: a, Task: req.Task, Identity: declared}, time.Now()))
+		Region: c.s.self().Region, Job: job, Alloc: a, Task: req.Task, Identity: declared}, c.s.date()))
 	return &api.IdentityResponse{Token: token}, err
 }
 
@@ -129,7 +128,7 @@ func (c *call) rotateKeys(requestID string) (err error) {
 
 // workloadGrant returns the permissions of a caller who has sent a workload identity.
 func (s *Server) workloadGrant(snap *state.Snapshot, token string) grant {
-	w, err := s.signing.Authenticate(snap, token, time.Now())
+	w, err := s.signing.Authenticate(snap, token, s.date())
 	if err != nil {
 		return grant{Rights: &acl.Rights{}, invalidToken: true, identityErr: err}
 	}

@@ -76,7 +76,7 @@ func (c *call) registerResponse(res state.RegisterJobResult) *api.JobRegisterRes
 	snap := c.s.b.State.Snapshot()
 	if j := snap.Job(res.Namespace, res.JobID); j != nil {
 		out.FinishedAt = snap.Date(snap.JobFinished(j))
-		out.NextRuns = nextRuns(j)
+		out.NextRuns = nextRuns(j, c.s.date())
 		out.Periodic = j.Periodic != nil
 		out.ParameterizedJob = j.ParameterizedJob != nil
 		if res.Changed && j.Version == res.Version {

@@ -37,7 +37,7 @@ func dispatchJob(c *call, req *api.DispatchRequest) (*api.DispatchResponse, erro
 		c.requestID = "" // an idempotency token is unique only within its job
 	}
 	return c.dispatch(state.DispatchJob{
-		RunID:    state.DispatchID(job.ID, req.IDPrefixTemplate, time.Now().Unix(), uuid.NewString()[:8]),
+		RunID:    state.DispatchID(job.ID, req.IDPrefixTemplate, c.s.date().Unix(), uuid.NewString()[:8]),
 		Meta:     req.Meta,
 		Priority: req.Priority,
 		Payload:  base64.StdEncoding.EncodeToString(req.Payload), IdempotencyToken: token,
@@ -52,12 +52,12 @@ func forceJob(c *call) (*api.DispatchResponse, error) {
 	if job.Periodic == nil {
 		return nil, api.NewError(api.CodeConflict, "", "job %s is not periodic", job.ID)
 	}
-	id := state.PeriodicID(job.ID, time.Now().Unix())
+	id := state.PeriodicID(job.ID, c.s.date().Unix())
 	for c.s.b.State.Snapshot().Job(job.Namespace, id) != nil { // the ID contains the time in seconds
 		if err := pause.For(c.ctx, time.Second); err != nil {
 			return nil, err
 		}
-		id = state.PeriodicID(job.ID, time.Now().Unix())
+		id = state.PeriodicID(job.ID, c.s.date().Unix())
 	}
 	return c.dispatch(state.DispatchJob{RunID: id})
 }
@@ -83,8 +83,8 @@ func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
 const shownRuns = 3
 
 // nextRuns returns the next launch times of a periodic job.
-func nextRuns(j *state.Job) (out []int64) {
-	for _, at := range j.Next(time.Now(), shownRuns) {
+func nextRuns(j *state.Job, date time.Time) (out []int64) {
+	for _, at := range j.Next(date, shownRuns) {
 		out = append(out, at.UnixNano())
 	}
 	return out

@@ -66,7 +66,7 @@ func readJob(c *call, snap *state.Snapshot) (*api.JobView, error) {
 	if err != nil {
 		return nil, err
 	}
-	return jobView(snap, j), nil
+	return jobView(snap, j, c.s.date()), nil
 }
 
 // registerEnvelope is api.JobRegisterRequest with the job still in JSON.
@@ -223,7 +223,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	c.redactPlan(view)
 	warnings = append(warnings, c.caveats(snap, job)...)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
-		Pins: pins, NextRuns: nextRuns(job)}
+		Pins: pins, NextRuns: nextRuns(job, c.s.date())}
 	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {
 		out.FinishedAt = snap.Date(snap.JobFinished(old))
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -142,7 +143,7 @@ func TestWorkloadIdentityIsLimitedToItsTask(t *testing.T) {
 		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 1,
 			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}}}}})
 		wantAllowed(t, "an ended allocation", errOf(sign("c1", "server", state.DefaultIdentity)), false)
-		if open.grant.stillValid(h.current(), 0) || !asTask("service.list").grant.invalidToken {
+		if open.grant.stillValid(h.current(), 0, time.Now()) || !asTask("service.list").grant.invalidToken {
 			t.Error("the identity outlives its allocation")
 		}
 	})

@@ -40,9 +40,9 @@ func (r *revocableRequests) remove(c *call) {
 }
 
 // stillValid reports whether the credential is certainly valid, given that no ACL has changed. now is cluster time.
-func (g *grant) stillValid(snap *state.Snapshot, now int64) bool {
+func (g *grant) stillValid(snap *state.Snapshot, now int64, date time.Time) bool {
 	if g.workload != nil {
-		return g.workload.Check(snap, time.Now()) == nil
+		return g.workload.Check(snap, date) == nil
 	}
 	return g.token == nil || g.token.Owner == nil && !g.token.Expired(now)
 }
@@ -65,7 +65,7 @@ func (s *Server) cancelRevoked() {
 			delete(r.active, c)
 			continue
 		}
-		if c.caller.Speaker != "" || aclIndex == auth.aclIndex && auth.stillValid(snap, now) {
+		if c.caller.Speaker != "" || aclIndex == auth.aclIndex && auth.stillValid(snap, now, s.date()) {
 			continue
 		}
 		if current := s.grantOf(snap, c.caller); current.invalidToken ||

@@ -264,7 +264,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 		c.redactPlan(view)
 		notes[i].warnings = append(notes[i].warnings, c.caveats(snap, cmd.Jobs[i].Job)...)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
-			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job)})
+			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job, c.s.date())})
 	}
 	return out, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/health/failfast"
@@ -108,9 +109,9 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 	}
 }
 
-func jobView(snap *state.Snapshot, j *state.Job) *api.JobView {
+func jobView(snap *state.Snapshot, j *state.Job, date time.Time) *api.JobView {
 	return &api.JobView{Job: snap.DatedJob(j), Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
-		JobSummary: summaryWithCondition(snap, j), NextRuns: nextRuns(j),
+		JobSummary: summaryWithCondition(snap, j), NextRuns: nextRuns(j, date),
 		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil}
 }
 

@@ -173,7 +173,7 @@ func describePoolVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	if p.Move != nil {
 		view.MovingTo = r.NodeNames[p.Move.To]
 	}
-	date := max(time.Now().UnixNano(), snap.Date(c.s.clusterTime(snap)))
+	date := max(c.s.date().UnixNano(), snap.Date(c.s.clusterTime(snap)))
 	for i := range p.Members {
 		m := &p.Members[i]
 		member := api.VolumeMember{NodeID: m.NodeID, NodeName: r.NodeNames[m.NodeID], Role: m.Role,

@@ -19,6 +19,9 @@ import (
 // ErrRecoveryCode is returned when a recovery code does not open the cluster's repository.
 var ErrRecoveryCode = errors.New("wrong recovery code")
 
+// maxClockSkew is how far in the future the newest backup may be dated.
+const maxClockSkew = 5 * time.Minute
+
 // Fetched is what the restore of a cluster needs.
 type Fetched struct {
 	From    store.Config // with the location in its canonical form
@@ -148,6 +151,10 @@ func choose(entries []Entry, at time.Time, incomplete bool) (Entry, error) {
 	if incomplete && at.IsZero() {
 		return Entry{}, fmt.Errorf("%w: an unreadable snapshot may be the newest backup; to restore the newest "+
 			"readable one, add --at %s", restic.ErrDamaged, entries[len(entries)-1].ID)
+	}
+	if last := entries[len(entries)-1]; at.IsZero() && time.Until(last.Time) > maxClockSkew {
+		return Entry{}, fmt.Errorf("backup %s is dated in the future, so it may not be the newest; check this "+
+			"machine's clock, then add --at with that ID, or --at 1s for the newest backup up to now", last.ID)
 	}
 
 	for _, e := range slices.Backward(entries) {

@@ -60,6 +60,9 @@ type Scheduler struct {
 	failedAt  time.Time // time of the last failure
 	lastError string    // message of the last failure; "" after a success
 	failures  int
+
+	taken   string    // path of the last snapshot; owned by Run
+	takenAt time.Time // has a monotonic clock reading
 }
 
 // Run takes snapshots as they become due, until ctx is canceled. Failures are logged, counted and retried.
@@ -110,6 +113,9 @@ func (s *Scheduler) due(cfg config.Config, now time.Time) (bool, error) {
 	}
 	return !slices.ContainsFunc(files, func(f api.SnapshotFile) bool {
 		age := now.Sub(time.Unix(0, f.Confirmed))
+		if f.Path == s.taken { // a step of the clock must not add a snapshot, which would displace an older one
+			age = now.Sub(s.takenAt)
+		}
 		return 0 <= age && age < interval // ignore future times, left by a clock that was set back
 	}), nil
 }
@@ -132,6 +138,7 @@ func (s *Scheduler) take(cfg config.Config) {
 	s.mu.Lock()
 	s.failedAt, s.lastError = time.Time{}, ""
 	s.mu.Unlock()
+	s.taken, s.takenAt = file.Path, time.Now()
 	if created {
 		s.Log.Info("snapshot saved", "file", filepath.Join(dir, file.Name), "index", file.Index, "bytes", file.Bytes)
 	} else {

@@ -24,10 +24,10 @@ func (s *Service) Cancel(ctx context.Context) error {
 			"no backup is running")
 	}
 	if due && running.Operation == opBackup { // it would start again at once
-		s.postponedAt = now
+		s.postponedAt = s.cfg.Now()
 	}
 	if running.Operation == opVerify {
-		s.recheckAt = now.Add(maxRetry)
+		s.recheckAt = s.cfg.Now() + int64(maxRetry)
 	}
 	s.cancels++
 	s.interrupt(api.NewError(api.CodeConflict, "", "the operation was canceled with `drover backup cancel`"))
@@ -56,8 +56,5 @@ func (s *Service) cancelCount() int {
 func (s *Service) lastPostponed() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := s.cfg.Clock(); now.Before(s.postponedAt) { // the clock was set back
-		s.postponedAt = now
-	}
-	return s.postponedAt
+	return s.dateOf(s.postponedAt)
 }

@@ -57,7 +57,7 @@ func newTestCluster(t *testing.T, id string) *testCluster {
 		Store: state.NewStore(), Term: 1, Commit: c.commit, Dir: t.TempDir(),
 		Log: hclog.NewNullLogger(), Conditions: new(condition.Set), Failed: func(string) {},
 		Orphans: func(*state.Snapshot) []api.OrphanedImage { return nil },
-		Now:     func() int64 { return 1 },
+		Now:     func() int64 { return 1 + c.elapsed.Load() },
 		Clock:   func() time.Time { return noon.Add(time.Duration(c.elapsed.Load())) },
 		Peer:    func(string) *api.Client { return client },
 		Seal: func(_ context.Context, name string, secret []byte) (state.SealedKey, error) {

@@ -83,6 +83,7 @@ func repairDue(snap *state.Snapshot, now time.Time) time.Time {
 // repository that has not been replaced yet. Any of those snapshots may be the last that can be restored.
 func deletable(snap *state.Snapshot, now time.Time) []*state.Backup {
 	damaged, complete, kept := Damaged(snap), LastComplete(snap), references{}
+	now = now.Add(-snap.DateDoubt())
 	var all []*state.Backup
 	for _, b := range withoutNeeded(snap, expired(snap.Backups(), snap.BackupSettings().Retention, now)) {
 		own := references{}

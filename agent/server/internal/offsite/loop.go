@@ -41,7 +41,7 @@ type outcome[T any] struct {
 // failure is the last result of an operation that has not succeeded since.
 type failure struct {
 	message string
-	at      time.Time
+	at      int64         // cluster time
 	delay   time.Duration // before the next attempt
 }
 
@@ -114,10 +114,18 @@ func (s *Service) retryAt(operation string) (at time.Time, failed bool) {
 	defer s.mu.Unlock()
 
 	f, failed := s.failures[operation]
-	if now := s.cfg.Clock(); now.Before(f.at) { // the clock was set back
-		return now, failed
+	if !failed {
+		return time.Time{}, false
 	}
-	return f.at.Add(f.delay), failed
+	return s.dateOf(f.at).Add(f.delay), true
+}
+
+// dateOf converts a cluster time by the present date, so that waits are unaffected by its changes. 0 is the zero time.
+func (s *Service) dateOf(at int64) time.Time {
+	if at == 0 {
+		return time.Time{}
+	}
+	return s.cfg.Clock().Add(time.Duration(at - s.cfg.Now()))
 }
 
 // retryNow ends the delays after failures.
@@ -270,7 +278,7 @@ func (s *Service) record(operation string, err error) {
 		opBackup: "take a backup", opPrune: "delete expired backups", opVerify: "verify the backups",
 		opRekey: "apply the new recovery code to the backups",
 	}[operation]
-	f := failure{message: "cannot " + what + ": " + err.Error(), at: s.cfg.Clock()}
+	f := failure{message: "cannot " + what + ": " + err.Error(), at: s.cfg.Now()}
 	f.delay = min(max(firstRetry, 2*s.failures[operation].delay), maxRetry)
 	if every := s.cfg.Store.Snapshot().BackupSettings().Every; every > 0 {
 		f.delay = min(f.delay, every)

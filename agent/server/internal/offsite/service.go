@@ -18,7 +18,7 @@ type Config struct {
 	Store   *state.Store
 	Term    uint64
 	Now     func() int64     // cluster time
-	Clock   func() time.Time // wall clock
+	Clock   func() time.Time // the accepted date
 	Commit  func(context.Context, state.Command) error
 	Seal    func(ctx context.Context, name string, secret []byte) (state.SealedKey, error)
 	Peer    func(addr string) *api.Client // returns the client for the agent at a peer address
@@ -53,8 +53,8 @@ type Service struct {
 	progress    *api.BackupProgress
 	failures    map[string]failure // by operation
 	cancels     int
-	postponedAt time.Time // when a backup that was due was canceled
-	recheckAt   time.Time // the earliest recheck after a canceled verification
+	postponedAt int64 // cluster time at which a backup that was due was canceled
+	recheckAt   int64 // cluster time of the earliest recheck after a canceled verification
 }
 
 // New returns a Service, which works once Run is called.

@@ -79,7 +79,7 @@ func isOwn(snap *state.Snapshot, b *state.Backup) bool {
 
 func (s *Service) recheckIfDue(ctx context.Context) {
 	s.mu.Lock()
-	earliest := s.recheckAt
+	earliest := s.dateOf(s.recheckAt)
 	s.mu.Unlock()
 
 	retry, _ := s.retryAt(opVerify)
