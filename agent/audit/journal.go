@@ -11,7 +11,6 @@ import (
 )
 
 const (
-	maxAge = 90 * 24 * time.Hour
 	// Size limits of the changes and notes journals, the refused journal, and the anonymous journal.
 	maxBytes          = 512 << 20
 	maxRefusedBytes   = 256 << 20
@@ -105,7 +104,14 @@ func (j *journal) append(lines []byte) error {
 
 // rotate starts a new file and prunes old ones.
 func (j *journal) rotate(now time.Time) error {
-	file, err := os.OpenFile(filepath.Join(j.dir, now.Format(nameLayout)+suffix),
+	created := now
+	if j.file != nil { // names order the files, so they must increase even if the clock does not
+		if previous := createdAt(filepath.Base(j.file.Name())); !created.After(previous) {
+			created = previous.Add(time.Nanosecond)
+		}
+	}
+
+	file, err := os.OpenFile(filepath.Join(j.dir, created.Format(nameLayout)+suffix),
 		os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
@@ -117,11 +123,11 @@ func (j *journal) rotate(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return j.prune(now)
+	return j.prune()
 }
 
-// prune removes the files that exceed the age limit or the size limit, oldest first.
-func (j *journal) prune(now time.Time) error {
+// prune removes the files that exceed the size limit, oldest first.
+func (j *journal) prune() error {
 	names, err := j.files()
 	if err != nil {
 		return err
@@ -133,7 +139,7 @@ func (j *journal) prune(now time.Time) error {
 			return err
 		}
 		total += info.Size()
-		if latestWrite(name).Before(now.Add(-maxAge)) || total > j.maxSize {
+		if total > j.maxSize {
 			if err := os.Remove(filepath.Join(j.dir, name)); err != nil {
 				return err
 			}
@@ -143,9 +149,11 @@ func (j *journal) prune(now time.Time) error {
 }
 
 // latestWrite returns the latest time at which the named file can have been written.
-func latestWrite(name string) time.Time {
+func latestWrite(name string) time.Time { return createdAt(name).Add(24 * time.Hour) }
+
+func createdAt(name string) time.Time {
 	created, _ := time.Parse(nameLayout, strings.TrimSuffix(name, suffix)) // files returns only valid names
-	return created.Add(24 * time.Hour)
+	return created
 }
 
 // last returns up to n of the newest matching lines, oldest first. It skips files last written before since.

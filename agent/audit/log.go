@@ -30,6 +30,7 @@ type Log struct {
 	lost                               int      // lines dropped since the last successful write
 	failed                             *journal // the journal whose last write failed, if any
 	failure                            error
+	later                              map[uint64]time.Time // by index; see loadLater
 	written                            position
 	refusals                           map[string]*refusals // by actor
 	summaries                          *time.Timer          // nil while refusals is empty
@@ -66,12 +67,25 @@ func Open(dir, node string, log hclog.Logger) (*Log, error) {
 		l.written = position{index: last.Index, time: last.Time}
 		tail := fmt.Appendf(nil, `"Index":%d}`, last.Index)
 		same, readErr := changes.last(1<<20, last.Time, func(line []byte) bool { return bytes.Contains(line, tail) })
-		l.written.lines, err = len(same), readErr
+		l.written.lines, err = len(same), errors.Join(readErr, l.loadLater(last.Time))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", errors.Join(err, l.Close()))
 	}
 	return l, nil
+}
+
+// loadLater finds the recent changes that are dated after the last one, because the date was set back.
+func (l *Log) loadLater(last time.Time) error {
+	const maxReplayed = 1 << 16
+	texts, err := l.changes.last(maxReplayed, last, func(text []byte) bool { return decode(text).Time.After(last) })
+
+	l.later = map[uint64]time.Time{}
+	for _, text := range texts {
+		line := decode(text)
+		l.later[line.Index] = line.Time
+	}
+	return err
 }
 
 // Close writes pending summaries and closes the files.
@@ -132,6 +146,8 @@ func (l *Log) alreadyWritten(line *api.AuditLine, seen *int) bool {
 	w := &l.written
 	switch {
 	case line.Index < w.index && !line.Time.After(w.time): // a later time means a re-created cluster
+		return true
+	case line.Index < w.index && line.Time.Equal(l.later[line.Index]):
 		return true
 	case line.Index == w.index && *seen < w.lines:
 		*seen++

@@ -197,3 +197,24 @@ func TestFloodOfRefusalsDisplacesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestWrongClockNeitherErasesNorRepeats(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const year = 365 * 24 * time.Hour
+		dir, all := t.TempDir(), deeds(2, 7)
+		all[2].Time, all[3].Time = int64(year), int64(year)
+
+		for range 2 { // the second pass replays the Raft log
+			l := open(t, dir)
+			l.See(all[:2])
+			time.Sleep(year)
+			l.See(all[2:])
+			if got := summarize(t, l, api.AuditRequest{}); strings.Count(got, "alice") != len(all) {
+				t.Errorf("got %s", got)
+			}
+			if err := l.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}

@@ -32,8 +32,8 @@ func NewAuditCommand(a *cli.App) *cobra.Command {
 		Use:   "audit",
 		Short: "Show the audit log",
 		Long: `Show the audit log of all servers, including denied requests, with the newest entry
-last. Each server stores its log under audit/ in its data directory, for up to
-90 days and about 1.3 GiB.`,
+last. Each server stores its log under audit/ in its data directory, and keeps
+the newest 1.3 GiB.`,
 		Example: "  drover audit --since 24h\n  drover audit --actor alice --json | jq .\n  drover audit -f",
 		Args:    cli.RangeArgs(0, 0),
 		RunE:    a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error { return o.show(ctx, a, c) }),
