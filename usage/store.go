@@ -147,7 +147,7 @@ func (s *Store) Read(now, since time.Time, wanted func(name string) bool) (Histo
 	starts, err := t.list(s.dir)
 	for _, start := range starts {
 		_, _, readErr := readSegment(t.path(s.dir, start), t.width, wanted, func(f frame) {
-			if f.at.Before(since) {
+			if f.at.Before(since) || f.at.After(now.Add(Step)) {
 				return
 			}
 			for name, row := range f.rows {
@@ -221,7 +221,8 @@ func (t *tier) add(dir string, f frame) error {
 	return nil
 }
 
-// rotate starts a new file and deletes files that are too old or start in the future.
+// rotate starts a new file and deletes the oldest. Files that start in the future are counted separately, because
+// either clock may be the wrong one.
 func (t *tier) rotate(dir string, at time.Time) error {
 	if err := t.close(); err != nil {
 		return err
@@ -230,10 +231,17 @@ func (t *tier) rotate(dir string, at time.Time) error {
 	if err != nil {
 		return fmt.Errorf("create usage history file: %w", err)
 	}
+
+	keep := t.keep
+	if gap := at.Sub(t.start); gap < 0 || gap > t.span+2*Step {
+		keep += 2 // for the files that a wrong clock and its correction start
+	}
+
 	t.file, t.start, t.codec = file, at.Truncate(time.Second), newCodec(t.width)
 	starts, err := t.list(dir)
+	past, _ := slices.BinarySearch(starts, at.Unix()+1)
 	for i, start := range starts {
-		if i < len(starts)-t.keep || start > at.Unix() {
+		if i < past-keep || i >= past+t.keep+2 {
 			err = errors.Join(err, os.Remove(t.path(dir, start)))
 		}
 	}

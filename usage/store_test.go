@@ -183,3 +183,18 @@ func TestReadSkipsOtherSeries(t *testing.T) {
 		t.Errorf("got %v heap allocations for %d samples", allocs, samples)
 	}
 }
+
+func TestWrongClockKeepsHistory(t *testing.T) {
+	for _, skew := range []time.Duration{-48 * time.Hour, 48 * time.Hour} {
+		s, now := open(t, t.TempDir()), time.Unix(1_800_000_000, 0)
+		defer s.Close()
+		for _, at := range []time.Time{now, now.Add(skew), now.Add(usage.Every)} {
+			if err := s.Add(at, map[string]usage.Use{"a": {CPU: 1}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := len(read(t, s, now.Add(time.Minute), time.Hour).Series["a"]); got != 2 {
+			t.Errorf("%d samples after an error of %s", got, skew)
+		}
+	}
+}

@@ -113,7 +113,7 @@ func (o *observation) add(key string, p *state.Problem) *state.Alert {
 
 // addEvents adds a candidate for each recent event that the state records. date is the wall-clock time.
 func (o *observation) addEvents(snap *state.Snapshot, date int64) {
-	recent := func(at int64) bool { return time.Duration(date-at) < eventWindow }
+	recent := func(at int64) bool { return time.Duration(date-at).Abs() < eventWindow }
 	add := func(p *state.Problem) { o.add(fmt.Sprintf("%s/%d", problemKey(p), p.Since), p).Event = true }
 
 	for v := range snap.Volumes() {

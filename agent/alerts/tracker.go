@@ -45,6 +45,7 @@ type tracked struct {
 	stored    bool      // it has been in the state
 	assumed   bool      // another server is responsible for it
 	goneSince time.Time // zero while its problem is present
+	endedAt   time.Time // when this server first saw it as an event or as resolved
 	refusals  int       // error responses to its next message
 }
 
@@ -57,6 +58,9 @@ func (t *tracker) update(o *observation) {
 			t.resolveIfGone(a, o)
 		}
 
+		if a.Event || a.ResolvedAt != 0 {
+			a.endedAt = cmp.Or(a.endedAt, o.now)
+		}
 		if a.expired(o) {
 			t.remove(a)
 		} else if a.ResolvedAt == 0 {
@@ -94,7 +98,7 @@ func (t *tracker) resolveIfGone(a *tracked, o *observation) {
 
 // expired reports whether an alert can be forgotten without a further message.
 func (a *tracked) expired(o *observation) bool {
-	age := o.now.Sub(time.Unix(0, max(a.FiredAt, a.ResolvedAt)))
+	age := o.now.Sub(a.endedAt)
 	if !a.Event {
 		return a.ResolvedAt != 0 && (a.assumed || age > retention)
 	}

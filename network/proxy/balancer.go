@@ -27,8 +27,8 @@ type backend struct {
 	alloc         string
 	host          string // address and port
 	weight        int
-	cooldownUntil *atomic.Int64 // the end of the cooldown, in Unix nanoseconds
-	open          *atomic.Int64 // requests of the route in progress on this node
+	cooldownUntil *atomic.Pointer[time.Time] // holds nil before the first failure
+	open          *atomic.Int64              // requests of the route in progress on this node
 }
 
 // backends holds the backends of a route.
@@ -62,7 +62,7 @@ func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previou
 		}
 		h := xxhash.Sum64String(e.AllocID)
 		b := backend{id: strconv.FormatUint(h, 36), hash: h, alloc: e.AllocID, host: addrPort.String(),
-			weight: max(1, e.Weight), cooldownUntil: new(atomic.Int64), open: new(atomic.Int64)}
+			weight: max(1, e.Weight), cooldownUntil: new(atomic.Pointer[time.Time]), open: new(atomic.Int64)}
 		if old, found := existing[b.host]; found {
 			b.cooldownUntil, b.open = old.cooldownUntil, old.open
 		}
@@ -98,18 +98,20 @@ func (p *pool) add(b backend) {
 // candidates selects the backends that may get a request: those that have not been tried and are not cooling down.
 type candidates struct {
 	tried []*backend
-	now   int64 // Unix nanoseconds
+	now   time.Time
 }
 
 func (c candidates) allows(b *backend) bool {
 	same := func(o *backend) bool { return o.alloc == b.alloc && o.host == b.host } // pool.near has copies
-	return b.cooldownUntil.Load() <= c.now && !slices.ContainsFunc(c.tried, same)
+	until := b.cooldownUntil.Load()
+	coolingDown := until != nil && c.now.Before(*until)
+	return !coolingDown && !slices.ContainsFunc(c.tried, same)
 }
 
 // pick chooses the backend for a request, other than those in tried. It returns nil if none is left.
 func (r *route) pick(req *http.Request, tried []*backend) *backend {
 	all := r.backends.Load()
-	c := candidates{tried, time.Now().UnixNano()}
+	c := candidates{tried, time.Now()}
 	if r.Sticky == state.StickyCookie {
 		if b := all.byCookie(req, r.cookieName()); b != nil && c.allows(b) {
 			return b
@@ -139,7 +141,7 @@ func (r *route) pick(req *http.Request, tried []*backend) *backend {
 				return b
 			}
 		}
-		c.now = math.MaxInt64 // a backend in cooldown is better than none
+		c.now = c.now.Add(time.Hour) // a backend in cooldown is better than none
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func TestUnreachableBackendCoolsDown(t *testing.T) {
 	t.Parallel()
 	r := newRoute(state.Route{}, pod("a", 1, 0, false), pod("b", 2, 0, false))
 	a := &r.backends.Load().stable.all[0]
-	a.cooldownUntil.Store(time.Now().Add(time.Hour).UnixNano())
+	a.cooldownUntil.Store(new(time.Now().Add(time.Hour)))
 	if got := countPicks(r, 100, requestFrom); got["b"] != 100 {
 		t.Errorf("requests go to %v", got)
 	}

@@ -220,7 +220,7 @@ func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		notSent := isDialError(err)
 		if notSent || errors.Is(err, syscall.ETIMEDOUT) {
-			r.backend.cooldownUntil.Store(time.Now().Add(cooldown).UnixNano())
+			r.backend.cooldownUntil.Store(new(time.Now().Add(cooldown)))
 		}
 		if !notSent {
 			aborts++ // possibly caused by this request

@@ -67,7 +67,7 @@ func TestRetry(t *testing.T) {
 	replaced := make(chan struct{})
 	go func() {
 		defer close(replaced)
-		for down.cooldownUntil.Load() == 0 && t.Context().Err() == nil { // until the first attempt has failed
+		for down.cooldownUntil.Load() == nil && t.Context().Err() == nil { // until the first attempt has failed
 			time.Sleep(time.Millisecond)
 		}
 		s.setEndpoints(up)

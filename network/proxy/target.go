@@ -150,7 +150,7 @@ func (t *target) roundTrip(table *state.NetTable, req *http.Request) (*http.Resp
 			return resp, err
 		}
 		if isDialError(err) || errors.Is(err, syscall.ETIMEDOUT) {
-			b.cooldownUntil.Store(time.Now().Add(cooldown).UnixNano())
+			b.cooldownUntil.Store(new(time.Now().Add(cooldown)))
 		}
 		if !isDialError(err) {
 			aborts++

@@ -169,7 +169,7 @@ func (r *route) dial(ctx context.Context, network string, req *http.Request) (ne
 		if c, err = (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, b.host); err == nil {
 			return c, b, nil
 		}
-		b.cooldownUntil.Store(time.Now().Add(cooldown).UnixNano())
+		b.cooldownUntil.Store(new(time.Now().Add(cooldown)))
 		tried = append(tried, b)
 	}
 	return nil, nil, err

@@ -219,7 +219,7 @@ func (c *command) closeInput() {
 
 // activity tracks when output was last written, so that drain does not wait forever.
 type activity struct {
-	last atomic.Int64
+	last atomic.Pointer[time.Time]
 	busy atomic.Int64
 }
 
@@ -235,19 +235,19 @@ func (w activityWriter) Write(p []byte) (int, error) {
 	w.a.busy.Add(1)
 	defer w.a.busy.Add(-1)
 	_, _ = w.w.Write(p)
-	w.a.last.Store(time.Now().UnixNano())
+	w.a.last.Store(new(time.Now()))
 	return len(p), nil
 }
 
 // idleFor reports whether nothing has been written for d.
 func (a *activity) idleFor(d time.Duration) bool {
-	return a.busy.Load() == 0 && time.Since(time.Unix(0, a.last.Load())) > d
+	return a.busy.Load() == 0 && time.Since(*a.last.Load()) > d
 }
 
 // drain waits until all of the command's output has been forwarded. Background processes may keep the streams open, so
 // they are closed after drainIdleTime without output. It returns false if ctx is canceled first.
 func (c *command) drain(ctx context.Context) bool {
-	c.streams.last.Store(time.Now().UnixNano())
+	c.streams.last.Store(new(time.Now()))
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -21,6 +21,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/drover-io/drover/internal/host/wallclock"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
@@ -81,6 +82,7 @@ type Driver struct {
 	runcs    runcCache
 
 	checks    imageChecks
+	clock     wallclock.Watch           // images expire only by time that has really passed
 	evictedAt atomic.Pointer[time.Time] // when a kept image was last removed for lack of space
 
 	appArmor *appArmor

@@ -40,7 +40,7 @@ const (
 // markUsed records that an image is in use. Errors are only logged, because an unmarked image ages from its download.
 func (d *Driver) markUsed(ctx context.Context, s *session, img c8dimages.Image) {
 	now := time.Now()
-	if now.Sub(usedAt(img)) < markUsedInterval && img.Labels[labelUsed] != "" {
+	if now.Sub(usedAt(img)).Abs() < markUsedInterval && img.Labels[labelUsed] != "" {
 		return
 	}
 	mark := c8dimages.Image{Name: img.Name, Labels: map[string]string{labelUsed: now.UTC().Format(time.RFC3339)}}
@@ -123,6 +123,7 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 	}
 
 	gc := d.cfg.Images
+	steady, _ := d.clock.Observe(now)
 	var errs []error
 	for _, img := range idle {
 		if containsImage(needed(), img.Name) {
@@ -143,7 +144,10 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 		}
 
 		unused := now.Sub(usedAt(img))
-		unwanted := full || gc.expired(unused)
+		if unused < -tidyTimeout { // dated by a clock that was ahead
+			unused = steady
+		}
+		unwanted := full || gc.expired(min(unused, steady))
 		if unused < grace || !unwanted {
 			continue
 		}

@@ -59,6 +59,7 @@ func newGCFixture(t *testing.T, h *host, gc ImageGC) *gcFixture {
 			t.Fatal(err)
 		}
 	}
+	d.clock.Observe(time.Now())
 	return &gcFixture{t: t, d: d, s: s, ctx: ctx, now: time.Now().Add(1000 * time.Hour)}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/host/wallclock"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool"
@@ -37,13 +38,13 @@ func scheduleName(s state.SnapshotSchedule) string {
 // when the node began to run it. Any number of missed times results in one snapshot.
 func due(s state.SnapshotSchedule, last, since, now time.Time) (bool, error) {
 	if s.Cron == "" { // periods are aligned to the clock, so that delays do not add up
-		return s.Every > 0 && (last.IsZero() || !last.Truncate(s.Every).Equal(now.Truncate(s.Every))), nil
+		return s.Every > 0 && (last.IsZero() || last.Truncate(s.Every).Before(now.Truncate(s.Every))), nil
 	}
 	schedule, err := cron.Parse([]string{s.Cron}, "")
 	if err != nil {
 		return false, err
 	}
-	if last.IsZero() || last.After(now) { // the clock was set back
+	if last.IsZero() {
 		last = since
 	}
 	next := schedule.Next(last)
@@ -107,6 +108,7 @@ type scheduleState struct {
 	since   time.Time // when it was first seen
 	last    time.Time // its last snapshot, even if the pool has deleted that to free space
 	retryAt time.Time
+	clock   wallclock.Watch
 	err     error // result of the last attempt
 	loaded  bool  // last includes the snapshots on disk
 
@@ -197,15 +199,21 @@ func (m *Manager) advance(ctx context.Context, a *api.PoolAssignment, s state.Sn
 		if err != nil {
 			return err
 		}
-		if taken := history(s, v.Snapshots); len(taken) > 0 {
-			st.last = taken[len(taken)-1].Time
+		for _, taken := range history(s, v.Snapshots) {
+			if !taken.Time.After(time.Now()) {
+				st.last = taken.Time
+			}
 		}
 		st.loaded = true
 	}
-	now := time.Now().Round(0)
-	if st.since.After(now) {
-		st.since = now
+
+	now := time.Now()
+	_, stepped := st.clock.Observe(now)
+	now = now.Round(0)
+	if stepped { // an additional snapshot would displace an older one
+		st.last, st.since = now, now
 	}
+
 	take, err := due(s, st.last, st.since, now)
 	if err != nil {
 		return err

@@ -28,12 +28,12 @@ func TestDue(t *testing.T) {
 		{"the first is taken at once", hourly, "", "20m", "20m", true},
 		{"within the hour", hourly, "20m", "20m", "59m", false},
 		{"a delay does not shift the next", hourly, "1h5s", "0s", "2h", true},
-		{"the clock was set back", hourly, "100h", "0s", "2h", true},
+		{"a period does not repeat", hourly, "2h", "0s", "1h59m50s", false},
 		{"cron waits for its first time", nightly, "", "4h", "26h", false},
 		{"cron at its time", nightly, "", "4h", "27h", true},
 		{"cron once per time", nightly, "3h", "0s", "3h1s", false},
 		{"cron catches up after a restart", nightly, "3h", "100h", "100h", true},
-		{"cron after the clock was set back", nightly, "999h", "1h", "3h", true},
+		{"a time does not repeat", nightly, "27h", "1h", "26h59m50s", false},
 		{"cron in the past", state.SnapshotSchedule{Cron: "0 3 * * * 2020"}, "", "0s", "30h", false},
 	} {
 		if got, err := due(c.schedule, at(c.last), at(c.since), at(c.now)); got != c.want || err != nil {

@@ -1,0 +1,2 @@
+// Package wallclock detects steps of the machine's clock, for work that has neither cluster time nor the accepted date.
+package wallclock
