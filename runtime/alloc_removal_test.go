@@ -31,6 +31,28 @@ func TestCollectionKeepsRunningAndStickyAllocations(t *testing.T) {
 	})
 }
 
+func TestCollectionKeepsTheNewestPeriodicRun(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.configure = func(c *runtime.Config) { c.MaxEnded = 1 }
+		h.reopen()
+		for i, id := range []string{"night-1", "night-2", "other-1", "other-2"} {
+			as := batch(task("a", conf{"run_for": "1s"}))
+			as.Alloc.ID, as.Job.CreateIndex = id, uint64(i)
+			if i < 2 {
+				as.Job.ID, as.Job.ParentID = state.PeriodicID("backup", int64(i)), "backup"
+				as.Alloc.JobID = as.Job.ID
+			}
+			h.run(as)
+			h.sleep(2 * time.Second)
+			h.reports()
+		}
+
+		if got := h.runner.Found(); !slices.Equal(got, []string{"night-2", "other-2"}) {
+			t.Errorf("found %v", got)
+		}
+	})
+}
+
 func TestRemovalStaysInsideOneAllocation(t *testing.T) {
 	for _, id := range []string{"", ".", allocID + "/a"} {
 		withHarness(t, func(t *testing.T, h *harness) {

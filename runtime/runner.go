@@ -312,29 +312,6 @@ func (r *Runner) dispatch(ctx context.Context, wg *sync.WaitGroup) {
 	}
 }
 
-// collectFinished removes the oldest finished allocations in excess of MaxEnded. It considers only those whose final
-// report the leader has acknowledged.
-func (r *Runner) collectFinished() {
-	if len(r.allocs) <= r.cfg.MaxEnded {
-		return
-	}
-	var ended []*alloc
-	for _, a := range r.allocs {
-		if rec := a.record(); rec != nil && rec.Ended && !r.outbox.isDirty(a) && !a.hasStickyDisk(rec) {
-			ended = append(ended, a)
-		}
-	}
-	if len(ended) <= r.cfg.MaxEnded {
-		return
-	}
-	slices.SortFunc(ended, func(x, y *alloc) int {
-		return int(min(max(x.record().EndedAt-y.record().EndedAt, -1), 1))
-	})
-	for _, a := range ended[:len(ended)-r.cfg.MaxEnded] {
-		a.setDesired(desiredRemove)
-	}
-}
-
 // RestartAlloc restarts one task of a running allocation, or all tasks if task is "". The restart does not count
 // against the restart policy. It returns when the new runs have started or failed to start, or ctx is canceled.
 func (r *Runner) RestartAlloc(ctx context.Context, allocID, task string) error {
