@@ -89,6 +89,8 @@ type Server struct {
 	Snapshots       Snapshots
 	Webhook         string // URL that receives health alerts; "" disables them
 	OIDCIssuer      string // the iss claim of workload identities; "" omits it and disables discovery
+
+	RemoveDownAfter time.Duration // how long a worker may be down before it is removed; 0 means forever
 }
 
 // Snapshots is the snapshots block, which configures scheduled snapshots.

@@ -73,6 +73,9 @@ func ignoredKeys() map[string][]string {
 			"acl.token_ttl", "acl.policy_ttl", "acl.role_ttl", "acl.replication_token", "acl.token_min_expiration_ttl",
 			"acl.token_max_expiration_ttl",
 		},
+		"a node that is down stays until it is removed; see server.remove_down_after": {
+			"server.node_gc_threshold",
+		},
 		"this setting is specific to Nomad's internals": {
 			"limits.https_handshake_timeout", "limits.rpc_handshake_timeout",
 			"autopilot", "rpc", "server.raft_protocol", "server.raft_multiplier", "server.raft_boltdb",
@@ -83,7 +86,6 @@ func ignoredKeys() map[string][]string {
 			"server.max_heartbeats_per_second", "server.failover_heartbeat_ttl", "server.job_gc_interval",
 			"server.job_gc_threshold",
 			"server.eval_gc_threshold", "server.batch_eval_gc_threshold", "server.deployment_gc_threshold",
-			"server.node_gc_threshold",
 			"server.csi_volume_claim_gc_threshold", "server.csi_plugin_gc_threshold", "server.acl_token_gc_threshold",
 			"server.root_key_gc_interval", "server.root_key_gc_threshold", "server.root_key_rotation_threshold",
 			"server.rejoin_after_leave",

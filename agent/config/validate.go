@@ -308,6 +308,9 @@ func (v *validator) server() {
 	v.atLeast("server.retry_interval", s.RetryInterval, time.Second)
 	v.atLeast("server.raft_timeout", s.RaftTimeout, 50*time.Millisecond)
 	v.atLeast("server.lost_after", s.LostAfter, time.Second)
+	if s.RemoveDownAfter != 0 {
+		v.atLeast("server.remove_down_after", s.RemoveDownAfter, time.Minute)
+	}
 	v.atLeast("server.eviction_hold", s.EvictionHold, time.Second)
 	v.oneOf("server.default_scheduler_config.scheduler_algorithm", s.Algorithm, "", "binpack", "spread")
 	v.joinAddrs("server.retry_join", s.RetryJoin, v.c.Ports.Serf)

@@ -30,6 +30,7 @@ func (t *term) manageServers(ctx context.Context) error {
 		t.observe(ctx, "remove a server that is no longer a member", t.removeNonMembers(ctx))
 		t.observe(ctx, "promote a server", t.promoteServers(ctx))
 		t.observe(ctx, "remove a dead server", t.removeDead(ctx, deadSince))
+		t.observe(ctx, "remove a worker that is down", t.removeDownWorkers(ctx))
 
 		if err := t.raiseLevel(ctx); err != nil {
 			return err
