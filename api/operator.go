@@ -151,7 +151,7 @@ func operatorRoutes() []Route {
 			Name: "system.gc", Method: put, Path: "/v1/system/gc",
 			Capability: CapOperatorWrite, Where: AtLeader, Retry: true, Concurrency: 1,
 			Response: reflect.TypeFor[GarbageView](),
-			Doc:      "garbage-collect finished jobs, allocations and dead nodes",
+			Doc:      "garbage-collect finished jobs, allocations and removed nodes",
 		},
 		{
 			Name: "operator.state", Method: get, Path: "/v1/operator/state",
@@ -208,7 +208,7 @@ func (c *Client) SetSchedulerConfig(
 	return writeInto[SchedulerConfigWritten](ctx, c, "operator.scheduler.set", "", w, q, req)
 }
 
-// CollectGarbage removes finished jobs, allocations and dead nodes, however recent.
+// CollectGarbage removes finished jobs, allocations and removed nodes, however recent.
 func (c *Client) CollectGarbage(ctx context.Context) (*GarbageView, error) {
 	return callInto[GarbageView](ctx, c, apiCall{route: "system.gc"})
 }

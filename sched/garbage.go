@@ -11,7 +11,7 @@ import (
 // Retention periods, in cluster time, and limits of garbage collection.
 const (
 	garbageAllocAfter = 4 * time.Hour  // terminal allocations that were replaced or whose job is dead
-	garbageNodeAfter  = 24 * time.Hour // down nodes without allocations
+	garbageNodeAfter  = 24 * time.Hour // removed nodes, and system allocations on down nodes
 	garbagePerJob     = 100            // maximum number of terminal allocations per job
 	garbageBatch      = 2000           // rows per command; an ID takes about 40 bytes
 )
@@ -19,7 +19,11 @@ const (
 // Garbage returns at most one CollectGarbage command of limited size that removes rows that are no longer needed. The
 // last allocation of every desired slot is always kept: without it, a completed batch job would run again.
 func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	c := &collector{snap: snap, now: now, inherited: snap.InheritedAllocs()}
+	return collect(snap, now, false)
+}
+
+func collect(snap *state.Snapshot, now int64, forced bool) (cmds []state.Command, wake int64) {
+	c := &collector{snap: snap, now: now, forced: forced, inherited: snap.InheritedAllocs()}
 	used := map[state.JobKey]bool{}
 	for k := range snap.JobsOfAllocs() {
 		used[k] = true
@@ -50,9 +54,9 @@ func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64)
 // anyAge is added to the time by GarbageNow so that every retention period has expired.
 const anyAge = 100 * 365 * 24 * time.Hour
 
-// GarbageNow is like Garbage, but ignores retention periods.
+// GarbageNow is like Garbage, but ignores retention periods, and also removes stopped jobs and failed batch jobs.
 func GarbageNow(snap *state.Snapshot, now int64) []state.Command {
-	cmds, _ := Garbage(snap, now+int64(anyAge))
+	cmds, _ := collect(snap, now+int64(anyAge), true)
 	for i, cmd := range cmds {
 		if c, ok := cmd.(state.CollectGarbage); ok {
 			c.Time = now
@@ -74,6 +78,10 @@ type collector struct {
 
 	inherited map[string]bool // see Snapshot.InheritedAllocs
 	expired   []state.JobKey  // dead jobs whose retention period has expired
+
+	forced      bool                      // a user has requested the collection
+	outcomeRuns map[*state.Job]*state.Job // cache of outcomeRun, by parent
+	failures    map[*state.Job]bool       // cache of keptFailures
 }
 
 func (c *collector) full() bool {
@@ -112,8 +120,9 @@ func (c *collector) collectJob(j *state.Job) {
 		return
 	}
 	hasData := len(data) > 0 && !state.RunsToEnd(j.Type)
-	keeps := j.Stays() || j.KeptByStack() || hasData
-	if !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead && c.pastRetention(latest, j.Kept()) {
+	keeps := j.Stays() || j.KeptByStack() || hasData || !c.forced && awaitsStart(j)
+	finished := !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead
+	if finished && c.pastRetention(latest, j.Kept()) && !c.isOutcome(j) {
 		c.expired = append(c.expired, keyOf(j))
 		return
 	}
@@ -128,7 +137,7 @@ func (c *collector) collectJob(j *state.Job) {
 
 // collectExpiredJobs collects the expired jobs that no remaining job depends on.
 func (c *collector) collectExpiredJobs() {
-	jobs := c.snap.Dispensable(c.expired)
+	jobs := c.snap.Dispensable(c.withoutAwaited(c.expired))
 	// If not all fit into one command, dependents go first.
 	slices.SortStableFunc(jobs, func(a, b state.JobKey) int {
 		aDepends, bDepends := c.dependsOnOthers(a), c.dependsOnOthers(b)
@@ -236,9 +245,11 @@ func (c *collector) collectAlloc(a *state.Alloc) {
 	}
 }
 
-// collectNode collects a node that has been down for the retention period and has no allocations or volumes.
+// collectNode collects a removed node that has no allocations or volumes. Any other node may return, and its row holds
+// its eligibility and keeps it in an upgrade.
 func (c *collector) collectNode(n *state.Node) {
-	if n.Status != state.NodeStatusDown || c.full() || c.snap.HasVolume(n.ID) {
+	removed := n.Removed() || n.Status == state.NodeStatusDown && c.snap.WasRemoved(n.ID)
+	if !removed || c.full() || c.snap.HasVolume(n.ID) {
 		return
 	}
 	for range c.snap.AllocsByNode(n.ID) {

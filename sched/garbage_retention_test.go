@@ -56,8 +56,8 @@ func TestGarbageKeepsJobsThatMayRunAgain(t *testing.T) {
 	count := func(n int) st.Change { return func(c *st.Cluster) { c.Job.TaskGroups[0].Count = n } }
 
 	st.Check(t, st.Exited, collectedAfter(state.DefaultKeepFor+5*time.Hour), st.Cases[string]{
-		"job alloc": {"stopped": st.All(st.Stateless, stopped), "finished": st.All(onHostVolume, batch)},
-		"alloc":     {"scaled to zero": st.All(st.Stateless, count(0))},
+		"job alloc": {"stopped batch": st.All(st.Stateless, batch, stopped), "finished": st.All(onHostVolume, batch)},
+		"alloc":     {"scaled to zero": st.All(st.Stateless, count(0)), "stopped": st.All(st.Stateless, stopped)},
 		"": {
 			"has data":      st.All(onHostVolume, stopped),
 			"stopping":      st.All(st.Stateless, stopped, st.Stopping),
@@ -69,13 +69,15 @@ func TestGarbageKeepsJobsThatMayRunAgain(t *testing.T) {
 }
 
 func TestGarbageKeepsNodesThatHaveData(t *testing.T) {
-	st.Check(t, st.Down("c"), collectedAfter(24*time.Hour), st.Cases[string]{
+	st.Check(t, st.Removed("c"), collectedAfter(24*time.Hour), st.Cases[string]{
 		"node": {"unused": nil},
 		"": {
-			"recently down": st.Elapsed(-1),
-			"disconnected":  st.Disconnected("c"),
-			"replica":       st.SecondReplica,
-			"allocation":    func(c *st.Cluster) { c.Alloc.NodeID = "c" },
+			"down":             st.Down("c"),
+			"declared lost":    st.Lost("c"),
+			"recently removed": st.Elapsed(-1),
+			"disconnected":     st.Disconnected("c"),
+			"replica":          st.SecondReplica,
+			"allocation":       func(c *st.Cluster) { c.Alloc.NodeID = "c" },
 		},
 	})
 }

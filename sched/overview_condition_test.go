@@ -111,6 +111,7 @@ func TestJobConditionAfterAFailedUpdate(t *testing.T) {
 		w.converge()
 		w.is(want)
 
+		w.wait(48 * time.Hour)
 		o := Overview(w.snap(), healthyServers(), allNamespaces, w.now)
 		if !slices.ContainsFunc(slices.Concat(o.Problems, o.Warnings), func(p state.Problem) bool {
 			return p.JobCondition.Failed != nil && *p.JobCondition.Failed == 1

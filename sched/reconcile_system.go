@@ -19,13 +19,14 @@ type systemSlots struct {
 	full       []slot         // empty slots on full nodes; they do not block the rollout
 	slotless   []*state.Alloc // allocations that stay on nodes without a slot
 	unplacedOn map[int]bool   // positions of the nodes that explanations cover
+	past       bool           // see isPastRun
 }
 
 // initSystemSlots gives a group one slot on each node that matches the version in effect.
 func (g *groupDiff) initSystemSlots(d *jobDiff) {
-	g.system = &systemSlots{slots: map[string]int{}, positions: map[int]int{}}
+	g.system = &systemSlots{slots: map[string]int{}, positions: map[int]int{}, past: d.isPastRun()}
 	g.slots = nil
-	if g.spec.group.Count == 0 {
+	if g.spec.group.Count == 0 || g.system.past {
 		return
 	}
 	to, other := g.spec, g.stable
@@ -148,6 +149,7 @@ func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 	n := d.snap.Node(a.NodeID)
 	switch {
+	case g.system.past:
 	case g.spec.group.Count == 0:
 		return countWasLowered(a.TaskGroup)
 	case n == nil:

@@ -28,7 +28,7 @@ func operatorHandlers() handlers {
 // garbageRounds limits the rounds of one garbage collection. Each round removes up to 2,000 rows.
 const garbageRounds = 500
 
-// collectGarbage removes finished jobs, allocations and dead nodes regardless of their age.
+// collectGarbage removes finished jobs, allocations and removed nodes regardless of their age.
 func collectGarbage(c *call) (*api.GarbageView, error) {
 	out := &api.GarbageView{}
 	for range garbageRounds {

@@ -67,21 +67,10 @@ func (d *deriver) parent(j *state.Job) state.JobCondition {
 		c.Code, c.Summary = state.JobIsStopped, "schedule disabled"
 	}
 
-	var lastActive, lastFinished *state.Job
-	active := 0
-	for run := range d.snap.RunsOf(j.Namespace, j.ID) {
-		switch {
-		case run.Stop:
-		case d.snap.JobStatus(run) == state.JobStatusDead:
-			lastFinished = newer(lastFinished, run)
-		default:
-			lastActive = newer(lastActive, run)
-			active++
-		}
-	}
-	c.Summary = join(c.Summary, counted(active, "active run", "active runs"))
+	runs := RunsOf(d.snap, j)
+	c.Summary = join(c.Summary, counted(runs.Active, "active run", "active runs"))
 
-	for _, run := range []*state.Job{lastFinished, lastActive} {
+	for _, run := range []*state.Job{runs.LastFinished, runs.LastActive} {
 		if run == nil {
 			continue
 		}
@@ -92,12 +81,4 @@ func (d *deriver) parent(j *state.Job) state.JobCondition {
 		}
 	}
 	return c
-}
-
-// newer returns the job that was created later. a may be nil.
-func newer(a, b *state.Job) *state.Job {
-	if a != nil && a.CreateIndex > b.CreateIndex {
-		return a
-	}
-	return b
 }

@@ -118,11 +118,6 @@ func (o *overview) nodesOf(allocs []*state.Alloc) (ids []string) {
 	return ids
 }
 
-// isLatestRun reports false for a child job that a newer run of its parent has superseded.
-func (o *overview) isLatestRun(j *state.Job) bool {
-	return j.ParentID == "" || j.CreateIndex >= o.newestRun[state.JobKey{Namespace: j.Namespace, ID: j.ParentID}]
-}
-
 // allReady reports whether a job has exactly its desired allocations and all are ready, and returns their number. It
 // reads only counters, so it may return a false negative.
 func (o *overview) allReady(j *state.Job) (wanted int, ok bool) {

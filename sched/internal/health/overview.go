@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/health/sitestatus"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
@@ -33,10 +34,9 @@ type overview struct {
 	visible   func(namespace string) bool
 	out       *state.Overview
 
-	newestRun         map[state.JobKey]uint64 // newest run by parent job; older runs are not reported
-	unreachable       map[state.JobKey]bool   // jobs with allocations that are unreachable or on unready nodes
-	lost              map[string]bool         // nodes that are not ready
-	reported          map[state.Subject]bool  // services that were inspected
+	unreachable       map[state.JobKey]bool  // jobs with allocations that are unreachable or on unready nodes
+	lost              map[string]bool        // nodes that are not ready
+	reported          map[state.Subject]bool // services that were inspected
 	sharedMiddlewares func() state.Lent
 	routes            func() []state.IngressRoute
 
@@ -50,13 +50,14 @@ type overview struct {
 
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
 
-	earlyRuns int // warnings of checkEarlyRuns
+	runs      map[*state.Job]jobcondition.Runs // cache of runsOf
+	earlyRuns int                              // warnings of checkEarlyRuns
 }
 
 func newOverview(in Input) *overview {
 	snap := in.Snap
 	o := &overview{
-		classifier: newClassifier(snap, in.Now), scheduler: in.Scheduler, newestRun: map[state.JobKey]uint64{},
+		classifier: newClassifier(snap, in.Now), scheduler: in.Scheduler, runs: map[*state.Job]jobcondition.Runs{},
 		unreachable: map[state.JobKey]bool{}, lost: map[string]bool{},
 		reported: map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
 		affected: map[state.Subject][]*state.Alloc{}, sleeping: map[int]string{},
@@ -263,7 +264,6 @@ func (o *overview) reportLostNode(n *state.Node) {
 
 // checkJobs counts the jobs and their allocations, and reports unhealthy jobs.
 func (o *overview) checkJobs() {
-	o.findNewestRuns()
 	namespaces := map[string]bool{}
 	for j := range o.snap.Jobs() {
 		if _, known := namespaces[j.Namespace]; !known {
@@ -271,6 +271,7 @@ func (o *overview) checkJobs() {
 		}
 		if namespaces[j.Namespace] {
 			o.checkEarlyRuns(j)
+			o.checkMissedRun(j)
 		}
 		if !namespaces[j.Namespace] || j.StartsRuns() {
 			continue
@@ -371,16 +372,6 @@ func nodesFit(n int) string {
 		return "it would then fit on 1 node"
 	}
 	return fmt.Sprintf("it would then fit on %d nodes", n)
-}
-
-// findNewestRuns records the newest run of each parent job. Problems of older runs are not reported.
-func (o *overview) findNewestRuns() {
-	for j := range o.snap.Jobs() {
-		if j.ParentID != "" {
-			parent := state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
-			o.newestRun[parent] = max(o.newestRun[parent], j.CreateIndex)
-		}
-	}
 }
 
 // checkPoolVolumes reports the problems of pool volumes and storage pools.

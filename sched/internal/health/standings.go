@@ -1,21 +1,10 @@
 package health
 
-import (
-	"sync"
-
-	"github.com/drover-io/drover/state"
-)
+import "github.com/drover-io/drover/state"
 
 // Standings returns a function that computes the summary status of a job.
 func (in Input) Standings() func(j *state.Job) state.Standing {
-	o := newOverview(in)
-	runs := sync.OnceFunc(o.findNewestRuns) // needed only for child jobs
-	return func(j *state.Job) state.Standing {
-		if j.ParentID != "" {
-			runs()
-		}
-		return o.jobStatus(j)
-	}
+	return newOverview(in).jobStatus
 }
 
 func (o *overview) jobStatus(j *state.Job) state.Standing {

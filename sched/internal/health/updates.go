@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/jobcondition"
@@ -11,12 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// rollbackNotice is how long an automatic rollback is a warning. The job's condition shows it for longer.
-	rollbackNotice = 24 * time.Hour
-	// maxUpdateWarnings limits the warnings about slow updates, and those about rollbacks.
-	maxUpdateWarnings = 20
-)
+// maxUpdateWarnings limits the warnings about slow updates, and those about rollbacks.
+const maxUpdateWarnings = 20
 
 // mayBeSlow reports whether a slow start can explain why a replacement is not ready. A task that is still loading
 // fails its checks, so that alone is no problem before healthy_deadline.
@@ -62,9 +57,9 @@ func (o *overview) warnOfSlowUpdate(j *state.Job, slow []*state.Alloc) {
 	o.warn(p)
 }
 
-// warnOfRollback reports a job whose previous version has recently failed and was rolled back.
+// warnOfRollback reports a job whose previous version has failed and was rolled back.
 func (o *overview) warnOfRollback(j *state.Job) {
-	if !j.AutoReverted() || !o.within(j.SubmitTime, rollbackNotice) || o.rollbacks == maxUpdateWarnings {
+	if !j.AutoReverted() || o.rollbacks == maxUpdateWarnings {
 		return
 	}
 	o.rollbacks++

@@ -29,6 +29,10 @@ command does not cancel the stop. A stopped periodic or parameterized job starts
 no new runs, but its active runs continue. "drover job delete" is an alias for
 "drover job stop --purge".
 
+"drover job start" starts a stopped job again. A service, system, periodic or
+parameterized job is kept until it is purged, or until "drover system gc" deletes
+it. Other batch jobs are deleted after their keep_for, 4 hours by default.
+
 An allocation on an unreachable node may still be running. The command lists such
 nodes and does not wait for them. The allocation keeps its volume claims, even
 after --purge, until its node confirms the stop or you run "drover node lost".`,
@@ -55,6 +59,9 @@ after --purge, until its node confirms the stop or you run "drover node lost".`,
 				return err
 			}
 			fmt.Fprintf(a.Out, "Stopping job %q.\n", job.ID)
+			if !purge {
+				fmt.Fprintln(a.Out, describeRetention(&job))
+			}
 			if readErr == nil { // a token may stop a job that it cannot read
 				for _, line := range remainingCopies(ctx, a, stored.Job) {
 					fmt.Fprintln(a.Out, line)
@@ -87,6 +94,14 @@ after --purge, until its node confirms the stop or you run "drover node lost".`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "accepted for compatibility; the full job name is still required")
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "maximum time to wait for the allocations to stop")
 	return cmd
+}
+
+// describeRetention says how long a stopped job is kept.
+func describeRetention(job *api.JobListItem) string {
+	if state.RunsToEnd(job.Type) && !startsRuns(job) {
+		return "A stopped batch job is deleted after its keep_for (default: 4h), or by `drover system gc`."
+	}
+	return "The job is kept until it is purged, or until `drover system gc` deletes it."
 }
 
 // waitForStop waits until all allocations of the job on reachable nodes have stopped.

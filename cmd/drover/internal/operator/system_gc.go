@@ -16,10 +16,13 @@ func newSystemGC(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Jobs"}
 	cmd := &cobra.Command{
 		Use:   "gc",
-		Short: "Garbage-collect finished jobs, allocations and dead nodes",
-		Long: `Garbage-collect finished jobs, allocations and dead nodes immediately, instead of
-several hours after they stop. Allocations that may run again are kept, as is the
-latest result of each allocation that a job still needs.`,
+		Short: "Delete stopped and finished jobs, and finished allocations",
+		Long: `Garbage-collect finished jobs, allocations and removed nodes immediately. This
+also deletes stopped jobs and failed batch jobs, which are otherwise kept.
+
+Allocations that may run again are kept, as are the results that a job still
+needs and the newest finished run of each periodic job. A node that is down stays
+until "drover node remove" removes it.`,
 		Example: "  drover system gc",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {

@@ -1,0 +1,119 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/state"
+)
+
+// maxKeptFailures limits the failed batch jobs of a namespace that outlast their retention period. A pipeline may give
+// each of its jobs a new name.
+const maxKeptFailures = 100
+
+// awaitsStart reports whether a job is stopped, and is kept so that a user can start it again.
+func awaitsStart(j *state.Job) bool {
+	return j.Stop && !j.Purge && (!state.RunsToEnd(j.Type) || j.StartsRuns())
+}
+
+// withoutAwaited omits the jobs that a stopped job depends on. Snapshot.Dispensable does not if they are stopped too.
+func (c *collector) withoutAwaited(jobs []state.JobKey) []state.JobKey {
+	if c.forced || len(jobs) == 0 {
+		return jobs
+	}
+
+	awaited := map[state.JobKey]bool{}
+	var visit func(*state.Job)
+	visit = func(j *state.Job) {
+		for i := range j.TaskGroups {
+			for _, d := range j.Dependencies(&j.TaskGroups[i]) {
+				if on := c.snap.Job(j.Namespace, d.On(j)); on != nil && !awaited[keyOf(on)] {
+					awaited[keyOf(on)] = true
+					visit(on)
+				}
+			}
+		}
+	}
+	for j := range c.snap.Jobs() {
+		if awaitsStart(j) {
+			visit(j)
+		}
+	}
+
+	return slices.DeleteFunc(jobs, func(k state.JobKey) bool { return awaited[k] })
+}
+
+// isOutcome reports whether a finished job is a result that nothing has superseded.
+func (c *collector) isOutcome(j *state.Job) bool {
+	if !jobcondition.IsRun(j) {
+		return !c.forced && c.isUnresolvedFailure(j) && c.keptFailures()[j]
+	}
+
+	parent := c.snap.Job(j.Namespace, j.ParentID)
+	if parent == nil || !parent.StartsRuns() {
+		return false
+	}
+
+	if c.outcomeRuns == nil {
+		c.outcomeRuns = map[*state.Job]*state.Job{}
+	}
+	if _, known := c.outcomeRuns[parent]; !known {
+		c.outcomeRuns[parent] = c.outcomeRun(parent)
+	}
+	return c.outcomeRuns[parent] == j
+}
+
+// outcomeRun returns the run that a job keeps regardless of its age, or nil.
+func (c *collector) outcomeRun(parent *state.Job) *state.Job {
+	runs := jobcondition.RunsOf(c.snap, parent)
+	switch last := runs.LastFinished; {
+	case last == nil, parent.Periodic != nil:
+	case runs.Finished > 1: // an earlier failure would become the outcome again
+	case last.DispatchIdempotencyToken != "": // the token could never start another run
+		return nil
+	case !c.hasFailed(last):
+		return nil
+	}
+	return runs.LastFinished
+}
+
+func (c *collector) hasFailed(j *state.Job) bool {
+	return jobcondition.Of(c.snap, j).Code == state.JobHasFailed
+}
+
+// isUnresolvedFailure reports whether a batch job has failed, and no user has said when to delete it.
+func (c *collector) isUnresolvedFailure(j *state.Job) bool {
+	return j.Type == state.JobTypeBatch && j.KeepFor == 0 && !j.StartsRuns() && !jobcondition.IsRun(j) && c.hasFailed(j)
+}
+
+// keptFailures returns the newest unresolved failures of each namespace.
+func (c *collector) keptFailures() map[*state.Job]bool {
+	if c.failures != nil {
+		return c.failures
+	}
+
+	byNamespace := map[string][]*state.Job{}
+	for j := range c.snap.Jobs() {
+		if c.isUnresolvedFailure(j) {
+			byNamespace[j.Namespace] = append(byNamespace[j.Namespace], j)
+		}
+	}
+
+	c.failures = map[*state.Job]bool{}
+	for _, jobs := range byNamespace {
+		slices.SortStableFunc(jobs, func(a, b *state.Job) int { return cmp.Compare(b.SubmitTime, a.SubmitTime) })
+		for _, j := range jobs[:min(len(jobs), maxKeptFailures)] {
+			c.failures[j] = true
+		}
+	}
+	return c.failures
+}
+
+// isPastRun reports whether a job is a finished run that is stored only as an outcome. A sysbatch run would otherwise
+// start on each node that joins or returns, long after its scheduled time.
+func (d *jobDiff) isPastRun() bool {
+	j := d.job
+	finished := jobcondition.IsRun(j) && j.Blocked == nil && d.snap.JobStatus(j) == state.JobStatusDead
+	return finished && d.now >= jobcondition.FinishedAt(d.snap, j)+int64(j.Kept())
+}

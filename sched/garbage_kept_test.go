@@ -1,0 +1,183 @@
+package sched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// keptWorld has one node, and at first only the batch job web, which is not retried.
+type keptWorld struct{ healthWorld }
+
+func once(j *state.Job) {
+	j.Type, j.TaskGroups[0].ReschedulePolicy = state.JobTypeBatch, state.ReschedulePolicy{
+		Delay: 5 * time.Second, DelayFunction: state.DelayConstant,
+	}
+}
+
+func nightly(j *state.Job) { j.Periodic = &state.Periodic{Spec: "0 1 * * *", Enabled: true} }
+
+func newKeptWorld(t *testing.T, change ...func(*state.Job)) keptWorld {
+	w := keptWorld{healthWorld{newWorld(t, Options{}), t}}
+	w.node("a")
+	w.register(job("web", append(change, once)...))
+	return w
+}
+
+// nextNight launches the run of the next day, and returns its ID.
+func (w keptWorld) nextNight() string {
+	w.now += int64(24 * time.Hour)
+	(&story{w: w.world}).launch()
+	w.converge()
+	return state.PeriodicID("web", w.snap().Job("default", "web").Runs.Until)
+}
+
+func (w keptWorld) reportJob(id, status string) {
+	w.converge()
+	for a := range w.snap().AllocsByJob("default", id) {
+		w.report(a, status)
+	}
+	w.converge()
+}
+
+func (w keptWorld) stopJob(id string, purge bool) {
+	w.must(state.StopJob{Namespace: "default", JobID: id, Purge: purge, Time: w.now})
+	w.converge()
+	w.syncNodes()
+}
+
+// keeps collects what would be garbage in a month, and checks the remaining jobs.
+func (w keptWorld) keeps(forced bool, want ...string) {
+	w.t.Helper()
+	for range 3 {
+		cmds, _ := collect(w.snap(), w.now+int64(720*time.Hour), forced)
+		for _, cmd := range cmds {
+			rows := cmd.(state.CollectGarbage)
+			rows.Time, rows.Any = w.now, true
+			w.must(rows)
+		}
+	}
+
+	var got []string
+	for j := range w.snap().Jobs() {
+		got = append(got, j.ID)
+	}
+	if !slices.Equal(got, want) {
+		w.t.Errorf("the jobs %v are kept, want %v", got, want)
+	}
+}
+
+// reports checks the subjects of the cluster's problems.
+func (w keptWorld) reports(want ...string) {
+	w.t.Helper()
+	o := Overview(w.snap(), healthyServers(), allNamespaces, w.now)
+	if !slices.EqualFunc(o.Problems, want, func(p state.Problem, id string) bool { return p.Subject.ID == id }) {
+		w.t.Errorf("the problems are %q, want those of %v", strings.Join(problems(o), "; "), want)
+	}
+}
+
+func TestPeriodicJobFailsUntilARunSucceeds(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	failed := w.nextNight()
+	w.reportJob(failed, state.ClientFailed)
+	w.keeps(true, "web", failed)
+	w.is("run_failing error: scheduled; last run failed")
+	w.reports(failed)
+
+	stopped := w.nextNight()
+	w.reports(failed)
+	w.stopJob(stopped, false)
+	w.reports(failed)
+	w.keeps(false, "web", failed)
+
+	complete := w.nextNight()
+	w.reportJob(complete, state.ClientComplete)
+	w.reports()
+	w.keeps(true, "web", complete)
+}
+
+func TestStoppedPeriodicJobKeepsItsOutcome(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	failed := w.nextNight()
+	w.reportJob(failed, state.ClientFailed)
+	w.stopJob("web", false)
+	w.keeps(false, "web", failed)
+	w.reports()
+
+	w.register(job("web", nightly, once))
+	w.reports(failed)
+
+	w.stopJob("web", true)
+	w.register(job("web", nightly, once))
+	w.reports()
+	w.keeps(false, "web")
+
+	w.stopJob("web", false)
+	w.keeps(true)
+}
+
+func TestParameterizedJobKeepsOnlyAFailure(t *testing.T) {
+	w := newKeptWorld(t, func(j *state.Job) {
+		j.ParameterizedJob = &state.ParameterizedJob{Payload: state.PayloadOptional}
+	})
+	dispatch := func(name, token, status string) string {
+		id := state.DispatchID("web", "", 1, name)
+		w.must(state.DispatchJob{Namespace: "default", JobID: "web", RunID: id, IdempotencyToken: token, Time: w.now})
+		w.reportJob(id, status)
+		return id
+	}
+
+	failed := dispatch("a", "", state.ClientFailed)
+	w.keeps(false, "web", failed)
+	w.reports(failed)
+
+	dispatch("b", "", state.ClientComplete)
+	w.keeps(false, "web")
+	dispatch("c", "token", state.ClientFailed)
+	w.keeps(false, "web")
+}
+
+func TestNewestFailedBatchJobsAreKept(t *testing.T) {
+	w := newKeptWorld(t, func(j *state.Job) { j.KeepFor = time.Hour })
+	w.reportJob("web", state.ClientFailed)
+	w.keeps(false)
+
+	var ids []string
+	for i := range maxKeptFailures + 1 {
+		w.now++
+		ids = append(ids, fmt.Sprintf("build-%03d", i))
+		w.register(job(ids[i], once))
+		w.reportJob(ids[i], state.ClientFailed)
+	}
+	w.keeps(false, ids[1:]...)
+
+	w.stopJob(ids[1], false)
+	w.keeps(false, ids[2:]...)
+	w.keeps(true)
+}
+
+func TestMissedRunIsAProblem(t *testing.T) {
+	w := newKeptWorld(t, nightly, func(j *state.Job) { j.Periodic.ProhibitOverlap = true })
+	w.now += int64(24 * time.Hour)
+	w.reports()
+	w.now += int64(time.Minute)
+	w.reports("web")
+
+	slow := w.nextNight()
+	w.reportJob(slow, state.ClientRunning)
+	w.reports()
+	w.nextNight()
+	w.reports("web")
+	w.reportJob(slow, state.ClientComplete)
+	w.reports()
+
+	w.reportJob(w.nextNight(), state.ClientRunning)
+	w.nextNight()
+	w.reports() // the previous run took as long
+	w.nextNight()
+	w.reports("web")
+}

@@ -1,0 +1,91 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/state"
+)
+
+// launchGrace is how late a periodic run may be.
+const launchGrace = time.Minute
+
+func (o *overview) runsOf(parent *state.Job) jobcondition.Runs {
+	if _, known := o.runs[parent]; !known {
+		o.runs[parent] = jobcondition.RunsOf(o.snap, parent)
+	}
+	return o.runs[parent]
+}
+
+// isLatestRun reports false for a run whose failure is resolved or superseded. A finished run counts until a later one
+// has finished, or its parent is stopped.
+func (o *overview) isLatestRun(j *state.Job) bool {
+	if !jobcondition.IsRun(j) {
+		return true
+	}
+	parent := o.snap.Job(j.Namespace, j.ParentID)
+	if parent == nil {
+		return o.snap.JobStatus(j) != state.JobStatusDead
+	}
+
+	runs := o.runsOf(parent)
+	if last := runs.LastFinished; last != nil && j.CreateIndex <= last.CreateIndex {
+		return j.ID == last.ID && !parent.Stop
+	}
+	return runs.LastActive != nil && j.ID == runs.LastActive.ID
+}
+
+// checkMissedRun reports a periodic job whose run should have started, but has not.
+func (o *overview) checkMissedRun(j *state.Job) {
+	if j.Periodic == nil || o.snap.Passive() || o.out.Cluster.Leader == "" { // those two are reported themselves
+		return
+	}
+	due := o.snap.NextSlot(j, o.out.Now)
+	if due.IsZero() {
+		return
+	}
+
+	p := state.Problem{Kind: state.ProblemFailing, Subject: subjectOf(j), What: "a scheduled run has not started"}
+	grace, reason := launchGrace, "the leader has not launched it"
+	if j.Periodic.Overlap == state.OverlapReplace {
+		grace = batchStartGrace // the previous run has to stop first
+	}
+	if run, skipped := o.blockingRun(j); run != nil {
+		due, reason = skipped, fmt.Sprintf("run %s has not finished", run.ID)
+		p.Cause = causeInGroup(run, run.TaskGroups[0].Name)
+		p.Suggestions = []state.Suggested{{Text: "If that run is stuck, stop it", Command: jobCommand("stop", run)}}
+	}
+	if time.Unix(0, o.out.Now).Sub(due) < grace {
+		return
+	}
+
+	p.Why = fmt.Sprintf("It was due at %s UTC, but %s.", due.UTC().Format(time.DateTime), reason)
+	p.Suggestions = append(p.Suggestions, state.Suggested{Text: "List the runs", Command: jobCommand("status", j)})
+	o.add(p)
+}
+
+// blockingRun returns the active run that makes a job skip its schedule, and the first skipped time. It returns nil
+// until the run has taken twice as long as the previous one, because some jobs are meant to run back to back.
+func (o *overview) blockingRun(j *state.Job) (*state.Job, time.Time) {
+	if !j.Runs.Skipped {
+		return nil, time.Time{}
+	}
+	runs := o.runsOf(j)
+	schedule, err := j.Periodic.Schedule()
+	if err != nil || runs.LastActive == nil {
+		return nil, time.Time{}
+	}
+
+	var usual time.Duration
+	if last := runs.LastFinished; last != nil {
+		usual = time.Duration(jobcondition.FinishedAt(o.snap, last) - last.SubmitTime)
+	}
+	if o.within(runs.LastActive.SubmitTime, 2*usual) {
+		return nil, time.Time{}
+	}
+
+	started := time.Unix(0, o.out.Now-(o.now-runs.LastActive.SubmitTime)) // even if the date has jumped since
+	schedule.CountFrom(started.Unix())
+	return runs.LastActive, schedule.Next(started)
+}
