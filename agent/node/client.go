@@ -123,6 +123,7 @@ type Client struct {
 	node *state.Node // latest fingerprint
 
 	metadata dynamicMetadata
+	outdated outdatedHelpers
 
 	floatingIPErr atomic.Value // a string; see floatingIPProblem
 
@@ -141,6 +142,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.openCpusets()
 	c.loadMetadata()
 	c.watchdog, c.noWatchdog = c.openWatchdog(ctx)
+	c.replaceContainerdEarly(ctx)
 	c.images = c.openImages()
 	c.prober = newProber(c)
 	c.volumes = openVolumes(filepath.Join(cfg.DataDir, "volumes"), cfg.Peers, c.log, c.dockerVolume)
@@ -231,6 +233,9 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.logForwarder.Run(ctx) })
 	g.Go(func() error { return c.disconnectLoop(ctx) })
 	g.Go(func() error { return c.historyLoop(ctx) })
+	if c.cfg.Simulated == nil {
+		g.Go(func() error { return c.daemonLoop(ctx) })
+	}
 	if c.pods != nil {
 		g.Go(func() error { return c.pods.Run(ctx) })
 		g.Go(func() error { return c.floatingIPLoop(ctx) })

@@ -67,6 +67,9 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	}
 	node.Attributes[nodeattr.Prepares] = "true"
 	node.Attributes[nodeattr.MaxKillTimeout] = clientCfg.MaxKillTimeout.String()
+	if ids := c.outdated.allocs(); ids != "" {
+		node.Attributes[nodeattr.OutdatedAllocs] = ids
+	}
 	c.describeShares(node)
 	c.describeDisk(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it

@@ -83,7 +83,7 @@ var allowedImports = map[string][]string{
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",
 		"runtime/artifacts", "checks", "api", "volumes", "volumes/pool", "network", "network/edge", "network/proxy",
 		"csi", "csi/manager",
-		"api/server", "usage", "runtime/watchdog", "volumes/sharemount",
+		"api/server", "usage", "runtime/watchdog", "volumes/sharemount", "runtime/containerd/companion",
 	},
 	"agent": {
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/logs/daemonlog"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
@@ -254,7 +255,8 @@ func (p *Process) launch() (pid int, err error) {
 		return 0, err
 	}
 	defer control.Close()
-	log, err := p.openLog()
+	p.rotateLog()
+	log, err := os.OpenFile(p.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return 0, err
 	}
@@ -283,13 +285,8 @@ func (p *Process) launch() (pid int, err error) {
 	return cmd.Process.Pid, nil
 }
 
-// openLog opens the edge's log, and truncates it if it is too large.
-func (p *Process) openLog() (*os.File, error) {
-	flags := os.O_CREATE | os.O_APPEND | os.O_WRONLY
-	if fi, err := os.Stat(p.logFile()); err == nil && fi.Size() > maxLogSize {
-		flags |= os.O_TRUNC
-	}
-	return os.OpenFile(p.logFile(), flags, 0o600)
+func (p *Process) rotateLog() {
+	_ = daemonlog.Rotate(p.logFile(), maxLogSize) // the agent reports a failing disk
 }
 
 // streamUpdates sends each new view to the edge and reads its responses, until ctx is canceled or the edge exits.
@@ -324,6 +321,7 @@ func (p *Process) streamUpdates(ctx context.Context, ctl *controlConn) error {
 				wantCounts = false
 			case <-t.C:
 				wantCounts = true
+				p.rotateLog()
 			}
 		}
 	})

@@ -80,6 +80,7 @@ func (c *connection) close() error {
 // session returns the connection to the daemon and the context for calls to it. The daemon can still become unavailable
 // between two calls.
 func (d *Driver) session(ctx context.Context) (*session, context.Context, error) {
+	_ = d.followBinary() // Maintain reports a failure, and most requests do not need the binary
 	s, err := d.conn.get(ctx)
 	// By default the client logs to stderr what it also returns as errors.
 	ctx = log.WithLogger(ctx, d.discardLog)

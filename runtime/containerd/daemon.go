@@ -238,31 +238,40 @@ func isResponding(ctx context.Context, address string) bool {
 	return errors.Join(err, cl.Close()) == nil
 }
 
-func (d *Daemon) start() error {
-	bin := filepath.Join(d.cfg.Dir, "bin")
+// shimLink returns the path of the link through which the daemon of a directory starts shims.
+func shimLink(dir string) string { return filepath.Join(dir, "bin", shimName) }
+
+func (d *Daemon) configFile() string { return filepath.Join(d.cfg.Dir, "containerd.toml") }
+
+// writeFiles creates what the daemon needs to start.
+func (d *Daemon) writeFiles() error {
+	bin := filepath.Dir(shimLink(d.cfg.Dir))
 	for _, dir := range []string{d.cfg.Dir, bin, filepath.Join(d.cfg.Dir, "root"), d.state, d.ExitsDir()} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
 	}
-	if err := replaceLink(d.cfg.Exe, filepath.Join(bin, shimName)); err != nil {
+	if err := replaceLink(d.cfg.Exe, shimLink(d.cfg.Dir)); err != nil {
 		return err
 	}
-	config := filepath.Join(d.cfg.Dir, "containerd.toml")
-	if err := writeFile(config, d.config()); err != nil {
+	return writeFile(d.configFile(), d.config())
+}
+
+func (d *Daemon) start() error {
+	if err := d.writeFiles(); err != nil {
 		return err
 	}
-	log, err := d.openLog()
+	log, err := os.OpenFile(d.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(d.cfg.Exe, "containerd", "--config", config, "--root", filepath.Join(d.cfg.Dir, "root"),
+	cmd := exec.Command(d.cfg.Exe, "containerd", "--config", d.configFile(), "--root", filepath.Join(d.cfg.Dir, "root"),
 		"--state", filepath.Join(d.state, "state"), "--address", d.Address(), "--log-level", "warn")
 	cmd.Dir = d.cfg.Dir
 	cmd.Stdout = log
 	cmd.Stderr = log
-	cmd.Env = d.environment(os.Environ(), bin)
+	cmd.Env = d.environment(os.Environ(), filepath.Dir(shimLink(d.cfg.Dir)))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return err
@@ -334,16 +343,6 @@ func (d *Daemon) config() string {
 		text += "\n[plugins.'io.containerd.metadata.v1.bolt']\nno_sync = true\n"
 	}
 	return text
-}
-
-// openLog opens the log for appending, after rotating it if it is too large.
-func (d *Daemon) openLog() (*os.File, error) {
-	if fi, err := os.Stat(d.LogFile()); err == nil && fi.Size() > maxDaemonLog {
-		if err := os.Rename(d.LogFile(), d.LogFile()+".1"); err != nil {
-			return nil, err
-		}
-	}
-	return os.OpenFile(d.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 }
 
 // Stop stops the daemon and leaves its containers running. It is for tests and the demo; a stopping agent does not call

@@ -66,6 +66,7 @@ type Driver struct {
 	discardLog *logrus.Entry
 
 	conn       connection
+	binary     selfBinary
 	tasks      keylock.Set // one operation at a time per container
 	creating   creations
 	fetches    singleflight.Group     // images being fetched
@@ -111,7 +112,8 @@ func Open(cfg Config) (*Driver, error) {
 		return nil, err
 	}
 	d.sweepCommands()
-	d.relinkRunc()
+	d.binary.file, _ = os.Open(cfg.SelfExe) // whatever needs a missing binary reports that
+	_ = d.followBinary()                    // Maintain reports a failure
 	d.background.Go(func() { d.sweepLoop(d.ctx) })
 	d.background.Go(func() { d.resumeOutputLoop(d.ctx) })
 	if cfg.Address == "" && cfg.SelfExe != "" && cfg.DataDir != "" {
@@ -158,6 +160,7 @@ func (d *Driver) OutputLag() time.Duration { return time.Second }
 func (d *Driver) Close() error {
 	d.cancel()
 	d.background.Wait()
+	_ = d.binary.file.Close() // it was only read, and may be nil
 	return d.conn.close()
 }
 

@@ -30,7 +30,8 @@ func (d *Driver) withholdSecrets(id string) oci.SpecOpts {
 		dir := d.secretsDir(id)
 		path := filepath.Join(dir, companion.SpecName)
 		full, err := json.Marshal(s)
-		err = errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(path, full, 0o600), d.linkRunc(dir))
+		err = errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(path, full, 0o600),
+			replaceLink(d.selfExe(), filepath.Join(dir, companion.RuncName)))
 		if d.cfg.RuncPath != "" {
 			err = errors.Join(err, os.Symlink(d.cfg.RuncPath, filepath.Join(dir, companion.RealRunc)))
 		}
@@ -46,23 +47,14 @@ func (d *Driver) withholdSecrets(id string) oci.SpecOpts {
 	}
 }
 
-// linkRunc links the runc wrapper to the Drover binary. It replaces the symlink atomically, because it may be in use.
-func (d *Driver) linkRunc(dir string) error {
-	link := filepath.Join(dir, companion.RuncName)
-	if err := errors.Join(os.RemoveAll(link+".new"), os.Symlink(d.cfg.SelfExe, link+".new")); err != nil {
-		return err
-	}
-	return os.Rename(link+".new", link)
-}
-
-// relinkRunc updates the wrapper symlinks of containers started by an earlier agent, whose binary may no longer exist.
-func (d *Driver) relinkRunc() {
+// relinkRunc points the runc wrappers of all containers to exe. Their earlier binary may no longer exist.
+func (d *Driver) relinkRunc(exe string) error {
 	dirs, _ := filepath.Glob(d.secretsDir("*")) // the pattern is well formed
+	var errs []error
 	for _, dir := range dirs {
-		if err := d.linkRunc(dir); err != nil {
-			d.log.Warn("a container still depends on the binary of an earlier agent", "error", err)
-		}
+		errs = append(errs, replaceLink(exe, filepath.Join(dir, companion.RuncName)))
 	}
+	return errors.Join(errs...)
 }
 
 // restoreWithheld replaces a stripped spec with the full one.

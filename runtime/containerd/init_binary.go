@@ -23,7 +23,7 @@ type initBinary struct {
 // initMount returns the mount of the Drover binary as the container's PID 1. The binary must be static, because the
 // image may have a different loader and libraries, or none.
 func (d *Driver) initMount(requested []specs.Mount) (specs.Mount, error) {
-	d.init.once.Do(func() { d.init.err = checkStatic(d.cfg.SelfExe) })
+	d.init.once.Do(func() { d.init.err = checkStatic(d.selfExe()) })
 	if d.init.err != nil {
 		return specs.Mount{}, fmt.Errorf("config.init: %w: %w", runtime.ErrNotRetryable, d.init.err)
 	}
@@ -31,7 +31,7 @@ func (d *Driver) initMount(requested []specs.Mount) (specs.Mount, error) {
 	if slices.ContainsFunc(requested, func(m specs.Mount) bool { return m.Destination == "/dev" }) {
 		at = companion.RootInitPath
 	}
-	return bind(d.cfg.SelfExe, at, "ro", "nosuid", "nodev"), nil
+	return bind(d.selfExe(), at, "ro", "nosuid", "nodev"), nil
 }
 
 func checkStatic(path string) error {

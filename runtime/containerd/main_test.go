@@ -261,7 +261,7 @@ func (h *host) driver(t *testing.T, node string, change ...func(*Config)) *Drive
 	}
 	d.retry = retryPolicy{attempts: 4, initial: 10 * time.Millisecond, max: 20 * time.Millisecond}
 	if h.builtIn { // even if this machine has its own containerd
-		d.conn.daemon = NewDaemon(DaemonConfig{Exe: exe, Dir: cfg.dir(), NoSync: true, Logger: h.log})
+		d.conn.daemon = NewDaemon(DaemonConfig{Exe: cfg.SelfExe, Dir: cfg.dir(), NoSync: true, Logger: h.log})
 		d.conn.saveChoice("", true)
 	}
 	t.Cleanup(func() {

@@ -26,7 +26,7 @@ func (d *Driver) taskIO(id string, spec runtime.TaskSpec, o taskconfig.Options) 
 			return nil, fmt.Errorf("config.tty: %w: %w", runtime.ErrNotRetryable,
 				errors.New("the agent cannot find its own binary, which it needs to copy the terminal's output"))
 		}
-		cfg.Stdout = loggerURL(d.cfg.SelfExe, cfg.Stdout)
+		cfg.Stdout = loggerURL(d.selfExe(), cfg.Stdout)
 		cfg.Stderr = ""
 	}
 	if o.Interactive {

@@ -5,6 +5,6 @@
 // process in the allocation's cgroup. From the second one it kills them, and keeps doing so until the lease is renewed.
 // Deadlines are times of CLOCK_BOOTTIME, which counts while the machine is suspended and ignores the wall clock.
 //
-// The process exists only while the node has leases. It outlives an upgrade of the agent, so the format of the file
-// must not change.
+// The process exists only while the node has leases. An upgraded agent renews them before it replaces the process,
+// so the format of the file must not change.
 package watchdog

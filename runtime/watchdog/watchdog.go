@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -32,12 +33,15 @@ type Config struct {
 	StopAfter, KillAfter time.Duration
 }
 
-// Watchdog is the agent's handle on the watchdog process. It implements runtime.Watchdog. Only Now is safe for
-// concurrent use.
+// Watchdog is the agent's handle on the watchdog process. It implements runtime.Watchdog. Only Now and Replace are
+// safe for concurrent use.
 type Watchdog struct {
 	cfg    Config
 	parent cgroup
 	leases leases
+	exe    string // the agent's binary, even after an upgrade has replaced its file
+
+	handover sync.Mutex // held while Replace passes on the lock of the directory
 }
 
 // Open reads the leases that an earlier agent left. It starts nothing. The error explains why this machine cannot
@@ -48,7 +52,7 @@ func Open(cfg Config) (*Watchdog, error) {
 		return nil, err
 	}
 	stored, _ := readLeases(cfg.Dir) // without the file, every lease counts as expired
-	return &Watchdog{cfg: cfg, parent: parent, leases: stored}, nil
+	return &Watchdog{cfg: cfg, parent: parent, leases: stored, exe: "/proc/self/exe"}, nil
 }
 
 // Now returns the time on the clock that the watchdog uses.
@@ -119,6 +123,9 @@ func (w *Watchdog) Check() error {
 
 // ensureProcess starts the process unless one holds the directory's lock.
 func (w *Watchdog) ensureProcess() error {
+	w.handover.Lock()
+	defer w.handover.Unlock()
+
 	dir, err := os.Open(w.cfg.Dir)
 	if err == nil {
 		defer dir.Close() // the process keeps the lock
@@ -135,7 +142,7 @@ func (w *Watchdog) ensureProcess() error {
 	return nil
 }
 
-// start starts a process that inherits the locked directory, and waits until it is running.
+// start starts a process that inherits the open directory, and waits until it is running.
 func (w *Watchdog) start(dir *os.File) error {
 	ready, signal, err := os.Pipe()
 	if err != nil {
@@ -143,7 +150,7 @@ func (w *Watchdog) start(dir *os.File) error {
 	}
 	defer ready.Close()
 	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", // still valid after an upgrade has replaced the binary
+		Path: w.exe,
 		Args: []string{"drover", Command, w.cfg.Dir}, Env: []string{"GOMAXPROCS=1"}, Dir: "/",
 		ExtraFiles: []*os.File{dir, signal}, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}

@@ -18,3 +18,10 @@ const Prepares = "drover.prepares"
 
 // MaxKillTimeout is the agent's client.max_kill_timeout, as a Go duration.
 const MaxKillTimeout = "drover.max_kill_timeout"
+
+// OutdatedAllocs lists the allocations whose shims or init processes run another build than the agent. It has the
+// ShortID of each, separated by commas.
+const OutdatedAllocs = "unique.drover.outdated_allocs"
+
+// ShortID abbreviates the ID of an allocation.
+func ShortID(id string) string { return id[:min(len(id), 8)] }

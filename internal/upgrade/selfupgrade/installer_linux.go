@@ -245,6 +245,9 @@ func (in *Installer) describe(ctx context.Context) (*upgrade.Report, error) {
 	if err := unix.Access(filepath.Dir(in.path), unix.W_OK); err != nil {
 		r.Refusal = fmt.Sprintf("its agent cannot replace %s: %v", in.path, err)
 	}
+	if _, err := os.Stat(in.path); errors.Is(err, os.ErrNotExist) {
+		r.Refusal = fmt.Sprintf("its binary %s was moved or deleted; restart its agent from the new path", in.path)
+	}
 
 	r.Format, err = in.packageFormat(ctx)
 	return r, err

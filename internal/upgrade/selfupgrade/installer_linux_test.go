@@ -307,3 +307,15 @@ func TestNewBinaryRestoresThePreviousOneWithoutAWatchdog(t *testing.T) {
 	m.start()
 	m.wantFailure("the new agent exited")
 }
+
+func TestMovedBinaryRefusesUpgrades(t *testing.T) {
+	in, err := Open(Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	in.path, in.format = filepath.Join(t.TempDir(), "drover"), new("")
+	if r, err := in.describe(t.Context()); err != nil || r.Refusal == "" {
+		t.Errorf("got %+v, %v; want a refusal", r, err)
+	}
+}
