@@ -67,7 +67,7 @@ func (c *clusterUpgrade) buildVersions(ctx context.Context) error {
 // status returns the progress of the latest upgrade.
 func (c *clusterUpgrade) status(ctx context.Context) (u state.Upgrade, err error) {
 	out, err := c.bed.Nodes[0].Drover(ctx, "upgrade", "status", "--json")
-	if err != nil {
+	if err != nil && !json.Valid([]byte(out)) { // a failed upgrade has the exit code 1
 		return u, fmt.Errorf("drover upgrade status: %w: %s", err, out)
 	}
 	err = json.Unmarshal([]byte(out), &u)

@@ -86,6 +86,9 @@ func Warning(mix []Group) state.Problem {
 	}
 }
 
+// HelpersSubject returns the subject of the warning about helper processes that run another version than their agent.
+func HelpersSubject() state.Subject { return state.Subject{Type: "cluster", Name: "Helper processes"} }
+
 func list(items []string, separator string) string {
 	if len(items) <= maxListed {
 		return strings.Join(items, separator)

@@ -106,6 +106,7 @@ func (in Input) Overview(
 	o.checkConditions()
 	o.checkPaths()
 	o.checkUpgrade()
+	o.checkOutdatedHelpers()
 	o.checkRegions()
 	o.out.Problems = slices.Concat(o.out.Problems, csivolumes.Problems(snap, visible), extra)
 

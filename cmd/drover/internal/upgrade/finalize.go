@@ -98,12 +98,8 @@ func warnOfNamespaceChanges(ctx context.Context, a *cli.App, c *api.Client) {
 	}
 
 	for _, p := range o.Warnings {
-		if p.Kind != state.ProblemUpgrade || p.Subject.Type != "namespace" {
-			continue
-		}
-		fmt.Fprintf(a.Err, "Warning: %s: %s\n  %s\n", p.Subject.Name, p.What, p.Why)
-		for _, s := range p.Suggestions {
-			fmt.Fprintf(a.Err, "  %s: %s\n", s.Text, s.Command)
+		if p.Kind == state.ProblemUpgrade && p.Subject.Type == "namespace" {
+			writeWarning(a.Err, p)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
 )
 
@@ -20,8 +21,12 @@ func newStatus(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Status"}
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
-		Use:     "status",
-		Short:   "Show the progress of the latest upgrade",
+		Use:   "status",
+		Short: "Show the progress of the latest upgrade",
+		Long: `Show the progress of the latest upgrade, and what still runs an old version.
+
+Without --watch, the exit code is 1 if the upgrade or its rollback has failed,
+even on a single node that returned later.`,
 		Example: "  drover upgrade status\n  drover upgrade status --watch",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: withClient(a, func(ctx context.Context, c *api.Client) error {
@@ -31,12 +36,53 @@ func newStatus(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.Print(a.Out, u, func(w io.Writer) error { return writeStatus(w, u) })
+
+			err = s.Print(a.Out, u, func(w io.Writer) error {
+				if err := writeStatus(w, u); err != nil {
+					return err
+				}
+				if !u.Active() && !r.Stale {
+					writeOutdated(ctx, w, c)
+				}
+				return nil
+			})
+			if err == nil && hasFailed(u) && !r.Watching {
+				return cli.ExitCode(cli.ExitFailure)
+			}
+			return err
 		}),
 	}
 	s.AddFlags(cmd)
 	r.AddFlags(cmd)
 	return cmd
+}
+
+func hasFailed(u *state.Upgrade) bool {
+	return u.Status == state.UpgradeFailed ||
+		slices.ContainsFunc(u.Nodes, func(n state.UpgradeNode) bool { return n.Status == state.UpgradeNodeFailed })
+}
+
+// writeOutdated writes the warning of `drover health` about helper processes that run an old version.
+func writeOutdated(ctx context.Context, w io.Writer, c *api.Client) {
+	o, err := c.Overview(ctx)
+	if err != nil {
+		fmt.Fprintf(w, "\nThe versions of helper processes are unknown: %s\n", humanize.BriefError(err))
+		return
+	}
+
+	for _, p := range o.Warnings {
+		if p.Subject == versionmix.HelpersSubject() {
+			fmt.Fprintln(w)
+			writeWarning(w, p)
+		}
+	}
+}
+
+func writeWarning(w io.Writer, p state.Problem) {
+	fmt.Fprintf(w, "Warning: %s: %s\n  %s\n", p.Subject.Name, p.What, cli.OneLine(p.Why))
+	for _, s := range p.Suggestions {
+		fmt.Fprintf(w, "  %s: %s\n", s.Text, s.Command)
+	}
 }
 
 func writeStatus(w io.Writer, u *state.Upgrade) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
 )
 
@@ -188,6 +189,31 @@ func TestFinalizeWaitsForTheLevel(t *testing.T) {
 			got := s.execute(t, "finalize --yes", "")
 			if took := time.Since(started); took != want || strings.Contains(got, "stays at") != (want > levelTimeout) {
 				t.Errorf("took %s, want %s:\n%s", took, want, got)
+			}
+		})
+	}
+}
+
+func TestStatus(t *testing.T) {
+	failed := progress(state.UpgradeFailed, "no quorum", state.UpgradeNode{})
+	lateFailure := progress(state.UpgradeFinalized, "", state.UpgradeNode{Status: state.UpgradeNodeFailed})
+	overview := state.Overview{Warnings: []state.Problem{{Subject: versionmix.HelpersSubject(), Why: "Jobs: web."}}}
+
+	for _, tt := range []struct {
+		line    string
+		upgrade state.Upgrade
+		want    string
+	}{
+		{"status", failed, "exit code 1"},
+		{"status --json", failed, "exit code 1"},
+		{"status", lateFailure, "exit code 1"},
+		{"status --watch", failed, "=> <nil>"},
+		{"status", progress(state.UpgradeComplete, "", state.UpgradeNode{}), "Jobs: web.\n=> <nil>"},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			s := script{"GET /v1/upgrade": {tt.upgrade}, "GET /v1/overview": {overview}}
+			if got := s.execute(t, tt.line, ""); !strings.HasSuffix(got, tt.want) {
+				t.Errorf("%s: want %q at the end of:\n%s", tt.line, tt.want, got)
 			}
 		})
 	}

@@ -1,0 +1,36 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/internal/health/nodeattr"
+	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+func TestOutdatedHelpers(t *testing.T) {
+	var alloc *state.Alloc
+	var visible bool
+	outdated := func(c *st.Cluster) {
+		alloc, visible = c.AddAlloc(c.AddJob("web"), "b"), true
+		c.Node("b").Attributes = map[string]string{nodeattr.OutdatedAllocs: nodeattr.ShortID(alloc.ID)}
+	}
+	suggestion := func(c *st.Cluster) string {
+		o := newOverview(Input{Snap: c.Snapshot()})
+		o.out, o.visible = &state.Overview{}, func(string) bool { return visible }
+		o.checkOutdatedHelpers()
+		if len(o.out.Warnings) == 0 {
+			return ""
+		}
+		return o.out.Warnings[0].Suggestions[0].Command
+	}
+
+	st.Check(t, outdated, suggestion, st.Cases[string]{
+		"drover job restart --reschedule web": {"running": func(*st.Cluster) {}},
+		"": {
+			"not visible": func(*st.Cluster) { visible = false },
+			"replaced":    func(*st.Cluster) { alloc.ID = "successor" },
+			"node down":   func(c *st.Cluster) { c.Node("b").Status = state.NodeStatusDown },
+		},
+	})
+}
