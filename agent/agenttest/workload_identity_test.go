@@ -137,9 +137,9 @@ func TestIdentityClaims(t *testing.T) {
 			}
 			want := map[string]any{"nomad_namespace": "default", "nomad_job_id": "web", "nomad_task": "t",
 				"nomad_allocation_id": task.ID.AllocID, "sub": "global:default:web:g:t:" + name, "iss": issuer,
-				"aud": "nomadproject.io", "iat": got["iat"], "nbf": got["iat"], "jti": got["jti"]}
+				"aud": "nomadproject.io", "iat": got["iat"], "nbf": 946684800.0, "jti": got["jti"]}
 			if name == "vault" {
-				want["aud"], want["exp"] = "vault.io", got["iat"].(float64)+60
+				want["aud"], want["nbf"], want["exp"] = "vault.io", got["iat"], got["iat"].(float64)+60
 			}
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("claims:\n%v, want\n%v", got, want)

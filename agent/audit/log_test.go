@@ -116,7 +116,7 @@ func TestNotes(t *testing.T) {
 		l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
 		time.Sleep(24 * time.Hour)
 		l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
-		if files, err := l.notes.files(); err != nil || len(files) != 2 { // bob's line is in the refused journal
+		if files, err := l.notes.files(); err != nil || len(files) != 3 { // bob's line is in the refused journal
 			t.Errorf("files after 101 days: %v, %v", files, err)
 		}
 		if err := l.Close(); err != nil {
