@@ -107,6 +107,9 @@ func TestStoppedPeriodicJobKeepsItsOutcome(t *testing.T) {
 	w.stopJob("web", false)
 	w.keeps(false, "web", failed)
 	w.reports()
+	if o := Overview(w.snap(), healthyServers(), allNamespaces, w.now); o.Allocs.Wanted+o.Allocs.Failed > 0 {
+		t.Errorf("the resolved failure is counted: %+v", o.Allocs)
+	}
 
 	w.register(job("web", nightly, once))
 	w.reports(failed)

@@ -55,6 +55,10 @@ func (o *overview) checkJob(j *state.Job) {
 	j = o.snap.WithRetainedGroups(j)
 	counts := o.countAllocs(j)
 	c := &o.out.Allocs
+	if !o.isLatestRun(j) && o.snap.JobStatus(j) == state.JobStatusDead { // its failures are resolved
+		counts.wanted -= counts.slots[condFailed]
+		counts.slots[condFailed] = 0
+	}
 	c.Wanted += counts.wanted
 	c.Running += counts.ready
 	c.Pending += counts.slots[condStarting]
