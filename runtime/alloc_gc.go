@@ -56,7 +56,8 @@ func outcomes(newestFirst []*alloc) map[*alloc]bool {
 		rec := a.record()
 		isPeriodicRun := rec.Job.ParentID != "" && !rec.Job.Dispatched()
 		hasFailed := state.RunsToEnd(rec.Job.Type) && rec.Final == state.ClientFailed
-		if key := rec.outcomeKey(); isPeriodicRun || hasFailed {
+		if isPeriodicRun || hasFailed {
+			key := rec.outcomeKey()
 			newestRun[key] = max(newestRun[key], rec.Job.CreateIndex)
 		}
 	}
