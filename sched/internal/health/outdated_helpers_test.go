@@ -9,10 +9,10 @@ import (
 )
 
 func TestOutdatedHelpers(t *testing.T) {
-	var alloc *state.Alloc
 	var visible bool
 	outdated := func(c *st.Cluster) {
-		alloc, visible = c.AddAlloc(c.AddJob("web"), "b"), true
+		alloc := c.AddAlloc(c.AddJob("web"), "b")
+		visible = true
 		c.Node("b").Attributes = map[string]string{nodeattr.OutdatedAllocs: nodeattr.ShortID(alloc.ID)}
 	}
 	suggestion := func(c *st.Cluster) string {
@@ -29,7 +29,7 @@ func TestOutdatedHelpers(t *testing.T) {
 		"drover job restart --reschedule web": {"running": func(*st.Cluster) {}},
 		"": {
 			"not visible": func(*st.Cluster) { visible = false },
-			"replaced":    func(*st.Cluster) { alloc.ID = "successor" },
+			"replaced":    func(c *st.Cluster) { c.Node("b").Attributes[nodeattr.OutdatedAllocs] = "ffffffff" },
 			"node down":   func(c *st.Cluster) { c.Node("b").Status = state.NodeStatusDown },
 		},
 	})
