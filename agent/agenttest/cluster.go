@@ -62,6 +62,7 @@ type Cluster struct {
 	opts  Options
 	logs  *lockedBuffer
 	admin *simnet.Host
+	acme  config.ACME // of a secure cluster
 }
 
 // Node is a simulated host and the agent that runs on it.
@@ -207,6 +208,7 @@ func (n *Node) config() config.Config {
 	}
 	if n.c.opts.Membership != nil { // the membership determines the agent's role
 		cfg.Addresses.HTTP = n.Host.IP()
+		cfg.Ingress.ACME = n.c.acme
 		return cfg
 	}
 	if n.server {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
@@ -171,5 +172,17 @@ func (t *term) recordTime(ctx context.Context) error {
 		return nil
 	}
 	_, _, err := t.s.commit(ctx, state.NoteTime{Term: t.number, Time: now})
+	return err
+}
+
+// SkipTime advances cluster time as if the leader had been idle for d. It is only for simulations.
+func (s *Server) SkipTime(ctx context.Context, d time.Duration) error {
+	t := s.term.Load()
+	if t == nil {
+		return api.ErrNotLeader
+	}
+
+	t.clock.advance(t.clock.Now() + int64(d))
+	_, _, err := s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()})
 	return err
 }
