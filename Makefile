@@ -119,11 +119,12 @@ race-core: deps-test ## the same for the most concurrent packages
 	CGO_ENABLED=1 GOGC=200 $(GO) test -race -count=1 -vet=off -timeout 15m \
 	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere|FiftyIncrementalBackupsUnderWrites)$$' $(RACE_CORE)
 
-properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) and run JOBS (default 2000) generated jobs in virtual time
+properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200), simulate YEARS (default 10) and run JOBS (default 2000) generated jobs in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/server/internal/pools -run TestHistories -histories $(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
+	$(GO) test -timeout 60m ./agent/agenttest -run TestSimulatedYear -year.seeds $(or $(YEARS),10)
 	$(GO) test -timeout 60m ./agent/agenttest -run TestGeneratedJobs -jobs.count $(or $(JOBS),2000)
 
 check: ## format, vet, staticcheck, lint limits, allowed imports, documented names, API compatibility, tidy

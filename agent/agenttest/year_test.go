@@ -15,15 +15,15 @@ import (
 )
 
 var (
-	yearFirst = flag.Uint64("year.seed", 1, "first seed of TestSoakYear")
-	yearSeeds = flag.Uint64("year.seeds", 1, "number of seeds of TestSoakYear")
+	yearFirst = flag.Uint64("year.seed", 1, "first seed of TestSimulatedYear")
+	yearSeeds = flag.Uint64("year.seeds", 1, "number of seeds of TestSimulatedYear")
 )
 
 const week = 7 * day
 
-// TestSoakYear runs three servers and a worker for a year, and skips the time in which they are idle. See
+// TestSimulatedYear runs three servers and a worker for a year, and skips the time in which they are idle. See
 // e2e/soak/README.md.
-func TestSoakYear(t *testing.T) {
+func TestSimulatedYear(t *testing.T) {
 	tier.Slow(t, "it simulates a year")
 	t.Parallel()
 	for i := range *yearSeeds {
