@@ -158,3 +158,23 @@ func TestStepIsAcceptedOnceItLasts(t *testing.T) {
 		}
 	})
 }
+
+// TestBootWithWrongClockExpiresNothing restarts servers that have a log, but no Raft snapshot yet.
+func TestBootWithWrongClockExpiresNothing(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.joinAll()
+		try := c.expiringToken(time.Hour)
+		for _, n := range c.Nodes {
+			n.Die()
+		}
+
+		for _, n := range c.Nodes {
+			n.Skew.Store(int64(year))
+			n.Restart()
+		}
+		c.WaitReady(time.Minute)
+		if err := try(c.Leader()); err != nil {
+			t.Error(err)
+		}
+	})
+}

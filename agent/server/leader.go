@@ -58,6 +58,14 @@ type term struct {
 // leadTerm runs one term of leadership. It commits the Lead entry and then runs the leader's loops until ctx is
 // canceled.
 func (s *Server) leadTerm(ctx context.Context, number uint64) error {
+	// The state is also empty until a restarted server has replayed its log. Only a new cluster may take its time from
+	// the wall clock.
+	if s.store.Snapshot().LatestTime() == 0 {
+		if err := s.raft.WaitApplied(ctx, s.raft.LastIndex()); err != nil {
+			return fmt.Errorf("start term %d: %w", number, err)
+		}
+	}
+
 	snap := s.store.Snapshot()
 	clock := newClusterClock(snap, s.cfg.Clock())
 	t := &term{
