@@ -145,6 +145,7 @@ func TestStepIsAcceptedOnceItLasts(t *testing.T) {
 		n := c.Nodes[0]
 		for _, step := range []struct{ skew, wait, want time.Duration }{
 			{0, 5 * time.Second, 0}, {day, 20 * time.Second, 0}, {day, 15 * time.Second, day}, {0, 3 * time.Second, 0},
+			{day, 20 * time.Second, 0},
 		} {
 			n.Skew.Store(int64(step.skew))
 			time.Sleep(step.wait)
@@ -176,5 +177,31 @@ func TestBootWithWrongClockExpiresNothing(t *testing.T) {
 		if err := try(c.Leader()); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// TestAcceptedDateStartsDueRuns checks that health never sees a run as overdue because the date has jumped.
+func TestAcceptedDateStartsDueRuns(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		n := c.Nodes[0]
+		job := parentJob("backup", func(j *state.Job) {
+			j.Periodic = &state.Periodic{Specs: []string{"30 2 * * *"}, TimeZone: "UTC", Enabled: true}
+		})
+		c.Eventually(time.Minute, func() error { return c.Run(n, job) })
+		n.Crash()
+		n.Skew.Store(int64(time.Hour)) // otherwise the next step would only correct the job's start
+		n.Restart()
+		time.Sleep(3250 * time.Millisecond) // between the leader's periodic passes
+
+		n.Skew.Store(int64(day))
+		c.Always(45*time.Second, func() error {
+			o, err := n.API.Overview(t.Context())
+			if err == nil && len(o.Problems) > 0 {
+				return fmt.Errorf("health shows %+v", o.Problems)
+			}
+			return err
+		})
+		slot := time.Now().Truncate(day).Add(150 * time.Minute)
+		c.waitRuns(n, "backup", []string{state.PeriodicID("backup", slot.Unix())})
 	})
 }

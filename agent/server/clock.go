@@ -92,7 +92,7 @@ func (t *term) syncDates(ctx context.Context) error {
 				"by", offset.Round(time.Second), "to", t.s.members.NameOf(successor))
 			return errors.Join(errors.New("this server's clock is wrong"), t.s.raft.Transfer(ctx, successor))
 		}
-		if stepped && time.Duration(now-t.clockAgreed) < stepDelay && !snap.UndoesDateJump(off) {
+		if stepped && time.Duration(now-t.clockAgreed) < stepDelay && !isCorrection(snap, now, off) {
 			return nil
 		}
 	}
@@ -107,9 +107,25 @@ func (t *term) syncDates(ctx context.Context) error {
 	}
 	if err == nil {
 		t.clockAgreed = now
+		t.notifyDateMoved()
 		t.log.Info("adjusted displayed dates to this server's clock", "were_off_by", off.Round(time.Millisecond))
 	}
 	return err
+}
+
+// notifyDateMoved wakes the scheduler. Periodic jobs may have become due, although no row has changed.
+func (t *term) notifyDateMoved() {
+	select {
+	case t.dateMoved <- struct{}{}:
+	default:
+	}
+}
+
+// isCorrection reports whether a step takes back a jump of the last hour. An error that recurs also takes back a jump,
+// namely its own correction.
+func isCorrection(snap *state.Snapshot, now int64, step time.Duration) bool {
+	jumped := time.Duration(snap.Date(now)-snap.Date(now-int64(time.Hour))) - time.Hour
+	return jumped.Abs() > step.Abs()/2 && snap.UndoesDateJump(step)
 }
 
 // maxClockError is how far the leader's clock may differ from those of the other servers. It launches periodic jobs and
@@ -183,6 +199,7 @@ func (s *Server) SkipTime(ctx context.Context, d time.Duration) error {
 	}
 
 	t.clock.advance(t.clock.Now() + int64(d))
+	t.notifyDateMoved()
 	_, _, err := s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()})
 	return err
 }

@@ -44,6 +44,7 @@ type term struct {
 	scalingLoads     atomic.Pointer[scalingLoads]
 	verticalProblems atomic.Pointer[[]state.Problem]
 	waking           chan struct{} // has an element while a wake is being committed
+	dateMoved        chan struct{} // wakes the scheduler
 	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
 	reachableAt      time.Time     // owned by transferIfImpaired
 	clockAgreed      int64         // cluster time at which the clock last had the accepted date; owned by syncDates
@@ -71,7 +72,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	t := &term{
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
 		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024),
-		levels: newFeatureLevels(), waking: make(chan struct{}, 1),
+		levels: newFeatureLevels(), waking: make(chan struct{}, 1), dateMoved: make(chan struct{}, 1),
 		done: make(chan struct{}), pools: pools.NewTracker(), algorithm: s.initialAlgorithm(snap),
 	}
 	t.detector = liveness.NewFailureDetector(liveness.DetectorConfig{

@@ -252,6 +252,7 @@ func (t *term) idle(ctx context.Context, changed *state.Watch, observed <-chan s
 		return ctx.Err()
 	case <-changed.C():
 	case <-observed:
+	case <-t.dateMoved:
 	case <-timer.C:
 	}
 	return nil
