@@ -107,6 +107,7 @@ func (y *simulatedYear) loseCA() {
 }
 
 func (y *simulatedYear) setClocks(wrongBy time.Duration, nodes ...*Node) {
+	time.Sleep(time.Second) // the leader reads its clock this often, and has not done so in skipped time
 	for _, n := range nodes {
 		n.Skew.Store(y.skipped.Load() + int64(wrongBy))
 	}

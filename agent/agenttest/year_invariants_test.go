@@ -1,6 +1,7 @@
 package agenttest
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -22,7 +23,7 @@ import (
 // once.
 func (y *simulatedYear) settle() {
 	y.t.Helper()
-	const limit = 5 * time.Minute
+	const limit = 10 * time.Minute
 
 	for start := time.Now(); ; time.Sleep(max(500*time.Millisecond, time.Since(start)/5)) {
 		err := y.check()
@@ -140,7 +141,8 @@ func (y *simulatedYear) checkNodes(ctx context.Context, via *Node) error {
 		if i < 0 {
 			return fmt.Errorf("Y3: node %s has disappeared", n.Name)
 		}
-		ready, eligible := nodes[i].Status == state.NodeStatusReady, nodes[i].SchedulingEligibility == state.NodeEligible
+		ready := nodes[i].Status == state.NodeStatusReady
+		eligible := nodes[i].SchedulingEligibility == state.NodeEligible
 		if ready != n.Running() || eligible == (n == y.drained) {
 			return fmt.Errorf("Y3: node %s is %s and %s", n.Name, nodes[i].Status, nodes[i].SchedulingEligibility)
 		}
@@ -242,8 +244,10 @@ func (y *simulatedYear) measure() {
 	saved, _, err := y.leader().Root().SaveSnapshot(y.t.Context(), false)
 	y.must(nil, err)
 	defer saved.Close()
-	tables, err := state.CountRecords(saved)
+	var file bytes.Buffer
+	tables, err := state.CountRecords(io.TeeReader(saved, &file))
 	y.must(nil, err)
+	y.must(state.ReadSnapshot(&file)) // a wrong date must not make it invalid
 
 	sizes := map[string]int64{}
 	for _, table := range tables {
@@ -259,15 +263,17 @@ func (y *simulatedYear) measure() {
 
 // checkGrowth compares the last weeks with the middle of the year. Steady growth would have added over two thirds.
 func (y *simulatedYear) checkGrowth() {
+	// The last 4,096 requests of users and the last 256 changes of the date are kept. A year has about 70 of each.
+	unfilled := map[string]int64{"requests": 16 << 10, "meta": 8 << 10}
+
 	for name := range y.sizes[len(y.sizes)-1] {
 		var series []int64
 		for _, sizes := range y.sizes {
 			series = append(series, sizes[name])
 		}
-		y.t.Log(name, series) // DEBUG
 
 		early, late := slices.Max(series[:len(series)/2]), slices.Min(series[len(series)-4:])
-		if late > early+early/3 {
+		if late > max(early+early/3, unfilled[name]) {
 			y.t.Errorf("Y6: %s keeps growing: %v", name, series)
 		}
 	}

@@ -22,7 +22,7 @@ task "main" {
 
 const yearWebGroup = `
 count = 2
-update { min_healthy_time = "1s" }
+update { min_healthy_time = "100ms" }
 network {
   port "http" {}
 }

@@ -100,7 +100,7 @@ func (y *simulatedYear) pass(d time.Duration) {
 
 	for end := y.now().Add(d); y.now().Before(end); {
 		y.skip(min(end.Sub(y.now()), y.runs.nextSlot(y.shown()).Sub(y.shown())) - lead)
-		time.Sleep(time.Second)
+		time.Sleep(3 * lead)
 		y.settle()
 	}
 }
