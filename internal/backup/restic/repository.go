@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -155,23 +154,6 @@ func (r *Repository) Prune(ctx context.Context) error {
 // PruneWholePacks is like Prune for a full location: it keeps the packs that it would have to rewrite.
 func (r *Repository) PruneWholePacks(ctx context.Context) error {
 	return r.run(ctx, command{args: []string{"prune", "--quiet", "--max-repack-size=0"}, failed: ErrDamaged})
-}
-
-// prunableTotal matches the blobs and the bytes in the summary of restic prune, which has no JSON format.
-var prunableTotal = regexp.MustCompile(`(?m)^total prune: +(\d+) blobs / ([\d.]+) `)
-
-// HasPrunableData reports whether Prune would delete data, other than by merging small packs.
-func (r *Repository) HasPrunableData(ctx context.Context) (bool, error) {
-	var out bytes.Buffer
-	if err := r.run(ctx, command{args: []string{"prune", "--dry-run"}, stdout: &out}); err != nil {
-		return false, err
-	}
-
-	total := prunableTotal.FindStringSubmatch(out.String())
-	if total == nil {
-		return false, errors.New("restic prune --dry-run printed no total")
-	}
-	return total[1] != "0" || total[2] != "0", nil
 }
 
 // Check verifies the structure of the repository, and reads one part of its data: 1 <= part <= parts <= 256. It returns

@@ -26,9 +26,6 @@ func (s *Service) Cancel(ctx context.Context) error {
 	if due && running.Operation == opBackup { // it would start again at once
 		s.postponedAt = s.cfg.Now()
 	}
-	if running.Operation == opVerify {
-		s.recheckAt = s.cfg.Now() + int64(maxRetry)
-	}
 	s.cancels++
 	s.interrupt(api.NewError(api.CodeConflict, "", "the operation was canceled with `drover backup cancel`"))
 	s.mu.Unlock()

@@ -202,7 +202,9 @@ func (s *Service) prepare(ctx context.Context, l *location, repository, parent s
 		switch contested, err := s.mayBePruned(ctx, l, repository); {
 		case err != nil:
 			return "", err
-		case contested && !irreplaceable:
+		case contested && irreplaceable:
+			return "", errIrreplaceable("may be pruned by the original cluster for a day after the takeover")
+		case contested:
 			return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
 		}
 
@@ -215,10 +217,15 @@ func (s *Service) prepare(ctx context.Context, l *location, repository, parent s
 	}
 
 	if irreplaceable {
-		return "", fmt.Errorf("the repository of the state is damaged, and replacing it requires feature level %d; "+
-			"finish the upgrade of the servers, or configure an empty location", feature.BackupRepair)
+		return "", errIrreplaceable("is damaged")
 	}
 	return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
+}
+
+func errIrreplaceable(problem string) error {
+	return fmt.Errorf("the repository of the state %s, and replacing it requires feature level %d; finish the "+
+		"upgrade of the servers with `drover upgrade finalize`, or configure an empty location", problem,
+		feature.BackupRepair)
 }
 
 // inspect creates a repository, or checks that it opens and has all the data that its index lists. It reads that data

@@ -78,8 +78,6 @@ func (s *Service) step(ctx context.Context) {
 		_ = s.perform(ctx, opRekey, s.rekey)
 	}
 
-	s.recheckIfDue(ctx)
-
 	if next := s.next(); next.IsZero() || s.cfg.Clock().Before(next) {
 		return
 	}

@@ -43,7 +43,7 @@ func restoreReleased(t *testing.T, level int) (*testCluster, *backupmanifest.Fet
 func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
 	c, released := restoreReleased(t, state.MaxLevel)
 	ctx := t.Context()
-	c.ok(c.Resume(ctx))
+	c.edit(func(s *state.BackupSettings) { s.Paused = false }) // the original cluster, after its upgrade
 	c.pass(time.Hour)
 	c.ok(c.tryBackup())
 	c.expireNow(ctx, true)

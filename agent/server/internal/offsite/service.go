@@ -54,7 +54,6 @@ type Service struct {
 	failures    map[string]failure // by operation
 	cancels     int
 	postponedAt int64 // cluster time at which a backup that was due was canceled
-	recheckAt   int64 // cluster time of the earliest recheck after a canceled verification
 }
 
 // New returns a Service, which works once Run is called.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
@@ -55,46 +55,24 @@ func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
 	c.wantHealth()
 }
 
-func TestBackupAfterReleasedOriginalIsVerifiedAgain(t *testing.T) {
+func TestBackupSurvivesPruningThatHasLeftNoTraceYet(t *testing.T) {
 	c, released := restoreReleased(t, state.MaxLevel)
+	knownToOriginal := referenced(c.snap())
 	c.ok(c.Resume(t.Context()))
 	c.ok(c.tryBackup())
 
-	repository := c.newest().Volumes[0].Repository
-	c.ok(os.RemoveAll(filepath.Join(released.From.Location, repository, "data")))
-	c.pass(firstRecheck)
-	if got := Damaged(c.snap()); !slices.Equal(got, []string{repository}) {
-		t.Errorf("got the damaged repositories %q, want %s", got, repository)
+	l, err := c.open(c.snap())
+	c.ok(err)
+	for repository, keep := range knownToOriginal {
+		c.ok(l.prune(t.Context(), repository, keep))
 	}
 
-	for after, want := range map[time.Duration]bool{0: false, firstRecheck: true, unfencedPeriod: false} {
-		if got := recheckDue(c.snap(), c.cfg.Clock().Add(after)); got != want {
-			t.Errorf("after %s, recheckDue = %t, want %t", after, got, want)
-		}
-	}
-}
-
-func TestCanceledRecheckIsPostponed(t *testing.T) {
-	c, _ := restoreReleased(t, state.MaxLevel)
-	c.ok(c.Resume(t.Context()))
-	c.edit(func(s *state.BackupSettings) { s.Every = 0 })
-	c.ok(c.tryBackup())
-
-	ended := make(chan error, 1)
-	c.fails(c.perform(t.Context(), opVerify, func(ctx context.Context, _ *location) error {
-		go func() { ended <- c.Cancel(t.Context()) }()
-		<-ctx.Done()
-		return ctx.Err()
-	}), "canceled with")
-	c.ok(<-ended)
-
-	for _, after := range []time.Duration{firstRecheck, maxRetry} {
-		c.pass(after)
-		verified := c.snap().BackupSettings().Verification.Time == c.cfg.Clock().UnixNano()
-		if want := after == maxRetry; verified != want {
-			t.Errorf("after %s, verified = %t, want %t", after, verified, want)
-		}
-	}
+	newest, err := backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Time{})
+	c.ok(err)
+	c.wantContent(newest.Backup.Volumes[0], []byte("second"))
+	c.wantContent(released.Backup.Volumes[0], []byte("first"))
+	c.ok(c.perform(t.Context(), opVerify, c.verifyAll))
+	c.wantHealth()
 }
 
 func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
@@ -117,18 +95,21 @@ func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
 	c.wantContent(c.newest().Volumes[0], []byte("second"))
 }
 
-func TestStateIsNotPrunedByBothClustersAtLevel5(t *testing.T) {
+func TestStateIsNotChangedByBothClustersAtLevel5(t *testing.T) {
 	c, released := restoreReleased(t, feature.Backups)
 	_, doomed := c.startPruning(clusterRepository)
 
 	c.ok(c.Resume(t.Context()))
-	c.ok(c.tryBackup())
+	c.fails(c.tryBackup(), "drover upgrade finalize")
 	c.expireNow(t.Context(), true)
 	for _, name := range doomed {
 		if _, err := os.Stat(filepath.Join(released.From.Location, name)); err != nil {
 			t.Errorf("both clusters prune the repository: %v", err)
 		}
 	}
+
+	c.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel})
+	c.ok(c.tryBackup())
 }
 
 func TestBackupFailsIfItsDataIsDeletedMeanwhile(t *testing.T) {
