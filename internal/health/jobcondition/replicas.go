@@ -9,8 +9,31 @@ import (
 
 // replica holds the allocations of one index of a group, without canaries.
 type replica struct {
-	newest *state.Alloc
+	newest *state.Alloc // last, unless that was stopped and another one should run
 	ready  *state.Alloc // newest, or one that it is replacing; nil if none is ready
+
+	last, lastToRun *state.Alloc // by creation
+}
+
+// add updates newest. The order of the calls does not matter.
+func (r *replica) add(a *state.Alloc) {
+	r.last = later(r.last, a)
+	if a.IsToRun() {
+		r.lastToRun = later(r.lastToRun, a)
+	}
+
+	r.newest = r.last
+	if r.last.TerminalDesired() && r.lastToRun != nil {
+		r.newest = r.lastToRun
+	}
+}
+
+// later returns the allocation that was created later. a may be nil.
+func later(a, b *state.Alloc) *state.Alloc {
+	if a != nil && a.CreateIndex > b.CreateIndex {
+		return a
+	}
+	return b
 }
 
 type groupVersion struct {
@@ -77,27 +100,17 @@ func (s *survey) add(a *state.Alloc) {
 	}
 
 	r := &all[a.Index]
-	if r.newest == nil || supersedes(a, r.newest) {
-		r.newest = a
-	}
+	r.add(a)
 	if !s.isReady(a) {
 		return
 	}
 
-	if r.ready == nil || supersedes(r.ready, a) {
+	if r.ready == nil || a.CreateIndex <= r.ready.CreateIndex {
 		r.ready = a
 	}
 	if v := (groupVersion{a.TaskGroup, a.JobVersion}); !slices.Contains(s.serving, v) {
 		s.serving = append(s.serving, v)
 	}
-}
-
-// supersedes reports whether a is newer than b. An allocation that was stopped never supersedes one that should run.
-func supersedes(a, b *state.Alloc) bool {
-	if a.IsToRun() && b.TerminalDesired() || b.IsToRun() && a.TerminalDesired() {
-		return a.IsToRun()
-	}
-	return a.CreateIndex >= b.CreateIndex
 }
 
 // isReady is like Snapshot.Ready, but does not rely on the last report of an unreachable node.
@@ -162,10 +175,6 @@ func (s *survey) wantedIn(g *state.TaskGroup) []replica {
 
 	all = slices.DeleteFunc(all, func(r replica) bool {
 		a := r.newest
-		if r.ready != nil && a.TerminalDesired() { // only its replacement was stopped
-			a = r.ready
-		}
-
 		if a == nil || a.TerminalDesired() || s.removedWithNode(a) {
 			return true
 		}
