@@ -66,12 +66,24 @@ func (c *converter) requiredLabels(from client, a *admission) map[string]string 
 // labelIdentity is like identity, for the pods that have some labels.
 func (c *converter) labelIdentity(w *workload, labels map[string]string) string {
 	name := fmt.Sprintf("%s-pods-%08x", dnsLabel(w.name, 48), checksum(fmt.Sprint(w.name, labels)))
-	isIdentity := func(b *serviceBlock) bool { return b.name == name }
+	return c.addIdentity(&serviceBlock{name: name, spec: &serviceSpec{Selector: labels}, workload: w})
+}
 
-	if c.spend(w.root, len(w.services)) && !slices.ContainsFunc(w.services, isIdentity) {
-		w.services = append(w.services, &serviceBlock{name: name, spec: &serviceSpec{Selector: labels}, workload: w})
+// podIdentity is like identity, for one pod.
+func (c *converter) podIdentity(w *workload, index int) string {
+	name := fmt.Sprintf("%s-%d-%08x", dnsLabel(w.name, 40), index, checksum(w.name))
+	return c.addIdentity(&serviceBlock{name: name, spec: &serviceSpec{}, workload: w, index: &index})
+}
+
+// addIdentity adds a service to its workload unless that has it already, and returns its name.
+func (c *converter) addIdentity(s *serviceBlock) string {
+	w := s.workload
+	sameName := func(b *serviceBlock) bool { return b.name == s.name }
+
+	if c.spend(w.root, len(w.services)) && !slices.ContainsFunc(w.services, sameName) {
+		w.services = append(w.services, s)
 	}
-	return name
+	return s.name
 }
 
 // identity returns the name of a service that only the workload provides, and adds one if there is none.

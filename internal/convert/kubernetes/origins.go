@@ -208,7 +208,7 @@ func (o *object) podSelector() *labelSelector {
 	switch spec := o.value.(type) {
 	case *serviceSpec:
 		if len(spec.Selector) > 0 {
-			return &labelSelector{position: spec.position, MatchLabels: spec.Selector}
+			return spec.selector()
 		}
 	case *podDisruptionBudgetSpec:
 		return spec.Selector

@@ -1,7 +1,6 @@
 package kubernetes
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -175,15 +174,4 @@ func (c *converter) clientsIn(w *workload, s *labelSelector) (all []client) {
 		}
 	}
 	return all
-}
-
-// podIdentity is like identity, for one pod.
-func (c *converter) podIdentity(w *workload, index int) string {
-	name := fmt.Sprintf("%s-%d-%08x", dnsLabel(w.name, 40), index, checksum(w.name))
-	isIdentity := func(b *serviceBlock) bool { return b.name == name }
-
-	if c.spend(w.root, len(w.services)) && !slices.ContainsFunc(w.services, isIdentity) {
-		w.services = append(w.services, &serviceBlock{name: name, spec: &serviceSpec{}, workload: w, index: &index})
-	}
-	return name
 }
