@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -104,15 +103,10 @@ func (c *call) sealNext(snap *state.Snapshot, v api.ApplyVariable) (*state.Varia
 	if err != nil {
 		return nil, err
 	}
-	text, err := json.Marshal(v.Items)
-	if err != nil {
-		return nil, err
-	}
 
 	next := &state.Variable{Namespace: v.Namespace, Path: v.Path, Version: 1, DataKey: key.ID}
 	if old := snap.Variable(v.Namespace, v.Path); old != nil {
 		next.Version = old.Version + 1
 	}
-	next.Sealed, err = c.s.b.Seal(key.Key, encryptionContext(next), text)
-	return next, err
+	return next, c.s.sealItems(next, key, v.Items)
 }

@@ -250,6 +250,16 @@ func (c *call) writeVariable(w variableWrite) (*api.Variable, error) {
 	}
 }
 
+// sealItems encrypts the items of a variable's version.
+func (s *Server) sealItems(v *state.Variable, key *state.DataKey, items map[string]string) error {
+	text, err := json.Marshal(items)
+	if err != nil {
+		return err
+	}
+	v.Sealed, err = s.b.Seal(key.Key, encryptionContext(v), text)
+	return err
+}
+
 func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 	key, err := c.dataKey()
 	if err != nil {
@@ -279,11 +289,7 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 		}
 	}
 
-	text, err := json.Marshal(items)
-	if err != nil {
-		return nil, err
-	}
-	if next.Sealed, err = c.s.b.Seal(key.Key, encryptionContext(next), text); err != nil {
+	if err := c.s.sealItems(next, key, items); err != nil {
 		return nil, err
 	}
 	_, err = c.commit(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: w.checkIndex,
