@@ -113,10 +113,7 @@ func TestPodScalesWithoutEndingAPause(t *testing.T) {
 }
 
 func TestPodPredecessorGetsNoIntermediateValues(t *testing.T) {
-	plain := secretPod("a")
-	plain.TaskGroups[0].Pod = nil
-
-	withSecretPod(t, plain, func(_ *testing.T, p podSecrets) {
+	withSecretPod(t, withoutPodBlock(secretPod("a")), func(_ *testing.T, p podSecrets) {
 		p.check(p.apply(stuckPod(), p.jobIndex(), "a=2"))
 		p.expect("1", 2)
 		p.put("a=3")
@@ -129,9 +126,7 @@ func TestPodPredecessorGetsNoIntermediateValues(t *testing.T) {
 }
 
 func TestPodWaitsForAMissingKey(t *testing.T) {
-	j := keyRefPod("a", false)
-	j.Type = state.JobTypeBatch
-	j.TaskGroups[0].Update, j.TaskGroups[0].Migrate = Job("web", 1).TaskGroups[0].Update, state.MigrateStrategy{}
+	j := asBatchPod(keyRefPod("a", false))
 
 	inBubble(t, Options{Servers: 1}, func(_ *testing.T, c *Cluster) {
 		p := podSecrets{c, c.Nodes[0].API}

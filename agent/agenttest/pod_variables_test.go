@@ -24,6 +24,17 @@ func secretPod(key string) *state.Job {
 	return j
 }
 
+func withoutPodBlock(j *state.Job) *state.Job {
+	j.TaskGroups[0].Pod = nil
+	return j
+}
+
+func asBatchPod(j *state.Job) *state.Job {
+	j.Type = state.JobTypeBatch
+	j.TaskGroups[0].Update, j.TaskGroups[0].Migrate = Job("web", 1).TaskGroups[0].Update, state.MigrateStrategy{}
+	return j
+}
+
 // podSecrets drives a cluster that runs one secretPod.
 type podSecrets struct {
 	*Cluster
@@ -151,10 +162,7 @@ func TestPodOutlivesItsKey(t *testing.T) {
 }
 
 func TestGroupBecomesPodWithItsValues(t *testing.T) {
-	plain := secretPod("a")
-	plain.TaskGroups[0].Pod = nil
-
-	withSecretPod(t, plain, func(_ *testing.T, p podSecrets) {
+	withSecretPod(t, withoutPodBlock(secretPod("a")), func(_ *testing.T, p podSecrets) {
 		p.check(p.apply(secretPod("a"), p.jobIndex(), "a=1 b=2"))
 		p.expect("1", 1)
 		p.put("a=2")
@@ -163,19 +171,14 @@ func TestGroupBecomesPodWithItsValues(t *testing.T) {
 }
 
 func TestGroupBecomesPodWithNewValues(t *testing.T) {
-	plain := secretPod("a")
-	plain.TaskGroups[0].Pod = nil
-
-	withSecretPod(t, plain, func(_ *testing.T, p podSecrets) {
+	withSecretPod(t, withoutPodBlock(secretPod("a")), func(_ *testing.T, p podSecrets) {
 		p.check(p.apply(secretPod("a"), p.jobIndex(), "a=2"))
 		p.expect("2", 2)
 	})
 }
 
 func TestBatchPodKeepsItsValues(t *testing.T) {
-	j := secretPod("a")
-	j.Type = state.JobTypeBatch
-	j.TaskGroups[0].Update, j.TaskGroups[0].Migrate = Job("web", 1).TaskGroups[0].Update, state.MigrateStrategy{}
+	j := asBatchPod(secretPod("a"))
 
 	withSecretPod(t, j, func(_ *testing.T, p podSecrets) {
 		p.check(p.apply(j, p.jobIndex(), "a=2"))
