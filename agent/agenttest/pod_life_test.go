@@ -179,6 +179,40 @@ func TestPodOfAJobIsNotRunByAStackRevert(t *testing.T) {
 	})
 }
 
+// An apply ignores the finished Jobs that it lacks, so they miss its policies.
+func TestPodOfAJobIsNotRepeatedWithoutANewPolicy(t *testing.T) {
+	withProject(t, 0, func(p *composeProject) {
+		apply := func(job *state.Job, objects ...state.OriginObject) {
+			record := &state.Origin{Labels: map[string]string{"app": "shop"}, Objects: objects}
+			req := &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: job}}, Manifests: &api.ManifestSet{
+				Objects: objects, Origins: map[string]*state.Origin{"default/" + job.ID: record},
+			}}
+			if stored, _, err := p.via.API.Job(p.t.Context(), job.ID, api.QueryOptions{}); err == nil {
+				req.Jobs[0].JobModifyIndex = stored.JobModifyIndex
+			}
+			p.succeed(p.via.API.ApplyJobs(p.t.Context(), req, api.WriteOptions{}))
+			time.Sleep(5 * time.Second)
+		}
+		seed := p.convertWorkload(0, seedJob, "a", "")
+		policy := state.OriginObject{
+			Name: "default/NetworkPolicy/p", Digest: "1", Selector: []state.OriginTerm{{Key: "app"}},
+		}
+
+		apply(seed)
+		p.exit("seed", 0)
+		apply(Job("web", 0), policy)
+		_, err := p.via.API.RunJobAgain(p.t.Context(), "shop", api.WriteOptions{})
+		if !errors.Is(err, api.ErrConflict) {
+			p.t.Fatalf("got %v, want a conflict", err)
+		}
+
+		apply(seed, policy)
+		p.succeed(p.via.API.RunJobAgain(p.t.Context(), "shop", api.WriteOptions{}))
+		time.Sleep(5 * time.Second)
+		p.wantAllocs(2, "seed")
+	})
+}
+
 // A rollout of pods may never end, so an old pod that serves meanwhile is replaced by another old one.
 func TestPodBesideAStuckSuccessorIsHealed(t *testing.T) {
 	tier.Slow(t, "simulates long waits")

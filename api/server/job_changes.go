@@ -135,7 +135,7 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	if old := snap.Job(c.opts.namespace, c.id()); force && old != nil && snap.JobFinished(old) != 0 {
-		if err := errs.First(c.checkMounts(old), c.checkCSI(old)); err != nil {
+		if err := errs.First(c.checkMounts(old), c.checkCSI(old), checkRerun(snap, old)); err != nil {
 			return nil, err
 		}
 		res, err := propose[state.RegisterJobResult](c, state.RunAgain{
@@ -162,6 +162,17 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 	}
 	out.Warnings = warnings
 	return out, nil
+}
+
+// checkRerun is like checkRestart for a finished job, which applies that lack it have ignored.
+func checkRerun(snap *state.Snapshot, j *state.Job) error {
+	isLater := func(other *state.Job) bool { return snap.OriginIndex(other) > snap.OriginIndex(j) }
+	refusal := origin.CheckStart(j, slices.Collect(filtered(snap.JobsByPrefix(j.Namespace, ""), isLater)))
+	if refusal == nil {
+		return nil
+	}
+	return api.NewError(api.CodeConflict, "first apply its manifest together with the current objects",
+		"job %q was not run again because %s", j.ID, refusal.Problem())
 }
 
 func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error) {
