@@ -199,9 +199,7 @@ func (s *Service) prepareVolume(ctx context.Context, l *location, original strin
 func (s *Service) prepare(ctx context.Context, l *location, repository, parent string, failed bool) (string, error) {
 	irreplaceable := !replaceable(s.cfg.Store.Snapshot(), repository)
 	if !s.isDamaged(repository) {
-		switch contested, err := s.mayBePruned(ctx, l, repository); {
-		case err != nil:
-			return "", err
+		switch contested := mayBePruned(s.cfg.Store.Snapshot(), repository, s.cfg.Clock()); {
 		case contested && irreplaceable:
 			return "", errIrreplaceable("may be pruned by the original cluster for a day after the takeover")
 		case contested:

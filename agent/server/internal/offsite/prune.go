@@ -184,11 +184,9 @@ func (s *Service) pruneAll(ctx context.Context, l *location) (failures error) {
 			return err
 		}
 
-		_, needed := referenced(s.cfg.Store.Snapshot())[repository]
-		switch contested, err := s.mayBePruned(ctx, l, repository); {
-		case err != nil:
-			return err
-		case contested && needed && !wasFull:
+		snap := s.cfg.Store.Snapshot()
+		_, needed := referenced(snap)[repository]
+		if needed && !wasFull && mayBePruned(snap, repository, s.cfg.Clock()) {
 			continue
 		}
 		if err := s.pruneOrDestroy(ctx, l, repository); err != nil {

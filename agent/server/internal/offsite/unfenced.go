@@ -1,8 +1,6 @@
 package offsite
 
 import (
-	"context"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -25,24 +23,21 @@ func followsUnfenced(snap *state.Snapshot, now time.Time) bool {
 	}
 
 	original, _, _ := strings.Cut(settings.Writer, ".")
-	wrote := func(writer string) bool {
-		return slices.ContainsFunc(backups, func(b *state.Backup) bool { return b.Writer == writer })
+	for _, b := range slices.Backward(backups) { // the newest decides, because an upgrade can be rolled back
+		if b.Writer == "" || b.Writer == original {
+			return b.Writer == ""
+		}
 	}
-	return wrote("") && !wrote(original)
+	return false
 }
 
 // mayBePruned reports whether a former writer may be in the middle of pruning a repository. A backup could then reuse
 // data that is about to be deleted, and a second pruning could delete the data that the first has just rewritten.
-// A writer that is still planning its pruning has left no trace, so this applies to every repository that it knows.
-func (s *Service) mayBePruned(ctx context.Context, l *location, repository string) (bool, error) {
-	snap := s.cfg.Store.Snapshot()
+// A writer that is still planning its pruning has left no trace, so this applies to every repository that it may know,
+// even one that is already gone.
+func mayBePruned(snap *state.Snapshot, repository string, now time.Time) bool {
 	inherited := backupmanifest.Original(repository) == repository // such a writer ignores replacements
-	if !inherited || wroteTo(snap, repository) || !followsUnfenced(snap, s.cfg.Clock()) {
-		return false, nil
-	}
-
-	keys, err := l.store.List(ctx, path.Join(repository, "keys")) // the last objects of a repository to be deleted
-	return len(keys) > 0, err
+	return inherited && !wroteTo(snap, repository) && followsUnfenced(snap, now)
 }
 
 // wroteTo reports whether the cluster has added a backup to a repository since it took over.

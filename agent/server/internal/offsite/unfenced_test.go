@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/feature"
@@ -90,8 +91,41 @@ func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
 		c.ok(c.changeBackups(t.Context(), l, &row))
 	}
 
+	c.expireNow(t.Context(), true) // deletes the repository before the original does
 	c.ok(c.tryBackup())
 	c.ok(l.destroy(t.Context(), repository))
+	c.wantContent(c.newest().Volumes[0], []byte("second"))
+}
+
+func TestOriginalIsUnfencedAfterRollback(t *testing.T) {
+	c, _ := restoreReleased(t, state.MaxLevel)
+	original := c.snap().BackupSettings().Writer
+	c.ok(c.Resume(t.Context()))
+	l, err := c.open(c.snap())
+	c.ok(err)
+
+	for _, writer := range []string{original, ""} { // the earlier release records none
+		b := *c.newest()
+		b.Time += int64(time.Minute)
+		b.ID, b.Writer = newID(nil, time.Unix(0, b.Time)), writer
+		c.ok(c.changeBackups(t.Context(), l, &b))
+
+		if got, want := followsUnfenced(c.snap(), c.cfg.Clock()), writer == ""; got != want {
+			t.Errorf("after a backup by %q, followsUnfenced = %t, want %t", writer, got, want)
+		}
+	}
+}
+
+func TestVolumeThatMissesTheFirstBackupGetsNewRepository(t *testing.T) {
+	c, released := restoreReleased(t, state.MaxLevel)
+	c.ok(c.Resume(t.Context()))
+	c.onSave = func(*api.NodeBackupRequest) error { return os.ErrDeadlineExceeded }
+	c.ok(c.tryBackup())
+	c.wantContent(c.newest().Volumes[0], []byte("first"))
+
+	c.onSave = nil
+	c.ok(c.tryBackup())
+	c.ok(os.RemoveAll(filepath.Join(released.From.Location, released.Backup.Volumes[0].Repository)))
 	c.wantContent(c.newest().Volumes[0], []byte("second"))
 }
 
