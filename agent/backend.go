@@ -344,14 +344,6 @@ func (a *Agent) VerifyLeader(ctx context.Context) error {
 	return a.server.VerifyLeader(ctx)
 }
 
-// SkipTime advances cluster time on the leader. It is only for simulations, which advance Options.Clock with it.
-func (a *Agent) SkipTime(ctx context.Context, d time.Duration) error {
-	if !a.IsLeader() {
-		return api.ErrNotLeader
-	}
-	return a.server.SkipTime(ctx, d)
-}
-
 // RaftPeers returns this server's view of the Raft configuration.
 func (a *Agent) RaftPeers() []api.RaftPeer {
 	if a.server == nil {

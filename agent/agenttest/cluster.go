@@ -20,6 +20,7 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/internal/timeskip"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/csiplugin"
 	"github.com/drover-io/drover/internal/network/site"
@@ -96,6 +97,8 @@ type Node struct {
 
 	installer upgrade.Installer // nil refuses upgrades
 	location  site.Location     // as configured
+
+	skipTime atomic.Pointer[timeskip.Func] // of the agent's latest term as the leader
 }
 
 // New creates a cluster and starts its agents, unless o.Idle is set. It must be called inside a synctest bubble.
@@ -269,6 +272,7 @@ func (n *Node) TryStart() error {
 	n.cancel = cancel
 	n.done = make(chan error, 1)
 	done := n.done
+	ctx = timeskip.WithReceiver(ctx, func(skip timeskip.Func) { n.skipTime.Store(&skip) })
 	n.wg.Go(func() { done <- a.Run(ctx) })
 	return nil
 }

@@ -124,7 +124,8 @@ func (y *simulatedYear) skip(d time.Duration) {
 	for _, n := range y.c.Nodes {
 		n.Skew.Add(int64(d))
 	}
-	y.must(nil, y.leader().agent.SkipTime(y.t.Context(), d))
+	skipTime := *y.leader().skipTime.Load()
+	y.must(nil, skipTime(y.t.Context(), d))
 }
 
 func (y *simulatedYear) leader() *Node {

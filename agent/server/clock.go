@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
@@ -191,15 +190,10 @@ func (t *term) recordTime(ctx context.Context) error {
 	return err
 }
 
-// SkipTime advances cluster time as if the leader had been idle for d. It is only for simulations.
-func (s *Server) SkipTime(ctx context.Context, d time.Duration) error {
-	t := s.term.Load()
-	if t == nil {
-		return api.ErrNotLeader
-	}
-
+// skipTime implements timeskip.Func.
+func (t *term) skipTime(ctx context.Context, d time.Duration) error {
 	t.clock.advance(t.clock.Now() + int64(d))
 	t.notifyDateMoved()
-	_, _, err := s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()})
+	_, _, err := t.s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()})
 	return err
 }

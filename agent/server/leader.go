@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/agent/internal/timeskip"
 	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/agent/server/internal/imagedir"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
@@ -96,6 +97,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	if err := t.syncDates(ctx); err != nil {
 		return fmt.Errorf("start term %d: %w", number, err)
 	}
+	timeskip.Offer(ctx, t.skipTime)
 	s.term.Store(t)
 	s.counters.termsLed.Inc()
 	defer s.term.Store(nil)
