@@ -20,12 +20,12 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/internal/timeskip"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/csiplugin"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/testing/simnet"
+	"github.com/drover-io/drover/internal/timeskip"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"

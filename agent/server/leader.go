@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/internal/timeskip"
 	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/agent/server/internal/imagedir"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
@@ -20,6 +19,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/pools"
 	"github.com/drover-io/drover/agent/server/internal/upgrades"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/timeskip"
 	"github.com/drover-io/drover/state"
 )
 

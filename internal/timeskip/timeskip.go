@@ -1,4 +1,3 @@
-// Package timeskip lets a simulation advance cluster time, without an exported name in the agent's packages.
 package timeskip
 
 import (
