@@ -14,7 +14,7 @@ import (
 // daemonInterval is how often the daemons that outlive the agent are checked.
 const daemonInterval = 3 * time.Second
 
-// replaceContainerdEarly replaces an outdated containerd before it has requests that would be interrupted. A node with
+// replaceContainerdEarly replaces an outdated containerd before it has requests that would postpone that. A node with
 // singletons must renew their leases first, and leaves this to daemonLoop.
 func (c *Client) replaceContainerdEarly(ctx context.Context) {
 	ctr, ok := c.drivers["containerd"].(*containerd.Driver)

@@ -40,6 +40,7 @@ var _ runtime.Execer = (*Driver)(nil)
 
 // Exec runs a command in the container of a task.
 func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (int, error) {
+	defer d.keepDaemon()()
 	if cmd.Stdin != nil {
 		defer cmd.Stdin.Close()
 	}

@@ -11,10 +11,14 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"github.com/drover-io/drover/internal/logs/daemonlog"
+	"github.com/drover-io/drover/internal/pause"
 )
 
 // shimProbeTimeout limits each request that precedes the replacement of the daemon.
 const shimProbeTimeout = 3 * time.Second
+
+// idleWait is how long one call of Maintain waits for the daemon to be idle.
+const idleWait = 2 * time.Second
 
 // Maintain follows a move of the agent's binary, rotates the log of the built-in daemon, and replaces that daemon if
 // it runs another binary. Containers keep running. Call it every few seconds.
@@ -55,11 +59,33 @@ func (d *Driver) replaceDaemon(ctx context.Context, old processID) error {
 		return err
 	}
 
+	if err := d.lockIdleDaemon(ctx); err != nil {
+		return err
+	}
+	defer d.daemonUse.Unlock()
 	if err := d.Daemon().retire(ctx, old); err != nil {
 		return err
 	}
 	_, _, err = d.session(ctx)
 	return err
+}
+
+// keepDaemon postpones the replacement of the daemon until done is called. Calls may be nested.
+func (d *Driver) keepDaemon() (done func()) {
+	d.daemonUse.RLock()
+	return d.daemonUse.RUnlock
+}
+
+// lockIdleDaemon locks daemonUse. It polls, because a waiting writer would block all work behind one long command.
+func (d *Driver) lockIdleDaemon(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, idleWait)
+	defer cancel()
+	for !d.daemonUse.TryLock() {
+		if pause.For(ctx, 10*time.Millisecond) != nil {
+			return errors.New("waiting for commands such as `drover exec`, image transfers and task starts to end")
+		}
+	}
+	return nil
 }
 
 // probeShims returns an error if a shim does not respond. A starting daemon would kill its containers.

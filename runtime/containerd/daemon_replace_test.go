@@ -2,12 +2,14 @@ package containerd
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/runtime"
 )
 
 func TestLinksFollowBinary(t *testing.T) {
@@ -87,5 +89,35 @@ func TestDaemonFollowsBinary(t *testing.T) {
 	h.kill(t)
 	if exit, _ := run(t, d, h.task(t, d, "exit", "3")); exit.Code != 3 {
 		t.Errorf("without the binary: exit %+v", exit)
+	}
+}
+
+func TestReplacementWaitsForCommands(t *testing.T) {
+	h := embeddedHost(t)
+	exe := filepath.Join(h.dir, "drover")
+	noError(t, atomicfile.Write(exe, []byte(read(t, daemonBinary(t))), atomicfile.Options{Perm: 0o755}))
+	d := h.driver(t, "n", func(c *Config) { c.SelfExe = exe })
+	spec := h.task(t, d, "sleep")
+	start(t, d, spec)
+	old := d.Daemon().PID()
+
+	stdin, input := io.Pipe()
+	done := make(chan error, 1)
+	go func() {
+		_, err := d.Exec(t.Context(), spec, runtime.Command{Args: []string{"/bin/probe", "echo", "0"},
+			Stdin: stdin, Stdout: io.Discard, Stderr: io.Discard})
+		done <- err
+	}()
+	_, err := io.WriteString(input, "x")
+	noError(t, err)
+	if err := d.Maintain(t.Context()); err == nil || d.Daemon().PID() != old {
+		t.Errorf("the daemon was replaced during a command: %v", err)
+	}
+
+	noError(t, input.Close())
+	noError(t, <-done)
+	noError(t, d.Maintain(t.Context()))
+	if d.Daemon().PID() == old {
+		t.Error("the daemon was not replaced after the command")
 	}
 }

@@ -67,7 +67,8 @@ type Driver struct {
 
 	conn       connection
 	binary     selfBinary
-	tasks      keylock.Set // one operation at a time per container
+	daemonUse  sync.RWMutex // see keepDaemon
+	tasks      keylock.Set  // one operation at a time per container
 	creating   creations
 	fetches    singleflight.Group     // images being fetched
 	pulls      transferSet            // progress of those fetches
@@ -242,6 +243,7 @@ func isNotFound(err error) bool { return errors.Is(err, runtime.ErrNotFound) }
 
 // Remove kills the task if it is still running and deletes all of its resources.
 func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
+	defer d.keepDaemon()()
 	name := containerID(id)
 	defer d.tasks.Lock(name)()
 	s, ctx, err := d.session(ctx)

@@ -41,6 +41,7 @@ const fileRefPrefix = "drover-file-"
 // EnsureImage fetches and unpacks a task's image if necessary, and returns its name in containerd. Concurrent callers
 // that need the same image share the work.
 func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string, error) {
+	defer d.keepDaemon()()
 	o, err := d.options(spec)
 	if err != nil {
 		return "", err

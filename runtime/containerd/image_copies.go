@@ -124,6 +124,7 @@ func (d *Driver) SpareRoom() int64 {
 
 // FetchCopy implements imageshare.Store.
 func (d *Driver) FetchCopy(ctx context.Context, use imageshare.ImageUse) error {
+	defer d.keepDaemon()()
 	ctx, cancel := context.WithTimeout(ctx, spareTimeout)
 	defer cancel()
 	s, ctx, err := d.session(ctx)

@@ -29,6 +29,7 @@ const (
 // ImportImage stores the images in an archive, which is the output of `docker save` or an OCI layout and may be
 // compressed.
 func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string) ([]state.Image, error) {
+	defer d.keepDaemon()()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return nil, err

@@ -87,6 +87,7 @@ func (d *Driver) hasPulled(ctx context.Context, s *session, name string, ref sta
 
 // FetchImage copies an imported image to this node.
 func (d *Driver) FetchImage(ctx context.Context, img *runtime.ClusterImage) error {
+	defer d.keepDaemon()()
 	_, err := d.fetchFromPeers(ctx, img, taskconfig.DefaultPullTimeout)
 	return err
 }

@@ -38,6 +38,7 @@ const (
 // Start creates and starts the task's container. If the task is already running, Start attaches to it. Otherwise it
 // first removes the leftovers of earlier attempts. On error, it removes everything that it created.
 func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Started, error) {
+	defer d.keepDaemon()()
 	o, err := d.options(spec)
 	if err != nil {
 		return runtime.Started{}, err

@@ -27,6 +27,7 @@ var _ runtime.ImageReader = (*Driver)(nil)
 // ReadImage calls read while the task's image is mounted. It uses the container's lease and mount point, so that
 // removeLeftovers cleans up after a crash.
 func (d *Driver) ReadImage(ctx context.Context, spec runtime.TaskSpec, read func(root string) error) error {
+	defer d.keepDaemon()()
 	o, err := d.options(spec)
 	if err != nil {
 		return err

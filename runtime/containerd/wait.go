@@ -165,6 +165,7 @@ func (d *Driver) wasOOMKilled(ctx context.Context, task client.Task) bool {
 
 // StopSignal returns the image's STOPSIGNAL, or 0 if it is unset or invalid.
 func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Signal, error) {
+	defer d.keepDaemon()()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return 0, err
@@ -193,6 +194,7 @@ func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Sig
 
 // Signal sends a signal to the container's main process.
 func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Signal) error {
+	defer d.keepDaemon()()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return err
