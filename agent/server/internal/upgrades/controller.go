@@ -69,7 +69,7 @@ func (c *Controller) Pass(ctx context.Context) error {
 
 	snap := c.cfg.Snapshot()
 	u := snap.Upgrade()
-	unsettled := func(n state.UpgradeNode) bool { return !settled(u, n) }
+	unsettled := func(n state.UpgradeNode) bool { return !settled(u, n) || rejoined(snap, n) }
 	if u == nil || !slices.ContainsFunc(u.Nodes, unsettled) {
 		return nil
 	}
@@ -116,6 +116,15 @@ func settled(u *state.Upgrade, n state.UpgradeNode) bool {
 	return n.Status == state.UpgradeNodeRemoved || u.Ended() && final
 }
 
+// rejoined reports whether a node that the upgrade lists as removed is back.
+func rejoined(snap *state.Snapshot, n state.UpgradeNode) bool {
+	if n.Status != state.UpgradeNodeRemoved {
+		return false
+	}
+	node := snap.Node(n.ID)
+	return node != nil && node.Status == state.NodeStatusReady
+}
+
 // orders returns what to send to the agents in this pass.
 func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) map[*Machine]upgrade.Order {
 	u, ordered := snap.Upgrade(), inOrder(machines, snap.Upgrade().Rollback)
@@ -132,7 +141,7 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 	}
 	for _, m := range ordered {
 		n := snap.UpgradeNode(m.ID)
-		if n.ID == "" || m.Down || settled(u, n) {
+		if n.ID == "" || m.Down || settled(u, n) && !rejoined(snap, n) {
 			continue
 		}
 

@@ -155,14 +155,22 @@ func (d *decision) manualReason(n *state.UpgradeNode, r *upgrade.Report) string 
 	switch {
 	case n.Status == state.UpgradeNodeManual:
 		return cmp.Or(r.Refusal, n.Reason)
+	case n.Status == state.UpgradeNodeRemoved: // the servers may have deleted the files
+		return "it rejoined after the upgrade had ended"
 	case d.Rollback && r.ID == d.ID && r.Status == state.UpgradeNodeDone && r.Runs(d.Files):
 		return "it runs the new version, and has no previous binary"
 	case r.ID == d.ID:
 		return ""
 	case returnsLate && n.From != "" && r.Version != n.From:
 		return "its binary was replaced while it was unreachable"
+	case returnsLate && n.From == "" && !n.Server && !d.upgradesFrom(r.Version):
+		return "it returned with a version that no other node had"
 	}
 	return r.Refusal
+}
+
+func (d *decision) upgradesFrom(version string) bool {
+	return slices.ContainsFunc(d.Nodes, func(n state.UpgradeNode) bool { return n.From == version })
 }
 
 // failedLate reports whether a node has failed after the upgrade was finalized.

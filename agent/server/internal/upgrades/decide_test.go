@@ -81,3 +81,25 @@ func TestASlowLeaderIsNotSkipped(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatRejoinsAfterFinalizationIsNotRemoved(t *testing.T) {
+	u := withWorker(state.UpgradeFinalized, state.UpgradeNodeRemoved)
+	for digest, want := range map[string]state.UpgradeNodeStatus{
+		"old": state.UpgradeNodeManual, "new": state.UpgradeNodeDone,
+	} {
+		if got := afterReport(*u, upgrade.Report{Digest: digest}).Nodes[0].Status; got != want {
+			t.Errorf("with the %s binary, the node is %s, want %s", digest, got, want)
+		}
+	}
+}
+
+func TestCollectedWorkerIsNotDowngraded(t *testing.T) {
+	d := &decision{Upgrade: *withWorker(state.UpgradeFinalized, state.UpgradeNodeDone)}
+	d.Nodes[0].From = "0.5.0"
+	for version, manual := range map[string]bool{"0.5.0": false, "0.7.0": true} {
+		got := d.manualReason(&state.UpgradeNode{Unreachable: true}, &upgrade.Report{Version: version})
+		if (got != "") != manual {
+			t.Errorf("version %s: got the reason %q", version, got)
+		}
+	}
+}

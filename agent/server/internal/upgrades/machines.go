@@ -40,6 +40,15 @@ func machinesOf(snap *state.Snapshot, servers []Machine) map[string]*Machine {
 		m.Version = cmp.Or(m.Version, n.Attributes["drover.version"])
 	}
 
+	// Earlier releases collected a worker that was down for a day. It still has its key, and may return.
+	for member := range snap.TrustedNodes() {
+		id := member.NodeID
+		collected := !member.Server && all[id] == nil && snap.Node(id) == nil
+		if collected && !snap.WasRemoved(id) && !snap.IsFormerMember(id) {
+			all[id] = &Machine{ID: id, Name: member.Name, Down: true}
+		}
+	}
+
 	for a := range snap.LeasedAllocs() {
 		if m := all[a.NodeID]; m != nil {
 			m.singletons = true

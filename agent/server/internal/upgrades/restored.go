@@ -54,7 +54,9 @@ func (c *Controller) surveyLeases(ctx context.Context, snap *state.Snapshot) {
 	machines := inOrder(machinesOf(snap, c.cfg.Servers()), false)
 	queries := map[*Machine]upgrade.Order{}
 	for _, m := range machines {
-		queries[m] = upgrade.Order{}
+		if m.Addr != "" || !m.Down {
+			queries[m] = upgrade.Order{}
+		}
 	}
 	seen := c.send(ctx, queries, requestTimeout)
 
