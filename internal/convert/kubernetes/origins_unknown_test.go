@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestPruneOverridesUnknownPolicies(t *testing.T) {
+func TestPruneKeepsUnknownPolicies(t *testing.T) {
 	db := docs("").app("db", "db")
 	web := docs("").app("web", "web").service("web", "web").with("ClusterIP", "NodePort")
 	for _, stored := range []docs{db, db.policy("db", "x")} {
@@ -19,7 +19,7 @@ func TestPruneOverridesUnknownPolicies(t *testing.T) {
 		wantVerdict(t, a, "refused: ")
 
 		a.Prune = true
-		wantVerdict(t, a, "warning: ")
+		wantVerdict(t, a, "refused: ")
 	}
 }
 
@@ -61,7 +61,7 @@ func TestOlderClientIsWarned(t *testing.T) {
 		"new Service":       {stored: web, input: web + public},
 		"published Service": {stored: web, input: web.with("ClusterIP", "NodePort"), refused: true},
 		"pruned policy":     {stored: web.policy("web", "x"), input: web, stops: []state.JobAt{{ID: "old"}}},
-		"new workload":      {stored: docs("").app("db", "db").policy("db", "x"), input: web},
+		"new workload":      {stored: docs("").app("db", "db").policy("db", "x"), input: web, refused: true},
 	} {
 		a, _ := c.input.undescribed(t, c.stored, false)
 		a.Stops = c.stops
@@ -112,20 +112,69 @@ func TestUnrelatedApplicationPublishesPort(t *testing.T) {
 	wantVerdict(t, a, "warning: ")
 }
 
-func TestOlderClientIsWarnedOfRecordedPolicy(t *testing.T) {
-	for _, input := range []docs{docs("").app("web", "db"), docs("").app("db", "db")} {
-		a, _ := input.undescribed(t, docs("").app("web", "web").policy("db", "x"), true)
-		result, refusal := origin.CheckUndescribed(a)
-		if refusal != nil || !strings.Contains(fmt.Sprint(result.Warnings), "NetworkPolicy/p does not protect") {
-			t.Errorf("refusal %v, warnings %v", refusal, result.Warnings)
+func TestLeftOutPolicyOpensNothing(t *testing.T) {
+	var d docs
+	web, db := d.app("web", "web").service("web", "web"), d.app("db", "db")
+	policy, seed := d.policy("db", "web"), d.app("seed", "seed").asJob()
+	second := d.policy("db", "db").with("{name: p}", "{name: q}")
+	all := web + db + policy
+	site, admin := web.ingress("i", "a.test", "/", "web"), d.ingress("admin"+allowList, "a.test", "/admin", "web")
+	public := d.service("x", "web").with("ClusterIP", "NodePort")
+
+	for name, c := range map[string]struct {
+		stored, input     docs
+		recorded, refused bool
+	}{
+		"new route":                     {web + db + second, site, false, true},
+		"new port":                      {web + db + second, web + public, false, true},
+		"one of two policies":           {all + second, all.app("new", "new"), false, true},
+		"finished holder":               {db.asJob() + second, web, false, true},
+		"idle policy":                   {web + policy, db, true, true},
+		"idle policy of an applied job": {web + policy, web + db, true, true},
+		"new restriction":               {site + db + second, site + admin, false, false},
+		"unchanged":                     {web + db + second, web, false, false},
+		"unchanged with an idle policy": {web + policy, web + policy, true, false},
+		"collected Job":                 {db + second, seed, false, false},
+		"complete input":                {all, all.app("new", "new"), false, false},
+	} {
+		a := c.input.over(t, c.stored, c.recorded)
+		a.Finished = func(*state.Job) bool { return true }
+		if _, refusal := origin.Check(a); (refusal != nil) != c.refused {
+			t.Errorf("%s: got %v", name, refusal)
+		}
+		if _, refusal := c.input.undescribed(t, c.stored, c.recorded); (refusal != "") != c.refused {
+			t.Errorf("%s, older client: got %q", name, refusal)
 		}
 	}
+}
+
+func TestDroppedPolicyCoversItsNamespace(t *testing.T) {
+	input := docs("").app("web", "web").policy("db", "x").with("{name: p}", "{name: p, namespace: qa}")
+	first, second := input.over(t, input, false), docs("").app("db, namespace: qa", "db").over(t, input, false)
+	wantVerdict(t, first, "warning: NetworkPolicy/p")
+
+	second.Stored = first.Jobs
+	wantVerdict(t, second, "refused: the input lacks NetworkPolicy/p")
+	if _, refusal := origin.CheckUndescribed(origin.Apply{Jobs: second.Jobs, Stored: first.Jobs}); refusal == nil {
+		t.Error("an older client escapes the policy")
+	}
+}
+
+func TestJobThatEscapedPolicyPublishesNothing(t *testing.T) {
+	web := docs("").app("web", "db").service("web", "db")
+	a := web.with("ClusterIP", "NodePort").over(t, docs("").app("db", "db").policy("db", "x"), true)
+	a.Stored = append(a.Stored, web.over(t, web, true).Stored...)
+	wantVerdict(t, a, "the input lacks NetworkPolicy/p")
 }
 
 func TestExpiredJobBesideUnknownPolicy(t *testing.T) {
 	db, seed := docs("").app("db", "db").policy("db", "x"), docs("").app("seed", "seed").asJob()
 	wantVerdict(t, seed.over(t, db, false), "warning: ")
-	wantVerdict(t, seed.service("seed", "seed").over(t, db, false), "refused: ")
+
+	a := seed.service("seed", "seed").over(t, db, false)
+	wantVerdict(t, a, "refused: ")
+	a.Members = []string{"seed"}
+	wantVerdict(t, a, "warning: ")
 }
 
 func TestDroppedPolicyOutlivesJob(t *testing.T) {

@@ -33,6 +33,7 @@ type Apply struct {
 
 	Stored   []*state.Job
 	Finished func(*state.Job) bool // whether a stored job has run to its end; optional
+	Members  []string              // the jobs in the stack's last version; optional
 }
 
 // Result describes an accepted change.
@@ -71,6 +72,7 @@ type job struct {
 	workload   string // its Name
 	objects    map[string]state.OriginObject
 	references map[string]bool
+	idleIn     map[string]bool // the namespaces of its idle policies
 	finished   bool
 
 	stored *job // the version that an applied job replaces, if any
@@ -83,9 +85,12 @@ func newJob(spec *state.Job) *job {
 	}
 
 	j.workload = Name(j.Namespace, j.Origin.Kind, j.ID)
-	j.objects, j.references = map[string]state.OriginObject{}, map[string]bool{}
+	j.objects, j.references, j.idleIn = map[string]state.OriginObject{}, map[string]bool{}, map[string]bool{}
 	for _, o := range j.Origin.Objects {
 		j.objects[o.Name] = o
+		if isIdle(o) {
+			j.idleIn[namespaceOf(o.Name)] = true
+		}
 	}
 	for _, name := range j.Origin.References {
 		j.references[name] = true
@@ -115,7 +120,8 @@ func (j *job) previous() *job {
 // checker holds the state of one check.
 type checker struct {
 	Apply
-	input map[string]state.OriginObject
+	input       map[string]state.OriginObject
+	undescribed bool // see CheckUndescribed
 
 	applied []*job
 	others  []*job // the converted jobs that stay as they are
@@ -180,6 +186,8 @@ func Check(a Apply) (Result, *Refusal) {
 		}
 	}
 
+	c.checkIdlePolicies()
+	c.checkUnknownPolicies()
 	c.checkDroppedPolicies()
 	c.findClosed()
 	c.warnOfPodRules()
@@ -257,7 +265,6 @@ func (c *checker) checkPair(j, other *job) {
 	}
 
 	if j.Namespace == other.Namespace && !other.isRecorded() && !other.finished {
-		c.checkUnknownPolicies(j, other)
 		c.checkSharedAccess(j, other)
 	}
 	if j.Namespace == other.Namespace && other.Origin != nil {

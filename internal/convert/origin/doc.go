@@ -4,5 +4,5 @@
 // an input with the state.Origin of the stored jobs, and refuses it where the results would differ. For a job without
 // an origin, it compares routes, ports and policies instead.
 //
-// The functions do no I/O. The leader calls them, or the CLI if the cluster is below feature.Origins.
+// The functions do no I/O. The leader calls them, or the CLI if the leader is too old.
 package origin

@@ -90,14 +90,20 @@ func (c *checker) checkLeftOut(j, other *job) {
 		if !c.lacks(o.Name) || !c.appliesTo(o, j) {
 			continue
 		}
-		if old == nil || old.Origin == nil || !c.appliesTo(o, old) {
-			c.refuse(includeObjects+". If they are obsolete, prune them from "+other.String()+", or stop it with "+
-				suggest.Inline("job stop", other.Namespace, other.ID),
-				"the input lacks %s, which is part of %s and also applies to %s", describe(o.Name, j.Job), other, j)
+		escapes := isIngressPolicy(o) && !j.has("NetworkPolicy") && old != nil && old.objects[o.Name].Name == "" &&
+			j.exposure() != ""
+		if old == nil || old.Origin == nil || !c.appliesTo(o, old) || escapes {
+			c.refuseLeftOut(o, j, other)
 		} else if c.Prune && old.objects[o.Name].Name != "" {
 			c.warn(j, "%s is pruned from %s, but stays part of %s", describe(o.Name, j.Job), j, other)
 		}
 	}
+}
+
+func (c *checker) refuseLeftOut(o state.OriginObject, j, other *job) {
+	c.refuse(includeObjects+". If they are obsolete, prune them from "+other.String()+", or stop it with "+
+		suggest.Inline("job stop", other.Namespace, other.ID),
+		"the input lacks %s, which is part of %s and also applies to %s", describe(o.Name, j.Job), other, j)
 }
 
 // appliesTo reports whether Kubernetes would apply an object to a job, which must have an origin.

@@ -113,12 +113,12 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 	}
 
 	c := newChecker(a)
+	c.undescribed, c.Prune = true, len(a.Stops) > 0 // only a client that prunes sends stops
 	for _, j := range c.applied {
 		if j.stored != nil {
 			c.keepSelectedPods(j)
 			c.checkOpenings(j)
 		}
-		c.warnOfRecordedPolicy(j)
 		if old := j.previous(); old != nil && old.equal(&j.access) {
 			continue
 		}
@@ -132,22 +132,20 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 				c.refuse("", "%s and %s would share traffic, but not its restrictions", j, other)
 			}
 			c.checkRivals(j, other, false)
-			c.warnOfPolicy(j, other)
 		}
 	}
 
+	c.checkUnknownPolicies()
 	c.findClosed()
 	c.refusal.Remedies = []string{
-		"Include all objects of the application",
-		"If the change is intended, apply job files without their first line, `# Converted from`; `drover convert` " +
-			"writes them for manifests",
+		"Include all objects of the application, and the manifests of the jobs named here",
+		"If the change is intended, write job files with `drover convert`, and apply those with `drover apply`",
 		"You can also upgrade `drover`, or send the Manifests field to the API",
 	}
 	return c.result, c.verdict()
 }
 
-// checkOpenings refuses to open what the stored version of a job closes. Only a client that prunes sends stops, and its
-// input is complete.
+// checkOpenings refuses to open what the stored version of a job closes, unless the input is complete.
 func (c *checker) checkOpenings(j *job) {
 	effects := c.openings(j, j.hasPolicy)
 	closed := effects
@@ -155,7 +153,7 @@ func (c *checker) checkOpenings(j *job) {
 		closed = c.openings(j.withoutNewServices(), j.hasPolicy)
 	}
 
-	if len(c.Stops) == 0 {
+	if !c.Prune {
 		for _, effect := range closed {
 			c.refuse("", "%s would %s", j, effect)
 		}
@@ -185,20 +183,6 @@ func (j *job) withoutNewServices() *job {
 	out := *j
 	out.ports = accessOf(&spec).ports
 	return &out
-}
-
-// warnOfPolicy reports that a policy of another job may select a job whose labels are unknown.
-func (c *checker) warnOfPolicy(j, other *job) {
-	if j.hasPolicy || !c.spend(len(j.ports)+len(other.objects)) {
-		return
-	}
-
-	switch opened := j.newPorts(); {
-	case other.hasPolicy && j.stored == nil:
-		c.warn(j, unprotected, other, j)
-	case len(opened) > 0 && (!other.isRecorded() || other.has("NetworkPolicy")):
-		c.warn(j, published, j, opened[0])
-	}
 }
 
 // keepSelectedPods restores the services by which other jobs admit some pods of a job. Older converters omit them.
