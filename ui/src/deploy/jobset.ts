@@ -3,11 +3,8 @@ import { ApiError, query, read, write } from "../api";
 import { jobSpec } from "../components/submission";
 import type { ApplyCheckAnswer, ApplyPlanAnswer, ConvertedJob } from "../types";
 import type { JobConvertAnswer, JobListItem, JobParseAnswer, StackListItem } from "../types";
+import { refuseUnchecked } from "./oldleader";
 import { pinImages } from "./pin";
-
-const unchecked =
-  "Until the servers are upgraded, this page resets counts and deletes the routes and policies that the text lacks. " +
-  "Check the plan, or use `drover apply`, which keeps counts and refuses such a text.";
 
 /** Returns the first entry whose name has the prefix. An exact match sorts first. */
 async function firstWithPrefix<T>(path: string, namespace: string, prefix: string) {
@@ -47,12 +44,13 @@ export async function planJobSet(files: ConvertedJob[], manifests: JobConvertAns
     ...(stack && (await stackFields(stack, files[0]!.Namespace))),
   };
   const send = <T>(path: string) => write<T>(query(path, { namespace: "*" }), request);
-  const plan = await send<ApplyPlanAnswer>("v1/jobs/apply/plan").catch((error: unknown) => {
+  const plan = await send<ApplyPlanAnswer>("v1/jobs/apply/plan").catch(async (error: unknown) => {
     if (!(error instanceof ApiError && error.causeCode === "unknown_field")) throw error;
 
     request.Manifests = undefined; // the leader is older than this agent
-    jobs[0]?.warnings.push(unchecked);
-    return send<ApplyPlanAnswer>("v1/jobs/apply/plan");
+    const unchecked = await send<ApplyPlanAnswer>("v1/jobs/apply/plan");
+    await refuseUnchecked(request.Jobs, unchecked);
+    return unchecked;
   });
   const check = await send<ApplyCheckAnswer>("v1/jobs/apply/check");
 
