@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
@@ -29,16 +30,46 @@ func (req *applyEnvelope) attachOrigin(snap *state.Snapshot, job *state.Job) err
 	return nil
 }
 
-// recognize completes a job that a client has converted without sending Manifests, and has checkOrigins check it. Below
-// feature.Origins, the CLI omits them and checks the jobs itself.
-func (req *applyEnvelope) recognize(snap *state.Snapshot, job *state.Job, text *state.Submission) (warnings []string) {
-	stored := snap.Job(job.Namespace, job.ID)
-	if req.Manifests != nil || snap.Level() < feature.Origins || !origin.IsConversion(job, text, stored) {
-		return nil
+// complete gives a parsed job its pins and what it keeps of the stored job. It refuses to repeat a Kubernetes Job.
+func (req *applyEnvelope) complete(snap *state.Snapshot, job *state.Job, text *state.Submission) (jobNotes, error) {
+	pins, err := pinImages(snap, job, req.Pin)
+	if err != nil {
+		return jobNotes{}, err
 	}
 
-	req.undescribed = append(req.undescribed, job)
-	return origin.Complete(job, stored)
+	var warnings []string
+	isManifest := req.Manifests != nil && req.Manifests.Origins[origin.Key(job.Namespace, job.ID)] != nil
+	if stored := snap.Job(job.Namespace, job.ID); req.Manifests == nil && origin.IsConversion(job, text, stored) {
+		req.undescribed = append(req.undescribed, job)
+		warnings, isManifest = origin.Complete(job, stored), req.isCheck
+	}
+
+	warnings = append(warnings, podlife.Keep(snap, job)...)
+	return jobNotes{warnings, pins}, podlife.CheckRepeat(snap, job, text, isManifest)
+}
+
+// mayBeJobFiles reports whether a request is the plan or apply of a CLI that sends no Manifests. Those have Pin and
+// sources, and are the same for manifests as for their job files. But such a CLI first sends manifests, and no job
+// files, to checkApply with their sources, so they are refused there.
+func (req *applyEnvelope) mayBeJobFiles() bool {
+	return req.Manifests == nil && !req.isCheck && req.Pin != "" && req.Jobs[0].Submission != nil
+}
+
+// checkConversions is the part of checkApply that refuses manifests. positions holds each job's index in req.Jobs.
+func (c *call) checkConversions(snap *state.Snapshot, req *applyEnvelope, jobs []*state.Job, positions []int) error {
+	req.isCheck = true
+	for i, job := range jobs {
+		text := req.Jobs[positions[i]].Submission
+		if req.Manifests != nil || text == nil || !origin.IsConversion(job, text, nil) {
+			continue
+		}
+		if _, err := req.complete(snap, job, text); err != nil {
+			return err
+		}
+	}
+
+	_, _, err := c.checkOrigins(snap, req, jobs)
+	return err
 }
 
 // checkOrigins compares the request's manifests with the jobs in the namespaces where the caller may submit jobs. It
@@ -59,8 +90,16 @@ func (c *call) checkOrigins(
 		compare, change.Manifests, change.Jobs = origin.Check, *req.Manifests, jobs
 	}
 
+	if len(jobs) > 0 {
+		change.Members = stackMembers(snap.Stack(jobs[0].Namespace, req.Stack))
+	}
+
 	result, refusal := compare(change)
-	if refusal != nil {
+	if refusal != nil && req.mayBeJobFiles() {
+		result.Warnings = map[*state.Job][]string{
+			req.undescribed[0]: {"this is accepted from job files, but not from manifests: " + refusal.Problem()},
+		}
+	} else if refusal != nil {
 		return nil, nil, api.NewError(api.CodeConflict, refusal.Remedy(), "nothing was applied because %s",
 			refusal.Problem())
 	}
@@ -72,6 +111,17 @@ func (c *call) checkOrigins(
 		j.Origin = nil
 	}
 	return nil, result.Warnings, nil
+}
+
+// stackMembers returns the jobs in the last version of a stack, which may be nil.
+func stackMembers(k *state.Stack) (ids []string) {
+	if k == nil {
+		return nil
+	}
+	for _, j := range k.Versions[0].Jobs {
+		ids = append(ids, j.ID)
+	}
+	return ids
 }
 
 func jobsOf(cmd state.ApplyJobs) (jobs []*state.Job) {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/feature"
@@ -152,8 +153,16 @@ func startUpgrade(c *call, req *api.UpgradeRequest) (*api.WriteResponse, error) 
 	return c.commit(state.StartUpgrade{RequestID: c.requestID, Upgrade: *u, Time: c.s.b.Now()})
 }
 
+// finalizeWait ends before a forwarded write times out. A server that is down can hold the level back for longer.
+const finalizeWait = api.LeaderWait - time.Second
+
+// finalizeUpgrade waits for the feature level to rise, so that the caller's next request follows the new rules.
 func finalizeUpgrade(c *call) (*api.WriteResponse, error) {
-	return c.commit(state.EndUpgrade{RequestID: c.requestID, Time: c.s.b.Now()})
+	out, err := c.commit(state.EndUpgrade{RequestID: c.requestID, Time: c.s.b.Now()})
+	if err == nil {
+		c.awaitLevelFor(state.MaxLevel, finalizeWait-time.Since(c.start))
+	}
+	return out, err
 }
 
 func rollBackUpgrade(c *call) (*api.WriteResponse, error) {

@@ -111,3 +111,20 @@ func TestUpgradeRequests(t *testing.T) {
 		}
 	})
 }
+
+func TestFinalizeWaitsForTheLevel(t *testing.T) {
+	for _, delay := range []time.Duration{2 * time.Second, time.Hour} {
+		runCluster(t, func(t *testing.T, h *testCluster) {
+			h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel - 1})
+			fixtureSets{}.Upgrades()["upgrade.finalize"].prepare(&matrix{h: h})
+			raise := func() { h.apply(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel}) }
+			defer time.AfterFunc(delay, raise).Stop()
+
+			started := time.Now()
+			_, err := h.client("s2").FinalizeUpgrade(t.Context(), api.WriteOptions{})
+			if took := time.Since(started).Round(time.Second); err != nil || took != min(delay, 4*time.Second) {
+				t.Errorf("the level rises after %s: got %v after %s", delay, err, took)
+			}
+		})
+	}
+}

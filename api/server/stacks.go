@@ -44,6 +44,7 @@ type applyEnvelope struct {
 	Manifests        *origin.Manifests
 
 	undescribed []*state.Job // the conversions among Jobs, if Manifests is missing
+	isCheck     bool         // the request is for checkApply
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -88,19 +89,14 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err := size.Add(job); err != nil {
 			return cmd, nil, applyError(err)
 		}
-		pins, err := pinImages(snap, job, req.Pin)
+		kept, err := req.complete(snap, job, a.Submission)
 		if err != nil {
 			return cmd, nil, err
 		}
-		warnings = append(warnings, req.recognize(snap, job, a.Submission)...)
-		warnings = append(warnings, podlife.Keep(snap, job)...)
-		if err := podlife.CheckRepeat(snap, job, a.Submission); err != nil {
-			return cmd, nil, err
-		}
 		text, extra := storableSubmission(a.Submission)
-		warnings = append(warnings, extra...)
+		warnings = slices.Concat(warnings, kept.warnings, extra)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
-		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), pins})
+		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins})
 	}
 
 	var warnings map[*state.Job][]string
@@ -123,8 +119,10 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 // and the write's error names the required level.
 const levelWait = 5 * time.Second
 
-func (c *call) awaitLevel(level int) {
-	deadline := time.NewTimer(levelWait)
+func (c *call) awaitLevel(level int) { c.awaitLevelFor(level, levelWait) }
+
+func (c *call) awaitLevelFor(level int, timeout time.Duration) {
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	for {
 		w := c.s.b.State.Watch(state.KeyIndex())
@@ -356,7 +354,7 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		parsed, positions = append(parsed, job), append(positions, i)
 	}
 
-	if _, _, err := c.checkOrigins(snap, req, parsed); err != nil {
+	if err := c.checkConversions(snap, req, parsed, positions); err != nil {
 		return nil, err
 	}
 

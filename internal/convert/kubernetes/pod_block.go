@@ -27,8 +27,8 @@ func (c *converter) noteLevel() {
 	}
 
 	c.notes.Add("cluster", "is below feature level 6, so a slow rollout is rolled back, a changed annotation replaces "+
-		"no pod, a changed ConfigMap repeats a Job, a changed Secret restarts containers in place, containers do not "+
-		"share IPC, and fsGroup applies only to claims; Services have fewer DNS names, and "+
+		"no pod, a changed ConfigMap of a Job is refused, a changed Secret restarts containers in place, "+
+		"containers do not share IPC, and fsGroup applies only to claims; Services have fewer DNS names, and "+
 		"their edits wait for a rollout; finish `drover upgrade`, then apply the "+
 		"same manifests again")
 }

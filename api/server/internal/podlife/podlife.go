@@ -29,7 +29,8 @@ func Keep(snap *state.Snapshot, j *state.Job) (warnings []string) {
 }
 
 // CheckRepeat refuses to run a Kubernetes Job again unless its template is known to have changed. source may be nil.
-func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission) error {
+// isManifest specifies that the job is known not to come from a job file.
+func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission, isManifest bool) error {
 	stored := snap.Job(j.Namespace, j.ID)
 	if stored == nil || stored.Stop || !snap.StartsKubernetesJob(j) || !hasStarted(snap, stored) {
 		return nil
@@ -44,6 +45,10 @@ func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission) e
 
 	var why, remedy string
 	switch {
+	case before.Pod == nil && after.Pod == nil && isManifest:
+		why = "the cluster cannot tell whether its template has changed, or only a ConfigMap or the build of its image"
+		remedy = "--skip the Job without --prune, or first apply the previous manifests with a current drover at " +
+			"feature level 6"
 	case before.Pod == nil && after.Pod == nil, after.Pod != nil && after.Pod.Checksum != j.PodChecksum(after):
 		return nil // the rules for job files apply
 	case before.Pod == nil:

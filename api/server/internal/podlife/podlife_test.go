@@ -39,8 +39,17 @@ func TestCheckRepeat(t *testing.T) {
 		snap := converted(t, tc.stored, "app:1", "a").Snapshot()
 		j := converted(t, tc.hash, tc.image, tc.setting).Job
 		Keep(snap, j)
-		if err := CheckRepeat(snap, j, nil); (err != nil) != tc.refused {
+		if err := CheckRepeat(snap, j, nil, false); (err != nil) != tc.refused {
 			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestManifestWithoutHashesRepeatsNoJob(t *testing.T) {
+	snap := converted(t, "", "app:1", "a").Snapshot()
+	for input, refused := range map[[2]string]bool{{"app:1", "a"}: false, {"app:1", "b"}: true, {"app:2", "b"}: false} {
+		if err := CheckRepeat(snap, converted(t, "", input[0], input[1]).Job, nil, true); (err != nil) != refused {
+			t.Errorf("%v: got %v", input, err)
 		}
 	}
 }
@@ -78,7 +87,7 @@ func TestDigestInAManifestChangesTheTemplate(t *testing.T) {
 	snap := converted(t, "", "app:1@sha256:"+strings.Repeat("a", 64), "a").Snapshot()
 
 	for written, refused := range map[string]bool{image: false, "app:1": true} {
-		err := CheckRepeat(snap, converted(t, "x", image, "a").Job, &state.Submission{Source: written})
+		err := CheckRepeat(snap, converted(t, "x", image, "a").Job, &state.Submission{Source: written}, false)
 		if (err != nil) != refused {
 			t.Errorf("%s: got %v", written, err)
 		}

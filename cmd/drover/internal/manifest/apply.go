@@ -30,7 +30,7 @@ type applyOptions struct {
 	skip          []string
 	updateSecrets bool
 	converted     *kubernetes.Result // nil if the input has no manifests
-	level         int                // see clusterLevel
+	oldLeader     bool               // see rejectsManifests
 
 	compose    composeOptions
 	project    *compose.Result // nil if the input has no Compose files

@@ -27,6 +27,7 @@ type jobSet struct {
 	orphans   []string // Compose services to stop
 	secrets   secretChanges
 	checklist checklist
+	stored    map[string]*state.Job // see readStored; only with an older leader
 }
 
 // buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
@@ -56,7 +57,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	for i, j := range req.Jobs {
 		s.pins[i] = append(s.pins[i], o.pin.Unresolved(j)...)
 	}
-	return s, nil
+	return s, o.checkRepeats(ctx, c, s)
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines

@@ -32,8 +32,9 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 		}
 	}
 
-	o.level = clusterLevel(ctx, a)
-	o.converted, err = convertManifests(a, sources, o.skip, o.level)
+	level := clusterLevel(ctx, a)
+	o.oldLeader = level != 0 && level < feature.Origins && rejectsManifests(ctx, a)
+	o.converted, err = convertManifests(a, sources, o.skip, level)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
 	}

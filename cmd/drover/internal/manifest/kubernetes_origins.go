@@ -10,16 +10,28 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
 // manifestSet returns what the cluster needs to check the manifests. It returns nil if there are none, or if the
-// servers may be too old for that.
+// leader is too old for that.
 func (o *applyOptions) manifestSet() *api.ManifestSet {
-	if o.converted == nil || o.level != 0 && o.level < feature.Origins {
+	if o.converted == nil || o.oldLeader {
 		return nil
 	}
 	return (*api.ManifestSet)(&o.converted.Manifests)
+}
+
+// rejectsManifests reports whether the leader is too old to check manifests. The next request reports other errors.
+func rejectsManifests(ctx context.Context, a *cli.App) bool {
+	c, err := a.Client()
+	if err != nil {
+		return false
+	}
+
+	_, err = c.CheckApply(ctx, &api.ApplyRequest{Manifests: &api.ManifestSet{}})
+	return errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrNotFound)
 }
 
 // checkOrigins has the cluster check the manifests of a set and keep their counts, or does both in its place.
@@ -36,10 +48,17 @@ func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Clie
 	}
 
 	change := origin.Apply{Manifests: o.converted.Manifests, Stops: s.Stops, Stack: s.Stack}
+	change.Finished = func(j *state.Job) bool {
+		return slices.ContainsFunc(s.listed, func(item api.JobListItem) bool {
+			return item.Namespace == j.Namespace && item.ID == j.ID && item.Status == state.JobStatusDead
+		})
+	}
+
 	stored, err := o.readStored(ctx, a, c, s)
 	if err != nil {
 		return err
 	}
+	s.stored = stored
 	for _, key := range cli.SortedKeys(stored) {
 		change.Stored = append(change.Stored, stored[key])
 	}
@@ -61,7 +80,44 @@ func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Clie
 	return nil
 }
 
-// readStored fetches the jobs of a set, and the unfinished ones in their namespaces, by origin.Key.
+// checkRepeats refuses, in place of an older leader, to run a Job again with the same images. They must be pinned.
+func (o *applyOptions) checkRepeats(ctx context.Context, c *api.Client, s *jobSet) error {
+	mayRepeat := func(a api.ApplyJob) bool {
+		key := origin.Key(a.Job.Namespace, a.Job.ID)
+		old := s.stored[key]
+		return old != nil && !old.Stop && old.Type == state.JobTypeBatch && !old.StartsRuns() &&
+			o.converted.Manifests.Origins[key] != nil && slices.Equal(imageNames(old), imageNames(a.Job))
+	}
+	if !slices.ContainsFunc(s.Jobs, mayRepeat) {
+		return nil
+	}
+
+	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
+	if err != nil {
+		return err
+	}
+
+	starts := func(g state.GroupPlan) bool { return g.Place+g.Replace+g.Unplaced+g.Held > 0 }
+	for i, p := range plan.Jobs {
+		if j := s.Jobs[i].Job; mayRepeat(s.Jobs[i]) && len(p.Diff) > 0 && slices.ContainsFunc(p.Groups, starts) {
+			return fmt.Errorf("nothing was applied because job %q would run again, and the cluster cannot tell "+
+				"whether its template has changed\n  To keep its result, --skip the Job without --prune; to run it "+
+				"again, first run %s", j.ID, suggest.Inline("job stop", j.Namespace, j.ID))
+		}
+	}
+	return nil
+}
+
+func imageNames(j *state.Job) (names []string) {
+	for _, t := range j.TaskGroups[0].Tasks {
+		image, _ := t.TaskImage()
+		ref, _ := state.ParseImage(image) // the driver reports an invalid name
+		names = append(names, ref.Name)
+	}
+	return names
+}
+
+// readStored fetches the jobs of a set, and those in their namespaces that are not stopped, by origin.Key.
 func (o *applyOptions) readStored(
 	ctx context.Context, a *cli.App, c *api.Client, s *jobSet,
 ) (map[string]*state.Job, error) {
@@ -69,7 +125,7 @@ func (o *applyOptions) readStored(
 	for _, item := range s.listed {
 		key := origin.Key(item.Namespace, item.ID)
 		applied := o.converted.Manifests.Origins[key] != nil
-		if !applied && (item.Stop || item.ParentID != "" || item.Status == state.JobStatusDead) {
+		if !applied && (item.Stop || item.ParentID != "") {
 			continue
 		}
 
