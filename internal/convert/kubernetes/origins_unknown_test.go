@@ -186,3 +186,25 @@ func TestDroppedPolicyOutlivesJob(t *testing.T) {
 	second.Stored = slices.DeleteFunc(first.Jobs, func(j *state.Job) bool { return j.ID == "migrate" })
 	wantVerdict(t, second, "warning: NetworkPolicy/p")
 }
+
+func TestSuccessorWithAnotherPortClosesTheOldOne(t *testing.T) {
+	release := func(name, port string) docs {
+		return docs("").app(name, "web").service("web", "web").with("ClusterIP", "NodePort").
+			with("port: 80", "port: 80, nodePort: "+port)
+	}
+
+	for port, closed := range map[string]int{"30001": 0, "30002": 1} {
+		a := release("v2", port).over(t, release("v1", "30001"), true)
+		a.Prune, a.Stops = true, []state.JobAt{{Namespace: "default", ID: "v1"}}
+		if result, refusal := origin.Check(a); refusal != nil || len(result.Close) != closed {
+			t.Errorf("port %s: got %v and %v", port, result.Close, refusal)
+		}
+	}
+}
+
+func TestIdentityOfOnePodIsNoLostService(t *testing.T) {
+	db := docs("").app("db", "db")
+	a := db.over(t, db, false)
+	a.Stored[0].TaskGroups[0].Services = []state.Service{{Name: "db-0-0123abcd"}}
+	wantVerdict(t, a, "")
+}

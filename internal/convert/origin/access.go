@@ -19,6 +19,7 @@ type access struct {
 	services map[string][]string // the ports and tags of each, by Name
 	routers  map[string]router   // by PROTOCOL.NAME
 	ports    map[string]bool     // that are published other than by HTTP routers
+	added    map[string]bool     // the services that only identify the job to network policies
 
 	hasPolicy     bool
 	admitsIngress bool
@@ -54,6 +55,7 @@ func isConverted(j *state.Job) bool {
 
 func accessOf(j *state.Job) access {
 	a := access{services: map[string][]string{}, routers: map[string]router{}, ports: map[string]bool{}}
+	a.added = map[string]bool{}
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for _, s := range g.AllServices() {
@@ -83,6 +85,7 @@ func accessOf(j *state.Job) access {
 
 func (a *access) addService(name string, s *state.Service) {
 	a.services[name] = append(a.services[name], fmt.Sprint(s.PortLabel, " ", s.Listen))
+	a.added[name] = isIdentity(s)
 	if s.Ingress != nil {
 		port := fmt.Sprint("port ", cmp.Or(s.Ingress.Port, 80))
 		a.ports[port], a.services[name] = true, append(a.services[name], port)
@@ -135,7 +138,8 @@ func (a *access) restricts(old *access) bool {
 
 	wasPublished := len(old.routers)+len(old.ports) > 0
 	isolates := a.hasPolicy && (!old.hasPolicy || old.admitsIngress && !a.admitsIngress)
-	return succeeds && (guards && wasPublished || isolates || len(a.ports) < len(old.ports))
+	closes := slices.ContainsFunc(sorted(old.ports), func(port string) bool { return !a.ports[port] })
+	return succeeds && (guards && wasPublished || isolates || closes)
 }
 
 // findClosed lists the pruned jobs that would keep something open while they wait for their successors.

@@ -137,6 +137,6 @@ func (c *checker) mayHaveExpired(j *job) bool {
 		return false
 	}
 
-	isService := func(name string) bool { return !identityService.MatchString(name) }
+	isService := func(name string) bool { return !j.added[name] }
 	return !slices.ContainsFunc(sorted(j.services), isService) || slices.Contains(c.Members, j.ID)
 }

@@ -22,7 +22,7 @@ func (c *checker) checkLostAccess(j *job) {
 		refuse(effect)
 	}
 	for _, name := range sorted(old.services) {
-		if j.services[name] == nil && c.lacks(name) && !identityService.MatchString(name) {
+		if j.services[name] == nil && c.lacks(name) && !old.added[name] {
 			refuse("lose " + describe(name, j.Job))
 		}
 	}

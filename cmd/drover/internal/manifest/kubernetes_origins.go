@@ -99,7 +99,8 @@ func (o *applyOptions) checkRepeats(ctx context.Context, c *api.Client, s *jobSe
 
 	starts := func(g state.GroupPlan) bool { return g.Place+g.Replace+g.Unplaced+g.Held > 0 }
 	for i, p := range plan.Jobs {
-		if j := s.Jobs[i].Job; mayRepeat(s.Jobs[i]) && len(p.Diff) > 0 && slices.ContainsFunc(p.Groups, starts) {
+		j := s.Jobs[i].Job
+		if mayRepeat(s.Jobs[i]) && len(p.Diff) > 0 && slices.ContainsFunc(p.Groups, starts) {
 			return fmt.Errorf("nothing was applied because job %q would run again, and the cluster cannot tell "+
 				"whether its template has changed\n  To keep its result, --skip the Job without --prune; to run it "+
 				"again, first run %s", j.ID, suggest.Inline("job stop", j.Namespace, j.ID))
