@@ -121,9 +121,11 @@ describe("Kubernetes manifests", () => {
 
   test("must leave stored jobs alone if the leader is too old to check them", async () => {
     const json = { Code: "invalid", Cause: "unknown_field", Message: 'the body has an unknown field "Manifests"' };
-    await page.route(/v1\/jobs\/apply/, (route) =>
-      route.request().postDataJSON().Manifests ? route.fulfill({ status: 400, json }) : route.continue(),
-    );
+    await page.route(/v1\/jobs\/apply/, (route) => {
+      const body = route.request().postDataJSON();
+      if (body.Manifests) return route.fulfill({ status: 400, json });
+      return route.continue({ postData: { ...body, Manifests: {} } }); // an old leader treats them as job files
+    });
 
     const plan = async (text, result) => {
       await page.goto(`${cluster.url}/ui/deploy?from=kubernetes`);
