@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Origin records the Kubernetes objects that a job version was converted from. Objects are named NAMESPACE/KIND/NAME.
@@ -67,23 +68,40 @@ func (s *Snapshot) OriginIndex(j *Job) uint64 {
 	return j.JobModifyIndex
 }
 
-// verify returns an error if a converted job in the namespaces of jobs has changed since the check. c may be nil.
+// verify returns an error if a converted job that may affect jobs has changed since the check. c may be nil.
 func (c *OriginCheck) verify(s *Snapshot, jobs []AppliedJob) error {
-	seen := map[string]bool{}
-	for _, a := range jobs {
-		if c == nil || seen[a.Job.Namespace] {
-			continue
-		}
-		seen[a.Job.Namespace] = true
+	if c == nil {
+		return nil
+	}
 
-		for j := range s.JobsByPrefix(a.Job.Namespace, "") {
-			if j.Origin != nil && s.OriginIndex(j) > c.Index {
-				return fmt.Errorf("nothing was applied because job %q was changed concurrently: %w", j.ID,
-					ErrIndexMismatch)
-			}
+	namespaces, crosses := map[string]bool{}, false
+	for _, a := range jobs {
+		namespaces[a.Job.Namespace] = true
+		crosses = crosses || a.Job.mayCrossNamespaces()
+	}
+
+	const changed = "nothing was applied because %s was changed concurrently: %w"
+	for j := range s.Jobs() {
+		isPod := j.ParentID == "" && len(j.TaskGroups) == 1 && j.TaskGroups[0].IsFromKubernetes()
+		switch {
+		case j.Origin == nil && !isPod, s.OriginIndex(j) <= c.Index:
+		case namespaces[j.Namespace]:
+			return fmt.Errorf(changed, fmt.Sprintf("job %q", j.ID), ErrIndexMismatch)
+		case crosses || j.mayCrossNamespaces():
+			return fmt.Errorf(changed, "another namespace", ErrIndexMismatch) // the caller may not see its jobs
 		}
 	}
 	return nil
+}
+
+// mayCrossNamespaces reports whether a job has a network policy, or records an object outside its namespace.
+func (j *Job) mayCrossNamespaces() bool {
+	if slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return len(g.AllowFrom()) > 0 }) {
+		return true
+	}
+
+	isOutside := func(o OriginObject) bool { return !strings.HasPrefix(o.Name, j.Namespace+"/") }
+	return j.Origin != nil && slices.ContainsFunc(j.Origin.Objects, isOutside)
 }
 
 // closePruned ends the handover of the jobs in c.Close. c may be nil.

@@ -80,3 +80,23 @@ func TestKeptCountKeepsSharingVolume(t *testing.T) {
 		t.Errorf("the job changes: %v", DiffJobs(stored, j))
 	}
 }
+
+func TestOriginCheckCoversOtherNamespaces(t *testing.T) {
+	for _, tc := range []struct {
+		stored, applied string
+		conflict        bool
+	}{{"default", "qa", false}, {"qa", "qa", true}, {"default", "default", true}} {
+		h := newTestStore(t).raise()
+		check := &OriginCheck{Index: h.snap().Index()}
+
+		blue, green := testJob("blue", 1), testJob("green", 1)
+		blue.Origin = &Origin{Objects: []OriginObject{{Name: tc.stored + "/NetworkPolicy/p"}}}
+		green.Origin = &Origin{Objects: []OriginObject{{Name: tc.applied + "/NetworkPolicy/p"}}}
+		green.Namespace = "qa"
+		h.must(ApplyJobs{Jobs: []AppliedJob{{Job: blue}}, Origins: check})
+
+		if err := check.verify(h.snap(), []AppliedJob{{Job: green}}); errors.Is(err, ErrIndexMismatch) != tc.conflict {
+			t.Errorf("%+v: got %v", tc, err)
+		}
+	}
+}
