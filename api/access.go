@@ -22,6 +22,7 @@ type AccessInfo struct {
 	// issued by CACert.
 	CustomCertificate bool
 	Level             int `json:",omitempty"` // the feature level; servers that do not support level 6 omit it
+	PendingLevel      int `json:",omitempty"` // the level that the responding server supports, if it is higher
 }
 
 // DefaultTokenTTL is how long a login token is valid after the login and after each renewal, unless its invitation sets

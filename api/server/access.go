@@ -23,6 +23,10 @@ func accessHandlers() handlers {
 func accessInfo(c *call) (*api.AccessInfo, error) {
 	snap := c.s.b.State.Snapshot()
 	out := &api.AccessInfo{ClusterID: c.s.self().ClusterID, Addresses: c.s.serverURLs(snap), Level: snap.Level()}
+	if out.Level < state.MaxLevel {
+		out.PendingLevel = state.MaxLevel
+	}
+
 	if custom := c.s.b.CustomCertificate; custom != nil {
 		out.CustomCertificate = custom()
 	}

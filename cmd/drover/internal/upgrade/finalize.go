@@ -75,7 +75,7 @@ func awaitLevel(ctx context.Context, a *cli.App, c *api.Client) error {
 		case err != nil:
 			fmt.Fprintf(a.Err, "Warning: the cluster's feature level is unknown: %s\n", humanize.BriefError(err))
 			return nil
-		case info.Level == 0 || info.Level >= state.MaxLevel: // older servers omit it
+		case info.PendingLevel == 0:
 			return nil
 		case time.Now().After(deadline):
 			fmt.Fprintf(a.Err, "Warning: the cluster stays at feature level %d until all servers are upgraded\n",

@@ -172,7 +172,7 @@ func shortNamesWarning() *state.Overview {
 }
 
 func TestFinalizeWaitsForTheLevel(t *testing.T) {
-	old, raised := api.AccessInfo{Level: state.MaxLevel - 1}, api.AccessInfo{Level: state.MaxLevel}
+	old, raised := api.AccessInfo{Level: 4, PendingLevel: 5}, api.AccessInfo{Level: 5} // below that of the CLI
 	for want, levels := range map[time.Duration][]any{
 		0:                          {api.AccessInfo{}},
 		2 * time.Second:            {old, old, raised},
