@@ -24,9 +24,9 @@ type ApplyRequest struct {
 	// Variables are written in the same step as the jobs. CheckApply ignores them. From feature level 6 on.
 	Variables []ApplyVariable `json:",omitempty"`
 
-	// Manifests is that of the JobConvertResponse, if the jobs come from Kubernetes manifests. Without it, converted
-	// jobs cannot lose restrictions; an empty one marks them as job files, which can. Servers older than feature level
-	// 6 reject it.
+	// Manifests is that of the JobConvertResponse, if the jobs come from Kubernetes manifests. Without it, CheckApply
+	// refuses converted jobs that have their source and lose restrictions; an empty one marks them as job files.
+	// Servers older than feature level 6 reject it.
 	Manifests *ManifestSet `json:",omitempty"`
 }
 

@@ -13,8 +13,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxOriginAttempts limits how often an apply is checked again because others changed its namespaces.
+// maxOriginAttempts limits how often an apply is checked again because others changed related jobs.
 const maxOriginAttempts = 32
+
+// onlyJobFiles starts the warning that replaces a refusal in a plan or apply without Manifests. Those are the same for
+// manifests as for job files. An older CLI or web UI first sends only manifests to checkApply with their sources.
+const onlyJobFiles = "this is accepted from job files, but an apply of manifests will be refused because "
 
 // attachOrigin gives a job from the request's manifests its origin and the count that it keeps.
 func (req *applyEnvelope) attachOrigin(snap *state.Snapshot, job *state.Job) error {
@@ -37,22 +41,40 @@ func (req *applyEnvelope) complete(snap *state.Snapshot, job *state.Job, text *s
 		return jobNotes{}, err
 	}
 
-	var warnings []string
+	notes, stored := jobNotes{pins: pins}, snap.Job(job.Namespace, job.ID)
 	isManifest := req.Manifests != nil && req.Manifests.Origins[origin.Key(job.Namespace, job.ID)] != nil
-	if stored := snap.Job(job.Namespace, job.ID); req.Manifests == nil && origin.IsConversion(job, text, stored) {
+	isUndescribed := req.Manifests == nil && origin.IsConversion(job, text, stored)
+	if isUndescribed {
 		req.undescribed = append(req.undescribed, job)
-		warnings, isManifest = origin.Complete(job, stored), req.isCheck
+		notes.warnings = origin.Complete(job, stored)
+	}
+	notes.warnings = append(notes.warnings, podlife.Keep(snap, job)...)
+
+	refusal := podlife.CheckRepeat(snap, job, text, isManifest)
+	if refusal != nil {
+		notes.pins = nil
+		notes.warnings = append(notes.warnings, origin.KeepBuilds(job, stored, req.Pin == api.PinRequired)...)
+		return notes, refusalError(podlife.CheckRepeat(snap, job, text, isManifest))
 	}
 
-	warnings = append(warnings, podlife.Keep(snap, job)...)
-	return jobNotes{warnings, pins}, podlife.CheckRepeat(snap, job, text, isManifest)
+	// The builds are not kept here, because a job file runs again when its tag has moved.
+	if isUndescribed {
+		refusal = podlife.CheckRepeat(snap, job, text, true)
+	}
+	if refusal == nil || req.isCheck {
+		return notes, refusalError(refusal)
+	}
+
+	notes.warnings = append(notes.warnings, onlyJobFiles+refusal.Problem())
+	return notes, nil
 }
 
-// mayBeJobFiles reports whether a request is the plan or apply of a CLI that sends no Manifests. Those have Pin and
-// sources, and are the same for manifests as for their job files. But such a CLI first sends manifests, and no job
-// files, to checkApply with their sources, so they are refused there.
-func (req *applyEnvelope) mayBeJobFiles() bool {
-	return req.Manifests == nil && !req.isCheck && req.Pin != "" && req.Jobs[0].Submission != nil
+// refusalError returns nil if r is nil.
+func refusalError(r *origin.Refusal) error {
+	if r == nil {
+		return nil
+	}
+	return api.NewError(api.CodeConflict, r.Remedy(), "nothing was applied because %s", r.Problem())
 }
 
 // checkConversions is the part of checkApply that refuses manifests. positions holds each job's index in req.Jobs.
@@ -90,18 +112,18 @@ func (c *call) checkOrigins(
 		compare, change.Manifests, change.Jobs = origin.Check, *req.Manifests, jobs
 	}
 
-	if len(jobs) > 0 {
-		change.Members = stackMembers(snap.Stack(jobs[0].Namespace, req.Stack))
+	if len(jobs) > 0 { // a dry run does not set req.Namespace
+		if k := snap.Stack(jobs[0].Namespace, req.Stack); k != nil {
+			change.History = k.Versions
+		}
 	}
 
 	result, refusal := compare(change)
-	if refusal != nil && req.mayBeJobFiles() {
-		result.Warnings = map[*state.Job][]string{
-			req.undescribed[0]: {"this is accepted from job files, but not from manifests: " + refusal.Problem()},
+	if refusal != nil {
+		if req.Manifests != nil || req.isCheck {
+			return nil, nil, refusalError(refusal)
 		}
-	} else if refusal != nil {
-		return nil, nil, api.NewError(api.CodeConflict, refusal.Remedy(), "nothing was applied because %s",
-			refusal.Problem())
+		result.Warnings = map[*state.Job][]string{req.undescribed[0]: {onlyJobFiles + refusal.Problem()}}
 	}
 
 	if snap.Level() >= feature.Origins {
@@ -111,17 +133,6 @@ func (c *call) checkOrigins(
 		j.Origin = nil
 	}
 	return nil, result.Warnings, nil
-}
-
-// stackMembers returns the jobs in the last version of a stack, which may be nil.
-func stackMembers(k *state.Stack) (ids []string) {
-	if k == nil {
-		return nil
-	}
-	for _, j := range k.Versions[0].Jobs {
-		ids = append(ids, j.ID)
-	}
-	return ids
 }
 
 func jobsOf(cmd state.ApplyJobs) (jobs []*state.Job) {

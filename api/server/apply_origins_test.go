@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
-func TestOlderCLIRemovesPolicyOnlyWithJobFiles(t *testing.T) {
+func TestOlderClientRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 	web := func(allowFrom ...string) *state.Job {
 		j := testJob("web", 1)
 		j.TaskGroups[0].Name = j.ID
@@ -31,11 +33,6 @@ func TestOlderCLIRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 			h.check(err)
 
 			req.Jobs[0].Submission = source
-			if _, err := c.PlanApply(t.Context(), req); !errors.Is(err, api.ErrConflict) {
-				t.Errorf("level %d, another client: got %v", level, err)
-			}
-
-			req.Pin = api.PinAuto
 			if _, err := c.CheckApply(t.Context(), req); !errors.Is(err, api.ErrConflict) {
 				t.Errorf("level %d, manifests: got %v", level, err)
 			}
@@ -45,5 +42,41 @@ func TestOlderCLIRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 				t.Errorf("level %d, job files: got %v, %v", level, got, err)
 			}
 		})
+	}
+}
+
+func TestMovedTagOfJob(t *testing.T) {
+	seed := func(digit string) *statetest.Cluster {
+		c := statetest.New(t, statetest.Stateless)
+		g := &c.Job.TaskGroups[0]
+		c.Job.Type, g.Name, g.Tasks[0].ExpandEnv = state.JobTypeBatch, c.Job.ID, new(false)
+		g.Tasks[0].Config = map[string]any{"mount_task_dirs": false}
+		g.Tasks[0].Config["image"] = "app:1@sha256:" + strings.Repeat(digit, 64)
+		return c
+	}
+	source := &state.Submission{Source: "# Converted from Job/web\njob \"web\" {}"}
+
+	for name, tc := range map[string]struct {
+		described, isCheck, hasPod, keeps bool
+		want                              string
+	}{
+		"manifests":                {described: true, keeps: true, want: "keeps its build"},
+		"older client, pod block":  {hasPod: true, keeps: true, want: "keeps its build"},
+		"older client's check":     {isCheck: true, want: "nothing was applied"},
+		"job file, or its dry run": {want: "will be refused"},
+	} {
+		c, j, req := seed("a"), seed("b").Job, applyEnvelope{isCheck: tc.isCheck}
+		if g := &c.Job.TaskGroups[0]; tc.hasPod {
+			g.Pod = &state.Pod{TemplateHash: "x", Checksum: c.Job.PodChecksum(g)}
+		}
+		if tc.described {
+			req.Manifests = &origin.Manifests{Origins: map[string]*state.Origin{origin.Key(j.Namespace, j.ID): {}}}
+		}
+
+		notes, err := req.complete(c.Snapshot(), j, source)
+		got := fmt.Sprint(notes.warnings, err)
+		if !strings.Contains(got, tc.want) || (err != nil) != tc.isCheck || j.SpecEqual(c.Job) != tc.keeps {
+			t.Errorf("%s: got %s and the changes %v", name, got, state.DiffJobs(c.Job, j))
+		}
 	}
 }

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -85,8 +85,9 @@ func TestConversionWithoutManifests(t *testing.T) {
 	}
 	j.TaskGroups[0].Networks[0].AllowFrom = nil
 	req := &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: j.Job, JobModifyIndex: j.JobModifyIndex}}}
-	if _, err := h.api.ApplyJobs(t.Context(), req, api.WriteOptions{}); !errors.Is(err, api.ErrConflict) {
-		t.Fatalf("got %v for a conversion that lacks the policy", err)
+	plan, err := h.api.PlanApply(t.Context(), req)
+	if err != nil || !strings.Contains(fmt.Sprint(plan.Jobs[0].Warnings), "lose its network policy") {
+		t.Fatalf("got %v and %v for a conversion that lacks the policy", plan, err)
 	}
 
 	dir := t.TempDir()

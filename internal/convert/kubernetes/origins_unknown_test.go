@@ -134,7 +134,7 @@ func TestLeftOutPolicyOpensNothing(t *testing.T) {
 		"new restriction":               {site + db + second, site + admin, false, false},
 		"unchanged":                     {web + db + second, web, false, false},
 		"unchanged with an idle policy": {web + policy, web + policy, true, false},
-		"collected Job":                 {db + second, seed, false, false},
+		"new Job":                       {db + second, seed, false, true},
 		"complete input":                {all, all.app("new", "new"), false, false},
 	} {
 		a := c.input.over(t, c.stored, c.recorded)
@@ -169,11 +169,11 @@ func TestJobThatEscapedPolicyPublishesNothing(t *testing.T) {
 
 func TestExpiredJobBesideUnknownPolicy(t *testing.T) {
 	db, seed := docs("").app("db", "db").policy("db", "x"), docs("").app("seed", "seed").asJob()
-	wantVerdict(t, seed.over(t, db, false), "warning: ")
+	wantVerdict(t, seed.over(t, db, false), "refused: ")
 
 	a := seed.service("seed", "seed").over(t, db, false)
 	wantVerdict(t, a, "refused: ")
-	a.Members = []string{"seed"}
+	a.History = []state.StackVersion{{}, {Jobs: []state.StackJob{{ID: "seed"}}}}
 	wantVerdict(t, a, "warning: ")
 }
 
@@ -207,4 +207,12 @@ func TestIdentityOfOnePodIsNoLostService(t *testing.T) {
 	a := db.over(t, db, false)
 	a.Stored[0].TaskGroups[0].Services = []state.Service{{Name: "db-0-0123abcd"}}
 	wantVerdict(t, a, "")
+}
+
+func TestRemedyKeepsOtherApplicationOutOfStack(t *testing.T) {
+	a := docs("").app("web", "web").over(t, docs("").app("db", "db").policy("db", "x"), false)
+	a.Stack, a.Prune = "blog", true
+	if _, refusal := origin.Check(a); refusal == nil || !strings.Contains(refusal.Remedy(), "without --stack") {
+		t.Errorf("got %v", refusal)
+	}
 }

@@ -33,7 +33,7 @@ type Apply struct {
 
 	Stored   []*state.Job
 	Finished func(*state.Job) bool // whether a stored job has run to its end; optional
-	Members  []string              // the jobs in the stack's last version; optional
+	History  []state.StackVersion  // of Stack; optional
 }
 
 // Result describes an accepted change.
@@ -337,7 +337,7 @@ func (c *checker) pruneCommand(j *job) string {
 func (c *checker) includeOrStop(other *job) string {
 	include := "Include the manifests of " + other.String()
 	elsewhere := len(c.Jobs) > 0 && c.Jobs[0].Namespace != other.Namespace
-	if c.Stack != "" && (elsewhere || other.Stack != "" && other.Stack != c.Stack) {
+	if c.Stack != "" && (elsewhere || other.Stack != c.Stack) { // it would join the stack, and be pruned next time
 		include += ", without --stack and --prune"
 	}
 

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -130,13 +132,13 @@ func (j *job) isRelabeled() bool {
 	return before == nil || after == nil || before.TemplateHash != after.TemplateHash
 }
 
-// mayHaveExpired reports whether a new job counts as a Job that was collected, whose manifest must keep applying.
-// Nothing may lead clients to it, unless its stack shows that it was applied before.
+// mayHaveExpired reports whether a new job is a Job that its stack has had, whose manifest must keep applying.
 func (c *checker) mayHaveExpired(j *job) bool {
 	if j.stored != nil || !j.mayExpire() || len(j.ports)+len(j.routers) > 0 {
 		return false
 	}
 
-	isService := func(name string) bool { return !j.added[name] }
-	return !slices.ContainsFunc(sorted(j.services), isService) || slices.Contains(c.Members, j.ID)
+	return slices.ContainsFunc(c.History, func(v state.StackVersion) bool {
+		return slices.ContainsFunc(v.Jobs, func(member state.StackJob) bool { return member.ID == j.ID })
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -30,18 +31,18 @@ func Keep(snap *state.Snapshot, j *state.Job) (warnings []string) {
 
 // CheckRepeat refuses to run a Kubernetes Job again unless its template is known to have changed. source may be nil.
 // isManifest specifies that the job is known not to come from a job file.
-func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission, isManifest bool) error {
+func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission, isManifest bool) *origin.Refusal {
 	stored := snap.Job(j.Namespace, j.ID)
 	if stored == nil || stored.Stop || !snap.StartsKubernetesJob(j) || !hasStarted(snap, stored) {
 		return nil
 	}
 
-	after := &j.TaskGroups[0]
-	before := stored.Group(after.Name)
-	same := func(a, b state.Task) bool { return a.Name == b.Name && !namesOtherImage(&a, &b, source) }
-	if before == nil || !slices.EqualFunc(before.Tasks, after.Tasks, same) {
+	if !origin.SameImages(j, stored, source) {
 		return nil
 	}
+
+	after := &j.TaskGroups[0]
+	before := stored.Group(after.Name)
 
 	var why, remedy string
 	switch {
@@ -63,9 +64,12 @@ func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission, i
 	default:
 		return nil
 	}
-	return api.NewError(api.CodeConflict, fmt.Sprintf("to keep its result, %s; to run it again, first run %s", remedy,
-		suggest.Inline("job stop", j.Namespace, j.ID)),
-		"nothing was applied because job %q would run again, and %s", j.ID, why)
+
+	stop := suggest.Inline("job stop", j.Namespace, j.ID)
+	return &origin.Refusal{
+		Problems: []string{fmt.Sprintf("job %q would run again, and %s", j.ID, why)},
+		Remedies: []string{fmt.Sprintf("to keep its result, %s; to run it again, first run %s", remedy, stop)},
+	}
 }
 
 // hasStarted reports whether a task of the job may have changed any data.
@@ -78,20 +82,6 @@ func hasStarted(snap *state.Snapshot, j *state.Job) bool {
 		}
 	}
 	return false
-}
-
-// namesOtherImage reports whether a task has another tag than before, or another digest that pinning did not add.
-func namesOtherImage(before, after *state.Task, source *state.Submission) bool {
-	parse := func(t *state.Task) state.ImageRef {
-		image, _ := t.TaskImage()
-		ref, _ := state.ParseImage(image) // the driver reports an invalid name
-		return ref
-	}
-
-	old, ref := parse(before), parse(after)
-	image, _ := after.TaskImage()
-	isWritten := ref.Digest != "" && source != nil && strings.Contains(source.Source, image)
-	return old.Name != ref.Name || isWritten && old.Digest != ref.Digest
 }
 
 // AdoptionWarnings says what the first version with a pod block means for the jobs that keep their allocations.

@@ -28,6 +28,7 @@ type jobSet struct {
 	secrets   secretChanges
 	checklist checklist
 	stored    map[string]*state.Job // see readStored; only with an older leader
+	history   []state.StackVersion
 }
 
 // buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
@@ -57,7 +58,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	for i, j := range req.Jobs {
 		s.pins[i] = append(s.pins[i], o.pin.Unresolved(j)...)
 	}
-	return s, o.checkRepeats(ctx, c, s)
+	return s, o.checkRepeats(ctx, a, c, s)
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
@@ -79,7 +80,7 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 		stack, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
 		switch {
 		case err == nil:
-			s.StackModifyIndex = stack.ModifyIndex
+			s.StackModifyIndex, s.history = stack.ModifyIndex, stack.Versions
 		case !cli.IsNotFound(err):
 			return nil, err
 		}

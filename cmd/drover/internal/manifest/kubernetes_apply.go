@@ -32,8 +32,8 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 		}
 	}
 
-	level := clusterLevel(ctx, a)
-	o.oldLeader = level != 0 && level < feature.Origins && rejectsManifests(ctx, a)
+	level, levelErr := clusterLevel(ctx, a) // mistakes in the manifests are reported even without a cluster
+	o.oldLeader = levelErr == nil && level < feature.Origins && rejectsManifests(ctx, a)
 	o.converted, err = convertManifests(a, sources, o.skip, level)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
@@ -48,21 +48,24 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 		}
 		files.add(f)
 	}
-	return nil
+	return levelErr
 }
 
-// clusterLevel returns the level for kubernetes.Input. If the cluster cannot be asked, the next request reports why.
-func clusterLevel(ctx context.Context, a *cli.App) int {
+// clusterLevel returns the level for kubernetes.Input.
+func clusterLevel(ctx context.Context, a *cli.App) (int, error) {
 	c, err := a.Client()
 	if err != nil {
-		return 0
+		return 0, err
 	}
 
 	info, err := c.AccessInfo(ctx)
-	if err != nil {
-		return 0
+	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
+		return feature.Pods, nil
 	}
-	return cmp.Or(info.Level, feature.Pods) // older servers omit it
+	if err != nil {
+		return 0, err
+	}
+	return cmp.Or(info.Level, feature.Pods), nil // older servers omit it
 }
 
 // applyOnlySecrets applies manifests that contain no workloads.

@@ -38,16 +38,21 @@ func rejectsManifests(ctx context.Context, a *cli.App) bool {
 func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
 	if o.converted == nil {
 		isConversion := func(j api.ApplyJob) bool { return origin.IsConversion(j.Job, j.Submission, nil) }
-		if slices.ContainsFunc(s.Jobs, isConversion) && clusterLevel(ctx, a) >= feature.Origins {
+		if !slices.ContainsFunc(s.Jobs, isConversion) {
+			return nil
+		}
+
+		level, err := clusterLevel(ctx, a)
+		if level >= feature.Origins {
 			s.Manifests = &api.ManifestSet{} // a job file is complete, whatever wrote it
 		}
-		return nil
+		return err
 	}
 	if s.Manifests = o.manifestSet(); s.Manifests != nil {
 		return nil
 	}
 
-	change := origin.Apply{Manifests: o.converted.Manifests, Stops: s.Stops, Stack: s.Stack}
+	change := origin.Apply{Manifests: o.converted.Manifests, Stops: s.Stops, Stack: s.Stack, History: s.history}
 	change.Finished = func(j *state.Job) bool {
 		return slices.ContainsFunc(s.listed, func(item api.JobListItem) bool {
 			return item.Namespace == j.Namespace && item.ID == j.ID && item.Status == state.JobStatusDead
@@ -80,16 +85,25 @@ func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Clie
 	return nil
 }
 
-// checkRepeats refuses, in place of an older leader, to run a Job again with the same images. They must be pinned.
-func (o *applyOptions) checkRepeats(ctx context.Context, c *api.Client, s *jobSet) error {
+// checkRepeats acts in place of an older leader. It keeps the builds of a Job with the same images, and refuses other
+// changes that would run it again. The images must be pinned.
+func (o *applyOptions) checkRepeats(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
 	mayRepeat := func(a api.ApplyJob) bool {
 		key := origin.Key(a.Job.Namespace, a.Job.ID)
 		old := s.stored[key]
 		return old != nil && !old.Stop && old.Type == state.JobTypeBatch && !old.StartsRuns() &&
-			o.converted.Manifests.Origins[key] != nil && slices.Equal(imageNames(old), imageNames(a.Job))
+			o.converted.Manifests.Origins[key] != nil && origin.SameImages(a.Job, old, a.Submission)
 	}
 	if !slices.ContainsFunc(s.Jobs, mayRepeat) {
 		return nil
+	}
+
+	var warnings []string
+	for i, j := range s.Jobs {
+		if mayRepeat(j) {
+			old := s.stored[origin.Key(j.Job.Namespace, j.Job.ID)]
+			warnings, s.pins[i] = append(warnings, origin.KeepBuilds(j.Job, old, s.Pin == api.PinRequired)...), nil
+		}
 	}
 
 	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
@@ -106,16 +120,11 @@ func (o *applyOptions) checkRepeats(ctx context.Context, c *api.Client, s *jobSe
 				"again, first run %s", j.ID, suggest.Inline("job stop", j.Namespace, j.ID))
 		}
 	}
-	return nil
-}
 
-func imageNames(j *state.Job) (names []string) {
-	for _, t := range j.TaskGroups[0].Tasks {
-		image, _ := t.TaskImage()
-		ref, _ := state.ParseImage(image) // the driver reports an invalid name
-		names = append(names, ref.Name)
+	for _, text := range warnings {
+		fmt.Fprintln(a.Err, "Warning:", text)
 	}
-	return names
+	return nil
 }
 
 // readStored fetches the jobs of a set, and those in their namespaces that are not stopped, by origin.Key.
