@@ -33,7 +33,7 @@ func (c ExchangeACLToken) info() commandInfo {
 
 func (c ExchangeACLToken) apply(t *tx) (any, error) {
 	old := t.next.ACLToken(c.OneTime)
-	if old == nil || old.Type != TokenOneTime || old.Expired(t.now) {
+	if old == nil || old.Type != TokenOneTime || t.next.TokenExpired(old, t.now) {
 		return nil, fmt.Errorf("exchange one-time token: the token was already used or has expired: %w", ErrNotFound)
 	}
 	tableOf[ACLToken](t.next).remove(t, old.SecretHash)
@@ -68,7 +68,7 @@ type TokenOwner struct {
 // policies, which expires no later than the owner does.
 func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
 	switch {
-	case t == nil || t.Expired(now):
+	case t == nil || s.TokenExpired(t, now):
 		return nil
 	case t.Owner == nil:
 		return t
@@ -79,7 +79,7 @@ func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
 		return t
 	}
 	owner := s.ACLToken(t.Owner.SecretHash)
-	if owner == nil || owner.AccessorID != t.Owner.AccessorID || owner.Expired(now) {
+	if owner == nil || owner.AccessorID != t.Owner.AccessorID || s.TokenExpired(owner, now) {
 		return nil
 	}
 	out := *t

@@ -90,6 +90,7 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	if s.Passive() {
 		next.isolate(*s.meta.Passive, func(id string) bool { return s.TrustedNode(id) != nil && !s.IsFormerMember(id) })
 	}
+	next.deductDowntime(s)
 	next.markRestored(s.meta.Level)
 	return next, nil
 }
@@ -138,6 +139,7 @@ func (s *Snapshot) Recovered(epoch string, generation uint64) *Snapshot {
 	c.meta.LeadTerm = 0
 	c.meta.LeadIndex = 0
 	c.meta.LeadNode = ""
+	c.deductDowntime(s)
 	c.markRestored(c.meta.Level)
 	return c
 }

@@ -218,11 +218,11 @@ func (s *Snapshot) NextExpiry() (next int64) {
 		}
 	}
 	for t := range s.ACLTokens() {
-		visit(t.Time + int64(t.TTL))
+		visit(t.Time + int64(t.TTL-s.tokenDowntime(t)))
 	}
 	for i := range s.Invitations() {
 		if i.TTL <= MaxInvitation { // bootstrap invitations do not expire
-			visit(i.Until())
+			visit(s.InvitationEnd(i))
 		}
 	}
 	return next

@@ -56,7 +56,7 @@ func (c Enrol) apply(t *tx) (any, error) {
 	if old != nil && old.Key == c.Key && old.Pool == node.Pool && (c.Role == RoleAny || old.Invitation == inv.ID) {
 		return old, nil
 	}
-	if err := inv.checkUsable(c.Role, t.now); err != nil {
+	if err := t.next.checkInvited(inv, c.Role, t.now); err != nil {
 		return nil, err
 	}
 	if err := inv.checkScope(node, old); err != nil {
@@ -127,12 +127,12 @@ func (t *tx) consumeInvitation(inv *Invitation) {
 	}
 }
 
-// checkUsable returns an error if the invitation has expired, is used up or does not grant the role.
-func (i *Invitation) checkUsable(role string, now int64) error {
-	switch {
-	case i.Until() <= now:
+// checkInvited returns an error if the invitation has expired, is used up or does not grant the role.
+func (s *Snapshot) checkInvited(i *Invitation, role string, now int64) error {
+	switch end := s.InvitationEnd(i); {
+	case end <= now:
 		return notInvited("the invitation expired %s ago; create another with `drover invite`",
-			time.Duration(now-i.Until()).Round(time.Second))
+			time.Duration(now-end).Round(time.Second))
 	case i.Uses == 0:
 		return notInvited("the invitation is used up; create another with `drover invite`")
 	case i.Role == RoleUser && role != RoleUser:
@@ -215,21 +215,21 @@ func (s *Snapshot) CheckInvitation(c Enrol) error {
 	old := s.TrustedNode(c.NodeID)
 	repeats := old != nil && old.Key == c.Key && old.Invitation == inv.ID
 	switch {
-	case repeats && c.Time < inv.Until():
+	case repeats && c.Time < s.InvitationEnd(inv):
 		return nil
 	case c.Role == RoleUser:
 		return notInvited("a machine cannot have the role %q", c.Role)
 	}
-	return inv.checkUsable(c.Role, c.Time)
+	return s.checkInvited(inv, c.Role, c.Time)
 }
 
 // CheckLogin is like CheckInvitation for a user.
 func (s *Snapshot) CheckLogin(c Login) error {
 	inv, err := s.Invited(c.Invitation, c.SecretHash)
-	if err != nil || s.ACLToken(c.TokenHash) != nil && c.Time < inv.Until() {
+	if err != nil || s.ACLToken(c.TokenHash) != nil && c.Time < s.InvitationEnd(inv) {
 		return err
 	}
-	return inv.checkUsable(RoleUser, c.Time)
+	return s.checkInvited(inv, RoleUser, c.Time)
 }
 
 // Invite stores an invitation and deletes the expired ones.
@@ -315,7 +315,7 @@ func (c Login) apply(t *tx) (any, error) {
 	if inv.Role != RoleUser {
 		return nil, notInvited("the invitation is for machines: use it with `drover join`")
 	}
-	if err := inv.checkUsable(RoleUser, t.now); err != nil {
+	if err := t.next.checkInvited(inv, RoleUser, t.now); err != nil {
 		return nil, err
 	}
 	put := PutACLToken{Token: &ACLToken{

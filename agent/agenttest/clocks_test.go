@@ -160,8 +160,8 @@ func TestStepIsAcceptedOnceItLasts(t *testing.T) {
 	})
 }
 
-// TestBootWithWrongClockExpiresNothing restarts servers that have a log, but no Raft snapshot yet.
-func TestBootWithWrongClockExpiresNothing(t *testing.T) {
+// TestBootWithWrongClockDeletesNoToken restarts servers that have a log, but no Raft snapshot yet.
+func TestBootWithWrongClockDeletesNoToken(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		try := c.expiringToken(time.Hour)
@@ -174,9 +174,15 @@ func TestBootWithWrongClockExpiresNothing(t *testing.T) {
 			n.Restart()
 		}
 		c.WaitReady(time.Minute)
-		if err := try(c.Leader()); err != nil {
-			t.Error(err)
+		if err := try(c.Leader()); !errors.Is(err, api.ErrForbidden) {
+			t.Errorf("after what may be a year without power: got %v, want forbidden", err)
 		}
+
+		c.expiringToken(time.Hour) // deletes expired tokens
+		for _, n := range c.Nodes {
+			n.Skew.Store(0)
+		}
+		c.Eventually(time.Minute, func() error { return try(c.Leader()) })
 	})
 }
 

@@ -89,7 +89,7 @@ func renewToken(c *call) (*api.ACLTokenView, error) {
 			"token %s has a fixed expiry, %s, and cannot be renewed", t.Actor(),
 			tokenView(snap, t).ExpirationTime.Format(time.RFC3339))
 	}
-	if t.Period-timeLeft(t, c.s.b.Now()) >= min(minRenewal, t.Period/10) {
+	if t.Period-snap.TokenTimeLeft(t, c.s.b.Now()) >= min(minRenewal, t.Period/10) {
 		var err error
 		t, err = propose[*state.ACLToken](c, state.RenewACLToken{AccessorID: t.AccessorID, Time: c.s.b.Now()})
 		if err != nil {
@@ -99,8 +99,6 @@ func renewToken(c *call) (*api.ACLTokenView, error) {
 	v := tokenView(c.s.b.State.Snapshot(), t)
 	return &v, nil
 }
-
-func timeLeft(t *state.ACLToken, now int64) time.Duration { return t.TTL - time.Duration(now-t.Time) }
 
 // replaceToken is the hint for a caller without a valid token.
 const replaceToken = "ask an administrator for a new `drover login` command (`drover invite --user`) or a new token " +
@@ -144,7 +142,7 @@ func (c *call) setTokenHeaders(h http.Header) {
 		return
 	}
 	snap := c.s.b.State.Snapshot()
-	switch left := timeLeft(t, c.s.clusterTime(snap)); {
+	switch left := snap.TokenTimeLeft(t, c.s.clusterTime(snap)); {
 	case t.Period > 0 && left < t.Period-t.Period/10:
 		h.Set(api.HeaderTokenDue, api.TokenDueRenew)
 	case t.Period == 0 && left < min(t.TTL/10, maxExpiryNotice):

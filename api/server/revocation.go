@@ -44,7 +44,7 @@ func (g *grant) stillValid(snap *state.Snapshot, now int64, date time.Time) bool
 	if g.workload != nil {
 		return g.workload.Check(snap, date) == nil
 	}
-	return g.token == nil || g.token.Owner == nil && !g.token.Expired(now)
+	return g.token == nil || g.token.Owner == nil && !snap.TokenExpired(g.token, now)
 }
 
 // cancelRevoked cancels the requests whose token has become invalid or whose permissions have changed.

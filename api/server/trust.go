@@ -74,7 +74,7 @@ func invitationView(snap *state.Snapshot, i *state.Invitation) api.InvitationVie
 func listInvitations(c *call, snap *state.Snapshot) ([]api.InvitationView, error) {
 	now := c.clusterNow(snap)
 	rows := filtered(snap.Invitations(), func(i *state.Invitation) bool {
-		return strings.HasPrefix(i.ID, c.opts.prefix) && i.Until() > now && i.Uses != 0
+		return strings.HasPrefix(i.ID, c.opts.prefix) && snap.InvitationEnd(i) > now && i.Uses != 0
 	})
 	return page(c, rows, func(i *state.Invitation) string { return i.ID },
 		func(i *state.Invitation) api.InvitationView { return invitationView(snap, i) })
@@ -191,7 +191,7 @@ func checkLogin(snap *state.Snapshot, cmd state.Login) error {
 		return api.NewError(api.CodeForbidden, next, "the invitation is used up: it has already been accepted")
 	}
 	return api.NewError(api.CodeForbidden, next, "the invitation expired %s ago",
-		time.Duration(cmd.Time-inv.Until()).Round(time.Second))
+		time.Duration(cmd.Time-snap.InvitationEnd(inv)).Round(time.Second))
 }
 
 func revokeInvitation(c *call) (*api.WriteResponse, error) {

@@ -1,0 +1,51 @@
+package state
+
+import (
+	"testing"
+	"time"
+)
+
+func TestCredentialsAgeDuringAnOutage(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		dates []SetDates
+		valid bool
+	}{
+		"short outage":          {[]SetDates{{Ahead: time.Minute}}, true},
+		"long outage":           {[]SetDates{{Ahead: day}}, false},
+		"outage, no battery":    {[]SetDates{{Ahead: -day}, {Ahead: day, Stepped: true}}, false},
+		"reboot, no battery":    {[]SetDates{{Ahead: -day}, {Ahead: time.Minute, Stepped: true}}, true},
+		"clock set ahead":       {[]SetDates{{Ahead: day, Stepped: true}}, true},
+		"wrong start, repaired": {[]SetDates{{Ahead: day}, {Stepped: true}}, true},
+		"outage, then an error": {[]SetDates{{Ahead: day}, {Stepped: true}, {Ahead: day, Stepped: true}}, false},
+	} {
+		h := storeWithInvitation(t, Invitation{Uses: -1, TTL: 2*day + time.Hour})
+		now := int64(2 * day)
+		put := func(id string) {
+			h.must(PutACLToken{Time: now,
+				Token: &ACLToken{AccessorID: id, SecretHash: id, Type: TokenManagement, TTL: time.Hour}})
+		}
+		put("old")
+		backup := h.snap()
+		for _, set := range c.dates {
+			set.Term, set.Time = testTerm, now+1
+			h.must(set)
+			now += 2
+			put("new") // deletes expired tokens
+			h.must(DeleteACLToken{AccessorID: "new"})
+		}
+		put("new")
+
+		restored, err := h.snap().Adopt(backup, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, s := range []*Snapshot{h.snap(), restored, h.snap().Recovered("e", 1)} {
+			token := s.EffectiveToken(s.ACLToken("old"), now) != nil
+			invitation := s.CheckInvitation(Enrol{Invitation: "i", SecretHash: "h", Time: now}) == nil
+			if token != c.valid || invitation != c.valid || s.EffectiveToken(s.ACLToken("new"), now) == nil {
+				t.Errorf("%s, state %d: token %t, invitation %t", name, i, token, invitation)
+			}
+		}
+	}
+}
