@@ -21,7 +21,6 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/drover-io/drover/internal/host/wallclock"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
@@ -84,7 +83,7 @@ type Driver struct {
 	runcs    runcCache
 
 	checks    imageChecks
-	clock     wallclock.Watch           // images expire only by time that has really passed
+	ages      imageAges
 	evictedAt atomic.Pointer[time.Time] // when a kept image was last removed for lack of space
 
 	appArmor *appArmor
@@ -145,6 +144,10 @@ func newDriver(cfg Config) (*Driver, error) {
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.conn.init(cfg, d.log)
 	d.output.d = d
+	d.ages.countedAt = time.Now()
+	if cfg.DataDir != "" {
+		d.ages.path = filepath.Join(cfg.DataDir, "client", "image-ages.json")
+	}
 	return d, nil
 }
 

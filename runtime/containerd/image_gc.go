@@ -123,7 +123,7 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 	}
 
 	gc := d.cfg.Images
-	steady, _ := d.clock.Observe(now)
+	ages := d.ages.advance(idle, now, gc.Delay+imageGrace)
 	var errs []error
 	for _, img := range idle {
 		if containsImage(needed(), img.Name) {
@@ -143,11 +143,8 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 			break
 		}
 
-		unused := now.Sub(usedAt(img))
-		if unused < -tidyTimeout { // dated by a clock that was ahead
-			unused = steady
-		}
-		unwanted := full || gc.expired(min(unused, steady))
+		unused := ages[usedAt(img).UnixNano()]
+		unwanted := full || gc.expired(unused)
 		if unused < grace || !unwanted {
 			continue
 		}

@@ -59,7 +59,6 @@ func newGCFixture(t *testing.T, h *host, gc ImageGC) *gcFixture {
 			t.Fatal(err)
 		}
 	}
-	d.clock.Observe(time.Now())
 	return &gcFixture{t: t, d: d, s: s, ctx: ctx, now: time.Now().Add(1000 * time.Hour)}
 }
 
@@ -103,6 +102,7 @@ func (f *gcFixture) tidy(percent ...int) {
 		percent = percent[min(1, len(percent)-1):]
 		return diskspace.Space{Total: diskspace.Size{Bytes: 100}, Free: diskspace.Size{Bytes: int64(100 - p)}}, nil
 	}
+	f.d.ages = imageAges{} // as if the agent had run since each last use
 	needed, short := func() []string { return f.needed }, func() bool { return f.short }
 	if err := f.d.tidyImages(f.ctx, f.s, f.now, use, needed, short); err != nil {
 		f.t.Error(err)
