@@ -97,6 +97,9 @@ func (a *alloc) restore(rec *record) {
 	if rec != nil && a.r.cfg.Probe != nil {
 		rec = rec.withAdoptedChecks()
 	}
+	if rec != nil {
+		a.r.orderEnd(rec.EndedAt)
+	}
 	a.restored, a.rec = true, rec
 	if err := a.secrets.load(a.dir, a.r.cfg.HoldSecrets); err != nil {
 		a.log.Warn("cannot load redaction values; crash reports may show variables that were read before the restart",
@@ -219,7 +222,7 @@ func (a *alloc) initRecord(ctx context.Context) {
 	if next == nil {
 		return
 	}
-	rec := newRecord(*next, a.r.cfg.BootID)
+	rec := newRecord(*next, &a.r.cfg)
 	var err error
 	for attempt := range maxSaveAttempts {
 		if err = a.makeDir(); err == nil {
@@ -261,7 +264,7 @@ func (a *alloc) applyUpdate(ctx context.Context, h *healthTracker) {
 	change := func(rec *record) {
 		rec.assign(*next)
 		if granted {
-			rec.grantRestarts()
+			rec.grantRestarts(a.r.cfg.timerNow(rec))
 		}
 	}
 	if !a.saveOrKeepInMemory(ctx, change) {

@@ -42,13 +42,14 @@ type record struct {
 	Job     *state.Job   // contains only the allocation's group
 	BootID  string       // the node's boot ID when the tasks were last known to run
 	Tasks   map[string]taskRecord
-	BegunAt int64  `json:",omitempty"` // arrival on the node; Unix nanoseconds by the node's clock
+	Origin  int64  `json:",omitempty"` // timerNow at that boot, in Unix nanoseconds; 0 if unknown
+	BegunAt int64  `json:",omitempty"` // arrival on the node; Unix nanoseconds by timerNow
 	Late    string `json:",omitempty"` // message that max_run_duration is exceeded, or ""
 	Stop    string `json:",omitempty"` // reason why the allocation is being stopped, or ""
 	Final   string `json:",omitempty"` // ClientComplete or ClientFailed; never changes once set
 	Reason  string `json:",omitempty"` // one-sentence reason for Final
 	Ended   bool   `json:",omitempty"` // cleanup is complete; only the directory remains
-	EndedAt int64  `json:",omitempty"` // Unix nanoseconds by the node's clock
+	EndedAt int64  `json:",omitempty"` // orders the finished allocations; see orderEnd
 	Fault   fault  `json:",omitzero"`  // set if the node itself has failed the allocation
 
 	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
@@ -71,8 +72,8 @@ type taskRecord struct {
 	Phase  phase
 	Runs   int           // number of start attempts
 	Window restartWindow // state of the restart policy
-	DueAt  int64         `json:",omitempty"` // earliest next start; Unix nanoseconds by the node's clock
-	LeftAt int64         `json:",omitempty"` // start of the shutdown_delay; Unix nanoseconds by the node's clock
+	DueAt  int64         `json:",omitempty"` // earliest next start; Unix nanoseconds by timerNow
+	LeftAt int64         `json:",omitempty"` // start of the shutdown_delay; Unix nanoseconds by timerNow
 	Why    string        `json:",omitempty"` // reason why the task failed
 	State  state.TaskState
 
@@ -117,8 +118,8 @@ func checksum(b []byte) string {
 }
 
 // newRecord returns the record of a newly assigned allocation.
-func newRecord(as Assigned, bootID string) *record {
-	rec := &record{Format: recordFormat, BootID: bootID, Tasks: map[string]taskRecord{},
+func newRecord(as Assigned, cfg *Config) *record {
+	rec := &record{Format: recordFormat, BootID: cfg.BootID, Origin: cfg.timerOrigin(), Tasks: map[string]taskRecord{},
 		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images}
 	rec.assign(as)
 	if !rec.Job.IsAdopted(rec.group()) {

@@ -90,10 +90,13 @@ func (a *alloc) recordStop() {
 func (a *alloc) handleReboot(ctx context.Context) bool {
 	boot := a.r.cfg.BootID
 	if rec := a.record(); boot == "" || rec.BootID == boot {
+		if origin := a.r.cfg.timerOrigin(); rec.Origin == 0 && origin != 0 { // an older agent wrote the record
+			a.saveBestEffort(func(rec *record) { rec.Origin = origin })
+		}
 		return true
 	}
 	return a.saveOrKeepInMemory(ctx, func(rec *record) {
-		rec.BootID = boot
+		rec.BootID, rec.Origin = boot, a.r.cfg.timerOrigin()
 		rec.resetOneShotTasks()
 		for name := range rec.Tasks {
 			rec.setTask(name, func(t *taskRecord) { t.resetAfterReboot(rec.task(name)) })
@@ -207,7 +210,8 @@ func (a *alloc) cleanup(ctx context.Context) bool {
 		a.taskLog(t.Name).flush()
 	}
 	_ = a.trimLogs(func(string, int64, logLimit) {}) // final trim; the files no longer grow
-	ok := a.saveOrKeepInMemory(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, time.Now().UnixNano() })
+	endedAt := a.r.orderEnd(time.Now().UnixNano())
+	ok := a.saveOrKeepInMemory(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, endedAt })
 	if ok && rec.group().CoreCount() > 0 {
 		a.r.pinTasks() // its cores return to the shared pool
 	}
@@ -242,7 +246,7 @@ func (a *alloc) stopOrphans(ctx context.Context) bool {
 		Format: recordFormat, Alloc: &state.Alloc{ID: a.id, AllocGroup: &state.AllocGroup{},
 			AllocNode: &state.AllocNode{}}, BootID: a.r.cfg.BootID,
 		Final: state.ClientComplete, Reason: "stopped by the cluster; this node had no record of it",
-		Ended: true, EndedAt: time.Now().UnixNano(),
+		Ended: true, EndedAt: a.r.orderEnd(time.Now().UnixNano()),
 	}
 	if next := a.takeUpdate(); next != nil {
 		rec.Alloc = assignedRow(next.Alloc)

@@ -316,7 +316,8 @@ func (t *task) renew(ctx context.Context, w *state.WorkloadIdentity) error {
 	case state.ChangeSignal:
 		err = t.sendChangeSignal(ctx, subject, w.ChangeSignal)
 	case state.ChangeRestart: // within the disruption budget, but before the old token expires
-		request := restartRequest{Until: restartBy.UnixNano(), Reason: subject + " changed"}
+		until := t.a.timerNow().Add(min(time.Until(restartBy), w.TTL))
+		request := restartRequest{Until: until.UnixNano(), Reason: subject + " changed"}
 		if old.JWT == "" || !t.a.r.budgeted() {
 			request.Until = 0
 		}
@@ -335,11 +336,11 @@ func (t *task) renew(ctx context.Context, w *state.WorkloadIdentity) error {
 // enforceRenewalRestart begins a restart for a renewed token if the leader has not granted it in time. It returns
 // wait, shortened to the deadline of such a restart.
 func (t *task) enforceRenewalRestart(wait time.Duration) time.Duration {
-	request := t.record().Requested
+	request, now := t.record().Requested, t.a.timerNow()
 	switch {
 	case request.Reason == "":
-	case request.valid():
-		return min(wait, time.Until(time.Unix(0, request.Until)))
+	case request.valid(now):
+		return min(wait, time.Unix(0, request.Until).Sub(now))
 	default:
 		restart := func(tr *taskRecord) { tr.beginRestart(cause.InputChanged, request.Reason, false) }
 		t.a.saveBestEffort(t.change(restart))

@@ -83,7 +83,7 @@ func (r *Runner) Prepared() map[string]state.PreparationStatus {
 
 func newPreparation(r *Runner, o PrepareOrder) *preparation {
 	a := newAlloc(r, o.Alloc.ID)
-	a.preparation, a.rec = &preparation{a: a, status: o.Status}, newRecord(o.Assigned, r.cfg.BootID)
+	a.preparation, a.rec = &preparation{a: a, status: o.Status}, newRecord(o.Assigned, &r.cfg)
 	for name := range a.rec.Tasks {
 		a.rec.setTask(name, func(tr *taskRecord) { tr.APISocket = r.taskAPI != nil })
 	}

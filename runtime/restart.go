@@ -28,7 +28,7 @@ type RestartOptions struct {
 
 // restartRequest is a restart that is waiting for the leader's grant: a user's, or one for a renewed token.
 type restartRequest struct {
-	Until           int64  // expiry; Unix nanoseconds by the node's clock
+	Until           int64  // expiry; Unix nanoseconds by timerNow
 	NoShutdownDelay bool   `json:",omitempty"`
 	Reason          string `json:",omitempty"` // set for a renewed token, whose restart begins at Until at the latest
 }
@@ -40,7 +40,7 @@ func (q restartRequest) reason() (cause.Code, string) {
 	return cause.UserRequest, state.RestartByUser
 }
 
-func (q restartRequest) valid() bool { return time.Now().UnixNano() < q.Until }
+func (q restartRequest) valid(now time.Time) bool { return now.UnixNano() < q.Until }
 
 const (
 	// maxDeregisterWait limits the wait for the leader to learn that a task is restarting.
@@ -83,7 +83,7 @@ func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) erro
 			rec.setTask(t.name, func(tr *taskRecord) {
 				if queue && tr.Phase == phaseRunning && tr.Restart == "" {
 					if tr.Requested.Reason == "" {
-						tr.Requested.Until = time.Now().Add(o.Queue).UnixNano()
+						tr.Requested.Until = a.r.cfg.timerNow(rec).Add(o.Queue).UnixNano()
 					}
 					tr.Requested.NoShutdownDelay = o.NoShutdownDelay
 				} else {
@@ -144,10 +144,10 @@ func (tr taskRecord) restartCause() cause.Code {
 }
 
 // grantRestarts starts the restarts that users have queued. Templates use the grant in templateWatcher.update.
-func (r *record) grantRestarts() {
+func (r *record) grantRestarts(now time.Time) {
 	for name, t := range r.Tasks {
 		r.setTask(name, func(tr *taskRecord) {
-			if t.Requested.valid() || t.Requested.Reason != "" {
+			if t.Requested.valid(now) || t.Requested.Reason != "" {
 				c, reason := t.Requested.reason()
 				tr.beginRestart(c, reason, t.Requested.NoShutdownDelay)
 			}
@@ -157,13 +157,13 @@ func (r *record) grantRestarts() {
 }
 
 // pendingRestart returns the reason why the task is waiting for a grant, or "".
-func (tr *taskRecord) pendingRestart() (cause.Code, string) {
+func (tr *taskRecord) pendingRestart(now time.Time) (cause.Code, string) {
 	switch {
 	case tr.Phase != phaseRunning || tr.Restart != "":
 		return "", ""
 	case tr.TemplateRestart != "":
 		return cause.InputChanged, tr.TemplateRestart
-	case tr.Requested.valid():
+	case tr.Requested.valid(now):
 		return tr.Requested.reason()
 	}
 	return "", ""

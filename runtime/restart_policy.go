@@ -12,7 +12,7 @@ import (
 
 // restartWindow counts the restarts in the current interval of a restart policy.
 type restartWindow struct {
-	Since int64 `json:",omitempty"` // start of the interval; Unix nanoseconds by the node's clock
+	Since int64 `json:",omitempty"` // start of the interval; Unix nanoseconds by timerNow
 	Count int   `json:",omitempty"` // restarts in the interval
 }
 

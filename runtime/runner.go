@@ -32,6 +32,8 @@ type Config struct {
 	Node      func() *state.Node
 	Boot      uint64 // the agent's boot counter, included in reports
 	BootID    string // the kernel's boot ID; "" disables reboot detection
+	// Uptime returns the time since that boot. If it is nil, timers that outlive the agent follow the wall clock.
+	Uptime func() time.Duration
 	// LogsRestored, if set, delays restarts after a reboot until it is closed. See RestoreLog.
 	LogsRestored <-chan struct{}
 
@@ -168,6 +170,7 @@ type Runner struct {
 
 	runStarted chan struct{} // capacity 1; wakes sampleLogsLoop
 	copyLocks  keylock.Set   // serializes copyTemplates, by the volume's path
+	lastEnd    atomic.Int64  // see orderEnd
 
 	mu     sync.Mutex // acquired before any alloc.mu
 	allocs map[string]*alloc

@@ -147,7 +147,7 @@ func (t *task) prepare(ctx context.Context) {
 // awaitStart waits for the restart delay, the lifecycle order, a lease and the leader's confirmation, or until the task
 // is killed. It returns false if ctx is canceled.
 func (t *task) awaitStart(ctx context.Context) bool {
-	wait := time.Until(time.Unix(0, t.record().DueAt))
+	wait := time.Unix(0, t.record().DueAt).Sub(t.a.timerNow())
 	if p := t.policy(); wait > p.Interval+2*p.Delay {
 		wait = p.Delay // the clock was set back
 	}
@@ -217,7 +217,11 @@ func (t *task) start(ctx context.Context) {
 		if started.Attached {
 			e = newEvent(EventReattached, "already running")
 		}
+		now := t.a.timerNow()
 		t.persist(ctx, func(tr *taskRecord) {
+			if tr.Window.Count == 0 && !started.Attached { // the first interval begins with the run that fails
+				tr.Window.Since = now.UnixNano()
+			}
 			tr.Phase, tr.State.StartedAt, tr.State.ExposedPort = phaseRunning, at.UnixNano(), started.ExposedPort
 		}, e)
 		t.a.r.pinTasks()   // the shared cores may have changed since the specification was built
@@ -359,11 +363,11 @@ func (t *task) handleStartFailure(ctx context.Context, kind string, err error) {
 // decision together with finish and events.
 func (t *task) applyRestartPolicy(ctx context.Context, reason string, finish func(*taskRecord),
 	events ...state.TaskEvent) {
-	tr := t.record()
+	tr, now := t.record(), t.a.timerNow()
 	if tr.Window.Since == 0 {
-		tr.Window.Since = tr.State.StartedAt // the first interval begins when the task first starts
+		tr.Window.Since = tr.State.StartedAt // the task was reattached
 	}
-	decision := decideRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs)
+	decision := decideRestart(t.policy(), tr.Window, now, t.id, tr.Runs)
 	if t.isPoststop() {
 		decision = limitPoststop(decision, t.policy(), int(tr.State.Restarts)+1) // Runs includes interrupted starts
 	}
@@ -379,7 +383,7 @@ func (t *task) applyRestartPolicy(ctx context.Context, reason string, finish fun
 	}
 	t.persist(ctx, func(tr *taskRecord) {
 		finish(tr)
-		tr.Phase, tr.Window, tr.DueAt = phasePending, decision.window, time.Now().Add(decision.delay).UnixNano()
+		tr.Phase, tr.Window, tr.DueAt = phasePending, decision.window, now.Add(decision.delay).UnixNano()
 		tr.State.Restarts++
 	}, append(events, newCodedEvent(EventRestarting, cause.Other, decision.reason))...)
 }

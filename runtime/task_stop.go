@@ -69,7 +69,7 @@ func (t *task) awaitShutdownDelay(ctx context.Context, result <-chan waitResult,
 	events []state.TaskEvent) (waitResult, bool) {
 	if t.record().LeftAt == 0 {
 		t.a.saveBestEffort(func(rec *record) {
-			now := time.Now()
+			now := t.a.r.cfg.timerNow(rec)
 			rec.setTask(t.name, func(tr *taskRecord) { tr.LeftAt = now.UnixNano() })
 			if d := rec.remainingShutdownDelay(t.name, group, own, now); d > 0 {
 				events = append(events,
@@ -79,7 +79,7 @@ func (t *task) awaitShutdownDelay(ctx context.Context, result <-chan waitResult,
 			t.change(nil, events...)(rec)
 		})
 	}
-	timer := time.NewTimer(t.a.record().remainingShutdownDelay(t.name, group, own, time.Now()))
+	timer := time.NewTimer(t.a.record().remainingShutdownDelay(t.name, group, own, t.a.timerNow()))
 	defer timer.Stop()
 	for polls := 0; ; polls++ {
 		select {
@@ -246,7 +246,7 @@ func (t *task) isFinalExit(x Exit) bool {
 	if spec == nil || !spec.MayExit() || tr.Restart != "" || x.Unknown {
 		return false
 	}
-	return x.Success() || !decideRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs).restart
+	return x.Success() || !decideRestart(t.policy(), tr.Window, t.a.timerNow(), t.id, tr.Runs).restart
 }
 
 // exitOrUnknown returns the exit, or an unknown exit if the driver no longer has the task.

@@ -43,7 +43,7 @@ func (l *timeLimit) enforce() {
 		l.stop()
 		l.limit = limit
 		if limit > 0 {
-			left := min(rec.remainingRunTime(time.Now()), limit) // capped in case the clock was set back
+			left := min(rec.remainingRunTime(l.a.timerNow()), limit) // capped in case the clock was set back
 			l.deadline = time.Now().Add(left)
 			l.timer = time.NewTimer(left)
 		}

@@ -153,3 +153,25 @@ func TestFailOnTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestMaxRunDurationIgnoresAStepOfTheClock(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		const step = 24 * time.Hour
+		booted, as := time.Now(), withTimeLimit(quickRestartTask("main", nil))
+		h.kill()
+		h.configure = func(c *runtime.Config) { c.Uptime = func() time.Duration { return time.Since(booted) } }
+		h.open()
+		h.run(as)
+		h.sleep(50 * time.Minute)
+
+		h.kill()
+		time.Sleep(step)
+		booted = booted.Add(step)
+		h.open()
+		h.run(as)
+		h.sleep(9 * time.Minute)
+		h.wantStatus(allocID, state.ClientRunning)
+		h.sleep(2 * time.Minute)
+		h.wantStatus(allocID, state.ClientComplete)
+	})
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/runtime/exec"
+	"github.com/drover-io/drover/runtime/watchdog"
 	"github.com/drover-io/drover/volumes"
 )
 
@@ -51,6 +52,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.TidyEvery = c.cfg.Client.GCInterval
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
 		cfg.Download, cfg.LocalFiles = artifacts.NewBudget().Get, c.localFiles()
+		cfg.Uptime = watchdog.Now
 		cfg.TaskAPI = true
 		cfg.WatchLogs = true
 		cfg.Disk = c.diskConfig()
