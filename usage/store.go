@@ -182,27 +182,35 @@ func (t *tier) list(dir string) ([]int64, error) {
 	return starts, nil
 }
 
-// open reads all files and opens the newest for appending, after truncating any incomplete frame at its end.
+// open reads all files and opens the newest for appending.
 func (t *tier) open(dir string, each func(frame)) error {
 	starts, err := t.list(dir)
 	if err != nil {
 		return err
 	}
 	for i, start := range starts {
-		codec, validLen, err := readSegment(t.path(dir, start), t.width, nil, each)
-		if err != nil {
+		if i == len(starts)-1 {
+			return t.resume(dir, start, each)
+		}
+		if _, _, err := readSegment(t.path(dir, start), t.width, nil, each); err != nil {
 			return err
 		}
-		if i < len(starts)-1 {
-			continue
-		}
-		if err := os.Truncate(t.path(dir, start), validLen); err != nil {
-			return fmt.Errorf("repair usage history: %w", err)
-		}
-		t.start, t.codec = time.Unix(start, 0), codec
-		if t.file, err = os.OpenFile(t.path(dir, start), os.O_WRONLY|os.O_APPEND, 0); err != nil {
-			return fmt.Errorf("open usage history: %w", err)
-		}
+	}
+	return nil
+}
+
+// resume reads a file and opens it for appending, after truncating any incomplete frame at its end.
+func (t *tier) resume(dir string, start int64, each func(frame)) error {
+	codec, validLen, err := readSegment(t.path(dir, start), t.width, nil, each)
+	if err != nil {
+		return err
+	}
+	if err := os.Truncate(t.path(dir, start), validLen); err != nil {
+		return fmt.Errorf("repair usage history: %w", err)
+	}
+	t.start, t.codec = time.Unix(start, 0), codec
+	if t.file, err = os.OpenFile(t.path(dir, start), os.O_WRONLY|os.O_APPEND, 0); err != nil {
+		return fmt.Errorf("open usage history: %w", err)
 	}
 	return nil
 }
@@ -215,33 +223,40 @@ func (t *tier) add(dir string, f frame) error {
 		}
 	}
 	if _, err := t.file.Write(t.codec.encode(f)); err != nil {
-		// A partial frame would make later frames unreadable, so start a new file next time.
+		// A partial frame would make later frames unreadable, so repair the file next time.
 		return errors.Join(fmt.Errorf("write usage history: %w", err), t.close())
 	}
 	return nil
 }
 
-// rotate starts a new file and deletes the oldest. Files that start in the future are counted separately, because
-// either clock may be the wrong one.
+// maxMisdated is the number of additional files that a tier keeps when the clock jumps.
+const maxMisdated = 8
+
+// rotate returns to the file that covers a time, or else starts one and deletes the oldest. Files that start in the
+// future are counted separately, because either clock may be the wrong one.
 func (t *tier) rotate(dir string, at time.Time) error {
-	if err := t.close(); err != nil {
+	starts, err := t.list(dir)
+	if err := errors.Join(err, t.close()); err != nil {
 		return err
 	}
+	past, _ := slices.BinarySearch(starts, at.Unix()+1)
+	if past > 0 && at.Sub(time.Unix(starts[past-1], 0)) < t.span {
+		return t.resume(dir, starts[past-1], func(frame) {})
+	}
+
 	file, err := os.OpenFile(t.path(dir, at.Unix()), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)
 	if err != nil {
 		return fmt.Errorf("create usage history file: %w", err)
 	}
 
-	keep := t.keep
+	keep := t.keep - 1 // besides the new file
 	if gap := at.Sub(t.start); gap < 0 || gap > t.span+2*Step {
-		keep += 2 // for the files that a wrong clock and its correction start
+		keep += maxMisdated
 	}
 
 	t.file, t.start, t.codec = file, at.Truncate(time.Second), newCodec(t.width)
-	starts, err := t.list(dir)
-	past, _ := slices.BinarySearch(starts, at.Unix()+1)
 	for i, start := range starts {
-		if i < past-keep || i >= past+t.keep+2 {
+		if i < past-keep || i >= past+t.keep+maxMisdated {
 			err = errors.Join(err, os.Remove(t.path(dir, start)))
 		}
 	}

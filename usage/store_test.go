@@ -198,3 +198,20 @@ func TestWrongClockKeepsHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartsAfterAWrongClockKeepHistory(t *testing.T) {
+	dir, now := t.TempDir(), time.Unix(1_800_000_000, 0)
+	for i := range 10 {
+		s, at := open(t, dir), now.Add(time.Duration(i)*usage.Every)
+		if i == 0 {
+			at = at.AddDate(1, 0, 0)
+		}
+		if err := s.Add(at, map[string]usage.Use{"a": {CPU: 1}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := len(read(t, s, at, time.Hour).Series["a"]); i > 0 && got != i {
+			t.Errorf("%d samples, want %d", got, i)
+		}
+		s.Close()
+	}
+}
