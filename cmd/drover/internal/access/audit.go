@@ -89,13 +89,16 @@ func (o *auditOptions) show(ctx context.Context, a *cli.App, c *api.Client) erro
 }
 
 // nextAuditRequest returns the request for the entries after lines. It overlaps with lines by up to a minute, because
-// the clocks of servers differ.
+// the clocks of servers differ. It never starts in the future, where a wrong clock may have dated entries.
 func nextAuditRequest(req api.AuditRequest, lines []api.AuditLine) api.AuditRequest {
 	if n := len(lines); n > 0 {
 		req.Since = lines[n-1].Time.Add(-time.Minute)
 		if truncated := n == req.Tail; truncated && lines[0].Time.After(req.Since) {
 			req.Since = lines[0].Time
 		}
+	}
+	if now := time.Now(); req.Since.After(now) {
+		req.Since = now.Add(-time.Minute)
 	}
 	req.Tail = api.MaxAuditLines
 	return req
