@@ -44,6 +44,18 @@ type Snapshot struct {
 	Used     int64     `json:"-"` // disk space, including the blocks that it shares
 
 	Retention Retention `json:",omitzero"`
+	// Order replaces Time for sorting if an earlier snapshot of the schedule has a later one.
+	Order time.Time `json:",omitzero"`
+	// Extra marks a scheduled snapshot that a wrong clock may have caused, and that must not displace another.
+	Extra bool `json:",omitempty"`
+}
+
+// SortTime returns a time that increases with each snapshot of a schedule, even if the clock does not.
+func (s Snapshot) SortTime() time.Time {
+	if s.Order.IsZero() {
+		return s.Time
+	}
+	return s.Order
 }
 
 // Retention is what the caller needs to expire a scheduled snapshot. It is replicated with the snapshot.

@@ -24,6 +24,8 @@ const (
 	scheduleInterval = time.Second
 	// retryInterval is the delay after a scheduled snapshot has failed.
 	retryInterval = 30 * time.Second
+	// maxExtra is the number of a schedule's snapshots that may be exempt from its Keep.
+	maxExtra = 3
 )
 
 // scheduleName identifies the snapshots of a schedule. It does not include Keep, which may change.
@@ -53,7 +55,9 @@ func due(s state.SnapshotSchedule, last, since, now time.Time) (bool, error) {
 
 // byTime returns the snapshots in the order in which they were taken. A node may have received them in any order.
 func byTime(all []pool.Snapshot) []pool.Snapshot {
-	return slices.SortedStableFunc(slices.Values(all), func(a, b pool.Snapshot) int { return a.Time.Compare(b.Time) })
+	return slices.SortedStableFunc(slices.Values(all), func(a, b pool.Snapshot) int {
+		return a.SortTime().Compare(b.SortTime())
+	})
 }
 
 // history returns the snapshots that a schedule has taken, oldest first.
@@ -78,12 +82,14 @@ func retention(old, present pool.Retention, count int) pool.Retention {
 }
 
 // expired returns the names of the snapshots in a schedule's history that it no longer keeps. Those dated after now are
-// not counted, or they would displace every new one.
+// not counted, because the clock may be behind. Nor are a few extra ones.
 func expired(taken []pool.Snapshot, keep int, now time.Time) (names []string) {
-	keep = max(keep, 1)
+	keep, extra := max(keep, 1), maxExtra
 	for _, s := range slices.Backward(taken) {
 		switch {
-		case s.Retention.Held || s.Time.After(now):
+		case s.Retention.Held || s.Time.After(now) && !s.Extra:
+		case keep > 0 && s.Extra && extra > 0:
+			extra--
 		case keep > 0:
 			keep--
 		default:
@@ -110,6 +116,7 @@ type scheduleState struct {
 	retryAt time.Time
 	clock   wallclock.Watch
 	err     error // result of the last attempt
+	onTime  bool  // the schedule has caught up since it was loaded, and since the last step of the clock
 	loaded  bool  // last includes the snapshots on disk
 
 	wanted pool.Retention // according to the assignment
@@ -200,7 +207,7 @@ func (m *Manager) advance(ctx context.Context, a *api.PoolAssignment, s state.Sn
 			return err
 		}
 		for _, taken := range history(s, v.Snapshots) {
-			if !taken.Time.After(time.Now()) {
+			if taken.Time.After(st.last) && !taken.Time.After(time.Now()) {
 				st.last = taken.Time
 			}
 		}
@@ -208,22 +215,25 @@ func (m *Manager) advance(ctx context.Context, a *api.PoolAssignment, s state.Sn
 	}
 
 	now := time.Now()
-	_, stepped := st.clock.Observe(now)
-	now = now.Round(0)
-	if stepped { // an additional snapshot would displace an older one
-		st.last, st.since = now, now
+	if st.clock.Stepped(now) {
+		st.onTime = false
+		if st.last.After(now) || st.since.After(now) {
+			st.last, st.since = now.Round(0), now.Round(0)
+		}
 	}
+	now = now.Round(0)
 
 	take, err := due(s, st.last, st.since, now)
 	if err != nil {
 		return err
 	}
 	if take {
-		if err := m.takeScheduled(ctx, a.ID, a.Generation, s, st.wanted, now); err != nil {
+		if err := m.takeScheduled(ctx, a.ID, a.Generation, s, st, now); err != nil {
 			return err
 		}
 		st.last, st.pruned = now, pool.Retention{}
 	}
+	st.onTime = true
 
 	if st.pruned != st.wanted {
 		if err := m.prune(ctx, a.ID, s, st.wanted); err != nil {

@@ -149,7 +149,7 @@ func TestScheduleDeletesOnlyExpiredSnapshots(t *testing.T) {
 				must(t, err)
 			}
 
-			st := &scheduleState{wanted: pool.Retention{Keep: 1, Restore: c.restore}}
+			st := &scheduleState{wanted: pool.Retention{Keep: 1, Restore: c.restore}, onTime: true}
 			m.runSchedule(t.Context(), &api.PoolAssignment{ID: "a", Generation: c.generation}, hourly, st)
 			wantSnapshots(t, m, "a", c.want)
 		})
@@ -167,5 +167,33 @@ func TestRestoreKeepsContentsUnderTheLeadersName(t *testing.T) {
 		if got, err := m.Snapshots(t.Context(), req); err != nil || got[0].Name != want {
 			t.Errorf("got %v and %v, want %s", got, err, want)
 		}
+	}
+}
+
+func TestStartWithAWrongClockDisplacesNoSnapshot(t *testing.T) {
+	hourly := state.SnapshotSchedule{Every: time.Hour}
+	for _, years := range []int{-1, 1} {
+		simtime.Test(t, func(t *testing.T) {
+			m, correct := newManager(t), time.Now().AddDate(years, 0, 0)
+			p := m.Pools.Pool()
+			_, err := p.Snapshot(t.Context(), "a", pool.Snapshot{
+				Name: "old", Kind: pool.Scheduled, Schedule: scheduleName(hourly), Time: correct,
+			})
+			must(t, err)
+
+			st := &scheduleState{wanted: pool.Retention{Keep: 1}}
+			m.runSchedule(t.Context(), &api.PoolAssignment{ID: "a"}, hourly, st)
+			wantSnapshots(t, m, "a", 2)
+
+			time.Sleep(time.Hour)
+			m.runSchedule(t.Context(), &api.PoolAssignment{ID: "a"}, hourly, st)
+			v, err := p.Volume(t.Context(), "a")
+			must(t, err)
+			gone := expired(history(hourly, v.Snapshots), 1, correct)
+			if newest := v.Snapshots[len(v.Snapshots)-1]; len(v.Snapshots)-len(gone) != 1 ||
+				slices.Contains(gone, newest.Name) {
+				t.Errorf("%d years: the correction deletes %v of %v", years, gone, v.Snapshots)
+			}
+		})
 	}
 }

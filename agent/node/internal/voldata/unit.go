@@ -88,18 +88,25 @@ func (m *Manager) deleteSnapshot(ctx context.Context, id, name string) error {
 
 // takeScheduled takes a snapshot that is due, unless it has been taken with another volume of the unit.
 func (m *Manager) takeScheduled(ctx context.Context, id string, generation uint64, s state.SnapshotSchedule,
-	r pool.Retention, now time.Time) error {
+	st *scheduleState, now time.Time) error {
 	v, err := m.Pools.Pool().Volume(ctx, id)
 	if err != nil {
 		return err
 	}
-	for _, taken := range history(s, v.Snapshots) {
+	earlier := history(s, v.Snapshots)
+	for _, taken := range earlier {
 		if again, err := due(s, taken.Time, now, now); err != nil || !again && !taken.Time.After(now) {
 			return err
 		}
 	}
 
-	snapshot := pool.Snapshot{Kind: pool.Scheduled, Schedule: scheduleName(s), Time: now, Retention: r}
+	snapshot := pool.Snapshot{Kind: pool.Scheduled, Schedule: scheduleName(s), Time: now, Retention: st.wanted}
+	if n := len(earlier); n > 0 {
+		snapshot.Extra = !st.onTime
+		if previous := earlier[n-1].SortTime(); !now.After(previous) {
+			snapshot.Order = previous.Add(time.Nanosecond)
+		}
+	}
 	_, err = m.take(ctx, &api.VolumeDataRequest{PoolID: id, Generation: generation}, scheduledPrefix, snapshot)
 	return err
 }

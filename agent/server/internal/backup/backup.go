@@ -33,6 +33,9 @@ const (
 	checkInterval = 10 * time.Second
 	// retryDelay is how long the scheduler waits after a failed snapshot.
 	retryDelay = time.Minute
+	// maxMisdated is the number of additional snapshots that are kept while the agent may have started with a wrong
+	// clock. The next regular snapshot deletes them.
+	maxMisdated = 3
 	// timeLayout formats the UTC time in a file name.
 	timeLayout = "20060102T150405Z"
 )
@@ -127,9 +130,14 @@ func (s *Scheduler) take(cfg config.Config) {
 		s.fail(fmt.Errorf("snapshot skipped: %w", diskErr)) // the remaining space is reserved for the Raft log
 		return
 	}
+	retain := cfg.Server.Snapshots.Retain
+	if s.taken == "" && hasGap(dir, 2*cfg.Server.Snapshots.Interval, time.Now()) {
+		retain += maxMisdated
+	}
+
 	file, created, err := writeBackup(dir, s.Snapshot(), time.Now())
 	if err == nil {
-		err = pruneBackups(dir, cfg.Server.Snapshots.Retain, time.Now())
+		err = pruneBackups(dir, retain, time.Now())
 	}
 	if err != nil {
 		s.fail(err)
@@ -144,6 +152,15 @@ func (s *Scheduler) take(cfg config.Config) {
 	} else {
 		s.Log.Debug("snapshot skipped because the state is unchanged", "newest", filepath.Join(dir, file.Name))
 	}
+}
+
+// hasGap reports whether no snapshot was confirmed in the period before now.
+func hasGap(dir string, period time.Duration, now time.Time) bool {
+	files, _ := listBackups(dir) // writeBackup reports the error
+	return !slices.ContainsFunc(files, func(f api.SnapshotFile) bool {
+		age := now.Sub(time.Unix(0, f.Confirmed))
+		return 0 <= age && age < period
+	})
 }
 
 func (s *Scheduler) fail(err error) {

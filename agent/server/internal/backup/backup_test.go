@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/state"
 )
 
@@ -73,5 +77,27 @@ func TestWriteBackup(t *testing.T) {
 	}
 	if info, err := os.Stat(dir); err != nil || fmt.Sprint(info.Mode().Perm()) != "-rwx------" {
 		t.Errorf("%v, %v", info.Mode(), err)
+	}
+}
+
+func TestStartWithAWrongClockDisplacesNoSnapshot(t *testing.T) {
+	for _, years := range []int{-1, 1} {
+		cfg := config.Config{DataDir: t.TempDir()}
+		cfg.Server.Snapshots.Interval, cfg.Server.Snapshots.Retain = time.Hour, 1
+		s := Scheduler{Snapshot: state.NewStore().Snapshot, Log: hclog.NewNullLogger()}
+		s.Writable = func() error { return nil }
+
+		at := time.Now().AddDate(years, 0, 0)
+		old, _, err := writeBackup(cfg.BackupDir(), s.Snapshot(), at)
+		if err := errors.Join(err, os.Truncate(old.Path, 1), os.Chtimes(old.Path, at, at)); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, want := range []int{2, 1} {
+			s.take(cfg)
+			if files, err := listBackups(cfg.BackupDir()); len(files) != want {
+				t.Errorf("%d years: got %v (%v), want %d files", years, files, err, want)
+			}
+		}
 	}
 }
