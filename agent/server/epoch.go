@@ -32,6 +32,8 @@ func (s *Server) checkHistory(theirs api.History, agentName string) error {
 		return api.NewError(api.CodeBehind, "send the request to the leader",
 			"this server's state has a different history than the one %s has seen", agentName)
 	}
+
+	t.noteGeneration(theirs.Generation)
 	err := api.NewError(api.CodeConflict,
 		"restore a snapshot (`drover operator snapshot restore FILE`) and the node rejoins automatically; to abandon "+
 			"its allocations instead, stop its agent, delete node.json from its data directory and restart it",
@@ -92,6 +94,15 @@ func (s *Server) loggedEpoch() (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// noteGeneration records the restore generation of a rejected agent, which the next restore must exceed. It may come
+// from a clock that was ahead. The limit keeps an agent from using up the generations.
+func (t *term) noteGeneration(generation uint64) {
+	const limit = 1 << 34
+	for seen := t.seenGeneration.Load(); seen < generation && generation < limit; seen = t.seenGeneration.Load() {
+		t.seenGeneration.CompareAndSwap(seen, generation)
+	}
 }
 
 // hasOtherHistory reports whether the log of a server may be from before a recovery of the cluster. Every recovery

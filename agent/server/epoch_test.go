@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"testing"
 	"time"
@@ -98,6 +99,21 @@ func TestNodeOfAnotherClusterGetsNoAssignments(t *testing.T) {
 		l.term.Store(nil)
 		l.ok(l.checkHistory(api.History{Epoch: "ours"}, "x"))
 		l.refused(l.checkHistory(api.History{Epoch: "old"}, "x"), "different history")
+	})
+}
+
+func TestRestoreExceedsTheGenerationOfAWrongClock(t *testing.T) {
+	withLeader(t, "restore", "", func(l *testLeader) {
+		ahead := api.History{Epoch: "old", Generation: 1 << 32}
+		l.refused(l.checkHistory(ahead, "x"), "earlier incarnation")
+		l.refused(l.checkHistory(api.History{Epoch: "old", Generation: 1 << 63}, "y"), "earlier incarnation")
+
+		var saved bytes.Buffer
+		l.ok(l.store.Snapshot().Backup(&saved))
+		l.ok(l.RestoreSnapshot(l.t.Context(), &saved, int64(saved.Len()), ""))
+		if got := l.store.Snapshot().Generation(); got != ahead.Generation+1 {
+			l.t.Errorf("got generation %d", got)
+		}
 	})
 }
 

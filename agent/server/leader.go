@@ -40,7 +40,8 @@ type term struct {
 	offsite          *offsite.Service
 	upgrades         *upgrades.Controller
 	reports          chan reportCall
-	pendingAllocs    atomic.Int64 // allocations in uncommitted reports
+	pendingAllocs    atomic.Int64  // allocations in uncommitted reports
+	seenGeneration   atomic.Uint64 // see noteGeneration
 	levels           *featureLevels
 	scalingLoads     atomic.Pointer[scalingLoads]
 	verticalProblems atomic.Pointer[[]state.Problem]

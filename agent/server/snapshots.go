@@ -44,7 +44,8 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 	}
 	s.awaitLevel(ctx, saved.Level())
 	current := s.store.Snapshot()
-	next, err := current.Adopt(saved, nextGeneration(t.date().Add(-current.DateDoubt()), current, saved))
+	generation := nextGeneration(t.date().Add(-current.DateDoubt()), current, saved)
+	next, err := current.Adopt(saved, max(generation, t.seenGeneration.Load()+1))
 	if err != nil {
 		return err
 	}
