@@ -134,7 +134,7 @@ func (w *worker) compare(ctx context.Context) error {
 	if w.record.Mismatch {
 		interval = recompareInterval
 	}
-	if a := w.assignment; a.Urgent || a.Final != "" || time.Since(w.record.Compared) <= interval {
+	if a := w.assignment; a.Urgent || a.Final != "" || time.Since(w.record.Compared).Abs() <= interval {
 		return nil
 	}
 
