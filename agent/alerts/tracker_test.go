@@ -42,6 +42,16 @@ func problem(id, cause string) state.Problem {
 	return state.Problem{ID: id, Cause: cause, What: "fails", Subject: state.Subject{Type: "job", ID: id, Name: id}}
 }
 
+func TestResolutionFromAClockThatWasBehindIsSent(t *testing.T) {
+	var l timeline
+	l.pass(time.Minute, problem("web", ""))
+	l.expect(t, "firing web")
+
+	l.alerts[0].FiredAt, l.alerts[0].ResolvedAt = 1, 2
+	l.pass(time.Minute)
+	l.expect(t, "resolved web")
+}
+
 func TestOnlyCausesFire(t *testing.T) {
 	var l timeline
 	l.pass(time.Minute, problem("early", ""))
