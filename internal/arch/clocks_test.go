@@ -47,7 +47,15 @@ func TestWallClockUsesAreListed(t *testing.T) {
 func TestWallClockUsesAreRecognized(t *testing.T) {
 	for body, want := range map[string]int{
 		"row.At = time.Now().UnixNano()":                1,
-		"now := time.Now(); row.At = now.Add(d).Unix()": 1,
+		"end := time.Now().Add(d); row.At = end.Unix()": 1,
+		"row.At = s.now().UnixNano()":                   1,
+		"row.At = time.Now()":                           1,
+		"_ = record{At: time.Now()}":                    1,
+		"_ = time.Now().AddDate(0, 0, -90)":             1,
+		"_ = time.Since(row.At)":                        1,
+		"_ = now.Sub(time.Unix(0, row.At))":             1,
+		"_ = row.At.Before(time.Now())":                 1,
+		"type record struct{ At *time.Time }":           1,
 		"_ = func(now time.Time) { now.UnixNano() }":    1,
 		"_ = time.Since(time.Unix(0, row.At))":          1,
 		"_ = info.ModTime().Before(limit)":              1,
@@ -68,24 +76,42 @@ func TestWallClockUsesAreRecognized(t *testing.T) {
 }
 
 var (
-	readsDate   = regexp.MustCompile(`\.(ModTime|Clock|next\.Date)$`)
-	convertsNow = regexp.MustCompile(`^(time\.Now\(\)|\w+)(\.Add\(.*\))?\.(Unix\w*|UTC|Round|Truncate|Format)$`)
+	readsDate    = regexp.MustCompile(`\.(ModTime|Clock|next\.Date)$`)
+	toNumber     = regexp.MustCompile(`\.Unix(Nano|Micro|Milli)?$`)
+	converts     = regexp.MustCompile(`^(.*)\.(UTC|In|AddDate|Round|Truncate|Format|String|Marshal\w+)$`)
+	compares     = regexp.MustCompile(`^(.*)\.(Sub|Before|After|Compare)$`)
+	storedDate   = regexp.MustCompile(`^time\.Unix|\.[A-Z]\w*(\.Add\(.*\))?$`)
+	acceptedDate = regexp.MustCompile(`\.[dD]ate\(\)`)
+	holdsTime    = regexp.MustCompile(`^(\*|\[.*\]|map\[.*\])*time\.Time$`)
 )
 
-// wallClockUses counts the places that drop the monotonic reading of the current time, compare it with a stored date,
-// or can store one.
+// wallClockUses counts the places that turn a time into a number, drop the monotonic reading of the current time,
+// compare it with a stored date, or can store one.
 func wallClockUses(file *ast.File) (count int) {
-	current := map[string]bool{"time.Now()": true, "now": true}
+	current := currentTimes{"time.Now()": true, "now": true}
+	assign := func(to, value ast.Expr) {
+		if name := types.ExprString(to); current.has(types.ExprString(value)) {
+			current[name] = true
+			if ast.IsExported(name[strings.LastIndex(name, ".")+1:]) {
+				count++
+			}
+		}
+	}
+
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch x := n.(type) {
 		case *ast.AssignStmt:
 			for i, value := range x.Rhs {
-				if callee(value) == "time.Now" {
-					current[types.ExprString(x.Lhs[i])] = true
+				if types.ExprString(value) != "now" { // often cluster time
+					assign(x.Lhs[i], value)
 				}
 			}
+		case *ast.KeyValueExpr:
+			if types.ExprString(x.Value) != "now" {
+				assign(x.Key, x.Value)
+			}
 		case *ast.Field:
-			if types.ExprString(x.Type) == "time.Time" && slices.ContainsFunc(x.Names, (*ast.Ident).IsExported) {
+			if holdsTime.MatchString(types.ExprString(x.Type)) && slices.ContainsFunc(x.Names, (*ast.Ident).IsExported) {
 				count++
 			}
 		case *ast.CallExpr:
@@ -98,13 +124,28 @@ func wallClockUses(file *ast.File) (count int) {
 	return count
 }
 
-func usesWallClock(call *ast.CallExpr, current map[string]bool) bool {
+// currentTimes has the expressions that hold a reading of the clock.
+type currentTimes map[string]bool
+
+func (c currentTimes) has(expr string) bool {
+	base, _, _ := strings.Cut(expr, ".Add(")
+	return c[base]
+}
+
+func usesWallClock(call *ast.CallExpr, current currentTimes) bool {
 	name := callee(call)
 	if name == "time.Since" || name == "time.Until" {
-		return strings.HasPrefix(callee(call.Args[0]), "time.Unix")
+		return storedDate.MatchString(types.ExprString(call.Args[0]))
 	}
-	if m := convertsNow.FindStringSubmatch(name); m != nil {
-		return current[m[1]]
+	if m := compares.FindStringSubmatch(name); m != nil && len(call.Args) == 1 {
+		a, b := m[1], types.ExprString(call.Args[0])
+		return current.has(a) && storedDate.MatchString(b) || current.has(b) && storedDate.MatchString(a)
+	}
+	if m := converts.FindStringSubmatch(name); m != nil {
+		return current.has(m[1])
+	}
+	if toNumber.MatchString(name) {
+		return len(call.Args) == 0 && !acceptedDate.MatchString(name)
 	}
 	return readsDate.MatchString(name)
 }
