@@ -142,6 +142,20 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
+func TestWrongDateDoesNotExtendAToken(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	c := newCluster(t)
+	c.apply(state.SetDates{Term: 1, Ahead: year, Time: c.now.UnixNano()})
+	token := c.sign("current", c.now.Add(year))
+
+	c.now = c.now.Add(time.Minute)
+	c.apply(state.SetDates{Term: 1, Time: c.now.UnixNano()})
+	c.expect("after the correction", token, "")
+
+	c.now = c.now.Add(time.Hour)
+	c.expect("after its TTL", token, "expired")
+}
+
 func TestAudience(t *testing.T) {
 	c := newCluster(t)
 	for audience, reason := range map[string]string{

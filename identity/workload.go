@@ -33,9 +33,11 @@ func (k *Keys) Authenticate(snap *state.Snapshot, token string, now time.Time) (
 
 // Check returns an error once the workload's token has expired or its allocation has ended.
 func (w *Workload) Check(snap *state.Snapshot, now time.Time) error {
-	switch {
+	switch issued := w.IssuedAt.Time(); {
 	case w.Expired(now):
 		return errors.New("it expired at " + w.Expiry.Time().UTC().Format(time.RFC3339))
+	case w.Expiry != nil && snap.Elapsed(issued.UnixNano(), now) >= w.Expiry.Time().Sub(issued):
+		return errors.New("it has expired, although the date was set back")
 	case !snap.MayRun(snap.Alloc(w.AllocID)):
 		return fmt.Errorf("its allocation %.8s is not running", w.AllocID)
 	}

@@ -12,7 +12,7 @@ type TagDigest struct {
 	Key         string // identifies the namespace, the node pool and the tag
 	Digest      string
 	Confirmed   bool  // the registry gave the digest to a leader; otherwise, a node reported it
-	Since       int64 // the leader's wall clock when it recorded this digest, in nanoseconds
+	Since       int64 // cluster time at which the leader recorded this digest
 	CreateIndex uint64
 	ModifyIndex uint64
 }

@@ -46,14 +46,34 @@ func (s *Snapshot) UndoesDateJump(step time.Duration) bool {
 	return (jump + step).Abs() < jump.Abs()/2
 }
 
-// latestDate is like Date, but adds what the clock has been set forward since. It is an upper bound for comparisons
+// LatestDate is like Date, but adds what the clock has been set forward since. It is an upper bound for comparisons
 // with dates that were recorded later.
-func (s *Snapshot) latestDate(at int64) int64 {
+func (s *Snapshot) LatestDate(at int64) int64 {
 	var total time.Duration
 	for _, o := range s.meta.Dates.after(at) {
 		total += o.Correction
 	}
 	return s.Date(at) + int64(max(0, total))
+}
+
+// Elapsed returns the cluster time between an accepted date and the present one, now. If the first has occurred more
+// than once, the last occasion counts. If it never has, the result is their difference.
+func (s *Snapshot) Elapsed(date int64, now time.Time) time.Duration {
+	if dates := s.meta.Dates; dates != nil {
+		present := max(s.meta.LatestTime, now.UnixNano()-int64(dates.offsetAt(s.meta.LatestTime)))
+		for i, end := len(*dates), present; i >= 0; i-- {
+			var period clockOffset
+			if i > 0 {
+				period = (*dates)[i-1]
+			}
+
+			if at := date - int64(period.Ahead); period.From-at < int64(minDateJump) && at-end < int64(minDateJump) {
+				return time.Duration(present - at)
+			}
+			end = period.From
+		}
+	}
+	return now.Sub(time.Unix(0, date))
 }
 
 // after returns the offsets that start after a cluster time.
@@ -99,9 +119,14 @@ func (t *tx) redate(c dateChange) {
 	t.redateSchedules(c)
 	t.redateOrders(c)
 
+	var wrongSince int64
+	if t.next.UndoesDateJump(c.step) {
+		at, _ := t.next.meta.Dates.lastJump(t.now)
+		wrongSince = t.next.Date(at)
+	}
 	for _, v := range slices.Collect(t.next.PoolVolumes()) {
 		row := *v
-		row.Pool = poolvolume.Redated(v.Pool, int64(c.correction), c.date)
+		row.Pool = poolvolume.Redated(v.Pool, int64(c.correction), c.date, wrongSince)
 		if !sameJSON(row.Pool, v.Pool) {
 			tableOf[Volume](t.next).put(t, &row)
 		}

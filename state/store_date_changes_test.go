@@ -46,8 +46,8 @@ func TestJumpIsDoubtedForAWeek(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(SetDates{Term: testTerm, Ahead: wrongByAYear, Time: 1000, Stepped: true})
 	snap := h.snap()
-	if snap.DateDoubt() != wrongByAYear || snap.latestDate(1) != 1+int64(wrongByAYear) {
-		t.Errorf("doubt %s, latest date %d", snap.DateDoubt(), snap.latestDate(1))
+	if snap.DateDoubt() != wrongByAYear || snap.LatestDate(1) != 1+int64(wrongByAYear) {
+		t.Errorf("doubt %s, latest date %d", snap.DateDoubt(), snap.LatestDate(1))
 	}
 	if !snap.UndoesDateJump(time.Hour-wrongByAYear) || snap.UndoesDateJump(-time.Hour) {
 		t.Error("only a step of about the same size undoes a jump")
@@ -56,6 +56,30 @@ func TestJumpIsDoubtedForAWeek(t *testing.T) {
 	h.must(NoteTime{Term: testTerm, Time: 1000 + int64(doubtPeriod)})
 	if got := h.snap().DateDoubt(); got != 0 {
 		t.Errorf("doubt %s after a week", got)
+	}
+}
+
+func TestElapsedIgnoresJumps(t *testing.T) {
+	const start, hour = int64(2 * wrongByAYear), int64(time.Hour)
+	for _, skew := range []time.Duration{wrongByAYear, -wrongByAYear} {
+		h := newTestStore(t).raise()
+		h.must(SetDates{Term: testTerm, Ahead: skew, Time: start + hour, Stepped: true})
+		if got := h.snap().Elapsed(start, time.Unix(0, start+2*hour).Add(skew)); got != 2*time.Hour {
+			t.Errorf("%s during an error of %s", got, skew)
+		}
+
+		h.must(SetDates{Term: testTerm, Time: start + 3*hour, Stepped: true})
+		if got := h.snap().Elapsed(start+2*hour+int64(skew), time.Unix(0, start+4*hour)); got != 2*time.Hour {
+			t.Errorf("%s after an error of %s", got, skew)
+		}
+	}
+}
+
+func TestRestoreWithAWrongClockHardlyAdvancesClusterTime(t *testing.T) {
+	saved := newTestStore(t).raise().snap()
+	restored := saved.Refounded(TrustedNode{NodeID: "s"}, "e", 9, int64(wrongByAYear))
+	if got := time.Duration(restored.LatestTime() - saved.LatestTime()); got != maxRestoreGap {
+		t.Errorf("cluster time has advanced by %s", got)
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Recovery lets a backup include the cluster's keys, members and ACLs without exposing them. Once a cluster has a key,
@@ -230,11 +233,20 @@ func inherit[R any](s, from *Snapshot, except ...string) {
 	}
 }
 
+// maxRestoreGap limits how far the clock of a restoring machine advances cluster time, which cannot be taken back. The
+// rest of the backup's age counts as an outage.
+const maxRestoreGap = time.Hour
+
 // Refounded returns a decrypted backup as the start of a new history of its cluster, with one server, which may be new.
 // date is the wall-clock time; tokens and invitations that have expired since the backup stay expired.
 func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64, date int64) *Snapshot {
 	c := s.clone()
-	c.meta.LatestTime += max(0, date-s.Date(s.meta.LatestTime))
+	gap := max(0, date-s.Date(s.meta.LatestTime))
+	if s.meta.Level >= feature.DateChanges {
+		gap = min(gap, int64(maxRestoreGap))
+	}
+	c.meta.LatestTime += gap
+
 	server.Time = c.meta.LatestTime
 	server.CreateIndex = c.index
 	server.ModifyIndex = c.index

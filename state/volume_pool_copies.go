@@ -138,10 +138,10 @@ func (s *Snapshot) WithinMaxLoss(v *Volume, m *PoolMember, now int64) bool {
 // lastWrite returns the latest date, up to the given one, at which a task may have written to a pool volume.
 func (s *Snapshot) lastWrite(v *Volume, date int64) int64 {
 	if m := v.Pool.Primary(); s.ownState(m) == CopyFailed && m.MissingSince != 0 {
-		date = min(date, s.latestDate(m.MissingSince))
+		date = min(date, s.LatestDate(m.MissingSince))
 	}
 	if at, ended := s.writersEnded(v); ended {
-		return min(date, s.latestDate(at))
+		return min(date, s.LatestDate(at))
 	}
 	return s.lastWriteByNode(v, date)
 }
@@ -185,13 +185,13 @@ func (s *Snapshot) lastWriteByNode(v *Volume, date int64) int64 {
 	if n == nil || n.Status == NodeStatusReady {
 		return date
 	}
-	last := s.latestDate(n.StatusUpdatedAt)
+	last := s.LatestDate(n.StatusUpdatedAt)
 	for a := range s.AllocsByNode(n.ID) {
 		switch {
 		case a.TerminalClient() || !s.usesImage(a, v.Key()):
 		case s.meta.Level >= feature.PoolCopies && len(s.appendWriter(nil, a, v.Key())) == 0: // it only reads
 		case s.Fenced(a):
-			last = max(last, s.latestDate(a.DesiredTime))
+			last = max(last, s.LatestDate(a.DesiredTime))
 		default:
 			return date
 		}

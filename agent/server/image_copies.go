@@ -22,7 +22,7 @@ func (s *Server) ReportImageCopies(
 	}
 
 	t.images.UseResolver(resolve)
-	return t.images.Report(s.store.Snapshot(), req, time.Now()), nil
+	return t.images.Report(s.store.Snapshot(), req, t.now()), nil
 }
 
 // ImageSources returns where a node can fetch a pulled image.
@@ -34,14 +34,14 @@ func (s *Server) ImageSources(req *imageshare.SourceQuery) (*imageshare.ImageSou
 	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
 		return nil, err
 	}
-	return t.images.Locate(s.store.Snapshot(), req, time.Now()), nil
+	return t.images.Locate(s.store.Snapshot(), req, t.now()), nil
 }
 
 // recordTags records the digests of unpinned tags until ctx is canceled.
 func (t *term) recordTags(ctx context.Context) error {
 	for pause.For(ctx, imageshare.MinInterval) == nil {
 		var err error
-		if cmd := t.images.ResolveTags(ctx, t.s.store.Snapshot(), time.Now()); len(cmd.Put)+len(cmd.Delete) > 0 {
+		if cmd := t.images.ResolveTags(ctx, t.s.store.Snapshot(), t.now()); len(cmd.Put)+len(cmd.Delete) > 0 {
 			cmd.Term, cmd.Time = t.number, t.clock.Now()
 			_, _, err = t.s.commit(ctx, cmd)
 		}
@@ -49,3 +49,6 @@ func (t *term) recordTags(ctx context.Context) error {
 	}
 	return context.Cause(ctx)
 }
+
+// now returns the cluster time.
+func (t *term) now() time.Time { return time.Unix(0, t.clock.Now()) }

@@ -1,8 +1,8 @@
 package poolvolume
 
 // Redated returns the volume after the clock was set to a date by a step. No wait ends early or starts in the future,
-// and no replica is dated forward.
-func Redated(old *PoolVolume, step, date int64) *PoolVolume {
+// and no replica looks newer than it is. Dates before wrongSince already agree with the new clock.
+func Redated(old *PoolVolume, step, date, wrongSince int64) *PoolVolume {
 	move := func(starts ...*int64) {
 		for _, at := range starts {
 			if *at != 0 {
@@ -15,7 +15,7 @@ func Redated(old *PoolVolume, step, date int64) *PoolVolume {
 	for i := range p.Members {
 		m := &p.Members[i]
 		move(&m.FailingSince, &m.Outdated)
-		if m.AsOf > date && step < 0 {
+		if m.AsOf > min(date, wrongSince) && step < 0 {
 			m.AsOf = max(0, m.AsOf+step)
 		}
 	}

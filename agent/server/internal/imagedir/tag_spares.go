@@ -23,7 +23,8 @@ func (d *Directory) pinTag(snap *state.Snapshot, q *imageshare.SourceQuery, to *
 		return ""
 	}
 
-	if q.Tag.Cached != "" && now.Add(-q.Tag.CachedFor).UnixNano() > row.Since { // the node has a newer build
+	recordedFor := time.Duration(snap.Date(now.UnixNano()) - snap.LatestDate(row.Since))
+	if q.Tag.Cached != "" && 0 <= q.Tag.CachedFor && q.Tag.CachedFor < recordedFor { // the node has a newer build
 		return pin(q.Use, q.Tag.Cached).Name
 	}
 

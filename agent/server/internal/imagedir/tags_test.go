@@ -161,9 +161,10 @@ func TestPinTag(t *testing.T) {
 func TestNewerCachedBuildIsKept(t *testing.T) {
 	f := newTagFixture(t)
 	f.settle()
+	f.apply(state.SetDates{Term: f.snap.LeadTerm(), Ahead: 48 * time.Hour, Stepped: true, Time: f.now.UnixNano()})
 
 	q := &imageshare.SourceQuery{NodeID: "b", Use: imageshare.ImageUse{Name: tag, Tenant: "default"}}
-	for age, want := range map[time.Duration]string{time.Second: "2", time.Hour: "1"} {
+	for age, want := range map[time.Duration]string{time.Second: "2", time.Hour: "1", -time.Hour: "1"} {
 		q.Tag = &imageshare.TagQuery{Cached: digest("2"), CachedFor: age}
 		if got := f.dir.Locate(f.snap, q, f.now).Pinned; got != imageshare.Name(pinned(want)) {
 			t.Errorf("cached for %s: got %s, want build %s", age, got, want)

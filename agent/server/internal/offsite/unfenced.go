@@ -18,7 +18,7 @@ const unfencedPeriod = 24 * time.Hour
 func followsUnfenced(snap *state.Snapshot, now time.Time) bool {
 	settings, backups := snap.BackupSettings(), snap.Backups()
 	tookOver := !settings.Paused && strings.Contains(settings.Writer, ".")
-	if !tookOver || now.Sub(time.Unix(0, settings.Since)).Abs() >= unfencedPeriod {
+	if !tookOver || snap.Elapsed(settings.Since, now).Abs() >= unfencedPeriod {
 		return false
 	}
 

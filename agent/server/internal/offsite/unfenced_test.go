@@ -97,6 +97,20 @@ func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
 	c.wantContent(c.newest().Volumes[0], []byte("second"))
 }
 
+func TestOriginalStaysUnfencedWhenTheDateJumps(t *testing.T) {
+	c, _ := restoreReleased(t, state.MaxLevel)
+	at := c.snap().LatestTime() + 1
+	ahead := time.Duration(c.cfg.Clock().UnixNano() - at)
+	c.apply(state.SetDates{Term: c.snap().LeadTerm(), Ahead: ahead, Time: at})
+	c.ok(c.Resume(t.Context()))
+
+	const jump = 2 * unfencedPeriod
+	c.apply(state.SetDates{Term: c.snap().LeadTerm(), Ahead: ahead + jump, Time: at + 1, Stepped: true})
+	if now := c.cfg.Clock().Add(jump); !followsUnfenced(c.snap(), now) || followsUnfenced(c.snap(), now.Add(jump)) {
+		t.Error("only elapsed time must end the period")
+	}
+}
+
 func TestOriginalIsUnfencedAfterRollback(t *testing.T) {
 	c, _ := restoreReleased(t, state.MaxLevel)
 	original := c.snap().BackupSettings().Writer
