@@ -91,6 +91,9 @@ func nextBackup(s state.BackupSettings, backups []*state.Backup, now time.Time) 
 		if backups[n-1].Partial() && !wasPartial {
 			wait = min(wait, partialRetry)
 		}
+		if n > 1 && backups[n-1].Time > s.Since && backups[n-1].CreateIndex < backups[n-2].CreateIndex {
+			wait = time.Second // the date of a wrong clock has arrived, and its old backup passes for the newest
+		}
 		due = max(due, backups[n-1].Time+int64(wait))
 	}
 	return time.Unix(0, due)

@@ -61,3 +61,11 @@ func TestNextBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestMisdatedBackupIsSupersededWhenItsDateArrives(t *testing.T) {
+	backups := aged(t, "20m 1m")
+	backups[0].CreateIndex, backups[1].CreateIndex = 900, 5
+	if due := nextBackup(state.BackupSettings{Location: "/b", Every: time.Hour}, backups, noon); due.After(noon) {
+		t.Errorf("the next backup is due at %s", due)
+	}
+}
