@@ -81,7 +81,7 @@ func TestComparisonReportsADamagedReplica(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(images[0], []byte("damage"), 0o600))
 
-	w.record.Compared = time.Time{}
+	w.record.Compared = time.Now().AddDate(1, 0, 0) // by a clock that was ahead
 	check(t, w.compare(n.ctx))
 	if st := n.reconcile(as(state.PoolReplica, 1, 2)); !st.Mismatch {
 		t.Errorf("status %+v", st)
