@@ -92,7 +92,7 @@ func wallClockUses(file *ast.File) (count int) {
 	assign := func(to, value ast.Expr) {
 		if name := types.ExprString(to); current.has(types.ExprString(value)) {
 			current[name] = true
-			if ast.IsExported(name[strings.LastIndex(name, ".")+1:]) {
+			if storedDate.MatchString("." + name) {
 				count++
 			}
 		}
