@@ -1,7 +1,10 @@
 package state
 
 import (
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/internal/cron"
@@ -14,6 +17,10 @@ type RunHistory struct {
 	Began     int64     // cluster time at which the schedule started; 0 if unknown
 	Processed slots.Set // in Unix seconds
 }
+
+// maxAssumedSeconds limits how long an assumed history pauses a job. Below level 6, cluster time may have followed a
+// wrong clock at boot, so the dates in between need not have passed.
+const maxAssumedSeconds = 24 * 60 * 60
 
 func unixSeconds(date int64) int64 { return date / int64(time.Second) }
 
@@ -86,18 +93,51 @@ func (s *Snapshot) runHistory(j *Job) RunHistory {
 	}
 
 	processed := slots.Set{{From: j.Runs.Until - 1, To: j.Runs.Until}}
-	for end, setBack := s.meta.LatestTime, false; end >= since && end > 0; {
+	const never = int64(math.MaxInt64)
+	setBackTo := never
+	for end := s.meta.LatestTime; end >= since && end > 0; {
 		start, step := s.meta.Dates.lastJump(end)
 		span := slots.Span{From: unixSeconds(s.Date(max(start, since))), To: unixSeconds(s.Date(end))}
-		if !setBack { // later slots may be overdue
+		if setBackTo == never { // later slots may be overdue
 			span.To = min(span.To, j.Runs.Until)
+		} else if span.From <= setBackTo && span.To-setBackTo > maxAssumedSeconds {
+			processed, span.To = processed.With(slots.Span{From: span.To, To: span.To}), setBackTo
 		}
 		if span.From <= span.To {
 			processed = processed.With(span)
 		}
-		end, setBack = start-1, setBack || step < 0
+		if step < 0 {
+			setBackTo = min(setBackTo, unixSeconds(s.Date(start)))
+		}
+		end = start - 1
+	}
+
+	if setBackTo != never { // a run that made up for a jump has a date that the cluster never had
+		for run := range s.RunsOf(j.Namespace, j.ID) {
+			if slot := run.slot(); slot > setBackTo {
+				processed = processed.With(slots.Span{From: slot - 1, To: slot})
+			}
+		}
 	}
 	return RunHistory{Processed: processed}
+}
+
+// slot returns the scheduled time of a periodic job's run, and 0 for other jobs.
+func (j *Job) slot() int64 {
+	digits, isRun := strings.CutPrefix(j.ID, j.ParentID+periodicInfix)
+	if at, err := strconv.ParseInt(digits, 10, 64); isRun && err == nil {
+		return at
+	}
+	return 0
+}
+
+// IsOnlyRecordOfSlot reports whether a job is a run that started early, and would start again if it were deleted.
+func (s *Snapshot) IsOnlyRecordOfSlot(run *Job) bool {
+	if s.meta.Level >= feature.DateChanges || run.slot() <= unixSeconds(s.Date(s.meta.LatestTime))+1 {
+		return false
+	}
+	parent := s.Job(run.Namespace, run.ParentID)
+	return parent != nil && !parent.Stop
 }
 
 // startSchedule returns the Runs of a schedule that starts now. old may be nil.
@@ -110,12 +150,16 @@ func (t *tx) startSchedule(old *Job, p *Periodic) *Runs {
 	var processed slots.Set
 	if old != nil && old.Periodic != nil && old.Runs != nil {
 		processed = t.next.runHistory(old).Processed
-		if was := old.Periodic; was.Spec != p.Spec || was.TimeZone != p.TimeZone || !slices.Equal(was.Specs, p.Specs) {
+		if !old.Periodic.sameSlots(p) {
 			processed = processed.Reopen(date)
 		}
 	}
 	processed = processed.With(slots.Span{From: date, To: date})
 	return &Runs{Until: date, History: &RunHistory{Began: t.now, Processed: processed}}
+}
+
+func (p *Periodic) sameSlots(o *Periodic) bool {
+	return p.Spec == o.Spec && p.TimeZone == o.TimeZone && slices.Equal(p.Specs, o.Specs)
 }
 
 // processSlot returns a job's Runs after a slot, and reports whether the slot had been processed before.
@@ -127,7 +171,7 @@ func (t *tx) processSlot(j *Job, slot int64) (_ *Runs, repeated bool) {
 	}
 
 	span := slots.Span{From: min(j.Runs.Until, slot-1), To: slot}
-	if at, _ := t.next.meta.Dates.lastJump(t.now); span.From < unixSeconds(t.next.Date(at)) {
+	if at, _ := t.next.meta.Dates.lastJump(t.now); span.From < unixSeconds(t.next.Date(max(at, t.next.RestoredAt()))) {
 		span.From = slot - 1 // if the jump was wrong, the dates that it skipped are still to come
 	}
 
@@ -142,18 +186,18 @@ func (t *tx) processSlot(j *Job, slot int64) (_ *Runs, repeated bool) {
 func (t *tx) redateSchedules(c dateChange) {
 	var moved []*Job
 	for j := range t.next.Jobs() {
-		if j.Periodic == nil || j.Runs == nil || j.Stop {
+		if j.Periodic == nil || j.Runs == nil || j.Stop && j.Runs.History != nil {
 			continue
 		}
 		history := t.next.runHistory(j)
 		until := history.Processed.Resume(t.positionAfter(c, j.Runs.Until, history.Began), unixSeconds(c.date))
-		if until == j.Runs.Until {
+		if until == j.Runs.Until && j.Runs.History != nil {
 			continue
 		}
 
 		after, runs := *j, *j.Runs
 		history.Processed = history.Processed.With(slots.Span{From: until, To: until})
-		runs.Until, runs.Skipped, runs.History = until, false, &history
+		runs.Until, runs.Skipped, runs.History = until, runs.Skipped && until == runs.Until, &history
 		after.Runs = &runs
 		moved = append(moved, &after)
 	}
@@ -166,17 +210,20 @@ func (t *tx) redateSchedules(c dateChange) {
 // positionAfter corrects the position of a schedule that has started by the clock that is being replaced. Otherwise the
 // slots before its start would look missed.
 func (t *tx) positionAfter(c dateChange, until, began int64) int64 {
-	dates := t.next.meta.Dates
-	jumpedAt, jump := dates.lastJump(t.now)
-	oldStart := began + int64(dates.offsetAt(t.now))
-	isCorrection := c.correction != 0 || jump < 0
+	dates, size := t.next.meta.Dates, max(minDateJump, c.step.Abs()/2) // a restart does not replace the clock
+	jumpedAt, jump := dates.lastJumpOf(size, t.now)
+	_, previous := dates.lastJumpOf(size, jumpedAt-1)
+	wasBehind := jump < 0 && c.step > -jump/2 && !undoesJump(jump, previous)
+	start := func(shift time.Duration) int64 { return unixSeconds(t.next.Date(began) + int64(shift)) }
 
 	switch {
-	case began == 0 || !isCorrection:
-	case began >= jumpedAt && c.step >= minDateJump:
-		return max(until, unixSeconds(oldStart+int64(c.step)))
-	case began < jumpedAt && c.step <= -minDateJump && until == unixSeconds(oldStart): // undoes the case above
-		return unixSeconds(t.next.Date(began))
+	case began == 0 || c.correction == 0 && !wasBehind:
+	case began >= jumpedAt && c.step > 0:
+		return max(until, start(c.step))
+	case began < jumpedAt && c.step < 0 && until == start(jump): // undoes the case above
+		return start(0)
+	case began >= jumpedAt && undoesJump(c.step, jump) && until == start(0): // started while the clock was ahead
+		return start(c.step)
 	}
 	return until
 }

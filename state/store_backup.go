@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 )
 
 // Backup writes the state for an operator to keep. Keys and ACLs are encrypted. The term, restore generation and epoch
@@ -84,9 +85,14 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	next.meta.LeadNode = ""
 	next.meta.LatestTime = max(backup.meta.LatestTime, s.meta.LatestTime)
 	now := next.meta.LatestTime
-	if ahead := s.meta.Dates.offsetAt(now); ahead != next.meta.Dates.offsetAt(now) {
+	ahead := s.meta.Dates.offsetAt(now)
+	if s.meta.Dates != nil { // the backup's cluster time may be later, which must not move the date
+		ahead -= time.Duration(now - s.meta.LatestTime)
+	}
+	if ahead != next.meta.Dates.offsetAt(now) {
 		next.meta.Dates = next.meta.Dates.with(clockOffset{From: now, Ahead: ahead})
 	}
+	next.continueSchedules(s)
 	if s.Passive() {
 		next.isolate(*s.meta.Passive, func(id string) bool { return s.TrustedNode(id) != nil && !s.IsFormerMember(id) })
 	}

@@ -43,8 +43,10 @@ func (s *Snapshot) DateDoubt() time.Duration {
 // UndoesDateJump reports whether a step would take back most of the date's last jump.
 func (s *Snapshot) UndoesDateJump(step time.Duration) bool {
 	_, jump := s.meta.Dates.lastJump(s.meta.LatestTime)
-	return (jump + step).Abs() < jump.Abs()/2
+	return undoesJump(step, jump)
 }
+
+func undoesJump(step, jump time.Duration) bool { return (jump + step).Abs() < jump.Abs()/2 }
 
 // LatestDate is like Date, but adds what the clock has been set forward since. It is an upper bound for comparisons
 // with dates that were recorded later.
@@ -89,6 +91,11 @@ func (d *clockOffsets) after(at int64) clockOffsets {
 
 // lastJump returns the cluster time and the size of the date's last jump up to a cluster time, or zeros.
 func (d *clockOffsets) lastJump(until int64) (at int64, step time.Duration) {
+	return d.lastJumpOf(minDateJump, until)
+}
+
+// lastJumpOf is like lastJump, but ignores jumps below a size.
+func (d *clockOffsets) lastJumpOf(size time.Duration, until int64) (at int64, step time.Duration) {
 	early := d.until(until)
 	if early == nil {
 		return 0, 0
@@ -99,7 +106,7 @@ func (d *clockOffsets) lastJump(until int64) (at int64, step time.Duration) {
 		if i > 0 {
 			step -= (*early)[i-1].Ahead
 		}
-		if step.Abs() >= minDateJump {
+		if step.Abs() >= size {
 			return o.From, step
 		}
 	}

@@ -79,6 +79,7 @@ func (d *clockOffsets) with(n clockOffset) *clockOffsets {
 				least, smallest = i, change
 			}
 		}
+		all[least+1].Correction += all[least].Correction
 		all = slices.Delete(all, least, least+1)
 	}
 	return &all

@@ -14,7 +14,8 @@ type Span struct{ From, To int64 }
 // Set is a list of separate spans, earliest first.
 type Set []Span
 
-// With returns the set with another span. A full set closes its earliest gap, but never the one after the new span.
+// With returns the set with another span. A full set closes the smallest of its earlier gaps, but never the one after
+// the new span. A large gap may hold the correct date.
 func (s Set) With(added Span) Set {
 	var out Set
 	for _, old := range s {
@@ -30,9 +31,11 @@ func (s Set) With(added Span) Set {
 		return out
 	}
 
-	i := 0
-	if out[0] == added {
-		i = 1
+	i, gap := -1, func(i int) int64 { return out[i+1].From - out[i].To }
+	for k := range maxSpans / 2 {
+		if out[k] != added && (i < 0 || gap(k) < gap(i)) {
+			i = k
+		}
 	}
 	return slices.Replace(out, i, i+2, Span{out[i].From, out[i+1].To})
 }
