@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -145,7 +146,7 @@ func TestStepIsAcceptedOnceItLasts(t *testing.T) {
 		n := c.Nodes[0]
 		for _, step := range []struct{ skew, wait, want time.Duration }{
 			{0, 5 * time.Second, 0}, {day, 20 * time.Second, 0}, {day, 15 * time.Second, day}, {0, 3 * time.Second, 0},
-			{day, 20 * time.Second, 0},
+			{day, 20 * time.Second, 0}, {0, 3 * time.Second, 0}, {50 * time.Second, 20 * time.Second, 0},
 		} {
 			n.Skew.Store(int64(step.skew))
 			time.Sleep(step.wait)
@@ -209,5 +210,61 @@ func TestAcceptedDateStartsDueRuns(t *testing.T) {
 		})
 		slot := time.Now().Truncate(day).Add(150 * time.Minute)
 		c.waitRuns(n, "backup", []string{state.PeriodicID("backup", slot.Unix())})
+	})
+}
+
+func TestBriefErrorAtBootStartsNoRun(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		n := c.Nodes[0]
+		job := parentJob("backup", func(j *state.Job) { j.Periodic = &state.Periodic{Spec: "@daily", Enabled: true} })
+		c.Eventually(time.Minute, func() error { return c.Run(n, job) })
+		for range 2 {
+			n.Crash()
+			n.Skew.Store(int64(31 * day))
+			n.Restart()
+			time.Sleep(10 * time.Second)
+		}
+		if o, err := n.API.Overview(t.Context()); err != nil || len(o.Problems) > 0 {
+			t.Errorf("health shows %+v, %v", o, err)
+		}
+
+		n.Skew.Store(int64(30 * day)) // the rest was an outage
+		time.Sleep(35 * time.Second)
+		c.waitRuns(n, "backup", []string{state.PeriodicID("backup", time.Now().Truncate(day).Add(30*day).Unix())})
+	})
+}
+
+func TestWrongClockYieldsLeadership(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.joinAll()
+		time.Sleep(20 * time.Second)
+		yields := func(wrong *Node) {
+			t.Helper()
+			time.Sleep(40 * time.Second)
+			if c.Leader() == wrong {
+				t.Fatalf("%s still leads", wrong.Name)
+			}
+			o, err := c.Leader().API.Overview(t.Context())
+			if err != nil || !strings.Contains(fmt.Sprint(o.Problems), "The difference is 10m") {
+				t.Errorf("health shows %+v, %v", o, err)
+			}
+		}
+
+		for _, n := range c.Nodes[:3] {
+			n.Skew.Store(int64(10 * time.Minute))
+		}
+		time.Sleep(35 * time.Second)
+		wrong := c.Leader() // its date is already accepted
+		for _, n := range c.Nodes[:3] {
+			if n != wrong {
+				n.Skew.Store(0)
+			}
+		}
+		yields(wrong)
+
+		wrong.Crash() // the other two have no majority for a time
+		wrong = c.Leader()
+		wrong.Skew.Store(int64(10 * time.Minute))
+		yields(wrong)
 	})
 }

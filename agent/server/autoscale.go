@@ -137,6 +137,7 @@ func (s *Server) overview(
 			problems = append(problems, autoscale.Problems(snap, k, loads[k])...)
 		}
 	}
+	problems = append(problems, s.clockProblems()...)
 	problems = append(problems, s.verticalProblems(visible)...)
 	problems = append(problems, pools.NameConflicts(snap, s.orphans(snap), visible)...)
 	problems = append(problems, offsite.Problems(snap, visible, s.Date())...)

@@ -3,12 +3,11 @@ package server
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,8 +54,8 @@ func (c *clusterClock) Now() int64 {
 // and each correction costs a log entry.
 const maxDateError = time.Second
 
-// stepDelay is how long a large step of the leader's clock must last before it is accepted.
-const stepDelay = 30 * time.Second
+// stepDelay is how long a step of the leader's clock by minDelayedStep or more must last before it is accepted.
+const stepDelay, minDelayedStep = 30 * time.Second, 10 * time.Second
 
 // date returns the accepted date. See docs/operate/clocks.md.
 func (t *term) date() time.Time {
@@ -79,37 +78,53 @@ func (t *term) syncDates(ctx context.Context) error {
 	if snap.Level() < 3 {
 		return nil
 	}
+	if off.Abs() > maxClockError || t.s.clockInMinority() {
+		if err := t.yieldToBetterClock(ctx, off); err != nil {
+			return err
+		}
+	}
 	if off.Abs() < maxDateError {
 		t.clockAgreed = now
+		t.updateLaunchHold()
 		return nil
 	}
 
-	stepped := t.clockAgreed != 0
-	if off.Abs() > maxClockError {
-		if successor, offset := t.clockOutvoted(ctx); successor != "" {
-			t.log.Warn("this server's clock differs from the other servers' clocks; transferring leadership",
-				"by", offset.Round(time.Second), "to", t.s.members.NameOf(successor))
-			return errors.Join(errors.New("this server's clock is wrong"), t.s.raft.Transfer(ctx, successor))
-		}
-		if stepped && time.Duration(now-t.clockAgreed) < stepDelay && !isCorrection(snap, now, off) {
-			return nil
-		}
+	stepped, isRecent := t.clockAgreed != 0, time.Duration(now-t.clockAgreed) < stepDelay
+	if stepped && isRecent && off.Abs() >= minDelayedStep && !isCorrection(snap, now, off) {
+		return nil
 	}
 
+	t.launchesHeld.Store(true)
+	defer t.updateLaunchHold()
 	_, _, err := t.s.commit(ctx, state.SetDates{
 		Term: t.number, Ahead: time.Duration(snap.Date(now)-now) + off, Time: t.clock.Now(),
 		Stepped: stepped && snap.Level() >= feature.DateChanges,
 	})
 	if errors.Is(err, state.ErrInvalid) {
 		t.warnOnce("the clock", "this server's clock is too far off; displayed dates were not adjusted", "reason", err)
+		condition.ObserveWork(ctx, state.ConditionControllerFailing, "accept the date of its clock", err)
 		return nil
 	}
 	if err == nil {
 		t.clockAgreed = now
-		t.notifyDateMoved()
 		t.log.Info("adjusted displayed dates to this server's clock", "were_off_by", off.Round(time.Millisecond))
 	}
 	return err
+}
+
+// updateLaunchHold pauses periodic jobs after a jump of the date, until the clock has been steady for stepDelay. A new
+// leader has to accept its date at once, but NTP may be about to correct it, and a run cannot be taken back.
+func (t *term) updateLaunchHold() {
+	snap, now := t.s.store.Snapshot(), t.clock.Now()
+	jump := dateGain(snap, now, stepDelay)
+	corrected := dateGain(snap, now, time.Hour).Abs() < jump.Abs()/2
+	losesSlots := jump > 0 && snap.Level() < feature.DateChanges // without a history, held slots count as run
+	steady := t.s.wallClock.steadyFor(t.s.cfg.Clock) >= stepDelay
+
+	hold := jump.Abs() > maxClockError && !steady && !corrected && !losesSlots
+	if t.launchesHeld.Swap(hold) && !hold {
+		t.notifyDateMoved()
+	}
 }
 
 // notifyDateMoved wakes the scheduler. Periodic jobs may have become due, although no row has changed.
@@ -123,54 +138,31 @@ func (t *term) notifyDateMoved() {
 // isCorrection reports whether a step takes back a jump of the last hour. An error that recurs also takes back a jump,
 // namely its own correction.
 func isCorrection(snap *state.Snapshot, now int64, step time.Duration) bool {
-	jumped := time.Duration(snap.Date(now)-snap.Date(now-int64(time.Hour))) - time.Hour
-	return jumped.Abs() > step.Abs()/2 && snap.UndoesDateJump(step)
+	return dateGain(snap, now, time.Hour).Abs() > step.Abs()/2 && snap.UndoesDateJump(step)
 }
 
-// maxClockError is how far the leader's clock may differ from those of the other servers. It launches periodic jobs and
-// dates certificates.
-const maxClockError = time.Minute
+// dateGain returns how far the date has jumped during the period before a cluster time.
+func dateGain(snap *state.Snapshot, now int64, period time.Duration) time.Duration {
+	return time.Duration(snap.Date(now)-snap.Date(now-int64(period))) - period
+}
 
-// clockOutvoted checks whether a quorum of voters agrees on a time that differs from this server's. If so, it returns
-// one of those servers and the offset; otherwise it returns "". It returns as soon as a quorum agrees, because the
-// previous leader may have just died.
-func (t *term) clockOutvoted(ctx context.Context) (successor string, offset time.Duration) {
-	type reading struct {
-		id    string // "" if the server did not respond
-		ahead time.Duration
+// clockWatch notices when the wall clock is set.
+type clockWatch struct {
+	mu    sync.Mutex
+	wall  time.Time // at since, without a monotonic reading
+	since time.Time
+}
+
+// steadyFor returns how long the wall clock has run without a step.
+func (w *clockWatch) steadyFor(clock func() time.Time) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	wall := clock().Round(0)
+	if w.since.IsZero() || (wall.Sub(w.wall)-time.Since(w.since)).Abs() >= minDelayedStep {
+		w.wall, w.since = wall, time.Now()
 	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
-	defer cancel()
-	voters := slices.DeleteFunc(t.s.raft.Peers(), func(p consensus.Peer) bool { return !p.Voter })
-	responses := make(chan reading, len(voters))
-	for _, p := range voters {
-		wg.Go(func() {
-			r := reading{}
-			if got, err := t.s.peers.Server(p.Addr).Progress(ctx); err == nil && got.Date != 0 {
-				r = reading{p.ID, time.Unix(0, got.Date).Sub(t.s.cfg.Clock())}
-			}
-			responses <- r
-		})
-	}
-	var readings []reading
-	for range voters {
-		r := <-responses
-		if r.id == "" {
-			continue
-		}
-		readings = append(readings, r)
-		differs := func(o reading) bool { return (o.ahead - r.ahead).Abs() > maxClockError/2 }
-		switch agree := len(slices.DeleteFunc(slices.Clone(readings), differs)); {
-		case agree <= len(voters)/2:
-		case r.ahead.Abs() > maxClockError:
-			return r.id, r.ahead.Abs()
-		default:
-			return "", 0
-		}
-	}
-	return "", 0
+	return time.Since(w.since)
 }
 
 // timeRecordInterval is the most that a token's lifetime can be extended by each leader change.

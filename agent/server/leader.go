@@ -47,6 +47,8 @@ type term struct {
 	verticalProblems atomic.Pointer[[]state.Problem]
 	waking           chan struct{} // has an element while a wake is being committed
 	dateMoved        chan struct{} // wakes the scheduler
+	launchesHeld     atomic.Bool   // see updateLaunchHold
+	launchMu         sync.Mutex    // held by a pass that may launch periodic jobs, or by a restore
 	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
 	reachableAt      time.Time     // owned by transferIfImpaired
 	clockAgreed      int64         // cluster time at which the clock last had the accepted date; owned by syncDates

@@ -57,6 +57,7 @@ type scheduler struct {
 	variables      sched.VariableCursor
 	pods           sched.PodCursor
 	guard          sched.Guard
+	mayLaunch      bool          // this pass holds launchMu
 	nextGC         int64         // cluster time of the next garbage scan
 	rejectedPasses int           // consecutive passes whose plans the plan verifier rejected entirely
 	backoff        pause.Backoff // delays after such passes
@@ -147,6 +148,10 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 		// that.
 		return false, 0, fmt.Errorf("the state was replaced and is at term %d: %w", stateTerm, state.ErrStaleTerm)
 	}
+	if sc.mayLaunch = sc.launchMu.TryLock(); sc.mayLaunch {
+		defer sc.launchMu.Unlock()
+	}
+
 	var results []any
 	for _, s := range sc.steps() {
 		cmds, at := s.decide(sc.s.store.Snapshot(), sc.clock.Now())
@@ -166,6 +171,9 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 
 // launch starts periodic jobs, which follow the accepted date rather than cluster time.
 func (sc *scheduler) launch(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	if !sc.mayLaunch || sc.launchesHeld.Load() {
+		return nil, now + int64(time.Second)
+	}
 	return sc.launcher.launches(snap, now, snap.AcceptedDate(now, sc.s.cfg.Clock()).UnixNano())
 }
 

@@ -121,7 +121,8 @@ type Server struct {
 
 	conditions *condition.Set
 	voterPoll  atomic.Pointer[voterPoll] // the latest; never nil
-	mixedFor   atomic.Int64              // nanoseconds for which the agents have run different versions
+	wallClock  clockWatch
+	mixedFor   atomic.Int64 // nanoseconds for which the agents have run different versions
 
 	duplicates sync.Map // a duplicate by node ID
 

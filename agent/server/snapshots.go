@@ -43,6 +43,16 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 		}
 	}
 	s.awaitLevel(ctx, saved.Level())
+
+	// The restored schedules continue from the current state, so that must have every launch and the current date.
+	t.launchMu.Lock()
+	defer t.launchMu.Unlock()
+	if s.store.Snapshot().Level() >= 3 {
+		if _, _, err := s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()}); err != nil {
+			return err
+		}
+	}
+
 	current := s.store.Snapshot()
 	generation := nextGeneration(t.date().Add(-current.DateDoubt()), current, saved)
 	next, err := current.Adopt(saved, max(generation, t.seenGeneration.Load()+1))

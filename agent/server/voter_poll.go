@@ -26,6 +26,8 @@ type voterPoll struct {
 	responses map[string]*api.ProgressResponse // by node ID
 	reaches   map[string]bool                  // whether each voter has responded
 
+	otherClocks map[string]clockReading // those that differ by over maxClockError
+
 	leader, leaderAddr string // the voter that has responded as the leader, if any
 	applied            uint64 // this server's index
 	stuck              bool   // this server has applied nothing since the last poll, when the leader was ahead
@@ -35,6 +37,7 @@ type voterPoll struct {
 // pollVoters polls the other live voters until ctx is canceled.
 func (s *Server) pollVoters(ctx context.Context) error {
 	for polled := time.Now(); pause.Aligned(ctx, voterPollInterval/4) == nil; {
+		s.wallClock.steadyFor(s.cfg.Clock) // in case this server becomes the leader
 		last, outdated := s.voterPoll.Load(), s.Outdated() != nil
 		if !outdated && time.Since(polled) <= voterPollInterval-pause.Resolution {
 			continue
@@ -55,7 +58,10 @@ func (s *Server) askVoters(ctx context.Context) *voterPoll {
 	ctx, cancel := context.WithTimeout(ctx, voterPollInterval)
 	defer cancel()
 
-	poll := &voterPoll{responses: map[string]*api.ProgressResponse{}, reaches: map[string]bool{}}
+	poll := &voterPoll{
+		responses: map[string]*api.ProgressResponse{}, reaches: map[string]bool{},
+		otherClocks: map[string]clockReading{},
+	}
 	leader, _ := s.raft.Leader()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -73,6 +79,9 @@ func (s *Server) askVoters(ctx context.Context) *voterPoll {
 				return
 			}
 			poll.responses[id] = resp
+			if r := s.compareClock(id, resp.Date); resp.Date != 0 && r.ahead.Abs() > maxClockError {
+				poll.otherClocks[id] = r
+			}
 			if resp.Leads && s.leftReason.Load() == nil {
 				poll.leader, poll.leaderAddr = id, addr
 			}
