@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -196,11 +197,11 @@ func TestAcceptedDateStartsDueRuns(t *testing.T) {
 		})
 		c.Eventually(time.Minute, func() error { return c.Run(n, job) })
 		n.Crash()
-		n.Skew.Store(int64(time.Hour)) // otherwise the next step would only correct the job's start
+		n.Skew.Store(int64(2 * time.Hour)) // otherwise the next step would only correct the job's start
 		n.Restart()
 		time.Sleep(3250 * time.Millisecond) // between the leader's periodic passes
 
-		n.Skew.Store(int64(day))
+		n.Skew.Store(int64(3 * time.Hour))
 		c.Always(45*time.Second, func() error {
 			o, err := n.API.Overview(t.Context())
 			if err == nil && len(o.Problems) > 0 {
@@ -235,6 +236,7 @@ func TestBriefErrorAtBootStartsNoRun(t *testing.T) {
 }
 
 func TestWrongClockYieldsLeadership(t *testing.T) {
+	tier.Slow(t, "takes more than a second")
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		time.Sleep(20 * time.Second)
