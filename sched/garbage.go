@@ -122,7 +122,7 @@ func (c *collector) collectJob(j *state.Job) {
 	hasData := len(data) > 0 && !state.RunsToEnd(j.Type)
 	keeps := j.Stays() || j.KeptByStack() || hasData || !c.forced && awaitsStart(j)
 	finished := !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead
-	if finished && c.pastRetention(latest, j.Kept()) && !c.isOutcome(j) {
+	if finished && c.pastRetention(latest, j.Kept()) && !c.isOutcome(j) && !c.snap.IsOnlyRecordOfSlot(j) {
 		c.expired = append(c.expired, keyOf(j))
 		return
 	}

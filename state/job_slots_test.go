@@ -72,6 +72,11 @@ func TestEarlySlotIsRememberedWithoutHistory(t *testing.T) {
 	h.must(NoteTime{Term: testTerm, Time: int64(time.Minute)})
 	h.launch(60)
 
+	for run := range h.snap().RunsOf("default", "backup") {
+		if got := h.snap().IsOnlyRecordOfSlot(run); got != (run.slot() == 120) {
+			t.Errorf("%s must be kept: %t", run.ID, got)
+		}
+	}
 	wantNextSlot(t, h.snap(), 180)
 	wantNextSlot(t, h.raise().snap(), 180)
 	if h.snap().Job("default", "backup").Runs.History == nil {

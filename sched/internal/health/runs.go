@@ -55,6 +55,8 @@ func (o *overview) checkMissedRun(j *state.Job) {
 		due, reason = skipped, fmt.Sprintf("run %s has not finished", run.ID)
 		p.Cause = causeInGroup(run, run.TaskGroups[0].Name)
 		p.Suggestions = []state.Suggested{{Text: "If that run is stuck, stop it", Command: jobCommand("stop", run)}}
+	} else if due.After(time.Unix(0, o.snap.Date(o.now-int64(grace)))) {
+		return // the date may have just jumped
 	}
 	if time.Unix(0, o.out.Now).Sub(due) < grace {
 		return
