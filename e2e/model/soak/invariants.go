@@ -46,6 +46,8 @@ func jobsRun(_ context.Context, m *model, v *view) error {
 	for _, j := range m.jobs {
 		var err error
 		switch stored := v.jobs[j]; {
+		case j.stopped && !j.purged && stored == nil:
+			err = errors.New("was stopped, and has disappeared")
 		case j.stopped:
 			if len(v.processesOf(j)) > 0 || stored != nil && !stored.Stop {
 				err = errors.New("was stopped, but is still running")

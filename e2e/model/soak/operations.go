@@ -346,7 +346,7 @@ func collectGarbage(ctx context.Context, m *model, _ *rand.Rand) error {
 	for _, j := range m.jobs {
 		j.purged = j.purged || j.stopped
 	}
-	err := m.call(ctx, func(ctx context.Context, c *api.Client) error { return errOf(c.CollectGarbage(ctx)) })
+	err := m.forceCollection(ctx)
 	if err == nil && m.job("cart").stopped { // no running job depends on schema, so it may have been collected
 		m.log("job run schema")
 		return m.submit(ctx, m.job("schema"), spec{})
