@@ -26,6 +26,7 @@ func (y *simulatedYear) plan() []func() {
 			func() { y.misleadOne(y.leader(), by) },
 			func() { y.misleadOne(y.follower(), by) })
 	}
+	events = append(events, func() { y.misleadAtBoot(-400 * day) }, func() { y.misleadAtBoot(400 * day) })
 	for len(events) < 34 {
 		events = append(events, func() {})
 	}
@@ -113,15 +114,17 @@ func (y *simulatedYear) setClocks(wrongBy time.Duration, nodes ...*Node) {
 	}
 }
 
-// misleadOne gives one server a wrong clock, which must have no effect on the jobs.
+// misleadOne gives one server a wrong clock, which must show in health and have no effect on the jobs.
 func (y *simulatedYear) misleadOne(n *Node, by time.Duration) {
 	y.logf("the clock of %s is off by %s for a day; the leader is %s", n.Name, by, y.leader().Name)
 	y.setClocks(by, n)
+	y.outvoted = n
 	time.Sleep(5 * time.Second)
 	y.settle()
 	y.pass(day)
 
 	y.setClocks(0, n)
+	y.outvoted = nil
 	y.settle()
 }
 
@@ -132,6 +135,21 @@ func (y *simulatedYear) misleadBriefly(by time.Duration) {
 	time.Sleep(20 * time.Second)
 	y.setClocks(0, y.servers()...)
 	time.Sleep(2 * time.Second)
+	y.settle()
+}
+
+// misleadAtBoot starts the servers with a wrong date, and corrects it before a job may run by it.
+func (y *simulatedYear) misleadAtBoot(by time.Duration) {
+	y.logf("the clocks of all servers are off by %s for 20s after a reboot", by)
+	y.powerOff(y.servers()...)
+	y.setClocks(by, y.servers()...)
+	for _, n := range y.servers() {
+		n.Restart()
+	}
+
+	time.Sleep(20 * time.Second)
+	y.setClocks(0, y.servers()...)
+	time.Sleep(5 * time.Second)
 	y.settle()
 }
 
@@ -155,6 +173,9 @@ func (y *simulatedYear) changeDate(wrongBy time.Duration) {
 	y.misled.Store(int64(wrongBy))
 	y.runs.continueFrom(y.now().Add(time.Minute))
 	y.powerOn(rebooted...)
+	if len(rebooted) > 0 {
+		time.Sleep(30 * time.Second) // a new leader waits for NTP before it starts runs
+	}
 	time.Sleep(5 * time.Second) // for the runs and orders that the new date causes
 	y.settle()
 }

@@ -57,23 +57,41 @@ func (y *simulatedYear) clocksAreRight() bool {
 	return !slices.ContainsFunc(y.c.Nodes, func(n *Node) bool { return n.Skew.Load() != y.skipped.Load() })
 }
 
-func (y *simulatedYear) checkHealth(ctx context.Context, via *Node) error {
-	o, err := via.API.Overview(ctx)
-	if err != nil {
-		return err
-	}
-
+// failures returns what health must show. See runLedger.failures.
+func (y *simulatedYear) failures() map[string]int {
 	failures := y.runs.failures()
 	for _, n := range y.c.Nodes {
 		if !n.Running() {
 			failures[n.Name] = 1
 		}
 	}
+	if y.outvoted != nil {
+		failures[y.outvoted.Name+"'s clock"] = 1
+	}
+	return failures
+}
+
+// failureName returns the key of a problem in failures.
+func failureName(p state.Problem) string {
+	name, _, _ := strings.Cut(p.Subject.Name, "/")
+	if p.Kind == state.ProblemServer && strings.Contains(p.What, "clock differs") {
+		return name + "'s clock"
+	}
+	return name
+}
+
+func (y *simulatedYear) checkHealth(ctx context.Context, via *Node) error {
+	o, err := via.API.Overview(ctx)
+	if err != nil {
+		return err
+	}
+
+	failures := y.failures()
 	maps.DeleteFunc(y.reported, func(name string, series int) bool { return failures[name] != series })
 
 	shown := map[string]bool{}
 	for _, p := range o.Problems {
-		name, _, _ := strings.Cut(p.Subject.Name, "/")
+		name := failureName(p)
 		shown[name] = true
 		if failures[name] == 0 && !y.explains(p) {
 			err = fmt.Errorf("Y4: health has a problem without a cause: %+v", p)

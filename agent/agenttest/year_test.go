@@ -59,6 +59,7 @@ type simulatedYear struct {
 	runs      *runLedger
 	version   int               // of the job web
 	drained   *Node             // may be nil
+	outvoted  *Node             // the only server with a wrong clock; may be nil
 	useToken  func(*Node) error // sends a request with a token that outlasts the year
 	reported  map[string]int    // the failures that health has shown; see runLedger.failures
 	caExcuses time.Time         // until when an outage of the CA explains a missing certificate
