@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -192,7 +193,19 @@ func truncate(text string, limit int) string {
 func problemKey(p *state.Problem) string {
 	s := &p.Subject
 	name := condition.AlertName(p)
-	return strings.Join([]string{name, s.Type, s.Namespace, cmp.Or(s.ID, stableName(p.Kind, s))}, "/")
+	return strings.Join([]string{name, s.Type, s.Namespace, cmp.Or(stableID(s), stableName(p.Kind, s))}, "/")
+}
+
+// runSuffix matches what the ID of a run adds to that of its job.
+var runSuffix = regexp.MustCompile(`/(periodic|dispatch)-.*`)
+
+// stableID returns the same ID for all runs of a job. Otherwise each failure would resolve the alert of the previous
+// one, and frequent failures would never last long enough to fire.
+func stableID(s *state.Subject) string {
+	if s.Type != "job" {
+		return s.ID
+	}
+	return runSuffix.ReplaceAllString(s.ID, "/runs")
 }
 
 // stableName returns the name of a problem's subject in alert keys and labels. Receivers use those to match a resolved

@@ -157,3 +157,14 @@ func TestSuccessorOfAnOldLeader(t *testing.T) {
 		minuteAs(leader, "resolved node", "resolved web", "resolved route")
 	})
 }
+
+func TestFailingRunsShareAnAlert(t *testing.T) {
+	var l timeline
+	for i := range int64(10) {
+		l.pass(debounce/2, problem(state.PeriodicID("backup", i), ""))
+	}
+	l.expect(t, "firing backup/periodic-2")
+
+	l.pass(time.Minute)
+	l.expect(t, "resolved backup/periodic-2")
+}
