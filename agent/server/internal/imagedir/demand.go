@@ -28,10 +28,11 @@ func (d demand) allows(n *state.Node) bool {
 // versionImage is an image of one job version.
 type versionImage struct {
 	imageshare.TaskImage
-	use    imageshare.ImageUse
-	tagKey string // of its state.TagDigest; "" if the image is pinned
-	pool   string
-	keep   bool
+	use       imageshare.ImageUse
+	tagKey    string // of its state.TagDigest; "" if the image is pinned
+	pool      string
+	keep      bool
+	inService bool // of the job
 }
 
 // demandIndex holds the demands of a snapshot.
@@ -90,7 +91,7 @@ func jobImages(snap *state.Snapshot, j *state.Job) (out []versionImage) {
 		for _, task := range taskImages(v) {
 			img := versionImage{
 				TaskImage: task, use: imageshare.ImageUse{Name: task.Name, Tenant: tenant},
-				pool: state.PoolOf(v.NodePool), keep: slices.Contains(kept, v.Version),
+				pool: state.PoolOf(v.NodePool), keep: slices.Contains(kept, v.Version), inService: j.InService(),
 			}
 			if imageshare.Name(task.Name) == "" {
 				img.tagKey = tagKey(img.use, img.pool)
@@ -101,12 +102,15 @@ func jobImages(snap *state.Snapshot, j *state.Job) (out []versionImage) {
 	return out
 }
 
-// keptVersions returns the versions of a running service that the scheduler may place or a rollback would restore.
+// keptVersions returns the versions of a service that the scheduler may place, or a start or a rollback would restore.
 func keptVersions(snap *state.Snapshot, j *state.Job) []uint64 {
 	longRunning := j.Type == state.JobTypeService || j.Type == state.JobTypeSystem
 	stopped := j.Stop && len(j.ReplacedBy) == 0 // a renamed job runs until its successor is prepared
-	if stopped || !longRunning {
+	switch {
+	case !longRunning, stopped && j.Purge:
 		return nil
+	case stopped:
+		return []uint64{j.Version}
 	}
 
 	others := []*state.Job{snap.StableVersion(j, ""), previousRelease(j, snap.JobVersions(j.Namespace, j.ID))}

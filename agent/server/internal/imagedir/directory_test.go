@@ -116,7 +116,8 @@ func TestSpares(t *testing.T) {
 		"other pool":         {func(f *fixture) { f.Node("b").NodePool = "edge" }, "a keeps, c fetches"},
 		"other architecture": {otherArch, "a keeps, c fetches"},
 		"partial":            {func(f *fixture) { f.reports["a"].Copies[0].Partial = true }, "a fetches"},
-		"stopped":            {func(f *fixture) { f.Job.Stop = true }, ""},
+		"stopped":            {func(f *fixture) { f.Job.Stop = true }, "a keeps, b fetches"},
+		"purged":             {func(f *fixture) { f.Job.Stop, f.Job.Purge = true, true }, ""},
 		"batch":              {func(f *fixture) { f.Job.Type = state.JobTypeBatch }, ""},
 		"renamed": {func(f *fixture) {
 			f.Job.Stop, f.Job.ReplacedBy = true, []string{"next"}

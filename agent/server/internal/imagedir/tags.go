@@ -180,7 +180,7 @@ func (d *Directory) pulledTags() map[string]map[string]imageshare.ImageCopy {
 
 // observeTag returns nil if a tag needs no spare copy. images are its uses, and copies are by node ID.
 func observeTag(snap *state.Snapshot, images []versionImage, copies map[string]imageshare.ImageCopy) *tagStatus {
-	kept := slices.IndexFunc(images, func(img versionImage) bool { return img.keep })
+	kept := slices.IndexFunc(images, func(img versionImage) bool { return img.keep && img.inService })
 	if kept < 0 || len(copies) == 0 || snap.FindImage(state.ImageRef{Name: images[kept].Name}) != nil {
 		return nil
 	}

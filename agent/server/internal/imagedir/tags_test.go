@@ -82,6 +82,7 @@ func TestRecordedDigest(t *testing.T) {
 		"confirmed": {func(*tagFixture) {}, result{"1", 1, 0, 0}},
 		"moved":     {func(f *tagFixture) { f.answer.Digest = digest("2") }, result{"2", 1, 1, 0}},
 		"denied":    {func(f *tagFixture) { f.answer = imageshare.TagAnswer{Denied: true} }, result{"", 1, 0, 1}},
+		"stopped":   {func(f *tagFixture) { f.Job.Stop = true }, result{}},
 		"batch":     {func(f *tagFixture) { f.Job.Type = state.JobTypeBatch }, result{}},
 		"passive":   {func(f *tagFixture) { statetest.Passive(f.Cluster) }, result{}},
 		"never reachable, and an idle node differs": {func(f *tagFixture) {
