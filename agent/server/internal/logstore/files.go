@@ -44,12 +44,16 @@ type file struct {
 	index     uint64 // of the state in which the file was created
 	size      int64
 	base      int64 // the size after the last rewrite; 0 if unknown
+	outcome   bool  // its job is the last finished run of its parent, or has failed
 }
 
 func (f *file) cost() int64 { return max(f.size, minCost) }
 
-// shrinksBefore orders files from large to small, and the smallest from old to new.
+// shrinksBefore orders files from large to small, and the smallest from old to new, with outcomes last.
 func (f *file) shrinksBefore(g *file) bool {
+	if f.cost() == g.cost() && f.outcome != g.outcome {
+		return g.outcome
+	}
 	return cmp.Or(cmp.Compare(g.cost(), f.cost()), cmp.Compare(f.index, g.index),
 		cmp.Compare(f.allocID, g.allocID), cmp.Compare(f.task, g.task)) < 0
 }
@@ -131,6 +135,16 @@ func (d *files) untrack(f *file) {
 	d.cost -= f.cost()
 	if n.cost == 0 {
 		delete(d.namespaces, f.namespace)
+	}
+}
+
+// setOutcome changes file.outcome, which is part of the order.
+func (d *files) setOutcome(f *file, outcome bool) {
+	if f.outcome != outcome {
+		ordered := d.namespaces[f.namespace].files
+		ordered.Delete(f)
+		f.outcome = outcome
+		ordered.Set(f)
 	}
 }
 

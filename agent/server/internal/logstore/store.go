@@ -35,6 +35,7 @@ type Store struct {
 	id      string
 	files   *files
 	current map[string]int64 // the last api.StoreLogsRequest.Time of each node
+	marked  time.Time        // see markOutcomes
 }
 
 // New returns a store in dir, without any I/O. capacity returns how many bytes it may use, or why it must not grow.
@@ -94,6 +95,10 @@ func (s *Store) Add(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreL
 		capacity, err := s.capacity()
 		if err != nil || req.StoreID != s.id {
 			return err
+		}
+
+		if s.files.cost+int64(len(req.Copies))*minCost > capacity/2 {
+			s.markOutcomes(snap)
 		}
 
 		size := 0
