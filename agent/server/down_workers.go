@@ -10,6 +10,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// returnGrace is how long a node has to reach a new or activated leader before it is removed. A restored state may
+// say that it is down although it has returned since.
+const returnGrace = 10 * time.Minute
+
 // removeDownWorkers applies server.remove_down_after. It removes nodes as an operator does, because a node whose row
 // was merely deleted would keep its key, and return without its drain or its upgrade.
 func (t *term) removeDownWorkers(ctx context.Context) error {
@@ -18,10 +22,20 @@ func (t *term) removeDownWorkers(ctx context.Context) error {
 		return nil
 	}
 
+	if t.s.store.Snapshot().Passive() {
+		t.passiveAt = t.clock.Now()
+	}
+
 	peers := t.s.raft.Peers()
 	for n := range t.s.store.Snapshot().PresentNodes() {
 		snap := t.s.store.Snapshot() // the node may have returned during the previous commit
-		if n.Status != state.NodeStatusDown || !isExpiredWorker(snap, peers, n.ID, after, t.clock.Now()) {
+		if n.Status != state.NodeStatusDown {
+			continue
+		}
+
+		now := t.clock.Now()
+		silent := min(t.leases.Age(n.ID, time.Now()), time.Duration(now-t.passiveAt))
+		if !isExpiredWorker(snap, peers, n.ID, after, silent, now) {
 			continue
 		}
 		if _, _, err := t.s.commit(ctx, state.RemoveNode{NodeID: n.ID, Name: n.Name, Time: t.clock.Now()}); err != nil {
@@ -33,7 +47,13 @@ func (t *term) removeDownWorkers(ctx context.Context) error {
 }
 
 // isExpiredWorker reports whether a worker has been down for some time, and can be removed without an operator.
-func isExpiredWorker(snap *state.Snapshot, peers []consensus.Peer, id string, after time.Duration, now int64) bool {
+// silent is how long it has not contacted this leader, although it could have.
+func isExpiredWorker(
+	snap *state.Snapshot, peers []consensus.Peer, id string, after, silent time.Duration, now int64,
+) bool {
+	if silent < min(after, returnGrace) {
+		return false
+	}
 	n := snap.Node(id)
 	if n == nil || n.Status != state.NodeStatusDown || now-n.StatusUpdatedAt < int64(after) {
 		return false
@@ -57,7 +77,7 @@ func isAwaited(snap *state.Snapshot, nodeID string) bool {
 			return true
 		}
 	}
-	return snap.HasVolume(nodeID)
+	return snap.HasVolume(nodeID) || snap.AwaitsNode(nodeID)
 }
 
 func awaitsNode(snap *state.Snapshot, a *state.Alloc) bool {

@@ -11,7 +11,7 @@ import (
 
 func TestOnlyDispensableWorkersExpire(t *testing.T) {
 	expired := func(c *st.Cluster) bool {
-		return isExpiredWorker(c.Snapshot(), nil, "c", time.Hour, c.Now+int64(time.Hour))
+		return isExpiredWorker(c.Snapshot(), nil, "c", time.Hour, returnGrace, c.Now+int64(time.Hour))
 	}
 	runs := func(c *st.Cluster) { c.Alloc.NodeID = "c" }
 	system := func(c *st.Cluster) { c.Job.Type, c.Alloc.JobType = state.JobTypeSystem, state.JobTypeSystem }
@@ -28,6 +28,7 @@ func TestOnlyDispensableWorkersExpire(t *testing.T) {
 			"recently down":        st.Elapsed(-1),
 			"disconnected":         st.Disconnected("c"),
 			"passive":              st.Passive,
+			"awaited by a restore": st.Row(&state.AwaitedNode{NodeID: "c"}),
 			"replica":              st.SecondReplica,
 			"data":                 st.All(hostVolume, st.Exited, runs),
 			"lease":                st.All(st.Stateless, runs, func(c *st.Cluster) { c.Alloc.Singleton = true }),
@@ -37,7 +38,10 @@ func TestOnlyDispensableWorkersExpire(t *testing.T) {
 	})
 
 	c := st.New(t, st.Down("c"), st.Elapsed(time.Hour))
-	if isExpiredWorker(c.Snapshot(), []consensus.Peer{{ID: "c"}}, "c", time.Hour, c.Now) {
+	if isExpiredWorker(c.Snapshot(), []consensus.Peer{{ID: "c"}}, "c", time.Hour, returnGrace, c.Now) {
 		t.Error("a server expires")
+	}
+	if isExpiredWorker(c.Snapshot(), nil, "c", time.Hour, time.Second, c.Now) {
+		t.Error("a worker expires before it could reach the leader")
 	}
 }

@@ -52,6 +52,7 @@ type term struct {
 	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
 	reachableAt      time.Time     // owned by transferIfImpaired
 	clockAgreed      int64         // cluster time at which the clock last had the accepted date; owned by syncDates
+	passiveAt        int64         // cluster time at which the cluster was last passive; owned by removeDownWorkers
 	warned           sync.Map      // keys already logged by warnOnce
 	done             chan struct{} // closed when the term's goroutines have exited
 	expiry           struct {      // next token or invitation expiry, cached by index; see recordTime

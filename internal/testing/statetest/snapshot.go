@@ -47,6 +47,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.BackupSettings](f, "backup-settings")
 	writeTable[state.Backup](f, "backups")
 	writeTable[state.VolumeRestore](f, "volume-restores")
+	writeTable[state.AwaitedNode](f, "awaited-nodes")
 	writeTable[state.Upgrade](f, "upgrade")
 	writeTable[state.Peer](f, "peers")
 	writeTable[state.RegistryLogin](f, "registry-logins")
