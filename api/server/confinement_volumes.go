@@ -48,10 +48,10 @@ func storedRequest(job *state.Job, group, label string) state.VolumeRequest {
 	return job.Group(group).Volumes[label]
 }
 
-// allSupportCreate reports whether VolumeRequest.Create keeps a job from no node.
+// allSupportCreate reports whether VolumeRequest.Create keeps a job from no node that is up.
 func allSupportCreate(snap *state.Snapshot) bool {
 	for n := range snap.PresentNodes() {
-		if n.Level < feature.Docker {
+		if n.Level < feature.Docker && n.Status != state.NodeStatusDown {
 			return false
 		}
 	}

@@ -15,6 +15,11 @@ func TestConfinedJobGetsNoLaterHostVolume(t *testing.T) {
 			n.Level = state.MaxLevel
 			h.must(state.RegisterNode{Node: &n})
 		}
+		outdated := testNode("outdated")
+		outdated.Level = 5
+		h.must(state.RegisterNode{Node: outdated})
+		h.must(state.DeclareNodeLost{NodeID: "outdated"})
+
 		submit := func(id string, capability api.Capability) *state.Job {
 			job := inContainer(testJob(id, 1))
 			job.TaskGroups[0].Volumes = map[string]state.VolumeRequest{
