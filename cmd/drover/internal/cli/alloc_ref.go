@@ -17,7 +17,7 @@ const JobFlagUsage = "treat the first argument as a job ID, never as an allocati
 // be a job ID.
 func (a *App) ResolveAlloc(ctx context.Context, c *api.Client, word string, onlyJob bool) (api.AllocListItem, error) {
 	return resolveAlloc(ctx, c, word, a.selectedTask(), onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
-		return c.FindJob(ctx, word, api.QueryOptions{})
+		return JobOrRunFinder(c)(ctx, word, api.QueryOptions{})
 	})
 }
 
@@ -36,9 +36,38 @@ func allocFinder(
 ) func(context.Context, string, api.QueryOptions) (api.AllocListItem, error) {
 	return func(ctx context.Context, word string, q api.QueryOptions) (api.AllocListItem, error) {
 		return resolveAlloc(ctx, c, word, "", onlyJob, q, func() (api.JobListItem, error) {
-			return c.FindJob(ctx, word, q)
+			return JobOrRunFinder(c)(ctx, word, q)
 		})
 	}
+}
+
+// JobOrRunFinder returns a lookup function for Find that resolves a periodic or parameterized job to its newest run
+// that has been placed.
+func JobOrRunFinder(c *api.Client) func(context.Context, string, api.QueryOptions) (api.JobListItem, error) {
+	return func(ctx context.Context, word string, q api.QueryOptions) (api.JobListItem, error) {
+		job, err := c.FindJob(ctx, word, q)
+		if err != nil || !job.Periodic && !job.ParameterizedJob {
+			return job, err
+		}
+
+		q.Namespace = job.Namespace
+		runs, _, err := c.RunsOf(ctx, job.ID, q)
+		for _, run := range runs {
+			if run.CreateIndex > job.CreateIndex && wasPlaced(&run) {
+				job = run
+			}
+		}
+		return job, err
+	}
+}
+
+func wasPlaced(job *api.JobListItem) bool {
+	for _, g := range job.JobSummary.Summary {
+		if g.Starting+g.Running+g.Complete+g.Failed+g.Lost+g.Unknown > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // ResolveAllocForWrite is like ResolveAlloc, but requires the full name of a job. Commands that modify an

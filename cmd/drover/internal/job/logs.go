@@ -38,7 +38,7 @@ the job stops.`,
 				return err
 			}
 			r := &cli.Query{App: a}
-			job, err := cli.Find(ctx, r, api.QueryOptions{}, args[0], c.FindJob)
+			job, err := cli.Find(ctx, r, api.QueryOptions{}, args[0], cli.JobOrRunFinder(c))
 			if err != nil {
 				return err
 			}
