@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/gossip"
@@ -104,6 +105,7 @@ func TestNodeOfAnotherClusterGetsNoAssignments(t *testing.T) {
 
 func TestRestoreExceedsTheGenerationOfAWrongClock(t *testing.T) {
 	withLeader(t, "restore", "", func(l *testLeader) {
+		l.counters = newCounters(metrics.New("test"))
 		ahead := api.History{Epoch: "old", Generation: 1 << 32}
 		l.refused(l.checkHistory(ahead, "x"), "earlier incarnation")
 		l.refused(l.checkHistory(api.History{Epoch: "old", Generation: 1 << 63}, "y"), "earlier incarnation")
