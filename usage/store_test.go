@@ -201,7 +201,7 @@ func TestWrongClockKeepsHistory(t *testing.T) {
 
 func TestRestartsAfterAWrongClockKeepHistory(t *testing.T) {
 	dir, now := t.TempDir(), time.Unix(1_800_000_000, 0)
-	for i := range 10 {
+	for i := range 20 {
 		s, at := open(t, dir), now.Add(time.Duration(i)*usage.Every)
 		if i == 0 {
 			at = at.AddDate(1, 0, 0)

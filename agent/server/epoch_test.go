@@ -105,7 +105,7 @@ func TestNodeOfAnotherClusterGetsNoAssignments(t *testing.T) {
 
 func TestRestoreExceedsTheGenerationOfAWrongClock(t *testing.T) {
 	withLeader(t, "restore", "", func(l *testLeader) {
-		l.counters = newCounters(metrics.New("test"))
+		l.counters, l.cfg.Clock = newCounters(metrics.New("test")), time.Now
 		ahead := api.History{Epoch: "old", Generation: 1 << 32}
 		l.refused(l.checkHistory(ahead, "x"), "earlier incarnation")
 		l.refused(l.checkHistory(api.History{Epoch: "old", Generation: 1 << 63}, "y"), "earlier incarnation")

@@ -198,6 +198,8 @@ func writeBackup(dir string, snap *state.Snapshot, now time.Time) (file api.Snap
 			return files[0], false, os.Chtimes(newest, now, now)
 		}
 	}
+
+	_ = os.Chtimes(part, now, now) // on failure, the file keeps the time of its file system
 	name := fmt.Sprintf("drover-%s-%d.snap", now.UTC().Format(timeLayout), index)
 	if err := errors.Join(os.Rename(part, filepath.Join(dir, name)), atomicfile.SyncDir(dir)); err != nil {
 		return file, false, err
