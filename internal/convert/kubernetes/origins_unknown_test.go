@@ -212,7 +212,9 @@ func TestIdentityOfOnePodIsNoLostService(t *testing.T) {
 func TestRemedyKeepsOtherApplicationOutOfStack(t *testing.T) {
 	a := docs("").app("web", "web").over(t, docs("").app("db", "db").policy("db", "x"), false)
 	a.Stack, a.Prune = "blog", true
-	if _, refusal := origin.Check(a); refusal == nil || !strings.Contains(refusal.Remedy(), "without --stack") {
-		t.Errorf("got %v", refusal)
+	for _, check := range []func(origin.Apply) (origin.Result, *origin.Refusal){origin.Check, origin.CheckUndescribed} {
+		if _, refusal := check(a); refusal == nil || !strings.Contains(refusal.Remedy(), "without --stack") {
+			t.Errorf("got %v", refusal)
+		}
 	}
 }

@@ -137,8 +137,13 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 
 	c.checkUnknownPolicies()
 	c.findClosed()
+
+	include := "Include all objects of the application, and the manifests of the jobs named here"
+	if c.Stack != "" {
+		include += ", without --stack and --prune if those are outside the stack"
+	}
 	c.refusal.Remedies = []string{
-		"Include all objects of the application, and the manifests of the jobs named here",
+		include,
 		"If the change is intended, write job files with `drover convert`, and apply those with `drover apply`",
 		"You can also upgrade `drover`, or send the Manifests field to the API",
 	}
