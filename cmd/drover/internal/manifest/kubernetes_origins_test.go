@@ -69,6 +69,7 @@ func TestUnknownLevelAppliesNoManifests(t *testing.T) {
 
 	const secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: b}\n"
 	a := &cli.App{In: strings.NewReader(secret), Err: io.Discard, CachedClient: c}
+	a.Getenv = func(string) string { return "" }
 	o := applyOptions{paths: []string{"-"}}
 	if _, err := o.loadFiles(t.Context(), a); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("got %v", err)
