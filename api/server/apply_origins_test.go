@@ -66,7 +66,8 @@ func TestMovedTagOfJob(t *testing.T) {
 		"job file, or its dry run": {want: "will be refused"},
 	} {
 		c, j, req := seed("a"), seed("b").Job, applyEnvelope{isCheck: tc.isCheck}
-		if g := &c.Job.TaskGroups[0]; tc.hasPod {
+		if tc.hasPod {
+			g := &c.Job.TaskGroups[0]
 			g.Pod = &state.Pod{TemplateHash: "x", Checksum: c.Job.PodChecksum(g)}
 		}
 		if tc.described {
