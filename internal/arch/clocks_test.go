@@ -90,7 +90,8 @@ var (
 func wallClockUses(file *ast.File) (count int) {
 	current := currentTimes{"time.Now()": true, "now": true}
 	assign := func(to, value ast.Expr) {
-		if name := types.ExprString(to); current.has(types.ExprString(value)) {
+		if current.has(types.ExprString(value)) {
+			name := types.ExprString(to)
 			current[name] = true
 			if storedDate.MatchString("." + name) {
 				count++
@@ -111,7 +112,8 @@ func wallClockUses(file *ast.File) (count int) {
 				assign(x.Key, x.Value)
 			}
 		case *ast.Field:
-			if holdsTime.MatchString(types.ExprString(x.Type)) && slices.ContainsFunc(x.Names, (*ast.Ident).IsExported) {
+			exported := slices.ContainsFunc(x.Names, (*ast.Ident).IsExported)
+			if exported && holdsTime.MatchString(types.ExprString(x.Type)) {
 				count++
 			}
 		case *ast.CallExpr:
