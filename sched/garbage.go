@@ -196,14 +196,15 @@ type slotKey struct {
 	index int
 }
 
-// newest returns the newest allocation of every desired slot of a job.
+// newest returns the newest allocation of every desired slot of a job, or of every slot of a stopped run that is kept.
 func (c *collector) newest(j *state.Job) map[slotKey]*state.Alloc {
 	last := map[slotKey]*state.Alloc{}
-	if j.Stop {
+	isStoppedOutcome := j.Stop && c.isOutcome(j)
+	if j.Stop && !isStoppedOutcome {
 		return last
 	}
 	for a := range c.snap.AllocsByJob(j.Namespace, j.ID) {
-		if !c.snap.WantsSlot(j, a) {
+		if !isStoppedOutcome && !c.snap.WantsSlot(j, a) {
 			continue
 		}
 		k := slotKey{a.TaskGroup, a.Index}

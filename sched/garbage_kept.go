@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
@@ -70,8 +71,8 @@ func (c *collector) outcomeRun(parent *state.Job) *state.Job {
 	switch last := runs.LastFinished; {
 	case last == nil, parent.Periodic != nil:
 	case runs.Finished > 1: // an earlier failure would become the outcome again
-	case last.DispatchIdempotencyToken != "": // the token could never start another run
-		return nil
+	case last.DispatchIdempotencyToken != "" && (c.forced || c.snap.Level() < feature.RunOutcomes):
+		return nil // releases the token
 	case !c.hasFailed(last):
 		return nil
 	}

@@ -140,8 +140,48 @@ func TestParameterizedJobKeepsOnlyAFailure(t *testing.T) {
 
 	dispatch("b", "", state.ClientComplete)
 	w.keeps(false, "web")
-	dispatch("c", "token", state.ClientFailed)
-	w.keeps(false, "web")
+	failed = dispatch("c", "token", state.ClientFailed)
+	dispatch("repeated", "token", state.ClientComplete)
+	w.keeps(false, "web", failed)
+	w.reports(failed)
+
+	w.now += int64(state.DefaultKeepFor)
+	failed = dispatch("d", "token", state.ClientFailed)
+	w.keeps(false, "web", failed)
+	w.keeps(true, "web")
+}
+
+func TestStoppingAFailedRunDismissesEarlierOnes(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	w.reportJob(w.nextNight(), state.ClientFailed)
+	second := w.nextNight()
+	w.reportJob(second, state.ClientFailed)
+	w.stopJob(second, false)
+	w.reports()
+	w.keeps(false, "web", second)
+}
+
+func TestReplacedRunHasNotSucceeded(t *testing.T) {
+	w := newKeptWorld(t, nightly, func(j *state.Job) { j.Periodic.Overlap = state.OverlapReplace })
+	hung := w.nextNight()
+	w.reportJob(hung, state.ClientRunning)
+	w.nextNight()
+	w.syncNodes()
+	next := w.nextNight()
+
+	w.keeps(false, "web", next, hung)
+	w.is("run_failing error: scheduled; 1 active run; last run was replaced")
+	w.reports(hung)
+	if len(slices.Collect(w.snap().AllocsByJob("default", hung))) == 0 {
+		t.Error("the allocations with the logs were collected")
+	}
+
+	w.stopJob(hung, false)
+	w.reports()
+
+	w.reportJob(next, state.ClientFailed)
+	w.must(state.StopJob{Namespace: "default", JobID: next, Replaced: true, Time: w.now})
+	w.is("run_failing error: scheduled; last run failed")
 }
 
 func TestNewestFailedBatchJobsAreKept(t *testing.T) {
@@ -183,4 +223,43 @@ func TestMissedRunIsAProblem(t *testing.T) {
 	w.reports() // the previous run took as long
 	w.nextNight()
 	w.reports("web")
+}
+
+func TestTimedOutRunHasNotSucceeded(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	slow := w.nextNight()
+	task := state.TaskState{State: state.TaskDead, Events: []state.TaskEvent{{Type: state.TaskEventTimedOut}}}
+	for a := range w.snap().AllocsByJob("default", slow) {
+		w.seqs++
+		r := state.AllocReport{ID: a.ID, Status: state.ClientComplete, Tasks: map[string]state.TaskState{"main": task}}
+		w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
+			NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs, Allocs: []state.AllocReport{r},
+		}}})
+	}
+	w.is("run_failing error: scheduled; last run timed out")
+	w.reports(slow)
+
+	w.reportJob(w.nextNight(), state.ClientComplete)
+	w.reports()
+}
+
+func TestActiveRunDoesNotHideAStuckOne(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	stuck, next := w.nextNight(), w.nextNight()
+	w.reportJob(next, state.ClientRunning)
+	w.reports(stuck)
+	w.reportJob(next, state.ClientComplete)
+	w.reports()
+}
+
+func TestKeptFailureDoesNotPreventTheNextSubmission(t *testing.T) {
+	w := newKeptWorld(t)
+	w.reportJob("web", state.ClientFailed)
+	w.register(job("web", once))
+	w.is("failed error: failed")
+
+	w.now += int64(state.DefaultKeepFor)
+	w.register(job("web", once))
+	w.converge()
+	w.is("starting info: pending")
 }

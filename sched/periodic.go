@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cron"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,7 +90,9 @@ func stopReplacedRuns(snap *state.Snapshot, j *state.Job, now int64) (stops []st
 		}
 		wait = true
 		if !run.Stop {
-			stops = append(stops, state.StopJob{Namespace: run.Namespace, JobID: run.ID, Time: now})
+			stops = append(stops, state.StopJob{
+				Namespace: run.Namespace, JobID: run.ID, Time: now, Replaced: snap.Level() >= feature.RunOutcomes,
+			})
 		}
 	}
 	return stops, wait

@@ -86,7 +86,7 @@ type Job struct {
 	// Replaces lists the pruned jobs whose work this job takes over. Set by the cluster. From level 5 on.
 	Replaces []string `json:",omitempty"`
 
-	// Cause is the code for Reason, if it has one. Set by the cluster. From level 5 on.
+	// Cause is the code for Reason, if it has one, or for the stop of a run. Set by the cluster. From level 5 on.
 	Cause cause.Code `json:",omitempty"`
 
 	// PurgeIndex is set if the job was started again before its purge had finished: the allocations that were created

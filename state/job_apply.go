@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // RegisterJob stores a new version of a job, or restarts a stopped one. The result is a RegisterJobResult.
@@ -53,11 +54,17 @@ type StopJob struct {
 	Time      int64
 	// NoShutdownDelay skips shutdown_delay, including delays that are in progress. From level 3 on.
 	NoShutdownDelay bool `json:",omitempty"`
+	// Replaced is set if the job is a run that makes way for the next one. From level 6 on.
+	Replaced bool `json:",omitempty"`
 }
 
 func (c StopJob) info() commandInfo {
+	level := levelIf(false, c.NoShutdownDelay)
+	if c.Replaced {
+		level = feature.RunOutcomes
+	}
 	return commandInfo{
-		kind: "StopJob", level: levelIf(false, c.NoShutdownDelay), at: c.Time, request: c.RequestID,
+		kind: "StopJob", level: level, at: c.Time, request: c.RequestID,
 		object: "job " + c.Namespace + "/" + c.JobID,
 	}
 }
@@ -194,6 +201,9 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 // register stores a job that has passed all checks. It creates a version only if needed.
 func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 	if old != nil && !c.Scales {
+		if t.isExpiredFailure(old) {
+			old = t.runAgain(old)
+		}
 		t.retryFailedExits(old)
 	}
 
@@ -404,11 +414,15 @@ func (c StopJob) apply(t *tx) (any, error) {
 	if c.NoShutdownDelay {
 		t.skipJobShutdownDelay(c.Namespace, c.JobID)
 	}
-	if old.Stop && (old.Purge || !c.Purge) && len(old.ReplacedBy) == 0 {
+	if c.Replaced && !t.next.RunActive(old) { // it has just finished, and keeps that result
+		return Done{Index: t.index}, nil
+	}
+	why := t.next.causeAfterStop(old, c.Replaced)
+	if old.Stop && (old.Purge || !c.Purge) && len(old.ReplacedBy) == 0 && why == old.Cause {
 		return Done{Index: t.index}, nil
 	}
 	j := *old
-	j.Stop = true
+	j.Stop, j.Cause = true, why
 	j.Purge, j.ReplacedBy = c.Purge, nil
 	j.Blocked = nil
 	j.JobModifyIndex = t.index

@@ -104,7 +104,7 @@ func (v validation) keepFor(j *Job) {
 	case j.KeepFor == 0:
 	case !RunsToEnd(j.Type):
 		v.errorf("keep_for",
-			"is only valid for batch and sysbatch jobs; a %s job is retained until it is stopped, so remove it",
+			"is only valid for batch and sysbatch jobs; a %s job is retained until it is purged, so remove it",
 			j.Type)
 	case j.KeepFor < minKeepFor || j.KeepFor > maxKeepFor:
 		v.errorf("keep_for", "must be between 1m and 87600h (ten years), got %s", j.KeepFor)

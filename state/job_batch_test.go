@@ -83,7 +83,7 @@ func TestKeepForIsValidated(t *testing.T) {
 		{JobTypeSysBatch, "", maxKeepFor},
 		{JobTypeBatch, "must be between 1m and", time.Second},
 		{JobTypeBatch, "must be between 1m and", maxKeepFor + 1},
-		{JobTypeService, "retained until it is stopped", time.Hour},
+		{JobTypeService, "retained until it is purged", time.Hour},
 	} {
 		j := testJob("a", 1)
 		j.Type, j.KeepFor = c.kind, c.keep

@@ -119,7 +119,7 @@ type DispatchJob struct {
 	RunID     string // see DispatchID and PeriodicID
 	Meta      map[string]string
 	Payload   string // in base64
-	// IdempotencyToken deduplicates dispatches. If a stored run has the same token, that run is returned instead.
+	// IdempotencyToken deduplicates dispatches. An unexpired run with the same token is returned instead.
 	IdempotencyToken string
 	Priority         int // 0 means the job's priority
 	Time             int64
@@ -146,7 +146,7 @@ func (c DispatchJob) apply(t *tx) (any, error) {
 	}
 	if c.IdempotencyToken != "" {
 		for run := range t.next.RunsOf(c.Namespace, c.JobID) {
-			if run.DispatchIdempotencyToken == c.IdempotencyToken {
+			if run.DispatchIdempotencyToken == c.IdempotencyToken && !t.isExpired(run) {
 				return registerResult(run, false), nil
 			}
 		}

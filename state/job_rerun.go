@@ -31,6 +31,11 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	if err := t.checkRegister(old); err != nil {
 		return nil, err
 	}
+	return registerResult(t.runAgain(old), false), nil
+}
+
+// runAgain starts a job, frees the slots that have finished, and returns the new row.
+func (t *tx) runAgain(old *Job) *Job {
 	j := *old
 	j.Stop, j.Purge, j.ReplacedBy = false, false, nil
 	j.PurgeIndex = t.purgeIndex(old)
@@ -41,7 +46,7 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	}
 	t.putJob(&j)
 	t.releaseTerminalAllocs(&j, false)
-	return registerResult(&j, false), nil
+	return &j
 }
 
 // releaseTerminalAllocs marks the job's terminal allocations as stopped, so that they are replaced immediately.

@@ -166,7 +166,7 @@ func (c DeleteNodePool) apply(t *tx) (any, error) {
 	for n := range t.next.PresentNodes() {
 		if n.NodePool == c.Name {
 			return nil, fmt.Errorf("delete node pool %q: node %s (%s) is in the pool; move the node to another pool, "+
-				"or wait until it is garbage collected: %w",
+				"or remove it with `drover node remove`: %w",
 				name, n.Name, n.ID, ErrConflict)
 		}
 	}

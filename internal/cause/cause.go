@@ -41,6 +41,12 @@ const (
 	VariablesChanged  Code = "variables_changed"
 )
 
+// Why a run of a periodic or parameterized job was stopped.
+const (
+	RunReplaced  Code = "run_replaced"  // it was still active when the next one was due
+	RunDismissed Code = "run_dismissed" // by a user, after it had ended
+)
+
 // Why a task restarts, or has an event.
 const (
 	UserRequest  Code = "user_request"

@@ -83,6 +83,7 @@ const (
 	DateChanges    = 6 // schedules and waits are adjusted when the accepted date jumps
 	Docker         = 6 // the settings that state.TaskGroup.DockerFeature lists
 	PassiveCluster = 6 // a restored cluster is passive until it is declared the replacement
+	RunOutcomes    = 6 // a run records why it was stopped, and an old failure does not prevent a retry
 	FailFast       = 6 // the leader fails a deployment whose tasks crash
 	ImageDefaults  = 6 // the containers of new jobs get volumes and host names as images expect from Docker
 	ImageSharing   = 6 // nodes fetch pulled images from each other, and keep spare copies

@@ -70,7 +70,12 @@ func (d *deriver) parent(j *state.Job) state.JobCondition {
 	runs := RunsOf(d.snap, j)
 	c.Summary = join(c.Summary, counted(runs.Active, "active run", "active runs"))
 
-	for _, run := range []*state.Job{runs.LastFinished, runs.LastActive} {
+	if how := Interruption(d.snap, runs.LastFinished); how != "" {
+		c.Code, c.Severity, c.Summary = state.JobRunFailing, state.JobSeverityError, join(c.Summary, "last run "+how)
+		return c
+	}
+
+	for _, run := range []*state.Job{runs.LastFinished, runs.LastActive, runs.FirstActive} {
 		if run == nil {
 			continue
 		}

@@ -1,28 +1,75 @@
 package jobcondition
 
-import "github.com/drover-io/drover/state"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
+)
 
 // Runs summarizes the runs of a periodic or parameterized job. Its condition, the cluster's health and garbage
 // collection all take LastFinished for the job's outcome.
 type Runs struct {
 	Active, Finished         int
 	LastActive, LastFinished *state.Job // nil if there is none
+
+	// FirstActive is the oldest active run of a periodic job since LastFinished. It may be lost, or awaiting a retry.
+	FirstActive *state.Job
 }
 
-// RunsOf summarizes the runs of a job. It ignores stopped runs, and the outcomes of a purged job of that name.
+// RunsOf summarizes the runs of a job. It ignores the runs that a user has interrupted, and the outcomes of a purged
+// job of that name.
 func RunsOf(snap *state.Snapshot, parent *state.Job) (r Runs) {
+	var active []*state.Job
 	for run := range snap.RunsOf(parent.Namespace, parent.ID) {
 		switch {
-		case run.Stop:
-		case snap.JobStatus(run) != state.JobStatusDead:
+		case run.Stop && run.Cause != cause.RunReplaced && run.Cause != cause.RunDismissed:
+		case !run.Stop && snap.JobStatus(run) != state.JobStatusDead:
 			r.LastActive = newer(r.LastActive, run)
 			r.Active++
+			active = append(active, run)
 		case run.CreateIndex >= parent.CreateIndex:
 			r.LastFinished = newer(r.LastFinished, run)
 			r.Finished++
 		}
 	}
+
+	for _, run := range active {
+		isUnresolved := parent.Periodic != nil && newer(r.LastFinished, run) == run
+		if isUnresolved && (r.FirstActive == nil || run.CreateIndex < r.FirstActive.CreateIndex) {
+			r.FirstActive = run
+		}
+	}
 	return r
+}
+
+// Interruption returns how the cluster ended a finished run of a periodic job before its work was done, or "". Such a
+// run is stopped or complete, but has not succeeded. run may be nil.
+func Interruption(snap *state.Snapshot, run *state.Job) string {
+	switch {
+	case run == nil, run.Dispatched():
+		return ""
+	case run.Stop && run.Cause == cause.RunReplaced:
+		return "was replaced"
+	case run.Stop:
+		return ""
+	}
+
+	for a := range snap.AllocsByJob(run.Namespace, run.ID) {
+		if snap.Completed(a) && a.NextAllocation == "" && hasTimedOut(a) {
+			return "timed out"
+		}
+	}
+	return ""
+}
+
+func hasTimedOut(a *state.Alloc) bool {
+	for _, t := range a.TaskStates.Map() {
+		if slices.ContainsFunc(t.Events, func(e state.TaskEvent) bool { return e.Type == state.TaskEventTimedOut }) {
+			return true
+		}
+	}
+	return false
 }
 
 // IsRun reports whether a periodic or parameterized job has started j.

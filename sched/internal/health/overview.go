@@ -273,6 +273,7 @@ func (o *overview) checkJobs() {
 		if namespaces[j.Namespace] {
 			o.checkEarlyRuns(j)
 			o.checkMissedRun(j)
+			o.checkInterruptedRun(j)
 		}
 		if !namespaces[j.Namespace] || j.StartsRuns() {
 			continue

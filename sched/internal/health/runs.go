@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,7 +34,33 @@ func (o *overview) isLatestRun(j *state.Job) bool {
 	if last := runs.LastFinished; last != nil && j.CreateIndex <= last.CreateIndex {
 		return j.ID == last.ID && !parent.Stop
 	}
-	return runs.LastActive != nil && j.ID == runs.LastActive.ID
+	is := func(run *state.Job) bool { return run != nil && run.ID == j.ID }
+	return is(runs.LastActive) || is(runs.FirstActive)
+}
+
+// checkInterruptedRun reports a periodic job whose last run was ended because it took too long.
+func (o *overview) checkInterruptedRun(j *state.Job) {
+	if j.Periodic == nil || j.Stop {
+		return
+	}
+	run := o.runsOf(j).LastFinished
+	how := jobcondition.Interruption(o.snap, run)
+	if how == "" || jobcondition.Of(o.snap, run).Code == state.JobHasFailed { // a failure is reported itself
+		return
+	}
+
+	why := "It had not finished within its max_run_duration."
+	if run.Stop {
+		why = "It had not finished when the next run was due."
+	}
+	o.add(state.Problem{
+		Kind: state.ProblemFailing, Subject: subjectOf(run), What: "the run " + how, Why: why,
+		Since: jobcondition.FinishedAt(o.snap, run),
+		Suggestions: []state.Suggested{
+			{Text: "View the logs", Command: suggest.Command("logs", run.Namespace, run.ID)},
+			{Text: "If that was expected, dismiss the run", Command: jobCommand("stop", run)},
+		},
+	})
 }
 
 // checkMissedRun reports a periodic job whose run should have started, but has not.
