@@ -51,16 +51,11 @@ func (req *applyEnvelope) complete(snap *state.Snapshot, job *state.Job, text *s
 	notes.warnings = append(notes.warnings, podlife.Keep(snap, job)...)
 
 	refusal := podlife.CheckRepeat(snap, job, text, isManifest)
-	if refusal != nil {
-		notes.pins = nil
-		notes.warnings = append(notes.warnings, origin.KeepBuilds(job, stored, req.Pin == api.PinRequired)...)
-		return notes, refusalError(podlife.CheckRepeat(snap, job, text, isManifest))
+	if refusal != nil || !isUndescribed {
+		return notes, refusalError(refusal)
 	}
 
-	// The builds are not kept here, because a job file runs again when its tag has moved.
-	if isUndescribed {
-		refusal = podlife.CheckRepeat(snap, job, text, true)
-	}
+	refusal = podlife.CheckRepeat(snap, job, text, true)
 	if refusal == nil || req.isCheck {
 		return notes, refusalError(refusal)
 	}

@@ -45,6 +45,7 @@ func TestOlderClientRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 	}
 }
 
+// Keeping the build of the Job instead would start the new build of other workloads without their migration.
 func TestMovedTagOfJob(t *testing.T) {
 	seed := func(digit string) *statetest.Cluster {
 		c := statetest.New(t, statetest.Stateless)
@@ -57,12 +58,12 @@ func TestMovedTagOfJob(t *testing.T) {
 	source := &state.Submission{Source: "# Converted from Job/web\njob \"web\" {}"}
 
 	for name, tc := range map[string]struct {
-		described, isCheck, hasPod, keeps bool
-		want                              string
+		described, isCheck, hasPod, refused bool
+		want                                string
 	}{
-		"manifests":                {described: true, keeps: true, want: "keeps its build"},
-		"older client, pod block":  {hasPod: true, keeps: true, want: "keeps its build"},
-		"older client's check":     {isCheck: true, want: "nothing was applied"},
+		"manifests":                {described: true, refused: true, want: "would run again"},
+		"older client, pod block":  {hasPod: true, refused: true, want: "would run again"},
+		"older client's check":     {isCheck: true, refused: true, want: "nothing was applied"},
 		"job file, or its dry run": {want: "will be refused"},
 	} {
 		c, j, req := seed("a"), seed("b").Job, applyEnvelope{isCheck: tc.isCheck}
@@ -76,7 +77,7 @@ func TestMovedTagOfJob(t *testing.T) {
 
 		notes, err := req.complete(c.Snapshot(), j, source)
 		got := fmt.Sprint(notes.warnings, err)
-		if !strings.Contains(got, tc.want) || (err != nil) != tc.isCheck || j.SpecEqual(c.Job) != tc.keeps {
+		if !strings.Contains(got, tc.want) || (err != nil) != tc.refused {
 			t.Errorf("%s: got %s and the changes %v", name, got, state.DiffJobs(c.Job, j))
 		}
 	}

@@ -58,7 +58,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	for i, j := range req.Jobs {
 		s.pins[i] = append(s.pins[i], o.pin.Unresolved(j)...)
 	}
-	return s, o.checkRepeats(ctx, a, c, s)
+	return s, o.checkRepeats(ctx, c, s)
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines

@@ -85,9 +85,9 @@ func (o *applyOptions) checkOrigins(ctx context.Context, a *cli.App, c *api.Clie
 	return nil
 }
 
-// checkRepeats acts in place of an older leader. It keeps the builds of a Job with the same images, and refuses other
-// changes that would run it again. The images must be pinned.
-func (o *applyOptions) checkRepeats(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+// checkRepeats acts in place of an older leader. It refuses to run a Job again with the same images, which must be
+// pinned.
+func (o *applyOptions) checkRepeats(ctx context.Context, c *api.Client, s *jobSet) error {
 	mayRepeat := func(a api.ApplyJob) bool {
 		key := origin.Key(a.Job.Namespace, a.Job.ID)
 		old := s.stored[key]
@@ -96,14 +96,6 @@ func (o *applyOptions) checkRepeats(ctx context.Context, a *cli.App, c *api.Clie
 	}
 	if !slices.ContainsFunc(s.Jobs, mayRepeat) {
 		return nil
-	}
-
-	var warnings []string
-	for i, j := range s.Jobs {
-		if mayRepeat(j) {
-			old := s.stored[origin.Key(j.Job.Namespace, j.Job.ID)]
-			warnings, s.pins[i] = append(warnings, origin.KeepBuilds(j.Job, old, s.Pin == api.PinRequired)...), nil
-		}
 	}
 
 	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
@@ -119,10 +111,6 @@ func (o *applyOptions) checkRepeats(ctx context.Context, a *cli.App, c *api.Clie
 				"whether its template has changed\n  To keep its result, --skip the Job without --prune; to run it "+
 				"again, first run %s", j.ID, suggest.Inline("job stop", j.Namespace, j.ID))
 		}
-	}
-
-	for _, text := range warnings {
-		fmt.Fprintln(a.Err, "Warning:", text)
 	}
 	return nil
 }

@@ -25,12 +25,12 @@ func TestOlderLeaderRepeatsNoJob(t *testing.T) {
 
 	moved := "app:1@sha256:" + strings.Repeat("b", 64)
 	for _, tc := range []struct {
-		image, source, want string
-		place               int
-		refused             bool
+		image, source string
+		place         int
+		refused       bool
 	}{
-		{"app:1", "", "app:1", 1, true}, {"app:1", "", "app:1", 0, false}, {"app:2", "", "app:2", 1, false},
-		{moved, "", "app:1", 0, false}, {moved, moved, moved, 1, false},
+		{"app:1", "", 1, true}, {"app:1", "", 0, false}, {"app:2", "", 1, false},
+		{moved, "", 1, true}, {moved, moved, 1, false},
 	} {
 		plan := state.PlanView{Diff: state.DiffJobs(seed("a"), seed("b")), Groups: []state.GroupPlan{{Place: tc.place}}}
 		leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -45,12 +45,8 @@ func TestOlderLeaderRepeatsNoJob(t *testing.T) {
 
 		s := &jobSet{stored: map[string]*state.Job{"default/seed": seed("app:1")}}
 		s.Jobs = []api.ApplyJob{{Job: seed(tc.image), Submission: &state.Submission{Source: tc.source}}}
-		s.pins = make([][]api.ImagePin, 1)
-		if err := o.checkRepeats(t.Context(), &cli.App{Err: io.Discard}, c, s); (err != nil) != tc.refused {
+		if err := o.checkRepeats(t.Context(), c, s); (err != nil) != tc.refused {
 			t.Errorf("%+v: got %v", tc, err)
-		}
-		if got, _ := s.Jobs[0].Job.TaskGroups[0].Tasks[0].TaskImage(); got != tc.want {
-			t.Errorf("%+v: got the image %s", tc, got)
 		}
 	}
 }
