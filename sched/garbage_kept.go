@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/sched/internal/health"
 	"github.com/drover-io/drover/state"
 )
 
@@ -69,7 +70,11 @@ func (c *collector) isOutcome(j *state.Job) bool {
 func (c *collector) outcomeRun(parent *state.Job) *state.Job {
 	runs := jobcondition.RunsOf(c.snap, parent)
 	switch last := runs.LastFinished; {
-	case last == nil, parent.Periodic != nil:
+	case last == nil:
+	case parent.Periodic != nil:
+		if c.forced && !c.affectsHealth(parent, last) {
+			return nil
+		}
 	case runs.Finished > 1: // an earlier failure would become the outcome again
 	case last.DispatchIdempotencyToken != "" && (c.forced || c.snap.Level() < feature.RunOutcomes):
 		return nil // releases the token
@@ -77,6 +82,17 @@ func (c *collector) outcomeRun(parent *state.Job) *state.Job {
 		return nil
 	}
 	return runs.LastFinished
+}
+
+// affectsHealth reports whether deleting the last finished run of a periodic job could hide or raise a problem.
+func (c *collector) affectsHealth(parent, last *state.Job) bool {
+	for run := range c.snap.RunsOf(parent.Namespace, parent.ID) {
+		if run.CreateIndex < last.CreateIndex { // it would no longer be superseded
+			return true
+		}
+	}
+	return c.hasFailed(last) || jobcondition.Interruption(c.snap, last) != "" ||
+		health.ExcusesSkippedRuns(c.snap, parent, last)
 }
 
 func (c *collector) hasFailed(j *state.Job) bool {

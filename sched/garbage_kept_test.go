@@ -97,7 +97,80 @@ func TestPeriodicJobFailsUntilARunSucceeds(t *testing.T) {
 	complete := w.nextNight()
 	w.reportJob(complete, state.ClientComplete)
 	w.reports()
-	w.keeps(true, "web", complete)
+	w.keeps(false, "web", complete)
+	w.keeps(true, "web")
+	w.reports()
+}
+
+func TestForcedCollectionRevealsNoEarlierFailure(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	stuck, complete := w.nextNight(), w.nextNight()
+	w.reportJob(complete, state.ClientComplete)
+	w.keeps(true, "web", complete, stuck)
+	w.reports()
+
+	w.reportJob(stuck, state.ClientFailed)
+	w.must(GarbageNow(w.snap(), w.now)[0])
+	w.reports()
+	w.keeps(true, "web")
+}
+
+func TestForcedCollectionKeepsTheDurationOfASlowRun(t *testing.T) {
+	w := newKeptWorld(t, nightly, func(j *state.Job) { j.Periodic.ProhibitOverlap = true })
+	quick := w.nextNight()
+	w.now += int64(10 * time.Minute)
+	w.reportJob(quick, state.ClientComplete)
+	w.keeps(true, "web")
+
+	slow := w.nextNight()
+	w.nextNight()
+	w.reportJob(slow, state.ClientComplete)
+	w.keeps(true, "web", slow)
+
+	w.reportJob(w.nextNight(), state.ClientRunning)
+	w.nextNight()
+	w.reports()
+}
+
+func TestRemovingANodeResolvesNoSysbatchRun(t *testing.T) {
+	for _, status := range []string{state.ClientFailed, state.ClientRunning} {
+		w := newKeptWorld(t)
+		w.stopJob("web", true)
+		w.register(job("web", nightly, func(j *state.Job) {
+			j.Type, j.TaskGroups[0].ReschedulePolicy = state.JobTypeSysBatch, state.ReschedulePolicy{}
+			j.KeepFor = 168 * time.Hour
+		}))
+		w.node("b")
+		run := w.nextNight()
+		for a := range w.snap().AllocsByJob("default", run) {
+			w.report(a, map[string]string{"a": state.ClientComplete, "b": status}[a.NodeID])
+		}
+
+		w.must(state.RemoveNode{NodeID: "b", Name: "b", Time: w.now})
+		w.converge()
+		w.keeps(true, "web", run)
+		w.reports(run)
+
+		next := w.nextNight()
+		if status == state.ClientFailed { // a lost allocation is given up after a day
+			w.reports(run)
+		}
+		w.reportJob(next, state.ClientComplete)
+		w.reports()
+	}
+}
+
+func TestLostRunThatCannotBePlacedIsOneProblem(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	run := w.nextNight()
+	w.reportJob(run, state.ClientRunning)
+	w.must(state.RemoveNode{NodeID: "a", Name: "a", Time: w.now})
+	w.converge()
+
+	o := Overview(w.snap(), healthyServers(), allNamespaces, w.now)
+	if len(o.Problems) != 1 || o.Problems[0].What != "its allocation cannot be placed" || o.Allocs.Wanted != 1 {
+		t.Errorf("the problems are %q, and %d allocations are wanted", problems(o), o.Allocs.Wanted)
+	}
 }
 
 func TestStoppedPeriodicJobKeepsItsOutcome(t *testing.T) {
@@ -159,6 +232,7 @@ func TestStoppingAFailedRunDismissesEarlierOnes(t *testing.T) {
 	w.stopJob(second, false)
 	w.reports()
 	w.keeps(false, "web", second)
+	w.keeps(true, "web")
 }
 
 func TestReplacedRunHasNotSucceeded(t *testing.T) {
@@ -169,7 +243,7 @@ func TestReplacedRunHasNotSucceeded(t *testing.T) {
 	w.syncNodes()
 	next := w.nextNight()
 
-	w.keeps(false, "web", next, hung)
+	w.keeps(true, "web", next, hung)
 	w.is("run_failing error: scheduled; 1 active run; last run was replaced")
 	w.reports(hung)
 	if len(slices.Collect(w.snap().AllocsByJob("default", hung))) == 0 {
@@ -236,6 +310,7 @@ func TestTimedOutRunHasNotSucceeded(t *testing.T) {
 			NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs, Allocs: []state.AllocReport{r},
 		}}})
 	}
+	w.keeps(true, "web", slow)
 	w.is("run_failing error: scheduled; last run timed out")
 	w.reports(slow)
 
@@ -262,4 +337,17 @@ func TestKeptFailureDoesNotPreventTheNextSubmission(t *testing.T) {
 	w.register(job("web", once))
 	w.converge()
 	w.is("starting info: pending")
+}
+
+func TestRetryThatCannotBePlacedIsCountedOnce(t *testing.T) {
+	w := newKeptWorld(t)
+	w.register(job("web", once, func(j *state.Job) { j.TaskGroups[0].ReschedulePolicy.Unlimited = true }))
+	w.reportJob("web", state.ClientFailed)
+	w.must(state.SetEligibility{NodeID: "a", Eligibility: state.NodeIneligible, Time: w.now})
+	w.now += int64(time.Minute)
+	w.converge()
+
+	if o := Overview(w.snap(), healthyServers(), allNamespaces, w.now); o.Allocs.Wanted != 1 {
+		t.Errorf("%d allocations are wanted: %q", o.Allocs.Wanted, problems(o))
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -154,6 +155,8 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 		return countWasLowered(a.TaskGroup)
 	case n == nil:
 		return because("its node was removed from the cluster")
+	case n.Status == state.NodeStatusDown && a.ClientStatus == state.ClientFailed && jobcondition.IsRun(d.job):
+		return stopReason{} // without it, the run would count as a success
 	case n.Status == state.NodeStatusDown && d.now >= n.StatusUpdatedAt+int64(garbageNodeAfter):
 		return because("its node has been down for %s", garbageNodeAfter)
 	case g.finishedOnExcludedNode(d, a, n):

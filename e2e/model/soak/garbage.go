@@ -2,43 +2,47 @@ package soak
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
 
-// forceCollection runs `system gc`, and checks that the periodic job keeps a finished run.
+// forceCollection runs `system gc`, and checks that no superseded failure of the periodic job is reported again.
 func (m *model) forceCollection(ctx context.Context) error {
 	report := m.job("report")
-	had, err := m.hasFinishedRun(ctx, report)
+	resolved, err := m.finishedRuns(ctx, report, state.StandingComplete)
 	if err != nil {
 		return err
 	}
 
 	err = m.call(ctx, func(ctx context.Context, c *api.Client) error { return errOf(c.CollectGarbage(ctx)) })
-	if err != nil || !had || report.stopped {
+	if err != nil || report.stopped {
 		return err
 	}
 
-	has, err := m.hasFinishedRun(ctx, report)
-	if err == nil && !has {
-		return errors.New("I1: system gc has deleted the newest finished run of report")
+	failing, err := m.finishedRuns(ctx, report, state.StandingFailing)
+	for _, id := range failing {
+		if slices.Contains(resolved, id) {
+			return fmt.Errorf("I1: after system gc, the superseded run %s is failing again", id)
+		}
 	}
 	return err
 }
 
-// hasFinishedRun ignores stopped runs, and those of a purged job with the same name.
-func (m *model) hasFinishedRun(ctx context.Context, j *job) (found bool, err error) {
-	err = m.call(ctx, func(ctx context.Context, c *api.Client) error {
-		jobs, _, err := api.All(ctx, c.Jobs, j.query())
-		parent := slices.IndexFunc(jobs, func(listed api.JobListItem) bool { return listed.ID == j.id })
-		found = parent >= 0 && slices.ContainsFunc(jobs, func(run api.JobListItem) bool {
-			finished := run.Status == state.JobStatusDead && !run.Stop
-			return finished && run.ParentID == j.id && run.CreateIndex > jobs[parent].CreateIndex
-		})
+// finishedRuns returns the IDs of a job's finished runs that have the given standing.
+func (m *model) finishedRuns(ctx context.Context, j *job, standing state.Standing) (ids []string, err error) {
+	var jobs []api.JobListItem
+	err = m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
+		jobs, _, err = api.All(ctx, c.Jobs, j.query())
 		return err
 	})
-	return found, err
+
+	for _, run := range jobs {
+		if run.ParentID == j.id && run.Status == state.JobStatusDead && run.Standing == standing {
+			ids = append(ids, run.ID)
+		}
+	}
+	return ids, err
 }

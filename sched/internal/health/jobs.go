@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
@@ -187,7 +188,8 @@ func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 	if g := j.Group(a.TaskGroup); g != nil && !j.Stop && !state.OnEveryNode(j.Type) {
 		return a.Index < j.CountInForce(g)
 	}
-	return o.snap.WantsSlot(j, a) && !o.snap.WasRemoved(a.NodeID)
+	// Removing a node does not change the result of a run.
+	return o.snap.WantsSlot(j, a) && (jobcondition.IsRun(j) || !o.snap.WasRemoved(a.NodeID))
 }
 
 // countStopped records an allocation whose desired status is terminal.
@@ -235,7 +237,7 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 	before := *counts
 	allocs.changed = max(allocs.changed, wokenAt(j, g.Name))
 	restarted := false
-	for _, slot := range allocs.slots {
+	for _, slot := range o.withoutUnplaced(j, g, allocs.slots) {
 		if slot.newest != nil {
 			placed++
 			slot = o.withoutAbandoned(j, slot)
@@ -253,6 +255,9 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 		return
 	}
 	o.countMissing(j, g, allocs, placed, counts)
+	if j.Type == state.JobTypeBatch { // a failed allocation and its unplaced retry share a slot
+		counts.wanted = min(counts.wanted, before.wanted+j.CountInForce(g))
+	}
 	if placed > 0 && counts.wanted == before.wanted { // all have completed
 		return
 	}
@@ -262,6 +267,23 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 	if counts.ready == before.ready && j.CountInForce(g) > 0 && outage {
 		counts.down = append(counts.down, g)
 	}
+}
+
+// withoutUnplaced omits the lost allocations of a batch job whose replacements are counted as unplaced.
+func (o *overview) withoutUnplaced(j *state.Job, g *state.TaskGroup, slots []slotAllocs) (rest []slotAllocs) {
+	if j.Type != state.JobTypeBatch || j.Blocked == nil {
+		return slots
+	}
+
+	unplaced := j.Blocked.Groups[g.Name]
+	for _, slot := range slots {
+		if unplaced > 0 && slot.newest != nil && o.status(slot.newest) == state.ClientLost {
+			unplaced--
+		} else {
+			rest = append(rest, slot)
+		}
+	}
+	return rest
 }
 
 func (o *overview) wasRestarted(a *state.Alloc) bool {
@@ -307,6 +329,9 @@ func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 	c := o.condition(a, o.status(a))
 	if c == condComplete {
 		return
+	}
+	if c == condUnreachable && o.snap.WasRemoved(a.NodeID) { // the node is no longer reported
+		c = condNotReady
 	}
 	ready := c == condReady || c == condCrashing && o.ready(a)
 	if !ready && slot.older != nil {

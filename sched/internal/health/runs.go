@@ -106,15 +106,33 @@ func (o *overview) blockingRun(j *state.Job) (*state.Job, time.Time) {
 		return nil, time.Time{}
 	}
 
-	var usual time.Duration
-	if last := runs.LastFinished; last != nil {
-		usual = time.Duration(jobcondition.FinishedAt(o.snap, last) - last.SubmitTime)
-	}
-	if o.within(runs.LastActive.SubmitTime, 2*usual) {
+	if o.within(runs.LastActive.SubmitTime, allowedDuration(o.snap, runs.LastFinished)) {
 		return nil, time.Time{}
 	}
 
 	started := time.Unix(0, o.out.Now-(o.now-runs.LastActive.SubmitTime)) // even if the date has jumped since
 	schedule.CountFrom(started.Unix())
 	return runs.LastActive, schedule.Next(started)
+}
+
+// allowedDuration returns how long the run after last may make its job skip the schedule. last may be nil.
+func allowedDuration(snap *state.Snapshot, last *state.Job) time.Duration {
+	if last == nil {
+		return 0
+	}
+	return 2 * time.Duration(jobcondition.FinishedAt(snap, last)-last.SubmitTime)
+}
+
+// ExcusesSkippedRuns reports whether the last finished run of a periodic job took so long that the next one may overrun
+// the schedule without being reported.
+func ExcusesSkippedRuns(snap *state.Snapshot, j, last *state.Job) bool {
+	schedule, err := j.Periodic.Schedule()
+	if err != nil || !j.Periodic.ProhibitOverlap {
+		return false
+	}
+
+	started := time.Unix(0, snap.Date(last.SubmitTime))
+	schedule.CountFrom(started.Unix())
+	next := schedule.Next(started)
+	return !next.IsZero() && allowedDuration(snap, last)-launchGrace > next.Sub(started)
 }

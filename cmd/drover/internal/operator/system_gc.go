@@ -21,8 +21,8 @@ func newSystemGC(a *cli.App) *cobra.Command {
 also deletes stopped jobs and failed batch jobs, which are otherwise kept.
 
 Allocations that may run again are kept, as are the results that a job still
-needs and the newest finished run of each periodic job. A node that is down stays
-until "drover node remove" removes it.`,
+needs and the last run of a periodic job if it did not succeed. A node that is
+down stays until "drover node remove" removes it.`,
 		Example: "  drover system gc",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
