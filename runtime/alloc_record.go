@@ -52,6 +52,8 @@ type record struct {
 	EndedAt int64  `json:",omitempty"` // orders the finished allocations; see orderEnd
 	Fault   fault  `json:",omitzero"`  // set if the node itself has failed the allocation
 
+	Rebooted bool `json:",omitempty"` // the run time includes a reboot, which only the wall clock can measure
+
 	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
 
 	Volumes *state.VolumeScope `json:",omitempty"` // see Assigned

@@ -97,6 +97,7 @@ func (a *alloc) handleReboot(ctx context.Context) bool {
 	}
 	return a.saveOrKeepInMemory(ctx, func(rec *record) {
 		rec.BootID, rec.Origin = boot, a.r.cfg.timerOrigin()
+		rec.Rebooted = rec.Rebooted || rec.Late == ""
 		rec.resetOneShotTasks()
 		for name := range rec.Tasks {
 			rec.setTask(name, func(t *taskRecord) { t.resetAfterReboot(rec.task(name)) })
@@ -158,7 +159,7 @@ func (a *alloc) recordFinalStatus(ctx context.Context) bool {
 		case rec.Stop != "":
 		case rec.Fault.Text != "":
 			rec.Final, rec.Reason = state.ClientFailed, rec.Fault.Text
-		case rec.Late != "" && rec.group().FailOnTimeout:
+		case rec.Late != "" && (rec.group().FailOnTimeout || rec.Rebooted):
 			rec.Final, rec.Reason = state.ClientFailed, rec.Late
 		case rec.Late != "":
 			rec.Final, rec.Reason = state.ClientComplete, rec.Late // a retry would time out too

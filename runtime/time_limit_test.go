@@ -175,3 +175,20 @@ func TestMaxRunDurationIgnoresAStepOfTheClock(t *testing.T) {
 		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
+
+func TestTimeoutAfterARebootFails(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		as := withTimeLimit(quickRestartTask("main", nil))
+		h.run(as)
+		h.sleep(time.Minute)
+
+		h.kill()
+		h.machine.Reboot()
+		h.boot = "boot-2"
+		time.Sleep(24 * time.Hour)
+		h.open()
+		h.run(as)
+		h.sleep(time.Minute)
+		h.wantStatus(allocID, state.ClientFailed)
+	})
+}
