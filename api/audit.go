@@ -54,6 +54,7 @@ func (r AuditRequest) query() url.Values {
 type AuditLog struct {
 	Lines  []AuditLine // newest last
 	Silent []string    `json:",omitempty"` // IDs of unreachable servers, whose local records are missing
+	Date   int64       `json:",omitempty"` // the date that new lines get, in Unix nanoseconds
 }
 
 func auditRoutes() []Route {

@@ -53,7 +53,7 @@ func (s *Server) ReadAudit(ctx context.Context, req api.AuditRequest, all bool) 
 	}
 	wg.Wait()
 	slices.Sort(unreachable)
-	return &api.AuditLog{Lines: audit.Merge(req.Tail, lines), Silent: unreachable}, nil
+	return &api.AuditLog{Lines: audit.Merge(req.Tail, lines), Silent: unreachable, Date: s.Date().UnixNano()}, nil
 }
 
 // withAuditSync wraps a snapshot writer to sync the audit log first, because the Raft entries that it derives from may

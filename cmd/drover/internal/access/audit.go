@@ -77,7 +77,7 @@ func (o *auditOptions) show(ctx context.Context, a *cli.App, c *api.Client) erro
 			return nil // an interrupt is the normal way to stop following
 		}
 		req = nextAuditRequest(req, resp.Lines)
-		resp, err = c.Audit(ctx, req)
+		resp, err = pollAudit(ctx, c.Audit, req, resp.Date, seen)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -86,6 +86,28 @@ func (o *auditOptions) show(ctx context.Context, a *cli.App, c *api.Client) erro
 		}
 	}
 	return err
+}
+
+// pollAudit sends a request. If the cluster's date is before its start, it also reads the entries from that date on,
+// and adds those to seen that were written before the clock was set back.
+func pollAudit(ctx context.Context, read func(context.Context, api.AuditRequest) (*api.AuditLog, error),
+	req api.AuditRequest, date int64, seen map[api.AuditLine]bool,
+) (*api.AuditLog, error) {
+	start := req.Since
+	if at := time.Unix(0, date); date != 0 && at.Before(start) {
+		req.Since = at.Add(-time.Minute)
+	}
+	resp, err := read(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, line := range resp.Lines {
+		if line.Time.Before(start) && line.Time.After(time.Unix(0, resp.Date).Add(time.Minute)) {
+			seen[line] = true
+		}
+	}
+	return resp, nil
 }
 
 // nextAuditRequest returns the request for the entries after lines. It overlaps with lines by up to a minute, because
