@@ -1,72 +1,83 @@
 package state
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/drover-io/drover/internal/feature"
 )
 
-// Credentials also age while cluster time pauses. An outage looks like a start with a clock that is ahead, so it only
-// makes the cluster refuse them: they are deleted by cluster time, and work again if the date is taken back.
+// A credential is refused while either cluster time or the accepted date is past its expiry. The date may be wrong, so
+// only cluster time deletes it.
 
-// downtimeSince returns for how long the cluster has had no leader since a cluster time, or since its last restore.
-func (s *Snapshot) downtimeSince(at int64) time.Duration {
-	if s.meta.Level < feature.DateChanges {
-		return 0
-	}
-
-	at = max(at, s.meta.RestoredAt)
-	first := s.meta.Dates.offsetAt(at)
-	last, total := first, time.Duration(0)
-	for _, o := range s.meta.Dates.after(at) {
-		wasBehind := last < first-minDateJump // as after a start without a battery
-		if step := o.Ahead - last; step >= minDateJump && (o.Correction == 0 || wasBehind) {
-			total += step
-		}
-		last = o.Ahead
-	}
-	return max(0, min(total, last-first))
+// TokenEndDate returns the date at which a token with a TTL expires.
+func (s *Snapshot) TokenEndDate(t *ACLToken) int64 {
+	lifetime := cmp.Or(t.Period, t.TTL) // since the last renewal
+	return cmp.Or(t.EndDate, s.dateAfter(t.Time+int64(t.TTL-lifetime), lifetime))
 }
 
-// tokenDowntime returns the downtime since a token was created or last renewed.
-func (s *Snapshot) tokenDowntime(t *ACLToken) time.Duration {
-	if t.Period > 0 {
-		return s.downtimeSince(t.Time + int64(t.TTL-t.Period))
+// InvitationEndDate returns the date at which an invitation expires.
+func (s *Snapshot) InvitationEndDate(i *Invitation) int64 {
+	return cmp.Or(i.EndDate, s.dateAfter(i.Time, i.TTL))
+}
+
+// dateAfter adds a lifetime to the date of a cluster time, without overflowing.
+func (s *Snapshot) dateAfter(at int64, lifetime time.Duration) int64 {
+	date := max(0, s.Date(at))
+	return date + min(int64(lifetime), math.MaxInt64-date)
+}
+
+// reachesDate returns the cluster time of an expiry date by the present clock. It ignores one from before 1990 once the
+// clock has been set, because that was no outage.
+func (s *Snapshot) reachesDate(date int64) int64 {
+	const unsetBefore = int64(20 * 365 * 24 * time.Hour)
+	if date > maxTime || date < unsetBefore && s.Date(s.meta.LatestTime) >= unsetBefore {
+		return math.MaxInt64
 	}
-	return s.downtimeSince(t.Time)
+	return date - int64(s.meta.Dates.offsetAt(s.meta.LatestTime))
 }
 
 // TokenTimeLeft returns the remaining lifetime of a token with a TTL at the given cluster time.
 func (s *Snapshot) TokenTimeLeft(t *ACLToken, now int64) time.Duration {
-	return t.TTL - time.Duration(now-t.Time) - s.tokenDowntime(t)
+	left := t.TTL - time.Duration(now-t.Time)
+	if s.meta.Level < feature.DateChanges && t.EndDate == 0 {
+		return left
+	}
+	return min(left, time.Duration(s.reachesDate(s.TokenEndDate(t))-now))
 }
 
-// TokenExpired is like ACLToken.Expired, but also counts the time without a leader.
+// TokenExpired is like ACLToken.Expired, but also checks the accepted date.
 func (s *Snapshot) TokenExpired(t *ACLToken, now int64) bool {
 	return t.TTL > 0 && s.TokenTimeLeft(t, now) <= 0
 }
 
-// InvitationEnd is like Invitation.Until, but also counts the time without a leader.
+// InvitationEnd is like Invitation.Until, but also checks the accepted date, except for bootstrap invitations.
 func (s *Snapshot) InvitationEnd(i *Invitation) int64 {
-	return i.Until() - int64(s.downtimeSince(i.Time))
+	if i.TTL > MaxInvitation || s.meta.Level < feature.DateChanges && i.EndDate == 0 {
+		return i.Until()
+	}
+	return min(i.Until(), s.reachesDate(s.InvitationEndDate(i)))
 }
 
-// deductDowntime shortens the credentials of a restored state by the downtime that they had in the previous state.
-func (s *Snapshot) deductDowntime(previous *Snapshot) {
+// keepEndDates stores the expiry dates that credentials had in a state with other clock offsets.
+func (s *Snapshot) keepEndDates(previous *Snapshot) {
+	if previous.meta.Level < feature.DateChanges || s.meta.Dates == nil && previous.meta.Dates == nil {
+		return
+	}
+
 	for _, t := range slices.Collect(s.ACLTokens()) {
-		if down := previous.tokenDowntime(t); down > 0 && t.TTL > 0 {
+		if t.TTL > 0 {
 			row := *t
-			row.TTL = max(1, t.TTL-down)
+			row.EndDate = previous.TokenEndDate(t)
 			tableOf[ACLToken](s).insert(&row)
 		}
 	}
 
 	for _, i := range slices.Collect(s.Invitations()) {
-		if down := previous.downtimeSince(i.Time); down > 0 {
-			row := *i
-			row.TTL = max(1, i.TTL-down)
-			tableOf[Invitation](s).insert(&row)
-		}
+		row := *i
+		row.EndDate = previous.InvitationEndDate(i)
+		tableOf[Invitation](s).insert(&row)
 	}
 }

@@ -11,13 +11,14 @@ func TestCredentialsAgeDuringAnOutage(t *testing.T) {
 		dates []SetDates
 		valid bool
 	}{
-		"short outage":          {[]SetDates{{Ahead: time.Minute}}, true},
-		"long outage":           {[]SetDates{{Ahead: day}}, false},
-		"outage, no battery":    {[]SetDates{{Ahead: -day}, {Ahead: day, Stepped: true}}, false},
-		"reboot, no battery":    {[]SetDates{{Ahead: -day}, {Ahead: time.Minute, Stepped: true}}, true},
-		"clock set ahead":       {[]SetDates{{Ahead: day, Stepped: true}}, true},
-		"wrong start, repaired": {[]SetDates{{Ahead: day}, {Stepped: true}}, true},
-		"outage, then an error": {[]SetDates{{Ahead: day}, {Stepped: true}, {Ahead: day, Stepped: true}}, false},
+		"short outage":           {[]SetDates{{Ahead: time.Minute}}, true},
+		"long outage":            {[]SetDates{{Ahead: day}}, false},
+		"outage, no battery":     {[]SetDates{{Ahead: -day}, {Ahead: day, Stepped: true}}, false},
+		"reboot, no battery":     {[]SetDates{{Ahead: -day}, {Ahead: time.Minute, Stepped: true}}, true},
+		"outage, corrected late": {[]SetDates{{Ahead: day, Stepped: true}}, false},
+		"created in 1970":        {[]SetDates{{Ahead: 50 * 365 * day, Stepped: true}}, true},
+		"wrong start, repaired":  {[]SetDates{{Ahead: day}, {Stepped: true}}, true},
+		"outage, then an error":  {[]SetDates{{Ahead: day}, {Stepped: true}, {Ahead: day, Stepped: true}}, false},
 	} {
 		h := storeWithInvitation(t, Invitation{Uses: -1, TTL: 2*day + time.Hour})
 		now := int64(2 * day)
@@ -41,11 +42,35 @@ func TestCredentialsAgeDuringAnOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, s := range []*Snapshot{h.snap(), restored, h.snap().Recovered("e", 1)} {
+			for _, id := range []string{"old", "new"} {
+				got, want := s.TokenEndDate(s.ACLToken(id)), h.snap().TokenEndDate(h.snap().ACLToken(id))
+				if got != want {
+					t.Errorf("%s, state %d: the expiry of %s has moved by %s", name, i, id, time.Duration(got-want))
+				}
+			}
+
 			token := s.EffectiveToken(s.ACLToken("old"), now) != nil
 			invitation := s.CheckInvitation(Enrol{Invitation: "i", SecretHash: "h", Time: now}) == nil
 			if token != c.valid || invitation != c.valid || s.EffectiveToken(s.ACLToken("new"), now) == nil {
 				t.Errorf("%s, state %d: token %t, invitation %t", name, i, token, invitation)
 			}
+		}
+	}
+}
+
+func TestOldBackupRefusesCredentialsBeforeALeaderIsElected(t *testing.T) {
+	const day = 24 * time.Hour
+	h := storeWithInvitation(t, Invitation{Uses: -1, TTL: 10 * day})
+	h.must(PutACLToken{Time: 1000,
+		Token: &ACLToken{AccessorID: "a", SecretHash: "a", Type: TokenManagement, TTL: 10 * day}})
+
+	s := h.snap()
+	for _, age := range []time.Duration{6 * day, 9 * day, 11 * day} {
+		s = s.Refounded(TrustedNode{NodeID: "s"}, "e", 9, int64(age))
+		token := s.EffectiveToken(s.ACLToken("a"), s.LatestTime()) != nil
+		invitation := s.CheckInvitation(Enrol{Invitation: "i", SecretHash: "h", Time: s.LatestTime()}) == nil
+		if want := age < 10*day; token != want || invitation != want {
+			t.Errorf("after %s: token %t, invitation %t", age, token, invitation)
 		}
 	}
 }

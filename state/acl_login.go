@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // TokenOneTime is the type of the token in a login link. It can only be exchanged, and only once: for a session of its
@@ -91,6 +93,9 @@ func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
 	}
 	if owner.TTL > 0 {
 		out.TTL = min(t.TTL, owner.TTL-time.Duration(t.Time-owner.Time))
+		if s.meta.Level >= feature.DateChanges {
+			out.EndDate = min(s.TokenEndDate(t), s.TokenEndDate(owner))
+		}
 	}
 	return &out
 }

@@ -33,6 +33,8 @@ type ACLToken struct {
 	DataKey string `json:",omitempty"`
 	// BuiltInCI is set by the cluster if PolicyCI in Policies is the built-in policy. From level 5 on.
 	BuiltInCI bool `json:",omitempty"`
+	// EndDate is the date of expiry, if a restore has replaced the offsets that imply it. From level 6 on.
+	EndDate int64 `json:",omitempty"`
 }
 
 // Token types.
@@ -137,7 +139,7 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("write token: the accessor ID is missing or invalid: %w", ErrInvalid)
 	}
 	row, all := *c.Token, tableOf[ACLToken](t.next)
-	row.CreateIndex, row.Time = 0, t.now
+	row.CreateIndex, row.Time, row.EndDate = 0, t.now, 0
 	row.BuiltInCI = t.next.namesBuiltInCI(row.Policies)
 	if old := t.next.ACLTokenOf(row.AccessorID); old != nil {
 		if old.Owner != nil {
@@ -148,7 +150,7 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 		}
 		row.SecretHash = old.SecretHash
 		row.Time = old.Time
-		row.TTL = old.TTL
+		row.TTL, row.EndDate = old.TTL, old.EndDate
 		row.CreateIndex = old.CreateIndex
 		row.Period = old.Period
 		row.Global = old.Global
@@ -211,13 +213,13 @@ func (c RenewACLToken) info() commandInfo {
 func (c RenewACLToken) apply(t *tx) (any, error) {
 	old := t.next.ACLTokenOf(c.AccessorID)
 	switch {
-	case old == nil || old.Expired(t.now):
+	case old == nil || t.next.TokenExpired(old, t.now):
 		return nil, fmt.Errorf("renew token %q: %w", truncate(c.AccessorID, maxNameBytes), ErrNotFound)
 	case old.Period <= 0:
 		return nil, fmt.Errorf("renew token %q: the token is not renewable: %w", old.AccessorID, ErrConflict)
 	}
 	row := *old
-	row.TTL = time.Duration(t.now-row.Time) + row.Period
+	row.TTL, row.EndDate = time.Duration(t.now-row.Time)+row.Period, 0
 	tableOf[ACLToken](t.next).put(t, &row)
 	return &row, nil
 }

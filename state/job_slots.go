@@ -16,6 +16,7 @@ import (
 type RunHistory struct {
 	Began     int64     // cluster time at which the schedule started; 0 if unknown
 	Processed slots.Set // in Unix seconds
+	Omitted   int64     `json:",omitempty"` // see Snapshot.OmittedSlot; in Unix seconds
 }
 
 // maxAssumedSeconds limits how long an assumed history pauses a job. Below level 6, cluster time may have followed a
@@ -78,6 +79,43 @@ func (s *Snapshot) RanEarly(j *Job, date int64) bool {
 	schedule.CountFrom(min(j.Runs.Until, after.Unix()))
 	_, covered := processed.Covers(schedule.Next(after).Unix())
 	return covered
+}
+
+// OmittedSlot returns a scheduled time that was given up after a restore or a jump of the date, and may not have run.
+// It returns the zero time once another run has started.
+func (s *Snapshot) OmittedSlot(j *Job, date int64) time.Time {
+	if j.Stop || j.Runs == nil || j.Runs.History == nil {
+		return time.Time{}
+	}
+	slot := j.Runs.History.Omitted
+	if slot == 0 || slot > unixSeconds(date) {
+		return time.Time{}
+	}
+
+	for run := range s.RunsOf(j.Namespace, j.ID) {
+		if run.slot() > slot {
+			return time.Time{}
+		}
+	}
+	return time.Unix(slot, 0)
+}
+
+// omitUntil notes the last slot that a job passes when it moves to a position, and returns it, or else 0.
+func (h *RunHistory) omitUntil(j *Job, until int64) int64 {
+	schedule, err := j.Periodic.Schedule()
+	if err != nil || j.Stop || until <= j.Runs.Until {
+		return 0
+	}
+
+	schedule.CountFrom(j.Runs.Until)
+	slot := schedule.Last(time.Unix(j.Runs.Until, 0), time.Unix(until, 0)).Unix()
+	if slot <= j.Runs.Until {
+		return 0
+	}
+	if _, ran := h.Processed.Covers(slot); !ran && j.Periodic.Enabled {
+		h.Omitted = slot
+	}
+	return slot
 }
 
 // runHistory returns the history of a periodic job. If none is stored, it assumes that the job has processed the dates
@@ -177,7 +215,7 @@ func (t *tx) processSlot(j *Job, slot int64) (_ *Runs, repeated bool) {
 
 	history := t.next.runHistory(j)
 	_, repeated = history.Processed.Covers(slot)
-	history.Processed = history.Processed.With(span)
+	history.Processed, history.Omitted = history.Processed.With(span), 0
 	runs.History = &history
 	return &runs, repeated
 }
@@ -196,6 +234,7 @@ func (t *tx) redateSchedules(c dateChange) {
 		}
 
 		after, runs := *j, *j.Runs
+		history.omitUntil(j, until)
 		history.Processed = history.Processed.With(slots.Span{From: until, To: until})
 		runs.Until, runs.Skipped, runs.History = until, runs.Skipped && until == runs.Until, &history
 		after.Runs = &runs

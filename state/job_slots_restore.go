@@ -10,35 +10,46 @@ import (
 
 // continueSchedules keeps a private copy of a backup from repeating the runs since it was saved. live is the state that
 // it replaces.
-func (s *Snapshot) continueSchedules(live *Snapshot) {
+func (s *Snapshot) continueSchedules(live *Snapshot, sameCluster bool) {
 	for _, j := range slices.Collect(s.Jobs()) {
 		if j.Periodic == nil || j.Runs == nil {
 			continue
 		}
 
 		row := *j
-		row.Runs = s.restoredRuns(j, live)
-		jobRows(s).insert(&row)
-		if current := live.Job(j.Namespace, j.ID); current != nil && current.CreateIndex == j.CreateIndex {
-			s.stopEndedRuns(j, live)
+		row.Runs = s.restoredRuns(j, live, unixSeconds(live.Date(live.meta.LatestTime)))
+		if slot, h := s.stopEndedRuns(j, live, sameCluster), row.Runs.History; h != nil {
+			h.Omitted = max(h.Omitted, slot)
 		}
+		jobRows(s).insert(&row)
 	}
 }
 
-// restoredRuns returns the Runs of a restored job. Past slots count as run, unless live knows that they are overdue.
-func (s *Snapshot) restoredRuns(j *Job, live *Snapshot) *Runs {
-	runs, history, date := *j.Runs, s.runHistory(j), unixSeconds(live.Date(live.meta.LatestTime))
-	if schedule, err := j.Periodic.Schedule(); err == nil && !j.Stop {
-		schedule.CountFrom(runs.Until)
-		runs.Until = max(runs.Until, schedule.Last(time.Unix(runs.Until, 0), time.Unix(date, 0)).Unix())
+// withoutDueSlots returns new rows for the periodic jobs that are due at a date. They omit those runs, which the
+// original of a restored cluster may have started.
+func (s *Snapshot) withoutDueSlots(date int64) (rows []*Job) {
+	unknown := newSnapshot()
+	for j := range s.Jobs() {
+		if due := s.NextSlot(j, date); !due.IsZero() && !due.After(time.Unix(0, date)) {
+			row := *j
+			row.Runs = s.restoredRuns(j, unknown, unixSeconds(date))
+			rows = append(rows, &row)
+		}
 	}
+	return rows
+}
+
+// restoredRuns returns the Runs of a restored job. Past slots count as run, unless live knows that they are overdue.
+func (s *Snapshot) restoredRuns(j *Job, live *Snapshot, date int64) *Runs {
+	runs, history := *j.Runs, s.runHistory(j)
+	runs.Until = max(runs.Until, history.omitUntil(j, date))
 
 	if current := live.Job(j.Namespace, j.ID); current != nil && current.Periodic != nil && current.Runs != nil {
 		processed := live.runHistory(current).Processed
 		if !current.Periodic.sameSlots(j.Periodic) {
 			processed = processed.Reopen(date)
 		} else if !current.Stop && current.Periodic.Enabled {
-			runs.Until = current.Runs.Until
+			runs.Until, history.Omitted = current.Runs.Until, live.runHistory(current).Omitted
 		}
 		for _, span := range processed {
 			history.Processed = history.Processed.With(span)
@@ -55,14 +66,28 @@ func (s *Snapshot) restoredRuns(j *Job, live *Snapshot) *Runs {
 	return &runs
 }
 
-// stopEndedRuns stops the runs that have ended since the backup. Their allocations would otherwise start again.
-func (s *Snapshot) stopEndedRuns(parent *Job, live *Snapshot) {
+// stopEndedRuns stops the runs that have ended since the backup, or may have. Their allocations would otherwise start
+// again. It returns the last slot of the latter, or 0.
+func (s *Snapshot) stopEndedRuns(parent *Job, live *Snapshot, sameCluster bool) (doubted int64) {
+	successor := live.Job(parent.Namespace, parent.ID)
+	known := successor != nil && successor.CreateIndex == parent.CreateIndex
+	maySurvive := func(a *Alloc) bool { return sameCluster && !a.TerminalClient() && live.Node(a.NodeID) == nil }
+
 	for _, run := range slices.Collect(s.RunsOf(parent.Namespace, parent.ID)) {
 		current := live.Job(run.Namespace, run.ID)
-		if ended := current == nil || !live.RunActive(current); ended && s.RunActive(run) {
-			row := *run
-			row.Stop, row.Blocked = true, nil
-			jobRows(s).insert(&row)
+		if !s.RunActive(run) || current != nil && live.RunActive(current) {
+			continue
 		}
+		if !known {
+			if slices.ContainsFunc(slices.Collect(s.AllocsByJob(run.Namespace, run.ID)), maySurvive) {
+				continue // the servers have lost their state, and the node is waiting for this restore
+			}
+			doubted = max(doubted, run.slot())
+		}
+
+		row := *run
+		row.Stop, row.Blocked = true, nil
+		jobRows(s).insert(&row)
 	}
+	return doubted
 }

@@ -122,3 +122,44 @@ func TestFirstSlotAfterJumps(t *testing.T) {
 		})
 	}
 }
+
+func wantOmitted(t *testing.T, s *Snapshot, want int64) {
+	t.Helper()
+	if got := max(0, s.OmittedSlot(s.Job("default", "backup"), s.Date(s.LatestTime())).Unix()); got != want {
+		t.Errorf("the omitted slot is %d, want %d", got, want)
+	}
+}
+
+func TestSlotOmittedByAStepIsReportedUntilTheNextRun(t *testing.T) {
+	h := minutely(t, 6)
+	h.must(SetDates{Term: testTerm, Ahead: 2 * time.Minute, Time: int64(40 * time.Second), Stepped: true})
+	wantOmitted(t, h.snap(), 120)
+	h.launch(180)
+	wantOmitted(t, h.snap(), 0)
+}
+
+func TestRefoundedClusterOmitsDueSlots(t *testing.T) {
+	s := minutely(t, 6).snap().Refounded(TrustedNode{NodeID: "s"}, "e", 9, int64(2*time.Hour+time.Second))
+	wantNextSlot(t, s, 7260)
+	wantOmitted(t, s, 7200)
+
+	s.meta.Passive = &passiveState{}
+	s, _ = s.With(s.Index()+1, testTerm, ActivateCluster{Time: s.LatestTime() + int64(time.Minute)})
+	wantNextSlot(t, s, 7320)
+	wantOmitted(t, s, 7260)
+}
+
+func TestRestoreRepeatsNoRunOfAPurgedJob(t *testing.T) {
+	h, run := minutely(t, 6), PeriodicID("backup", 60)
+	h.launch(60)
+	file := readBackup(t, backedUp(t, h.snap()))
+	for _, id := range []string{run, "backup"} {
+		h.must(StopJob{Namespace: "default", JobID: id, Purge: true, Time: int64(70 * time.Second)})
+	}
+
+	s := adopted(t, h.store, file, 9)
+	if s.RunActive(s.Job("default", run)) {
+		t.Error("the run is active again")
+	}
+	wantOmitted(t, s, 60)
+}

@@ -92,11 +92,11 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	if ahead != next.meta.Dates.offsetAt(now) {
 		next.meta.Dates = next.meta.Dates.with(clockOffset{From: now, Ahead: ahead})
 	}
-	next.continueSchedules(s)
+	next.continueSchedules(s, backup.meta.ClusterID == s.meta.ClusterID)
 	if s.Passive() {
 		next.isolate(*s.meta.Passive, func(id string) bool { return s.TrustedNode(id) != nil && !s.IsFormerMember(id) })
 	}
-	next.deductDowntime(s)
+	next.keepEndDates(s)
 	next.markRestored(s.meta.Level)
 	return next, nil
 }
@@ -145,7 +145,6 @@ func (s *Snapshot) Recovered(epoch string, generation uint64) *Snapshot {
 	c.meta.LeadTerm = 0
 	c.meta.LeadIndex = 0
 	c.meta.LeadNode = ""
-	c.deductDowntime(s)
 	c.markRestored(c.meta.Level)
 	return c
 }

@@ -134,7 +134,7 @@ func (s *Snapshot) DatedJob(j *Job) *Job {
 		r := *j.Runs
 		r.Stopped = s.Date(r.Stopped)
 		if h := r.History; h != nil {
-			r.History = &RunHistory{Began: s.Date(h.Began), Processed: h.Processed}
+			r.History = &RunHistory{Began: s.Date(h.Began), Processed: h.Processed, Omitted: h.Omitted}
 		}
 		d.Runs = &r
 	}
@@ -219,7 +219,7 @@ func (s *Snapshot) NextExpiry() (next int64) {
 		}
 	}
 	for t := range s.ACLTokens() {
-		visit(t.Time + int64(t.TTL-s.tokenDowntime(t)))
+		visit(s.meta.LatestTime + int64(s.TokenTimeLeft(t, s.meta.LatestTime)))
 	}
 	for i := range s.Invitations() {
 		if i.TTL <= MaxInvitation { // bootstrap invitations do not expire

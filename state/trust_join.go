@@ -172,6 +172,8 @@ type Invitation struct {
 	// set. Both exist from level 4 on.
 	TokenTTL    time.Duration `json:",omitempty"`
 	FixedExpiry bool          `json:",omitempty"`
+	// EndDate is the date of expiry, if a restore has replaced the offsets that imply it. From level 6 on.
+	EndDate int64 `json:",omitempty"`
 }
 
 // Until returns the cluster time at which the invitation expires.

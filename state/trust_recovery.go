@@ -219,6 +219,7 @@ func (s *Snapshot) Inherit(backup *Snapshot) {
 		inherit[ACLPolicy](s, backup, PolicyAnonymous) // a backup must not enable anonymous access
 		inherit[ACLRole](s, backup)
 		inherit[ACLToken](s, backup)
+		s.keepEndDates(backup)
 	}
 	inherit[Recovery](s, backup)
 }
@@ -242,10 +243,15 @@ const maxRestoreGap = time.Hour
 func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64, date int64) *Snapshot {
 	c := s.clone()
 	gap := max(0, date-s.Date(s.meta.LatestTime))
-	if s.meta.Level >= feature.DateChanges {
-		gap = min(gap, int64(maxRestoreGap))
+	if s.meta.Level >= feature.DateChanges && gap > int64(maxRestoreGap) {
+		gap = int64(maxRestoreGap)
+		now := s.meta.LatestTime + gap // requests may arrive before a leader has accepted the date
+		c.meta.Dates = c.meta.Dates.with(clockOffset{From: now, Ahead: time.Duration(date - now)})
 	}
 	c.meta.LatestTime += gap
+	for _, j := range s.withoutDueSlots(date) {
+		jobRows(c).insert(j)
+	}
 
 	server.Time = c.meta.LatestTime
 	server.CreateIndex = c.index

@@ -22,10 +22,7 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 		RenewalPeriod: t.Period, Global: t.Global,
 	}
 	if t.TTL > 0 {
-		end := v.CreateTime.Add(t.TTL)
-		if t.Period > 0 { // count from the last renewal, because cluster time may have been paused before it
-			end = time.Unix(0, snap.Date(t.Time+int64(t.TTL-t.Period))).UTC().Add(t.Period)
-		}
+		end := time.Unix(0, snap.TokenEndDate(t)).UTC()
 		v.ExpirationTime = &end
 	}
 	return v

@@ -67,7 +67,7 @@ func trustHandlers() handlers {
 }
 
 func invitationView(snap *state.Snapshot, i *state.Invitation) api.InvitationView {
-	return api.InvitationView{ID: i.ID, Role: i.Role, Uses: i.Uses, Expires: snap.Date(i.Time) + int64(i.TTL),
+	return api.InvitationView{ID: i.ID, Role: i.Role, Uses: i.Uses, Expires: snap.InvitationEndDate(i),
 		User: i.User, Policies: i.Policies, Pool: i.Pool, TokenTTL: i.TokenTTL, FixedExpiry: i.FixedExpiry}
 }
 

@@ -24,3 +24,18 @@ func (o *overview) checkEarlyRuns(j *state.Job) {
 		What: "the next scheduled run has already taken place", Why: why,
 	})
 }
+
+// checkOmittedRun warns about a scheduled time that was given up, until the job runs again.
+func (o *overview) checkOmittedRun(j *state.Job) {
+	slot := o.snap.OmittedSlot(j, o.out.Now)
+	if slot.IsZero() {
+		return
+	}
+
+	o.warn(state.Problem{
+		Kind: state.ProblemFailing, Subject: subjectOf(j), What: "a scheduled run may be missing",
+		Why: fmt.Sprintf("After a restore or a jump of the date, the cluster cannot tell whether the run of %s UTC "+
+			"is still needed, and skips it.", slot.UTC().Format(time.DateTime)),
+		Suggestions: []state.Suggested{{Text: "If it is needed, start a run", Command: jobCommand("periodic force", j)}},
+	})
+}

@@ -272,6 +272,7 @@ func (o *overview) checkJobs() {
 		}
 		if namespaces[j.Namespace] {
 			o.checkEarlyRuns(j)
+			o.checkOmittedRun(j)
 			o.checkMissedRun(j)
 			o.checkInterruptedRun(j)
 		}

@@ -21,8 +21,7 @@ func (o *overview) checkPassive() {
 		Kind: state.ProblemBackup, Subject: state.Subject{Type: "cluster", ID: "passive", Name: "Cluster"},
 		What: "the restored cluster is passive", Since: o.snap.RestoredAt(),
 		Why: "It contacts no former node or other region. Backups, alerts, heartbeats, periodic jobs, certificate " +
-			"orders, log forwarding, floating IPs, CSI volumes and network shares are paused. Once it is active, " +
-			"each periodic job starts its latest missed run, even if the original ran that after the backup.",
+			"orders, log forwarding, floating IPs, CSI volumes and network shares are paused.",
 		Suggestions: []state.Suggested{{Text: "If it replaces the original and is not a rehearsal, activate it",
 			Command: suggest.Command("backup resume", "")}},
 	})

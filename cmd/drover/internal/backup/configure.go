@@ -177,7 +177,7 @@ func newResume(a *cli.App) *cobra.Command {
 		Long: `A restored cluster is passive, and only reads from the backup location. After this command,
 surviving nodes reconnect, alerts, periodic jobs and certificate orders start, and only this
 cluster writes and deletes backups. It is refused while a server of the original responds.
-Each periodic job starts its latest missed run, even if the original ran that after the backup.
+Periodic jobs skip the runs that were due since the backup, which the original may have started.
 
 Do not run it in a rehearsal. If you have, run it on the original to take the location back.`,
 		Example: "  drover backup resume",
