@@ -155,17 +155,12 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 		return countWasLowered(a.TaskGroup)
 	case n == nil:
 		return because("its node was removed from the cluster")
-	case n.Status == state.NodeStatusDown && a.ClientStatus == state.ClientFailed && jobcondition.IsRun(d.job):
-		return stopReason{} // without it, the run would count as a success
-	case n.Status == state.NodeStatusDown && d.now >= n.StatusUpdatedAt+int64(garbageNodeAfter):
-		return because("its node has been down for %s", garbageNodeAfter)
+	case n.Status == state.NodeStatusDown:
+		return d.downStopReason(a, n)
 	case g.finishedOnExcludedNode(d, a, n):
 		text := fmt.Sprintf("its node does not match job version %d", d.job.Version)
 		return stopReason{text, state.StopCause{Code: cause.NodeExcluded}}
 	case a.TerminalClient() || n.Status != state.NodeStatusReady: // keep it until the node returns
-		if n.Status == state.NodeStatusDown {
-			d.due = earlier(d.due, n.StatusUpdatedAt+int64(garbageNodeAfter))
-		}
 		return stopReason{}
 	case a.MustMigrate():
 		return because("stopped at a user's request")
@@ -176,6 +171,18 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 		return because("its node does not match job version %d", d.job.Version)
 	}
 	return stopReason{}
+}
+
+// downStopReason gives up an allocation once its node has been down for long.
+func (d *jobDiff) downStopReason(a *state.Alloc, n *state.Node) stopReason {
+	if a.ClientStatus == state.ClientFailed && jobcondition.IsRun(d.job) {
+		return stopReason{} // without it, the run would count as a success
+	}
+	if due := n.StatusUpdatedAt + int64(garbageNodeAfter); d.now < due {
+		d.due = earlier(d.due, due)
+		return stopReason{}
+	}
+	return because("its node has been down for %s", garbageNodeAfter)
 }
 
 // finishedOnExcludedNode reports whether a sysbatch allocation has finished outdated tasks on a node that cannot run

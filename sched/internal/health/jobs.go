@@ -154,7 +154,11 @@ func (o *overview) countAllocs(j *state.Job) (counts jobCounts) {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		if !j.Stop {
+			limit := counts.wanted + j.CountInForce(g)
 			o.countGroup(j, g, cmp.Or(groups[g.Name], &groupAllocs{}), &counts)
+			if j.Type == state.JobTypeBatch { // a failed allocation and its unplaced retry share a slot
+				counts.wanted = min(counts.wanted, limit)
+			}
 		}
 	}
 	return counts
@@ -255,9 +259,6 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 		return
 	}
 	o.countMissing(j, g, allocs, placed, counts)
-	if j.Type == state.JobTypeBatch { // a failed allocation and its unplaced retry share a slot
-		counts.wanted = min(counts.wanted, before.wanted+j.CountInForce(g))
-	}
 	if placed > 0 && counts.wanted == before.wanted { // all have completed
 		return
 	}
