@@ -4,8 +4,7 @@
 //
 // After the faults are healed and the cluster has converged:
 //
-//	I1  every job has exactly its count of allocations, running the right version and ready
-//	    (a stopped job stays until it is purged or `system gc` runs, which brings back no superseded failure)
+//	I1  every job has exactly its count of allocations, running the right version and ready, or stays stopped
 //	I2  the processes on each node are exactly those that the API lists
 //	I27 the counts of allocations and tasks in the metrics, summed over all agents, agree with the processes
 //	I3  every node's DNS, load balancer and ingress use exactly the ready allocations
