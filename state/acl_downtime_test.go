@@ -36,6 +36,7 @@ func TestCredentialsAgeDuringAnOutage(t *testing.T) {
 			h.must(DeleteACLToken{AccessorID: "new"})
 		}
 		put("new")
+		h.must(NoteTime{Term: testTerm, Time: now + 1})
 
 		restored, err := h.snap().Adopt(backup, 1)
 		if err != nil {

@@ -18,7 +18,8 @@ func (s *Snapshot) continueSchedules(live *Snapshot, sameCluster bool) {
 
 		row := *j
 		row.Runs = s.restoredRuns(j, live, unixSeconds(live.Date(live.meta.LatestTime)))
-		if slot, h := s.stopEndedRuns(j, live, sameCluster), row.Runs.History; h != nil {
+		slot := s.stopEndedRuns(j, live, sameCluster)
+		if h := row.Runs.History; h != nil {
 			h.Omitted = max(h.Omitted, slot)
 		}
 		jobRows(s).insert(&row)

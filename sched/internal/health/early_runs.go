@@ -36,6 +36,6 @@ func (o *overview) checkOmittedRun(j *state.Job) {
 		Kind: state.ProblemFailing, Subject: subjectOf(j), What: "a scheduled run may be missing",
 		Why: fmt.Sprintf("After a restore or a jump of the date, the cluster cannot tell whether the run of %s UTC "+
 			"is still needed, and skips it.", slot.UTC().Format(time.DateTime)),
-		Suggestions: []state.Suggested{{Text: "If it is needed, start a run", Command: jobCommand("periodic force", j)}},
+		Suggestions: []state.Suggested{{Text: "If needed, start a run", Command: jobCommand("periodic force", j)}},
 	})
 }
