@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -204,7 +205,7 @@ func (c *collector) newest(j *state.Job) map[slotKey]*state.Alloc {
 		return last
 	}
 	for a := range c.snap.AllocsByJob(j.Namespace, j.ID) {
-		if !isStoppedOutcome && !c.snap.WantsSlot(j, a) {
+		if !isStoppedOutcome && !c.snap.WantsSlot(j, a) && !jobcondition.WasAbandoned(a) {
 			continue
 		}
 		k := slotKey{a.TaskGroup, a.Index}

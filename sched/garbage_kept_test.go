@@ -152,9 +152,8 @@ func TestRemovingANodeResolvesNoSysbatchRun(t *testing.T) {
 		w.reports(run)
 
 		next := w.nextNight()
-		if status == state.ClientFailed { // a lost allocation is given up after a day
-			w.reports(run)
-		}
+		w.keeps(true, "web", next, run)
+		w.reports(run)
 		w.reportJob(next, state.ClientComplete)
 		w.reports()
 	}

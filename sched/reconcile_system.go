@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
@@ -182,7 +183,12 @@ func (d *jobDiff) downStopReason(a *state.Alloc, n *state.Node) stopReason {
 		d.due = earlier(d.due, due)
 		return stopReason{}
 	}
-	return because("its node has been down for %s", garbageNodeAfter)
+
+	reason := because("its node has been down for %s", garbageNodeAfter)
+	if jobcondition.IsRun(d.job) && !d.snap.Completed(a) && d.snap.Level() >= feature.RunOutcomes {
+		reason.cause.Code = cause.NodeDown // see jobcondition.WasAbandoned
+	}
+	return reason
 }
 
 // finishedOnExcludedNode reports whether a sysbatch allocation has finished outdated tasks on a node that cannot run

@@ -71,7 +71,8 @@ func (d *deriver) parent(j *state.Job) state.JobCondition {
 	c.Summary = join(c.Summary, counted(runs.Active, "active run", "active runs"))
 
 	if how := Interruption(d.snap, runs.LastFinished); how != "" {
-		c.Code, c.Severity, c.Summary = state.JobRunFailing, state.JobSeverityError, join(c.Summary, "last run "+how)
+		c.Code, c.Severity = state.JobRunFailing, state.JobSeverityError
+		c.Summary = join(c.Summary, "last run "+string(how))
 		return c
 	}
 

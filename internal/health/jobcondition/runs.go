@@ -43,24 +43,43 @@ func RunsOf(snap *state.Snapshot, parent *state.Job) (r Runs) {
 	return r
 }
 
-// Interruption returns how the cluster ended a finished run of a periodic job before its work was done, or "". Such a
-// run is stopped or complete, but has not succeeded. run may be nil.
-func Interruption(snap *state.Snapshot, run *state.Job) string {
+// Interrupt describes how the cluster ended a run before its work was done.
+type Interrupt string
+
+// The results of Interruption.
+const (
+	Replaced  Interrupt = "was replaced"
+	TimedOut  Interrupt = "timed out"
+	Abandoned Interrupt = "lost a node"
+)
+
+// Interruption returns how a finished run of a periodic job was interrupted, or "". Such a run is stopped or complete,
+// but has not succeeded. run may be nil.
+func Interruption(snap *state.Snapshot, run *state.Job) Interrupt {
 	switch {
 	case run == nil, run.Dispatched():
 		return ""
 	case run.Stop && run.Cause == cause.RunReplaced:
-		return "was replaced"
+		return Replaced
 	case run.Stop:
 		return ""
 	}
 
 	for a := range snap.AllocsByJob(run.Namespace, run.ID) {
-		if snap.Completed(a) && a.NextAllocation == "" && hasTimedOut(a) {
-			return "timed out"
+		switch {
+		case WasAbandoned(a):
+			return Abandoned
+		case snap.Completed(a) && a.NextAllocation == "" && hasTimedOut(a):
+			return TimedOut
 		}
 	}
 	return ""
+}
+
+// WasAbandoned reports whether a sysbatch run stopped waiting for the node of an unfinished allocation, and has not
+// replaced it since.
+func WasAbandoned(a *state.Alloc) bool {
+	return a.DesiredCause != nil && a.DesiredCause.Code == cause.NodeDown && a.NextAllocation == ""
 }
 
 func hasTimedOut(a *state.Alloc) bool {

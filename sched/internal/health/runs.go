@@ -38,7 +38,7 @@ func (o *overview) isLatestRun(j *state.Job) bool {
 	return is(runs.LastActive) || is(runs.FirstActive)
 }
 
-// checkInterruptedRun reports a periodic job whose last run was ended because it took too long.
+// checkInterruptedRun reports a periodic job whose last run was ended before its work was done.
 func (o *overview) checkInterruptedRun(j *state.Job) {
 	if j.Periodic == nil || j.Stop {
 		return
@@ -49,12 +49,13 @@ func (o *overview) checkInterruptedRun(j *state.Job) {
 		return
 	}
 
-	why := "It had not finished within its max_run_duration."
-	if run.Stop {
-		why = "It had not finished when the next run was due."
-	}
+	why := map[jobcondition.Interrupt]string{
+		jobcondition.Replaced:  "It had not finished when the next run was due.",
+		jobcondition.TimedOut:  "It had not finished within its max_run_duration.",
+		jobcondition.Abandoned: "A node went down before its allocation had finished.",
+	}[how]
 	o.add(state.Problem{
-		Kind: state.ProblemFailing, Subject: subjectOf(run), What: "the run " + how, Why: why,
+		Kind: state.ProblemFailing, Subject: subjectOf(run), What: "the run " + string(how), Why: why,
 		Since: jobcondition.FinishedAt(o.snap, run),
 		Suggestions: []state.Suggested{
 			{Text: "View the logs", Command: suggest.Command("logs", run.Namespace, run.ID)},
