@@ -75,3 +75,20 @@ func TestOldBackupRefusesCredentialsBeforeALeaderIsElected(t *testing.T) {
 		}
 	}
 }
+
+func TestOldBackupRefusesTokenThatWasRenewedAfterItsLastChange(t *testing.T) {
+	const day = 24 * time.Hour
+	h := storeWithInvitation(t, Invitation{Uses: -1, TTL: day})
+	h.must(PutACLToken{Time: 1000,
+		Token: &ACLToken{AccessorID: "a", SecretHash: "a", Type: TokenManagement, TTL: 30 * day, Period: 30 * day}})
+	h.must(RenewACLToken{AccessorID: "a", Time: int64(5 * day)})
+
+	backup := h.snap().clone()
+	_, backup.meta.LatestTime = backup.newest()
+	for age, want := range map[time.Duration]bool{34 * day: true, 36 * day: false} {
+		s := backup.Refounded(TrustedNode{NodeID: "s"}, "e", 9, int64(age))
+		if got := s.EffectiveToken(s.ACLToken("a"), s.LatestTime()) != nil; got != want {
+			t.Errorf("after %s: valid = %t, want %t", age, got, want)
+		}
+	}
+}

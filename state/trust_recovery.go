@@ -247,6 +247,7 @@ func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64
 		gap = int64(maxRestoreGap)
 		now := s.meta.LatestTime + gap // requests may arrive before a leader has accepted the date
 		c.meta.Dates = c.meta.Dates.with(clockOffset{From: now, Ahead: time.Duration(date - now)})
+		c.keepEndDates(s) // a token may have been renewed after that time
 	}
 	c.meta.LatestTime += gap
 	for _, j := range s.withoutDueSlots(date) {
