@@ -350,3 +350,34 @@ func TestRetryThatCannotBePlacedIsCountedOnce(t *testing.T) {
 		t.Errorf("%d allocations are wanted: %q", o.Allocs.Wanted, problems(o))
 	}
 }
+
+func TestSysbatchRunDoesNotRepeatOnANodeThatReturns(t *testing.T) {
+	for status, want := range map[string]string{
+		state.ClientRunning:  "run_failing error: scheduled; last run lost a node",
+		state.ClientFailed:   "run_failing error: scheduled; last run lost a node", // it has a retry left
+		state.ClientComplete: "scheduled ok: scheduled",
+	} {
+		w := newKeptWorld(t)
+		w.stopJob("web", true)
+		w.register(job("web", nightly, once, func(j *state.Job) {
+			j.Type, j.KeepFor, j.TaskGroups[0].ReschedulePolicy.Unlimited = state.JobTypeSysBatch, 168*time.Hour, true
+		}))
+		w.node("b")
+		run := w.nextNight()
+		for a := range w.snap().AllocsByJob("default", run) {
+			w.report(a, map[string]string{"a": state.ClientComplete, "b": status}[a.NodeID])
+		}
+
+		for _, event := range []func(){func() { w.status("b", state.NodeStatusDown) }, func() { w.rejoin("b") }} {
+			event()
+			w.now += int64(48 * time.Hour)
+			w.converge()
+			w.syncNodes()
+			w.converge()
+			w.is(want)
+		}
+		if n := len(slices.Collect(w.snap().AllocsByJob("default", run))); n != 2 {
+			t.Errorf("%s: the run has %d allocations, want 2", status, n)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -249,6 +250,10 @@ func (d *jobDiff) keepRank(a *state.Alloc) int {
 
 // fillSlot handles a slot without a live allocation.
 func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
+	if s.stopped != nil && jobcondition.WasAbandoned(s.stopped) { // its node may have done the work
+		g.finished++
+		return
+	}
 	if s.awaited != nil && to.group.ReschedulePolicy.Never() { // the disconnected allocation is not replaced
 		g.keep++
 		return

@@ -157,7 +157,7 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 	case n == nil:
 		return because("its node was removed from the cluster")
 	case n.Status == state.NodeStatusDown:
-		return d.downStopReason(a, n)
+		return g.downStopReason(d, a, n)
 	case g.finishedOnExcludedNode(d, a, n):
 		text := fmt.Sprintf("its node does not match job version %d", d.job.Version)
 		return stopReason{text, state.StopCause{Code: cause.NodeExcluded}}
@@ -175,9 +175,11 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 }
 
 // downStopReason gives up an allocation once its node has been down for long.
-func (d *jobDiff) downStopReason(a *state.Alloc, n *state.Node) stopReason {
-	if a.ClientStatus == state.ClientFailed && jobcondition.IsRun(d.job) {
-		return stopReason{} // without it, the run would count as a success
+func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) stopReason {
+	isRun := jobcondition.IsRun(d.job)
+	hasFailed := a.ClientStatus == state.ClientFailed && g.spec.group.ReschedulePolicy.Exhausted(a)
+	if isRun && (hasFailed || a.ClientStatus == state.ClientComplete) {
+		return stopReason{} // it is part of the run's result
 	}
 	if due := n.StatusUpdatedAt + int64(garbageNodeAfter); d.now < due {
 		d.due = earlier(d.due, due)
@@ -185,7 +187,7 @@ func (d *jobDiff) downStopReason(a *state.Alloc, n *state.Node) stopReason {
 	}
 
 	reason := because("its node has been down for %s", garbageNodeAfter)
-	if jobcondition.IsRun(d.job) && !d.snap.Completed(a) && d.snap.Level() >= feature.RunOutcomes {
+	if isRun && !d.job.Dispatched() && d.snap.Level() >= feature.RunOutcomes {
 		reason.cause.Code = cause.NodeDown // see jobcondition.WasAbandoned
 	}
 	return reason

@@ -95,6 +95,10 @@ func (s *Snapshot) statusIndexes(j *Job, g *TaskGroup, last map[slot]*Alloc) ite
 		}
 		found := g.Count == 0
 		for k, a := range last {
+			if k.group == g.Name && a.StopCause().Code == cause.NodeDown { // never repeated; only from level 6 on
+				found = true
+				continue
+			}
 			if k.group != g.Name || !s.WantsSlot(j, a) || a.TerminalDesired() && !s.Node(a.NodeID).TakesWork() {
 				continue
 			}

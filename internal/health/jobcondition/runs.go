@@ -76,10 +76,9 @@ func Interruption(snap *state.Snapshot, run *state.Job) Interrupt {
 	return ""
 }
 
-// WasAbandoned reports whether a sysbatch run stopped waiting for the node of an unfinished allocation, and has not
-// replaced it since.
+// WasAbandoned reports whether a sysbatch run has stopped waiting for the node of an unfinished allocation.
 func WasAbandoned(a *state.Alloc) bool {
-	return a.DesiredCause != nil && a.DesiredCause.Code == cause.NodeDown && a.NextAllocation == ""
+	return a.DesiredCause != nil && a.DesiredCause.Code == cause.NodeDown
 }
 
 func hasTimedOut(a *state.Alloc) bool {
@@ -98,7 +97,9 @@ func IsRun(j *state.Job) bool { return j.IdentityID() != j.ID }
 func FinishedAt(snap *state.Snapshot, j *state.Job) int64 {
 	at := j.SubmitTime
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		at = max(at, a.ClientModifyTime)
+		if !WasAbandoned(a) {
+			at = max(at, a.ClientModifyTime)
+		}
 	}
 	return at
 }
