@@ -303,7 +303,7 @@ VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional
 Runs: Until Skipped Stopped History
-RunHistory: Began Processed Omitted
+RunHistory: Began Processed Omitted Passed
 Span: From To
 GroupScale: Declared Count Override Events Tasks
 ScalingOverride: Count Ceiling Since

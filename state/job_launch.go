@@ -155,6 +155,8 @@ func (c DispatchJob) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("dispatch job %q: run %s already exists; try again in a second: %w", c.JobID,
 			c.RunID, ErrConflict)
 	}
+
+	t.forgetOmitted(j)
 	return t.startRun(j, Job{
 		ID: c.RunID, Meta: c.Meta, Payload: c.Payload, DispatchIdempotencyToken: c.IdempotencyToken,
 		Priority: c.Priority,

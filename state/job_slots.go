@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -17,6 +18,10 @@ type RunHistory struct {
 	Began     int64     // cluster time at which the schedule started; 0 if unknown
 	Processed slots.Set // in Unix seconds
 	Omitted   int64     `json:",omitempty"` // see Snapshot.OmittedSlot; in Unix seconds
+
+	// Passed holds the dates that the schedule has jumped over since its last run. A log entry must not look for the
+	// slots among them, because servers may have different rules for a time zone.
+	Passed slots.Span `json:",omitzero"`
 }
 
 // maxAssumedSeconds limits how long an assumed history pauses a job. Below level 6, cluster time may have followed a
@@ -87,35 +92,60 @@ func (s *Snapshot) OmittedSlot(j *Job, date int64) time.Time {
 	if j.Stop || j.Runs == nil || j.Runs.History == nil {
 		return time.Time{}
 	}
-	slot := j.Runs.History.Omitted
-	if slot == 0 || slot > unixSeconds(date) {
+
+	h := *j.Runs.History
+	h.omit(j, h.Passed)
+	if h.Omitted == 0 || h.Omitted > unixSeconds(date) {
 		return time.Time{}
 	}
-
-	for run := range s.RunsOf(j.Namespace, j.ID) {
-		if run.slot() > slot {
-			return time.Time{}
-		}
-	}
-	return time.Unix(slot, 0)
+	return time.Unix(h.Omitted, 0)
 }
 
-// omitUntil notes the last slot that a job passes when it moves to a position, and returns it, or else 0.
-func (h *RunHistory) omitUntil(j *Job, until int64) int64 {
+// omit notes the last slot of a job in a span, and returns it, or else 0.
+func (h *RunHistory) omit(j *Job, span slots.Span) int64 {
+	if j.Stop || span.To <= span.From {
+		return 0
+	}
 	schedule, err := j.Periodic.Schedule()
-	if err != nil || j.Stop || until <= j.Runs.Until {
+	if err != nil {
 		return 0
 	}
 
-	schedule.CountFrom(j.Runs.Until)
-	slot := schedule.Last(time.Unix(j.Runs.Until, 0), time.Unix(until, 0)).Unix()
-	if slot <= j.Runs.Until {
+	schedule.CountFrom(span.From)
+	slot := schedule.Last(time.Unix(span.From, 0), time.Unix(span.To, 0)).Unix()
+	if slot <= span.From {
 		return 0
 	}
 	if _, ran := h.Processed.Covers(slot); !ran && j.Periodic.Enabled {
-		h.Omitted = slot
+		h.Omitted = max(h.Omitted, slot)
 	}
 	return slot
+}
+
+// jumpedTo returns a periodic job whose schedule continues from another position.
+func (j *Job) jumpedTo(until int64, history RunHistory) *Job {
+	after, runs := *j, *j.Runs
+	if until > runs.Until {
+		history.Passed = slots.Span{From: min(cmp.Or(history.Passed.From, runs.Until), runs.Until), To: until}
+	}
+
+	history.Processed = history.Processed.With(slots.Span{From: until, To: until})
+	runs.Until, runs.Skipped, runs.History = until, runs.Skipped && until == runs.Until, &history
+	after.Runs = &runs
+	return &after
+}
+
+// forgetOmitted records that a user has made up for the slots that a job has omitted.
+func (t *tx) forgetOmitted(j *Job) {
+	if j.Runs == nil || j.Runs.History == nil {
+		return
+	}
+
+	if h := j.Runs.History; h.Omitted != 0 || h.Passed != (slots.Span{}) {
+		after, runs := *j, *j.Runs
+		after.Runs, runs.History = &runs, &RunHistory{Began: h.Began, Processed: h.Processed}
+		t.putJob(&after)
+	}
 }
 
 // runHistory returns the history of a periodic job. If none is stored, it assumes that the job has processed the dates
@@ -215,8 +245,7 @@ func (t *tx) processSlot(j *Job, slot int64) (_ *Runs, repeated bool) {
 
 	history := t.next.runHistory(j)
 	_, repeated = history.Processed.Covers(slot)
-	history.Processed, history.Omitted = history.Processed.With(span), 0
-	runs.History = &history
+	runs.History = &RunHistory{Began: history.Began, Processed: history.Processed.With(span)}
 	return &runs, repeated
 }
 
@@ -232,13 +261,7 @@ func (t *tx) redateSchedules(c dateChange) {
 		if until == j.Runs.Until && j.Runs.History != nil {
 			continue
 		}
-
-		after, runs := *j, *j.Runs
-		history.omitUntil(j, until)
-		history.Processed = history.Processed.With(slots.Span{From: until, To: until})
-		runs.Until, runs.Skipped, runs.History = until, runs.Skipped && until == runs.Until, &history
-		after.Runs = &runs
-		moved = append(moved, &after)
+		moved = append(moved, j.jumpedTo(until, history))
 	}
 
 	for _, j := range moved {

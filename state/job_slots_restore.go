@@ -40,10 +40,26 @@ func (s *Snapshot) withoutDueSlots(date int64) (rows []*Job) {
 	return rows
 }
 
+// skipDueSlots is like withoutDueSlots, but independent of time zones.
+func (t *tx) skipDueSlots() {
+	date := unixSeconds(t.next.Date(t.now))
+	for _, j := range slices.Collect(t.next.Jobs()) {
+		if j.Periodic == nil || j.Runs == nil || j.Stop || j.Runs.Until >= date {
+			continue
+		}
+
+		history, until := t.next.runHistory(j), date
+		if j.Periodic.isInterval() { // it counts from its last slot
+			until = max(j.Runs.Until, history.omit(j, slots.Span{From: j.Runs.Until, To: date}))
+		}
+		t.putJob(j.jumpedTo(history.Processed.Resume(until, date), history))
+	}
+}
+
 // restoredRuns returns the Runs of a restored job. Past slots count as run, unless live knows that they are overdue.
 func (s *Snapshot) restoredRuns(j *Job, live *Snapshot, date int64) *Runs {
 	runs, history := *j.Runs, s.runHistory(j)
-	runs.Until = max(runs.Until, history.omitUntil(j, date))
+	runs.Until = max(runs.Until, history.omit(j, slots.Span{From: runs.Until, To: date}))
 
 	if current := live.Job(j.Namespace, j.ID); current != nil && current.Periodic != nil && current.Runs != nil {
 		processed := live.runHistory(current).Processed
@@ -51,6 +67,7 @@ func (s *Snapshot) restoredRuns(j *Job, live *Snapshot, date int64) *Runs {
 			processed = processed.Reopen(date)
 		} else if !current.Stop && current.Periodic.Enabled {
 			runs.Until, history.Omitted = current.Runs.Until, live.runHistory(current).Omitted
+			history.Passed = live.runHistory(current).Passed
 		}
 		for _, span := range processed {
 			history.Processed = history.Processed.With(span)

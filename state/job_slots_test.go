@@ -138,6 +138,16 @@ func TestSlotOmittedByAStepIsReportedUntilTheNextRun(t *testing.T) {
 	wantOmitted(t, h.snap(), 0)
 }
 
+func TestForcedRunMakesUpForAnOmittedSlot(t *testing.T) {
+	h := minutely(t, 6)
+	h.must(SetDates{Term: testTerm, Ahead: 2 * time.Minute, Time: int64(40 * time.Second), Stepped: true})
+
+	run := PeriodicID("backup", 161)
+	h.must(DispatchJob{Namespace: "default", JobID: "backup", RunID: run})
+	h.must(StopJob{Namespace: "default", JobID: run, Purge: true})
+	wantOmitted(t, h.snap(), 0)
+}
+
 func TestRefoundedClusterOmitsDueSlots(t *testing.T) {
 	s := minutely(t, 6).snap().Refounded(TrustedNode{NodeID: "s"}, "e", 9, int64(2*time.Hour+time.Second))
 	wantNextSlot(t, s, 7260)

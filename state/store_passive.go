@@ -169,9 +169,7 @@ func (c ActivateCluster) apply(t *tx) (any, error) {
 	for j := range s.Jobs() {
 		t.markJob(rowKey(j.Namespace, j.ID))
 	}
-	for _, j := range s.withoutDueSlots(s.Date(t.now)) {
-		t.putJob(j)
-	}
+	t.skipDueSlots()
 
 	for _, old := range slices.Collect(s.TrustedNodes()) {
 		if m := *old; s.IsFormerMember(m.NodeID) {

@@ -134,7 +134,8 @@ func (s *Snapshot) DatedJob(j *Job) *Job {
 		r := *j.Runs
 		r.Stopped = s.Date(r.Stopped)
 		if h := r.History; h != nil {
-			r.History = &RunHistory{Began: s.Date(h.Began), Processed: h.Processed, Omitted: h.Omitted}
+			r.History = new(*h)
+			r.History.Began = s.Date(h.Began)
 		}
 		d.Runs = &r
 	}
