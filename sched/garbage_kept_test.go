@@ -368,7 +368,11 @@ func TestSysbatchRunDoesNotRepeatOnANodeThatReturns(t *testing.T) {
 			w.report(a, map[string]string{"a": state.ClientComplete, "b": status}[a.NodeID])
 		}
 
-		for _, event := range []func(){func() { w.status("b", state.NodeStatusDown) }, func() { w.rejoin("b") }} {
+		for _, event := range []func(){
+			func() { w.status("b", state.NodeStatusDown) },
+			func() { w.rejoin("b") },
+			func() { w.node("b", func(n *state.Node) { n.Resources.MemoryMB = 1 }) },
+		} {
 			event()
 			w.now += int64(48 * time.Hour)
 			w.converge()
@@ -379,5 +383,30 @@ func TestSysbatchRunDoesNotRepeatOnANodeThatReturns(t *testing.T) {
 		if n := len(slices.Collect(w.snap().AllocsByJob("default", run))); n != 2 {
 			t.Errorf("%s: the run has %d allocations, want 2", status, n)
 		}
+		if blocked := w.snap().Job("default", run).Blocked; blocked != nil {
+			t.Errorf("%s: the run waits for capacity: %+v", status, blocked)
+		}
 	}
+}
+
+func TestDispatchedRunKeepsItsFailureOnANodeThatIsDown(t *testing.T) {
+	w := newKeptWorld(t)
+	w.stopJob("web", true)
+	w.register(job("web", once, func(j *state.Job) {
+		j.Type, j.TaskGroups[0].ReschedulePolicy.Unlimited = state.JobTypeSysBatch, true
+		j.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
+	}))
+	w.node("b")
+
+	run := state.DispatchID("web", "", 1, "a")
+	w.must(state.DispatchJob{Namespace: "default", JobID: "web", RunID: run, Time: w.now})
+	w.converge()
+	for a := range w.snap().AllocsByJob("default", run) {
+		w.report(a, map[string]string{"a": state.ClientComplete, "b": state.ClientFailed}[a.NodeID])
+	}
+
+	w.status("b", state.NodeStatusDown)
+	w.now += int64(48 * time.Hour)
+	w.converge()
+	w.is("run_failing warning: waiting for dispatch; 1 active run; last run degraded")
 }

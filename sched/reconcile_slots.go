@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -250,7 +249,7 @@ func (d *jobDiff) keepRank(a *state.Alloc) int {
 
 // fillSlot handles a slot without a live allocation.
 func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
-	if s.stopped != nil && jobcondition.WasAbandoned(s.stopped) { // its node may have done the work
+	if s.isAbandoned() {
 		g.finished++
 		return
 	}

@@ -177,7 +177,8 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 // downStopReason gives up an allocation once its node has been down for long.
 func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) stopReason {
 	isRun := jobcondition.IsRun(d.job)
-	hasFailed := a.ClientStatus == state.ClientFailed && g.spec.group.ReschedulePolicy.Exhausted(a)
+	recordsLoss := isRun && !d.job.Dispatched() && d.snap.Level() >= feature.RunOutcomes
+	hasFailed := a.ClientStatus == state.ClientFailed && (!recordsLoss || g.spec.group.ReschedulePolicy.Exhausted(a))
 	if isRun && (hasFailed || a.ClientStatus == state.ClientComplete) {
 		return stopReason{} // it is part of the run's result
 	}
@@ -187,7 +188,7 @@ func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) st
 	}
 
 	reason := because("its node has been down for %s", garbageNodeAfter)
-	if isRun && !d.job.Dispatched() && d.snap.Level() >= feature.RunOutcomes {
+	if recordsLoss {
 		reason.cause.Code = cause.NodeDown // see jobcondition.WasAbandoned
 	}
 	return reason
@@ -246,6 +247,9 @@ func (d *jobDiff) keepsPlugin(a *state.Alloc, drain *state.Drain) bool {
 	return keep
 }
 
+// isAbandoned reports whether a run has given up the slot's node. That node may have done the work.
+func (s *slot) isAbandoned() bool { return s.stopped != nil && jobcondition.WasAbandoned(s.stopped) }
+
 // excludeFullNodes removes the empty slots of nodes without capacity from the group's slots.
 func (g *groupDiff) excludeFullNodes(d *jobDiff) {
 	if g.system == nil {
@@ -253,7 +257,7 @@ func (g *groupDiff) excludeFullNodes(d *jobDiff) {
 	}
 	var withCapacity []slot
 	for _, s := range g.slots {
-		empty := len(s.live) == 0 && s.stopping == nil && g.result(d, &s) == nil
+		empty := len(s.live) == 0 && s.stopping == nil && g.result(d, &s) == nil && !s.isAbandoned()
 		if empty && !d.mayDisplaceOn(g.system.positions[s.index]) &&
 			!g.targetSpec(d, &s).fits(d.candidateAt(g.system.positions[s.index])) {
 			g.system.full = append(g.system.full, s)

@@ -106,7 +106,12 @@ func (h *RunHistory) omit(j *Job, span slots.Span) int64 {
 	if j.Stop || span.To <= span.From {
 		return 0
 	}
-	schedule, err := j.Periodic.Schedule()
+
+	periodic := *j.Periodic
+	if periodic.isInterval() {
+		periodic.TimeZone = "" // it does not affect the slots, and this server may not know it
+	}
+	schedule, err := periodic.Schedule()
 	if err != nil {
 		return 0
 	}
