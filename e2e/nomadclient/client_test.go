@@ -539,6 +539,11 @@ func (s *session) operator(t *testing.T) {
 			BatchSchedulerEnabled: true}) {
 		t.Errorf("got %+v, %v", conf.SchedulerConfig, err)
 	}
+
+	// The restore would delay the purges of earlier subtests.
+	until(t, "the purged jobs to be gone", s.Jobs().List, func(jobs []*api.JobListStub) bool {
+		return !slices.ContainsFunc(jobs, func(j *api.JobListStub) bool { return j.Stop })
+	})
 	r, err := s.Operator().Snapshot(nil)
 	if err != nil {
 		t.Fatal(err)
