@@ -35,7 +35,7 @@ func (l *location) noteIndex(ctx context.Context, repository string) error {
 	return err
 }
 
-// confirm fails if data that a backup needs was deleted while it ran, whoever sent the request and however long ago.
+// confirm fails if data that a backup needs was deleted while it ran.
 func (s *Service) confirm(ctx context.Context, l *location, b *state.Backup) error {
 	needed := references{}
 	needed.addBackup(b)

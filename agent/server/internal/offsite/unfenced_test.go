@@ -36,6 +36,16 @@ func (c *testCluster) startPruning(repository string) (finish func(), doomed []s
 	}, doomed
 }
 
+func (c *testCluster) wantKeptByPruning(location string, objects []string) {
+	c.t.Helper()
+	c.expireNow(c.t.Context(), true)
+	for _, name := range objects {
+		if _, err := os.Stat(filepath.Join(location, name)); err != nil {
+			c.t.Errorf("both clusters prune the repository: %v", err)
+		}
+	}
+}
+
 func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
 	c, released := restoreReleased(t, state.MaxLevel)
 	old := released.Backup.Volumes[0]
@@ -43,12 +53,7 @@ func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
 
 	c.ok(c.Resume(t.Context()))
 	c.ok(c.tryBackup())
-	c.expireNow(t.Context(), true)
-	for _, name := range doomed {
-		if _, err := os.Stat(filepath.Join(released.From.Location, name)); err != nil {
-			t.Errorf("both clusters prune the repository: %v", err)
-		}
-	}
+	c.wantKeptByPruning(released.From.Location, doomed)
 
 	finish()
 	c.wantContent(old, []byte("first"))
@@ -149,12 +154,7 @@ func TestStateIsNotChangedByBothClustersAtLevel5(t *testing.T) {
 
 	c.ok(c.Resume(t.Context()))
 	c.fails(c.tryBackup(), "drover upgrade finalize")
-	c.expireNow(t.Context(), true)
-	for _, name := range doomed {
-		if _, err := os.Stat(filepath.Join(released.From.Location, name)); err != nil {
-			t.Errorf("both clusters prune the repository: %v", err)
-		}
-	}
+	c.wantKeptByPruning(released.From.Location, doomed)
 
 	c.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel})
 	c.ok(c.tryBackup())
