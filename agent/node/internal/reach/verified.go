@@ -2,7 +2,6 @@ package reach
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/drover-io/drover/state"
 )
@@ -18,9 +17,9 @@ type Verified map[string]Contact
 type Contact struct {
 	From, To  netip.Addr
 	Responded bool       `json:",omitempty"` // stays set if the peer fails, so that no template changes
-	Stayed    bool       `json:"-"`          // both nodes have been online since the last response
+	Stayed    bool       `json:"-"`          // the last response is recent, and both nodes have been online since
 	Former    netip.Addr `json:",omitzero"`  // where the peer last responded, until it does at To
-	Rounds    int        `json:",omitempty"` // without a response, up to PendingRounds
+	Rounds    int        `json:",omitempty"` // without a response
 	Inherited bool       `json:",omitempty"` // see Inherit
 	StaleAt   uint64     `json:",omitempty"` // the index of a table that may show the peer as ready in error
 }
@@ -83,26 +82,28 @@ func (v Verified) After(t *state.NetTable, current bool, responds func(*state.Ne
 	return next
 }
 
-// afterSilence returns the contact of a verified peer after a round without a response. A node that was offline may
-// have the same address in another network now. If neither was, only the path has failed, which must restart no task.
+// afterSilence returns the contact of a verified peer after a round without a response. Either node may have the same
+// address in another network now, even if no outage was noticed.
 func (c Contact) afterSilence(t *state.NetTable, n *state.NetNode, current bool) Contact {
 	switch {
 	case !current:
 		c.Stayed, c.Rounds, c.StaleAt = false, 0, t.Index
 	case isOffline(t, n):
 		c.Stayed, c.Rounds = false, 0
-	case !c.Stayed:
-		_, dead := slices.BinarySearch(t.DeadPaths, n.Number) // in a large cluster, most rounds skip the peer
-		c.StaleAt, c.Rounds = 0, min(c.Rounds+1, PendingRounds)
-		c.Responded = c.Rounds < PendingRounds || hasTunnel(t, n) && !dead
+	default:
+		c.StaleAt = 0
+		c.Rounds++
+		sinceProbed := c.Rounds - len(t.Nodes)/sweptPeers // in a large cluster, most rounds skip the peer
+		c.Stayed = c.Stayed && sinceProbed < deadScore
+		c.Responded = sinceProbed < PendingRounds
 	}
 	return c
 }
 
-// mayHaveMoved reports whether a verified peer is ready again after an outage, and has yet to respond.
+// mayHaveMoved reports whether a verified peer is ready, but has yet to respond after an outage or a silence.
 func (c Contact) mayHaveMoved(t *state.NetTable, n *state.NetNode) bool {
 	isReady := !isOffline(t, n) && c.StaleAt != t.Index
-	return isReady && !c.Stayed && c.Rounds < PendingRounds && hasTunnel(t, n)
+	return isReady && !c.Stayed && hasTunnel(t, n)
 }
 
 func hasTunnel(t *state.NetTable, n *state.NetNode) bool { return t.Node(t.Self).MTU > 0 && n.MTU > 0 }
@@ -128,7 +129,7 @@ func (v Verified) Mark(t *state.NetTable, responds func(*state.NetNode, Contact)
 			return
 		case c.Inherited && (isOffline(t, n) || c.StaleAt == t.Index):
 			marked.Inherited = append(marked.Inherited, n.Number)
-		case c.Rounds < PendingRounds:
+		case c.Responded, c.Rounds < PendingRounds:
 			marked.Pending = append(marked.Pending, n.Number)
 		}
 		marked.Unverified = append(marked.Unverified, n.Number)

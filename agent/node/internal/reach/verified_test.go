@@ -24,6 +24,12 @@ func TestOnlyPeersThatHaveRespondedAreVerified(t *testing.T) {
 	upgrade := func() { v = Inherit(table, self) }
 	fail := func() { table.Impaired = map[int]state.Impairment{2: state.ImpairedDisconnected} }
 	ready := func() { table.Impaired, current = nil, true }
+	nodes := table.Nodes
+	grow := func() {
+		for len(table.Nodes) < PendingRounds*sweptPeers {
+			table.Nodes = append(table.Nodes, node(len(table.Nodes)+1, "other", "aws"))
+		}
+	}
 
 	const direct, tunneled, pending, inherited = "[] [] []", "[2] [] []", "[2] [2] []", "[2] [] [2]"
 	for _, step := range []struct {
@@ -40,7 +46,10 @@ func TestOnlyPeersThatHaveRespondedAreVerified(t *testing.T) {
 		{"it responds there", wait, 1, true, direct},
 		{"this node moves", func() { self.HostIP = self.HostIP.Next() }, 0, false, pending},
 		{"the peer responds again", wait, 1, true, direct},
-		{"only the path fails", func() { table.DeadPaths = []int{2} }, 2 * PendingRounds, false, direct},
+		{"a short silence", wait, deadScore - 1, false, direct},
+		{"it lasts, although the peer is ready", wait, 1, false, pending},
+		{"the peer has moved without an outage", wait, PendingRounds - deadScore, false, tunneled},
+		{"it moves back", wait, 1, true, direct},
 		{"the peer is carried away", fail, PendingRounds, false, direct},
 		{"it is ready at the same address", ready, 0, false, pending},
 		{"it stays silent", wait, PendingRounds - 1, false, pending},
@@ -48,9 +57,13 @@ func TestOnlyPeersThatHaveRespondedAreVerified(t *testing.T) {
 		{"it is carried back", wait, 1, true, direct},
 		{"this node is carried away", func() { current = false }, PendingRounds, false, direct},
 		{"it has the same address", ready, PendingRounds, false, tunneled},
-		{"it is back", func() { table.DeadPaths = nil }, 1, true, direct},
+		{"it is back", wait, 1, true, direct},
 		{"the peer reboots", fail, 1, false, direct},
-		{"it has not been probed yet", ready, 2 * PendingRounds, false, direct},
+		{"the cluster grows", grow, 0, false, direct},
+		{"the peer has not been probed yet", ready, 2*PendingRounds - 1, false, pending},
+		{"it responds to its probe", wait, 1, true, direct},
+		{"the sweep skips it", wait, PendingRounds, false, direct},
+		{"the cluster shrinks", func() { table.Nodes = nodes }, 1, true, direct},
 		{"it fails", fail, PendingRounds, false, direct},
 		{"upgrade", upgrade, 0, false, inherited},
 		{"the peer stays offline", wait, PendingRounds, false, inherited},
