@@ -14,6 +14,7 @@ job "site" {
   group "web" {
     count = 2
     network {
+      # This also publishes a port on the node, where the rules of the route do not apply.
       port "http" {
         to = 8080
       }

@@ -12,6 +12,7 @@ variable "image" {
 job "whoami" {
   group "web" {
     network {
+      # This also publishes a port on the node, where the rules of the route do not apply.
       port "http" {
         to = 8080
       }
