@@ -154,6 +154,12 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "look up image %s", name)
 	}
+	if err := checkPlatformImported(ctx, img); err != nil {
+		if daemonerr.IsUnavailable(err) {
+			return nil, err
+		}
+		return nil, nil // the platform may have been imported on another node since
+	}
 	if img.Labels()[labelDamaged] != "" {
 		return nil, s.verifyBlobs(ctx, img)
 	}
@@ -262,10 +268,11 @@ func importIndex(ctx context.Context, cs *images.ImportStore, r io.Reader) (ocis
 	if found > 1 {
 		return index, fmt.Errorf("%w: the file contains %d images; save one per file", runtime.ErrNotRetryable, found)
 	}
-	if _, err := c8dimages.Manifest(ctx, cs, index, platform); err != nil {
+	manifest, err := c8dimages.Manifest(ctx, cs, index, platform)
+	if err != nil {
 		return index, wrapNoPlatform(err)
 	}
-	return index, nil
+	return index, images.NewTree(cs, nil).VerifyDiffIDs(ctx, manifest.Config, manifest.Layers)
 }
 
 func wrapNoPlatform(err error) error {

@@ -29,6 +29,10 @@ func TestImageAccess(t *testing.T) {
 			"downloads":      testDownloadsOnce,
 			"common layer":   testCommonLayer,
 			"files":          testAllowedImageFiles,
+			"archives":       testArchiveNamesPrivateContent,
+			"chain ID":       testChainIDFromRegistry,
+			"slow import":    testPullDuringImport,
+			"split import":   testPlatformsImportedSeparately,
 		})
 	})
 }

@@ -2,15 +2,19 @@ package containerd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
+	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/google/uuid"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
@@ -41,13 +45,17 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 		}
 		name = ref.Name
 	}
-	d.sweepOnce(ctx, s)
+	if _, err := d.HeldImages(ctx); err != nil { // for imageWithBlob
+		return nil, err
+	}
+
 	id := importRefPrefix + d.cfg.NodeID + "-" + uuid.NewString()
 	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image")
 	}
 	in := &images.ImportStore{Store: s.ContentStore(), Prefix: id + "-"}
+	in.Public = func(blob digest.Digest) bool { return d.imageWithBlob(blob) != "" }
 	found, err := d.importArchive(ctx, s, in, archive, name)
 	// Remove unreferenced content immediately, because an import is never resumed.
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
@@ -124,13 +132,38 @@ func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error 
 	if err != nil {
 		return daemonerr.Wrap(err, "look up image %s", img.Digest)
 	}
-	if err := local.Unpack(ctx, s.snapshotter, s.durably()); err != nil {
+	if err = checkPlatformImported(ctx, local); err == nil {
+		err = local.Unpack(ctx, s.snapshotter, s.durably())
+	}
+	if err != nil {
 		if daemonerr.IsUnavailable(err) {
 			return daemonerr.Wrap(err, "unpack image %s", img.Digest)
 		}
 		return fmt.Errorf("unpack image %s: %w: %w", img.Digest, runtime.ErrBadImage, err)
 	}
 	return nil
+}
+
+// checkPlatformImported rejects an imported image whose archive lacked the manifest that containerd selects on this
+// node. containerd would find that manifest if another tenant has pulled it. Other images pass.
+func checkPlatformImported(ctx context.Context, local client.Image) error {
+	if local.Labels()[labelImported] == "" || !c8dimages.IsIndexType(local.Target().MediaType) {
+		return nil
+	}
+	img, err := imageFromLabels(local.Metadata())
+	if err != nil || len(img.Missing) == 0 {
+		return err
+	}
+
+	selected, _, err := images.PlatformBlobs(ctx, local.ContentStore(), local.Target())
+	if slices.ContainsFunc(selected, func(blob string) bool { return slices.Contains(img.Missing, blob) }) {
+		return fmt.Errorf("wrong architecture: image %s was imported without its manifest for %s: %w",
+			displayName(&runtime.ClusterImage{Image: img}), platforms.DefaultString(), runtime.ErrNotRetryable)
+	}
+	if errdefs.IsNotFound(err) || errors.Is(err, runtime.ErrBadImage) { // it is damaged, and is fetched again
+		return nil
+	}
+	return daemonerr.Wrap(err, "verify image %s", img.Digest)
 }
 
 // supportsHostPlatform reports whether one of the platforms matches this node's.

@@ -134,7 +134,7 @@ func (v *pullVerifier) findUsable(ctx context.Context) error {
 			continue
 		}
 		layers, err := img.RootFS(ctx)
-		if err != nil { // incomplete, or for another platform
+		if err != nil || checkPlatformImported(ctx, img) != nil { // incomplete, or for another platform
 			continue
 		}
 		if t := img.Target(); t.Digest == v.root.Digest && t.MediaType == v.root.MediaType {
@@ -220,12 +220,28 @@ func (v *pullVerifier) verifyImage(ctx context.Context, img client.Image) error 
 	if len(layers) != len(want) {
 		return fmt.Errorf("the image's manifest has %d layers, but its config lists %d", len(layers), len(want))
 	}
+	if err := v.verifyBottomLayer(ctx, want); err != nil {
+		return err
+	}
 	for i, layer := range layers {
 		if err := v.verifyLayer(ctx, layer, want[i]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// verifyBottomLayer rejects a first diff ID that names the snapshot of several layers. Such a name is the digest of a
+// short text, which a registry can deliver as a layer.
+func (v *pullVerifier) verifyBottomLayer(ctx context.Context, diffIDs []digest.Digest) error {
+	if len(diffIDs) == 0 {
+		return nil
+	}
+	info, err := v.s.SnapshotService(v.s.snapshotter).Stat(ctx, diffIDs[0].String())
+	if err == nil && info.Parent != "" {
+		return fmt.Errorf("the image's first layer is not a tar archive: %w", errdefs.ErrFailedPrecondition)
+	}
+	return err
 }
 
 // verifyLayer checks that the registry has a layer with the uncompressed digest want, by which snapshots are looked up.

@@ -75,7 +75,7 @@ func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Des
 
 // archiveReader reads an OCI layout or the output of docker save.
 type archiveReader struct {
-	cs     content.Store
+	cs     *ImportStore
 	buffer []byte
 
 	files  map[string]ocispec.Descriptor // by path in the archive
@@ -155,8 +155,12 @@ func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Rea
 	}
 
 	id, err := a.storeBlob(ctx, name, hdr.Size, r)
+	if err != nil {
+		return err
+	}
 	a.files[name] = ocispec.Descriptor{Digest: id, Size: hdr.Size}
-	return err
+	a.cs.delivered.Add(id)
+	return nil
 }
 
 func readJSON(r io.Reader, size int64, into any) error {
@@ -320,6 +324,7 @@ func (a *archiveReader) write(ctx context.Context, v any, mediaType string) (oci
 		return ocispec.Descriptor{}, err
 	}
 	desc := ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(text), Size: int64(len(text))}
+	a.cs.delivered.Add(desc.Digest)
 	err = content.WriteBlob(ctx, a.cs, "manifest-"+desc.Digest.String(), bytes.NewReader(text), desc)
 	if errdefs.IsAlreadyExists(err) {
 		err = nil

@@ -40,7 +40,7 @@ func (a *archiveReader) storeBlob(ctx context.Context, name string, size int64, 
 
 // leaseExisting reports whether the store has a blob, and if so protects it with the import's lease.
 func (a *archiveReader) leaseExisting(ctx context.Context, file ocispec.Descriptor) bool {
-	if _, err := a.cs.Info(ctx, file.Digest); err != nil {
+	if _, err := a.cs.Store.Info(ctx, file.Digest); err != nil {
 		return false
 	}
 	w, err := a.cs.Writer(ctx, content.WithDescriptor(file))
@@ -52,7 +52,7 @@ func (a *archiveReader) leaseExisting(ctx context.Context, file ocispec.Descript
 
 // writeBlob writes a file, whose digest may be unknown, and returns its digest.
 func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, r io.Reader) (digest.Digest, error) {
-	want, size := file.Digest, file.Size
+	size := file.Size
 	w, err := a.cs.Writer(ctx, content.WithDescriptor(ocispec.Descriptor{Size: size}))
 	if err != nil {
 		return "", err
@@ -70,12 +70,13 @@ func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, 
 		left -= int64(len(chunk))
 	}
 
-	// Commit does not return the digest of content that containerd already has. Status updates the writer's digest.
-	if want == "" {
-		if _, err := w.Status(); err != nil {
-			return "", err
-		}
-		want = w.Digest()
+	// Commit neither verifies nor returns a digest that containerd already has. Status updates the writer's digest.
+	if _, err := w.Status(); err != nil {
+		return "", err
+	}
+	want := w.Digest()
+	if file.Digest != "" && file.Digest != want {
+		return "", errDamaged
 	}
 
 	err = w.Commit(ctx, size, want)

@@ -10,22 +10,50 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // ImportStore wraps the content store for one import. It writes under unique refs, so that concurrent imports and the
-// leftovers of failed ones do not interfere.
+// leftovers of failed ones do not interfere. It hides the content that the archive has not delivered, which may belong
+// to another tenant.
 type ImportStore struct {
 	content.Store
 	Prefix string
+	Public func(digest.Digest) bool // optional; reports whether every tenant may already use a blob
+
+	delivered Delivery
 
 	mu     sync.Mutex
 	opened int      // writers
 	refs   []string // of writes that are not committed
 	bytes  int64    // total written
 	failed error    // first error of the store, as opposed to an invalid archive
+}
+
+// Info describes a blob, unless it is hidden.
+func (i *ImportStore) Info(ctx context.Context, id digest.Digest) (content.Info, error) {
+	if err := i.checkVisible(id); err != nil {
+		return content.Info{}, err
+	}
+	return i.Store.Info(ctx, id)
+}
+
+// ReaderAt opens a blob, unless it is hidden.
+func (i *ImportStore) ReaderAt(ctx context.Context, desc ocispec.Descriptor) (content.ReaderAt, error) {
+	if err := i.checkVisible(desc.Digest); err != nil {
+		return nil, err
+	}
+	return i.Store.ReaderAt(ctx, desc)
+}
+
+func (i *ImportStore) checkVisible(id digest.Digest) error {
+	if i.delivered.Has(id) || (i.Public != nil && i.Public(id)) {
+		return nil
+	}
+	return fmt.Errorf("the archive does not contain %.100q: %w", id, errdefs.ErrNotFound)
 }
 
 // grow counts n written bytes against the size limit.

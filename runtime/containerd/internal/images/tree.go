@@ -29,7 +29,8 @@ const (
 // Tree is the content of one image: its root and all blobs that the root references, directly or indirectly.
 type Tree struct {
 	cs      content.Store
-	missing map[digest.Digest]bool // blobs that the index references but the cluster does not have
+	missing map[digest.Digest]bool          // blobs that the index references but the cluster does not have
+	diffIDs map[digest.Digest]digest.Digest // of the layers that have been decompressed
 
 	Blobs     map[digest.Digest]int64 // sizes by digest
 	manifests []ocispec.Descriptor
@@ -39,6 +40,7 @@ type Tree struct {
 // NewTree returns an empty tree over cs that skips the digests in missing.
 func NewTree(cs content.Store, missing []string) *Tree {
 	t := &Tree{cs: cs, missing: map[digest.Digest]bool{}, Blobs: map[digest.Digest]int64{}}
+	t.diffIDs = map[digest.Digest]digest.Digest{}
 	for _, d := range missing {
 		t.missing[digest.Digest(d)] = true
 	}
@@ -185,7 +187,7 @@ func (t *Tree) Size() (sum int64) {
 }
 
 // findMissing records the children of an index that are absent or incomplete, because an archive may contain only one
-// of several platforms. It reports whether d is complete.
+// of several platforms. It verifies the other manifests, and reports whether d is complete.
 func (t *Tree) findMissing(ctx context.Context, d ocispec.Descriptor, depth int) (complete bool, err error) {
 	if err := CheckDescriptor(d); err != nil {
 		return false, err
@@ -206,7 +208,12 @@ func (t *Tree) findMissing(ctx context.Context, d ocispec.Descriptor, depth int)
 	if len(children) > maxImageBlobs {
 		return false, fmt.Errorf("%w: the image has more than %d blobs", runtime.ErrBadImage, maxImageBlobs)
 	}
-	return t.findMissingChildren(ctx, d, children, depth)
+
+	complete, err = t.findMissingChildren(ctx, d, children, depth)
+	if complete && c8dimages.IsManifestType(d.MediaType) {
+		err = t.VerifyDiffIDs(ctx, children[0], children[1:])
+	}
+	return complete, err
 }
 
 // findMissingChildren calls findMissing on the children of d. A manifest needs all of them to be complete, and an index

@@ -1,0 +1,110 @@
+package images
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/containerd/containerd/v2/core/content"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/pkg/labels"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/drover-io/drover/internal/archive"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+)
+
+// chainTextBytes is the length of "PARENT DIFFID", whose digest names the snapshot of an upper layer. A bottom layer
+// that consists of this text would get the same snapshot. No tar archive has this length.
+const chainTextBytes = int64(2*(len("sha256:")+64) + 1)
+
+// VerifyDiffIDs checks that the blobs of a manifest have the content that its config lists. containerd finds snapshots
+// by the config alone, and does not read a layer whose snapshot exists.
+func (t *Tree) VerifyDiffIDs(ctx context.Context, config ocispec.Descriptor, blobs []ocispec.Descriptor) error {
+	if err := checkSize(ctx, t.cs, config, maxConfigBytes); err != nil {
+		return err
+	}
+	text, err := content.ReadBlob(ctx, t.cs, config)
+	if err != nil {
+		return err
+	}
+	var head imageConfig
+	_ = json.Unmarshal(text, &head) // an artifact's config can have any format, and containerd cannot run it then
+	want := head.RootFS.DiffIDs
+
+	if len(blobs) > len(want) { // otherwise they all count, as in an attestation
+		blobs = slices.DeleteFunc(slices.Clone(blobs),
+			func(d ocispec.Descriptor) bool { return !c8dimages.IsLayerType(d.MediaType) })
+	}
+	if len(blobs) < len(want) {
+		return checkLayers(blobs, want)
+	}
+
+	for i, id := range want {
+		err := t.verifyDiffID(ctx, blobs[i], id)
+		switch {
+		case err == nil:
+		case errors.Is(err, archive.ErrBusy), ctx.Err() != nil, daemonerr.IsUnavailable(err):
+			return err
+		default:
+			return fmt.Errorf("%w: layer %d: %w; save the image again", runtime.ErrBadImage, i+1, err)
+		}
+	}
+	return nil
+}
+
+func (t *Tree) verifyDiffID(ctx context.Context, layer ocispec.Descriptor, want digest.Digest) error {
+	info, err := t.cs.Info(ctx, layer.Digest)
+	if err != nil {
+		return err
+	}
+	if layer.Digest == want && info.Size != chainTextBytes {
+		return nil
+	}
+	if unpacked, ok := info.Labels[labels.LabelUncompressed]; ok && unpacked == want.String() {
+		return nil
+	}
+
+	got, ok := t.diffIDs[layer.Digest]
+	if !ok {
+		if got, err = readDiffID(ctx, t.cs, layer); err != nil {
+			return err
+		}
+		t.diffIDs[layer.Digest] = got
+	}
+	if got != want {
+		return fmt.Errorf("its content is %s, but the image config lists %.100q", got, want)
+	}
+	return nil
+}
+
+// readDiffID returns the digest of a layer's uncompressed content.
+func readDiffID(ctx context.Context, cs content.Store, layer ocispec.Descriptor) (digest.Digest, error) {
+	r, err := cs.ReaderAt(ctx, layer)
+	if err != nil {
+		return "", err
+	}
+	defer r.Close()
+	plain, err := archive.Detect(ctx, io.NewSectionReader(r, 0, r.Size()))
+	if err != nil {
+		return "", err
+	}
+	defer plain.Close()
+
+	hash := digest.SHA256.Digester()
+	size, err := io.Copy(hash.Hash(), io.LimitReader(plain, runtime.MaxImageBytes+1))
+	switch {
+	case err != nil:
+		return "", err
+	case size > runtime.MaxImageBytes:
+		return "", fmt.Errorf("it unpacks to more than %d GiB", runtime.MaxImageBytes>>30)
+	case size == chainTextBytes:
+		return "", errors.New("not a tar archive")
+	}
+	return hash.Digest(), nil
+}
