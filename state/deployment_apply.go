@@ -258,6 +258,7 @@ func (t *tx) revert(old *Job) bool {
 			g.Count = r.Count
 		}
 	}
+	j.DenyHostVolumes(old.DeniedHostVolumes())
 	j.Reason = fmt.Sprintf("version %d failed, version %d was restored", old.Version, stable.Version)
 
 	source := t.next.Submission(j.Namespace, j.ID, stable.Version) // registering may prune that version

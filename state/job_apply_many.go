@@ -334,11 +334,14 @@ type RevertStack struct {
 	Name      string
 	Version   uint64
 	Time      int64
+	// NoHostVolumes lists the sources that get VolumeRequest.NoHostVolume, by job ID. From level 6 on.
+	NoHostVolumes map[string][]string `json:",omitempty"`
 }
 
 func (c RevertStack) info() commandInfo {
+	level := levelIf(true, true, false, false, len(c.NoHostVolumes) > 0)
 	return commandInfo{
-		kind: "RevertStack", level: 3, at: c.Time, request: c.RequestID,
+		kind: "RevertStack", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("stack %s/%s to version %d", c.Namespace, c.Name, c.Version),
 	}
 }
@@ -373,7 +376,9 @@ func (c RevertStack) apply(t *tx) (any, error) {
 		t.next.KeepPods(&spec)
 		spec.DropHooks()
 		spec.Reason = reason
-		spec.InheritCount(t.next.Job(c.Namespace, member.ID))
+		current := t.next.Job(c.Namespace, member.ID)
+		spec.InheritCount(current)
+		spec.DenyHostVolumes(append(current.DeniedHostVolumes(), c.NoHostVolumes[member.ID]...))
 		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, member.ID,
 			member.Version)})
 	}

@@ -38,6 +38,9 @@ func (c *call) updateJob(
 		if err == nil && scale == nil { // scaling requires only scale-job
 			err = c.checkCSI(job)
 		}
+		if err == nil && (scale == nil || !scalesDown(old, job)) {
+			err = c.confineVolumes(snap, job)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -102,6 +105,9 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 			old := snap.Job(job.Namespace, job.ID)
 			if old != nil {
 				preserveSettings(old, job, req)
+			}
+			if err := c.confineVolumes(snap, job); err != nil {
+				return state.RegisterJobResult{}, err
 			}
 			if !req.EnforceIndex {
 				cmd.EnforceIndex, cmd.JobModifyIndex = true, 0
@@ -196,6 +202,8 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			return nil, api.NewError(api.CodeNotFound, "list the stored versions with "+jobCommand("history", old),
 				"version %d of job %s not found", req.JobVersion, old.ID)
 		}
+		version = specOf(version)
+		version.DenyHostVolumes(old.DeniedHostVolumes())
 		j := specOf(version)
 		j.InheritCount(old)
 		if j.SpecEqual(old) { // only the count differs, so that is what the user reverts

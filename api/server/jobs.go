@@ -159,8 +159,9 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	if err != nil {
 		return nil, nil, err
 	}
-	c.confineVolumes(c.s.b.State.Snapshot(), job)
-	return job, warnings, c.checkConfined(c.s.b.State.Snapshot(), job)
+	snap := c.s.b.State.Snapshot()
+	keepConfinement(snap, job)
+	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job))
 }
 
 // rejectMultiregion refuses a job that the CLI has not expanded, because a cluster cannot deploy to other regions.

@@ -107,6 +107,9 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	}
 	for i, a := range cmd.Jobs {
 		notes[i].warnings = append(notes[i].warnings, warnings[a.Job]...)
+		if err := c.confineVolumes(snap, a.Job); err != nil { // it may have inherited a count
+			return cmd, nil, err
+		}
 	}
 
 	if len(notes) > 0 {
@@ -475,7 +478,7 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 		}
 		warnings = append(warnings, stackRevertWarnings(snap, stored, job)...)
 	}
-	_, err = c.commit(state.RevertStack{
+	err = c.commitRevert(snap, state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),
 	})
 	if err != nil {
