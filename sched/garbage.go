@@ -177,6 +177,7 @@ func (c *collector) superseded(j *state.Job, data map[*state.Alloc]bool) (out []
 		switch {
 		case !finished:
 			alive = true
+		case c.precedesUnstarted(a, last[slotKey{a.TaskGroup, a.Index}]):
 		case last[slotKey{a.TaskGroup, a.Index}] != a && !data[a] && !disks[a]:
 			out = append(out, a)
 		}
@@ -270,4 +271,16 @@ func (c *collector) collectNode(n *state.Node) {
 	if c.pastRetention(n.StatusUpdatedAt, garbageNodeAfter) {
 		c.out.Nodes = append(c.out.Nodes, n.ID)
 	}
+}
+
+// precedesUnstarted reports whether next, which may be nil, updates a and may still be waiting for a secret item. The
+// servers need a to tell that from a first start, in which a missing item is empty.
+func (c *collector) precedesUnstarted(a, next *state.Alloc) bool {
+	if next == nil || next.JobVersion <= a.JobVersion || next.TerminalClient() {
+		return false
+	}
+
+	g := c.snap.JobGroupOf(next).Group
+	renders := g != nil && slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Templates) > 0 })
+	return renders && !jobcondition.MainStarted(c.snap, next) && (a.HasStarted() || a.MustMigrate())
 }

@@ -149,8 +149,8 @@ func (p *pass) prepare(d *jobDiff) outcome {
 	specs := make([]*groupSpec, 0, len(d.groups))
 	for _, gd := range d.groups {
 		specs = append(specs, gd.spec)
-		if gd.stable != nil {
-			specs = append(specs, gd.stable)
+		if fallback := cmp.Or(gd.stable, gd.previous); fallback != nil {
+			specs = append(specs, fallback)
 		}
 	}
 	out := outcome{diff: d, layout: newJobLayout(p.capacity.fleet, specs), complete: true}

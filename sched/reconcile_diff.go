@@ -145,6 +145,7 @@ type slot struct {
 	hadStop  bool           // some allocation has a terminal desired status
 	stopping *state.Alloc   // newest such allocation that is still stopping on a reachable node
 	stopped  *state.Alloc   // the allocation that was stopped last
+	overdue  *state.Alloc   // the oldest allocation that this pass stops at the deadline of a drain
 	outdated *state.Alloc   // the newest stopped pod of another version
 
 	canary, terminalCanary *state.Alloc

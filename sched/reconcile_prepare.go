@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +24,7 @@ type preparations struct {
 	stored    map[int]*state.Preparation // those of the versions that the group may place
 	needed    map[int]bool               // this pass has relied on the stored one, or has replaced it
 	preparing bool                       // a stop is waiting for one
+	previous  *groupSpec                 // see previousSpec
 }
 
 // loadPreparations reads the group's preparations.
@@ -37,6 +39,37 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 		}
 		g.stored[row.Index] = row
 	}
+	g.previous = g.previousSpec(d)
+}
+
+// previousSpec returns the version that waits for a preparation in a service without a stable version, or nil.
+func (g *groupDiff) previousSpec(d *jobDiff) *groupSpec {
+	if len(g.stored) == 0 || g.hasNewVersion() || d.job.Type != state.JobTypeService || g.isPodWithData() {
+		return nil
+	}
+	row := g.unprepared(d)
+	if row == nil {
+		return nil
+	}
+
+	a := d.snap.Alloc(row.Replaces)
+	if a == nil || a.JobID != d.job.ID || a.TaskGroup != row.TaskGroup || d.runsVersion(a, d.job) {
+		return nil
+	}
+	v := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if v == nil || a.CreateIndex < d.job.CreateIndex {
+		return nil
+	}
+	return versionSpec(d.snap, d.job, v, a.TaskGroup)
+}
+
+// restartsPrevious reports whether an empty slot gets the version of previousSpec again.
+func (g *groupDiff) restartsPrevious(d *jobDiff, s *slot) bool {
+	a := cmp.Or(s.overdue, s.incumbent())
+	if g.previous == nil || a == nil || d.snap.Exited(a) {
+		return false
+	}
+	return d.runsVersion(a, g.previous.job) && g.knownUnstartable(d, s, g.previous)
 }
 
 // needsPreparation reports whether old may stop for a request only once that is prepared. An allocation that a user has
@@ -284,7 +317,7 @@ func (g *groupDiff) unprepared(d *jobDiff) *state.Preparation {
 
 // knownUnstartable reports whether a slot has lost its allocation while a node fails to prepare the new version. That
 // includes a stop for another purpose than the update, such as the move or failover of a volume.
-func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot) bool {
+func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot, fallback *groupSpec) bool {
 	row := g.unprepared(d)
 	if row == nil {
 		return false
@@ -293,8 +326,8 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot) bool {
 		return row.Status.Error != ""
 	}
 
-	a, own := s.stopped, g.stored[s.index]
-	if a == nil || !g.runsStable(d, a) || a.MustMigrate() || a.StopCause().Code == cause.Replaced {
+	a, own := cmp.Or(s.overdue, s.stopped), g.stored[s.index]
+	if a == nil || !d.runsVersion(a, fallback.job) || a.MustMigrate() || a.StopCause().Code == cause.Replaced {
 		return false
 	}
 	if own != nil && own.JobVersion == row.JobVersion {

@@ -223,3 +223,56 @@ func TestPromotingDuringAPreparation(t *testing.T) {
 	w.wantPromotionRefused(`0 of 1 healthy in group "web"`)
 	w.wantOnlyVersion(0)
 }
+
+func TestForcedStopStartsNoUnpreparedVersion(t *testing.T) {
+	edits := map[string]groupEdit{
+		"stable":             withoutSurge,
+		"without deployment": func(_ *state.Job, g *state.TaskGroup) { g.Count, g.Update.MaxParallel = 3, 0 },
+		"singleton":          func(_ *state.Job, g *state.TaskGroup) { g.Singleton, g.Update.MaxParallel = true, 0 },
+	}
+	for name, edit := range edits {
+		t.Run(name, func(t *testing.T) {
+			w := newPreparingWorld(t, edit)
+			w.deploy("v2")
+			w.respond(state.PreparationStatus{Error: "refused"})
+			old := w.latest("web.web[0]")
+			w.must(state.SetDrain{NodeID: old.NodeID, Drain: &state.Drain{Deadline: w.now}, Time: w.now})
+			w.settle()
+			if a := w.latest("web.web[0]"); a.ID == old.ID || a.JobVersion != 0 || !a.IsToRun() {
+				t.Fatalf("version %d should %s on %s, want 0 elsewhere", a.JobVersion, a.DesiredStatus, a.NodeID)
+			}
+
+			for range 3 {
+				w.respond(state.PreparationStatus{Ready: true})
+			}
+			w.wantOnlyVersion(1)
+		})
+	}
+}
+
+func TestGarbageKeepsPredecessorOfWaitingUpdate(t *testing.T) {
+	w := newPreparingWorld(t, func(_ *state.Job, g *state.TaskGroup) {
+		g.Update.MaxParallel = 0
+		g.Tasks[0].Templates = []state.Template{
+			{EmbeddedTmpl: "A=b", DestPath: "secrets/env", ChangeMode: state.ChangeRestart, Perms: "0644"},
+		}
+	})
+	w.deploy("v2")
+	old := w.latest("web.web[0]")
+	survives := func() bool {
+		for _, cmd := range GarbageNow(w.snap(), w.now) {
+			w.must(cmd)
+		}
+		return w.snap().Alloc(old.ID) != nil
+	}
+
+	w.status(old.NodeID, state.NodeStatusDown)
+	w.converge()
+	if !survives() {
+		t.Fatal("the old allocation is collected before the update has started")
+	}
+	w.settle()
+	if survives() {
+		t.Error("the old allocation is kept after the update has started")
+	}
+}

@@ -139,7 +139,13 @@ func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		s.live = slices.DeleteFunc(s.live, stopIfOverdue)
+		if len(s.live) > 0 {
+			oldest := s.incumbent()
+			s.live = slices.DeleteFunc(s.live, stopIfOverdue)
+			if len(s.live) == 0 {
+				s.overdue = oldest
+			}
+		}
 		if s.canary != nil && stopIfOverdue(s.canary) {
 			s.canary = nil
 		}
@@ -260,7 +266,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	// the rollout reaches this slot
 	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
 		switch {
-		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s):
+		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.stable):
 			g.inFlight++
 		case g.mayFallBack(d, s):
 			to = g.stable
@@ -270,6 +276,9 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 			g.leave(d, s)
 			return
 		}
+	}
+	if g.restartsPrevious(d, s) {
+		to = g.previous
 	}
 	first := !s.hadStop && s.awaited == nil
 	r := request{index: s.index, spec: to, first: first, stopping: s.stopping, alongside: s.awaited}

@@ -245,10 +245,10 @@ func (j *Job) OrderedDependencies(group string) (out []Dependency) {
 	return out
 }
 
-// heldVersion returns a version that a group with ordered dependencies has an allocation of, or nil. The group is
-// healed with it while its update waits.
+// heldVersion returns a version that a group has an allocation of, or nil. The group is healed with it while its update
+// waits for a command, an ordered dependency or a preparation.
 func (s *Snapshot) heldVersion(j *Job, g *TaskGroup, version uint64) *Job {
-	if !j.Rollout.AwaitsBefore() && !hasOrder(j.Dependencies(g)) {
+	if !j.Rollout.AwaitsBefore() && !hasOrder(j.Dependencies(g)) && len(s.Preparations(j)) == 0 {
 		return nil
 	}
 

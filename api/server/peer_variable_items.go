@@ -1,16 +1,19 @@
 package server
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/task/varref"
 	"github.com/drover-io/drover/state"
 )
 
 // awaitedItems returns the items that the secret blocks of an allocation name in env and that a variable lacks, if the
-// allocation is to replace a running one. It omits those that the running one lacks too, because a job may rely on a
+// allocation is to replace one that ran. It omits those that the old one lacks too, because a job may rely on a
 // missing item being an empty string.
 func (s *Server) awaitedItems(snap *state.Snapshot, a *state.Alloc, v *api.Variable) []string {
 	if snap.Level() < feature.PrepareFirst || v.Namespace != a.Namespace {
@@ -20,7 +23,7 @@ func (s *Server) awaitedItems(snap *state.Snapshot, a *state.Alloc, v *api.Varia
 	if len(missing) == 0 {
 		return nil
 	}
-	old := runningPredecessor(snap, a)
+	old := cmp.Or(runningPredecessor(snap, a), endedPredecessor(snap, a))
 	if old == nil {
 		return nil
 	}
@@ -98,4 +101,41 @@ func runningPredecessor(snap *state.Snapshot, a *state.Alloc) *state.Alloc {
 		}
 	}
 	return nil
+}
+
+// endedPredecessor returns the allocation that last ran in the slot of a, if a updates it and no user has stopped it.
+// A failover, a drain or a move may have ended it before the update was prepared.
+func endedPredecessor(snap *state.Snapshot, a *state.Alloc) *state.Alloc {
+	j := snap.Job(a.Namespace, a.JobID)
+	if j == nil || state.RunsToEnd(j.Type) {
+		return nil
+	}
+
+	var last *state.Alloc
+	for old := range snap.AllocsByJob(a.Namespace, a.JobID) {
+		related := old.TaskGroup == a.TaskGroup || j.Predecessor(old.TaskGroup) != nil
+		if !related || old.Index != a.Index || last != nil && old.CreateIndex < last.CreateIndex {
+			continue
+		}
+		if wasDismissed(j, old) || jobcondition.MainStarted(snap, old) {
+			last = old
+		}
+	}
+	if last == nil || wasDismissed(j, last) || !isUpdateOf(snap, a, last) {
+		return nil
+	}
+	return last
+}
+
+// wasDismissed reports whether an allocation or its job was stopped on request, so that the next start is a first one.
+func wasDismissed(j *state.Job, a *state.Alloc) bool {
+	why := a.StopCause().Code
+	return a.MustMigrate() || why == cause.JobStopped || why == cause.CountLowered || a.CreateIndex < j.CreateIndex
+}
+
+// isUpdateOf reports whether a has a later version than old, with other tasks.
+func isUpdateOf(snap *state.Snapshot, a, old *state.Alloc) bool {
+	from := snap.JobVersion(a.Namespace, a.JobID, old.JobVersion)
+	to := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	return from != nil && to != nil && from.Version < to.Version && !state.SameWork(from, to, a.TaskGroup)
 }

@@ -63,6 +63,10 @@ func TestRelocationStartsNoUnpreparedVersion(t *testing.T) {
 		"failover":           {node: "b", relocate: func(w *world) { w.kill("a") }},
 		"recreate":           {node: "b", relocate: drain, strategy: "recreate = true"},
 		"without deployment": {node: "a", relocate: drain, strategy: "max_parallel = 0"},
+
+		"failover without deployment": {
+			node: "b", relocate: func(w *world) { w.kill("a") }, strategy: "max_parallel = 0",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			refused := state.PreparationStatus{Error: "no such image"}
