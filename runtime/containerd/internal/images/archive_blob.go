@@ -79,7 +79,8 @@ func (a *archiveReader) writeBlob(ctx context.Context, file ocispec.Descriptor, 
 		return "", errDamaged
 	}
 
-	err = w.Commit(ctx, size, want)
+	// Given a digest that it already has, containerd would return without adding the blob to the import's lease.
+	err = w.Commit(ctx, size, "")
 	switch {
 	case errdefs.IsAlreadyExists(err):
 		return want, nil
