@@ -125,7 +125,8 @@ func (t *targets) resolve(f nft.Flow, previous *targets) (state.Endpoint, bool) 
 
 // remember carries a former endpoint over to this table.
 func (t *targets) remember(addr netip.AddrPort, e formerEndpoint) {
-	e.leftEarly = e.leftEarly || t.table.Impaired[e.Node] == ""
+	tunneled := t.table.Tunnels(e.Node) && t.allocAt(endpointAddr(t.table, e.Endpoint)) == e.AllocID // still listed
+	e.leftEarly = e.leftEarly || t.table.Impaired[e.Node] == "" && !tunneled
 	drains := e.leftEarly && t.table.Impaired[e.Node] == state.ImpairedDisconnected
 	if drains || !t.loss.Lost(e.Endpoint) {
 		e.lostAt = time.Time{}

@@ -59,3 +59,22 @@ func TestVerdicts(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointOfASilentNodeDoesNotCountAsDraining(t *testing.T) {
+	direct := state.NetTable{Range: netip.MustParsePrefix(state.DefaultPodRange),
+		Nodes:    []state.NetNode{{Number: 1}, {Number: 2, HostIP: netip.MustParseAddr("172.31.0.2")}},
+		Services: []state.NetService{{Endpoints: []state.Endpoint{farHost}}}}
+	silent := direct
+	silent.Unverified, silent.DeadPaths = []int{2}, []int{2}
+	replaced := silent
+	replaced.Services, replaced.Impaired = nil, map[int]state.Impairment{2: state.ImpairedDisconnected}
+
+	f := nft.Flow{Asked: netip.MustParseAddrPort(web), Answered: endpointAddr(&direct, farHost)}
+	previous := newTargets(&silent, 1)
+	if got := previous.judge(f, newTargets(&direct, 1), false); got != leaveAlone {
+		t.Errorf("silent node: verdict %d, want %d", got, leaveAlone)
+	}
+	if got := newTargets(&replaced, 1).judge(f, previous, false); got != resetNow {
+		t.Errorf("replaced allocation: verdict %d, want %d", got, resetNow)
+	}
+}
