@@ -3,6 +3,7 @@ package reach
 import (
 	"net/netip"
 
+	"github.com/drover-io/drover/internal/network/loss"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,7 +17,7 @@ type Verified map[string]Contact
 // Contact is what is known about the path between a node's address and a peer's.
 type Contact struct {
 	From, To  netip.Addr
-	Responded bool       `json:",omitempty"` // stays set if the peer fails, so that no template changes
+	Responded bool       `json:",omitempty"` // stays set while the peer is offline, so that no template changes
 	Stayed    bool       `json:"-"`          // the last response is recent, and both nodes have been online since
 	Former    netip.Addr `json:",omitzero"`  // where the peer last responded, until it does at To
 	Rounds    int        `json:",omitempty"` // without a response
@@ -36,9 +37,9 @@ func Inherit(t *state.NetTable, self *state.NetNode) Verified {
 	return v
 }
 
-// each calls visit for the peers in the site, with the contact for the addresses in t.
-func (v Verified) each(t *state.NetTable, visit func(*state.NetNode, Contact)) {
-	self := t.Node(t.Self)
+// each calls visit for the peers in the site, with the contact for the addresses in t and whether they are offline.
+func (v Verified) each(t *state.NetTable, visit func(n *state.NetNode, c Contact, offline bool)) {
+	self, losses := t.Node(t.Self), loss.In(t)
 	for i := range t.Nodes {
 		n := &t.Nodes[i]
 		if n.Number == t.Self || n.Site != self.Site {
@@ -52,7 +53,9 @@ func (v Verified) each(t *state.NetTable, visit func(*state.NetNode, Contact)) {
 			}
 			c = Contact{From: self.HostIP, To: n.HostIP, Former: c.Former}
 		}
-		visit(n, c)
+
+		// A node is also ImpairedDown if only its pod network is, but then its host network is not lost.
+		visit(n, c, t.Impaired[n.Number] == state.ImpairedDisconnected || losses.Lost(state.Endpoint{Node: n.Number}))
 	}
 }
 
@@ -63,15 +66,15 @@ func (v Verified) After(t *state.NetTable, current bool, responds func(*state.Ne
 	}
 
 	next := Verified{}
-	v.each(t, func(n *state.NetNode, c Contact) {
+	v.each(t, func(n *state.NetNode, c Contact, offline bool) {
 		switch {
 		case responds(n, c):
 			c = Contact{From: c.From, To: c.To, Responded: true, Stayed: true}
 		case c.Responded:
-			c = c.afterSilence(t, n, current)
+			c = c.afterSilence(t, current, offline)
 		case c.Inherited && !current:
 			c.StaleAt, c.Rounds = t.Index, 0
-		case c.Inherited && isOffline(t, n):
+		case c.Inherited && offline:
 			c.Rounds = 0
 		default:
 			c.StaleAt, c.Rounds = 0, min(c.Rounds+1, PendingRounds)
@@ -84,11 +87,11 @@ func (v Verified) After(t *state.NetTable, current bool, responds func(*state.Ne
 
 // afterSilence returns the contact of a verified peer after a round without a response. Either node may have the same
 // address in another network now, even if no outage was noticed.
-func (c Contact) afterSilence(t *state.NetTable, n *state.NetNode, current bool) Contact {
+func (c Contact) afterSilence(t *state.NetTable, current, offline bool) Contact {
 	switch {
 	case !current:
 		c.Stayed, c.Rounds, c.StaleAt = false, 0, t.Index
-	case isOffline(t, n):
+	case offline:
 		c.Stayed, c.Rounds = false, 0
 	default:
 		c.StaleAt = 0
@@ -101,16 +104,12 @@ func (c Contact) afterSilence(t *state.NetTable, n *state.NetNode, current bool)
 }
 
 // mayHaveMoved reports whether a verified peer is ready, but has yet to respond after an outage or a silence.
-func (c Contact) mayHaveMoved(t *state.NetTable, n *state.NetNode) bool {
-	isReady := !isOffline(t, n) && c.StaleAt != t.Index
-	return isReady && !c.Stayed && hasTunnel(t, n)
+func (c Contact) mayHaveMoved(t *state.NetTable, n *state.NetNode, offline bool) bool {
+	isReady := !offline && c.StaleAt != t.Index
+	return isReady && !c.Stayed && hasTunnel(t, n) && t.Impaired[n.Number] != state.ImpairedDown
 }
 
 func hasTunnel(t *state.NetTable, n *state.NetNode) bool { return t.Node(t.Self).MTU > 0 && n.MTU > 0 }
-
-func isOffline(t *state.NetTable, n *state.NetNode) bool {
-	return t.Impaired[n.Number] == state.ImpairedDown || t.Impaired[n.Number] == state.ImpairedDisconnected
-}
 
 // Mark returns the table with its fields Unverified, Pending and Inherited set.
 func (v Verified) Mark(t *state.NetTable, responds func(*state.NetNode, Contact) bool) *state.NetTable {
@@ -121,13 +120,13 @@ func (v Verified) Mark(t *state.NetTable, responds func(*state.NetNode, Contact)
 
 	marked := *t
 	marked.Unverified, marked.Pending, marked.Inherited = nil, nil, nil
-	v.each(t, func(n *state.NetNode, c Contact) {
+	v.each(t, func(n *state.NetNode, c Contact, offline bool) {
 		switch {
-		case c.Responded && !c.mayHaveMoved(t, n), responds(n, c):
+		case c.Responded && !c.mayHaveMoved(t, n, offline), responds(n, c):
 			return
 		case c.Inherited && !hasTunnel(t, n): // an upgrade must not interrupt the only path
 			return
-		case c.Inherited && (isOffline(t, n) || c.StaleAt == t.Index):
+		case c.Inherited && (offline || c.StaleAt == t.Index):
 			marked.Inherited = append(marked.Inherited, n.Number)
 		case c.Responded, c.Rounds < PendingRounds:
 			marked.Pending = append(marked.Pending, n.Number)

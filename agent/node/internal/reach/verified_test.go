@@ -24,6 +24,8 @@ func TestOnlyPeersThatHaveRespondedAreVerified(t *testing.T) {
 	upgrade := func() { v = Inherit(table, self) }
 	fail := func() { table.Impaired = map[int]state.Impairment{2: state.ImpairedDisconnected} }
 	ready := func() { table.Impaired, current = nil, true }
+	down := func() { table.Impaired = map[int]state.Impairment{2: state.ImpairedDown} }
+	serve := func() { table.Services = []state.NetService{{Endpoints: []state.Endpoint{{Node: 2, Port: 80}}}} }
 	nodes := table.Nodes
 	grow := func() {
 		for len(table.Nodes) < PendingRounds*sweptPeers {
@@ -64,6 +66,10 @@ func TestOnlyPeersThatHaveRespondedAreVerified(t *testing.T) {
 		{"it responds to its probe", wait, 1, true, direct},
 		{"the sweep skips it", wait, PendingRounds, false, direct},
 		{"the cluster shrinks", func() { table.Nodes = nodes }, 1, true, direct},
+		{"the peer is down", down, PendingRounds, false, direct},
+		{"only its pod network is down", serve, PendingRounds - 1, false, direct},
+		{"it has moved in that state", wait, 1, false, tunneled},
+		{"it is repaired", ready, 1, true, direct},
 		{"it fails", fail, PendingRounds, false, direct},
 		{"upgrade", upgrade, 0, false, inherited},
 		{"the peer stays offline", wait, PendingRounds, false, inherited},
