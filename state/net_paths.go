@@ -16,10 +16,12 @@ const (
 // Impairment returns the node's impairment, or "" if it has none.
 func (n *Node) Impairment() Impairment {
 	switch {
-	case n.Status == NodeStatusDown, n.HasPods() && !n.PodsWork():
+	case n.Status == NodeStatusDown:
 		return ImpairedDown
-	case n.Status != NodeStatusReady:
+	case n.Status != NodeStatusReady: // precedes the next case, because its peers expect a ready node to respond
 		return ImpairedDisconnected
+	case n.HasPods() && !n.PodsWork():
+		return ImpairedDown
 	case n.HasCondition(ConditionPodNetworkIsolated):
 		return ImpairedIsolated
 	}

@@ -46,7 +46,7 @@ type NetTable struct {
 	Impaired map[int]Impairment `json:",omitempty"`
 	// DeadPaths lists the sorted numbers of the nodes whose pods are unreachable. Each node sets it in its own copy.
 	DeadPaths []int `json:",omitempty"`
-	// Unverified lists the sorted numbers of the nodes in this site that have never responded at their address. If two
+	// Unverified lists the sorted numbers of the nodes in this site that do not respond at their address. If two
 	// networks share the site's name, it belongs to another machine. Each node sets it in its own copy.
 	Unverified []int `json:",omitempty"`
 	// Pending and Inherited are sorted parts of Unverified that must not change templates. Templates wait for a pending
