@@ -35,6 +35,16 @@ func (s *scenario) update(t *testing.T) {
 		}
 	}
 
+	// As in Kubernetes, a moved tag is deployed only with a change to the pod template.
+	const metadata = "\n  template:\n    metadata:\n"
+	for _, a := range s.apps {
+		path := filepath.Join(a.dir, a.file)
+		text, err := os.ReadFile(path)
+		must(t, err)
+		annotated := strings.ReplaceAll(string(text), metadata, metadata+"      annotations: {build: second}\n")
+		must(t, os.WriteFile(path, []byte(annotated), 0o600))
+	}
+
 	s.each(t, func(ctx context.Context, a *application) error {
 		if err := s.runAgain(ctx, a); err != nil {
 			return err
