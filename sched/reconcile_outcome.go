@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -59,7 +60,7 @@ func (o *outcome) blockedGroups() []blockedGroup {
 	var out []blockedGroup
 	for i := range o.groups {
 		g := &o.groups[i]
-		for _, spec := range []*groupSpec{g.spec, g.stable} {
+		for _, spec := range []*groupSpec{g.spec, cmp.Or(g.stable, g.previous)} {
 			usesSpec := func(r request) bool { return r.spec == spec || g.waking } // either version may start
 			if slices.ContainsFunc(g.unplaced, usesSpec) && !g.waitsForQuota(spec) ||
 				slices.ContainsFunc(g.awaitingStop, usesSpec) {

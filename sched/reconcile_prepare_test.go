@@ -276,3 +276,19 @@ func TestGarbageKeepsPredecessorOfWaitingUpdate(t *testing.T) {
 		t.Error("the old allocation is kept after the update has started")
 	}
 }
+
+func TestOldVersionRestartsOnceANodeFits(t *testing.T) {
+	w := newPreparingWorld(t, func(_ *state.Job, g *state.TaskGroup) { g.Update.MaxParallel = 0 })
+	w.deploy("v2")
+	w.respond(state.PreparationStatus{Error: "refused"})
+	for n := range w.snap().Nodes() {
+		w.must(state.SetDrain{NodeID: n.ID, Drain: &state.Drain{Deadline: w.now}, Time: w.now})
+	}
+	w.settle()
+
+	w.node("n4", func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" })
+	w.settle()
+	if a := w.latest("web.web[0]"); a.JobVersion != 0 || !a.IsToRun() {
+		t.Fatalf("version %d should %s on %s, want 0 on the new node", a.JobVersion, a.DesiredStatus, a.NodeID)
+	}
+}
