@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -131,7 +132,12 @@ func withoutCounts(j *state.Job) *state.Job {
 	out.RegionalCopy = nil // changes with the counts of other regions
 	out.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range out.TaskGroups {
-		out.TaskGroups[i].Count = 0
+		g := &out.TaskGroups[i]
+		g.Count, g.Volumes = 0, maps.Clone(g.Volumes)
+		for label, r := range g.Volumes {
+			r.NoHostVolume = false // scaling with a confined token sets it
+			g.Volumes[label] = r
+		}
 	}
 	return &out
 }

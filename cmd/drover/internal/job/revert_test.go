@@ -14,6 +14,10 @@ func TestLastStableVersion(t *testing.T) {
 			Rollout: &state.Rollout{Status: status, Groups: map[string]state.GroupRollout{"g": {Best: count}}},
 		}
 	}
+	mount := func(j *state.Job, confined bool) *state.Job {
+		j.TaskGroups[0].Volumes = map[string]state.VolumeRequest{"v": {Source: "data", NoHostVolume: confined}}
+		return j
+	}
 
 	for name, tc := range map[string]struct {
 		newestFirst []*state.Job
@@ -24,6 +28,10 @@ func TestLastStableVersion(t *testing.T) {
 		"scaled before the update": {[]*state.Job{v("b", 3, ok), v("a", 3, ok), v("a", 1, ok)}, 1},
 		"never ran":                {[]*state.Job{v("c", 1, ok), v("b", 0, ok), v("a", 1, ok)}, 2},
 		"already rolled back":      {[]*state.Job{v("a", 1, ok), v("b", 1, failed), v("a", 1, ok)}, 0},
+
+		"scaled by a ci token": {
+			[]*state.Job{mount(v("b", 3, ok), true), mount(v("b", 1, ok), false), v("a", 1, ok)}, 2,
+		},
 	} {
 		var want *state.Job
 		if tc.want > 0 {
