@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// maxIdleRatio is the target for the CPU time of an idle agent, relative to that of released.Level4.
-	maxIdleRatio = 0.4
 	// idleWarmUp covers the first minute, in which an agent without peers tries to join them every second.
 	idleWarmUp = 65 * time.Second
 )
@@ -33,7 +31,7 @@ type idleBench struct {
 func (m *idleBench) run(ctx context.Context, compare bool) (err error) {
 	binaries := []string{m.drover}
 	if compare {
-		baseline, err := m.releasedBinary(ctx, released.Level4)
+		baseline, err := m.releasedBinary(ctx, released.Level5)
 		if err != nil {
 			return err
 		}
@@ -65,7 +63,7 @@ func (m *idleBench) withClusters(ctx context.Context, binaries []string) error {
 // measure records the CPU usage of the agents with a number of containers.
 func (m *idleBench) measure(ctx context.Context, containers int) error {
 	name := fmt.Sprintf("idle-cpu-%d-containers", containers)
-	names := []string{name, name + "-" + released.Level4}
+	names := []string{name, name + "-" + released.Level5}
 	var results []*result
 	var pids []int
 	for i, c := range m.clusters {
@@ -96,7 +94,7 @@ func (m *idleBench) measure(ctx context.Context, containers int) error {
 	}
 
 	if len(results) > 1 {
-		m.newRatio(name+"-ratio", results[0], results[1], atMost, maxIdleRatio)
+		m.newRatio(name+"-ratio", results[0], results[1], atMost, maxBaselineRatio)
 	}
 	return nil
 }

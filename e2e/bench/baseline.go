@@ -8,6 +8,9 @@ import (
 	"github.com/drover-io/drover/e2e/released"
 )
 
+// maxBaselineRatio is the target for a cost, relative to the last release.
+const maxBaselineRatio = 1.1
+
 // addBaselineFlag defines --baseline, for benchmarks that compare with a release.
 func addBaselineFlag(f *flag.FlagSet, commit string) *bool {
 	return f.Bool("baseline", true, "also measure release "+commit+", which is built from git next to the binary")

@@ -17,9 +17,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxRunningRatio is the target for the time until all allocations are running, relative to the last release.
-const maxRunningRatio = 0.6
-
 // c1mBench measures the placement of a large number of allocations.
 type c1mBench struct {
 	*cluster
@@ -37,7 +34,7 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.IntVar(&m.count, "count", 1000, "number of allocations per job")
 	f.StringVar(&m.shape, "shape", "constraint", "placement rule of the jobs: "+strings.Join(fleet.Shapes(), ", "))
 	f.BoolVar(&m.killLeader, "kill-leader", false, "kill the leader halfway through and restart it")
-	compare := addBaselineFlag(f, released.Level4)
+	compare := addBaselineFlag(f, released.Level5)
 	secure := f.Bool("secure", true, "use a secure cluster, with mutual TLS between nodes and servers")
 	return func(ctx context.Context) error {
 		if min(m.nodes, m.jobs, m.count) < 1 {
@@ -55,17 +52,17 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil || !*compare || m.killLeader {
 			return err
 		}
-		binary, err := b.releasedBinary(ctx, released.Level4)
+		binary, err := b.releasedBinary(ctx, released.Level5)
 		if err != nil {
 			return err
 		}
 		return b.withClusterOf(ctx, fleet.Options{Drover: binary, Open: !*secure}, plan, func(c *cluster) error {
 			m.cluster = c
-			baseline := b.newResult("running-"+released.Level4, "s")
+			baseline := b.newResult("running-"+released.Level5, "s")
 			if err := m.place(ctx, baseline); err != nil {
-				return fmt.Errorf("release %s: %w", released.Level4, err)
+				return fmt.Errorf("release %s: %w", released.Level5, err)
 			}
-			b.newRatio("running-ratio", running, baseline, atMost, maxRunningRatio)
+			b.newRatio("running-ratio", running, baseline, atMost, maxBaselineRatio)
 			return nil
 		})
 	}
