@@ -75,6 +75,9 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-route,publish-port:00002,secret,run,missing-secret,release",
 		"nodes:1,add-route,add-volume,run,missing-secret:00002,release,prune",
 		"nodes:1,run,unreachable-image,break,break:503541", // a renamed group's serving allocation was not counted
+
+		"nodes:1,add-volume,run,volume-create",
+		"nodes:1,subdomain,time-limit:411411,run,rename-service",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

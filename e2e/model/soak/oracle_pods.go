@@ -207,6 +207,7 @@ func (o *outcome) publishes(s *jobgen.Service, t runningTask) bool {
 }
 
 // checkHeadless checks that a headless service resolves to its allocations, and a host name to one of them.
+// As in Kubernetes, the host name of a pod resolves only in its subdomain.
 func (o *outcome) checkHeadless(ctx context.Context, node int, name string) error {
 	want := map[string][]string{name: nil}
 	for _, t := range o.tasks {
@@ -219,8 +220,13 @@ func (o *outcome) checkHeadless(ctx context.Context, node int, name string) erro
 		if !slices.Contains(want[name], t.IP()) {
 			want[name] = append(want[name], t.IP())
 		}
-		if t.group.Subdomain != "" {
-			want[t.hostname()+"."+name] = []string{t.IP()}
+
+		switch host := t.hostname() + "." + name; {
+		case t.group.Subdomain == "":
+		case t.group.IsPod() && t.group.Subdomain != name:
+			want[host] = nil
+		default:
+			want[host] = []string{t.IP()}
 		}
 	}
 

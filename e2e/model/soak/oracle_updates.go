@@ -63,7 +63,7 @@ func (u update) maySleep() bool {
 // sameAllocations reports whether two groups differ only in what is updated in place.
 func sameAllocations(a, b *jobgen.Group) bool {
 	parts := func(g *jobgen.Group) []any {
-		return []any{g.Name, g.Mode, g.AllowFrom, g.Tasks, g.Ports, g.Volumes, g.Upstreams(), g.GroupOwned,
+		return []any{g.Name, g.Mode, g.AllowFrom, g.Tasks, g.Ports, g.Volumes, g.Upstreams(), g.GroupOwned, g.Creates,
 			g.Subdomain, g.DockerDNS, g.OnlyTCP, g.Inits, g.FailOnTimeout, g.OnFailure, g.IsPodWithVariables()}
 	}
 	return reflect.DeepEqual(parts(a), parts(b))

@@ -2,8 +2,8 @@ package jobgen
 
 import "slices"
 
-// isPod reports whether the group has a pod block. It does only where its other settings already imply most of it.
-func (g *Group) isPod() bool {
+// IsPod reports whether the group has a pod block. It does only where its other settings already imply most of it.
+func (g *Group) IsPod() bool {
 	// The cluster keeps the block of a task that looks converted.
 	unsuitable := func(t *Task) bool { return t.CannotStart() || t.Literal && t.NoTaskDirs }
 	return (g.OnFailure && g.ImmediateAccess || g.FailOnTimeout) && !slices.ContainsFunc(g.Tasks, unsuitable)
@@ -12,7 +12,7 @@ func (g *Group) isPod() bool {
 // IsPodWithVariables reports whether the group has a pod block whose addition or removal replaces its allocations.
 func (g *Group) IsPodWithVariables() bool {
 	reads := func(t *Task) bool { return t.Secret != NoSecret || len(t.Templates) > 0 }
-	return g.isPod() && slices.ContainsFunc(g.Tasks, reads)
+	return g.IsPod() && slices.ContainsFunc(g.Tasks, reads)
 }
 
 func (e *editor) makePod() {
@@ -26,7 +26,7 @@ func (e *editor) makePod() {
 
 // podBlock derives the block from settings that replace allocations anyway. So the hash follows the network policy.
 func (f *file) podBlock(g *Group) {
-	if !g.isPod() {
+	if !g.IsPod() {
 		return
 	}
 	f.lineIf(g.IsPodWithVariables(), `meta { pod = "true" }`) // otherwise only the removal would replace them

@@ -171,7 +171,7 @@ func (f *file) service(g *Group, s *Service) {
 	f.lineIf(s.Locality != "", "locality = %q", s.Locality)
 	f.lineIf(s.Failover, `failover = ["global", "other"]`)
 	f.lineIf(s.Export, `export = ["other"]`)
-	f.lineIf(g.isPod() && !s.InTask, "selector {\nlabels = { app = \"soak\" }\n}")
+	f.lineIf(g.IsPod() && !s.InTask, "selector {\nlabels = { app = \"soak\" }\n}")
 	f.routes(s)
 
 	for _, kind := range s.Checks {
