@@ -42,6 +42,27 @@ func TestInvariants(t *testing.T) {
 	})
 }
 
+// TestResizesConverge checks that updates in place, which count towards the size of a plan, are spread over plans.
+func TestResizesConverge(t *testing.T) {
+	check := rapid.MakeFuzz(func(t *rapid.T) {
+		opts := Options{PlanCopies: 1}
+		h := &history{t: t, w: newWorld(t, opts)}
+		h.w.node("a")
+		for _, cpu := range []int{50, 200} {
+			h.w.register(job("once", func(j *state.Job) {
+				j.Type = state.JobTypeBatch
+				j.TaskGroups[0].Count, j.TaskGroups[0].Tasks[0].Resources.CPU = 3, cpu
+			}))
+			h.checkConverges(opts)
+		}
+
+		if n, cpu := h.w.snap().AllocCount(), h.w.snap().HeldOn("a").CPU; n != 3 || cpu != 600 {
+			t.Fatalf("%d allocations hold %d MHz, want 3 and 600", n, cpu)
+		}
+	})
+	check(t, nil) // nothing is random, so once is enough
+}
+
 // history generates random events.
 type history struct {
 	t     *rapid.T
@@ -327,6 +348,7 @@ func (h *history) checkBatchLimit(plan *state.ApplyPlan) {
 func (h *history) checkConverges(opts Options) {
 	w := h.w
 	passes, work, extraPasses := 0, 0, 0
+	updated := map[string]bool{}
 	for j := range w.snap().Jobs() {
 		if j.AllAtOnce { // such a group ends the current plan and takes the next one
 			extraPasses += 2 * len(j.TaskGroups)
@@ -343,7 +365,8 @@ func (h *history) checkConverges(opts Options) {
 			h.t.Fatalf("plan for an unchanged snapshot was rejected: %+v", result.Dropped)
 		}
 		h.checkVictims(before, plan)
-		allocs, victims := 0, 0
+		h.checkUpdates(plan, updated)
+		allocs, victims := len(plan.Updates), 0
 		for _, r := range plan.Records {
 			allocs += len(r.Index)
 			for _, refs := range r.Evict {
@@ -362,7 +385,7 @@ func (h *history) checkConverges(opts Options) {
 		// An allocation that was replaced while its node was unreachable, and is now lost, is stopped with the slot's
 		// next placement.
 		changes := countChanges(plan) + countImplicitStops(before, w.snap(), plan)
-		empty := allocs+len(plan.Blocked)+len(plan.Rollouts)+len(plan.Updates) == 0
+		empty := allocs+len(plan.Blocked)+len(plan.Rollouts) == 0
 		if result.Placed+result.Stopped != changes || empty {
 			h.t.Fatalf("a pass of %d allocations placed %d and stopped %d", allocs, result.Placed, result.Stopped)
 		}
@@ -387,6 +410,17 @@ func (h *history) checkConverges(opts Options) {
 	_, w.cur, _ = Reconcile(w.snap(), w.cur, w.now)
 	if _, _, mine := Reconcile(w.snap(), w.cur, w.now); mine != wake {
 		h.t.Fatalf("wake is %d, but %d with a fresh cursor: %+v", mine, wake, w.cur.requeue.entries.Items())
+	}
+}
+
+// checkUpdates fails if an update in place had no effect, or repeats one in seen, to which it adds the plan's updates.
+func (h *history) checkUpdates(plan *state.ApplyPlan, seen map[string]bool) {
+	for _, u := range plan.Updates {
+		a, key := h.w.snap().Alloc(u.AllocID), fmt.Sprintf("%s/%d", u.AllocID, u.JobVersion)
+		if seen[key] || a.JobVersion != u.JobVersion || a.InPlace != h.w.snap().Index() {
+			h.t.Fatalf("the update of %s was rejected or repeated: %+v", a.Name, u)
+		}
+		seen[key] = true
 	}
 }
 
