@@ -209,7 +209,9 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		g.checkHooks(d)
 	}
 	d.holdForBefore()
-	if d.deferred = d.advanceRollout(); !d.deferred {
+	if d.deferred = d.advanceRollout(); d.deferred {
+		d.stops = slices.DeleteFunc(d.stops, d.conflictsWithRollout)
+	} else {
 		for _, g := range d.groups {
 			g.reconcile(d)
 		}

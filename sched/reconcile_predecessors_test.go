@@ -248,3 +248,38 @@ func TestCanaryTakesTheQuotaOfAHungRename(t *testing.T) {
 		t.Errorf("want two old allocations and the canary: %q", s.show())
 	}
 }
+
+// TestServiceMoveEndsWithSurplus completes the move of a service by scaling down, so that the update of its old group
+// and a stop in that group become due together.
+func TestServiceMoveEndsWithSurplus(t *testing.T) {
+	w := newWorld(t, Options{})
+	s := story{w: w}
+	deploy := func(names ...string) {
+		w.register(job("web", func(j *state.Job) {
+			j.TaskGroups = nil
+			for _, name := range names {
+				g := group(name)
+				g.Count = 2
+				s.updateOf(&g, "parallel=2")
+				j.TaskGroups = append(j.TaskGroups, g)
+			}
+			j.TaskGroups[0].Services = []state.Service{{Name: "api", Provider: "nomad"}}
+		}))
+		w.converge()
+	}
+	w.node("a")
+	deploy("x")
+	w.syncNodes()
+	w.converge()
+
+	deploy("y", "x")
+	w.reportHealth(w.latest("web.y[0]"), state.ClientRunning, state.HealthHealthy)
+	s.scale("web", 1)
+	w.converge() // fails if a stop is rejected
+
+	for a := range w.snap().Allocs() {
+		if a.IsToRun() != (a.Index == 0) || a.Name == "web.x[0]" && a.JobVersion != 2 {
+			t.Fatalf("got %q, want one allocation in each group, and x updated to version 2", s.show())
+		}
+	}
+}

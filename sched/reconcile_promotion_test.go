@@ -15,3 +15,34 @@ func TestPlanDescribesPromotion(t *testing.T) {
 		}
 	}
 }
+
+// TestAutoPromotionWithSurplusCanary scales away the only canary that is not healthy, so that its stop and the
+// promotion become due together.
+func TestAutoPromotionWithSurplusCanary(t *testing.T) {
+	w := newWorld(t, Options{})
+	s := story{w: w}
+	deploy := func(image string) {
+		w.register(job("web", func(j *state.Job) {
+			g := &j.TaskGroups[0]
+			g.Count, g.Tasks[0].Config["image"] = 2, image
+			s.updateOf(g, "canary=2 auto_promote")
+		}))
+		w.converge()
+	}
+	w.node("a")
+	deploy("v1")
+	w.syncNodes()
+	w.converge()
+
+	deploy("v2")
+	healthy := w.latest("web.web[0]")
+	w.reportHealth(healthy, state.ClientRunning, state.HealthHealthy)
+	s.scale("web", 1)
+	w.converge() // fails if a stop is rejected
+
+	for a := range w.snap().Allocs() {
+		if a.IsToRun() != (a.ID == healthy.ID) || a.IsToRun() && a.Canary {
+			t.Fatalf("got %q, want only the healthy canary, promoted", s.show())
+		}
+	}
+}

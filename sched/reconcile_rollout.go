@@ -58,6 +58,15 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 	return wait
 }
 
+// conflictsWithRollout reports whether the rollout change may modify the allocation of a stop, which the store would
+// then reject. A promotion modifies the canaries, and a success the allocations whose services have moved.
+func (d *jobDiff) conflictsWithRollout(s stop) bool {
+	a, next := s.alloc, d.rollout.Rollout
+	succeeds := next.Status == state.RolloutSuccessful || next.Proven
+	return a.Canary && next.Groups[a.TaskGroup].Promoted ||
+		succeeds && len(d.job.Predecessors()) > 0 && d.job.Group(a.TaskGroup) != nil
+}
+
 // mayRecover reports whether the job's deployment has failed but its version can still become stable if all its
 // allocations become healthy.
 func (d *jobDiff) mayRecover() bool {
