@@ -51,6 +51,8 @@ func (rec *record) outcomeKey() outcomeKey {
 // outcomes returns the finished allocations whose logs may explain the result of a job: those of its newest run, and
 // the failures of a batch job. They stay until the servers collect them, however many others finish.
 func outcomes(newestFirst []*alloc) map[*alloc]bool {
+	newestFirst = slices.DeleteFunc(slices.Clone(newestFirst), func(a *alloc) bool { return a.record().Job == nil })
+
 	newestRun := map[outcomeKey]uint64{}
 	for _, a := range newestFirst {
 		rec := a.record()

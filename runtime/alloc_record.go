@@ -39,7 +39,7 @@ const (
 type record struct {
 	Format  int
 	Alloc   *state.Alloc // as assigned, without the status that this node reports
-	Job     *state.Job   // contains only the allocation's group
+	Job     *state.Job   // contains only the allocation's group; nil in the ended record that stopOrphans creates
 	BootID  string       // the node's boot ID when the tasks were last known to run
 	Tasks   map[string]taskRecord
 	Origin  int64  `json:",omitempty"` // timerNow at that boot, in Unix nanoseconds; 0 if unknown

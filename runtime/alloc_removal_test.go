@@ -91,3 +91,24 @@ func TestDirectoryStaysUntilItsLogsAreSaved(t *testing.T) {
 		}
 	})
 }
+
+// An allocation that is placed and stopped while its node is down leaves a record without a job.
+func TestCollectionOfAnAllocationThatNeverArrived(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.configure = func(c *runtime.Config) { c.MaxEnded = 1 }
+		h.reopen()
+		h.runner.Obey(runtime.Orders{Stop: []string{"missed"}})
+		h.sleep(time.Second)
+
+		for _, id := range []string{"first", "second"} {
+			as := batch(task("a", conf{"run_for": "1s"}))
+			as.Alloc.ID = id
+			h.run(as)
+			h.sleep(2 * time.Second)
+			h.reports()
+			if got := h.runner.Found(); !slices.Equal(got, []string{id}) {
+				t.Errorf("found %v, want only %s", got, id)
+			}
+		}
+	})
+}
