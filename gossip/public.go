@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/panics"
 )
 
 const (
@@ -120,7 +121,7 @@ func (p *sharedPort) pool(label string) *poolTransport {
 
 func (p *sharedPort) dispatch(ctx context.Context) {
 	var streams sync.WaitGroup
-	defer streams.Wait()
+	defer panics.Wait(&streams)
 
 	for {
 		select {

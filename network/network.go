@@ -21,6 +21,7 @@ import (
 
 	"github.com/drover-io/drover/internal/network/halfopen"
 	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -208,11 +209,11 @@ func (n *Network) Run(ctx context.Context) {
 		n.cfg.Log.Error("cannot watch the pod network's nftables rules for changes by other programs", "error", err)
 	} else {
 		var watching sync.WaitGroup
-		defer watching.Wait()
+		defer panics.Wait(&watching)
 		watching.Go(func() { n.watchRules(commits) })
 	}
 	var probing sync.WaitGroup
-	defer probing.Wait()
+	defer panics.Wait(&probing)
 	probing.Go(func() { n.probePaths(ctx) })
 	probing.Go(func() { n.sweepConnections(ctx) })
 	poll := time.NewTimer(listenerPollInterval)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -33,7 +34,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 	h.update()
 	a.applyDirectives(tasks, h.passes)
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 	defer h.stop()
 	defer limit.stop()
 	ended := make(chan struct{}, len(tasks))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/keylock"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/runtime/internal/taskapi"
@@ -264,7 +265,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer r.templates.Close()
 	defer r.sampler.Close()
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 	wg.Go(func() { r.sampleLogsLoop(ctx) })
 	wg.Go(func() { r.trimLogsLoop(ctx) })
 	wg.Go(func() { r.enforceDiskLimits(ctx, &wg) })

@@ -587,3 +587,26 @@ func TestFinishedAllocationsAreCollected(t *testing.T) {
 		}
 	})
 }
+
+// A node whose dispatch loop has ended must not continue to look healthy.
+func TestRunDoesNotHideAPanic(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		cfg := runtime.DefaultConfig()
+		cfg.NodeID, cfg.Dir, cfg.Cgroup = "node-1", t.TempDir(), "/drover/node-1"
+		cfg.Pin = func(string, []int) error { return nil }
+		cfg.Node = func() *state.Node { panic("bug") }
+		r, err := runtime.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		defer func() {
+			if p := recover(); p != "bug" || ctx.Err() != nil {
+				t.Errorf("recovered %v with context error %v, want the panic before the context ends", p, ctx.Err())
+			}
+		}()
+		_ = r.Run(ctx)
+	})
+}

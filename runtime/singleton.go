@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -152,7 +153,7 @@ func (h *leaseHolder) run(ctx context.Context) {
 		return
 	}
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 	var due time.Time
 	for lastErr := ""; ctx.Err() == nil; {
 		ids, err := h.check()

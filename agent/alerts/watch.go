@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -82,7 +83,7 @@ func New(c Config) *Notifier {
 // Run sends alerts and heartbeats until ctx is canceled.
 func (n *Notifier) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 	if n.cfg.Cluster != nil {
 		wg.Go(func() { n.sendHeartbeats(ctx) })
 		wg.Go(func() { n.pollWebhooks(ctx) })

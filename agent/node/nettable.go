@@ -25,6 +25,7 @@ import (
 	"github.com/drover-io/drover/checks"
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/network/netdiff"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
@@ -136,7 +137,7 @@ func (t *Table) Heard() time.Time {
 // Run keeps the table up to date until ctx is canceled.
 func (t *Table) Run(ctx context.Context) error {
 	var saving sync.WaitGroup
-	defer saving.Wait()
+	defer panics.Wait(&saving)
 	saving.Go(func() { t.saveLoop(ctx) })
 
 	backoff := pause.Backoff{Initial: retryMin, Max: deadNodeInterval}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/csi"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -28,7 +29,7 @@ const (
 // checkLoop checks each volume in its own goroutine, so that an unresponsive one does not delay the others.
 func (m *Manager) checkLoop(ctx context.Context) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 	claimed := time.Now()
 	var failing map[attempt]error
 	for {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/csi"
 	"github.com/drover-io/drover/internal/keylock"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -116,7 +117,7 @@ func (m *Manager) Attach(ctx context.Context, r Runner) {
 // Run supervises the plugins and checks the mounts until ctx is canceled. Volumes stay mounted.
 func (m *Manager) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 	defer m.stop()
 	wg.Go(func() { m.checkLoop(ctx) })
 	supervised := map[*instance]context.CancelFunc{}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -58,7 +59,7 @@ func (p *Proxy) Serve(ctx, drainCtx context.Context, socket net.Listener, entry 
 		secure: newHandoff(socket.Addr())}
 	plain, secure := l.newServer(), l.newServer()
 	var running sync.WaitGroup
-	defer running.Wait()
+	defer panics.Wait(&running)
 	// The servers return when they are closed, since a handoff has no other errors.
 	running.Go(func() { _ = plain.Serve(l.plain) })
 	running.Go(func() { _ = secure.ServeTLS(l.secure, "", "") })

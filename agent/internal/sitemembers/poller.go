@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -44,7 +45,7 @@ type response struct {
 // Run polls until ctx is canceled.
 func (p *Poller) Run(ctx context.Context) error {
 	var polls sync.WaitGroup
-	defer polls.Wait()
+	defer panics.Wait(&polls)
 
 	running := map[string]context.CancelFunc{}
 	for {
@@ -87,7 +88,7 @@ func (p *Poller) targets() (addrs []string) {
 
 func (p *Poller) poll(ctx context.Context, addr string) {
 	var callbacks sync.WaitGroup
-	defer callbacks.Wait()
+	defer panics.Wait(&callbacks)
 
 	var received []string
 	var roundTrips []time.Duration

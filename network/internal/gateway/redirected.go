@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -32,7 +33,7 @@ func (g *Gateway) serveRedirected(
 	ctx, drainCtx context.Context, socket *net.TCPListener, destination func(*net.TCPConn) (netip.AddrPort, error),
 ) error {
 	var running sync.WaitGroup
-	defer running.Wait()
+	defer panics.Wait(&running)
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 
 	var open limit.Counter[string] // by client, and in total for ""

@@ -17,6 +17,7 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -84,7 +85,7 @@ func New(store runtime.ImageStore, cfg Config) *Manager {
 // Run reconciles the local images with the cluster's state until ctx is canceled.
 func (m *Manager) Run(ctx context.Context) error {
 	var sharing sync.WaitGroup
-	defer sharing.Wait()
+	defer panics.Wait(&sharing)
 	if m.pulled.store != nil {
 		sharing.Go(func() { m.pulled.run(ctx) })
 		sharing.Go(func() { m.pulled.verify(ctx) })

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/host/wallclock"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool"
@@ -133,7 +134,7 @@ type namespaceSchedules struct {
 // snapshot waits for its volume's writes and for other operations on it.
 func (m *Manager) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 
 	all := map[string]*namespaceSchedules{}
 	for {

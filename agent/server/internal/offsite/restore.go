@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/undoname"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -45,7 +46,7 @@ type restoreTask struct {
 // RunRestores carries out the restores in the state until ctx is canceled.
 func (s *Service) RunRestores(ctx context.Context) error {
 	var tasks sync.WaitGroup
-	defer tasks.Wait()
+	defer panics.Wait(&tasks)
 	running := map[restoreTask]context.CancelFunc{}
 
 	for ctx.Err() == nil {

@@ -38,7 +38,7 @@ func (s *Service) Follow(ctx context.Context, commit Commit) error {
 	running := map[pairing]context.CancelFunc{}
 
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer panics.Wait(&wg)
 
 	for ctx.Err() == nil {
 		w := s.cfg.Store.Watch(state.KeyAll())
