@@ -100,7 +100,13 @@ func (t *tx) podVariables(old, j *Job) map[string][]PodVariable {
 func (t *tx) adopts(old *Job, group string, v PodVariable) bool {
 	if g := old.Group(group); g != nil && g.Pod == nil {
 		for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
-			if a.TaskGroup == group && a.IsToRun() && a.hasReadBefore(v.Path, v.Index) {
+			if a.TaskGroup != group || !a.IsToRun() {
+				continue
+			}
+
+			// A pod from before the block was removed must still match its version after a revert.
+			had := t.next.JobVersion(a.Namespace, a.JobID, a.JobVersion).PodVariable(group, v.Path)
+			if had != nil && !had.Adopted || a.hasReadBefore(v.Path, v.Index) {
 				return false
 			}
 		}

@@ -78,6 +78,7 @@ func TestReducedScenarios(t *testing.T) {
 
 		"nodes:1,add-volume,run,volume-create",
 		"nodes:1,subdomain,time-limit:411411,run,rename-service",
+		"nodes:3,secret,pod,run,missing-secret", // a rollback that restored the pod block replaced healthy pods
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {
