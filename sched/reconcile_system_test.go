@@ -3,6 +3,7 @@ package sched
 import (
 	"slices"
 	"strings"
+	"testing"
 
 	"pgregory.net/rapid"
 
@@ -80,11 +81,60 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, spec *groupSpec) {
 	f := h.w.cur.fleet
 	at := &candidateNode{freeNode: f.nodeAt(f.position(n.ID)), pos: f.position(n.ID), now: h.w.now}
 	stable := s.FallbackVersion(spec.job, spec.group.Name) // may be in effect instead, with other constraints
-	_, overQuota := (&pass{snap: s}).quotaOf(spec.job).shortage(spec, n, nil)
+	_, overQuota := quotaAfterReplacements(s, spec.job).shortage(spec, n, nil)
 	switch {
 	case live > 1:
 		h.t.Fatalf("node %s has %d allocations of %s.%s", n.ID, live, spec.job.ID, spec.group.Name)
 	case live == 0 && !busy && spec.group.Count > 0 && stable == nil && !overQuota && len(spec.rejections(at)) == 0:
 		h.t.Fatalf("node %s has no allocation of %s.%s, which would fit", n.ID, spec.job.ID, spec.group.Name)
 	}
+}
+
+// quotaAfterReplacements returns the quota of a system job, less what the replacements of its stopping allocations will
+// need in addition. A replacement that exceeds the quota reserves nothing.
+func quotaAfterReplacements(s *state.Snapshot, j *state.Job) *jobQuota {
+	q := (&pass{snap: s}).quotaOf(j)
+	for a := range s.AllocsByJob(j.Namespace, j.ID) {
+		g := j.Group(a.TaskGroup)
+		if g == nil || g.Count == 0 || !a.TerminalDesired() || !s.Holds(a) {
+			continue
+		}
+
+		spec, n := newGroupSpec(j, g), s.Node(a.NodeID)
+		if _, short := q.shortage(spec, n, a); !short && n != nil && spec.admits(n) {
+			q.reserve(spec, n, a)
+		}
+	}
+	return q
+}
+
+// TestSystemUpdateReservesQuota checks that a new group leaves the quota that a larger replacement will need.
+func TestSystemUpdateReservesQuota(t *testing.T) {
+	check := rapid.MakeFuzz(func(t *rapid.T) {
+		w := newWorld(t, Options{})
+		deploy := func(image string, cpu int, more ...state.TaskGroup) {
+			w.register(job("logs", func(j *state.Job) {
+				j.Type, j.TaskGroups = state.JobTypeSystem, append(j.TaskGroups, more...)
+				j.TaskGroups[0].Constraints = []state.Constraint{
+					{LTarget: "${node.unique.name}", Operand: "=", RTarget: "a"},
+				}
+				task := &j.TaskGroups[0].Tasks[0]
+				task.Config["image"], task.Resources.CPU = image, cpu
+			}))
+			w.converge()
+			(&history{t: t, w: w}).checkEveryNode()
+			w.syncNodes()
+			w.converge()
+		}
+		w.node("a")
+		w.node("b")
+		w.setQuota(state.QuotaResources{CPU: 1000})
+		deploy("v1", 50)
+		deploy("v2", 1000, group("side"))
+
+		if w.latest("logs.logs[0]").JobVersion != 1 || w.snap().AllocCount() != 2 {
+			t.Fatalf("got %q, want only the replacement", (&story{w: w}).show())
+		}
+	})
+	check(t, nil) // nothing is random, so once is enough
 }
