@@ -2,6 +2,7 @@ package sched
 
 import (
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
@@ -44,5 +45,28 @@ func TestAutoPromotionWithSurplusCanary(t *testing.T) {
 		if a.IsToRun() != (a.ID == healthy.ID) || a.IsToRun() && a.Canary {
 			t.Fatalf("got %q, want only the healthy canary, promoted", s.show())
 		}
+	}
+}
+
+// TestCanariesResumeFromZero checks that a job file's count applies to a deployment that was scaled to zero before its
+// promotion. Without a slot for a canary, it could never end.
+func TestCanariesResumeFromZero(t *testing.T) {
+	w := newWorld(t, Options{})
+	s := story{t: t, w: w}
+	deploy := func(image, count string) {
+		w.register(s.job([]string{"web", image, count, "update=canary=1 auto_promote"}, nil))
+	}
+	w.node("a")
+	deploy("image=v1", "count=2")
+	s.pass(5 * time.Second)
+	deploy("image=v2", "count=2")
+	s.scale("web", 0)
+	s.pass(5 * time.Second)
+
+	deploy("image=v2", "count=1")
+	s.pass(10 * time.Second)
+	want := "web: 1 healthy (1 of version 3); version 3 is successful"
+	if got := s.availability(); got != want {
+		t.Fatalf("got %q, want %q", got, want)
 	}
 }

@@ -240,7 +240,10 @@ func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRoll
 		next = GroupRollout{Since: t.now, Count: old.CountInForce(before)}
 		t.planCanaries(old, j, g, &next)
 	}
-	if scales && before.Count != g.Count || continues && old.Rollout.succeeded() {
+
+	// Without a slot for a canary, the promotion that would apply the new count never comes.
+	stalled := next.Canarying() && next.Count == 0 && t.next.meta.Level >= 6
+	if stalled || scales && before.Count != g.Count || continues && old.Rollout.succeeded() {
 		next.Count = g.Count
 	}
 	return next, continues
