@@ -33,7 +33,24 @@ func scaleJob(c *call, req *api.ScaleRequest) (*api.JobRegisterResponse, error) 
 			out.Warnings = append(out.Warnings, text)
 		}
 	}
+	if j, err := c.job(c.s.b.State.Snapshot()); err == nil {
+		out.Warnings = append(out.Warnings, postponedCount(j, req)...)
+	}
 	return out, nil
+}
+
+// postponedCount returns a warning if a request has changed nothing, because its count already waits for a promotion.
+func postponedCount(j *state.Job, req *api.ScaleRequest) []string {
+	i, err := groupOf(j, req.Target["Group"])
+	if err != nil || req.Count == nil || j.Rollout == nil {
+		return nil
+	}
+
+	name := j.TaskGroups[i].Name
+	if r := j.Rollout.Groups[name]; r.Canarying() && r.Count != *req.Count {
+		return []string{fmt.Sprintf("group %q keeps a count of %d until its canaries are promoted", name, r.Count)}
+	}
+	return nil
 }
 
 func (c *call) scale(req *api.ScaleRequest) (*api.JobRegisterResponse, error) {

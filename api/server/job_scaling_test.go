@@ -61,3 +61,24 @@ func TestScaledCountSurvivesJobOperations(t *testing.T) {
 		wantCode(t, errOf(c.Scale(ctx, "web", api.ScaleRequest{Count: new(3), Auto: true}, w)), api.CodeInvalid)
 	})
 }
+
+func TestScalingToACountThatAwaitsPromotion(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+		j := specOf(h.startCanaryDeployment())
+		g := j.TaskGroups[0]
+		g.Count = 3
+		j.TaskGroups = []state.TaskGroup{g}
+		h.must(state.RegisterJob{Job: j})
+
+		for _, count := range []int{3, 2} {
+			res, err := h.client("s1").Scale(t.Context(), j.ID, api.ScaleRequest{Count: &count}, api.WriteOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if warned := strings.Contains(strings.Join(res.Warnings, "\n"), "keeps a count"); warned != (count == 3) {
+				t.Errorf("scaling to %d has the warnings %q", count, res.Warnings)
+			}
+		}
+	})
+}
