@@ -48,7 +48,7 @@ func (t *trial) updates() (all []update) {
 		}
 		isExclusive := len(old.Volumes)+len(g.Volumes) > 0 || g.HasStaticPort()
 		stopsFirst := isExclusive || next.Type != "service" || g.Update == jobgen.StopFirst || g.Update.StopsAll()
-		if old.Scaling != jobgen.ToZero && slices.ContainsFunc(g.Tasks, (*jobgen.Task).CannotStart) {
+		if old.Scaling != jobgen.ToZero && slices.ContainsFunc(g.Tasks, (*jobgen.Task).FailsPreparation) {
 			stopsFirst = false // the replacement is never prepared
 		}
 		all = append(all, update{old, g, min(len(t.instances(next, old)), len(t.instances(next, g))), !stopsFirst})

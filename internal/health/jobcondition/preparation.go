@@ -100,11 +100,11 @@ func (s *survey) countRemovedGroups() {
 	}
 }
 
-// MainStarted is like Alloc.HasStarted, but is false while a main task waits for its first start.
+// MainStarted is like Alloc.HasStarted, but is false while a main or poststart task waits for its first start.
 func MainStarted(snap *state.Snapshot, a *state.Alloc) bool {
 	g, tasks := snap.JobGroupOf(a).Group, a.TaskStates.Map()
 	return g != nil && a.HasStarted() && !slices.ContainsFunc(g.Tasks, func(t state.Task) bool {
 		s, reported := tasks[t.Name]
-		return t.Hook() == "" && reported && s.StartedAt == 0
+		return (t.Hook() == "" || t.Hook() == state.HookPoststart) && reported && s.StartedAt == 0
 	})
 }

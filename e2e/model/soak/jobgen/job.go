@@ -123,6 +123,12 @@ func (t *Task) CannotStart() bool {
 	return t.Broken == NoImage || t.Broken == NoVariable || t.Broken == NoItem || t.Broken == NoEnvItem
 }
 
+// FailsPreparation reports whether a node can tell in advance that the task cannot start. It cannot for the variable of
+// a poststart task, which a main task may write.
+func (t *Task) FailsPreparation() bool {
+	return t.CannotStart() && (t.Broken == NoImage || t.Broken == NoItem || t.Sidecar != "poststart")
+}
+
 // Template is a template block. It renders the allocation's ID, unless it reads the variable or a service.
 type Template struct {
 	File     string // in the task's local directory
