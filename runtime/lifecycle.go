@@ -40,7 +40,7 @@ func (r *record) stopReason() *killReason {
 		return &killReason{kind: EventTimedOut, message: r.Late}
 	}
 	mainAlive := false
-	sidecarsStay := !state.RunsToEnd(r.Job.Type) &&
+	sidecarsStay := r.Job != nil && !state.RunsToEnd(r.Job.Type) &&
 		slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool { return t.MayExit() })
 	for _, t := range r.group().Tasks {
 		switch tr := r.Tasks[t.Name]; {
