@@ -335,11 +335,12 @@ type RevertStack struct {
 	Version   uint64
 	Time      int64
 	// NoHostVolumes lists the sources that get VolumeRequest.NoHostVolume, by job ID. From level 6 on.
-	NoHostVolumes map[string][]string `json:",omitempty"`
+	// It is a pointer so that the command stays comparable.
+	NoHostVolumes *map[string][]string `json:",omitempty"`
 }
 
 func (c RevertStack) info() commandInfo {
-	level := levelIf(true, true, false, false, len(c.NoHostVolumes) > 0)
+	level := levelIf(true, true, false, false, c.NoHostVolumes != nil)
 	return commandInfo{
 		kind: "RevertStack", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("stack %s/%s to version %d", c.Namespace, c.Name, c.Version),
@@ -378,7 +379,10 @@ func (c RevertStack) apply(t *tx) (any, error) {
 		spec.Reason = reason
 		current := t.next.Job(c.Namespace, member.ID)
 		spec.InheritCount(current)
-		spec.DenyHostVolumes(append(current.DeniedHostVolumes(), c.NoHostVolumes[member.ID]...))
+		spec.DenyHostVolumes(current.DeniedHostVolumes())
+		if c.NoHostVolumes != nil {
+			spec.DenyHostVolumes((*c.NoHostVolumes)[member.ID])
+		}
 		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, member.ID,
 			member.Version)})
 	}

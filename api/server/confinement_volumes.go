@@ -57,7 +57,7 @@ func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
 
 // commitRevert commits a command, with the effect of confineVolumes on the versions that it restores.
 func (c *call) commitRevert(snap *state.Snapshot, cmd state.RevertStack) error {
-	cmd.NoHostVolumes = map[string][]string{}
+	denied := map[string][]string{}
 	for _, a := range revertedJobs(snap, cmd) {
 		job := specOf(a.Job)
 		job.InheritCount(snap.Job(job.Namespace, job.ID))
@@ -65,7 +65,8 @@ func (c *call) commitRevert(snap *state.Snapshot, cmd state.RevertStack) error {
 			return err
 		}
 		if sources := job.DeniedHostVolumes(); len(sources) > 0 {
-			cmd.NoHostVolumes[job.ID] = sources
+			denied[job.ID] = sources
+			cmd.NoHostVolumes = &denied
 		}
 	}
 
