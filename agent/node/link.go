@@ -174,7 +174,7 @@ func (l *Link) pollLoop(ctx context.Context) error {
 
 // pollUntilDone registers the node and polls until ctx is canceled or a fatal error occurs.
 func (l *Link) pollUntilDone(ctx context.Context) error {
-	registered := false
+	registered, rejections := false, 0
 	poll := func(ctx context.Context) (err error) {
 		if !registered {
 			err = l.register(ctx)
@@ -183,12 +183,18 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 			registered, err = l.poll(ctx)
 		}
 		l.setHealth(ctx, err)
+
+		if err == nil {
+			rejections = 0
+		} else if errors.Is(err, api.ErrForbidden) {
+			rejections++
+		}
 		return err
 	}
 
 	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
 	return backoff.Poll(ctx, poll, func(err error, wait time.Duration) (time.Duration, error) {
-		if fatal := l.fatalError(ctx, err); fatal != nil {
+		if fatal := l.fatalError(ctx, err, rejections); fatal != nil {
 			return 0, fatal
 		}
 		wait += l.retrySpread()
@@ -200,30 +206,6 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 // retrySpread returns a random additional delay for a retry, which grows with the cluster and is 0 in a small one.
 // Retries need new connections, and the TLS handshakes of thousands of nodes could keep the servers from recovering.
 func (l *Link) retrySpread() time.Duration { return rand.N(l.Period() - minLeasePeriod + 1) }
-
-// fatalError returns an error if the servers have rejected the node permanently, and nil if the request should be
-// retried. A removed node only stops polling, so that its agent can stop the tasks and exit cleanly.
-func (l *Link) fatalError(ctx context.Context, err error) error {
-	if errors.Is(err, ErrSuperseded) {
-		return err
-	}
-
-	var e *api.Error
-	if !errors.As(err, &e) || e.Code != api.CodeForbidden {
-		return nil
-	}
-	if l.cfg.Removed != nil {
-		switch removed, checkErr := l.cfg.Removed(ctx); {
-		case removed:
-			l.stopPolling()
-			return nil
-		case checkErr != nil:
-			l.log.Warn("the servers reject this agent; retrying", "error", errors.Join(err, checkErr))
-			return nil
-		}
-	}
-	return fmt.Errorf("the servers reject this agent: %w", err)
-}
 
 func (l *Link) setHealth(ctx context.Context, err error) {
 	l.mu.Lock()

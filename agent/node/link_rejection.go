@@ -1,0 +1,41 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/drover-io/drover/api"
+)
+
+// maxRejections is how often the servers may reject a node, without a successful poll in between, before it gives up.
+// A rejection can concern only one connection, such as an unused one from before the cluster was secured.
+const maxRejections = 5
+
+// fatalError returns an error if the servers have rejected the node permanently, and nil if the request should be
+// retried. A removed node only stops polling, so that its agent can stop the tasks and exit cleanly.
+func (l *Link) fatalError(ctx context.Context, err error, rejections int) error {
+	if errors.Is(err, ErrSuperseded) {
+		return err
+	}
+
+	var e *api.Error
+	if !errors.As(err, &e) || e.Code != api.CodeForbidden {
+		return nil
+	}
+	if l.cfg.Removed != nil {
+		switch removed, checkErr := l.cfg.Removed(ctx); {
+		case removed:
+			l.stopPolling()
+			return nil
+		case checkErr != nil:
+			l.log.Warn("the servers reject this agent; retrying", "error", errors.Join(err, checkErr))
+			return nil
+		}
+	}
+
+	if rejections < maxRejections {
+		return nil
+	}
+	return fmt.Errorf("the servers reject this agent: %w", err)
+}
