@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -115,6 +116,8 @@ type Link struct {
 	pollCtx     context.Context // canceled by stopPolling; not tied to a request
 	stopPolling context.CancelFunc
 	healthErr   error // nil if the last exchange with the servers succeeded
+
+	retriesLeft atomic.Int32 // see rejectionRetries
 }
 
 // session holds the values that the servers return on registration and update in poll responses.
@@ -174,7 +177,7 @@ func (l *Link) pollLoop(ctx context.Context) error {
 
 // pollUntilDone registers the node and polls until ctx is canceled or a fatal error occurs.
 func (l *Link) pollUntilDone(ctx context.Context) error {
-	registered, rejections := false, 0
+	registered := false
 	poll := func(ctx context.Context) (err error) {
 		if !registered {
 			err = l.register(ctx)
@@ -183,18 +186,12 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 			registered, err = l.poll(ctx)
 		}
 		l.setHealth(ctx, err)
-
-		if err == nil {
-			rejections = 0
-		} else if errors.Is(err, api.ErrForbidden) {
-			rejections++
-		}
 		return err
 	}
 
 	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
 	return backoff.Poll(ctx, poll, func(err error, wait time.Duration) (time.Duration, error) {
-		if fatal := l.fatalError(ctx, err, rejections); fatal != nil {
+		if fatal := l.fatalError(ctx, err); fatal != nil {
 			return 0, fatal
 		}
 		wait += l.retrySpread()
@@ -208,6 +205,10 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 func (l *Link) retrySpread() time.Duration { return rand.N(l.Period() - minLeasePeriod + 1) }
 
 func (l *Link) setHealth(ctx context.Context, err error) {
+	if err == nil {
+		l.retriesLeft.Store(rejectionRetries)
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch prev := l.healthErr; {

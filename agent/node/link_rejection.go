@@ -8,13 +8,13 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// maxRejections is how often the servers may reject a node, without a successful poll in between, before it gives up.
+// rejectionRetries is how often a node retries if the servers reject it after they have accepted it.
 // A rejection can concern only one connection, such as an unused one from before the cluster was secured.
-const maxRejections = 5
+const rejectionRetries = 4
 
 // fatalError returns an error if the servers have rejected the node permanently, and nil if the request should be
 // retried. A removed node only stops polling, so that its agent can stop the tasks and exit cleanly.
-func (l *Link) fatalError(ctx context.Context, err error, rejections int) error {
+func (l *Link) fatalError(ctx context.Context, err error) error {
 	if errors.Is(err, ErrSuperseded) {
 		return err
 	}
@@ -34,7 +34,7 @@ func (l *Link) fatalError(ctx context.Context, err error, rejections int) error 
 		}
 	}
 
-	if rejections < maxRejections {
+	if l.retriesLeft.Add(-1) >= 0 {
 		return nil
 	}
 	return fmt.Errorf("the servers reject this agent: %w", err)

@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestOnlyRepeatedRejectionsAreFatal(t *testing.T) {
+func TestOnlyAnAcceptedNodeRetriesARejection(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -40,7 +40,11 @@ func TestOnlyRepeatedRejectionsAreFatal(t *testing.T) {
 	l := NewLink(anyCluster{}, nil, LinkConfig{
 		Peers: to, Logger: hclog.NewNullLogger(), Node: func() *state.Node { return &state.Node{} },
 	})
-	if err := l.pollUntilDone(t.Context()); !errors.Is(err, api.ErrForbidden) || requests.Load() != 5 {
-		t.Errorf("gave up after %d requests with %v, want 5 and the rejection", requests.Load(), err)
+	for _, want := range []int32{1, 5} {
+		err := l.pollUntilDone(t.Context())
+		if got := requests.Swap(0); !errors.Is(err, api.ErrForbidden) || got != want {
+			t.Errorf("gave up after %d requests with %v, want %d and the rejection", got, err, want)
+		}
+		l.setHealth(t.Context(), nil)
 	}
 }
