@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,7 +26,7 @@ var _ runtime.Execer = (*Driver)(nil)
 //	complain WORD…  writes its arguments to standard error
 //	cat             copies standard input to standard output
 //	exit CODE       exits with the code
-//	env             writes the task's environment
+//	env             writes the task's environment, sorted by name
 //	sleep DURATION  waits for the duration
 //	size            on a terminal, writes each size that it receives, until EOF
 //	sh              runs one of these commands per line; see shell
@@ -75,8 +77,8 @@ func simulate(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (
 	case "exit":
 		return strconv.Atoi(words)
 	case "env":
-		for k, v := range spec.Env {
-			if _, err := fmt.Fprintf(cmd.Stdout, "%s=%s\n", k, v); err != nil {
+		for _, k := range slices.Sorted(maps.Keys(spec.Env)) {
+			if _, err := fmt.Fprintf(cmd.Stdout, "%s=%s\n", k, spec.Env[k]); err != nil {
 				return -1, err
 			}
 		}
