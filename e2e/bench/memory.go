@@ -105,13 +105,17 @@ func withDrover(ctx context.Context, exe string, do func(*singleNode) error) err
 	})
 }
 
-// measureTasks records the growth of the node's memory per sleeping task.
+// measureTasks records the growth of the node's memory per sleeping task. It excludes the first, which also starts the
+// edge.
 func (n *singleNode) measureTasks(ctx context.Context, count int, perTask *result) error {
+	if err := n.startTasks(ctx, 1); err != nil {
+		return err
+	}
 	before, err := n.settledMemory(ctx)
 	if err != nil {
 		return err
 	}
-	if err := n.startTasks(ctx, count); err != nil {
+	if err := n.startTasks(ctx, 1+count); err != nil {
 		return err
 	}
 

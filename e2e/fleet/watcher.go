@@ -11,6 +11,9 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
+// watcherStartGap spreads the TLS handshakes. With both ends on one machine, thousands at once time out and repeat.
+const watcherStartGap = 6 * time.Millisecond
+
 // watcher watches services and nodes as a real node does. It stores only what its next request needs, because thousands
 // of tables do not fit in one process.
 type watcher struct {
@@ -89,7 +92,11 @@ func (ns *nodeSet) watchServices(ctx context.Context, o simConfig) error {
 		if err != nil {
 			return err
 		}
+
 		ns.watchers.Go(func() { w.run(ctx, req) })
+		if err := pause.For(ctx, watcherStartGap); err != nil {
+			return err
+		}
 	}
 	return nil
 }
