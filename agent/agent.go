@@ -378,7 +378,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.notifyReady(ctx) })
 	g.Go(func() error { return a.watchDisk(ctx) })
 	g.Go(func() error { return links{a}.watch(ctx) })
-	g.Go(func() error { return a.watchAddresses(ctx, addrwatch.ReadLinks) })
+	g.Go(func() error { return a.watchAddresses(ctx, addrwatch.CachedLinks(ctx)) })
 	g.Go(func() error { return a.watchKeys(ctx) })
 	g.Go(func() error { return a.saveRegion(ctx) })
 	g.Go(func() error { return a.watchRemoval(ctx) })

@@ -66,6 +66,9 @@ type suspect struct {
 func (n *Network) watchSuspects(ctx context.Context, probing *sync.WaitGroup) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if len(n.table.Services) == 0 { // no connection could go to another endpoint
+		return
+	}
 
 	for e, err := range n.ruleset.conn.Elements(table, unansweredSet.Name) {
 		if err != nil {

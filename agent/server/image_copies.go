@@ -39,7 +39,7 @@ func (s *Server) ImageSources(req *imageshare.SourceQuery) (*imageshare.ImageSou
 
 // recordTags records the digests of unpinned tags until ctx is canceled.
 func (t *term) recordTags(ctx context.Context) error {
-	for pause.For(ctx, imageshare.MinInterval) == nil {
+	for pause.Aligned(ctx, imageshare.MinInterval) == nil {
 		var err error
 		if cmd := t.images.ResolveTags(ctx, t.s.store.Snapshot(), t.now()); len(cmd.Put)+len(cmd.Delete) > 0 {
 			cmd.Term, cmd.Time = t.number, t.clock.Now()

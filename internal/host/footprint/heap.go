@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/drover-io/drover/internal/pause"
 )
 
 const (
@@ -21,7 +23,8 @@ const (
 func Minimize() {
 	unmapOnce := sync.OnceFunc(unmapBinary)
 	var h history
-	for range time.Tick(interval) {
+	for {
+		time.Sleep(pause.Align(interval))
 		if !h.shouldFree(readUsage()) {
 			continue
 		}
