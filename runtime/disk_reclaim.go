@@ -101,7 +101,7 @@ func (r *Runner) watchDiskSpace(ctx context.Context, wg *sync.WaitGroup) {
 // reclaimLoop deletes the files of finished allocations while space is short, until ctx is canceled.
 func (r *Runner) reclaimLoop(ctx context.Context, wg *sync.WaitGroup) {
 	var announced time.Time
-	for pause.For(ctx, minReclaimPause) == nil {
+	for wait := minReclaimPause; pause.For(ctx, wait) == nil; {
 		dispatched := r.dispatched.wait()
 		r.scanDisks(ctx, wg, (*alloc).finalScanDue)
 		r.reclaim(ctx, wg)
@@ -113,7 +113,9 @@ func (r *Runner) reclaimLoop(ctx context.Context, wg *sync.WaitGroup) {
 		select {
 		case <-ctx.Done():
 		case <-dispatched:
+			wait = minReclaimPause
 		case <-time.After(pause.Align(reclaimInterval)):
+			wait = 0
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (r *removedAllocs) take() []string {
 func (d *Driver) sweepLoop(ctx context.Context) {
 	ctx = log.WithLogger(namespaces.WithNamespace(ctx, d.cfg.Namespace), d.discardLog)
 	var last time.Time
-	for pause.For(ctx, sweepDelay) == nil {
+	for pause.Aligned(ctx, sweepDelay) == nil {
 		s := d.conn.current()
 		if s == nil || d.removed.empty() && time.Since(last) < sweepInterval {
 			continue

@@ -21,10 +21,12 @@ func TestShouldFree(t *testing.T) {
 		{"large heap", 1000 * mb, []usage{{mb, 1100 * mb}, {mb, 1100 * mb}}, []bool{false, false}},
 		{"shrunken heap", 1000 * mb, []usage{{mb, 10 * mb}, {2 * mb, 12 * mb}}, []bool{false, true}},
 	} {
-		h := history{lowest: c.lowest, intervals: restIntervals - 2}
-		for i, u := range c.steps {
-			if got := h.shouldFree(u); got != c.want[i] {
-				t.Errorf("%s, step %d: got %v, want %v", c.name, i, got, c.want[i])
+		for wasBusy, rest := range map[bool]int{true: restIntervals, false: idleRestIntervals} {
+			h := history{lowest: c.lowest, intervals: rest - 2, wasBusy: wasBusy}
+			for i, u := range c.steps {
+				if got := h.shouldFree(u); got != c.want[i] {
+					t.Errorf("%s, busy before: %t, step %d: got %v, want %v", c.name, wasBusy, i, got, c.want[i])
+				}
 			}
 		}
 	}

@@ -16,6 +16,8 @@ const (
 	idleBytes = 2 << 20
 	// restIntervals limits the CPU time that is spent on freeing small amounts.
 	restIntervals = 8
+	// idleRestIntervals applies instead if the process has stayed idle. The runtime would collect after two minutes.
+	idleRestIntervals = 28
 )
 
 // Minimize frees the garbage of this process whenever it is idle and has grown. The first time, it also unmaps the
@@ -71,8 +73,13 @@ func (h *history) shouldFree(u usage) bool {
 	h.allocated, h.lowest, h.wasBusy = u.allocated, min(h.lowest, u.held), h.wasBusy || busy
 	h.intervals++
 
+	rest := idleRestIntervals
+	if h.wasBusy {
+		rest = restIntervals
+	}
+
 	growth := h.lowest / 8
-	if h.intervals < restIntervals {
+	if h.intervals < rest {
 		growth = h.lowest / 2
 	}
 	return !busy && u.held > h.lowest+growth
