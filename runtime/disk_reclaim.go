@@ -112,6 +112,7 @@ func (r *Runner) reclaimLoop(ctx context.Context, wg *sync.WaitGroup) {
 
 		select {
 		case <-ctx.Done():
+			return
 		case <-dispatched:
 			wait = minReclaimPause
 		case <-time.After(pause.Align(reclaimInterval)):
