@@ -41,8 +41,9 @@ func ReadImages(ctx context.Context, in *ImportStore, r io.Reader, name string) 
 	if targets, err = pickImages(ctx, in, top, name); err != nil {
 		return nil, nil, err
 	}
+	layers := newLayerDigests()
 	for _, t := range targets {
-		img, err := describe(ctx, in, t)
+		img, err := describe(ctx, in, t, layers)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -145,8 +146,9 @@ func entryName(e ocispec.Descriptor) string {
 }
 
 // describe validates an image and returns its record for the cluster.
-func describe(ctx context.Context, cs content.Store, t importTarget) (state.Image, error) {
+func describe(ctx context.Context, cs content.Store, t importTarget, layers *layerDigests) (state.Image, error) {
 	tree := NewTree(cs, nil)
+	tree.layers = layers
 	complete, err := tree.findMissing(ctx, t.root, 0)
 	if err == nil && complete {
 		err = tree.Check(ctx, t.root)

@@ -70,12 +70,12 @@ func (t *Tree) verifyDiffID(ctx context.Context, layer ocispec.Descriptor, want 
 		return nil
 	}
 
-	got, ok := t.diffIDs[layer.Digest]
+	got, ok := t.layers.known[layer.Digest]
 	if !ok {
-		if got, err = readDiffID(ctx, t.cs, layer); err != nil {
+		if got, err = t.layers.read(ctx, t.cs, layer); err != nil {
 			return err
 		}
-		t.diffIDs[layer.Digest] = got
+		t.layers.known[layer.Digest] = got
 	}
 	if got != want {
 		return fmt.Errorf("its content is %s, but the image config lists %.100q", got, want)
@@ -83,8 +83,18 @@ func (t *Tree) verifyDiffID(ctx context.Context, layer ocispec.Descriptor, want 
 	return nil
 }
 
-// readDiffID returns the digest of a layer's uncompressed content.
-func readDiffID(ctx context.Context, cs content.Store, layer ocispec.Descriptor) (digest.Digest, error) {
+// layerDigests decompresses the layers of one archive, whose images may share them.
+type layerDigests struct {
+	known     map[digest.Digest]digest.Digest // diff IDs by layer
+	remaining int64                           // bytes that further layers may unpack to
+}
+
+func newLayerDigests() *layerDigests {
+	return &layerDigests{known: map[digest.Digest]digest.Digest{}, remaining: runtime.MaxImageBytes}
+}
+
+// read returns the digest of a layer's uncompressed content.
+func (l *layerDigests) read(ctx context.Context, cs content.Store, layer ocispec.Descriptor) (digest.Digest, error) {
 	r, err := cs.ReaderAt(ctx, layer)
 	if err != nil {
 		return "", err
@@ -97,14 +107,29 @@ func readDiffID(ctx context.Context, cs content.Store, layer ocispec.Descriptor)
 	defer plain.Close()
 
 	hash := digest.SHA256.Digester()
-	size, err := io.Copy(hash.Hash(), io.LimitReader(plain, runtime.MaxImageBytes+1))
+	size, err := io.Copy(hash.Hash(), io.LimitReader(contextReader{ctx, plain}, l.remaining+1))
+	l.remaining -= size
 	switch {
 	case err != nil:
 		return "", err
-	case size > runtime.MaxImageBytes:
-		return "", fmt.Errorf("it unpacks to more than %d GiB", runtime.MaxImageBytes>>30)
+	case l.remaining < 0:
+		return "", fmt.Errorf("the layers unpack to more than %d GiB", runtime.MaxImageBytes>>30)
 	case size == chainTextBytes:
 		return "", errors.New("not a tar archive")
 	}
 	return hash.Digest(), nil
+}
+
+// contextReader fails once its context is canceled. One read from the store can decompress to gigabytes.
+type contextReader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+// Read implements io.Reader.
+func (c contextReader) Read(p []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.r.Read(p)
 }

@@ -29,8 +29,8 @@ const (
 // Tree is the content of one image: its root and all blobs that the root references, directly or indirectly.
 type Tree struct {
 	cs      content.Store
-	missing map[digest.Digest]bool          // blobs that the index references but the cluster does not have
-	diffIDs map[digest.Digest]digest.Digest // of the layers that have been decompressed
+	missing map[digest.Digest]bool // blobs that the index references but the cluster does not have
+	layers  *layerDigests
 
 	Blobs     map[digest.Digest]int64 // sizes by digest
 	manifests []ocispec.Descriptor
@@ -40,7 +40,7 @@ type Tree struct {
 // NewTree returns an empty tree over cs that skips the digests in missing.
 func NewTree(cs content.Store, missing []string) *Tree {
 	t := &Tree{cs: cs, missing: map[digest.Digest]bool{}, Blobs: map[digest.Digest]int64{}}
-	t.diffIDs = map[digest.Digest]digest.Digest{}
+	t.layers = newLayerDigests()
 	for _, d := range missing {
 		t.missing[digest.Digest(d)] = true
 	}
