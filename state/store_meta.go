@@ -253,6 +253,7 @@ func (t *tx) migrate(before, level int) {
 		for n := range t.next.Nodes() {
 			t.movePorts(n, false)
 		}
+		t.confineStoredJobs()
 	}
 }
 

@@ -1,0 +1,60 @@
+package state_test
+
+import (
+	"testing"
+
+	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+func TestLevel6ConfinesStoredJobs(t *testing.T) {
+	by := func(actor string) st.Change { return func(c *st.Cluster) { c.Job.SubmittedBy = actor } }
+	token := func(policies ...string) st.Change {
+		row := &state.ACLToken{AccessorID: "1", SecretHash: "1", Type: state.TokenClient, Policies: policies}
+		return st.All(st.Row(row), by(row.Actor()))
+	}
+	scaled := func(c *st.Cluster) {
+		c.Delete(c.Job)
+		j := c.AddJob("db", "data")
+		j.Version, j.SubmittedBy, j.Reason = 1, "root@a", "scaled"
+	}
+	noVolume := func(c *st.Cluster) { c.Delete(c.Volume) }
+	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
+	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
+
+	denied := func(c *st.Cluster) bool {
+		c.Level = 5
+		snap := c.After(state.RaiseLevel{Term: st.Term, Level: 6, Time: c.Now})
+		got := snap.Job("default", "db").TaskGroups[0].Volumes["data"].NoHostVolume
+		for _, v := range snap.JobVersions("default", "db") {
+			if v.TaskGroups[0].Volumes["data"].NoHostVolume != got || !state.SameWork(c.Job, v, "main") {
+				c.T.Errorf("version %d has %+v", v.Version, v.TaskGroups[0].Volumes)
+			}
+		}
+		return got
+	}
+
+	st.Check(t, st.NoSingleton, denied, st.Cases[bool]{
+		true: {
+			"ci":                     token("ci"),
+			"ci of a namespace":      token("ci@default"),
+			"ci and another policy":  token("ci", "mounts"),
+			"volume deleted":         st.All(token("ci"), noVolume),
+			"host volume hidden":     st.All(token("ci"), declared),
+			"scaled by root":         st.All(token("ci"), scaled),
+			"only scaled versions":   func(c *st.Cluster) { c.Job.Reason = "scaled" },
+			"token deleted":          by("token 2"),
+			"token named like root":  by("root@a (2)"),
+			"volume not yet created": st.All(by("token 2"), noVolume, capacity),
+		},
+		false: {
+			"before level 3":        nil,
+			"root":                  st.All(by("root@a"), scaled),
+			"open cluster":          by(state.PolicyAnonymous),
+			"deployer":              token("deployer"),
+			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
+			"awaits a host volume":  st.All(by("token 2"), noVolume),
+			"awaits a granted name": st.All(token("ci", "mounts"), noVolume),
+		},
+	})
+}
