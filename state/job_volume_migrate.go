@@ -76,15 +76,20 @@ func jobConfinement(versions []*Job, actors map[string]confinement) (c confineme
 		c = maybeConfined
 	}
 
+	limit := surelyConfined
 	for _, v := range versions {
 		by, known := actors[v.SubmittedBy]
 		isRoot := strings.HasPrefix(v.SubmittedBy, "root@") && !strings.HasSuffix(v.SubmittedBy, ")")
 		if !known && !isRoot && v.SubmittedBy != "" {
 			by = maybeConfined
 		}
+
 		c = max(c, by)
+		if v.Reason == "" && by != surelyConfined { // this submitter may have added a block for a host_volume
+			limit = maybeConfined
+		}
 	}
-	return c
+	return min(c, limit)
 }
 
 // withoutHostVolumes returns a copy of a job with NoHostVolume, or nil if no block needs it. Unless the submitter is

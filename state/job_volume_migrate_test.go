@@ -13,11 +13,14 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		row := &state.ACLToken{AccessorID: "1", SecretHash: "1", Type: state.TokenClient, Policies: policies}
 		return st.All(st.Row(row), by(row.Actor()))
 	}
-	scaled := func(c *st.Cluster) {
-		c.Delete(c.Job)
-		j := c.AddJob("db", "data")
-		j.Version, j.SubmittedBy, j.Reason = 1, "root@a", "scaled"
+	versionByRoot := func(reason string) st.Change {
+		return func(c *st.Cluster) {
+			c.Delete(c.Job)
+			j := c.AddJob("db", "data")
+			j.Version, j.SubmittedBy, j.Reason = 1, "root@a", reason
+		}
 	}
+	scaled := versionByRoot("scaled")
 	noVolume := func(c *st.Cluster) { c.Delete(c.Volume) }
 	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
 	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
@@ -54,6 +57,7 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"deployer":              token("deployer"),
 			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
 			"awaits a host volume":  st.All(by("token 2"), noVolume),
+			"root's block waits":    st.All(token("ci"), versionByRoot(""), noVolume),
 			"awaits a granted name": st.All(token("ci", "mounts"), noVolume),
 		},
 	})
