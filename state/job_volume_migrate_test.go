@@ -13,6 +13,12 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		row := &state.ACLToken{AccessorID: "1", SecretHash: "1", Type: state.TokenClient, Policies: policies}
 		return st.All(st.Row(row), by(row.Actor()))
 	}
+	member := &state.ACLToken{AccessorID: "1", SecretHash: "1", Type: state.TokenClient, Roles: []string{"team"}}
+	role := st.All(st.Row(member), by(member.Actor()), st.Row(&state.ACLRole{Name: "team", Policies: []string{"ci"}}))
+	custom := func(capability string) st.Change {
+		rules := []state.NamespaceRule{{Name: "*", Capabilities: []string{capability}}}
+		return st.All(token("custom"), st.Row(&state.ACLPolicy{Name: "custom", Namespaces: rules}))
+	}
 	versionByRoot := func(reason string) st.Change {
 		return func(c *st.Cluster) {
 			c.Delete(c.Job)
@@ -42,6 +48,8 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"ci":                     token("ci"),
 			"ci of a namespace":      token("ci@default"),
 			"ci and another policy":  token("ci", "mounts"),
+			"ci through a role":      role,
+			"confining policy":       custom("deploy-containers"),
 			"volume deleted":         st.All(token("ci"), noVolume),
 			"host volume hidden":     st.All(token("ci"), declared),
 			"scaled by root":         st.All(token("ci"), scaled),
@@ -55,6 +63,7 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"root":                  st.All(by("root@a"), scaled),
 			"open cluster":          by(state.PolicyAnonymous),
 			"deployer":              token("deployer"),
+			"other policy":          custom("submit-job"),
 			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
 			"awaits a host volume":  st.All(by("token 2"), noVolume),
 			"root's block waits":    st.All(token("ci"), versionByRoot(""), noVolume),

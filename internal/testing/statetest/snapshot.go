@@ -37,6 +37,8 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.VersionSubmission](f, "submissions")
 	writeTable[state.Keyring](f, "keyring")
 	writeTable[state.TrustedNode](f, "trusted-nodes")
+	writeTable[state.ACLPolicy](f, "acl-policies")
+	writeTable[state.ACLRole](f, "acl-roles")
 	writeTable[state.ACLToken](f, "acl-tokens")
 	writeTable[state.Namespace](f, "namespaces")
 	writeTable[state.Variable](f, "variables")
