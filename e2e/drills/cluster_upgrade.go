@@ -182,18 +182,29 @@ func (c *clusterUpgrade) checkMachines(ctx context.Context) error {
 
 // finish finalizes the last upgrade, and reads back every acknowledged write.
 func (c *clusterUpgrade) finish(ctx context.Context, r *rig) error {
+	if err := c.finalize(ctx); err != nil {
+		return err
+	}
+	return c.countWrites(ctx, r)
+}
+
+func (c *clusterUpgrade) finalize(ctx context.Context) error {
 	if err := c.drover(ctx, "upgrade", "finalize", "--yes"); err != nil {
 		return err
 	}
 	if err := eventually(ctx, func(ctx context.Context) error {
-		return errors.Join(r.bed.CheckUpgradeCleaned(ctx), c.checkMachines(ctx))
+		return errors.Join(c.bed.CheckUpgradeCleaned(ctx), c.checkMachines(ctx))
 	}); err != nil {
 		return err
 	}
 	if c.drover(ctx, "upgrade", "rollback", "--yes") == nil {
 		return errors.New("a finalized upgrade was rolled back")
 	}
+	return nil
+}
 
+// countWrites adds the commits and the jobs to the tally. The load must have stopped.
+func (c *clusterUpgrade) countWrites(ctx context.Context, r *rig) error {
 	commits := c.load.Commits()
 	missing, err := c.db.Verify(ctx, commits)
 	for _, n := range r.bed.Nodes[:r.drill.servers] {

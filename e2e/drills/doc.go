@@ -15,6 +15,10 @@
 // "cluster-upgrade-single" does so on a single server. Both build other versions from the working directory, which must
 // be the repository. Their time is that of a whole run.
 //
+// The "release-upgrade" drill upgrades a cluster of the latest release, rolls it back, upgrades it again and finalizes,
+// all under load. The cluster has jobs from `drover deploy`, Compose and manifests, a replicated database, backups, a
+// site behind NAT, and a paired region that stays on the release. Its time is that of the whole sequence.
+//
 // The "limits" drill sends the largest inputs of every write route of users to a server with 512 MiB of memory. Its
 // time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. Its limit
 // is a multiple of the reference workload of internal/testing/speed. INPUTS selects inputs with a regular expression.

@@ -31,7 +31,7 @@ type drill struct {
 	config           string        // additional configuration of the agents
 	memoryMB         int           // limits the memory of a single machine; 0 means no limit
 	openCluster      bool          // use an open cluster instead of a secure one
-	released         string        // commit of the release that the agents start with; each run upgrades one
+	released         string        // commit of the release that the agents start with
 	ownBinaries      bool          // each machine has its own copy of the binary
 	registry         bool          // the agents trust rig.registry
 	cases            int           // the number of runs of a drill whose runs all differ
@@ -59,18 +59,18 @@ func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
 		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills(), siteDrills(),
-		floatingIPDrills(), regionDrills(), registryDrills())
+		floatingIPDrills(), regionDrills(), registryDrills(), releaseUpgradeDrills())
 }
 
 // runs returns how many times the fault is injected.
 func (d drill) runs(o options) int {
 	switch {
-	case d.released != "":
-		return d.servers + d.clients
 	case d.cases > 0:
 		return d.cases
 	case d.once:
 		return 1
+	case d.released != "":
+		return d.servers + d.clients
 	case d.maxRuns > 0:
 		return min(o.runs, d.maxRuns)
 	}
@@ -130,10 +130,13 @@ func (d drill) open(o options) (*rig, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}, limit: d.limit}}
+	r := &rig{drill: d, binary: o.drover, hello: o.hello, dir: dir,
+		tally: tally{extra: map[string]int{}, limit: d.limit}}
 	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
 		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries, Sites: d.sites}
-	if d.released != "" {
+	if d.released != "" && d.ownBinaries {
+		opts.Drover = o.released[d.released]
+	} else if d.released != "" {
 		opts.Prepare = func(n *testbed.Node) error {
 			n.Binary = o.released[d.released]
 			return nil

@@ -62,14 +62,7 @@ func regionDrills() []drill {
 
 func (g *regionRig) prepare(ctx context.Context, r *rig) error {
 	g.rig, g.eu = r, region{"eu", r.bed.Nodes[0], r.bed.Nodes[1]}
-	if err := g.addRegion(ctx); err != nil {
-		return err
-	}
-
-	if err := errors.Join(g.login(ctx, g.eu), g.login(ctx, g.us)); err != nil {
-		return err
-	}
-	if err := g.do(ctx, "region", "pair", "eu", "us"); err != nil {
+	if err := runSteps(ctx, g.addRegion, g.pair); err != nil {
 		return err
 	}
 
@@ -111,6 +104,14 @@ func (g *regionRig) addRegion(ctx context.Context) error {
 		return fmt.Errorf("connecting to us took only %s", took)
 	}
 	return err
+}
+
+// pair logs in to both regions and pairs them.
+func (g *regionRig) pair(ctx context.Context) error {
+	if err := errors.Join(g.login(ctx, g.eu), g.login(ctx, g.us)); err != nil {
+		return err
+	}
+	return g.do(ctx, "region", "pair", "eu", "us")
 }
 
 func dial(ctx context.Context, n *testbed.Node, port int) error {

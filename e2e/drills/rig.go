@@ -19,12 +19,13 @@ const callTimeout = 2 * time.Second
 
 // rig holds the cluster and the results of a running drill.
 type rig struct {
-	drill drill
-	bed   *testbed.Testbed
-	hello string
-	image string // the archive of hello, or "" if tasks are native processes
-	dir   string
-	tally tally
+	drill  drill
+	bed    *testbed.Testbed
+	binary string // the version under test
+	hello  string
+	image  string // the archive of hello, or "" if tasks are native processes
+	dir    string
+	tally  tally
 
 	memory   *testbed.MemoryLimit // nil without drill.memoryMB
 	registry *testbed.Registry    // nil without drill.registry

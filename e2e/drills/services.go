@@ -91,14 +91,19 @@ func (r *rig) call(ctx context.Context, n *testbed.Node) error {
 
 // callService resolves the service's name once on node n and sends a request to the address.
 func callService(ctx context.Context, n *testbed.Node, limit time.Duration) error {
+	return callName(ctx, n, serviceName, limit)
+}
+
+// callName is like callService, for the DNS name of any service.
+func callName(ctx context.Context, n *testbed.Node, name string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	addrs, err := testbed.Resolve(ctx, n.NetNS(), serviceName, 0)
+	addrs, err := testbed.Resolve(ctx, n.NetNS(), name, 0)
 	if err != nil {
 		return err
 	}
 	if len(addrs) != 1 {
-		return fmt.Errorf("%s resolves to %v", serviceName, addrs)
+		return fmt.Errorf("%s resolves to %v", name, addrs)
 	}
 	_, err = testbed.GetFrom(ctx, n.NetNS(), addrs[0]+":80")
 	return err
@@ -106,21 +111,30 @@ func callService(ctx context.Context, n *testbed.Node, limit time.Duration) erro
 
 // withTraffic calls do while each of nodes sends ten requests per second to the service. Failed requests count as lost.
 func (r *rig) withTraffic(ctx context.Context, nodes []*testbed.Node, do func(context.Context) error) error {
+	calls := map[string]step{}
+	for _, n := range nodes {
+		calls["on "+n.Name] = func(ctx context.Context) error { return r.call(ctx, n) }
+	}
+	return r.withCalls(ctx, calls, do)
+}
+
+// withCalls is like withTraffic, for any requests. Their keys describe them.
+func (r *rig) withCalls(ctx context.Context, calls map[string]step, do step) error {
 	trafficCtx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	acked, lost := 0, 0 // separate from the tally, which do may update
-	for _, n := range nodes {
+	for name, call := range calls {
 		wg.Go(func() {
 			for trafficCtx.Err() == nil {
-				err := r.call(ctx, n)
+				err := call(ctx)
 				mu.Lock()
 				if err == nil {
 					acked++
 				} else {
 					lost++
-					if lost <= 3 {
-						r.progress("on %s: %v", n.Name, err)
+					if lost <= 50 {
+						r.progress("%s, %s: %v", time.Now().Format("15:04:05.000"), name, err)
 					}
 				}
 				mu.Unlock()

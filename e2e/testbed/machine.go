@@ -29,7 +29,7 @@ type Machine struct {
 	Dir  string // the machine's disk, which survives a crash and a reboot
 
 	Site     *Site  // nil if the machine is attached to the bridge itself
-	PublicIP net.IP // set in a Cloud site
+	PublicIP net.IP // set if other sites can connect to the machine
 
 	number byte // number of its link, and last byte of its first address
 	wire   *Bridge

@@ -184,10 +184,15 @@ func (tb *Testbed) Site(name string) *Site {
 	return nil
 }
 
-// place adds a machine to the site that Options.Sites assigns to it, if any.
+// place adds a machine to the site that Options.Sites assigns to it. Any other machine is public at its own address.
 func (tb *Testbed) place(m *Machine) error {
+	if len(tb.Sites) == 0 {
+		return nil
+	}
+
 	i := slices.IndexFunc(tb.Sites, func(o SiteOptions) bool { return slices.Contains(o.Machines, m.Name) })
 	if i < 0 {
+		m.PublicIP = m.IP
 		return nil
 	}
 
