@@ -513,3 +513,16 @@ func TestRestartedServerDoesNotRefuseItsPeer(t *testing.T) {
 		us.awaitPeer(state.PeerConnected, -1)
 	})
 }
+
+// After a rollback, a server of level 5 refuses its peers while it starts. They must still be ignoring failures then.
+func TestPeerIgnoresShortRestart(t *testing.T) {
+	withTwoRegions(t, func(t *testing.T, eu *secureCluster, us *Cluster) {
+		eu.pairWith(us)
+		for phase := range 5 { // of the long poll
+			time.Sleep(time.Duration(20+phase) * time.Second)
+			us.Nodes[0].Stop()
+			eu.Always(4*time.Second, func() error { return eu.checkPeer(state.PeerConnected, -1) })
+			us.Nodes[0].Restart()
+		}
+	})
+}

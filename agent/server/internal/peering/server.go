@@ -67,13 +67,18 @@ func (s *Service) Serve(ctx context.Context, l net.Listener) error {
 		},
 	}
 	server.SetKeepAlivesEnabled(false)
+	defer server.Close()
 
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // Serve reports the result
+	defer context.AfterFunc(ctx, func() { _ = l.Close() })() // Serve reports the result
 	err := server.Serve(limitedListener{l, s})
-	if ctx.Err() != nil {
-		return ctx.Err()
+	if ctx.Err() == nil {
+		return fmt.Errorf("serve other regions: %w", err)
 	}
-	return fmt.Errorf("serve other regions: %w", err)
+
+	drainCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollInterval)
+	defer cancel()
+	_ = server.Shutdown(drainCtx) // lets waiting polls respond; Close ends the rest
+	return ctx.Err()
 }
 
 func regionOf(c net.Conn) string {
@@ -135,7 +140,8 @@ func (s *Service) serveExports(w http.ResponseWriter, r *http.Request) {
 		case <-timeout.C:
 			waiting = false
 		case <-r.Context().Done():
-			w.WriteHeader(http.StatusServiceUnavailable)
+			// The peer counts failureDelay from its last response, so an error would leave no time for a restart.
+			w.WriteHeader(http.StatusNotModified)
 			return
 		}
 	}
