@@ -64,8 +64,7 @@ type TableConfig struct {
 // Table is the node's copy of the cluster's nodes and service endpoints. It is updated from the servers, and from
 // gossip while no server is reachable.
 type Table struct {
-	cfg              TableConfig
-	cachedGeneration uint64 // restore generation of the table that OpenTable read
+	cfg TableConfig
 
 	publishing sync.Mutex // serializes the calls of cfg.Set
 
@@ -73,10 +72,20 @@ type Table struct {
 	received      *state.NetTable // from the servers; nil until the first update
 	restartDigest uint64          // of received
 	generation    uint64          // restore generation of received
+	version       tableVersion    // of received; unlike its index and generation, never reset to request a full table
 	lastSync      time.Time       // see Heard
 	dead          []int           // numbers of the nodes found dead while no server is reachable
 	current       *state.NetTable // received without the endpoints of dead nodes
 	verified      reach.Verified
+}
+
+// tableVersion identifies a table as a server has sent it.
+type tableVersion struct{ generation, index, digest uint64 }
+
+// newerThan reports whether an update would bring back an earlier table. The index alone does not show that, because
+// servers reuse unchanged responses.
+func (v tableVersion) newerThan(u *state.NetUpdate) bool {
+	return u != nil && u.Generation == v.generation && u.Index < v.index && u.Digest != v.digest
 }
 
 // tableFile is the on-disk form of the table.
@@ -95,7 +104,7 @@ func OpenTable(cfg TableConfig) *Table {
 		cfg.Logger.Warn("cannot read the cached service table; fetching it from the servers", "error", err)
 	}
 	if old.Table != nil {
-		t.cachedGeneration = old.Generation
+		t.version = tableVersion{old.Generation, old.Table.Index, old.Table.Digest}
 		if old.Level < state.MaxLevel { // the writer dropped the fields that it did not know
 			old.Generation = math.MaxUint64 // no server has this generation, so it sends a full table
 		}
@@ -160,6 +169,7 @@ func (t *Table) poll(ctx context.Context) error {
 		req.Since, req.Digest = t.received.Index, t.received.Digest
 		req.RestartDigest, req.ImpairedDigest = new(t.restartDigest), new(t.received.ImpairedDigest())
 	}
+	version := t.version
 	noWait := len(t.dead) > 0 || t.lastSync.IsZero() // needs confirmation even if nothing changed
 	t.mu.Unlock()
 	period := t.cfg.Period()
@@ -174,9 +184,8 @@ func (t *Table) poll(ctx context.Context) error {
 	err := t.cfg.Peers.EachOf(ctx, t.cfg.Servers(), limit, func(ctx context.Context, peer *api.Client) (err error) {
 		u, err = peer.NodeNetwork(ctx, req)
 
-		// A server that has just started passes through old states, and cannot compare indexes without the generation.
-		replacesCache := u != nil && req.Generation == math.MaxUint64 && u.Generation == t.cachedGeneration
-		if replacesCache && u.Index < req.Since && u.Digest != req.Digest { // servers reuse unchanged responses
+		// A server that has just started passes through old states, and sends them when asked for a full table.
+		if version.newerThan(u) {
 			return errors.New("the server's service table is older than the cached one")
 		}
 		return err
@@ -206,7 +215,7 @@ func (t *Table) applyUpdate(u *state.NetUpdate) {
 		same = same && t.restartDigest == u.RestartDigest
 		same = same && (u.ImpairedDigest == 0 || u.ImpairedDigest == next.ImpairedDigest())
 		t.received = next
-		t.generation = u.Generation
+		t.generation, t.version = u.Generation, tableVersion{u.Generation, u.Index, u.Digest}
 		changed = true
 		if !same && !u.Whole {
 			next.Index = 0 // requests a full table

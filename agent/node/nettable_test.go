@@ -162,3 +162,49 @@ func TestUpgradedNodeRefusesAnOlderTable(t *testing.T) {
 		t.Errorf("the table has index %d, want 101: %v", table.Now().Index, err)
 	}
 }
+
+// During an upgrade, the tables of two servers differ, and the next request may reach one that is replaying its log.
+func TestFullTableAfterMismatchIsNotOlder(t *testing.T) {
+	updates := make(chan state.NetUpdate, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		u := <-updates
+		updates <- u // for a retry
+		z, _ := flate.NewWriter(w, flate.BestSpeed)
+		defer z.Close()
+		_ = json.NewEncoder(z).Encode(u)
+	}))
+	defer server.Close()
+
+	servers := func() []string { return []string{server.Listener.Addr().String()} }
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
+	to, err := peers.New(dial, dial, "n", servers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer to.Close()
+	table := OpenTable(TableConfig{
+		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to, Logger: hclog.NewNullLogger(),
+		Period: func() time.Duration { return time.Minute }, Set: func(*state.NetTable) {},
+	})
+
+	for _, step := range []struct {
+		name      string
+		update    state.NetUpdate
+		wantIndex uint64
+	}{
+		{"first table", state.NetUpdate{Index: 100, Digest: 1, Whole: true}, 100},
+		{"mismatch", state.NetUpdate{Index: 110, Digest: 2}, 0},
+		{"replayed state", state.NetUpdate{Index: 20, Digest: 3, Whole: true}, 0},
+		{"reused response", state.NetUpdate{Index: 105, Digest: 2, Whole: true}, 105},
+		{"restore", state.NetUpdate{Index: 5, Generation: 1, Digest: 4, Whole: true}, 5},
+	} {
+		updates <- step.update
+		err := table.poll(t.Context())
+		<-updates
+		if got := table.Now().Index; got != step.wantIndex {
+			t.Fatalf("%s: the table has index %d, want %d (poll: %v)", step.name, got, step.wantIndex, err)
+		}
+	}
+}
