@@ -39,7 +39,8 @@ func releaseUpgradeDrills() []drill {
 }
 
 func (u *releaseUpgrade) describe(name string, servers, clients int) drill {
-	house := testbed.SiteOptions{Name: "house", Kind: testbed.Home, Machines: []string{fmt.Sprint("m", servers+clients)}}
+	last := fmt.Sprint("m", servers+clients)
+	house := testbed.SiteOptions{Name: "house", Kind: testbed.Home, Machines: []string{last}}
 	return drill{
 		name: name, driver: testbed.DriverContainerd, servers: servers, clients: clients,
 		released: released.Level5, ownBinaries: true, sites: []testbed.SiteOptions{house},

@@ -71,7 +71,8 @@ const exportedService = `service {
 
 func (u *releaseUpgrade) prepare(ctx context.Context, r *rig) error {
 	own := r.bed.Nodes
-	u.rig, u.original, u.next, u.house = r, r.bed.Drover, r.binary, own[len(own)-1]
+	u.rig, u.house = r, own[len(own)-1]
+	u.original, u.next = r.bed.Drover, r.binary
 	r.writes.pause = time.Second
 
 	g := &regionRig{rig: r, eu: region{name: "eu", server: own[0]}}
