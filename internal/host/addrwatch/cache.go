@@ -50,7 +50,7 @@ func (c *cache) watch(ctx context.Context) {
 	}
 
 	c.subscribed.Store(true)
-	go func() {
+	go func() { // ends with the subscription
 		defer cancel()
 		for range updates {
 			c.changed.Store(true)

@@ -18,7 +18,8 @@ func TestCacheReadsOnlyAfterPossibleChanges(t *testing.T) {
 		var wasRead bool
 		c := &cache{
 			read: func() (Links, error) {
-				if wasRead = true; readErr != nil {
+				wasRead = true
+				if readErr != nil {
 					return nil, readErr
 				}
 				return Links{}, nil
