@@ -25,17 +25,17 @@ func (t *tx) confineStoredJobs() {
 	actors[PolicyAnonymous] = t.next.tokenConfinement(&ACLToken{Policies: []string{PolicyAnonymous}})
 
 	for _, j := range slices.Collect(t.next.Jobs()) {
-		c := jobConfinement(t.next.JobVersions(j.Namespace, j.IdentityID()), actors)
+		c, permitted := jobConfinement(t.next.JobVersions(j.Namespace, j.IdentityID()), actors)
 		if c == unconfined {
 			continue
 		}
 
 		for _, v := range t.next.JobVersions(j.Namespace, j.ID) {
-			if marked := t.next.withoutHostVolumes(v, c); marked != nil {
+			if marked := t.next.withoutHostVolumes(v, c, permitted); marked != nil {
 				versionRows(t.next).put(t, marked)
 			}
 		}
-		if marked := t.next.withoutHostVolumes(t.next.Job(j.Namespace, j.ID), c); marked != nil {
+		if marked := t.next.withoutHostVolumes(t.next.Job(j.Namespace, j.ID), c, permitted); marked != nil {
 			t.putJob(marked)
 		}
 	}
@@ -70,13 +70,12 @@ func (s *Snapshot) tokenConfinement(token *ACLToken) confinement {
 }
 
 // jobConfinement considers all versions, because a scale or a revert stores the blocks of one submitter under the name
-// of another.
-func jobConfinement(versions []*Job, actors map[string]confinement) (c confinement) {
+// of another. It also returns the sources in the job files of submitters who may have had access to host volumes.
+func jobConfinement(versions []*Job, actors map[string]confinement) (c confinement, permitted []string) {
 	if !slices.ContainsFunc(versions, func(v *Job) bool { return v.Reason == "" || v.NeverStarted() }) {
 		c = maybeConfined
 	}
 
-	limit := surelyConfined
 	for _, v := range versions {
 		by, known := actors[v.SubmittedBy]
 		isRoot := strings.HasPrefix(v.SubmittedBy, "root@") && !strings.HasSuffix(v.SubmittedBy, ")")
@@ -85,16 +84,25 @@ func jobConfinement(versions []*Job, actors map[string]confinement) (c confineme
 		}
 
 		c = max(c, by)
-		if v.Reason == "" && by != surelyConfined { // this submitter may have added a block for a host_volume
-			limit = maybeConfined
+		if v.Reason == "" && by != surelyConfined {
+			permitted = append(permitted, sourcesOfVolumes(v)...)
 		}
 	}
-	return min(c, limit)
+	return c, permitted
 }
 
-// withoutHostVolumes returns a copy of a job with NoHostVolume, or nil if no block needs it. Unless the submitter is
+func sourcesOfVolumes(j *Job) (sources []string) {
+	for i := range j.TaskGroups {
+		for _, r := range j.TaskGroups[i].Volumes {
+			sources = append(sources, r.Source)
+		}
+	}
+	return sources
+}
+
+// withoutHostVolumes returns a copy of a job with NoHostVolume, or nil if no block needs it. Unless its submitter is
 // surely confined, a block that has neither a volume nor a capacity may be waiting for the node of its host_volume.
-func (s *Snapshot) withoutHostVolumes(j *Job, c confinement) *Job {
+func (s *Snapshot) withoutHostVolumes(j *Job, c confinement, permitted []string) *Job {
 	isHost := func(name string) bool { return s.IsHostVolume(s.VolumeKey(j.Namespace, name, false)) }
 	isMissing := func(name string) bool { return s.Volume(s.VolumeKey(j.Namespace, name, false)) == nil }
 
@@ -103,7 +111,8 @@ func (s *Snapshot) withoutHostVolumes(j *Job, c confinement) *Job {
 		g := &j.TaskGroups[i]
 		for _, r := range g.Volumes {
 			names := r.Names(g.MaxCount())
-			mayWait := c != surelyConfined && r.CapacityMB == 0 && slices.ContainsFunc(names, isMissing)
+			hadAccess := c != surelyConfined || slices.Contains(permitted, r.Source)
+			mayWait := hadAccess && r.CapacityMB == 0 && slices.ContainsFunc(names, isMissing)
 			if mayWait || slices.ContainsFunc(names, isHost) {
 				exempt = append(exempt, r.Source)
 			}

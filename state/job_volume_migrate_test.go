@@ -27,6 +27,11 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		}
 	}
 	scaled := versionByRoot("scaled")
+	laterFileOfRoot := func(c *st.Cluster) {
+		c.Delete(c.Job)
+		j := c.AddJob("db")
+		j.Version, j.SubmittedBy = 1, "root@a"
+	}
 	noVolume := func(c *st.Cluster) { c.Delete(c.Volume) }
 	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
 	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
@@ -42,6 +47,16 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		}
 		return got
 	}
+
+	firstVersionDenied := func(c *st.Cluster) bool {
+		c.Level = 5
+		snap := c.After(state.RaiseLevel{Term: st.Term, Level: 6, Time: c.Now})
+		return snap.JobVersion("default", "db", 0).TaskGroups[0].Volumes["data"].NoHostVolume
+	}
+	st.Check(t, st.NoSingleton, firstVersionDenied, st.Cases[bool]{
+		true:  {"only ci has named it": st.All(token("ci"), laterFileOfRoot, noVolume)},
+		false: {"root has named it too": st.All(token("ci"), versionByRoot(""), noVolume)},
+	})
 
 	st.Check(t, st.NoSingleton, denied, st.Cases[bool]{
 		true: {
