@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"compress/flate"
 	"context"
 	"encoding/json"
@@ -80,12 +81,12 @@ type Table struct {
 }
 
 // tableVersion identifies a table as a server has sent it.
-type tableVersion struct{ generation, index, digest uint64 }
+type tableVersion struct{ Generation, Index, Digest uint64 }
 
 // newerThan reports whether an update would bring back an earlier table. The index alone does not show that, because
 // servers reuse unchanged responses.
 func (v tableVersion) newerThan(u *state.NetUpdate) bool {
-	return u != nil && u.Generation == v.generation && u.Index < v.index && u.Digest != v.digest
+	return u != nil && u.Generation == v.Generation && u.Index < v.Index && u.Digest != v.Digest
 }
 
 // tableFile is the on-disk form of the table.
@@ -94,6 +95,7 @@ type tableFile struct {
 	Table      *state.NetTable
 	Level      int            // the highest feature level that the writer supports; 0 up to level 4
 	Verified   reach.Verified `json:",omitzero"`
+	Version    tableVersion   `json:",omitzero"` // zero up to level 5
 }
 
 // OpenTable returns a Table that starts with the table cached by the previous agent process, if any.
@@ -104,7 +106,7 @@ func OpenTable(cfg TableConfig) *Table {
 		cfg.Logger.Warn("cannot read the cached service table; fetching it from the servers", "error", err)
 	}
 	if old.Table != nil {
-		t.version = tableVersion{old.Generation, old.Table.Index, old.Table.Digest}
+		t.version = cmp.Or(old.Version, tableVersion{old.Generation, old.Table.Index, old.Table.Digest})
 		if old.Level < state.MaxLevel { // the writer dropped the fields that it did not know
 			old.Generation = math.MaxUint64 // no server has this generation, so it sends a full table
 		}
@@ -383,7 +385,7 @@ func (t *Table) saveLoop(ctx context.Context) {
 	for wait := saveInterval; ; {
 		done := pause.Aligned(ctx, wait) != nil
 		t.mu.Lock()
-		cached := tableFile{t.generation, t.received, state.MaxLevel, t.verified}
+		cached := tableFile{t.generation, t.received, state.MaxLevel, t.verified, t.version}
 		t.mu.Unlock()
 		changed := cached.Table != last.Table || !maps.Equal(cached.Verified, last.Verified)
 		if changed && cached.Table != nil {

@@ -187,7 +187,10 @@ func TestFullTableAfterMismatchIsNotOlder(t *testing.T) {
 	table := OpenTable(TableConfig{
 		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to, Logger: hclog.NewNullLogger(),
 		Period: func() time.Duration { return time.Minute }, Set: func(*state.NetTable) {},
+		File: filepath.Join(t.TempDir(), "table"),
 	})
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
 
 	for _, step := range []struct {
 		name      string
@@ -205,6 +208,11 @@ func TestFullTableAfterMismatchIsNotOlder(t *testing.T) {
 		<-updates
 		if got := table.Now().Index; got != step.wantIndex {
 			t.Fatalf("%s: the table has index %d, want %d (poll: %v)", step.name, got, step.wantIndex, err)
+		}
+
+		table.saveLoop(stopped)
+		if got := OpenTable(table.cfg).version; got != table.version {
+			t.Errorf("%s: after a restart, the version is %v, want %v", step.name, got, table.version)
 		}
 	}
 }

@@ -23,6 +23,9 @@ const (
 	batchDelayPerNode = 200 * time.Microsecond
 	// maxTombstones is how many deletions are remembered. A node that has missed older ones receives the full table.
 	maxTombstones = 10_000
+	// maxFullAge limits the reuse of an encoded full table. A node refuses its index if another server has sent a
+	// later change, which may have been undone before this one noticed it.
+	maxFullAge = 5 * time.Second
 )
 
 // Table maintains the network table that all nodes need, derived from this server's state. It is safe for concurrent
@@ -31,6 +34,7 @@ type Table struct {
 	mu            sync.Mutex
 	changed       chan struct{}                     // closed at the next change
 	responses     map[uint64]func() ([]byte, error) // encoded updates by base index, shared between nodes
+	fullAt        time.Time                         // when responses[0] was last dropped for its age
 	table         *state.NetTable
 	restartDigest uint64                      // the table's RestartDigest
 	generation    uint64                      // restore generation of the source snapshot
@@ -332,6 +336,11 @@ func (t *Table) Poll(req *api.NetworkRequest) (encode func() ([]byte, error), ch
 		since = 0
 	case since > t.table.Index, since > 0 && current:
 		return nil, t.changed, 0
+	}
+
+	if since == 0 && time.Since(t.fullAt) >= maxFullAge {
+		delete(t.responses, 0)
+		t.fullAt = time.Now()
 	}
 	if t.responses[since] == nil {
 		u := t.since(since, t.generation)
