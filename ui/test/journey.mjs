@@ -166,6 +166,8 @@ describe("a team runs a site without the CLI", () => {
     // A response alone proves nothing, because a failed deployment also brings back the old version's allocations.
     await page.getByRole("region", { name: "Summary" }).getByText("guestbook:1").waitFor();
     await expectSite("first\nspam\n");
+    // The next step stops the job, which discards the requests that have not been sampled yet.
+    await page.getByRole("img", { name: /^Errors \(5xx\): .* peak [1-9]/ }).waitFor();
   });
 
   step("the snapshot is restored", async () => {
