@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
@@ -25,7 +27,7 @@ type releaseUpgrade struct {
 	records []record
 }
 
-// A record is what one version has written: a job and a variable of that name, and a backup.
+// A record is what one version has written: a job, a variable and files of that name, and a backup.
 type record struct {
 	name, backup string
 	commits      []postgres.Commit // acknowledged before the backup
@@ -141,7 +143,31 @@ func (u *releaseUpgrade) countRestarts(context.Context) error {
 		}
 	}
 	u.tasks = now
+
+	allocs := slices.Compact(slices.Sorted(maps.Values(now)))
+	if len(now) == 0 || len(allocs) != len(now) {
+		return fmt.Errorf("found %d processes of %d allocations", len(now), len(allocs))
+	}
 	return nil
+}
+
+// inVolumes calls do with the path of a file in the volumes of store and shop, as their tasks see them.
+func (u *releaseUpgrade) inVolumes(name string, do func(path string) error) (err error) {
+	found := 0
+	for _, n := range u.bed.Nodes {
+		for _, p := range testbed.Named(n.Processes(), "hello") {
+			dir := fmt.Sprintf("/proc/%d/root/data/", p.PID)
+			if _, missing := os.Stat(dir); missing == nil {
+				found++
+				err = errors.Join(err, do(dir+name))
+			}
+		}
+	}
+
+	if found != 2 {
+		return fmt.Errorf("%d tasks have a volume, want 2", found)
+	}
+	return err
 }
 
 func (u *releaseUpgrade) addRecord(name string) step {
@@ -163,7 +189,9 @@ func (u *releaseUpgrade) addRecord(name string) step {
 			newest = max(newest, b.ID)
 		}
 		u.records = append(u.records, record{name, newest, commits})
-		return err
+
+		write := func(path string) error { return os.WriteFile(path, []byte(name), 0o644) }
+		return errors.Join(err, u.inVolumes(name, write))
 	}
 }
 
@@ -180,7 +208,13 @@ func (u *releaseUpgrade) checkRecord(ctx context.Context, r record) error {
 	if !slices.ContainsFunc(backups, func(b api.Backup) bool { return b.ID == r.backup && !b.Partial }) {
 		return errors.Join(fmt.Errorf("the backup %s is missing or partial", r.backup), err)
 	}
-	return nil
+
+	return u.inVolumes(r.name, func(path string) error {
+		if got, err := os.ReadFile(path); string(got) != r.name {
+			return errors.Join(fmt.Errorf("the file %s contains %q", path, got), err)
+		}
+		return nil
+	})
 }
 
 // verify checks the level, the health and all that has been written, and that the replica receives new data.
