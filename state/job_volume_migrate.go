@@ -3,46 +3,60 @@ package state
 import (
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/aclrule"
 )
 
-// confinement is what the state tells about the submitters of a job from before level 6.
-type confinement int
+// submitter is what the state tells about the author of a job version from before level 6. The zero value stands for
+// an unknown one, such as a deleted token.
+type submitter struct {
+	unconfined bool
+	mounts     []HostVolumeRule
+}
 
-const (
-	unconfined    confinement = iota
-	maybeConfined             // the token or the version is gone, or the token may have been granted host volumes
-	surelyConfined
-)
+// mayMount reports whether the submitter certainly has access to a host_volume.
+func (s submitter) mayMount(name string, write bool) bool {
+	matches := func(r HostVolumeRule) bool { return aclrule.Matches(r.Name, name) }
+	refuses := func(r HostVolumeRule) bool {
+		permits := r.Access == AccessWrite || r.Access == AccessRead && !write
+		return matches(r) && !permits
+	}
+	return s.unconfined || slices.ContainsFunc(s.mounts, matches) && !slices.ContainsFunc(s.mounts, refuses)
+}
 
 // confineStoredJobs sets NoHostVolume in the jobs that a confined token may have submitted before level 6, and in their
 // versions. It leaves the blocks that mount a host_volume, so no job loses a mount.
 func (t *tx) confineStoredJobs() {
-	actors := map[string]confinement{}
+	actors := map[string]submitter{}
 	for token := range t.next.ACLTokens() {
 		actor := truncate(token.Actor(), maxNameBytes)
-		actors[actor] = max(actors[actor], t.next.tokenConfinement(token))
+		if _, ambiguous := actors[actor]; ambiguous {
+			actors[actor] = submitter{}
+		} else {
+			actors[actor] = t.next.submitterWith(token)
+		}
 	}
-	actors[PolicyAnonymous] = t.next.tokenConfinement(&ACLToken{Policies: []string{PolicyAnonymous}})
+	actors[PolicyAnonymous] = t.next.submitterWith(&ACLToken{Policies: []string{PolicyAnonymous}})
 
 	for _, j := range slices.Collect(t.next.Jobs()) {
-		c, permitted := jobConfinement(t.next.JobVersions(j.Namespace, j.IdentityID()), actors)
-		if c == unconfined {
+		confined, permitted := jobConfinement(t.next.JobVersions(j.Namespace, j.IdentityID()), actors)
+		if !confined {
 			continue
 		}
 
 		for _, v := range t.next.JobVersions(j.Namespace, j.ID) {
-			if marked := t.next.withoutHostVolumes(v, c, permitted); marked != nil {
+			if marked := t.next.withoutHostVolumes(v, permitted); marked != nil {
 				versionRows(t.next).put(t, marked)
 			}
 		}
-		if marked := t.next.withoutHostVolumes(t.next.Job(j.Namespace, j.ID), c, permitted); marked != nil {
+		if marked := t.next.withoutHostVolumes(t.next.Job(j.Namespace, j.ID), permitted); marked != nil {
 			t.putJob(marked)
 		}
 	}
 }
 
-// tokenConfinement looks for the capability deploy-containers in the policies of a token.
-func (s *Snapshot) tokenConfinement(token *ACLToken) confinement {
+// submitterWith looks for the capability deploy-containers, and for host_volume rules, in the policies of a token.
+func (s *Snapshot) submitterWith(token *ACLToken) submitter {
 	names := slices.Clone(token.Policies)
 	for _, name := range token.Roles {
 		if role := s.ACLRole(name); role != nil {
@@ -51,58 +65,55 @@ func (s *Snapshot) tokenConfinement(token *ACLToken) confinement {
 	}
 
 	confines := func(r NamespaceRule) bool { return slices.Contains(r.Capabilities, "deploy-containers") }
-	builtIn, custom := 0, false
+	by := submitter{unconfined: true}
 	for _, name := range names {
 		if p := s.ACLPolicy(name); p != nil {
-			custom = custom || slices.ContainsFunc(p.Namespaces, confines)
+			by.unconfined = by.unconfined && !slices.ContainsFunc(p.Namespaces, confines)
+			by.mounts = append(by.mounts, p.HostVolumes...)
 		} else if name == PolicyCI || strings.HasPrefix(name, PolicyCI+"@") {
-			builtIn++
+			by.unconfined = false
 		}
 	}
-
-	switch {
-	case builtIn == 0 && !custom:
-		return unconfined
-	case builtIn == len(names):
-		return surelyConfined
-	}
-	return maybeConfined
+	return by
 }
 
-// jobConfinement considers all versions, because a scale or a revert stores the blocks of one submitter under the name
-// of another. It also returns the sources in the job files of submitters who may have had access to host volumes.
-func jobConfinement(versions []*Job, actors map[string]confinement) (c confinement, permitted []string) {
-	if !slices.ContainsFunc(versions, func(v *Job) bool { return v.Reason == "" || v.NeverStarted() }) {
-		c = maybeConfined
-	}
-
-	for _, v := range versions {
+// jobConfinement considers all versions, newest first, because a scale or a revert stores the blocks of one submitter
+// under the name of another. It also returns the sources that the submitter of a job file may mount as host volumes.
+func jobConfinement(versions []*Job, actors map[string]submitter) (confined bool, permitted []string) {
+	confined = len(versions) == 0
+	for i, v := range versions {
 		by, known := actors[v.SubmittedBy]
-		isRoot := strings.HasPrefix(v.SubmittedBy, "root@") && !strings.HasSuffix(v.SubmittedBy, ")")
-		if !known && !isRoot && v.SubmittedBy != "" {
-			by = maybeConfined
+		if !known {
+			isRoot := strings.HasPrefix(v.SubmittedBy, "root@") && !strings.HasSuffix(v.SubmittedBy, ")")
+			by.unconfined = isRoot || v.SubmittedBy == ""
 		}
 
-		c = max(c, by)
-		if v.Reason == "" && by != surelyConfined {
-			permitted = append(permitted, sourcesOfVolumes(v)...)
+		fromFile := v.Reason == "" || v.NeverStarted()
+		hasPredecessor := i+1 < len(versions) && versions[i+1].Version+1 == v.Version
+		confined = confined || !by.unconfined || !fromFile && !hasPredecessor
+		if fromFile {
+			permitted = append(permitted, by.permittedSources(v)...)
 		}
 	}
-	return c, permitted
+	return confined, permitted
 }
 
-func sourcesOfVolumes(j *Job) (sources []string) {
+func (s submitter) permittedSources(j *Job) (sources []string) {
 	for i := range j.TaskGroups {
-		for _, r := range j.TaskGroups[i].Volumes {
-			sources = append(sources, r.Source)
+		g := &j.TaskGroups[i]
+		for label, r := range g.Volumes {
+			names := r.Names(max(g.MaxCount(), 1))
+			if !slices.ContainsFunc(names, func(name string) bool { return !s.mayMount(name, g.Writes(label)) }) {
+				sources = append(sources, r.Source)
+			}
 		}
 	}
 	return sources
 }
 
-// withoutHostVolumes returns a copy of a job with NoHostVolume, or nil if no block needs it. Unless its submitter is
-// surely confined, a block that has neither a volume nor a capacity may be waiting for the node of its host_volume.
-func (s *Snapshot) withoutHostVolumes(j *Job, c confinement, permitted []string) *Job {
+// withoutHostVolumes returns a copy of a job with NoHostVolume, or nil if no block needs it. A permitted block that has
+// neither a volume nor a capacity may be waiting for the node of its host_volume.
+func (s *Snapshot) withoutHostVolumes(j *Job, permitted []string) *Job {
 	isHost := func(name string) bool { return s.IsHostVolume(s.VolumeKey(j.Namespace, name, false)) }
 	isMissing := func(name string) bool { return s.Volume(s.VolumeKey(j.Namespace, name, false)) == nil }
 
@@ -110,10 +121,9 @@ func (s *Snapshot) withoutHostVolumes(j *Job, c confinement, permitted []string)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for _, r := range g.Volumes {
-			names := r.Names(g.MaxCount())
-			hadAccess := c != surelyConfined || slices.Contains(permitted, r.Source)
-			mayWait := hadAccess && r.CapacityMB == 0 && slices.ContainsFunc(names, isMissing)
-			if mayWait || slices.ContainsFunc(names, isHost) {
+			names := r.Names(max(g.MaxCount(), 1))
+			waits := r.CapacityMB == 0 && slices.ContainsFunc(names, isMissing)
+			if waits && slices.Contains(permitted, r.Source) || slices.ContainsFunc(names, isHost) {
 				exempt = append(exempt, r.Source)
 			}
 			sources = append(sources, r.Source)

@@ -19,14 +19,20 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		rules := []state.NamespaceRule{{Name: "*", Capabilities: []string{capability}}}
 		return st.All(token("custom"), st.Row(&state.ACLPolicy{Name: "custom", Namespaces: rules}))
 	}
-	versionByRoot := func(reason string) st.Change {
+	mounts := func(rules ...state.HostVolumeRule) st.Change {
+		return st.All(token("ci", "mounts"), st.Row(&state.ACLPolicy{Name: "mounts", HostVolumes: rules}))
+	}
+	grant := state.HostVolumeRule{Name: "d*", Access: state.AccessWrite}
+	denial := state.HostVolumeRule{Name: "data", Access: state.AccessDeny}
+
+	versionByRoot := func(version uint64, reason string) st.Change {
 		return func(c *st.Cluster) {
 			c.Delete(c.Job)
 			j := c.AddJob("db", "data")
-			j.Version, j.SubmittedBy, j.Reason = 1, "root@a", reason
+			j.Version, j.SubmittedBy, j.Reason = version, "root@a", reason
 		}
 	}
-	scaled := versionByRoot("scaled")
+	scaled := versionByRoot(1, "scaled")
 	laterFileOfRoot := func(c *st.Cluster) {
 		c.Delete(c.Job)
 		j := c.AddJob("db")
@@ -55,7 +61,7 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 	}
 	st.Check(t, st.NoSingleton, firstVersionDenied, st.Cases[bool]{
 		true:  {"only ci has named it": st.All(token("ci"), laterFileOfRoot, noVolume)},
-		false: {"root has named it too": st.All(token("ci"), versionByRoot(""), noVolume)},
+		false: {"root has named it too": st.All(token("ci"), versionByRoot(1, ""), noVolume)},
 	})
 
 	st.Check(t, st.NoSingleton, denied, st.Cases[bool]{
@@ -72,6 +78,10 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"token deleted":          by("token 2"),
 			"token named like root":  by("root@a (2)"),
 			"volume not yet created": st.All(by("token 2"), noVolume, capacity),
+			"token and volume gone":  st.All(by("token 2"), noVolume),
+			"name not granted":       st.All(mounts(), noVolume),
+			"name denied":            st.All(mounts(grant, denial), noVolume),
+			"job file pruned":        st.All(by("root@a"), versionByRoot(2, "scaled")),
 		},
 		false: {
 			"before level 3":        nil,
@@ -80,9 +90,9 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"deployer":              token("deployer"),
 			"other policy":          custom("submit-job"),
 			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
-			"awaits a host volume":  st.All(by("token 2"), noVolume),
-			"root's block waits":    st.All(token("ci"), versionByRoot(""), noVolume),
-			"awaits a granted name": st.All(token("ci", "mounts"), noVolume),
+			"awaits a host volume":  st.All(token("deployer"), noVolume),
+			"root's block waits":    st.All(token("ci"), versionByRoot(1, ""), noVolume),
+			"awaits a granted name": st.All(mounts(grant), noVolume),
 		},
 	})
 }
