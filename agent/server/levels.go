@@ -5,7 +5,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/state"
 )
 
@@ -13,6 +15,8 @@ import (
 type featureLevels struct {
 	mu        sync.Mutex
 	announced map[string]int
+
+	raising keylock.Set // with one key; see commitAtLevel
 }
 
 func newFeatureLevels() *featureLevels { return &featureLevels{announced: map[string]int{}} }
@@ -58,6 +62,8 @@ func (t *term) raiseLevel(ctx context.Context) error {
 	if !known || level <= t.s.store.Snapshot().Level() {
 		return nil
 	}
+
+	defer t.levels.raising.Lock("")()
 	_, _, err := t.s.commit(ctx, state.RaiseLevel{
 		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
 		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
@@ -66,4 +72,18 @@ func (t *term) raiseLevel(ctx context.Context) error {
 		t.log.Info("raised the cluster's feature level", "level", level)
 	}
 	return err
+}
+
+// commitAtLevel commits a command unless the feature level has changed. The level does not rise meanwhile.
+func (t *term) commitAtLevel(ctx context.Context, cmd state.Command, level int) (value any, index uint64, err error) {
+	unlock, err := t.levels.raising.LockContext(ctx, "")
+	if err != nil {
+		return nil, 0, err
+	}
+	defer unlock()
+
+	if t.s.store.Snapshot().Level() != level {
+		return nil, 0, api.NewError(api.CodeBusy, "try again", "the cluster's feature level changed during the request")
+	}
+	return t.s.commit(context.WithoutCancel(ctx), cmd) // a canceled proposal may still enter the log
 }

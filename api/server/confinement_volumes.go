@@ -26,7 +26,11 @@ func keepConfinement(snap *state.Snapshot, job *state.Job) {
 // confineVolumes sets NoHostVolume on the requests that no host_volume rule grants to a confined caller. Without it,
 // the job would mount a host_volume that gets the name later. It must follow any change to the counts.
 func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
-	if !c.grant.Confined(c.rt.Capability, job.Namespace) || snap.Level() < feature.Docker {
+	if !c.grant.Confined(c.rt.Capability, job.Namespace) {
+		return nil
+	}
+	if snap.Level() < feature.Docker { // raising the level sets it
+		c.ctx = feature.CheckedAt(c.ctx, snap.Level())
 		return nil
 	}
 

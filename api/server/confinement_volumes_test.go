@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -171,5 +173,19 @@ func TestPartlyGrantedHostVolumesAreRefused(t *testing.T) {
 		wantAllowed(t, "scaling up", scale("custom", 2), false)
 		h.check(scale("management", 3))
 		h.check(scale("custom", 2))
+	})
+}
+
+func TestUnmarkedJobMustBeCommittedBelowLevel6(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		snap := st.New(t, func(c *st.Cluster) { c.Level = 5 }).Snapshot()
+		for capability, want := range map[api.Capability]int{api.CapDeployContainers: 5, api.CapSubmitJob: 0} {
+			c := h.callWith("job.register", granting("*", capability))
+			c.ctx = t.Context()
+			err := c.confineVolumes(snap, jobWithMedia("web:0", 1))
+			if got, _ := feature.CheckedLevel(c.ctx); got != want || err != nil {
+				t.Errorf("%s: got level %d, %v, want %d", capability, got, err, want)
+			}
+		}
 	})
 }
