@@ -25,6 +25,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -80,13 +81,17 @@ type Table struct {
 	verified      reach.Verified
 }
 
-// tableVersion identifies a table as a server has sent it.
+// tableVersion identifies a table as a server has sent it. Digest is the sum of the table's three digests.
 type tableVersion struct{ Generation, Index, Digest uint64 }
+
+func versionOf(u *state.NetUpdate) tableVersion {
+	return tableVersion{u.Generation, u.Index, u.Digest + u.RestartDigest + u.ImpairedDigest}
+}
 
 // newerThan reports whether an update would bring back an earlier table. The index alone does not show that, because
 // servers reuse unchanged responses.
 func (v tableVersion) newerThan(u *state.NetUpdate) bool {
-	return u != nil && u.Generation == v.Generation && u.Index < v.Index && u.Digest != v.Digest
+	return u != nil && u.Generation == v.Generation && u.Index < v.Index && versionOf(u).Digest != v.Digest
 }
 
 // tableFile is the on-disk form of the table.
@@ -106,7 +111,8 @@ func OpenTable(cfg TableConfig) *Table {
 		cfg.Logger.Warn("cannot read the cached service table; fetching it from the servers", "error", err)
 	}
 	if old.Table != nil {
-		t.version = cmp.Or(old.Version, tableVersion{old.Generation, old.Table.Index, old.Table.Digest})
+		digest := old.Table.Digest + old.Table.RestartDigest() + old.Table.ImpairedDigest()
+		t.version = cmp.Or(old.Version, tableVersion{old.Generation, old.Table.Index, digest})
 		if old.Level < state.MaxLevel { // the writer dropped the fields that it did not know
 			old.Generation = math.MaxUint64 // no server has this generation, so it sends a full table
 		}
@@ -188,7 +194,10 @@ func (t *Table) poll(ctx context.Context) error {
 
 		// A server that has just started passes through old states, and sends them when asked for a full table.
 		if version.newerThan(u) {
-			return errors.New("the server's service table is older than the cached one")
+			err = errors.New("the server's service table is older than the cached one")
+		}
+		if err == nil || version.newerThan(u) { // unreachable servers have their own condition
+			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "update the service table", err)
 		}
 		return err
 	})
@@ -217,7 +226,7 @@ func (t *Table) applyUpdate(u *state.NetUpdate) {
 		same = same && t.restartDigest == u.RestartDigest
 		same = same && (u.ImpairedDigest == 0 || u.ImpairedDigest == next.ImpairedDigest())
 		t.received = next
-		t.generation, t.version = u.Generation, tableVersion{u.Generation, u.Index, u.Digest}
+		t.generation, t.version = u.Generation, versionOf(u)
 		changed = true
 		if !same && !u.Whole {
 			next.Index = 0 // requests a full table

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
@@ -49,6 +51,34 @@ func TestEmptyResponseSetsNoTable(t *testing.T) {
 	}
 }
 
+// simulatedTable returns a table with one server on a simulated network.
+func simulatedTable(t *testing.T, serve http.HandlerFunc) *Table {
+	network := simnet.New(simnet.Options{})
+	t.Cleanup(func() { network.Close() })
+	host := network.Host("10.0.0.1")
+	listener, err := host.Listen(t.Context(), "10.0.0.1:4647")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	server := &http.Server{Handler: serve}
+	t.Cleanup(func() { _ = server.Close() })
+	go server.Serve(listener) // ends with Close
+
+	servers := func() []string { return []string{listener.Addr().String()} }
+	to, err := peers.New(host.Dial, host.Dial, "n", servers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(to.Close)
+
+	return OpenTable(TableConfig{
+		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to, Logger: hclog.NewNullLogger(),
+		Period: func() time.Duration { return time.Minute }, Set: func(*state.NetTable) {},
+		File: filepath.Join(t.TempDir(), "table"),
+	})
+}
+
 func TestTableRetryDelays(t *testing.T) {
 	const ms = time.Millisecond
 	steps := []struct {
@@ -61,35 +91,14 @@ func TestTableRetryDelays(t *testing.T) {
 		{api.CodeInternal, 200 * ms}, {"", 0},
 	}
 	simtime.Test(t, func(t *testing.T) {
-		network := simnet.New(simnet.Options{})
-		defer network.Close()
-		host := network.Host("10.0.0.1")
-		listener, err := host.Listen(t.Context(), "10.0.0.1:4647")
-		if err != nil {
-			t.Fatal(err)
-		}
-
 		codes := make(chan string)
 		defer close(codes)
-		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		table := simulatedTable(t, func(w http.ResponseWriter, _ *http.Request) {
 			if e := api.NewError(<-codes, "", "failed"); e.Code != "" {
 				w.Header().Set("Content-Type", "application/json")
 				w.WriteHeader(e.Status())
 				_ = json.NewEncoder(w).Encode(e)
 			}
-		})}
-		defer server.Close()
-		go server.Serve(listener) // ends with Close
-
-		servers := func() []string { return []string{listener.Addr().String()} }
-		to, err := peers.New(host.Dial, host.Dial, "n", servers)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer to.Close()
-		table := OpenTable(TableConfig{
-			NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to,
-			Period: func() time.Duration { return time.Minute }, Logger: hclog.NewNullLogger(),
 		})
 		go table.Run(t.Context()) // ends with the test
 
@@ -165,30 +174,18 @@ func TestUpgradedNodeRefusesAnOlderTable(t *testing.T) {
 
 // During an upgrade, the tables of two servers differ, and the next request may reach one that is replaying its log.
 func TestFullTableAfterMismatchIsNotOlder(t *testing.T) {
-	updates := make(chan state.NetUpdate, 1)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		u := <-updates
-		updates <- u // for a retry
+	simtime.Test(t, testFullTableAfterMismatch)
+}
+
+func testFullTableAfterMismatch(t *testing.T) {
+	var update atomic.Pointer[state.NetUpdate]
+	table := simulatedTable(t, func(w http.ResponseWriter, _ *http.Request) {
 		z, _ := flate.NewWriter(w, flate.BestSpeed)
 		defer z.Close()
-		_ = json.NewEncoder(z).Encode(u)
-	}))
-	defer server.Close()
-
-	servers := func() []string { return []string{server.Listener.Addr().String()} }
-	dial := func(ctx context.Context, addr string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	}
-	to, err := peers.New(dial, dial, "n", servers)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer to.Close()
-	table := OpenTable(TableConfig{
-		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to, Logger: hclog.NewNullLogger(),
-		Period: func() time.Duration { return time.Minute }, Set: func(*state.NetTable) {},
-		File: filepath.Join(t.TempDir(), "table"),
+		_ = json.NewEncoder(z).Encode(update.Load())
 	})
+	var conditions condition.Set
+	ctx := condition.NewContext(t.Context(), &conditions)
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 
@@ -200,14 +197,20 @@ func TestFullTableAfterMismatchIsNotOlder(t *testing.T) {
 		{"first table", state.NetUpdate{Index: 100, Digest: 1, Whole: true}, 100},
 		{"mismatch", state.NetUpdate{Index: 110, Digest: 2}, 0},
 		{"replayed state", state.NetUpdate{Index: 20, Digest: 3, Whole: true}, 0},
+		{"former ingress", state.NetUpdate{Index: 104, Digest: 2, RestartDigest: 7, Whole: true}, 0},
+		{"former isolation", state.NetUpdate{Index: 104, Digest: 2, ImpairedDigest: 7, Whole: true}, 0},
 		{"reused response", state.NetUpdate{Index: 105, Digest: 2, Whole: true}, 105},
 		{"restore", state.NetUpdate{Index: 5, Generation: 1, Digest: 4, Whole: true}, 5},
 	} {
-		updates <- step.update
-		err := table.poll(t.Context())
-		<-updates
+		update.Store(&step.update)
+		err := table.poll(ctx)
 		if got := table.Now().Index; got != step.wantIndex {
 			t.Fatalf("%s: the table has index %d, want %d (poll: %v)", step.name, got, step.wantIndex, err)
+		}
+
+		time.Sleep(2 * time.Minute)
+		if err := table.poll(ctx); (err != nil) != (len(conditions.OnNode()) > 0) {
+			t.Errorf("%s: polls return %v, and the conditions are %v", step.name, err, conditions.OnNode())
 		}
 
 		table.saveLoop(stopped)
