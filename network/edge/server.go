@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,8 @@ import (
 const (
 	// maxUDP limits the size of a UDP response regardless of the client's buffer, to avoid fragmentation.
 	maxUDP = 1232
+	// queryStackBytes is a stack size that suffices for a query.
+	queryStackBytes = 16 << 10
 	// shutdownGrace is how long a newly accepted connection has to send its query before a stopping server closes it.
 	shutdownGrace = 300 * time.Millisecond
 )
@@ -50,7 +53,7 @@ var _ dns.Handler = (*server)(nil)
 // serve responds to queries on both sockets until ctx is canceled, and finishes the queries in progress. The sockets
 // may be shared with another server, which handles later queries.
 func (s *server) serve(ctx context.Context, udp net.PacketConn, tcp net.Listener) error {
-	udpServer := &dns.Server{PacketConn: udp, Handler: s, UDPSize: maxUDP}
+	udpServer := &dns.Server{PacketConn: udp, Handler: s, UDPSize: maxUDP, MsgAcceptFunc: acceptQuery}
 	tcpServer := &dns.Server{Listener: s.limitListener(tcp), Handler: s}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,6 +80,14 @@ func (s *server) serve(ctx context.Context, udp net.PacketConn, tcp net.Listener
 		errs[1] = nil
 	}
 	return errors.Join(errs[:]...)
+}
+
+// acceptQuery is the first call in the goroutine of a UDP query. Growing its stack here, once and while it is shallow,
+// is much cheaper than doubling it several times during the lookup.
+func acceptQuery(h dns.Header) dns.MsgAcceptAction {
+	var frame [queryStackBytes / 2]byte // the runtime rounds the stack up to a power of two
+	runtime.KeepAlive(&frame)
+	return dns.DefaultMsgAcceptFunc(h)
 }
 
 // ServeDNS responds to one query.
