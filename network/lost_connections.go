@@ -21,9 +21,11 @@ import (
 const (
 	// sweepRetry is the time until an unfinished sweep is repeated. Linux sends a challenge ACK at most twice a second.
 	sweepRetry = time.Second
-	// The pause after a sweep keeps sweeps below 1/sweepShare of a CPU, within these limits.
-	minSweepPause, maxSweepPause = 100 * time.Millisecond, 10 * time.Second
-	sweepShare                   = 50
+	// sweepDelay collects a burst of changes into one sweep, and leaves the CPU to the work that they cause.
+	sweepDelay = 100 * time.Millisecond
+	// The pause after a sweep keeps sweeps below 1/sweepShare of a CPU, up to this limit.
+	maxSweepPause = 10 * time.Second
+	sweepShare    = 50
 	// stalledAfter is how late a sweep must be for a peer to have rebooted unnoticed.
 	stalledAfter = 3 * time.Second
 	// maxChallenges is how often the client of a lost connection is challenged before its entry is deleted.
@@ -89,6 +91,9 @@ func (n *Network) sweepConnections(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.synced:
+			if pause.For(ctx, sweepDelay) != nil {
+				return
+			}
 		case <-time.After(pause.Align(sweepRetry)):
 		}
 		s.missed = s.missed || time.Since(start) > rest+sweepRetry+stalledAfter
@@ -103,7 +108,7 @@ func (n *Network) sweepConnections(ctx context.Context) {
 
 		var err error
 		cost := cpuTime(func() { err = s.sweep(ctx, t) })
-		rest = min(max(minSweepPause, cost*sweepShare), maxSweepPause)
+		rest = min(cost*sweepShare, maxSweepPause)
 		if err != nil {
 			s.unfinished, err = true, fmt.Errorf("reset the connections to lost allocations: %w", err)
 		}
