@@ -57,6 +57,11 @@ func (s *servicesBench) measure(ctx context.Context, b *bench) error {
 	if err := s.waitRunning(ctx, s.services); err != nil {
 		return err
 	}
+
+	// The servers' table follows their state with a delay, and every watcher would have to decode the difference.
+	if err := pause.For(ctx, s.duration/2); err != nil {
+		return err
+	}
 	logf("every node is starting to watch the services")
 	if _, err := s.agents.WatchServices(); err != nil {
 		return err
