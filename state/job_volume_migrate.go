@@ -29,6 +29,10 @@ func (s submitter) mayMount(name string, write bool) bool {
 func (t *tx) confineStoredJobs() {
 	actors := map[string]submitter{}
 	for token := range t.next.ACLTokens() {
+		if token.Owner != nil && token.Owner.AccessorID != "" { // a session acts as its owner
+			continue
+		}
+
 		actor := truncate(token.Actor(), maxNameBytes)
 		if _, ambiguous := actors[actor]; ambiguous {
 			actors[actor] = submitter{}
@@ -55,7 +59,7 @@ func (t *tx) confineStoredJobs() {
 	}
 }
 
-// submitterWith looks for the capability deploy-containers, and for host_volume rules, in the policies of a token.
+// submitterWith reads the policies of a token. One that can no longer submit jobs may have been confined.
 func (s *Snapshot) submitterWith(token *ACLToken) submitter {
 	names := slices.Clone(token.Policies)
 	for _, name := range token.Roles {
@@ -65,16 +69,26 @@ func (s *Snapshot) submitterWith(token *ACLToken) submitter {
 	}
 
 	confines := func(r NamespaceRule) bool { return slices.Contains(r.Capabilities, "deploy-containers") }
-	by := submitter{unconfined: true}
+	submits := func(r NamespaceRule) bool {
+		return r.Access == AccessWrite || slices.Contains(r.Capabilities, "submit-job")
+	}
+	submittingBuiltIns := []string{"deployer", "developer", "management", PolicyAnonymous}
+
+	var mounts []HostVolumeRule
+	confined, maySubmit := false, token.Type == TokenManagement
 	for _, name := range names {
 		if p := s.ACLPolicy(name); p != nil {
-			by.unconfined = by.unconfined && !slices.ContainsFunc(p.Namespaces, confines)
-			by.mounts = append(by.mounts, p.HostVolumes...)
-		} else if name == PolicyCI || strings.HasPrefix(name, PolicyCI+"@") {
-			by.unconfined = false
+			confined = confined || slices.ContainsFunc(p.Namespaces, confines)
+			maySubmit = maySubmit || slices.ContainsFunc(p.Namespaces, submits)
+			mounts = append(mounts, p.HostVolumes...)
+			continue
 		}
+
+		builtIn, _, _ := strings.Cut(name, "@")
+		confined = confined || builtIn == PolicyCI
+		maySubmit = maySubmit || slices.Contains(submittingBuiltIns, builtIn)
 	}
-	return by
+	return submitter{unconfined: maySubmit && !confined, mounts: mounts}
 }
 
 // jobConfinement considers all versions, newest first, because a scale or a revert stores the blocks of one submitter
@@ -94,6 +108,13 @@ func jobConfinement(versions []*Job, actors map[string]submitter) (confined bool
 		if fromFile {
 			permitted = append(permitted, by.permittedSources(v)...)
 		}
+	}
+
+	// A revert can restore the blocks of a version that has since been pruned.
+	unpermitted := func(source string) bool { return !slices.Contains(permitted, source) }
+	for _, v := range versions {
+		allSources := submitter{unconfined: true}.permittedSources(v)
+		confined = confined || slices.ContainsFunc(allSources, unpermitted)
 	}
 	return confined, permitted
 }

@@ -14,6 +14,10 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		return st.All(st.Row(row), by(row.Actor()))
 	}
 	member := &state.ACLToken{AccessorID: "1", SecretHash: "1", Type: state.TokenClient, Roles: []string{"team"}}
+	admin := &state.ACLToken{AccessorID: "1", SecretHash: "1", Type: state.TokenManagement}
+	session := &state.ACLToken{
+		AccessorID: "3", SecretHash: "3", Type: state.TokenSession, Owner: &state.TokenOwner{AccessorID: "1"},
+	}
 	role := st.All(st.Row(member), by(member.Actor()), st.Row(&state.ACLRole{Name: "team", Policies: []string{"ci"}}))
 	custom := func(capability string) st.Change {
 		rules := []state.NamespaceRule{{Name: "*", Capabilities: []string{capability}}}
@@ -80,6 +84,9 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"volume not yet created": st.All(by("token 2"), noVolume, capacity),
 			"token and volume gone":  st.All(by("token 2"), noVolume),
 			"name not granted":       st.All(mounts(), noVolume),
+			"policy deleted":         token("gone", "viewer"),
+			"role deleted":           st.All(st.Row(member), by(member.Actor())),
+			"policy reduced":         custom("read-job"),
 			"name denied":            st.All(mounts(grant, denial), noVolume),
 			"job file pruned":        st.All(by("root@a"), versionByRoot(2, "scaled")),
 		},
@@ -88,6 +95,8 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"root":                  st.All(by("root@a"), scaled),
 			"open cluster":          by(state.PolicyAnonymous),
 			"deployer":              token("deployer"),
+			"with a session":        st.All(token("deployer"), st.Row(session)),
+			"management":            st.All(st.Row(admin), by(admin.Actor())),
 			"other policy":          custom("submit-job"),
 			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
 			"awaits a host volume":  st.All(token("deployer"), noVolume),
@@ -95,4 +104,18 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"awaits a granted name": st.All(mounts(grant), noVolume),
 		},
 	})
+}
+
+func TestLevel6ConfinesTheBlocksOfAPrunedVersion(t *testing.T) {
+	c := st.New(t, st.NoSingleton, func(c *st.Cluster) {
+		c.Level, c.Job.TaskGroups[0].Volumes = 5, nil
+		c.Delete(c.Job)
+		reverted := c.AddJob("db", "data")
+		reverted.Version, reverted.Reason = 1, "reverted"
+	})
+
+	snap := c.After(state.RaiseLevel{Term: st.Term, Level: 6, Time: c.Now})
+	if !snap.Job("default", "db").TaskGroups[0].Volumes["data"].NoHostVolume {
+		t.Error("a block that is in no retained job file may mount a host volume")
+	}
 }
