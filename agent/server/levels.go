@@ -17,6 +17,7 @@ type featureLevels struct {
 	announced map[string]int
 
 	raising keylock.Set // with one key; see commitAtLevel
+	inDoubt bool        // guarded by raising; the last proposal failed, and may still raise the level
 }
 
 func newFeatureLevels() *featureLevels { return &featureLevels{announced: map[string]int{}} }
@@ -68,6 +69,7 @@ func (t *term) raiseLevel(ctx context.Context) error {
 		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
 		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
 	})
+	t.levels.inDoubt = err != nil
 	if err == nil {
 		t.log.Info("raised the cluster's feature level", "level", level)
 	}
@@ -82,7 +84,7 @@ func (t *term) commitAtLevel(ctx context.Context, cmd state.Command, level int) 
 	}
 	defer unlock()
 
-	if t.s.store.Snapshot().Level() != level {
+	if t.s.store.Snapshot().Level() != level || t.levels.inDoubt {
 		return nil, 0, api.NewError(api.CodeBusy, "try again", "the cluster's feature level changed during the request")
 	}
 	return t.s.commit(context.WithoutCancel(ctx), cmd) // a canceled proposal may still enter the log

@@ -64,4 +64,13 @@ func TestCommandStaysAtItsCheckedLevel(t *testing.T) {
 			l.t.Errorf("the level rose after %s, during the command", took)
 		}
 	})
+
+	withLeader(t, "a failed proposal may still raise the level", "", func(l *testLeader) {
+		startAtLevel5(l)
+		l.ok(l.raft.Close())
+		if l.term.Load().raiseLevel(l.t.Context()) == nil {
+			l.t.Fatal("the level rose without Raft")
+		}
+		l.refused(propose(l), "feature level changed")
+	})
 }

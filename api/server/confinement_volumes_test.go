@@ -189,3 +189,18 @@ func TestUnmarkedJobMustBeCommittedBelowLevel6(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyOfAStoredJobMustBeCommittedBelowLevel6(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RaiseLevel{Term: testTerm, Level: 5})
+		h.must(state.RegisterJob{Job: testJob("web", 2)})
+
+		c := h.callWith("job.scale web", granting("*", api.CapSubmitJob))
+		_, err := c.updateJob(&api.ScaleRequest{}, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
+			return specOf(old), nil
+		})
+		if got, _ := feature.CheckedLevel(c.ctx); got != 5 || err != nil {
+			t.Errorf("got level %d, %v, want 5", got, err)
+		}
+	})
+}
