@@ -29,8 +29,8 @@ func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
 	if !c.grant.Confined(c.rt.Capability, job.Namespace) {
 		return nil
 	}
-	if snap.Level() < feature.Docker { // raising the level sets it
-		c.ctx = feature.CheckedAt(c.ctx, snap.Level())
+	if snap.Level() < feature.Docker {
+		c.precedeMigration(snap)
 		return nil
 	}
 
@@ -57,6 +57,14 @@ func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
 	}
 	job.DenyHostVolumes(sources)
 	return nil
+}
+
+// precedeMigration makes a request that has read a state below level 6 commit before that level, or not at all. The
+// migration then sets NoHostVolume in the job that it stores.
+func (c *call) precedeMigration(snap *state.Snapshot) {
+	if snap.Level() < feature.Docker {
+		c.ctx = feature.CheckedAt(c.ctx, snap.Level())
+	}
 }
 
 // commitRevert commits a command, with the effect of confineVolumes on the versions that it restores.

@@ -10,7 +10,6 @@ import (
 	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -32,9 +31,7 @@ func (c *call) updateJob(
 		if err != nil {
 			return nil, err
 		}
-		if snap.Level() < feature.Docker { // raising the level changes jobs, but not their index
-			c.ctx = feature.CheckedAt(c.ctx, snap.Level())
-		}
+		c.precedeMigration(snap) // which changes jobs, but not their index
 
 		job, err := edit(snap, old)
 		if err == nil {
