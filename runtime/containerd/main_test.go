@@ -152,11 +152,24 @@ func embeddedHost(t *testing.T) *host {
 	needRoot(t)
 	h := newHost(t)
 	h.builtIn = true
+
+	var daemon *Daemon
+	t.Cleanup(func() { // runs after the drivers have stopped, which would restart the daemon
+		if daemon == nil {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
+		defer cancel()
+		if err := errors.Join(daemon.Stop(ctx), daemon.Purge()); err != nil {
+			t.Error(err)
+		}
+	})
+
 	d := h.driver(t, "owner")
 	if _, err := d.List(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	daemon := d.Daemon()
+	daemon = d.Daemon()
 	if daemon == nil {
 		t.Fatal("the driver uses another daemon")
 	}
@@ -167,13 +180,6 @@ func embeddedHost(t *testing.T) *host {
 			t.Error(err)
 		}
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
-		defer cancel()
-		if err := errors.Join(daemon.Stop(ctx), daemon.Purge()); err != nil {
-			t.Error(err)
-		}
-	})
 	return h
 }
 
