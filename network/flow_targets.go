@@ -46,6 +46,10 @@ type formerEndpoint struct {
 	lostAt    time.Time // zero unless it is lost
 }
 
+func newFormerEndpoint(listedIn *state.NetTable, e *state.Endpoint) formerEndpoint {
+	return formerEndpoint{Endpoint: *e, mayDrain: e.Slot == 0 && listedIn.Impaired[e.Node] == state.ImpairedDown}
+}
+
 func endpointAddr(t *state.NetTable, e state.Endpoint) netip.AddrPort {
 	return netip.AddrPortFrom(t.Addr(e.Node, e.Slot), uint16(e.Port))
 }
@@ -85,6 +89,15 @@ func (t *targets) list(e *state.Endpoint, routes []state.Route) {
 	}
 }
 
+// addFormer records the endpoints of a table that will not be swept.
+func (t *targets) addFormer(skipped *state.NetTable) {
+	for addr, e := range newTargets(skipped, t.self).listed {
+		if t.listed[addr] == nil {
+			t.former[addr] = newFormerEndpoint(skipped, e)
+		}
+	}
+}
+
 func (t *targets) allocAt(addr netip.AddrPort) string {
 	if e := t.listed[addr]; e != nil {
 		return e.AllocID
@@ -101,8 +114,7 @@ func (t *targets) resolve(f nft.Flow, previous *targets) (state.Endpoint, bool) 
 
 	former, known := previous.former[f.Answered]
 	if listed := previous.listed[f.Answered]; listed != nil {
-		former, known = formerEndpoint{Endpoint: *listed}, true
-		former.mayDrain = listed.Slot == 0 && previous.table.Impaired[listed.Node] == state.ImpairedDown
+		former, known = newFormerEndpoint(previous.table, listed), true
 	}
 	if known {
 		t.remember(f.Answered, former)

@@ -79,6 +79,29 @@ func (s *sweeper) wake() {
 	}
 }
 
+// requestSweep hands the applied table to the sweeper. n.mu must be held.
+func (n *Network) requestSweep() {
+	if old := n.syncedTable; n.unswept == nil && old != nil && !maps.Equal(old.Impaired, n.table.Impaired) {
+		n.unswept = old
+	}
+	n.syncedTable = n.table
+	n.sweeper.wake()
+}
+
+// tableToSweep returns the latest applied table. The sweeper skips those in between, but must learn of the endpoints
+// that a node had when it failed.
+func (n *Network) tableToSweep() *state.NetTable {
+	n.mu.Lock()
+	latest, skipped := n.syncedTable, n.unswept
+	n.unswept = nil
+	n.mu.Unlock()
+
+	if last := n.sweeper.last; skipped != nil && skipped != last.table {
+		last.addFormer(skipped)
+	}
+	return latest
+}
+
 // sweepConnections runs the sweeper until ctx is canceled.
 func (n *Network) sweepConnections(ctx context.Context) {
 	s := n.sweeper
@@ -99,9 +122,7 @@ func (n *Network) sweepConnections(ctx context.Context) {
 		s.missed = s.missed || time.Since(start) > rest+sweepRetry+stalledAfter
 		rest = 0
 
-		n.mu.Lock()
-		t := n.syncedTable
-		n.mu.Unlock()
+		t := n.tableToSweep()
 		if t == s.last.table && !s.missed && !s.unfinished {
 			continue
 		}

@@ -77,6 +77,14 @@ func (o *outage) echo(ns, addr string) {
 
 // publish gives the near machine a new table, and sweeps its connections.
 func (o *outage) publish(far state.Impairment, endpoints ...state.Endpoint) {
+	o.apply(far, endpoints...)
+	if err := o.near.sweeper.sweep(o.t.Context(), o.near.tableToSweep()); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// apply is like publish without the sweep.
+func (o *outage) apply(far state.Impairment, endpoints ...state.Endpoint) {
 	o.index++
 	next := *o.near.table
 	next.Index, next.Impaired = o.index, map[int]state.Impairment{2: far}
@@ -84,9 +92,6 @@ func (o *outage) publish(far state.Impairment, endpoints ...state.Endpoint) {
 		TCP: []state.NetPort{{Port: 5432, Listen: 80}}}}
 
 	setTableOnAll(o.t, []*machine{o.near}, &next)
-	if err := o.near.sweeper.sweep(o.t.Context(), &next); err != nil {
-		o.t.Fatal(err)
-	}
 }
 
 func (o *outage) cut() (restore func()) { return o.far.dropAll(o.t) }
@@ -331,6 +336,19 @@ func TestHostTaskDrainsOnNodeWithoutPodNetwork(t *testing.T) {
 			t.Error("a connection has outlived the machine")
 		}
 	}
+}
+
+func TestClientsOfEndpointLostBeforeItsFirstSweepAreReset(t *testing.T) {
+	forEachMode(t, func(o *outage, e state.Endpoint) {
+		o.publish("")
+		o.apply("", e)
+		conns := o.connect(o.direct()...)
+
+		o.cut()
+		o.apply(state.ImpairedDisconnected)
+		o.publish(state.ImpairedDown)
+		o.wantReset(conns)
+	})
 }
 
 func TestNodeFailureEndsSweepersPause(t *testing.T) {

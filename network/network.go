@@ -100,6 +100,7 @@ type Network struct {
 	sweeper     *sweeper
 	sweepErr    error
 	syncedTable *state.NetTable // the last one applied, so that a client that is reset gets another endpoint
+	unswept     *state.NetTable // the table before the first change of a node's health since the last sweep, or nil
 
 	encryption
 	transport atomic.Pointer[Transport]
@@ -338,8 +339,7 @@ func (n *Network) sync() (err error) {
 	n.redirected = desired.redirected
 	n.listeners = listeners
 	n.busy = busy
-	n.syncedTable = n.table
-	n.sweeper.wake()
+	n.requestSweep()
 	return n.rebalanceAttempts(cfg, &desired)
 }
 
