@@ -152,7 +152,8 @@ func (t termRunner) runTerm(ctx context.Context, term uint64, fn func(context.Co
 			if err == nil || ctx.Err() != nil {
 				return
 			}
-			if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrLeadershipLost) {
+			termOver := t.leaderTerm() != term || errors.Is(err, ErrNotLeader) || errors.Is(err, ErrLeadershipLost)
+			if !termOver {
 				t.log.Error("leader work failed, retrying", "term", term, "error", err)
 			}
 			select {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -93,6 +94,29 @@ func TestTermRunnerRetries(t *testing.T) {
 		tt := termRunner{leaderTerm: func() uint64 { return 1 }, wake: make(chan struct{}), log: hclog.NewNullLogger()}
 		if err := tt.run(ctx, fn); !errors.Is(err, context.DeadlineExceeded) || calls != 3 {
 			t.Errorf("%d calls, %v", calls, err)
+		}
+	})
+}
+
+func TestTermRunnerLogsFailuresOnlyDuringTheTerm(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		for termAfter, wantLogged := range map[uint64]bool{0: false, 2: true, 3: false} {
+			var log strings.Builder
+			var term atomic.Uint64
+			term.Store(2)
+			runner := termRunner{leaderTerm: term.Load, log: hclog.New(&hclog.LoggerOptions{Output: &log})}
+
+			ctx, cancel := context.WithTimeout(t.Context(), termRetry/2)
+			runner.runTerm(ctx, 2, func(context.Context, uint64) error {
+				synctest.Wait() // the runner has checked the term, and is not woken again
+				term.Store(termAfter)
+				return errors.New("an error of the caller's own type")
+			})
+			cancel()
+
+			if logged := log.Len() > 0; logged != wantLogged {
+				t.Errorf("leader of term %d: log %q, want an entry: %t", termAfter, log.String(), wantLogged)
+			}
 		}
 	})
 }
