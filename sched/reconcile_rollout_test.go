@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -34,9 +35,13 @@ type slotCounts struct {
 	maxPerSlot      int // largest number of allocations in one slot
 }
 
-func (r *rolloutHistory) countSlots(s *state.Snapshot) (c slotCounts) {
+func (r *rolloutHistory) countSlots(s *state.Snapshot) slotCounts {
+	return r.countSlotsBelow(s, math.MaxInt)
+}
+
+func (r *rolloutHistory) countSlotsBelow(s *state.Snapshot, limit int) (c slotCounts) {
 	j := s.Job("default", "web")
-	c.slots = j.CountInForce(&j.TaskGroups[0])
+	c.slots = min(j.CountInForce(&j.TaskGroups[0]), limit)
 	live := map[int]int{}
 	serves := map[int]bool{}
 	filled := map[int]bool{}
@@ -121,7 +126,9 @@ func (r *rolloutHistory) checkBudget(before *state.Snapshot, plan state.ApplyPla
 		d, b := limits(&old.TaskGroups[0])
 		down, surge = max(down, d), max(surge, b)
 	}
-	prev, next := r.countSlots(afterForced), r.countSlots(afterPlan)
+	// A promotion puts a lower count into force, which is exempt like any other.
+	next := r.countSlots(afterPlan)
+	prev := r.countSlotsBelow(afterForced, next.slots)
 	if next.ready < min(prev.ready, next.filled-down) {
 		r.t.Fatalf("budget: %d of %d slots were ready, now %d, %d may be down", prev.ready, next.filled, next.ready,
 			down)
