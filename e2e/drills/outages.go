@@ -16,6 +16,8 @@ const (
 	// briefOutage is how long a node is unreachable. Its lease becomes overdue, but the outage is too short for the
 	// node to be marked down.
 	briefOutage = 3500 * time.Millisecond
+	// maxOverrun is by how much such an outage may last longer before it is no longer brief.
+	maxOverrun = 500 * time.Millisecond
 	// starvationDuration is how long a starved agent runs for only starvedSlice out of every starvedPeriod.
 	starvationDuration = 12 * time.Second
 	starvedSlice       = 20 * time.Millisecond
@@ -40,8 +42,9 @@ func outageDrills() []drill {
 		}
 	}
 	return []drill{
-		outage("brief-partition", 4, briefOutage, cutBriefly),
-		outage("machine-paused", 5, briefOutage, pauseMachine),
+		// On a busy machine, ending the outage can take so long that the node is rightly marked down.
+		outage("brief-partition", exclusiveLane, briefOutage, cutBriefly),
+		outage("machine-paused", exclusiveLane, briefOutage, pauseMachine),
 		outage("agent-starved", 6, starvationDuration, starveAgent),
 	}
 }
@@ -71,7 +74,14 @@ func cutBriefly(ctx context.Context, n *testbed.Node) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(pause.For(ctx, time.Until(end)), restore())
+	if err := errors.Join(pause.For(ctx, time.Until(end)), restore()); err != nil {
+		return err
+	}
+
+	if late := time.Since(end); late > maxOverrun {
+		return fmt.Errorf("the outage ended %s late: repeat the drill on an idle machine", late.Round(time.Millisecond))
+	}
+	return nil
 }
 
 // pauseMachine stops the agent and the machine's network together, as a hypervisor does during a migration.
