@@ -195,6 +195,7 @@ func (t *Table) poll(ctx context.Context) error {
 		// A server that has just started passes through old states, and sends them when asked for a full table.
 		if version.newerThan(u) {
 			err = errors.New("the server's service table is older than the cached one")
+			t.cfg.Logger.Info("ignoring an older service table", "index", u.Index, "cached_index", version.Index)
 		}
 		if err == nil || version.newerThan(u) { // unreachable servers have their own condition
 			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "update the service table", err)
