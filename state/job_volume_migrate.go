@@ -48,6 +48,7 @@ func (t *tx) confineStoredJobs() {
 			continue
 		}
 
+		permitted = append(permitted, t.next.unofferedMounts(j)...)
 		for _, v := range t.next.JobVersions(j.Namespace, j.ID) {
 			if marked := t.next.withoutHostVolumes(v, permitted); marked != nil {
 				versionRows(t.next).put(t, marked)
@@ -125,6 +126,26 @@ func (s submitter) permittedSources(j *Job) (sources []string) {
 		for label, r := range g.Volumes {
 			names := r.Names(max(g.MaxCount(), 1))
 			if !slices.ContainsFunc(names, func(name string) bool { return !s.mayMount(name, g.Writes(label)) }) {
+				sources = append(sources, r.Source)
+			}
+		}
+	}
+	return sources
+}
+
+// unofferedMounts returns the sources that a job's running allocations have mounted, although they are not volumes and
+// their nodes do not offer them. These are host volumes whose directory is missing at the moment.
+func (s *Snapshot) unofferedMounts(j *Job) (sources []string) {
+	for a := range s.AllocsByJob(j.Namespace, j.ID) {
+		g, n := s.groupOf(a), s.Node(a.NodeID)
+		running := a.HasStarted() && !a.TerminalClient() && !a.TerminalDesired()
+		if !running || g == nil || n == nil {
+			continue
+		}
+
+		for _, r := range g.Volumes {
+			key := s.VolumeKey(j.Namespace, r.SourceOf(a.Index), false)
+			if _, offered := n.HostVolumes[key]; !offered && !r.Create && s.Volume(key) == nil {
 				sources = append(sources, r.Source)
 			}
 		}

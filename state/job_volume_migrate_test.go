@@ -42,7 +42,8 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 		j := c.AddJob("db")
 		j.Version, j.SubmittedBy = 1, "root@a"
 	}
-	noVolume := func(c *st.Cluster) { c.Delete(c.Volume) }
+	noVolume := st.All(st.Exited, func(c *st.Cluster) { c.Delete(c.Volume) })
+	named := func(c *st.Cluster) { c.Node("a").HostVolumes = map[string]state.HostVolume{"data": {Made: true}} }
 	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
 	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
 
@@ -76,6 +77,8 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"ci through a role":      role,
 			"confining policy":       custom("deploy-containers"),
 			"volume deleted":         st.All(token("ci"), noVolume),
+			"mounts a named volume":  st.All(token("ci"), noVolume, st.Running, named),
+			"volume deleted in use":  st.All(token("ci"), noVolume, st.Running, st.Stopping),
 			"host volume hidden":     st.All(token("ci"), declared),
 			"scaled by root":         st.All(token("ci"), scaled),
 			"only scaled versions":   func(c *st.Cluster) { c.Job.Reason = "scaled" },
@@ -99,6 +102,7 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"management":            st.All(st.Row(admin), by(admin.Actor())),
 			"other policy":          custom("submit-job"),
 			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
+			"its directory is away": st.All(by("token 2"), noVolume, st.Running),
 			"awaits a host volume":  st.All(token("deployer"), noVolume),
 			"root's block waits":    st.All(token("ci"), versionByRoot(1, ""), noVolume),
 			"awaits a granted name": st.All(mounts(grant), noVolume),
