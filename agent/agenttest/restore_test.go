@@ -105,6 +105,18 @@ func TestRestoreBackup(t *testing.T) {
 	})
 }
 
+func TestRepeatedRestoresRaiseNoCondition(t *testing.T) {
+	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
+		via := c.Nodes[0]
+		backup := c.backup(via)
+		for range 10 {
+			c.restore(via, backup)
+			time.Sleep(5 * time.Second)
+			c.Always(5*time.Second, hasConditions(t, via, 0))
+		}
+	})
+}
+
 // diffTables returns the tables that differ between two snapshots. It ignores the metadata table, whose times and terms
 // always advance.
 func diffTables(t *testing.T, a, b []byte) []state.Table {

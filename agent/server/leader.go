@@ -135,8 +135,11 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 
 // lead is like leadTerm, but raises a condition if the term's work keeps ending with an error.
 func (s *Server) lead(ctx context.Context, number uint64) error {
+	generation := s.store.Snapshot().Generation()
 	err := s.leadTerm(ctx, number)
-	if s.raft.IsLeader() {
+
+	restored := s.store.Snapshot().Generation() != generation // which restarts the term's work on purpose
+	if s.raft.IsLeader() && !restored {
 		condition.ObserveWork(ctx, state.ConditionControllerFailing, "run its controllers", err)
 	}
 	return err
