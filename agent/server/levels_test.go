@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -29,6 +30,36 @@ func TestAnUpgradeHoldsTheLevel(t *testing.T) {
 		if got := heldLevel(c.upgrade, 6); got != c.want {
 			t.Errorf("%+v: got level %d, want %d", c.upgrade, got, c.want)
 		}
+	}
+}
+
+func TestRestoreMigratesToTheClustersLevel(t *testing.T) {
+	atLevel := func(level int) st.Change { return func(c *st.Cluster) { c.Level = level } }
+	byDeletedToken := func(c *st.Cluster) { c.Job.SubmittedBy = "token 2" }
+
+	for name, c := range map[string]struct {
+		cluster, want int
+		upgrade       st.Change
+	}{
+		"upgraded cluster": {6, 6, st.All()},
+		"older servers":    {5, 5, st.All()},
+		"level is held":    {6, 5, st.Row(&state.Upgrade{Level: 5, Status: state.UpgradeRunning})},
+	} {
+		withLeader(t, name, "", func(l *testLeader) {
+			var saved, current bytes.Buffer
+			l.counters, l.cfg.Clock = newCounters(metrics.New("test")), time.Now
+			l.ok(st.New(l.t, atLevel(c.cluster), c.upgrade).Snapshot().Save(&current))
+			l.ok(l.store.Restore(&current))
+
+			l.ok(st.New(l.t, atLevel(5), byDeletedToken).Snapshot().Backup(&saved))
+			l.ok(l.RestoreSnapshot(l.t.Context(), &saved, int64(saved.Len()), ""))
+
+			snap := l.store.Snapshot()
+			confined := snap.Job("default", "db").TaskGroups[0].Volumes["data"].NoHostVolume
+			if snap.Level() != c.want || confined != (c.want == 6) {
+				l.t.Errorf("got level %d and confined %t, want level %d", snap.Level(), confined, c.want)
+			}
+		})
 	}
 }
 

@@ -62,6 +62,10 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 	if code != "" {
 		next.Inherit(saved)
 	}
+	if next, err = t.migrateRestored(next, current.Level()); err != nil {
+		return err
+	}
+
 	if err := s.apiError(s.raft.RestoreSnapshot(ctx, next.Index(), next.Save)); err != nil {
 		return err
 	}
