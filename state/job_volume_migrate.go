@@ -42,19 +42,25 @@ func (t *tx) confineStoredJobs() {
 	}
 	actors[PolicyAnonymous] = t.next.submitterWith(&ACLToken{Policies: []string{PolicyAnonymous}})
 
+	mounted := map[JobKey][]string{} // a run counts for its parent
+	for j := range t.next.Jobs() {
+		owner := JobKey{j.Namespace, j.IdentityID()}
+		mounted[owner] = append(mounted[owner], t.next.unofferedMounts(j)...)
+	}
+
 	for _, j := range slices.Collect(t.next.Jobs()) {
 		confined, permitted := jobConfinement(t.next.JobVersions(j.Namespace, j.IdentityID()), actors)
 		if !confined {
 			continue
 		}
 
-		permitted = append(permitted, t.next.unofferedMounts(j)...)
+		inUse := mounted[JobKey{j.Namespace, j.IdentityID()}]
 		for _, v := range t.next.JobVersions(j.Namespace, j.ID) {
-			if marked := t.next.withoutHostVolumes(v, permitted); marked != nil {
+			if marked := t.next.withoutHostVolumes(v, permitted, inUse); marked != nil {
 				versionRows(t.next).put(t, marked)
 			}
 		}
-		if marked := t.next.withoutHostVolumes(t.next.Job(j.Namespace, j.ID), permitted); marked != nil {
+		if marked := t.next.withoutHostVolumes(t.next.Job(j.Namespace, j.ID), permitted, inUse); marked != nil {
 			t.putJob(marked)
 		}
 	}
@@ -138,14 +144,19 @@ func (s submitter) permittedSources(j *Job) (sources []string) {
 func (s *Snapshot) unofferedMounts(j *Job) (sources []string) {
 	for a := range s.AllocsByJob(j.Namespace, j.ID) {
 		g, n := s.groupOf(a), s.Node(a.NodeID)
-		running := a.HasStarted() && !a.TerminalClient() && !a.TerminalDesired()
-		if !running || g == nil || n == nil {
+		if g == nil || n == nil || len(g.Volumes) == 0 {
+			continue
+		}
+
+		ended := a.TerminalClient() || a.TerminalDesired() || s.ClientStatus(a) == ClientLost
+		if ended || !a.HasStarted() {
 			continue
 		}
 
 		for _, r := range g.Volumes {
 			key := s.VolumeKey(j.Namespace, r.SourceOf(a.Index), false)
-			if _, offered := n.HostVolumes[key]; !offered && !r.Create && s.Volume(key) == nil {
+			created := r.Create || s.Volume(key) != nil || s.VolumeOwner(key).DataLost
+			if _, offered := n.HostVolumes[key]; !offered && !created {
 				sources = append(sources, r.Source)
 			}
 		}
@@ -155,11 +166,12 @@ func (s *Snapshot) unofferedMounts(j *Job) (sources []string) {
 
 // withoutHostVolumes returns a copy of a job with NoHostVolume, or nil if no block needs it. A permitted block that has
 // neither a volume nor a capacity may be waiting for the node of its host_volume.
-func (s *Snapshot) withoutHostVolumes(j *Job, permitted []string) *Job {
+func (s *Snapshot) withoutHostVolumes(j *Job, permitted, mounted []string) *Job {
 	isHost := func(name string) bool { return s.IsHostVolume(s.VolumeKey(j.Namespace, name, false)) }
 	isMissing := func(name string) bool { return s.Volume(s.VolumeKey(j.Namespace, name, false)) == nil }
 
-	var sources, exempt []string
+	var sources []string
+	exempt := slices.Clone(mounted)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for _, r := range g.Volumes {

@@ -44,6 +44,12 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 	}
 	noVolume := st.All(st.Exited, func(c *st.Cluster) { c.Delete(c.Volume) })
 	named := func(c *st.Cluster) { c.Node("a").HostVolumes = map[string]state.HostVolume{"data": {Made: true}} }
+	dataLost := st.Row(&state.VolumeOwner{Name: "data", Key: "data", Namespace: "default", DataLost: true})
+	runningChild := func(c *st.Cluster) {
+		run := c.AddJob("db/periodic-1", "data")
+		run.ParentID = "db"
+		c.AddAlloc(run, "a")
+	}
 	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
 	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
 
@@ -79,6 +85,8 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"volume deleted":         st.All(token("ci"), noVolume),
 			"mounts a named volume":  st.All(token("ci"), noVolume, st.Running, named),
 			"volume deleted in use":  st.All(token("ci"), noVolume, st.Running, st.Stopping),
+			"deleted on a down node": st.All(token("ci"), noVolume, st.Running, st.Down("a")),
+			"that node has returned": st.All(token("ci"), noVolume, st.Running, dataLost),
 			"host volume hidden":     st.All(token("ci"), declared),
 			"scaled by root":         st.All(token("ci"), scaled),
 			"only scaled versions":   func(c *st.Cluster) { c.Job.Reason = "scaled" },
@@ -103,6 +111,8 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"other policy":          custom("submit-job"),
 			"mounts a host volume":  st.All(token("ci"), noVolume, declared),
 			"its directory is away": st.All(by("token 2"), noVolume, st.Running),
+			"away, with a capacity": st.All(by("token 2"), noVolume, st.Running, capacity),
+			"away under a run":      st.All(by("token 2"), noVolume, runningChild),
 			"awaits a host volume":  st.All(token("deployer"), noVolume),
 			"root's block waits":    st.All(token("ci"), versionByRoot(1, ""), noVolume),
 			"awaits a granted name": st.All(mounts(grant), noVolume),
