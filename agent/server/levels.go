@@ -65,35 +65,15 @@ func (t *term) raiseLevel(ctx context.Context) error {
 	}
 
 	defer t.levels.raising.Lock("")()
-	_, _, err := t.s.commit(ctx, t.raiseCommand(t.s.store.Snapshot(), t.number, level))
+	_, _, err := t.s.commit(ctx, state.RaiseLevel{
+		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
+		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
+	})
 	t.levels.inDoubt = err != nil
 	if err == nil {
 		t.log.Info("raised the cluster's feature level", "level", level)
 	}
 	return err
-}
-
-func (t *term) raiseCommand(snap *state.Snapshot, number uint64, level int) state.RaiseLevel {
-	return state.RaiseLevel{
-		Term: number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
-		NewCluster: level >= 4 && snap.IsNew(),
-	}
-}
-
-// migrateRestored raises a state that is about to be restored to the level that the cluster has. raiseLevel would wait
-// for servers that are down, while jobs run without the restrictions that the migrations add.
-func (t *term) migrateRestored(restored *state.Snapshot, level int) (*state.Snapshot, error) {
-	level = heldLevel(restored.Upgrade(), level)
-	if level <= restored.Level() {
-		return restored, nil
-	}
-
-	number := restored.LeadTerm()
-	migrated, result := restored.With(restored.Index()+1, number, t.raiseCommand(restored, number, level))
-	if err, failed := result.(error); failed {
-		return nil, err
-	}
-	return migrated, nil
 }
 
 // commitAtLevel commits a command unless the feature level has changed. The level does not rise meanwhile.

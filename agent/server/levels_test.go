@@ -63,6 +63,24 @@ func TestRestoreMigratesToTheClustersLevel(t *testing.T) {
 	}
 }
 
+func TestRestoreGivesAnotherClustersJobsNoHostVolume(t *testing.T) {
+	current := st.New(t, func(c *st.Cluster) {
+		c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}}
+	})
+	saved := st.New(t, st.Exited, func(c *st.Cluster) {
+		c.ID, c.Level, c.Job.SubmittedBy = "other", 5, "token 2"
+		c.Delete(c.Volume)
+	})
+
+	next, err := new(Server).restoredState(current.Snapshot(), saved.Snapshot(), 1, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !next.Job("default", "db").TaskGroups[0].Volumes["data"].NoHostVolume {
+		t.Error("a job of an unknown submitter may mount a host volume that it never had")
+	}
+}
+
 func TestCommandStaysAtItsCheckedLevel(t *testing.T) {
 	startAtLevel5 := func(l *testLeader) {
 		l.counters = newCounters(metrics.New("test"))

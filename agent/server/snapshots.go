@@ -55,17 +55,10 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 
 	current := s.store.Snapshot()
 	generation := nextGeneration(t.date().Add(-current.DateDoubt()), current, saved)
-	next, err := current.Adopt(saved, max(generation, t.seenGeneration.Load()+1))
+	next, err := s.restoredState(current, saved, max(generation, t.seenGeneration.Load()+1), code != "")
 	if err != nil {
 		return err
 	}
-	if code != "" {
-		next.Inherit(saved)
-	}
-	if next, err = t.migrateRestored(next, current.Level()); err != nil {
-		return err
-	}
-
 	if err := s.apiError(s.raft.RestoreSnapshot(ctx, next.Index(), next.Save)); err != nil {
 		return err
 	}
@@ -76,6 +69,40 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 	t.clock.advance(next.LatestTime())
 	_, _, err = s.commit(ctx, state.Lead{NodeID: s.cfg.NodeID, Time: t.clock.Now()})
 	return err
+}
+
+// restoredState returns the state that replaces current, at the same feature level. raiseLevel would wait for servers
+// that are down, while jobs run without the restrictions that the migrations add.
+func (s *Server) restoredState(current, saved *state.Snapshot, generation uint64,
+	unsealed bool) (next *state.Snapshot, err error) {
+	// The migrations must not take this cluster's host volumes for ones that another cluster's jobs have mounted.
+	if saved.ClusterID() != current.ClusterID() {
+		if saved, err = s.migrated(saved, current.Level()); err != nil {
+			return nil, err
+		}
+	}
+
+	if next, err = current.Adopt(saved, generation); err != nil {
+		return nil, err
+	}
+	if unsealed {
+		next.Inherit(saved)
+	}
+	return s.migrated(next, heldLevel(next.Upgrade(), current.Level()))
+}
+
+// migrated returns a state that belongs to no store, raised to at least a feature level.
+func (s *Server) migrated(snap *state.Snapshot, level int) (*state.Snapshot, error) {
+	if level <= snap.Level() {
+		return snap, nil
+	}
+
+	raise := state.RaiseLevel{Term: snap.LeadTerm(), Level: level, PodRange: s.cfg.Network.Range}
+	next, result := snap.With(snap.Index(), raise.Term, raise)
+	if err, failed := result.(error); failed {
+		return nil, err
+	}
+	return next, nil
 }
 
 // Refound seeds the Raft log of a server that restores its cluster, as the only server, from a decrypted snapshot.

@@ -16,6 +16,7 @@ const Term = 1
 type Cluster struct {
 	T *testing.T
 
+	ID         string
 	Level      int
 	Epoch      string
 	Generation uint64
@@ -35,7 +36,7 @@ type Cluster struct {
 // New returns a cluster of the ready nodes a, b and c, after some changes. The singleton db runs on a. It writes to the
 // pool volume data, which is in generation 2 and has an up-to-date replica on b.
 func New(t *testing.T, changes ...Change) *Cluster {
-	c := &Cluster{T: t, Level: state.MaxLevel, Now: int64(1000 * time.Hour)}
+	c := &Cluster{T: t, ID: "test", Level: state.MaxLevel, Now: int64(1000 * time.Hour)}
 	for _, id := range []string{"a", "b", "c"} {
 		c.Add(&state.Node{
 			ID: id, Name: id, PeerAddr: id + ":4647", NodePool: state.NodePoolDefault, Level: state.MaxLevel,

@@ -20,10 +20,10 @@ type jobVersion state.Job
 func (c *Cluster) Store() *state.Store {
 	f := &snapshotFile{cluster: c}
 	f.write("header", state.Header{
-		Format: state.FormatVersion, ClusterID: "test", Level: c.Level, Generation: c.Generation, Index: lastIndex,
+		Format: state.FormatVersion, ClusterID: c.ID, Level: c.Level, Generation: c.Generation, Index: lastIndex,
 	})
 	f.write("meta", map[string]any{
-		"ClusterID": "test", "Level": c.Level, "Generation": c.Generation, "Epoch": c.Epoch,
+		"ClusterID": c.ID, "Level": c.Level, "Generation": c.Generation, "Epoch": c.Epoch,
 		"LeadTerm": Term, "LatestTime": c.Now, "RestoredAt": c.RestoredAt,
 	})
 
