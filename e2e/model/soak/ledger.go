@@ -96,6 +96,30 @@ func moveLedger(ctx context.Context, m *model, r *rand.Rand) error {
 	}), api.ErrConflict) // a node is down or draining
 }
 
+// failOverIdleLedger acts as the operator after the loss of a node: the volumes of a stopped job do not fail over
+// automatically.
+func (m *model) failOverIdleLedger(ctx context.Context, lost *node) error {
+	if !m.job("ledger").stopped {
+		return nil
+	}
+
+	for _, name := range []string{ledgerVolume, ledgerVolume + "-wal"} {
+		err := m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+			v, _, err := c.Volume(ctx, name, api.QueryOptions{})
+			if err != nil || v.NodeID != lost.id {
+				return err
+			}
+
+			m.log("volume failover %s", name)
+			return errOf(c.FailoverVolume(ctx, name, api.VolumeFailoverRequest{}, w))
+		})
+		if err != nil {
+			return fmt.Errorf("fail over %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
 // readLedgerVolume reads the volume, and remembers its last failover.
 func (m *model) readLedgerVolume(ctx context.Context) (*api.VolumeView, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -36,10 +36,13 @@ func (m *model) replaceMachine(ctx context.Context, r *rand.Rand) error {
 	if err := m.removeMachine(ctx, n); err != nil {
 		return fmt.Errorf("remove %s: %w", n.name, err)
 	}
-	if !dead {
-		if err := m.awaitExit(ctx, n); err != nil {
-			return err
-		}
+	if dead {
+		err = m.failOverIdleLedger(ctx, n)
+	} else {
+		err = m.awaitExit(ctx, n)
+	}
+	if err != nil {
+		return err
 	}
 	if err := m.joinMachine(ctx, n); err != nil {
 		return fmt.Errorf("join a new %s: %w", n.name, err)
