@@ -42,9 +42,8 @@ func outageDrills() []drill {
 		}
 	}
 	return []drill{
-		// On a busy machine, ending the outage can take so long that the node is rightly marked down.
-		outage("brief-partition", exclusiveLane, briefOutage, cutBriefly),
-		outage("machine-paused", exclusiveLane, briefOutage, pauseMachine),
+		outage("brief-partition", 4, briefOutage, cutBriefly),
+		outage("machine-paused", 5, briefOutage, pauseMachine),
 		outage("agent-starved", 6, starvationDuration, starveAgent),
 	}
 }

@@ -154,26 +154,43 @@ func (d *FailureDetector) round(ctx context.Context) (probed bool) {
 		findings, suspects = append(findings, byLease(snap, suspects)...), nil
 	}
 	if len(suspects) > 0 {
-		// The leases of nodes that are partitioned at the same moment expire one by one. Probe the late nodes too, or
-		// the eviction guard would see the first failure in isolation.
-		suspects = append(suspects, late...)
-		late = nil
-		for id, evidence := range d.cfg.Probe(ctx, suspects) {
-			age := d.cfg.Leases.Age(id, time.Now())
-			switch {
-			case age < time.Since(now):
-				evidence = sched.EvidenceFresh // renewed its lease during the probe
-			case evidence != sched.EvidenceSilent && age < overdue:
-				evidence = sched.EvidenceFresh // gossip was wrong, or the node is only late
-			}
-			findings = append(findings, finding{snap.Node(id), evidence, 1})
-		}
+		findings, late = append(findings, d.probe(ctx, snap, suspects, late, now)...), nil
 	}
 	for _, t := range late {
 		findings = append(findings, finding{snap.Node(t.NodeID), sched.EvidenceFresh, requiredRounds})
 	}
 	d.record(findings...)
 	return len(suspects) > 0
+}
+
+// probe probes the suspects together with the late nodes. The leases of nodes that are partitioned at the same moment
+// expire one by one, and the eviction guard must not see the first failure in isolation. Unless a suspect is silent, a
+// late node keeps the rest of its lease.
+func (d *FailureDetector) probe(
+	ctx context.Context, snap *state.Snapshot, suspects, late []api.ProbeTarget, start time.Time,
+) (findings []finding) {
+	results := d.cfg.Probe(ctx, slices.Concat(suspects, late))
+	for id := range results {
+		if d.cfg.Leases.Age(id, start) < 0 { // renewed its lease during the probe
+			results[id] = sched.EvidenceFresh
+		}
+	}
+
+	isSilent := func(t api.ProbeTarget) bool { return results[t.NodeID] == sched.EvidenceSilent }
+	if !slices.ContainsFunc(suspects, isSilent) {
+		for _, t := range late {
+			results[t.NodeID] = sched.EvidenceFresh
+		}
+	}
+
+	overdue := OverduePeriods * LeasePeriod(snap.NodeCount())
+	for id, evidence := range results {
+		if evidence != sched.EvidenceSilent && d.cfg.Leases.Age(id, time.Now()) < overdue {
+			evidence = sched.EvidenceFresh // gossip was wrong, or the node is only late
+		}
+		findings = append(findings, finding{snap.Node(id), evidence, 1})
+	}
+	return findings
 }
 
 // earlyRound probes the former leader as soon as it is late, because the election has already waited for it. As in any
@@ -211,14 +228,15 @@ func (d *FailureDetector) classify(
 	for n := range snap.Nodes() {
 		age := d.cfg.Leases.Age(n.ID, now)
 		target := api.ProbeTarget{NodeID: n.ID, PeerAddr: n.PeerAddr}
+		isDead := dead[n.ID] && age >= OverduePeriods*minLeasePeriod // gossip is slow to learn that a node is back
 		switch {
 		case snap.IsFormerMember(n.ID): // it may have survived, and keeps its allocations
-		case age < 3*period/2 && !dead[n.ID]:
+		case age < 3*period/2 && !isDead:
 			findings = append(findings, finding{n, sched.EvidenceFresh, requiredRounds})
-		case n.Status == state.NodeStatusDown && (age >= OverduePeriods*period || dead[n.ID]):
+		case n.Status == state.NodeStatusDown && (age >= OverduePeriods*period || isDead):
 			// already down; returns by registering
 			findings = append(findings, finding{n, sched.EvidenceNone, requiredRounds})
-		case age < OverduePeriods*period && !dead[n.ID]:
+		case age < OverduePeriods*period && !isDead:
 			late = append(late, target)
 		default:
 			suspects = append(suspects, target)

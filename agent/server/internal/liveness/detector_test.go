@@ -100,6 +100,38 @@ func TestPartitionIsRecordedAtomically(t *testing.T) {
 	}
 }
 
+func TestSilenceBeforeLeaseIsOverdue(t *testing.T) {
+	const otherNode = "bbbbbbbb-0000-4000-8000-000000000000"
+	for name, c := range map[string]struct {
+		overdueNode sched.Evidence
+		dead        bool
+		want        sched.Evidence
+	}{
+		"another agent is stopped":       {sched.EvidenceRefused, false, sched.EvidenceFresh},
+		"gossip still considers it dead": {sched.EvidenceRefused, true, sched.EvidenceFresh},
+		"cut off with another":           {sched.EvidenceSilent, false, sched.EvidenceSilent},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			cluster := newTestCluster(t)
+			cluster.register(firstNode, 1)
+			cluster.register(otherNode, 1)
+			d := cluster.newDetector(NewLeases(time.Now().Add(-time.Minute)))
+			d.cfg.Leases.Renew(firstNode, 1, time.Now().Add(-2*time.Second))
+			d.cfg.Dead = func() map[string]bool { return map[string]bool{firstNode: c.dead} }
+			d.cfg.Probe = func(context.Context, []api.ProbeTarget) map[string]sched.Evidence {
+				return map[string]sched.Evidence{firstNode: sched.EvidenceSilent, otherNode: c.overdueNode}
+			}
+
+			for range requiredRounds {
+				d.round(t.Context())
+			}
+			if got := d.nodes[firstNode].evidence; got != c.want {
+				t.Errorf("%s: evidence %q, want %q", name, got, c.want)
+			}
+		})
+	}
+}
+
 func TestFormerLeaderIsProbedEarly(t *testing.T) {
 	const silent, refused = sched.EvidenceSilent, sched.EvidenceRefused
 	const otherNode = "bbbbbbbb-0000-4000-8000-000000000000"
