@@ -69,8 +69,15 @@ func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, re
 			d.checks.invalidate(img)
 		}
 
-		err = d.checkImage(ctx, s, img)
-		if retried || !errors.Is(err, errDamaged) {
+		if err = d.verifyImport(ctx, s, img); err == nil {
+			err = d.checkImage(ctx, s, img)
+		}
+
+		invalid := errors.Is(err, runtime.ErrBadImage)
+		switch {
+		case retried && invalid:
+			return nil, fmt.Errorf("%w: %w", err, runtime.ErrNotRetryable)
+		case retried, !invalid && !errors.Is(err, errDamaged):
 			return img, err
 		}
 	}
@@ -216,7 +223,7 @@ func (d *Driver) fileImage(ctx context.Context, s *session, path string, files *
 		return nil, fmt.Errorf("read image file %s: %w", path, err)
 	}
 	name := fileImagePrefix + sum
-	if img, err := localImage(ctx, s, name); img != nil || err != nil {
+	if img, err := localImage(ctx, s, name); err != nil || img != nil && img.Labels()[labelLayersVerified] != "" {
 		return img, err
 	}
 	return d.fetchShared(ctx, name, func(ctx context.Context) (client.Image, error) {
@@ -243,7 +250,8 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 		in.AbortAll(context.WithoutCancel(ctx))
 		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
-	img, err := s.saveImage(ctx, c8dimages.Image{Name: name, Target: target})
+	labels := map[string]string{labelLayersVerified: "true"}
+	img, err := s.saveImage(ctx, c8dimages.Image{Name: name, Target: target, Labels: labels})
 	if err == nil {
 		err = img.Unpack(ctx, s.snapshotter, s.durably())
 	}

@@ -30,6 +30,7 @@ func TestImageAccess(t *testing.T) {
 			"common layer":   testCommonLayer,
 			"files":          testAllowedImageFiles,
 			"archives":       testArchiveNamesPrivateContent,
+			"earlier import": testImportedWithoutVerification,
 			"chain ID":       testChainIDFromRegistry,
 			"slow import":    testPullDuringImport,
 			"split import":   testPlatformsImportedSeparately,

@@ -94,6 +94,7 @@ func (d *Driver) importArchive(ctx context.Context, s *session, in *images.Impor
 			}
 			return nil, err
 		}
+		d.markLayersVerified(ctx, s, importedName(all[i].Digest))
 	}
 	return all, nil
 }

@@ -7,8 +7,10 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"testing"
 
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/platforms"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -18,6 +20,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/state"
 )
 
 func valueOf[T any](v T, err error) T {
@@ -107,6 +111,57 @@ func testArchiveNamesPrivateContent(t *testing.T, h *host) {
 				t.Errorf("open a private layer: got %v, want %v", err, runtime.ErrNoContent)
 			}
 		})
+	}
+	tryImage(t, d, private.name(), bankLogin)
+}
+
+// importUnverified stores an archive as version 0.5.0 did, both as an imported image and as the image of a file.
+func importUnverified(t *testing.T, d *Driver, archive []byte) (imported, file string) {
+	s, ctx, err := d.session(t.Context())
+	ctx, release, err := valueOf(s, err).withImportLease(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = release(ctx) }()
+
+	in := &images.ImportStore{Store: s.ContentStore(), Prefix: t.Name()}
+	root := valueOf(images.ReadArchive(ctx, in, bytes.NewReader(archive)))
+	img := state.Image{Digest: root.Digest.String(), MediaType: root.MediaType, RootSize: root.Size,
+		Platforms: []string{platforms.DefaultString()}}
+	if err := d.storeImage(ctx, s, img, root); err != nil {
+		t.Fatal(err)
+	}
+	imported = "a:1@" + img.Digest
+	d.UseImages(&fakeCluster{known: map[string]*runtime.ClusterImage{imported: {Image: img}}})
+
+	path := filepath.Join(t.TempDir(), "image.tar")
+	writeTestFile(t, path, string(archive))
+	valueOf(s.saveImage(ctx, c8dimages.Image{Name: fileImagePrefix + digest.FromBytes(archive).Hex(), Target: root}))
+	return imported, "file://" + path
+}
+
+func testImportedWithoutVerification(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+	_, withoutLayers := twoRepositories(t, private.img, func(r *http.Request) bool { return isLayer(r, private.img) })
+
+	l := newLayout(t)
+	imported, file := importUnverified(t, d, l.tar(l.add(smallImage(t, t.Name(), ""), false)))
+	tryImage(t, d, imported, shopAllowed, shopAllowed)
+	tryImage(t, d, file, shopAllowed, shopAllowed)
+
+	l = newLayout(t)
+	ids := valueOf(private.img.ConfigFile()).RootFS.DiffIDs
+	layer := l.descriptor(ocispec.MediaTypeImageLayerGzip, zipped(t, tarOf(t)))
+	imported, file = importUnverified(t, d, l.tar(l.manifest("linux", ids, slices.Repeat([]any{layer}, len(ids))...)))
+	tryImage(t, d, withoutLayers, shopRefused)
+	tryImage(t, d, file, shopRefused, shopRefused)
+	tryImage(t, d, imported, shopRefused)
+
+	_, err := d.EnsureImage(t.Context(), runtime.TaskSpec{Config: map[string]any{"image": imported}})
+	if !errors.Is(err, runtime.ErrBadImage) || !errors.Is(err, runtime.ErrNotRetryable) {
+		t.Errorf("got %v, want %v and %v", err, runtime.ErrBadImage, runtime.ErrNotRetryable)
 	}
 	tryImage(t, d, private.name(), bankLogin)
 }

@@ -130,7 +130,7 @@ func (v *pullVerifier) findUsable(ctx context.Context) error {
 	}
 	v.layers = map[digest.Digest]bool{}
 	for _, img := range all {
-		if v.d.access(ctx, img, runtime.ImageUser{Tenant: v.p.recipient()}) != always {
+		if isUnverifiedImport(img) || v.d.access(ctx, img, runtime.ImageUser{Tenant: v.p.recipient()}) != always {
 			continue
 		}
 		layers, err := img.RootFS(ctx)
