@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/aclrule"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 )
 
 // submitter is what the state tells about the author of a job version from before level 6. The zero value stands for
@@ -25,7 +26,7 @@ func (s submitter) mayMount(name string, write bool) bool {
 }
 
 // confineStoredJobs sets NoHostVolume in the jobs that a confined token may have submitted before level 6, and in their
-// versions. It leaves the blocks that mount a host_volume, so no job loses a mount.
+// versions. It leaves the blocks that mount a host_volume.
 func (t *tx) confineStoredJobs() {
 	actors := map[string]submitter{}
 	for token := range t.next.ACLTokens() {
@@ -139,24 +140,19 @@ func (s submitter) permittedSources(j *Job) (sources []string) {
 	return sources
 }
 
-// unofferedMounts returns the sources that a job's running allocations have mounted, although they are not volumes and
-// their nodes do not offer them. These are host volumes whose directory is missing at the moment.
+// unofferedMounts returns the sources that a job's allocations have mounted, and that their nodes declare as host
+// volumes whose directory is missing at the moment.
 func (s *Snapshot) unofferedMounts(j *Job) (sources []string) {
 	for a := range s.AllocsByJob(j.Namespace, j.ID) {
 		g, n := s.groupOf(a), s.Node(a.NodeID)
-		if g == nil || n == nil || len(g.Volumes) == 0 {
-			continue
-		}
-
-		ended := a.TerminalClient() || a.TerminalDesired() || s.ClientStatus(a) == ClientLost
-		if ended || !a.HasStarted() {
+		if g == nil || n == nil || !a.HasStarted() {
 			continue
 		}
 
 		for _, r := range g.Volumes {
 			key := s.VolumeKey(j.Namespace, r.SourceOf(a.Index), false)
 			created := r.Create || s.Volume(key) != nil || s.VolumeOwner(key).DataLost
-			if _, offered := n.HostVolumes[key]; !offered && !created {
+			if n.Attributes[nodeattr.MissingHostVolume(key)] != "" && !created {
 				sources = append(sources, r.Source)
 			}
 		}

@@ -3,6 +3,7 @@ package state_test
 import (
 	"testing"
 
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -52,6 +53,9 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 	}
 	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
 	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
+	missing := func(c *st.Cluster) {
+		c.Node("a").Attributes = map[string]string{nodeattr.MissingHostVolume("data"): "true"}
+	}
 
 	denied := func(c *st.Cluster) bool {
 		c.Level = 5
@@ -77,29 +81,32 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 
 	st.Check(t, st.NoSingleton, denied, st.Cases[bool]{
 		true: {
-			"ci":                     token("ci"),
-			"ci of a namespace":      token("ci@default"),
-			"ci and another policy":  token("ci", "mounts"),
-			"ci through a role":      role,
-			"confining policy":       custom("deploy-containers"),
-			"volume deleted":         st.All(token("ci"), noVolume),
-			"mounts a named volume":  st.All(token("ci"), noVolume, st.Running, named),
-			"volume deleted in use":  st.All(token("ci"), noVolume, st.Running, st.Stopping),
-			"deleted on a down node": st.All(token("ci"), noVolume, st.Running, st.Down("a")),
-			"that node has returned": st.All(token("ci"), noVolume, st.Running, dataLost),
-			"host volume hidden":     st.All(token("ci"), declared),
-			"scaled by root":         st.All(token("ci"), scaled),
-			"only scaled versions":   func(c *st.Cluster) { c.Job.Reason = "scaled" },
-			"token deleted":          by("token 2"),
-			"token named like root":  by("root@a (2)"),
-			"volume not yet created": st.All(by("token 2"), noVolume, capacity),
-			"token and volume gone":  st.All(by("token 2"), noVolume),
-			"name not granted":       st.All(mounts(), noVolume),
-			"policy deleted":         token("gone", "viewer"),
-			"role deleted":           st.All(st.Row(member), by(member.Actor())),
-			"policy reduced":         custom("read-job"),
-			"name denied":            st.All(mounts(grant, denial), noVolume),
-			"job file pruned":        st.All(by("root@a"), versionByRoot(2, "scaled")),
+			"ci":                      token("ci"),
+			"ci of a namespace":       token("ci@default"),
+			"ci and another policy":   token("ci", "mounts"),
+			"ci through a role":       role,
+			"confining policy":        custom("deploy-containers"),
+			"volume deleted":          st.All(token("ci"), noVolume),
+			"mounts a named volume":   st.All(token("ci"), noVolume, st.Running, named),
+			"volume deleted in use":   st.All(token("ci"), noVolume, st.Running, st.Stopping),
+			"deleted on a down node":  st.All(token("ci"), noVolume, st.Running, st.Down("a")),
+			"that node has returned":  st.All(token("ci"), noVolume, st.Running, dataLost),
+			"and may start empty":     st.All(token("ci"), noVolume, st.Running),
+			"hides a missing one":     st.All(token("ci"), st.Running, missing),
+			"lost, hid a missing one": st.All(token("ci"), noVolume, st.Running, missing, dataLost),
+			"host volume hidden":      st.All(token("ci"), declared),
+			"scaled by root":          st.All(token("ci"), scaled),
+			"only scaled versions":    func(c *st.Cluster) { c.Job.Reason = "scaled" },
+			"token deleted":           by("token 2"),
+			"token named like root":   by("root@a (2)"),
+			"volume not yet created":  st.All(by("token 2"), noVolume, capacity),
+			"token and volume gone":   st.All(by("token 2"), noVolume),
+			"name not granted":        st.All(mounts(), noVolume),
+			"policy deleted":          token("gone", "viewer"),
+			"role deleted":            st.All(st.Row(member), by(member.Actor())),
+			"policy reduced":          custom("read-job"),
+			"name denied":             st.All(mounts(grant, denial), noVolume),
+			"job file pruned":         st.All(by("root@a"), versionByRoot(2, "scaled")),
 		},
 		false: {
 			"before level 3":           nil,
@@ -110,9 +117,10 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 			"management":               st.All(st.Row(admin), by(admin.Actor())),
 			"other policy":             custom("submit-job"),
 			"mounts a host volume":     st.All(token("ci"), noVolume, declared),
-			"its directory is missing": st.All(by("token 2"), noVolume, st.Running),
-			"missing, with a capacity": st.All(by("token 2"), noVolume, st.Running, capacity),
-			"missing under a run":      st.All(by("token 2"), noVolume, runningChild),
+			"its directory is missing": st.All(by("token 2"), noVolume, st.Running, missing),
+			"missing on a down node":   st.All(by("token 2"), noVolume, st.Running, missing, st.Down("a")),
+			"missing, with a capacity": st.All(by("token 2"), noVolume, st.Running, missing, capacity),
+			"missing under a run":      st.All(by("token 2"), noVolume, runningChild, missing),
 			"awaits a host volume":     st.All(token("deployer"), noVolume),
 			"root's block waits":       st.All(token("ci"), versionByRoot(1, ""), noVolume),
 			"awaits a granted name":    st.All(mounts(grant), noVolume),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
 )
 
@@ -61,6 +62,27 @@ func testDuplicateVolumeName(t *testing.T, holder int) {
 		}
 		if res, err := n.API.RunJobAgain(ctx, "db", w); err != nil || len(res.Warnings) != 1 {
 			t.Errorf("got %+v and error %v, want a forced start with a warning", res, err)
+		}
+	})
+}
+
+func TestNodeNamesMissingHostVolumes(t *testing.T) {
+	dir := t.TempDir()
+	declare := func(_ int, c *config.Config) {
+		c.Client.HostVolumes = map[string]state.HostVolume{"present": {Path: dir}, "a/b": {Path: dir + "/missing"}}
+	}
+	inBubble(t, Options{Servers: 1, Config: declare}, func(t *testing.T, c *Cluster) {
+		time.Sleep(time.Minute)
+		node, _, err := c.Nodes[0].API.Node(t.Context(), c.Nodes[0].ID(), api.QueryOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for key, want := range map[string]bool{"present": false, state.BareVolumeKey("a/b"): true} {
+			_, offered := node.HostVolumes[key]
+			if _, missing := node.Attributes[nodeattr.MissingHostVolume(key)]; missing != want || offered == want {
+				t.Errorf("%s: missing %t, offered %t", key, missing, offered)
+			}
 		}
 	})
 }

@@ -48,13 +48,6 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		attrs = map[string]string{}
 	}
 	res.Devices = runtime.NodeDevices(c.devices())
-	volumes, missing := runtime.FindVolumes(c.agent.Config().Client.HostVolumes)
-	if text := strings.Join(missing, ", "); text != c.missingVolumes {
-		c.missingVolumes = text
-		if text != "" {
-			c.log.Warn("host volumes do not exist and are not offered to jobs", "volumes", text)
-		}
-	}
 	node := &state.Node{
 		ID: c.cfg.NodeID, Name: c.cfg.Name, Datacenter: c.cfg.Datacenter, Region: c.cfg.Region,
 		NodePool:  clientCfg.NodePool,
@@ -62,7 +55,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		PeerAddr:  c.cfg.PeerAddr, HTTPAddr: c.cfg.HTTPAddr, HostIP: c.cfg.HostIP,
 		Site: c.cfg.Site, PublicAddress: c.cfg.PublicAddress,
 		Attributes: attrs, Meta: c.Metadata().Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
-		HostVolumes: state.HostVolumesByKey(volumes), HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
+		HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
 	node.Attributes[nodeattr.Prepares] = "true"
@@ -70,6 +63,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	if ids := c.outdated.allocs(); ids != "" {
 		node.Attributes[nodeattr.OutdatedAllocs] = ids
 	}
+	c.describeHostVolumes(node)
 	c.describeShares(node)
 	c.describeDisk(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it
@@ -104,6 +98,25 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		node.Conditions = c.cfg.Conditions()
 	}
 	return node
+}
+
+// describeHostVolumes offers the host volumes whose directories exist, and names the others in attributes.
+func (c *Client) describeHostVolumes(node *state.Node) {
+	declared := c.agent.Config().Client.HostVolumes
+	volumes, missing := runtime.FindVolumes(declared)
+	if text := strings.Join(missing, ", "); text != c.missingVolumes {
+		c.missingVolumes = text
+		if text != "" {
+			c.log.Warn("host volumes do not exist and are not offered to jobs", "volumes", text)
+		}
+	}
+
+	node.HostVolumes = state.HostVolumesByKey(volumes)
+	for name := range declared {
+		if _, exists := volumes[name]; !exists {
+			node.Attributes[nodeattr.MissingHostVolume(state.BareVolumeKey(name))] = "true"
+		}
+	}
 }
 
 // describeCompatibility adds the attributes with which job files require Nomad, or a program that Drover stands in for:

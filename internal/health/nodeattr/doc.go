@@ -1,4 +1,5 @@
-// Package nodeattr names node attributes that agents report. The state machine stores them, but never reads them.
+// Package nodeattr names node attributes that agents report. The state machine stores them, and reads only
+// MissingHostVolume.
 package nodeattr
 
 // Attributes of the Consul-compatible catalog.
@@ -22,6 +23,9 @@ const MaxKillTimeout = "drover.max_kill_timeout"
 // OutdatedAllocs lists the allocations whose shims or init processes run another build than the agent. It has the
 // ShortID of each, separated by commas.
 const OutdatedAllocs = "unique.drover.outdated_allocs"
+
+// MissingHostVolume returns the attribute that is set while the directory of a declared host_volume does not exist.
+func MissingHostVolume(key string) string { return "unique.drover.missing_host_volume." + key }
 
 // ShortID abbreviates the ID of an allocation.
 func ShortID(id string) string { return id[:min(len(id), 8)] }
