@@ -127,9 +127,12 @@ func (d *Driver) NoteImage(ctx context.Context, img state.Image) error {
 	if err != nil {
 		return daemonerr.Wrap(err, "look up image %s", img.Digest)
 	}
+
+	verified := row.Labels[labelLayersVerified]
 	if row.Labels, err = d.imageLabels(img); err != nil {
 		return err
 	}
+	row.Labels[labelLayersVerified] = verified
 	_, err = s.ImageService().Update(ctx, row, "labels")
 	return daemonerr.Wrap(err, "update labels of image %s", img.Digest)
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/platforms"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -165,6 +166,76 @@ func testImportedWithoutVerification(t *testing.T, h *host) {
 	}
 	tryImage(t, d, private.name(), bankLogin)
 }
+
+// testEarlierImportWithLargeWindow tests a layer that is never unpacked, because another image has the same content.
+func testEarlierImportWithLargeWindow(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	plain := tarOf(t)
+	ids := []any{digest.FromBytes(plain)}
+	l := newLayout(t)
+	importUnverified(t, d, l.tar(l.manifest("linux", ids, l.descriptor(ocispec.MediaTypeImageLayer, plain))))
+
+	const window256MiB = (28 - 10) << 3
+	lastRawBlock := len(plain)<<3 | 1
+	frame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, window256MiB, byte(lastRawBlock), byte(lastRawBlock >> 8), 0},
+		plain...)
+	layer := l.descriptor(ocispec.MediaTypeImageLayerZstd, frame)
+	imported, _ := importUnverified(t, d, l.tar(l.manifest("linux", ids, layer)))
+	tryImage(t, d, imported, shopAllowed)
+}
+
+func testImportStaysVerified(t *testing.T, h *host) {
+	d, l := pullDriver(t, h, PullConfig{}), newLayout(t)
+	data := l.tar(l.add(smallImage(t, t.Name(), ""), false))
+	img := valueOf(d.ImportImage(t.Context(), bytes.NewReader(data), "a:1"))[0]
+	if err := d.NoteImage(t.Context(), img); err != nil {
+		t.Fatal(err)
+	}
+
+	s, ctx, err := d.session(t.Context())
+	if isUnverifiedImport(valueOf(valueOf(s, err).GetImage(ctx, importedName(img.Digest)))) {
+		t.Error("the image is not marked as verified")
+	}
+}
+
+// testChainIDAfterFailedPull imports a layer that a refused pull has decompressed.
+func testChainIDAfterFailedPull(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, chain := twoPrivateLayers(t)
+	tryImage(t, d, private.name(), bankLogin)
+	blob := zipped(t, chain)
+
+	l := newLayout(t)
+	layer := l.descriptor(ocispec.MediaTypeImageLayerGzip, blob)
+	s, ctx, err := d.session(t.Context())
+	ctx, release, err := valueOf(s, err).withImportLease(ctx) // as if the garbage collector had not run yet
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = release(ctx) }()
+	desc := ocispec.Descriptor{Digest: digest.FromBytes(blob), Size: int64(len(blob))}
+	if err := content.WriteBlob(ctx, s.ContentStore(), t.Name(), bytes.NewReader(blob), desc); err != nil {
+		t.Fatal(err)
+	}
+
+	config := &v1.ConfigFile{OS: "linux", Architecture: platforms.DefaultSpec().Architecture}
+	bottom := valueOf(private.img.ConfigFile()).RootFS.DiffIDs[0]
+	forged := layerWithDiffID{static.NewLayer(blob, ocispec.MediaTypeImageLayerGzip), bottom}
+	img := valueOf(mutate.AppendLayers(valueOf(mutate.ConfigFile(empty.Image, config)), forged))
+	tryImage(t, d, newStubRegistry(t, img, noFaults).name(), shopRefused)
+
+	data := l.tar(l.manifest("linux", []any{digest.FromBytes(chain)}, layer))
+	if _, err := d.ImportImage(t.Context(), bytes.NewReader(data), "a:1"); !errors.Is(err, runtime.ErrBadImage) {
+		t.Errorf("got %v, want %v", err, runtime.ErrBadImage)
+	}
+}
+
+type layerWithDiffID struct {
+	v1.Layer
+	id v1.Hash
+}
+
+func (l layerWithDiffID) DiffID() (v1.Hash, error) { return l.id, nil }
 
 func testChainIDFromRegistry(t *testing.T, h *host) {
 	d := pullDriver(t, h, PullConfig{})

@@ -34,7 +34,7 @@ func (d *Driver) verifyImport(ctx context.Context, s *session, img client.Image)
 		if err != nil {
 			return nil, err
 		}
-		return img, images.NewTree(s.ContentStore(), nil).VerifyDiffIDs(ctx, manifest.Config, manifest.Layers)
+		return img, images.VerifyStored(ctx, s.ContentStore(), manifest)
 	})
 
 	id := img.Target().Digest.String()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/containerd/v2/pkg/labels"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -58,6 +59,16 @@ func (t *Tree) VerifyDiffIDs(ctx context.Context, config ocispec.Descriptor, blo
 	return nil
 }
 
+// VerifyStored is like Tree.VerifyDiffIDs for an image that the cluster has accepted. It decompresses whatever
+// containerd can, because earlier versions allowed larger zstd windows than an import does.
+func VerifyStored(ctx context.Context, cs content.Store, manifest ocispec.Manifest) error {
+	t := NewTree(cs, nil)
+	t.layers.decompress = func(_ context.Context, r io.Reader) (io.ReadCloser, error) {
+		return compression.DecompressStream(r)
+	}
+	return t.VerifyDiffIDs(ctx, manifest.Config, manifest.Layers)
+}
+
 func (t *Tree) verifyDiffID(ctx context.Context, layer ocispec.Descriptor, want digest.Digest) error {
 	info, err := t.cs.Info(ctx, layer.Digest)
 	if err != nil {
@@ -87,10 +98,14 @@ func (t *Tree) verifyDiffID(ctx context.Context, layer ocispec.Descriptor, want 
 type layerDigests struct {
 	known     map[digest.Digest]digest.Digest // diff IDs by layer
 	remaining int64                           // bytes that further layers may unpack to
+
+	decompress func(context.Context, io.Reader) (io.ReadCloser, error)
 }
 
 func newLayerDigests() *layerDigests {
-	return &layerDigests{known: map[digest.Digest]digest.Digest{}, remaining: runtime.MaxImageBytes}
+	return &layerDigests{
+		known: map[digest.Digest]digest.Digest{}, remaining: runtime.MaxImageBytes, decompress: archive.Detect,
+	}
 }
 
 // read returns the digest of a layer's uncompressed content.
@@ -100,7 +115,7 @@ func (l *layerDigests) read(ctx context.Context, cs content.Store, layer ocispec
 		return "", err
 	}
 	defer r.Close()
-	plain, err := archive.Detect(ctx, io.NewSectionReader(r, 0, r.Size()))
+	plain, err := l.decompress(ctx, io.NewSectionReader(r, 0, r.Size()))
 	if err != nil {
 		return "", err
 	}
