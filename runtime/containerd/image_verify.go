@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/client"
-	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
@@ -251,7 +250,7 @@ func (v *pullVerifier) verifyLayer(ctx context.Context, layer ocispec.Descriptor
 		return nil
 	}
 	if v.p.Has(layer.Digest) {
-		if got, err := c8dimages.GetDiffID(ctx, fixedLabels{v.s.ContentStore()}, layer); err == nil && got == want {
+		if got, err := c8dimages.GetDiffID(ctx, v.s.ContentStore(), layer); err == nil && got == want {
 			return nil
 		}
 	}
@@ -275,13 +274,4 @@ func (v *pullVerifier) verifyLayer(ctx context.Context, layer ocispec.Descriptor
 	}
 	v.p.Add(want)
 	return nil
-}
-
-// fixedLabels is a store that ignores changes to labels. GetDiffID would set LabelUncompressed, which an import takes
-// as proof that containerd has unpacked the blob as a tar archive.
-type fixedLabels struct{ content.Store }
-
-// Update changes nothing.
-func (fixedLabels) Update(_ context.Context, info content.Info, _ ...string) (content.Info, error) {
-	return info, nil
 }

@@ -77,8 +77,14 @@ func (t *Tree) verifyDiffID(ctx context.Context, layer ocispec.Descriptor, want 
 	if layer.Digest == want && info.Size != chainTextBytes {
 		return nil
 	}
-	if unpacked, ok := info.Labels[labels.LabelUncompressed]; ok && unpacked == want.String() {
-		return nil
+
+	unpacked, labeled := info.Labels[labels.LabelUncompressed]
+	if labeled && unpacked == want.String() && t.layers.known[layer.Digest] == "" {
+		// A pull also sets the label on blobs that it has only decompressed.
+		if _, err := t.layers.copy(ctx, io.Discard, t.cs, layer, chainTextBytes+1); err != nil {
+			return err
+		}
+		t.layers.known[layer.Digest] = want
 	}
 
 	got, ok := t.layers.known[layer.Digest]
@@ -110,29 +116,33 @@ func newLayerDigests() *layerDigests {
 
 // read returns the digest of a layer's uncompressed content.
 func (l *layerDigests) read(ctx context.Context, cs content.Store, layer ocispec.Descriptor) (digest.Digest, error) {
+	hash := digest.SHA256.Digester()
+	size, err := l.copy(ctx, hash.Hash(), cs, layer, l.remaining+1)
+	if l.remaining -= size; l.remaining < 0 {
+		return "", fmt.Errorf("the layers unpack to more than %d GiB", runtime.MaxImageBytes>>30)
+	}
+	return hash.Digest(), err
+}
+
+// copy writes up to limit bytes of a layer's uncompressed content to w. It rejects content of chainTextBytes.
+func (l *layerDigests) copy(ctx context.Context, w io.Writer, cs content.Store, layer ocispec.Descriptor,
+	limit int64) (int64, error) {
 	r, err := cs.ReaderAt(ctx, layer)
 	if err != nil {
-		return "", err
+		return 0, err
 	}
 	defer r.Close()
 	plain, err := l.decompress(ctx, io.NewSectionReader(r, 0, r.Size()))
 	if err != nil {
-		return "", err
+		return 0, err
 	}
 	defer plain.Close()
 
-	hash := digest.SHA256.Digester()
-	size, err := io.Copy(hash.Hash(), io.LimitReader(contextReader{ctx, plain}, l.remaining+1))
-	l.remaining -= size
-	switch {
-	case err != nil:
-		return "", err
-	case l.remaining < 0:
-		return "", fmt.Errorf("the layers unpack to more than %d GiB", runtime.MaxImageBytes>>30)
-	case size == chainTextBytes:
-		return "", errors.New("not a tar archive")
+	size, err := io.Copy(w, io.LimitReader(contextReader{ctx, plain}, limit))
+	if err == nil && size == chainTextBytes {
+		return size, errors.New("not a tar archive")
 	}
-	return hash.Digest(), nil
+	return size, err
 }
 
 // contextReader fails once its context is canceled. One read from the store can decompress to gigabytes.
