@@ -81,7 +81,7 @@ test("a concurrent change by another user is not overwritten", async () => {
   assert.equal(await button("Run").count(), 0);
   await button("Keep my draft").click();
   await button("Run").click();
-  await page.getByRole("heading", { name: "contested" }).waitFor();
+  await page.waitForURL(/jobs\/contested@default/);
   const job = await call(cluster.url, "GET", "/v1/job/contested");
   assert.equal(job.TaskGroups[0].Tasks[0].Resources.MemoryMB, 96);
 });
