@@ -243,7 +243,11 @@ func (e *endpoint) write(b []byte) (int, error) {
 	if e.userTimeout > 0 && e.unackedAt.IsZero() && !e.pair.acknowledges() {
 		e.unackedAt = now
 	}
+
 	n := min(len(b), window-to.size)
+	if e.userTimeout > 0 { // the HTTP/2 client holds a mutex while it writes, and has its own flow control
+		n = len(b)
+	}
 	if n <= 0 {
 		return 0, nil
 	}

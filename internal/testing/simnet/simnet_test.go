@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/network/multiplex"
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
@@ -156,6 +157,23 @@ func TestDeadlines(t *testing.T) {
 		}
 		n, err := b.Write(make([]byte, 2*window))
 		if n != window || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("wrote %d, %v", n, err)
+		}
+	})
+}
+
+// A blocked write would stop virtual time as soon as another request waits for the connection's mutex.
+func TestSharedConnectionDoesNotBlockWrites(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		c, err := f.a.Dial(multiplex.Request(t.Context()), "10.0.0.2:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		f.net.Freeze(f.b)
+		if n, err := c.Write(make([]byte, 2*window)); n != 2*window || err != nil {
 			t.Errorf("wrote %d, %v", n, err)
 		}
 	})
