@@ -9,7 +9,7 @@ import (
 
 const (
 	// UserTimeout is how long data on a shared connection may remain unacknowledged, see TCP_USER_TIMEOUT in tcp(7).
-	// Unlike a ping, it does not expire because the server is overloaded or frozen.
+	// Unlike a ping, it does not expire on an overloaded or frozen server until its receive buffer is full.
 	UserTimeout = 3 * time.Second
 	// HandshakeTimeout limits the dial of a shared connection, which continues after its requests have timed out.
 	HandshakeTimeout = 30 * time.Second

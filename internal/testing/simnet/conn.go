@@ -204,7 +204,7 @@ func (p *pair) acknowledges() bool {
 	return !p.lost && !p.net.blocked[p.path] && p.net.reachable(a, b, p.proto) && p.net.reachable(b, a, p.proto)
 }
 
-// Write implements net.Conn. It blocks while the peer's window is full.
+// Write implements net.Conn. It blocks while the peer's window is full, unless this side has requested HTTP/2.
 func (c *conn) Write(b []byte) (int, error) {
 	sent := 0
 	for {
