@@ -63,9 +63,7 @@ func (m *members) rejoin(ctx context.Context) error {
 		}
 
 		alive := m.aliveAddrs()
-		if !moved || time.Since(start) > reannounceDuration {
-			missing = slices.DeleteFunc(missing, func(addr string) bool { return slices.Contains(alive, addr) })
-		}
+		missing = m.toContact(missing, alive, moved && time.Since(start) <= reannounceDuration)
 		if len(missing) > 0 && time.Since(start) < rejoinTimeout {
 			m.contact(ctx, missing[0])
 			missing = append(missing[1:], missing[0])
@@ -83,6 +81,18 @@ func (m *members) rejoin(ctx context.Context) error {
 		saved = current
 	}
 	return ctx.Err()
+}
+
+// toContact updates the addresses that rejoin contacts. announce is set while the other members may know this agent by
+// a former address.
+func (m *members) toContact(addrs, alive []string, announce bool) []string {
+	switch {
+	case !announce:
+		return slices.DeleteFunc(addrs, func(addr string) bool { return slices.Contains(alive, addr) })
+	case len(addrs) == 0 && m.a.self.Boot() > 1: // it restarted before it had saved any member
+		return slices.Clone(alive[:min(len(alive), maxSavedMembers)])
+	}
+	return addrs
 }
 
 // withRaftPeers adds the probable gossip addresses of the other servers, which may have joined since addrs was saved.

@@ -144,3 +144,27 @@ func TestNodeMovesToAnotherInterface(t *testing.T) {
 		}
 	})
 }
+
+// Gossip refuses the new address until the old one is dead, so the worker must announce it again.
+func TestWorkerMovesBeforeItHasSavedMembers(t *testing.T) {
+	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
+		worker := c.Nodes[3]
+		id := worker.ID()
+		worker.Die()
+		if err := os.RemoveAll(filepath.Join(worker.Dir, "members.json")); err != nil {
+			t.Fatal(err)
+		}
+		worker.Move("10.5.0.1")
+		worker.Restart()
+
+		hasMoved := func(m api.Member) bool {
+			return m.ID == id && m.Status == api.MemberAlive && m.PeerAddr == "10.5.0.1:4647"
+		}
+		c.Eventually(28*time.Second, func() error { // memberlist's own first sync is after 30 s or more
+			if members := c.Nodes[0].agent.Members(); !slices.ContainsFunc(members, hasMoved) {
+				return fmt.Errorf("the server lists %+v", members)
+			}
+			return nil
+		})
+	})
+}
