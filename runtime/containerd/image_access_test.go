@@ -31,6 +31,8 @@ func TestImageAccess(t *testing.T) {
 			"files":          testAllowedImageFiles,
 			"archives":       testArchiveNamesPrivateContent,
 			"earlier import": testImportedWithoutVerification,
+			"running import": testRunningFromInvalidArchive,
+			"valid running":  testRunningFromValidArchive,
 			"large window":   testEarlierImportWithLargeWindow,
 			"noted import":   testImportStaysVerified,
 			"failed pull":    testChainIDAfterFailedPull,

@@ -30,11 +30,7 @@ func (d *Driver) verifyImport(ctx context.Context, s *session, img client.Image)
 	}
 
 	_, err := d.fetchShared(ctx, "verify "+img.Name(), func(ctx context.Context) (client.Image, error) {
-		manifest, err := c8dimages.Manifest(ctx, s.ContentStore(), img.Target(), platforms.Default())
-		if err != nil {
-			return nil, err
-		}
-		return img, images.VerifyStored(ctx, s.ContentStore(), manifest)
+		return img, verifyLayers(ctx, img)
 	})
 
 	id := img.Target().Digest.String()
@@ -48,6 +44,14 @@ func (d *Driver) verifyImport(ctx context.Context, s *session, img client.Image)
 
 	d.markLayersVerified(ctx, s, img.Name())
 	return nil
+}
+
+func verifyLayers(ctx context.Context, img client.Image) error {
+	manifest, err := c8dimages.Manifest(ctx, img.ContentStore(), img.Target(), platforms.Default())
+	if err != nil {
+		return err
+	}
+	return images.VerifyStored(ctx, img.ContentStore(), manifest)
 }
 
 // markLayersVerified only logs errors, because an unmarked image is verified again.

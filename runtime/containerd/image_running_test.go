@@ -1,0 +1,115 @@
+package containerd
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/containerd/v2/client"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// leaveContainer creates a container without verifying its image, as version 0.5.0 did.
+func leaveContainer(t *testing.T, d *Driver, alloc, image string) (remove func()) {
+	s, ctx, err := d.session(t.Context())
+	labels := map[string]string{runtime.LabelNode: d.cfg.NodeID, runtime.LabelAlloc: alloc}
+	c := valueOf(valueOf(s, err).NewContainer(ctx, alloc, client.WithImageName(image),
+		client.WithContainerLabels(labels), client.WithSpec(&specs.Spec{})))
+
+	return func() {
+		if err := c.Delete(ctx); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// storeUnverified calls importUnverified, and returns the digest of the import and containerd's name for the file.
+func storeUnverified(t *testing.T, d *Driver, archive []byte) (id, file string) {
+	imported, _ := importUnverified(t, d, archive)
+	_, id, _ = strings.Cut(imported, "@")
+	return id, fileImagePrefix + digest.FromBytes(archive).Hex()
+}
+
+func testRunningFromInvalidArchive(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+	expect := func(allocs string) {
+		t.Helper()
+		if err := d.VerifyRunning(t.Context()); err == nil || !strings.HasSuffix(err.Error(), ": "+allocs) {
+			t.Errorf("got %v, want the allocations %s", err, allocs)
+		}
+	}
+
+	l := newLayout(t)
+	ids := valueOf(private.img.ConfigFile()).RootFS.DiffIDs
+	layer := l.descriptor(ocispec.MediaTypeImageLayerGzip, zipped(t, tarOf(t)))
+	id, file := storeUnverified(t, d, l.tar(l.manifest("linux", ids, slices.Repeat([]any{layer}, len(ids))...)))
+	stopImport, stopFile := leaveContainer(t, d, "import", importedName(id)), leaveContainer(t, d, "file", file)
+	stopIndex := leaveContainer(t, d, "index", storeWithoutManifest(t, d, private))
+	defer leaveContainer(t, d, "pulled", private.name())()
+	expect("file, import, index")
+
+	if err := h.driver(t, "neighbor").VerifyRunning(t.Context()); err != nil {
+		t.Errorf("another node with the same daemon: %v", err)
+	}
+
+	stopFile()
+	stopIndex()
+	if err := d.DropImage(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
+	expect("import")
+
+	stopImport()
+	if err := d.VerifyRunning(t.Context()); err != nil {
+		t.Errorf("after the tasks have stopped: %v", err)
+	}
+}
+
+// storeWithoutManifest stores an import whose index lists the manifest of a private image as missing.
+func storeWithoutManifest(t *testing.T, d *Driver, private *stubRegistry) (name string) {
+	l := newLayout(t)
+	absent := l.add(private.img, false)
+	id, _ := storeUnverified(t, d, l.tar(absent))
+
+	s, ctx, err := d.session(t.Context())
+	row := valueOf(valueOf(s, err).ImageService().Get(ctx, importedName(id)))
+	labels := valueOf(d.imageLabels(state.Image{Digest: id, Missing: []string{private.digest(t)}}))
+	return valueOf(s.saveImage(ctx, c8dimages.Image{Name: row.Name, Target: row.Target, Labels: labels})).Name()
+}
+
+// testRunningFromValidArchive checks that a damaged disk is not mistaken for an invalid archive.
+func testRunningFromValidArchive(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	s, ctx, err := d.session(t.Context())
+	blobs := filepath.Join(filepath.Dir(valueOf(s, err).root), "io.containerd.content.v1.content/blobs/sha256")
+
+	for name, change := range map[string]func(image string, layer digest.Digest) error{
+		"intact":  func(string, digest.Digest) error { return nil },
+		"removed": func(image string, _ digest.Digest) error { return d.DropImage(ctx, image) },
+		"partial": func(_ string, layer digest.Digest) error { return s.ContentStore().Delete(ctx, layer) },
+		"damaged": func(_ string, layer digest.Digest) error {
+			return os.Truncate(filepath.Join(blobs, layer.Hex()), 12)
+		},
+	} {
+		l, img := newLayout(t), randomImage(t, t.Name()+name, 1000)
+		id, _ := storeUnverified(t, d, l.tar(l.add(img, false)))
+		defer leaveContainer(t, d, name, importedName(id))()
+		if err := change(id, digest.Digest(manifestOf(t, img).Layers[0].Digest.String())); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if err := d.VerifyRunning(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
