@@ -34,7 +34,7 @@ type Store interface {
 	VerifyBlobs(ctx context.Context, digests []string) error
 	// RecheckImages repeats the checks for damage that have failed, and returns their errors.
 	RecheckImages(ctx context.Context) error
-	// VerifyRunning fails while a task runs from an invalid archive that an earlier version has accepted.
+	// VerifyRunning fails while a task runs from an invalid image that an earlier version has accepted.
 	VerifyRunning(ctx context.Context) error
 	// OpenCopyBlob opens any blob. The caller decides who may read it.
 	OpenCopyBlob(ctx context.Context, digest string) (Blob, error)

@@ -69,11 +69,15 @@ func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, re
 			d.checks.invalidate(img)
 		}
 
-		if err = d.verifyImport(ctx, s, img); err == nil {
+		err = d.verifyImport(ctx, s, img)
+		if err == nil { // version 0.5.0 pulled images without this check
+			err = daemonerr.Wrap(s.verifyBottomLayer(ctx, img), "verify image %s", img.Target().Digest)
+		}
+		if err == nil {
 			err = d.checkImage(ctx, s, img)
 		}
 
-		invalid := errors.Is(err, runtime.ErrBadImage)
+		invalid := errors.Is(err, runtime.ErrBadImage) || errors.Is(err, errChainID)
 		switch {
 		case retried && invalid:
 			return nil, fmt.Errorf("%w: %w", err, runtime.ErrNotRetryable)

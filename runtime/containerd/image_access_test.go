@@ -33,6 +33,7 @@ func TestImageAccess(t *testing.T) {
 			"earlier import": testImportedWithoutVerification,
 			"running import": testRunningFromInvalidArchive,
 			"valid running":  testRunningFromValidArchive,
+			"earlier pull":   testChainIDPulledEarlier,
 			"large window":   testEarlierImportWithLargeWindow,
 			"noted import":   testImportStaysVerified,
 			"failed pull":    testChainIDAfterFailedPull,

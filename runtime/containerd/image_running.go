@@ -50,7 +50,7 @@ func (d *Driver) VerifyRunning(ctx context.Context) error {
 	allocs := map[string]bool{}
 	for _, c := range own {
 		if _, known := r.invalid[c.Image]; !known {
-			invalid, err := d.isInvalidArchive(ctx, s, c.Image)
+			invalid, err := s.hasForeignLayers(ctx, c.Image)
 			if err != nil {
 				failure = daemonerr.Wrap(err, "allocation %.8s", c.Labels[runtime.LabelAlloc])
 				continue
@@ -63,18 +63,15 @@ func (d *Driver) VerifyRunning(ctx context.Context) error {
 	}
 
 	if len(allocs) > 0 {
-		return fmt.Errorf("an invalid archive may have exposed the files of private images; rotate the secrets in "+
+		return fmt.Errorf("an invalid image may have exposed the files of private images; rotate the secrets in "+
 			"those, and stop the jobs of these allocations: %s", strings.Join(slices.Sorted(maps.Keys(allocs)), ", "))
 	}
 	r.passed = failure == nil
 	return failure
 }
 
-// isInvalidArchive reports whether an image has layers that its archive did not contain.
-func (d *Driver) isInvalidArchive(ctx context.Context, s *session, name string) (bool, error) {
-	if !strings.HasPrefix(name, importedImagePrefix) && !strings.HasPrefix(name, fileImagePrefix) {
-		return false, nil
-	}
+// hasForeignLayers reports whether an image has layers that its archive or registry did not contain.
+func (s *session) hasForeignLayers(ctx context.Context, name string) (bool, error) {
 	img, err := s.GetImage(ctx, name)
 	if errdefs.IsNotFound(err) {
 		return false, nil
@@ -83,11 +80,13 @@ func (d *Driver) isInvalidArchive(ctx context.Context, s *session, name string) 
 		return false, err
 	}
 
-	if err = checkPlatformImported(ctx, img); errors.Is(err, runtime.ErrNotRetryable) {
-		d.log.Warn("a task uses an invalid image", "digest", img.Target().Digest, "error", err)
+	err = errors.Join(checkPlatformImported(ctx, img), s.verifyBottomLayer(ctx, img))
+	if errors.Is(err, runtime.ErrNotRetryable) || errors.Is(err, errChainID) {
 		return true, nil
 	}
-	if err == nil {
+
+	fromArchive := isUnverifiedImport(img) || strings.HasPrefix(name, fileImagePrefix)
+	if err == nil && fromArchive {
 		err = verifyLayers(ctx, img)
 	}
 	if err == nil {
@@ -97,11 +96,13 @@ func (d *Driver) isInvalidArchive(ctx context.Context, s *session, name string) 
 	if damaged, err := hasDamagedBlob(ctx, img); damaged || err != nil { // the next start fetches it again
 		return false, err
 	}
-	if !errors.Is(err, runtime.ErrBadImage) {
-		return false, err
+	switch {
+	case errors.Is(err, runtime.ErrBadImage):
+		return true, nil
+	case errdefs.IsNotFound(err): // the name has moved to an image that is not unpacked
+		return false, nil
 	}
-	d.log.Warn("a task uses an invalid image", "digest", img.Target().Digest, "error", err)
-	return true, nil
+	return false, err
 }
 
 // hasDamagedBlob reports whether a blob of an image is missing or does not match its digest.

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,11 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/platforms"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -96,6 +102,10 @@ func testRunningFromValidArchive(t *testing.T, h *host) {
 	for name, change := range map[string]func(image string, layer digest.Digest) error{
 		"intact":  func(string, digest.Digest) error { return nil },
 		"removed": func(image string, _ digest.Digest) error { return d.DropImage(ctx, image) },
+		"replaced": func(image string, _ digest.Digest) error {
+			layers := valueOf(valueOf(s.GetImage(ctx, importedName(image))).RootFS(ctx))
+			return s.SnapshotService(s.snapshotter).Remove(ctx, layers[0].String())
+		},
 		"partial": func(_ string, layer digest.Digest) error { return s.ContentStore().Delete(ctx, layer) },
 		"damaged": func(_ string, layer digest.Digest) error {
 			return os.Truncate(filepath.Join(blobs, layer.Hex()), 12)
@@ -112,4 +122,34 @@ func testRunningFromValidArchive(t *testing.T, h *host) {
 	if err := d.VerifyRunning(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+// testChainIDPulledEarlier tests an image that version 0.5.0 has pulled and granted, whose layer names a private image.
+func testChainIDPulledEarlier(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, chain := twoPrivateLayers(t)
+	tryImage(t, d, private.name(), bankLogin)
+
+	config := &v1.ConfigFile{OS: "linux", Architecture: platforms.DefaultSpec().Architecture}
+	img := valueOf(mutate.ConfigFile(empty.Image, config))
+	img = valueOf(mutate.AppendLayers(img, static.NewLayer(chain, ocispec.MediaTypeImageLayer)))
+	registry := newStubRegistry(t, img, noFaults)
+
+	s, ctx, err := d.session(t.Context())
+	snapshotter := client.WithPullSnapshotter(valueOf(s, err).snapshotter)
+	pulled := valueOf(s.Pull(ctx, registry.name(), client.WithPullUnpack, snapshotter))
+	valueOf(d.publish(ctx, s, registry.name(), everyTenant, pulled.Target()))
+
+	defer leaveContainer(t, d, "chain", registry.name())()
+	if err := d.VerifyRunning(ctx); err == nil || !strings.HasSuffix(err.Error(), ": chain") {
+		t.Errorf("got %v, want the allocation chain", err)
+	}
+
+	for _, name := range []string{registry.name(), registry.host + "/t/probe@" + registry.digest(t)} {
+		spec := runtime.TaskSpec{Config: map[string]any{"image": name}, ImageUser: runtime.ImageUser{Tenant: "shop/8"}}
+		if _, err := d.EnsureImage(ctx, spec); !errors.Is(err, errChainID) || !errors.Is(err, runtime.ErrNotRetryable) {
+			t.Errorf("%s: got %v, want %v and %v", name, err, errChainID, runtime.ErrNotRetryable)
+		}
+	}
+	tryImage(t, d, private.name(), bankLogin)
 }

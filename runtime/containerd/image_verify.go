@@ -26,6 +26,9 @@ import (
 // reference, so no job can name it.
 const unverifiedImagePrefix = "drover unverified "
 
+// errChainID is the error of verifyBottomLayer.
+var errChainID = fmt.Errorf("the image's first layer is not a tar archive: %w", errdefs.ErrFailedPrecondition)
+
 // pullVerifier is the resolver of one pull attempt. containerd does not download blobs that it has or layers whose
 // snapshots it has, so a registry could name another tenant's content without having it. pullVerifier requires that
 // each blob either arrives from the registry or belongs to an image that the recipients of the pull may already use.
@@ -220,7 +223,7 @@ func (v *pullVerifier) verifyImage(ctx context.Context, img client.Image) error 
 	if len(layers) != len(want) {
 		return fmt.Errorf("the image's manifest has %d layers, but its config lists %d", len(layers), len(want))
 	}
-	if err := v.verifyBottomLayer(ctx, want); err != nil {
+	if err := v.s.verifyBottomLayer(ctx, img); err != nil {
 		return err
 	}
 	for i, layer := range layers {
@@ -233,13 +236,14 @@ func (v *pullVerifier) verifyImage(ctx context.Context, img client.Image) error 
 
 // verifyBottomLayer rejects a first diff ID that names the snapshot of several layers. Such a name is the digest of a
 // short text, which a registry can deliver as a layer.
-func (v *pullVerifier) verifyBottomLayer(ctx context.Context, diffIDs []digest.Digest) error {
-	if len(diffIDs) == 0 {
-		return nil
+func (s *session) verifyBottomLayer(ctx context.Context, img client.Image) error {
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil || len(diffIDs) == 0 {
+		return err
 	}
-	info, err := v.s.SnapshotService(v.s.snapshotter).Stat(ctx, diffIDs[0].String())
+	info, err := s.SnapshotService(s.snapshotter).Stat(ctx, diffIDs[0].String())
 	if err == nil && info.Parent != "" {
-		return fmt.Errorf("the image's first layer is not a tar archive: %w", errdefs.ErrFailedPrecondition)
+		return errChainID
 	}
 	return err
 }
