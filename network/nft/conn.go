@@ -83,6 +83,9 @@ func message(kind, flags int, family byte, attrs ...[]byte) []byte {
 }
 
 // attr encodes a netlink attribute: its length, type and value, padded to four bytes.
+// Inlining it into every expression would make the package three quarters larger.
+//
+//go:noinline
 func attr(kind int, value ...[]byte) []byte {
 	a := make([]byte, 4, 64)
 	for _, v := range value {
