@@ -39,7 +39,7 @@ func (a *Agent) reclaim(ctx context.Context) error {
 		if err := a.self.dir.Remember(func(i *Identity) { i.NodeID = id }); err != nil {
 			return err
 		}
-		a.self.id.NodeID = id
+		a.self.id.NodeID, a.self.id.IDUnknown = id, false
 		a.log.Warn("the data directory is new; recovered the node ID from running tasks", "node_id", id)
 	}
 	return nil

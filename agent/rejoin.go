@@ -35,8 +35,13 @@ const (
 
 // savedMembers is the content of membersFile.
 type savedMembers struct {
-	Self    string   // this agent's gossip address
+	Self    string   // this agent's gossip address; empty while it is announced, so that a restart continues that
 	Members []string // other members' gossip addresses, servers first
+}
+
+// replaces reports whether s is worth saving in place of old.
+func (s savedMembers) replaces(old savedMembers) bool {
+	return len(s.Members) > 0 && (s.Self != old.Self || !slices.Equal(s.Members, old.Members))
 }
 
 // rejoin saves the other members' gossip addresses and contacts those saved before the restart until they appear in
@@ -50,7 +55,7 @@ func (m *members) rejoin(ctx context.Context) error {
 	}
 	start, lastWrite := time.Now(), time.Time{}
 	missing := slices.Clone(saved.Members)
-	moved := saved.Self != m.a.addrs.gossip
+	moved := saved.Self != m.a.addrs.gossip && !m.a.self.id.IDUnknown // a new node has no former address
 	if moved {
 		missing = m.withRaftPeers(missing)
 	}
@@ -62,15 +67,18 @@ func (m *members) rejoin(ctx context.Context) error {
 			active, start = true, time.Now()
 		}
 
-		alive := m.aliveAddrs()
-		missing = m.toContact(missing, alive, moved && time.Since(start) <= reannounceDuration)
+		alive, announce := m.aliveAddrs(), moved && time.Since(start) <= reannounceDuration
+		missing = toContact(missing, alive, announce)
 		if len(missing) > 0 && time.Since(start) < rejoinTimeout {
 			m.contact(ctx, missing[0])
 			missing = append(missing[1:], missing[0])
 		}
+
 		current := savedMembers{Self: m.a.addrs.gossip, Members: alive[:min(len(alive), maxSavedMembers)]}
-		if len(current.Members) == 0 || current.Self == saved.Self && slices.Equal(current.Members, saved.Members) ||
-			time.Since(lastWrite) < saveMembersInterval {
+		if announce {
+			current.Self = ""
+		}
+		if !current.replaces(saved) || time.Since(lastWrite) < saveMembersInterval {
 			continue
 		}
 		lastWrite = time.Now()
@@ -85,12 +93,13 @@ func (m *members) rejoin(ctx context.Context) error {
 
 // toContact updates the addresses that rejoin contacts. announce is set while the other members may know this agent by
 // a former address.
-func (m *members) toContact(addrs, alive []string, announce bool) []string {
+func toContact(addrs, alive []string, announce bool) []string {
+	isAlive := func(addr string) bool { return slices.Contains(alive, addr) }
 	switch {
 	case !announce:
-		return slices.DeleteFunc(addrs, func(addr string) bool { return slices.Contains(alive, addr) })
-	case len(addrs) == 0 && m.a.self.Boot() > 1: // it restarted before it had saved any member
-		return slices.Clone(alive[:min(len(alive), maxSavedMembers)])
+		return slices.DeleteFunc(addrs, isAlive)
+	case !slices.ContainsFunc(addrs, isAlive): // the saved list is empty or outdated
+		return append(addrs, alive[:min(len(alive), maxSavedMembers)]...)
 	}
 	return addrs
 }

@@ -1,6 +1,7 @@
 package agenttest
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -146,25 +147,60 @@ func TestNodeMovesToAnotherInterface(t *testing.T) {
 }
 
 // Gossip refuses the new address until the old one is dead, so the worker must announce it again.
-func TestWorkerMovesBeforeItHasSavedMembers(t *testing.T) {
-	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
-		worker := c.Nodes[3]
-		id := worker.ID()
-		worker.Die()
-		if err := os.RemoveAll(filepath.Join(worker.Dir, "members.json")); err != nil {
-			t.Fatal(err)
+func TestWorkerAnnouncesItsNewAddress(t *testing.T) {
+	for name, change := range map[string]func(path string) error{
+		"no saved members": os.RemoveAll,
+		"outdated members": func(path string) error {
+			return os.WriteFile(path, []byte(`{"Members": ["10.5.0.1:1"]}`), 0o600)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
+				worker := c.Nodes[3]
+				id := worker.ID()
+				worker.Die()
+				if err := change(filepath.Join(worker.Dir, "members.json")); err != nil {
+					t.Fatal(err)
+				}
+				worker.Move("10.5.0.1")
+				worker.Restart()
+
+				hasMoved := func(m api.Member) bool {
+					return m.ID == id && m.Status == api.MemberAlive && m.PeerAddr == "10.5.0.1:4647"
+				}
+				c.Eventually(28*time.Second, func() error { // memberlist's own first sync is after 30 s or more
+					if members := c.Nodes[0].agent.Members(); !slices.ContainsFunc(members, hasMoved) {
+						return fmt.Errorf("the server lists %+v", members)
+					}
+					return nil
+				})
+			})
+		})
+	}
+}
+
+// An announcement costs a full sync every two seconds. The agent saves its address only once that has ended.
+func TestOnlyAMovedNodeAnnouncesItsAddress(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+		worker := c.Nodes[1]
+		expect := func(when string, after time.Duration, announcing bool) {
+			time.Sleep(after)
+			var saved struct{ Self string }
+			data, err := os.ReadFile(filepath.Join(worker.Dir, "members.json"))
+			if err = errors.Join(err, json.Unmarshal(data, &saved)); err != nil || (saved.Self == "") != announcing {
+				t.Errorf("%s: saved %s (%v), want announcing = %t", when, data, err, announcing)
+			}
 		}
+		expect("a new node", 20*time.Second, false)
+
+		worker.Die()
 		worker.Move("10.5.0.1")
 		worker.Restart()
+		expect("after a move", 20*time.Second, true)
 
-		hasMoved := func(m api.Member) bool {
-			return m.ID == id && m.Status == api.MemberAlive && m.PeerAddr == "10.5.0.1:4647"
-		}
-		c.Eventually(28*time.Second, func() error { // memberlist's own first sync is after 30 s or more
-			if members := c.Nodes[0].agent.Members(); !slices.ContainsFunc(members, hasMoved) {
-				return fmt.Errorf("the server lists %+v", members)
-			}
-			return nil
-		})
+		worker.Die()
+		worker.Restart()
+		expect("after another restart", 20*time.Second, true)
+		expect("in the end", 90*time.Second, false)
 	})
 }

@@ -40,7 +40,7 @@ func (o *overview) desiredOn(n *state.Node, match func(*state.Alloc) bool) (out 
 // checkPodNetwork reports a node whose pod network has failed, entirely or in part.
 func (o *overview) checkPodNetwork(n *state.Node) {
 	failure := n.Attributes[state.AttrPodsFault]
-	if failure == "" && (n.PodsWork() || o.snap.HeldOn(n.ID).Slots == nil) { // no allocation has a pod address
+	if failure == "" && (n.PodsWork() || o.snap.HeldOn(n.ID).Slots == nil) { // nil if it has used no pod address
 		return
 	}
 	lost := o.desiredOn(n, func(a *state.Alloc) bool { return !n.Reaches(a) })
