@@ -46,7 +46,7 @@ func retryKinds() []Kind {
 		},
 		{
 			Code: state.ConditionMaintenanceFailing, RaiseAfter: time.Minute, ExpireAfter: 15 * time.Minute,
-			OnNode: true, NeedsLeader: true,
+			UpdateAfter: 2 * time.Minute, OnNode: true, NeedsLeader: true,
 			Summary: "cannot complete some of its maintenance",
 			Advice:  "It keeps retrying. The agent's log has the details.",
 		},

@@ -97,3 +97,21 @@ func TestOneCodeCannotDisplaceOthers(t *testing.T) {
 		t.Errorf("the node reports %v", n.Conditions)
 	}
 }
+
+func TestMaintenanceMessageFollowsTheError(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var s Set
+		got := ""
+		for minute := range 6 {
+			s.Observe(state.ConditionMaintenanceFailing, "work", errors.New(strconv.Itoa(minute)))
+			for _, c := range s.List() {
+				got += c.Message
+			}
+			time.Sleep(time.Minute)
+		}
+
+		if want := "11335"; got != want {
+			t.Errorf("got the messages of the minutes %s, want %s", got, want)
+		}
+	})
+}
