@@ -70,8 +70,8 @@ func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, re
 		}
 
 		err = d.verifyImport(ctx, s, img)
-		if err == nil { // version 0.5.0 pulled images without this check
-			err = daemonerr.Wrap(s.verifyBottomLayer(ctx, img), "verify image %s", img.Target().Digest)
+		if err == nil {
+			err = s.verifyCached(ctx, img)
 		}
 		if err == nil {
 			err = d.checkImage(ctx, s, img)

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,10 @@ import (
 	"sync"
 
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/identity"
 
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
@@ -21,20 +24,20 @@ import (
 // runningImages holds the results of VerifyRunning.
 type runningImages struct {
 	mu      sync.Mutex
-	invalid map[string]bool // by image name; a result outlasts the removal of its image, as containers do
-	passed  bool            // final, because this version verifies an image before it creates a container
+	invalid map[containerImage]bool // a result outlasts the removal of its image, as containers do
+	passed  bool                    // final, because this version verifies an image before it creates a container
 }
 
-// VerifyRunning implements imageshare.Store.
+// containerImage identifies the image of a container. The name alone may have moved to another image.
+type containerImage struct{ name, chainID string }
+
+// VerifyRunning implements imageshare.Store. It cannot judge a container whose image has been removed or replaced.
 func (d *Driver) VerifyRunning(ctx context.Context) error {
 	r := &d.runningImages
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.passed {
 		return nil
-	}
-	if r.invalid == nil {
-		r.invalid = map[string]bool{}
 	}
 
 	s, ctx, err := d.session(ctx)
@@ -49,34 +52,61 @@ func (d *Driver) VerifyRunning(ctx context.Context) error {
 	var failure error
 	allocs := map[string]bool{}
 	for _, c := range own {
-		if _, known := r.invalid[c.Image]; !known {
-			invalid, err := s.hasForeignLayers(ctx, c.Image)
-			if err != nil {
-				failure = daemonerr.Wrap(err, "allocation %.8s", c.Labels[runtime.LabelAlloc])
-				continue
-			}
-			r.invalid[c.Image] = invalid
-		}
-		if r.invalid[c.Image] {
-			allocs[fmt.Sprintf("%.8s", c.Labels[runtime.LabelAlloc])] = true
+		alloc := fmt.Sprintf("%.8s", c.Labels[runtime.LabelAlloc]) // readers of the node may not see the job
+		switch invalid, err := r.isInvalid(ctx, s, c); {
+		case invalid:
+			allocs[alloc] = true
+			d.log.Warn("a task runs from an invalid image", "alloc_id", alloc, "job", c.Labels[runtime.LabelJob])
+		case err != nil && !errdefs.IsNotFound(err):
+			failure = daemonerr.Wrap(err, "allocation %s", alloc)
 		}
 	}
 
 	if len(allocs) > 0 {
+		ids := strings.Join(slices.Sorted(maps.Keys(allocs)), ", ")
 		return fmt.Errorf("an invalid image may have exposed the files of private images; rotate the secrets in "+
-			"those, and stop the jobs of these allocations: %s", strings.Join(slices.Sorted(maps.Keys(allocs)), ", "))
+			"those, and stop only the jobs of these allocations: %s", ids)
 	}
 	r.passed = failure == nil
 	return failure
 }
 
-// hasForeignLayers reports whether an image has layers that its archive or registry did not contain.
-func (s *session) hasForeignLayers(ctx context.Context, name string) (bool, error) {
-	img, err := s.GetImage(ctx, name)
-	if errdefs.IsNotFound(err) {
-		return false, nil
+// isInvalid reports whether a container has layers that its image's archive or registry did not contain.
+func (r *runningImages) isInvalid(ctx context.Context, s *session, c containers.Container) (bool, error) {
+	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
+	if err != nil {
+		return false, err
 	}
+	key := containerImage{c.Image, snapshot.Parent}
+	if invalid, known := r.invalid[key]; known {
+		return invalid, nil
+	}
+
+	img, err := s.GetImage(ctx, c.Image)
 	if err != nil || img.Labels()[labelLayersVerified] != "" {
+		return false, err
+	}
+	invalid, err := s.hasForeignLayers(ctx, img, key.chainID)
+	if err != nil {
+		damaged, checkErr := hasDamagedBlob(ctx, img) // then the next start fetches it again
+		if checkErr != nil || !damaged && !errors.Is(err, runtime.ErrBadImage) {
+			return false, cmp.Or(checkErr, err)
+		}
+		invalid = !damaged
+	}
+
+	if r.invalid == nil {
+		r.invalid = map[containerImage]bool{}
+	}
+	r.invalid[key] = invalid
+	return invalid, nil
+}
+
+// hasForeignLayers checks an image if it has the given chain ID. A layer that does not match is a runtime.ErrBadImage,
+// because it may be due to the disk.
+func (s *session) hasForeignLayers(ctx context.Context, img client.Image, chainID string) (bool, error) {
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil || identity.ChainID(diffIDs).String() != chainID {
 		return false, err
 	}
 
@@ -85,24 +115,11 @@ func (s *session) hasForeignLayers(ctx context.Context, name string) (bool, erro
 		return true, nil
 	}
 
-	fromArchive := isUnverifiedImport(img) || strings.HasPrefix(name, fileImagePrefix)
-	if err == nil && fromArchive {
-		err = verifyLayers(ctx, img)
-	}
-	if err == nil {
-		return false, nil
-	}
-
-	if damaged, err := hasDamagedBlob(ctx, img); damaged || err != nil { // the next start fetches it again
+	fromArchive := isUnverifiedImport(img) || strings.HasPrefix(img.Name(), fileImagePrefix)
+	if err != nil || !fromArchive {
 		return false, err
 	}
-	switch {
-	case errors.Is(err, runtime.ErrBadImage):
-		return true, nil
-	case errdefs.IsNotFound(err): // the name has moved to an image that is not unpacked
-		return false, nil
-	}
-	return false, err
+	return false, verifyLayers(ctx, img)
 }
 
 // hasDamagedBlob reports whether a blob of an image is missing or does not match its digest.

@@ -27,11 +27,12 @@ import (
 func leaveContainer(t *testing.T, d *Driver, alloc, image string) (remove func()) {
 	s, ctx, err := d.session(t.Context())
 	labels := map[string]string{runtime.LabelNode: d.cfg.NodeID, runtime.LabelAlloc: alloc}
-	c := valueOf(valueOf(s, err).NewContainer(ctx, alloc, client.WithImageName(image),
-		client.WithContainerLabels(labels), client.WithSpec(&specs.Spec{})))
+	img := valueOf(valueOf(s, err).GetImage(ctx, image))
+	c := valueOf(s.NewContainer(ctx, alloc, client.WithImage(img), client.WithSnapshotter(s.snapshotter),
+		client.WithNewSnapshot(alloc, img), client.WithContainerLabels(labels), client.WithSpec(&specs.Spec{})))
 
 	return func() {
-		if err := c.Delete(ctx); err != nil {
+		if err := c.Delete(ctx, client.WithSnapshotCleanup); err != nil {
 			t.Error(err)
 		}
 	}
@@ -102,10 +103,6 @@ func testRunningFromValidArchive(t *testing.T, h *host) {
 	for name, change := range map[string]func(image string, layer digest.Digest) error{
 		"intact":  func(string, digest.Digest) error { return nil },
 		"removed": func(image string, _ digest.Digest) error { return d.DropImage(ctx, image) },
-		"replaced": func(image string, _ digest.Digest) error {
-			layers := valueOf(valueOf(s.GetImage(ctx, importedName(image))).RootFS(ctx))
-			return s.SnapshotService(s.snapshotter).Remove(ctx, layers[0].String())
-		},
 		"partial": func(_ string, layer digest.Digest) error { return s.ContentStore().Delete(ctx, layer) },
 		"damaged": func(_ string, layer digest.Digest) error {
 			return os.Truncate(filepath.Join(blobs, layer.Hex()), 12)
@@ -133,23 +130,36 @@ func testChainIDPulledEarlier(t *testing.T, h *host) {
 	config := &v1.ConfigFile{OS: "linux", Architecture: platforms.DefaultSpec().Architecture}
 	img := valueOf(mutate.ConfigFile(empty.Image, config))
 	img = valueOf(mutate.AppendLayers(img, static.NewLayer(chain, ocispec.MediaTypeImageLayer)))
-	registry := newStubRegistry(t, img, noFaults)
+	valid := randomImage(t, "valid", 1000)
+	registry := newStubRegistry(t, valid, noFaults)
+	tryImage(t, d, registry.name(), shopAllowed)
+	defer leaveContainer(t, d, "before", registry.name())()
+	registry.publish(t, img)
 
 	s, ctx, err := d.session(t.Context())
 	snapshotter := client.WithPullSnapshotter(valueOf(s, err).snapshotter)
 	pulled := valueOf(s.Pull(ctx, registry.name(), client.WithPullUnpack, snapshotter))
 	valueOf(d.publish(ctx, s, registry.name(), everyTenant, pulled.Target()))
 
-	defer leaveContainer(t, d, "chain", registry.name())()
+	stop := leaveContainer(t, d, "chain", registry.name())
 	if err := d.VerifyRunning(ctx); err == nil || !strings.HasSuffix(err.Error(), ": chain") {
 		t.Errorf("got %v, want the allocation chain", err)
 	}
 
 	for _, name := range []string{registry.name(), registry.host + "/t/probe@" + registry.digest(t)} {
 		spec := runtime.TaskSpec{Config: map[string]any{"image": name}, ImageUser: runtime.ImageUser{Tenant: "shop/8"}}
-		if _, err := d.EnsureImage(ctx, spec); !errors.Is(err, errChainID) || !errors.Is(err, runtime.ErrNotRetryable) {
+		_, err := d.EnsureImage(ctx, spec)
+		if !errors.Is(err, errChainID) || !errors.Is(err, runtime.ErrNotRetryable) {
 			t.Errorf("%s: got %v, want %v and %v", name, err, errChainID, runtime.ErrNotRetryable)
 		}
 	}
 	tryImage(t, d, private.name(), bankLogin)
+
+	registry.publish(t, valid)
+	tryImage(t, d, registry.name(), shopAllowed)
+	defer leaveContainer(t, d, "after", registry.name())()
+	stop()
+	if err := d.VerifyRunning(ctx); err != nil {
+		t.Errorf("with the corrected tag: %v", err)
+	}
 }

@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -246,6 +247,16 @@ func (s *session) verifyBottomLayer(ctx context.Context, img client.Image) error
 		return errChainID
 	}
 	return err
+}
+
+// verifyCached repeats the check that the pulls of version 0.5.0 lacked. An invalid image is pulled again at its next
+// use, because the registry may have replaced it.
+func (s *session) verifyCached(ctx context.Context, img client.Image) error {
+	err := s.verifyBottomLayer(ctx, img)
+	if errors.Is(err, errChainID) {
+		err = errors.Join(err, s.flagImage(ctx, img.Name(), labelDamaged, true))
+	}
+	return daemonerr.Wrap(err, "verify image %s", img.Target().Digest)
 }
 
 // verifyLayer checks that the registry has a layer with the uncompressed digest want, by which snapshots are looked up.
