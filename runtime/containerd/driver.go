@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	tasks "github.com/containerd/containerd/api/services/tasks/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
@@ -189,6 +191,13 @@ func discardLogger() *logrus.Entry {
 // dir returns the directory of the driver's files.
 func (c Config) dir() string { return filepath.Join(c.DataDir, "containerd") }
 
+// ownContainers returns the containers that have this node's label and match all filters.
+func (d *Driver) ownContainers(ctx context.Context, s *session, filters ...string) ([]containers.Container, error) {
+	all := append([]string{`labels."` + runtime.LabelNode + `"==` + quote(d.cfg.NodeID)}, filters...)
+	list, err := s.ContainerService().List(ctx, strings.Join(all, ","))
+	return list, daemonerr.Wrap(err, "list containers")
+}
+
 const listTimeout = 30 * time.Second
 
 // List returns the containers with this node's label. Agents that share a daemon do not see each other's containers.
@@ -199,9 +208,9 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	list, err := s.ContainerService().List(ctx, `labels."`+runtime.LabelNode+`"==`+quote(d.cfg.NodeID))
+	list, err := d.ownContainers(ctx, s)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list containers")
+		return nil, err
 	}
 	running, err := s.TaskService().List(ctx, &tasks.ListTasksRequest{})
 	if err != nil {

@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
@@ -21,22 +21,21 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
-// runningImages holds the results of VerifyRunning.
+// labelInvalidImage marks a container with layers that its image's archive or registry did not contain. Only version
+// 0.5.0 created such containers. The label outlasts the image, as the container's files do.
+const labelInvalidImage = "drover.invalid-image"
+
+// runningImages is the progress of VerifyRunning. Its results are final, because this version verifies an image before
+// it creates a container.
 type runningImages struct {
-	mu      sync.Mutex
-	invalid map[containerImage]bool // a result outlasts the removal of its image, as containers do
-	passed  bool                    // final, because this version verifies an image before it creates a container
+	checked sync.Map // the names of the images whose containers have been checked
+	passed  atomic.Bool
 }
 
-// containerImage identifies the image of a container. The name alone may have moved to another image.
-type containerImage struct{ name, chainID string }
-
-// VerifyRunning implements imageshare.Store. It cannot judge a container whose image has been removed or replaced.
+// VerifyRunning implements imageshare.Store. It cannot judge a container whose image version 0.5.0 has removed or
+// replaced.
 func (d *Driver) VerifyRunning(ctx context.Context) error {
-	r := &d.runningImages
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.passed {
+	if d.runningImages.passed.Load() {
 		return nil
 	}
 
@@ -44,82 +43,125 @@ func (d *Driver) VerifyRunning(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	own, err := s.ContainerService().List(ctx, `labels."`+runtime.LabelNode+`"==`+quote(d.cfg.NodeID))
+	failure := d.checkContainers(ctx, s)
+
+	invalid, err := d.ownContainers(ctx, s, `labels."`+labelInvalidImage+`"`)
 	if err != nil {
-		return daemonerr.Wrap(err, "list containers")
+		return err
+	}
+	if len(invalid) == 0 {
+		d.runningImages.passed.Store(failure == nil)
+		return failure
+	}
+
+	allocs := map[string]bool{}
+	for _, c := range invalid {
+		allocs[shortAllocID(c)] = true
+	}
+	ids := strings.Join(slices.Sorted(maps.Keys(allocs)), ", ")
+	return fmt.Errorf("an invalid image may have exposed the files of private images; rotate the secrets in "+
+		"those, and stop only the jobs of these allocations: %s", ids)
+}
+
+// shortAllocID names a container for readers of the node, who may not be allowed to see its job.
+func shortAllocID(c containers.Container) string {
+	return fmt.Sprintf("%.8s", c.Labels[runtime.LabelAlloc])
+}
+
+// checkBeforeRemoval checks the containers of an image that is about to be removed or replaced. It only logs errors,
+// because the replacement may be what repairs them.
+func (d *Driver) checkBeforeRemoval(ctx context.Context, s *session, image string) {
+	if d.runningImages.passed.Load() {
+		return
+	}
+	if err := d.checkContainers(ctx, s, "image=="+quote(image)); err != nil {
+		d.log.Warn("cannot verify the image of a running task", "image", image, "error", err)
+	}
+}
+
+// checkContainers sets labelInvalidImage on those of the matching containers that need it.
+func (d *Driver) checkContainers(ctx context.Context, s *session, filters ...string) error {
+	own, err := d.ownContainers(ctx, s, filters...)
+	if err != nil {
+		return err
+	}
+	byImage := map[string][]containers.Container{}
+	for _, c := range own {
+		if _, checked := d.runningImages.checked.Load(c.Image); !checked && c.Labels[labelInvalidImage] == "" {
+			byImage[c.Image] = append(byImage[c.Image], c)
+		}
 	}
 
 	var failure error
-	allocs := map[string]bool{}
-	for _, c := range own {
-		alloc := fmt.Sprintf("%.8s", c.Labels[runtime.LabelAlloc]) // readers of the node may not see the job
-		switch invalid, err := r.isInvalid(ctx, s, c); {
-		case invalid:
-			allocs[alloc] = true
-			d.log.Warn("a task runs from an invalid image", "alloc_id", alloc, "job", c.Labels[runtime.LabelJob])
-		case err != nil && !errdefs.IsNotFound(err):
-			failure = daemonerr.Wrap(err, "allocation %s", alloc)
+	for _, image := range slices.Sorted(maps.Keys(byImage)) {
+		users := byImage[image]
+		if err := d.checkContainersOf(ctx, s, image, users); err != nil && !errdefs.IsNotFound(err) {
+			failure = daemonerr.Wrap(err, "allocation %s", shortAllocID(users[0]))
+			continue
 		}
+		d.runningImages.checked.Store(image, true)
 	}
-
-	if len(allocs) > 0 {
-		ids := strings.Join(slices.Sorted(maps.Keys(allocs)), ", ")
-		return fmt.Errorf("an invalid image may have exposed the files of private images; rotate the secrets in "+
-			"those, and stop only the jobs of these allocations: %s", ids)
-	}
-	r.passed = failure == nil
 	return failure
 }
 
-// isInvalid reports whether a container has layers that its image's archive or registry did not contain.
-func (r *runningImages) isInvalid(ctx context.Context, s *session, c containers.Container) (bool, error) {
-	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
-	if err != nil {
-		return false, err
-	}
-	key := containerImage{c.Image, snapshot.Parent}
-	if invalid, known := r.invalid[key]; known {
-		return invalid, nil
-	}
-
-	img, err := s.GetImage(ctx, c.Image)
+func (d *Driver) checkContainersOf(ctx context.Context, s *session, image string, users []containers.Container) error {
+	img, err := s.GetImage(ctx, image)
 	if err != nil || img.Labels()[labelLayersVerified] != "" {
-		return false, err
+		return err
 	}
-	invalid, err := s.hasForeignLayers(ctx, img, key.chainID)
-	if err != nil {
-		damaged, checkErr := hasDamagedBlob(ctx, img) // then the next start fetches it again
-		if checkErr != nil || !damaged && !errors.Is(err, runtime.ErrBadImage) {
-			return false, cmp.Or(checkErr, err)
-		}
-		invalid = !damaged
+	if invalid, err := s.hasForeignLayers(ctx, img); !invalid {
+		return err
 	}
 
-	if r.invalid == nil {
-		r.invalid = map[containerImage]bool{}
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil {
+		return err
 	}
-	r.invalid[key] = invalid
-	return invalid, nil
+	for _, c := range users {
+		if err := d.markInvalid(ctx, s, c, identity.ChainID(diffIDs)); err != nil && !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	return nil
 }
 
-// hasForeignLayers checks an image if it has the given chain ID. A layer that does not match is a runtime.ErrBadImage,
-// because it may be due to the disk.
-func (s *session) hasForeignLayers(ctx context.Context, img client.Image, chainID string) (bool, error) {
-	diffIDs, err := img.RootFS(ctx)
-	if err != nil || identity.ChainID(diffIDs).String() != chainID {
-		return false, err
+// markInvalid labels a container if it has the given layers. The name of its image may have moved since its creation.
+func (d *Driver) markInvalid(ctx context.Context, s *session, c containers.Container, chainID digest.Digest) error {
+	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
+	if err != nil || snapshot.Parent != chainID.String() {
+		return err
 	}
 
-	err = errors.Join(checkPlatformImported(ctx, img), s.verifyBottomLayer(ctx, img))
+	d.log.Warn("a task runs from an invalid image", "alloc_id", c.Labels[runtime.LabelAlloc],
+		"job", c.Labels[runtime.LabelJob])
+	c.Labels[labelInvalidImage] = "true"
+	_, err = s.ContainerService().Update(ctx, c, "labels."+labelInvalidImage)
+	return err
+}
+
+// hasForeignLayers reports whether an image has layers that its archive or registry did not contain.
+func (s *session) hasForeignLayers(ctx context.Context, img client.Image) (bool, error) {
+	err := errors.Join(checkPlatformImported(ctx, img), s.verifyBottomLayer(ctx, img))
 	if errors.Is(err, runtime.ErrNotRetryable) || errors.Is(err, errChainID) {
 		return true, nil
 	}
 
 	fromArchive := isUnverifiedImport(img) || strings.HasPrefix(img.Name(), fileImagePrefix)
-	if err != nil || !fromArchive {
-		return false, err
+	if err == nil && fromArchive {
+		err = verifyLayers(ctx, img)
 	}
-	return false, verifyLayers(ctx, img)
+	if err == nil {
+		return false, nil
+	}
+
+	// The cause may be the disk. The next start then fetches the image again.
+	if damaged, checkErr := hasDamagedBlob(ctx, img); damaged || checkErr != nil {
+		return false, checkErr
+	}
+	if errors.Is(err, runtime.ErrBadImage) {
+		return true, nil
+	}
+	return false, err
 }
 
 // hasDamagedBlob reports whether a blob of an image is missing or does not match its digest.

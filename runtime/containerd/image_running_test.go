@@ -63,6 +63,9 @@ func testRunningFromInvalidArchive(t *testing.T, h *host) {
 	stopImport, stopFile := leaveContainer(t, d, "import", importedName(id)), leaveContainer(t, d, "file", file)
 	stopIndex := leaveContainer(t, d, "index", storeWithoutManifest(t, d, private))
 	defer leaveContainer(t, d, "pulled", private.name())()
+	if err := d.DropImage(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
 	expect("file, import, index")
 
 	if err := h.driver(t, "neighbor").VerifyRunning(t.Context()); err != nil {
@@ -71,9 +74,7 @@ func testRunningFromInvalidArchive(t *testing.T, h *host) {
 
 	stopFile()
 	stopIndex()
-	if err := d.DropImage(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
+	d.runningImages = runningImages{} // as after a restart of the agent
 	expect("import")
 
 	stopImport()
@@ -142,9 +143,7 @@ func testChainIDPulledEarlier(t *testing.T, h *host) {
 	valueOf(d.publish(ctx, s, registry.name(), everyTenant, pulled.Target()))
 
 	stop := leaveContainer(t, d, "chain", registry.name())
-	if err := d.VerifyRunning(ctx); err == nil || !strings.HasSuffix(err.Error(), ": chain") {
-		t.Errorf("got %v, want the allocation chain", err)
-	}
+	d.runningImages = runningImages{} // as after the upgrade
 
 	for _, name := range []string{registry.name(), registry.host + "/t/probe@" + registry.digest(t)} {
 		spec := runtime.TaskSpec{Config: map[string]any{"image": name}, ImageUser: runtime.ImageUser{Tenant: "shop/8"}}
@@ -158,6 +157,10 @@ func testChainIDPulledEarlier(t *testing.T, h *host) {
 	registry.publish(t, valid)
 	tryImage(t, d, registry.name(), shopAllowed)
 	defer leaveContainer(t, d, "after", registry.name())()
+	if err := d.VerifyRunning(ctx); err == nil || !strings.HasSuffix(err.Error(), ": chain") {
+		t.Errorf("got %v, want the allocation chain", err)
+	}
+
 	stop()
 	if err := d.VerifyRunning(ctx); err != nil {
 		t.Errorf("with the corrected tag: %v", err)

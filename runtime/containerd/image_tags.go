@@ -126,6 +126,7 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 		return spare, nil
 	}
 
+	d.checkBeforeRemoval(ctx, s, tag.Name)
 	if err := d.grant(tag.Name, tag.Tenant, spare.Target().Digest.String()); err != nil {
 		return nil, err
 	}

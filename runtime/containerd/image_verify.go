@@ -28,7 +28,8 @@ import (
 const unverifiedImagePrefix = "drover unverified "
 
 // errChainID is the error of verifyBottomLayer.
-var errChainID = fmt.Errorf("the image's first layer is not a tar archive: %w", errdefs.ErrFailedPrecondition)
+var errChainID = fmt.Errorf("the image's first layer is not a tar archive; build and push the image again: %w",
+	errdefs.ErrFailedPrecondition)
 
 // pullVerifier is the resolver of one pull attempt. containerd does not download blobs that it has or layers whose
 // snapshots it has, so a registry could name another tenant's content without having it. pullVerifier requires that
@@ -76,6 +77,7 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 // publish gives an unpacked image its name, and lets a tenant use it.
 func (d *Driver) publish(ctx context.Context, s *session, ref, tenant string, root ocispec.Descriptor) (client.Image,
 	error) {
+	d.checkBeforeRemoval(ctx, s, ref)
 	if err := d.grant(ref, tenant, root.Digest.String()); err != nil {
 		return nil, err
 	}
