@@ -43,7 +43,7 @@ point before
 point after
 `
 
-// recoveryTime is the expected time for one phase, during which the agent is killed up to thirty times.
+// recoveryTime is the expected time from one kill until the next, or until the end of the phase.
 const recoveryTime = 40 * time.Second
 
 // crashScenario is a worker whose agent runs under e2e/crasher.
@@ -82,7 +82,7 @@ func TestCrashPoints(t *testing.T) {
 		}},
 	})
 
-	eventually(t, recoveryTime, "the worker is healthy", s.worker.CheckHealthy)
+	s.eventually(t, recoveryTime, "the worker is healthy", s.worker.CheckHealthy)
 	points := s.points(t)
 	t.Logf("killed after %d steps:\n%s", len(points), strings.Join(points, "\n"))
 }
@@ -125,6 +125,24 @@ func (s *crashScenario) writePrograms(runc string) error {
 		os.Mkdir(filepath.Join(s.dir, "points"), 0o755))
 }
 
+// eventually waits until check succeeds. Each kill renews the time limit, because a phase has up to thirty of them, and
+// no point kills the agent twice.
+func (s *crashScenario) eventually(t *testing.T, expected time.Duration, desc string,
+	check func(context.Context) error) {
+	t.Helper()
+	for done := false; !done; {
+		kills := len(s.points(t))
+		eventually(t, expected, desc, func(ctx context.Context) error {
+			err := check(ctx)
+			done = err == nil
+			if len(s.points(t)) > kills {
+				return nil
+			}
+			return err
+		})
+	}
+}
+
 // repeat calls pass until the agent survives it. A recovery skips some steps, which only a later pass reaches.
 func (s *crashScenario) repeat(t *testing.T, pass func()) {
 	for before := -1; len(s.points(t)) > before; {
@@ -162,12 +180,12 @@ func (s *crashScenario) runTasks(t *testing.T, kind string) {
 		s.purge(t)
 	})
 
-	eventually(t, recoveryTime, "nothing is left", s.checkNothingLeft)
+	s.eventually(t, recoveryTime, "nothing is left", s.checkNothingLeft)
 }
 
 // requestRestart repeats the request until the agent has recorded it. The agent may die before or after that.
 func (s *crashScenario) requestRestart(t *testing.T, id string) {
-	eventually(t, recoveryTime, "the restart is recorded", func(ctx context.Context) error {
+	s.eventually(t, recoveryTime, "the restart is recorded", func(ctx context.Context) error {
 		record, err := os.ReadFile(filepath.Join(s.worker.Dir, "data/client/allocs", id, "alloc.json"))
 		if err == nil && !strings.Contains(string(record), `"VoluntaryRestarts":1`) {
 			_, err = s.server.API.RestartAllocation(ctx, id, "", api.WriteOptions{})
@@ -200,7 +218,7 @@ func (s *crashScenario) await(t *testing.T, status string, runs int) (id string)
 		want.Processes = 1
 	}
 
-	eventually(t, recoveryTime, s.job.ID, func(ctx context.Context) error {
+	s.eventually(t, recoveryTime, s.job.ID, func(ctx context.Context) error {
 		a, err := onlyAlloc(ctx, s.server, s.job.ID)
 		if err != nil {
 			return err
@@ -231,7 +249,7 @@ func (s *crashScenario) purge(t *testing.T) {
 
 	// A running agent asks about finished allocations only once a minute. The kill fails if it has just died.
 	_, _ = s.worker.Run(t.Context(), "sh", "-c", `kill -KILL "$(cat "$0")"`, filepath.Join(s.dir, "pid"))
-	eventually(t, recoveryTime, "the allocation is removed", func(context.Context) error {
+	s.eventually(t, recoveryTime, "the allocation is removed", func(context.Context) error {
 		left, err := os.ReadDir(filepath.Join(s.worker.Dir, "data/client/allocs"))
 		if len(left) > 0 {
 			return fmt.Errorf("%s exists", left[0].Name())
@@ -267,7 +285,7 @@ func (s *crashScenario) restartDaemons(t *testing.T) {
 	s.await(t, state.ClientRunning, 1)
 	s.setPhase(t, "container stop")
 	s.purge(t)
-	eventually(t, recoveryTime, "nothing is left", s.checkNothingLeft)
+	s.eventually(t, recoveryTime, "nothing is left", s.checkNothingLeft)
 }
 
 // replaceDaemon kills a daemon, and waits until exactly one working process has replaced it.
@@ -276,7 +294,7 @@ func (s *crashScenario) replaceDaemon(t *testing.T, name string, works func(cont
 	must(t, err)
 	must(t, syscall.Kill(old.PID, syscall.SIGKILL))
 
-	eventually(t, 10*time.Second, "one "+name+" runs", func(ctx context.Context) error {
+	s.eventually(t, 10*time.Second, "one "+name+" runs", func(ctx context.Context) error {
 		if all := s.processes(name); len(all) != 1 || all[0].PID == old.PID {
 			return fmt.Errorf("got %v", all)
 		}
