@@ -46,6 +46,9 @@ point after
 // recoveryTime is the expected time from one kill until the next, or until the end of the phase.
 const recoveryTime = 40 * time.Second
 
+// maxKills is about twice the number of points in the whole test.
+const maxKills = 300
+
 // crashScenario is a worker whose agent runs under e2e/crasher.
 type crashScenario struct {
 	server, worker *testbed.Node
@@ -125,13 +128,17 @@ func (s *crashScenario) writePrograms(runc string) error {
 		os.Mkdir(filepath.Join(s.dir, "points"), 0o755))
 }
 
-// eventually waits until check succeeds. Each kill renews the time limit, because a phase has up to thirty of them, and
+// eventually waits until check succeeds. Each kill renews the time limit, because a phase has dozens of them, and
 // no point kills the agent twice.
 func (s *crashScenario) eventually(t *testing.T, expected time.Duration, desc string,
 	check func(context.Context) error) {
 	t.Helper()
 	for done := false; !done; {
 		kills := len(s.points(t))
+		if kills > maxKills {
+			t.Fatalf("%s: the agent keeps reaching new points:\n%s", desc, strings.Join(s.points(t), "\n"))
+		}
+
 		eventually(t, expected, desc, func(ctx context.Context) error {
 			err := check(ctx)
 			done = err == nil
