@@ -32,6 +32,22 @@ func TestShouldFree(t *testing.T) {
 	}
 }
 
+func TestPeriodicWorkInLargeHeap(t *testing.T) {
+	const mb, heap = 1 << 20, 120 << 20
+	for first, want := range map[uint64]int{5 * mb: idleRestIntervals + 1, 20 * mb: restIntervals} {
+		h, garbage := history{lowest: heap}, first
+		for !h.shouldFree(usage{allocated: garbage, held: heap + garbage}) {
+			if h.intervals%3 == 0 {
+				garbage += 5 * mb
+			}
+		}
+
+		if h.intervals != want {
+			t.Errorf("%d MB at first: freed after %d intervals, want %d", first/mb, h.intervals, want)
+		}
+	}
+}
+
 func TestCleanMappings(t *testing.T) {
 	entry := func(head, file, anonymous, swap string) string {
 		return head + " 00000000 fe:00 12   " + file + "\nAnonymous:   " + anonymous + " kB\nSwap:   " + swap +

@@ -69,9 +69,15 @@ type history struct {
 // shouldFree records the usage after an interval, and reports whether to free memory now. The growth that it requires
 // is relative, because the cost of a collection is proportional to the heap.
 func (h *history) shouldFree(u usage) bool {
-	busy := u.allocated-h.allocated >= idleBytes
-	h.allocated, h.lowest, h.wasBusy = u.allocated, min(h.lowest, u.held), h.wasBusy || busy
+	recent := u.allocated - h.allocated
+	h.allocated, h.lowest = u.allocated, min(h.lowest, u.held)
 	h.intervals++
+
+	// The periodic scans of an idle server allocate in proportion to its state, and must not shorten the rest.
+	busy := recent >= idleBytes
+	if busy && recent >= h.lowest/8 {
+		h.wasBusy = true
+	}
 
 	rest := idleRestIntervals
 	if h.wasBusy {
