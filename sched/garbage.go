@@ -33,8 +33,10 @@ func collect(snap *state.Snapshot, now int64, forced bool) (cmds []state.Command
 		}
 	}
 	for j := range snap.Jobs() {
-		// Skip jobs whose allocations are all running.
-		if k := (state.JobKey{Namespace: j.Namespace, ID: j.ID}); !used[k] || snap.AllocsOver(k) > 0 {
+		// Without a finished allocation, only a job that has none at all can be garbage.
+		k := keyOf(j)
+		mayExpire := !used[k] && !j.Stays()
+		if mayExpire || snap.AllocsOver(k) > 0 {
 			c.collectJob(j)
 		}
 	}
