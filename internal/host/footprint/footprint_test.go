@@ -34,9 +34,11 @@ func TestShouldFree(t *testing.T) {
 
 func TestPeriodicWorkInLargeHeap(t *testing.T) {
 	const mb, heap = 1 << 20, 120 << 20
+
+	// Every third interval has a scan, during which nothing is freed. The idle rest ends with one.
 	for first, want := range map[uint64]int{5 * mb: idleRestIntervals + 1, 20 * mb: restIntervals} {
 		h, garbage := history{lowest: heap}, first
-		for !h.shouldFree(usage{allocated: garbage, held: heap + garbage}) {
+		for h.intervals < 2*idleRestIntervals && !h.shouldFree(usage{allocated: garbage, held: heap + garbage}) {
 			if h.intervals%3 == 0 {
 				garbage += 5 * mb
 			}
