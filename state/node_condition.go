@@ -77,6 +77,11 @@ const (
 	ConditionGatewayFailing ConditionCode = "GatewayFailing"
 	// ConditionFailoverFailing means that the node cannot send traffic to the region that is the subject.
 	ConditionFailoverFailing ConditionCode = "FailoverFailing"
+	// ConditionImageInvalid means that allocations run from an image with layers that its archive or registry did not
+	// contain. The subject lists their short IDs.
+	ConditionImageInvalid ConditionCode = "ImageInvalid"
+	// ConditionImageUnverified is like ConditionImageInvalid for images that the node has failed to verify.
+	ConditionImageUnverified ConditionCode = "ImageUnverified"
 )
 
 const (

@@ -21,7 +21,7 @@ type ImageCopy struct {
 	MediaType string   // of the index or manifest
 	RootSize  int64    // bytes of the index or manifest
 	Size      int64    // bytes of all blobs
-	Tenants   []string // those that may use it
+	Tenants   []string // those for which it is verified
 	Key       string   // see BlobAlias
 	Partial   bool     // blobs are missing, so it is no source for other nodes
 	Tag       string   `json:",omitempty"` // the ID of the fully qualified tag, if it was pulled by one

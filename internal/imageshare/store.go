@@ -34,8 +34,11 @@ type Store interface {
 	VerifyBlobs(ctx context.Context, digests []string) error
 	// RecheckImages repeats the checks for damage that have failed, and returns their errors.
 	RecheckImages(ctx context.Context) error
-	// VerifyRunning fails while a task runs from an invalid image that an earlier version has accepted.
-	VerifyRunning(ctx context.Context) error
+	// UnverifiedTasks returns the tasks whose images are invalid or not verified yet. It reads no image.
+	UnverifiedTasks(ctx context.Context) ([]UnverifiedTask, error)
+	// VerifyImage checks an UnverifiedTask.Image on the node, and records the result for its tasks. If only its
+	// registry can verify it, it returns the name that each task must pull; see WithVerification.
+	VerifyImage(ctx context.Context, image string) (pull string, err error)
 	// OpenCopyBlob opens any blob. The caller decides who may read it.
 	OpenCopyBlob(ctx context.Context, digest string) (Blob, error)
 }

@@ -88,8 +88,6 @@ type Driver struct {
 	ages      imageAges
 	evictedAt atomic.Pointer[time.Time] // when a kept image was last removed for lack of space
 
-	runningImages runningImages
-
 	appArmor *appArmor
 
 	held        heldContainers

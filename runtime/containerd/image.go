@@ -50,6 +50,10 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	if err != nil {
 		return "", err
 	}
+	if imageshare.IsVerification(ctx) {
+		return o.Image, d.verifyWithRegistry(ctx, s, containerID(spec.ID), o)
+	}
+
 	img, err := d.image(ctx, s, o, true)
 	if err != nil {
 		return "", err

@@ -7,12 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/pkg/labels"
+	"github.com/opencontainers/go-digest"
 
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/imageshare"
@@ -27,6 +30,31 @@ const everyTenant = imageshare.EveryTenant
 // imageGrants maps each tenant that the registry has served an image name to, to the digest that it received. It is nil
 // for an image that this agent has not pulled. Grants cannot be stored in labels, because a pull replaces those.
 type imageGrants map[string]string
+
+// verifiedPrefix starts a second key for each grant that this version has verified. Version 0.5.0 could grant an image
+// with another tenant's layers, so its grants only let tasks on this node start. It ignores the second keys.
+const verifiedPrefix = "verified "
+
+// isVerified reports whether the registry has proven that a tenant may use all of the image with the given digest.
+func (g imageGrants) isVerified(tenant, digest string) bool {
+	return g[verifiedPrefix+tenant] == digest || g[verifiedPrefix+everyTenant] == digest
+}
+
+// verifiedTenants returns the tenants that have a verified grant for a digest.
+func (g imageGrants) verifiedTenants(digest string) (tenants []string) {
+	for key, granted := range g {
+		if tenant, ok := strings.CutPrefix(key, verifiedPrefix); ok && granted == digest {
+			tenants = append(tenants, tenant)
+		}
+	}
+	return tenants
+}
+
+// lacksVerifiedGrant reports whether a tenant's use of a pulled image rests on a grant that is not verified.
+func (d *Driver) lacksVerifiedGrant(img client.Image, tenant string) bool {
+	g := d.grants(img.Name())
+	return g != nil && tenant != "" && !g.isVerified(tenant, img.Target().Digest.String())
+}
 
 func (d *Driver) grantsFile(ref string) string {
 	return filepath.Join(d.cfg.dir(), "image-grants", fmt.Sprintf("%x.json", sha256.Sum256([]byte(ref))))
@@ -49,17 +77,20 @@ func (d *Driver) grants(ref string) imageGrants {
 	return g
 }
 
-// grant records that a tenant may use an image.
+// grant records that a tenant may use an image that this version has verified.
 func (d *Driver) grant(ref, tenant, digest string) error {
+	return d.addGrants(ref, imageGrants{tenant: digest, verifiedPrefix + tenant: digest})
+}
+
+func (d *Driver) addGrants(ref string, added imageGrants) error {
 	defer d.grantLocks.Lock(ref)()
-	g := d.grants(ref)
-	if g != nil && g[tenant] == digest {
+	old, g := d.grants(ref), imageGrants{}
+	maps.Copy(g, old)
+	maps.Copy(g, added)
+	if maps.Equal(g, old) {
 		return nil
 	}
-	if g == nil {
-		g = imageGrants{}
-	}
-	g[tenant] = digest
+
 	data, err := json.Marshal(g)
 	if err == nil {
 		err = replaceFile(d.grantsFile(ref), data)
@@ -115,17 +146,17 @@ func (d *Driver) access(ctx context.Context, img client.Image, user runtime.Imag
 		return always
 	case strings.HasPrefix(img.Name(), fileImagePrefix) || strings.HasPrefix(img.Name(), unverifiedImagePrefix):
 		return afterPull
-	case g == nil && !wasPulled(ctx, img): // an operator imported it, into the cluster or directly into containerd
-		return always
+	case g == nil && !wasPulled(ctx, img.ContentStore(), img.Target().Digest):
+		return always // an operator imported it, into the cluster or directly into containerd
 	case g == nil && user.Tenant == state.NamespaceDefault:
 		return ifUnreachable
 	}
 	return afterPull
 }
 
-// wasPulled reports whether an image may have come from a registry.
-func wasPulled(ctx context.Context, img client.Image) bool {
-	info, err := img.ContentStore().Info(ctx, img.Target().Digest)
+// wasPulled reports whether a blob may have come from a registry.
+func wasPulled(ctx context.Context, cs content.Store, blob digest.Digest) bool {
+	info, err := cs.Info(ctx, blob)
 	for name := range info.Labels {
 		if strings.HasPrefix(name, labels.LabelDistributionSource) {
 			return true

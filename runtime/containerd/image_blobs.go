@@ -203,7 +203,6 @@ func (d *Driver) DropImage(ctx context.Context, dgst string) error {
 	if err != nil {
 		return err
 	}
-	d.checkBeforeRemoval(ctx, s, importedName(dgst))
 	d.invalidateComplete(dgst)
 	err = s.ImageService().Delete(ctx, importedName(dgst), c8dimages.SynchronousDelete())
 	if err != nil && !errdefs.IsNotFound(err) {

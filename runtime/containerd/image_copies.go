@@ -72,11 +72,7 @@ func (d *Driver) describeCopy(ctx context.Context, s *session, row c8dimages.Ima
 	if pinnedName(row) != row.Name {
 		c.Tag, c.Digest = imageshare.ID(row.Name), row.Target.Digest.String()
 	}
-	for tenant, granted := range d.grants(row.Name) {
-		if granted == row.Target.Digest.String() {
-			c.Tenants = append(c.Tenants, tenant)
-		}
-	}
+	c.Tenants = d.grants(row.Name).verifiedTenants(row.Target.Digest.String())
 	return imageshare.LocalCopy{ImageCopy: c, Name: row.Name, Blobs: blobs, Kept: isKept(row)}, err
 }
 

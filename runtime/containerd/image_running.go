@@ -3,178 +3,188 @@ package containerd
 import (
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/errdefs"
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
-// labelInvalidImage marks a container with layers that its image's archive or registry did not contain. Only version
-// 0.5.0 created such containers. The label outlasts the image, as the container's files do.
-const labelInvalidImage = "drover.invalid-image"
+// labelImageCheck records whether a container's layers are those of its image's archive or registry. It outlasts the
+// image, as the container's files do. It is absent until an image that version 0.5.0 has stored is verified.
+const (
+	labelImageCheck = "drover.image-check"
+	imageValid      = "valid"
+	imageInvalid    = "invalid"
 
-// runningImages is the progress of VerifyRunning. Its results are final, because this version verifies an image before
-// it creates a container.
-type runningImages struct {
-	checked sync.Map // the names of the images whose containers have been checked
-	passed  atomic.Bool
-}
+	uncheckedFilter = `labels."` + labelImageCheck + `"!=` + imageValid
+)
 
-// VerifyRunning implements imageshare.Store. It cannot judge a container whose image version 0.5.0 has removed or
-// replaced.
-func (d *Driver) VerifyRunning(ctx context.Context) error {
-	if d.runningImages.passed.Load() {
-		return nil
-	}
-
+// UnverifiedTasks implements imageshare.Store.
+func (d *Driver) UnverifiedTasks(ctx context.Context) (tasks []imageshare.UnverifiedTask, err error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	failure := d.checkContainers(ctx, s)
 
-	invalid, err := d.ownContainers(ctx, s, `labels."`+labelInvalidImage+`"`)
+	all, err := d.ownContainers(ctx, s, uncheckedFilter)
+	for _, c := range all {
+		tasks = append(tasks, imageshare.UnverifiedTask{
+			AllocID: c.Labels[runtime.LabelAlloc], Task: c.Labels[runtime.LabelTask], Job: c.Labels[runtime.LabelJob],
+			Image: c.Image, Invalid: c.Labels[labelImageCheck] == imageInvalid,
+		})
+	}
+	return tasks, err
+}
+
+// VerifyImage implements imageshare.Store.
+func (d *Driver) VerifyImage(ctx context.Context, image string) (pull string, err error) {
+	s, ctx, err := d.session(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
-	if len(invalid) == 0 {
-		d.runningImages.passed.Store(failure == nil)
-		return failure
-	}
-
-	allocs := map[string]bool{}
-	for _, c := range invalid {
-		allocs[shortAllocID(c)] = true
-	}
-	ids := strings.Join(slices.Sorted(maps.Keys(allocs)), ", ")
-	return fmt.Errorf("an invalid image may have exposed the files of private images; rotate the secrets in "+
-		"those, and stop only the jobs of these allocations: %s", ids)
-}
-
-// shortAllocID names a container for readers of the node, who may not be allowed to see its job.
-func shortAllocID(c containers.Container) string {
-	return fmt.Sprintf("%.8s", c.Labels[runtime.LabelAlloc])
-}
-
-// checkBeforeRemoval checks the containers of an image that is about to be removed or replaced. It only logs errors,
-// because the replacement may be what repairs them.
-func (d *Driver) checkBeforeRemoval(ctx context.Context, s *session, image string) {
-	if d.runningImages.passed.Load() {
-		return
-	}
-	if err := d.checkContainers(ctx, s, "image=="+quote(image)); err != nil {
-		d.log.Warn("cannot verify the image of a running task", "image", image, "error", err)
-	}
-}
-
-// checkContainers sets labelInvalidImage on those of the matching containers that need it.
-func (d *Driver) checkContainers(ctx context.Context, s *session, filters ...string) error {
-	own, err := d.ownContainers(ctx, s, filters...)
-	if err != nil {
-		return err
-	}
-	byImage := map[string][]containers.Container{}
-	for _, c := range own {
-		if _, checked := d.runningImages.checked.Load(c.Image); !checked && c.Labels[labelInvalidImage] == "" {
-			byImage[c.Image] = append(byImage[c.Image], c)
-		}
-	}
-
-	var failure error
-	for _, image := range slices.Sorted(maps.Keys(byImage)) {
-		users := byImage[image]
-		if err := d.checkContainersOf(ctx, s, image, users); err != nil && !errdefs.IsNotFound(err) {
-			failure = daemonerr.Wrap(err, "allocation %s", shortAllocID(users[0]))
-			continue
-		}
-		d.runningImages.checked.Store(image, true)
-	}
-	return failure
-}
-
-func (d *Driver) checkContainersOf(ctx context.Context, s *session, image string, users []containers.Container) error {
 	img, err := s.GetImage(ctx, image)
-	if err != nil || img.Labels()[labelLayersVerified] != "" {
-		return err
+	if err != nil {
+		return "", daemonerr.Wrap(err, "look up the image")
 	}
-	if invalid, err := s.hasForeignLayers(ctx, img); !invalid {
-		return err
+	users, err := d.ownContainers(ctx, s, uncheckedFilter, "image=="+quote(image))
+	if err != nil {
+		return "", err
 	}
 
-	diffIDs, err := img.RootFS(ctx)
+	invalid, err := s.hasForeignLayers(ctx, img)
 	if err != nil {
-		return err
+		return "", daemonerr.Wrap(err, "verify image %s", img.Target().Digest)
 	}
+	result := imageValid
+	if invalid {
+		result = imageInvalid
+	} else if d.grants(image) != nil {
+		return pinnedName(img.Metadata()), nil
+	}
+
+	var errs []error
 	for _, c := range users {
-		if err := d.markInvalid(ctx, s, c, identity.ChainID(diffIDs)); err != nil && !errdefs.IsNotFound(err) {
+		if c.Labels[labelImageCheck] == "" {
+			errs = append(errs, s.recordImageCheck(ctx, c, img, result))
+		}
+	}
+	return "", errors.Join(errs...)
+}
+
+// verifyWithRegistry verifies the pulled image of a container by pulling its digest again.
+func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, o taskconfig.Options) error {
+	c, err := s.ContainerService().Get(ctx, id)
+	if err != nil {
+		return daemonerr.Wrap(err, "look up container %s", id)
+	}
+	img, err := s.GetImage(ctx, c.Image)
+	if err != nil {
+		return daemonerr.Wrap(err, "look up the image")
+	}
+	if pinnedName(img.Metadata()) != o.Image {
+		return imageshare.ErrReplaced
+	}
+
+	if d.lacksVerifiedGrant(img, o.ImageUser.Tenant) {
+		if err := d.verifyGrant(ctx, s, img, o); err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.recordImageCheck(ctx, c, img, imageValid)
 }
 
-// markInvalid labels a container if it has the given layers. The name of its image may have moved since its creation.
-func (d *Driver) markInvalid(ctx context.Context, s *session, c containers.Container, chainID digest.Digest) error {
-	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
-	if err != nil || snapshot.Parent != chainID.String() {
+// verifyGrant pulls an image by its digest, and copies the verified grants to the name that the image has.
+func (d *Driver) verifyGrant(ctx context.Context, s *session, img client.Image, o taskconfig.Options) error {
+	named, err := reference.ParseDockerRef(o.Image)
+	if err != nil {
 		return err
 	}
 
-	d.log.Warn("a task runs from an invalid image", "alloc_id", c.Labels[runtime.LabelAlloc],
-		"job", c.Labels[runtime.LabelJob])
-	c.Labels[labelInvalidImage] = "true"
-	_, err = s.ContainerService().Update(ctx, c, "labels."+labelInvalidImage)
-	return err
+	id := img.Target().Digest.String()
+	if !d.grants(o.Image).isVerified(o.ImageUser.Tenant, id) {
+		if _, err := d.pullShared(ctx, s, named, o); err != nil {
+			return err
+		}
+	}
+
+	verified := imageGrants{}
+	for _, tenant := range d.grants(o.Image).verifiedTenants(id) {
+		verified[verifiedPrefix+tenant] = id
+	}
+	defer d.copiesChanged()
+	return d.addGrants(img.Name(), verified)
 }
 
-// hasForeignLayers reports whether an image has layers that its archive or registry did not contain.
+// recordImageCheck labels a container if it has the image's layers. The image's name may have moved since its creation.
+func (s *session) recordImageCheck(ctx context.Context, c containers.Container, img client.Image, result string) error {
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil {
+		return daemonerr.Wrap(err, "read image %s", img.Target().Digest)
+	}
+	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
+	if err != nil {
+		return daemonerr.Wrap(err, "look up the files of container %s", c.ID)
+	}
+	if snapshot.Parent != identity.ChainID(diffIDs).String() {
+		return imageshare.ErrReplaced
+	}
+
+	c.Labels[labelImageCheck] = result
+	_, err = s.ContainerService().Update(ctx, c, "labels."+labelImageCheck)
+	return daemonerr.Wrap(err, "label container %s", c.ID)
+}
+
+// hasForeignLayers reports whether the node can tell that an image has layers that its archive or registry lacked.
 func (s *session) hasForeignLayers(ctx context.Context, img client.Image) (bool, error) {
 	err := errors.Join(checkPlatformImported(ctx, img), s.verifyBottomLayer(ctx, img))
 	if errors.Is(err, runtime.ErrNotRetryable) || errors.Is(err, errChainID) {
 		return true, nil
 	}
 
-	fromArchive := isUnverifiedImport(img) || strings.HasPrefix(img.Name(), fileImagePrefix)
-	if err == nil && fromArchive {
-		err = verifyLayers(ctx, img)
-	}
-	if err == nil {
-		return false, nil
+	unverifiedFile := strings.HasPrefix(img.Name(), fileImagePrefix) && img.Labels()[labelLayersVerified] == ""
+	fromArchive := unverifiedFile || isUnverifiedImport(img)
+	if err != nil || !fromArchive {
+		return false, err
 	}
 
-	// The cause may be the disk. The next start then fetches the image again.
-	if damaged, checkErr := hasDamagedBlob(ctx, img); damaged || checkErr != nil {
-		return false, checkErr
+	cs := img.ContentStore()
+	blobs, _, err := images.PlatformBlobs(ctx, cs, img.Target())
+	if err == nil {
+		err = verifyLayers(ctx, img)
 	}
 	if errors.Is(err, runtime.ErrBadImage) {
-		return true, nil
+		err = findDamage(ctx, cs, blobs) // the cause may be the disk
+		return err == nil, err
+	}
+
+	pulled := func(id string) bool { return wasPulled(ctx, cs, digest.Digest(id)) }
+	if err == nil && unverifiedFile && slices.ContainsFunc(blobs, pulled) {
+		err = errors.New("its file may lack a layer that this node has pulled; the task's next start checks that")
 	}
 	return false, err
 }
 
-// hasDamagedBlob reports whether a blob of an image is missing or does not match its digest.
-func hasDamagedBlob(ctx context.Context, img client.Image) (bool, error) {
-	blobs, _, err := images.PlatformBlobs(ctx, img.ContentStore(), img.Target())
-	if errdefs.IsNotFound(err) {
-		return true, nil
-	}
-
+// findDamage returns errDamaged if a blob does not match its digest.
+func findDamage(ctx context.Context, cs content.Store, blobs []string) error {
 	for _, id := range blobs {
-		if damaged, err := images.BlobDamaged(ctx, img.ContentStore(), digest.Digest(id)); damaged || err != nil {
-			return damaged, err
+		damaged, err := images.BlobDamaged(ctx, cs, digest.Digest(id))
+		if damaged {
+			return errDamaged
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return false, err
+	return nil
 }

@@ -26,16 +26,42 @@ import (
 // leaveContainer creates a container without verifying its image, as version 0.5.0 did.
 func leaveContainer(t *testing.T, d *Driver, alloc, image string) (remove func()) {
 	s, ctx, err := d.session(t.Context())
-	labels := map[string]string{runtime.LabelNode: d.cfg.NodeID, runtime.LabelAlloc: alloc}
+	labels := map[string]string{runtime.LabelNode: d.cfg.NodeID, runtime.LabelAlloc: alloc, runtime.LabelTask: "main"}
+	id := containerID(runtime.TaskID{AllocID: alloc, Task: "main"})
 	img := valueOf(valueOf(s, err).GetImage(ctx, image))
-	c := valueOf(s.NewContainer(ctx, alloc, client.WithImage(img), client.WithSnapshotter(s.snapshotter),
-		client.WithNewSnapshot(alloc, img), client.WithContainerLabels(labels), client.WithSpec(&specs.Spec{})))
+	c := valueOf(s.NewContainer(ctx, id, client.WithImage(img), client.WithSnapshotter(s.snapshotter),
+		client.WithNewSnapshot(id, img), client.WithContainerLabels(labels), client.WithSpec(&specs.Spec{})))
 
 	return func() {
 		if err := c.Delete(ctx, client.WithSnapshotCleanup); err != nil {
 			t.Error(err)
 		}
 	}
+}
+
+// expectUnverified checks the allocations that are not verified. An invalid one has the suffix "!".
+func expectUnverified(t *testing.T, d *Driver, want ...string) {
+	t.Helper()
+	var got []string
+	for _, task := range valueOf(d.UnverifiedTasks(t.Context())) {
+		got = append(got, task.AllocID+map[bool]string{true: "!"}[task.Invalid])
+	}
+
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		t.Errorf("unverified allocations: got %q, want %q", got, want)
+	}
+}
+
+// verifyOnNode calls VerifyImage for every task, and returns the allocations for which it fails.
+func verifyOnNode(t *testing.T, d *Driver) (failed []string) {
+	for _, task := range valueOf(d.UnverifiedTasks(t.Context())) {
+		if _, err := d.VerifyImage(t.Context(), task.Image); err != nil {
+			failed = append(failed, task.AllocID)
+		}
+	}
+	slices.Sort(failed)
+	return failed
 }
 
 // storeUnverified calls importUnverified, and returns the digest of the import and containerd's name for the file.
@@ -49,12 +75,6 @@ func testRunningFromInvalidArchive(t *testing.T, h *host) {
 	d := pullDriver(t, h, PullConfig{})
 	private, _ := privateRegistry(t)
 	tryImage(t, d, private.name(), bankLogin)
-	expect := func(allocs string) {
-		t.Helper()
-		if err := d.VerifyRunning(t.Context()); err == nil || !strings.HasSuffix(err.Error(), ": "+allocs) {
-			t.Errorf("got %v, want the allocations %s", err, allocs)
-		}
-	}
 
 	l := newLayout(t)
 	ids := valueOf(private.img.ConfigFile()).RootFS.DiffIDs
@@ -62,25 +82,38 @@ func testRunningFromInvalidArchive(t *testing.T, h *host) {
 	id, file := storeUnverified(t, d, l.tar(l.manifest("linux", ids, slices.Repeat([]any{layer}, len(ids))...)))
 	stopImport, stopFile := leaveContainer(t, d, "import", importedName(id)), leaveContainer(t, d, "file", file)
 	stopIndex := leaveContainer(t, d, "index", storeWithoutManifest(t, d, private))
-	defer leaveContainer(t, d, "pulled", private.name())()
+	expectUnverified(t, d, "file", "import", "index")
+	expectUnverified(t, h.driver(t, "neighbor")) // it has the same daemon
+
+	if failed := verifyOnNode(t, d); failed != nil {
+		t.Errorf("cannot verify %q", failed)
+	}
 	if err := d.DropImage(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	expect("file, import, index")
-
-	if err := h.driver(t, "neighbor").VerifyRunning(t.Context()); err != nil {
-		t.Errorf("another node with the same daemon: %v", err)
-	}
+	expectUnverified(t, d, "file!", "import!", "index!")
 
 	stopFile()
 	stopIndex()
-	d.runningImages = runningImages{} // as after a restart of the agent
-	expect("import")
-
 	stopImport()
-	if err := d.VerifyRunning(t.Context()); err != nil {
-		t.Errorf("after the tasks have stopped: %v", err)
-	}
+	expectUnverified(t, d)
+}
+
+// testRunningFromFileWithoutLayers tests a file that has taken its layers from the cache.
+func testRunningFromFileWithoutLayers(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+
+	l := newLayout(t)
+	_, file := storeUnverified(t, d, l.tar(l.add(private.img, true)))
+	defer leaveContainer(t, d, "without", file)()
+	l = newLayout(t)
+	_, file = storeUnverified(t, d, l.tar(l.add(randomImage(t, t.Name(), 1000), false)))
+	defer leaveContainer(t, d, "with", file)()
+
+	verifyOnNode(t, d)
+	expectUnverified(t, d, "without")
 }
 
 // storeWithoutManifest stores an import whose index lists the manifest of a private image as missing.
@@ -95,7 +128,7 @@ func storeWithoutManifest(t *testing.T, d *Driver, private *stubRegistry) (name 
 	return valueOf(s.saveImage(ctx, c8dimages.Image{Name: row.Name, Target: row.Target, Labels: labels})).Name()
 }
 
-// testRunningFromValidArchive checks that a damaged disk is not mistaken for an invalid archive.
+// testRunningFromValidArchive checks that an image that cannot be checked counts as neither valid nor invalid.
 func testRunningFromValidArchive(t *testing.T, h *host) {
 	d := pullDriver(t, h, PullConfig{})
 	s, ctx, err := d.session(t.Context())
@@ -117,9 +150,11 @@ func testRunningFromValidArchive(t *testing.T, h *host) {
 		}
 	}
 
-	if err := d.VerifyRunning(t.Context()); err != nil {
-		t.Error(err)
+	want := []string{"damaged", "partial", "removed"}
+	if got := verifyOnNode(t, d); !slices.Equal(got, want) {
+		t.Errorf("failed checks: got %q, want %q", got, want)
 	}
+	expectUnverified(t, d, want...)
 }
 
 // testChainIDPulledEarlier tests an image that version 0.5.0 has pulled and granted, whose layer names a private image.
@@ -143,7 +178,8 @@ func testChainIDPulledEarlier(t *testing.T, h *host) {
 	valueOf(d.publish(ctx, s, registry.name(), everyTenant, pulled.Target()))
 
 	stop := leaveContainer(t, d, "chain", registry.name())
-	d.runningImages = runningImages{} // as after the upgrade
+	verifyOnNode(t, d)
+	expectUnverified(t, d, "before", "chain!")
 
 	for _, name := range []string{registry.name(), registry.host + "/t/probe@" + registry.digest(t)} {
 		spec := runtime.TaskSpec{Config: map[string]any{"image": name}, ImageUser: runtime.ImageUser{Tenant: "shop/8"}}
@@ -156,13 +192,9 @@ func testChainIDPulledEarlier(t *testing.T, h *host) {
 
 	registry.publish(t, valid)
 	tryImage(t, d, registry.name(), shopAllowed)
-	defer leaveContainer(t, d, "after", registry.name())()
-	if err := d.VerifyRunning(ctx); err == nil || !strings.HasSuffix(err.Error(), ": chain") {
-		t.Errorf("got %v, want the allocation chain", err)
-	}
-
-	stop()
-	if err := d.VerifyRunning(ctx); err != nil {
+	if err := verifyPulled(t, d, "before", registry.name(), shopAllowed); err != nil {
 		t.Errorf("with the corrected tag: %v", err)
 	}
+	expectUnverified(t, d, "chain!")
+	stop()
 }

@@ -122,11 +122,10 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 		d.log.Warn("cannot fetch the last known digest of a tag", "image", pinned, "error", err)
 		return nil, nil
 	}
-	if spare.Target().Digest == cached {
+	if spare.Target().Digest == cached || d.lacksVerifiedGrant(spare, tag.Tenant) {
 		return spare, nil
 	}
 
-	d.checkBeforeRemoval(ctx, s, tag.Name)
 	if err := d.grant(tag.Name, tag.Tenant, spare.Target().Digest.String()); err != nil {
 		return nil, err
 	}

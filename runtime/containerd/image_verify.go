@@ -18,7 +18,6 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
@@ -33,7 +32,7 @@ var errChainID = fmt.Errorf("the image's first layer is not a tar archive; build
 
 // pullVerifier is the resolver of one pull attempt. containerd does not download blobs that it has or layers whose
 // snapshots it has, so a registry could name another tenant's content without having it. pullVerifier requires that
-// each blob either arrives from the registry or belongs to an image that the recipients of the pull may already use.
+// each blob either arrives from the registry or belongs to an image that is verified for the recipients of the pull.
 type pullVerifier struct {
 	remotes.ResolverWithOptions
 	d *Driver
@@ -77,7 +76,6 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 // publish gives an unpacked image its name, and lets a tenant use it.
 func (d *Driver) publish(ctx context.Context, s *session, ref, tenant string, root ocispec.Descriptor) (client.Image,
 	error) {
-	d.checkBeforeRemoval(ctx, s, ref)
 	if err := d.grant(ref, tenant, root.Digest.String()); err != nil {
 		return nil, err
 	}
@@ -136,11 +134,11 @@ func (v *pullVerifier) findUsable(ctx context.Context) error {
 	}
 	v.layers = map[digest.Digest]bool{}
 	for _, img := range all {
-		if isUnverifiedImport(img) || v.d.access(ctx, img, runtime.ImageUser{Tenant: v.p.recipient()}) != always {
+		if !v.d.grants(img.Name()).isVerified(v.p.recipient(), img.Target().Digest.String()) {
 			continue
 		}
 		layers, err := img.RootFS(ctx)
-		if err != nil || checkPlatformImported(ctx, img) != nil { // incomplete, or for another platform
+		if err != nil { // incomplete, or for another platform
 			continue
 		}
 		if t := img.Target(); t.Digest == v.root.Digest && t.MediaType == v.root.MediaType {

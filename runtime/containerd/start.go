@@ -124,8 +124,12 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		so = append(so, d.withholdSecrets(id))
 		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)
 	}
+	labels := d.labels(spec, o, ic)
+	if !d.lacksVerifiedGrant(img, o.ImageUser.Tenant) {
+		labels[labelImageCheck] = imageValid
+	}
 	cc, err := d.createContainer(ctx, s, id, img,
-		client.WithRuntime(runtimeName, runcOptions), client.WithContainerLabels(d.labels(spec, o, ic)),
+		client.WithRuntime(runtimeName, runcOptions), client.WithContainerLabels(labels),
 		client.WithNewSpec(so...))
 	if err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "create container %s", id)

@@ -39,7 +39,7 @@ type Kind struct {
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	all := slices.Concat(machineKinds(), networkKinds(), retryKinds())
+	all := slices.Concat(machineKinds(), networkKinds(), retryKinds(), imageKinds())
 	for _, k := range fingerprintKinds() {
 		k.OnNode, k.InFingerprint = true, true
 		all = append(all, k)

@@ -44,6 +44,7 @@ func (o *overview) checkConditions() {
 	o.checkDuplicates()
 	o.checkLogForwarding()
 	o.checkOldForwarders()
+	o.checkImages()
 	for n := range o.snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			continue

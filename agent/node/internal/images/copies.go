@@ -221,11 +221,6 @@ func (s *sharer) verify(ctx context.Context) {
 		err := s.store.RecheckImages(ctx)
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "check images for damage", err)
 
-		if s.driverHealthy() {
-			err = s.store.VerifyRunning(ctx)
-			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "verify the images of running tasks", err)
-		}
-
 		s.mu.Lock()
 		blobs = slices.AppendSeq(blobs, maps.Keys(s.served))
 		clear(s.served)

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/state"
 )
 
 // twoCopies has no imported image, and two pulled ones with one blob each.
@@ -69,14 +68,6 @@ func (s *faultyStore) failure() error {
 
 func (s *faultyStore) RecheckImages(context.Context) error { return s.failure() }
 
-func (s *faultyStore) VerifyRunning(context.Context) error { return s.failure() }
-
-func nodeWithContainerd(healthy bool) func() *state.Node {
-	return func() *state.Node {
-		return &state.Node{Drivers: map[string]state.DriverInfo{"containerd": {Healthy: healthy}}}
-	}
-}
-
 func (s *faultyStore) FetchCopy(context.Context, imageshare.ImageUse) error { return s.failure() }
 
 func (s *faultyStore) VerifyBlobs(_ context.Context, digests []string) error {
@@ -89,7 +80,7 @@ func (s *faultyStore) VerifyBlobs(_ context.Context, digests []string) error {
 func TestKeptAndServedBlobsAreVerified(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		store := &faultyStore{verified: make(chan []string, 8)}
-		m, start := New(store, Config{Node: nodeWithContainerd(true)}), time.Now()
+		m, start := New(store, Config{}), time.Now()
 		if err := m.pulled.list(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +107,7 @@ func TestLastingFailuresRaiseConditions(t *testing.T) {
 		var conditions condition.Set
 		ctx := condition.NewContext(t.Context(), &conditions)
 		store := &faultyStore{verified: make(chan []string, 8)}
-		s := newSharer(store, Config{Logger: hclog.NewNullLogger(), Node: nodeWithContainerd(true)})
+		s := newSharer(store, Config{Logger: hclog.NewNullLogger()})
 		s.served["public"] = true
 		go s.verify(ctx)
 
@@ -134,30 +125,12 @@ func TestLastingFailuresRaiseConditions(t *testing.T) {
 			return work
 		}
 
-		want := []string{
-			"check images for damage", "fetch a spare image", "verify spare images",
-			"verify the images of running tasks",
-		}
+		want := []string{"check images for damage", "fetch a spare image", "verify spare images"}
 		if got := failing(true); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		if got := failing(false); got != nil {
 			t.Errorf("after the repair: %q", got)
-		}
-	})
-}
-
-func TestRunningImagesAreNotVerifiedWithoutContainerd(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		var conditions condition.Set
-		store := &faultyStore{}
-		store.broken.Store(true)
-		s := newSharer(store, Config{Node: nodeWithContainerd(false)})
-		go s.verify(condition.NewContext(t.Context(), &conditions))
-
-		time.Sleep(5 * relistInterval)
-		if got := conditions.OnNode(); len(got) != 1 || got[0].Subject != "check images for damage" {
-			t.Errorf("got %+v, want only the check for damage", got)
 		}
 	})
 }

@@ -89,6 +89,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	if m.pulled.store != nil {
 		sharing.Go(func() { m.pulled.run(ctx) })
 		sharing.Go(func() { m.pulled.verify(ctx) })
+		sharing.Go(func() { newTaskVerifier(m.pulled).run(ctx) })
 	}
 
 	var fetches errgroup.Group

@@ -1,0 +1,167 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// checkTime is how long an upgradedNode takes to check an image on its disk.
+const checkTime = 10 * time.Second
+
+// upgradedNode has tasks whose images behave as their names say: valid, forged, damaged or pulled.
+type upgradedNode struct {
+	twoCopies
+	conditions condition.Set
+
+	mu       sync.Mutex
+	tasks    []imageshare.UnverifiedTask
+	level    int
+	healthy  bool
+	listErr  error
+	registry map[string]error // by job
+	pulls    []string         // allocation IDs
+}
+
+func startUpgradedNode(t *testing.T, tasks ...imageshare.UnverifiedTask) *upgradedNode {
+	n := &upgradedNode{tasks: tasks, level: feature.ImageSharing, healthy: true}
+	cfg := Config{Logger: hclog.NewNullLogger(), Pull: n.pull}
+	cfg.Level = func() (level int) {
+		n.locked(func() { level = n.level })
+		return level
+	}
+	cfg.Node = func() *state.Node {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return &state.Node{Drivers: map[string]state.DriverInfo{"containerd": {Healthy: n.healthy}}}
+	}
+
+	go newTaskVerifier(newSharer(n, cfg)).run(condition.NewContext(t.Context(), &n.conditions))
+	return n
+}
+
+func (n *upgradedNode) locked(f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f()
+}
+
+func (n *upgradedNode) UnverifiedTasks(context.Context) ([]imageshare.UnverifiedTask, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.tasks), n.listErr
+}
+
+func (n *upgradedNode) VerifyImage(_ context.Context, image string) (string, error) {
+	switch image {
+	case "pulled":
+		return "pulled@digest", nil
+	case "damaged":
+		return "", errors.New("input/output error")
+	}
+
+	time.Sleep(checkTime)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for i, task := range n.tasks {
+		n.tasks[i].Invalid = task.Invalid || task.Image == image && image == "forged"
+	}
+	passed := func(t imageshare.UnverifiedTask) bool { return t.Image == image && !t.Invalid }
+	n.tasks = slices.DeleteFunc(n.tasks, passed)
+	return "", nil
+}
+
+func (n *upgradedNode) pull(ctx context.Context, id runtime.TaskID, image string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !imageshare.IsVerification(ctx) || image != "pulled@digest" {
+		return nil // the cache has it
+	}
+
+	n.pulls = append(n.pulls, id.AllocID)
+	i := slices.IndexFunc(n.tasks, func(t imageshare.UnverifiedTask) bool { return t.AllocID == id.AllocID })
+	if err := n.registry[n.tasks[i].Job]; err != nil {
+		return err
+	}
+	n.tasks = slices.Delete(n.tasks, i, i+1)
+	return nil
+}
+
+// expect waits, and then checks the node's conditions and the pulls since the last call.
+func (n *upgradedNode) expect(t *testing.T, after time.Duration, conditions string, pulls ...string) {
+	t.Helper()
+	time.Sleep(after)
+	var got []string
+	for _, c := range n.conditions.OnNode() {
+		got = append(got, fmt.Sprintf("%s: %s", c.Code, c.Subject))
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if got := strings.Join(got, "; "); got != conditions || !slices.Equal(n.pulls, pulls) {
+		t.Errorf("got %q and the pulls %q, want %q and %q", got, n.pulls, conditions, pulls)
+	}
+	n.pulls = nil
+}
+
+func TestInvalidTasksAreReportedAtOnce(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := startUpgradedNode(t,
+			imageshare.UnverifiedTask{AllocID: "known", Image: "removed", Invalid: true},
+			imageshare.UnverifiedTask{AllocID: "new", Image: "forged"},
+			imageshare.UnverifiedTask{AllocID: "unread", Image: "damaged"},
+			imageshare.UnverifiedTask{AllocID: "fine", Image: "valid"})
+
+		n.expect(t, time.Second, "ImageInvalid: known; ImageUnverified: unread")
+		n.expect(t, checkTime, "ImageInvalid: known new; ImageUnverified: unread")
+		n.expect(t, time.Hour, "ImageInvalid: known new; ImageUnverified: unread")
+
+		n.locked(func() { n.tasks = nil })
+		n.expect(t, relistInterval, "")
+	})
+}
+
+func TestPulledImagesAreVerifiedAfterTheUpgrade(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		task := func(alloc, job string) imageshare.UnverifiedTask {
+			return imageshare.UnverifiedTask{AllocID: alloc, Job: job, Image: "pulled"}
+		}
+		n := startUpgradedNode(t, task("a1", "a"), task("a2", "a"), task("b1", "b"), task("b2", "b"))
+		n.locked(func() { n.level, n.registry = 5, map[string]error{"a": errors.New("connection refused")} })
+		n.expect(t, time.Hour, "")
+
+		n.locked(func() { n.level = feature.ImageSharing })
+		n.expect(t, upgradeInterval, "ImageUnverified: a1 a2", "a1", "b1", "b2")
+
+		n.locked(func() { n.registry["a"] = runtime.ErrNotRetryable })
+		n.expect(t, maxVerifyDelay, "ImageUnverified: a1 a2", "a1")
+
+		n.locked(func() { n.registry = nil })
+		n.expect(t, 2*relistInterval, "", "a1", "a2")
+	})
+}
+
+func TestTasksAreNotVerifiedWithoutContainerd(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := startUpgradedNode(t)
+		n.locked(func() { n.healthy, n.listErr = false, errors.New("connection refused") })
+		n.expect(t, time.Hour, "")
+
+		n.locked(func() { n.healthy = true })
+		n.expect(t, 2*relistInterval, "MaintenanceFailing: verify the images of running tasks")
+	})
+}

@@ -1,0 +1,144 @@
+package containerd
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/runtime"
+)
+
+// grantUnverified replaces the grants of an image with one that version 0.5.0 has made.
+func grantUnverified(t *testing.T, d *Driver, name, tenant, digest string) {
+	d.forgetGrants(name)
+	if err := d.addGrants(name, imageGrants{tenant: digest}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// verifyPulled verifies the pulled image of an allocation in the two steps that a node takes.
+func verifyPulled(t *testing.T, d *Driver, alloc, image string, use imageUse) error {
+	spec := runtime.TaskSpec{
+		ID: runtime.TaskID{AllocID: alloc, Task: "main"}, ImageUser: runtime.ImageUser{Tenant: use.tenant},
+		Config: map[string]any{"image": valueOf(d.VerifyImage(t.Context(), image))},
+	}
+	if use.password != "" {
+		spec.Config["auth"] = map[string]any{"username": "herder", "password": use.password}
+	}
+
+	_, err := d.EnsureImage(imageshare.WithVerification(t.Context()), spec)
+	return err
+}
+
+// offeredTo returns the tenants for which other nodes may fetch an image.
+func offeredTo(t *testing.T, d *Driver, name string) []string {
+	copies := valueOf(d.Copies(t.Context()))
+	return copies[slices.IndexFunc(copies, func(c imageshare.LocalCopy) bool { return c.Name == name })].Tenants
+}
+
+// testCopyPulledEarlier tests a public image with private layers that its registry has never delivered.
+func testCopyPulledEarlier(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+	layers := func(r *http.Request) bool { return isLayer(r, private.img) }
+	_, copied := twoRepositories(t, private.img, layers)
+	_, another := twoRepositories(t, private.img, layers)
+	pinned := imageshare.Name(copied + "@" + private.digest(t))
+
+	s, ctx, err := d.session(t.Context())
+	root := valueOf(valueOf(s, err).GetImage(ctx, private.name())).Target()
+	valueOf(d.publish(ctx, s, copied, everyTenant, root))
+	grantUnverified(t, d, copied, everyTenant, private.digest(t))
+	defer leaveContainer(t, d, "copy", copied)()
+
+	if err := verifyPulled(t, d, "copy", copied, shopAllowed); err == nil {
+		t.Error("the copy was verified")
+	}
+	expectUnverified(t, d, "copy")
+	tryImage(t, d, another, shopRefused)
+	tryImage(t, d, pinned, shopRefused)
+	if got := offeredTo(t, d, copied); got != nil {
+		t.Errorf("the copy is offered to %q", got)
+	}
+
+	// The fallback for a tag must not turn an earlier grant into a verified one.
+	valueOf(d.publish(ctx, s, pinned, everyTenant, root))
+	grantUnverified(t, d, pinned, everyTenant, private.digest(t))
+	d.UseImages(&oneHolder{holder: d, pinned: pinned})
+	tryImage(t, d, another, shopAllowed)
+	if got := d.grants(another).verifiedTenants(private.digest(t)); got != nil {
+		t.Errorf("the substitute is verified for %q", got)
+	}
+}
+
+// testEarlierGrantIsVerified tests a valid private image that version 0.5.0 has pulled by a tag.
+func testEarlierGrantIsVerified(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, down := privateRegistry(t)
+	name := private.name()
+	tryImage(t, d, name, bankLogin)
+	grantUnverified(t, d, name, bankLogin.tenant, private.digest(t))
+	defer leaveContainer(t, d, "first", name)()
+	defer leaveContainer(t, d, "second", name)()
+
+	down.Store(true)
+	tryImage(t, d, name, bankLogin, shopRefused)
+	if err := verifyPulled(t, d, "first", name, bankLogin); err == nil {
+		t.Error("verified while the registry is down")
+	}
+
+	down.Store(false)
+	private.publish(t, randomImage(t, "newer", 1000)) // the registry keeps the digest
+	expired := imageUse{tenant: bankLogin.tenant, password: "expired"}
+	if err := verifyPulled(t, d, "first", name, expired); !errors.Is(err, runtime.ErrNotRetryable) {
+		t.Errorf("with a wrong password: got %v, want %v", err, runtime.ErrNotRetryable)
+	}
+	if err := verifyPulled(t, d, "first", name, bankLogin); err != nil {
+		t.Fatal(err)
+	}
+	expectUnverified(t, d, "second")
+	if got := offeredTo(t, d, name); !slices.Equal(got, []string{bankLogin.tenant}) {
+		t.Errorf("offered to %q, want only %s", got, bankLogin.tenant)
+	}
+
+	down.Store(true)
+	if err := verifyPulled(t, d, "second", name, bankLogin); err != nil {
+		t.Errorf("the second task needs the registry again: %v", err)
+	}
+	expectUnverified(t, d)
+	tryImage(t, d, name, bankLogin, shopRefused)
+}
+
+// testImportDoesNotVouch tests an import that has taken private layers from the cache, and so matches its config.
+func testImportDoesNotVouch(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+	_, withoutLayers := twoRepositories(t, private.img, func(r *http.Request) bool { return isLayer(r, private.img) })
+
+	l := newLayout(t)
+	imported, _ := importUnverified(t, d, l.tar(l.add(private.img, true)))
+	tryImage(t, d, imported, shopAllowed)
+	tryImage(t, d, withoutLayers, shopRefused)
+}
+
+// testStartWithEarlierGrant checks that only a container that needs an unverified grant is left to verify.
+func testStartWithEarlierGrant(t *testing.T, h *host) {
+	d, registry := pullDriver(t, h, PullConfig{}), newStubRegistry(t, h.built, noFaults)
+	start := func(image string) (alloc string) {
+		spec := h.task(t, d, "exit", "0")
+		spec.Config["image"], spec.ImageUser.Tenant = image, shopAllowed.tenant
+		valueOf(d.Start(t.Context(), spec))
+		return spec.ID.AllocID
+	}
+
+	start(h.image)
+	start(registry.name())
+	expectUnverified(t, d)
+
+	grantUnverified(t, d, registry.name(), everyTenant, registry.digest(t))
+	expectUnverified(t, d, start(registry.name()))
+}
