@@ -19,6 +19,7 @@
 // all under load. The cluster has jobs from `drover deploy`, Compose and manifests, a replicated database, backups, a
 // site behind NAT, and a paired region that stays on the release. Its time is that of the whole sequence.
 // "release-upgrade-single" has one server, so the paired region reaches none while it restarts.
+// "registry-upgrade" upgrades a cluster with private images. Its time is that of a later failover without the registry.
 //
 // The "limits" drill sends the largest inputs of every write route of users to a server with 512 MiB of memory. Its
 // time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. Its limit

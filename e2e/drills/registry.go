@@ -78,19 +78,10 @@ func rollOutFromRegistry(ctx context.Context, r *rig) error {
 // healWithoutRegistry crashes the node of the single replica, and then rolls both jobs back. It returns the time until
 // everything served again after the crash.
 func healWithoutRegistry(ctx context.Context, r *rig, _ int) (time.Duration, error) {
-	allocs, err := allocations(ctx, r.bed.Nodes[0], "single")
-	live := testbed.Live(allocs)
-	if len(live) != 1 {
-		return 0, errors.Join(err, fmt.Errorf("the single replica has %d allocations", len(live)))
+	via, took, err := crashSingleReplica(ctx, r, "2")
+	if err != nil {
+		return 0, err
 	}
-	victim := r.bed.Node(live[0].NodeName)
-	via := r.bed.Nodes[slices.IndexFunc(r.bed.Nodes, func(n *testbed.Node) bool { return n != victim })]
-
-	start := time.Now()
-	if err := errors.Join(victim.Crash(), awaitBuild(ctx, via, "2")); err != nil {
-		return 0, fmt.Errorf("after the crash of %s: %w", victim.Name, err)
-	}
-	took := time.Since(start)
 
 	for _, j := range registryJobs() {
 		if err := via.Do(ctx, "job", "revert", "--timeout", "3m", j.name, "0"); err != nil {
@@ -98,6 +89,23 @@ func healWithoutRegistry(ctx context.Context, r *rig, _ int) (time.Duration, err
 		}
 	}
 	return took, awaitBuild(ctx, via, "1")
+}
+
+// crashSingleReplica returns a surviving node, and the time until all registryJobs served a version again.
+func crashSingleReplica(ctx context.Context, r *rig, version string) (via *testbed.Node, _ time.Duration, _ error) {
+	allocs, err := allocations(ctx, r.bed.Nodes[0], "single")
+	live := testbed.Live(allocs)
+	if len(live) != 1 {
+		return nil, 0, errors.Join(err, fmt.Errorf("the single replica has %d allocations", len(live)))
+	}
+	victim := r.bed.Node(live[0].NodeName)
+	via = r.bed.Nodes[slices.IndexFunc(r.bed.Nodes, func(n *testbed.Node) bool { return n != victim })]
+
+	start := time.Now()
+	if err := errors.Join(victim.Crash(), awaitBuild(ctx, via, version)); err != nil {
+		return nil, 0, fmt.Errorf("after the crash of %s: %w", victim.Name, err)
+	}
+	return via, time.Since(start), nil
 }
 
 // awaitBuild waits until all allocations of the registryJobs respond with a version.
