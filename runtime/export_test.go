@@ -91,3 +91,16 @@ func (m *Meter) Observe(at time.Time, counts map[string]uint64) []string {
 
 // Rate returns a rate in percent.
 func (m *Meter) Rate(k string) float64 { return m.m.rate(k) }
+
+// SwapDigests replaces the digests of a task's templates in an allocation's record, and returns the former ones.
+func SwapDigests(allocDir, task string, digests []string) ([]string, error) {
+	rec, err := readRecord(allocDir)
+	if err != nil {
+		return nil, err
+	}
+
+	tr := rec.Tasks[task]
+	tr.Rendered, digests = digests, tr.Rendered
+	rec.Tasks[task] = tr
+	return digests, writeRecord(allocDir, rec, false)
+}

@@ -221,6 +221,8 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 	case out.Digest == u.digests[i] && !inProgress || r.files[i].hasContent(out.Text):
 	case inProgress:
 		u.texts[i] = out.Text
+	case r.onlyForPulls(i) && r.readable(i):
+		out.Digest = u.digests[i] // after a rollback, version 0.5.0 would restart a task whose file has changed
 	case !r.affectsTask(i, out.Text):
 		if err := r.write(i, out.Text); err != nil {
 			return err
