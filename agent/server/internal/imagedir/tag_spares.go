@@ -156,6 +156,11 @@ func (d *Directory) orderPull(snap *state.Snapshot, img versionImage, digest str
 				continue
 			}
 
+			c, cached := d.copies[imageshare.ID(use.Name)][a.NodeID]
+			if cached && len(c.Tenants) == 0 && other.Name == img.Name {
+				continue // the node verifies the images that it runs, and backs off if the registry refuses
+			}
+
 			pull := imageshare.PullOrder{Name: use.Name, AllocID: a.ID, Task: other.Task.Name}
 			orders := d.orders[a.NodeID]
 			orders.Pull = append(orders.Pull, pull)

@@ -85,6 +85,8 @@ func TestRecordedDigest(t *testing.T) {
 		"stopped":   {func(f *tagFixture) { f.Job.Stop = true }, result{}},
 		"batch":     {func(f *tagFixture) { f.Job.Type = state.JobTypeBatch }, result{}},
 		"passive":   {func(f *tagFixture) { statetest.Passive(f.Cluster) }, result{}},
+
+		"unverified": {func(f *tagFixture) { f.reports["a"].Copies[0].Tenants = nil }, result{"1", 1, 0, 0}},
 		"never reachable, and an idle node differs": {func(f *tagFixture) {
 			f.outage()
 			f.pull("b", "0")
