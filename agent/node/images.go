@@ -24,6 +24,7 @@ func (c *Client) openImages() *images.Manager {
 			Node:      c.current,
 			Peers:     c.peers,
 			Logger:    c.cfg.Logger.Named("images"),
+			Assigned:  func() []runtime.Local { return c.runner.Assigned() }, // c.runner is not set yet
 			Pull: func(ctx context.Context, task runtime.TaskID, image string) error {
 				return c.runner.PullImage(ctx, task, image)
 			},

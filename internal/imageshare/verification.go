@@ -10,9 +10,9 @@ var ErrReplaced = errors.New("the task's image has been replaced on this node")
 
 // UnverifiedTask is a task whose image version 0.5.0 has stored. Such an image may have another tenant's layers.
 type UnverifiedTask struct {
-	AllocID, Task, Job string
-	Image              string // the driver's name for it
-	Invalid            bool   // it has layers that its archive or registry did not contain
+	AllocID, Task string
+	Image         string // the driver's name for it
+	Invalid       bool   // it has layers that its archive or registry did not contain
 }
 
 type verificationKey struct{}

@@ -34,6 +34,8 @@ func TestImageAccess(t *testing.T) {
 			"running import": testRunningFromInvalidArchive,
 			"running file":   testRunningFromFileWithoutLayers,
 			"earlier start":  testStartWithEarlierGrant,
+			"earlier false":  testFalseDiffIDPulledEarlier,
+			"earlier moved":  testTagMovesAfterVerification,
 			"earlier copy":   testCopyPulledEarlier,
 			"earlier grant":  testEarlierGrantIsVerified,
 			"import's layer": testImportDoesNotVouch,

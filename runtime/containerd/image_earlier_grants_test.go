@@ -6,6 +6,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/platforms"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/runtime"
 )
@@ -71,6 +77,54 @@ func testCopyPulledEarlier(t *testing.T, h *host) {
 	tryImage(t, d, another, shopAllowed)
 	if got := d.grants(another).verifiedTenants(private.digest(t)); got != nil {
 		t.Errorf("the substitute is verified for %q", got)
+	}
+}
+
+// testFalseDiffIDPulledEarlier tests an image whose registry has its own layer, but whose config names a private one.
+func testFalseDiffIDPulledEarlier(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+
+	config := &v1.ConfigFile{OS: "linux", Architecture: platforms.DefaultSpec().Architecture}
+	own := valueOf(randomImage(t, t.Name(), 1000).Layers())[0]
+	forged := layerWithDiffID{own, valueOf(private.img.ConfigFile()).RootFS.DiffIDs[0]}
+	img := valueOf(mutate.AppendLayers(valueOf(mutate.ConfigFile(empty.Image, config)), forged))
+	registry := newStubRegistry(t, img, noFaults)
+
+	s, ctx, err := d.session(t.Context())
+	snapshotter := client.WithPullSnapshotter(valueOf(s, err).snapshotter)
+	valueOf(s.Pull(ctx, registry.name(), client.WithPullUnpack, snapshotter))
+	grantUnverified(t, d, registry.name(), everyTenant, registry.digest(t))
+	defer leaveContainer(t, d, "false", registry.name())()
+
+	if err := verifyPulled(t, d, "false", registry.name(), shopAllowed); err != nil {
+		t.Error(err)
+	}
+	expectUnverified(t, d, "false!")
+	tryImage(t, d, registry.name(), shopRefused)
+	tryImage(t, d, private.name(), bankLogin)
+}
+
+// testTagMovesAfterVerification checks that a verified grant holds only for its digest.
+func testTagMovesAfterVerification(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	latest, first := private.host+"/t/probe:latest", imageshare.Name(private.name()+"@"+private.digest(t))
+	tryImage(t, d, latest, bankLogin)
+
+	private.publish(t, randomImage(t, "newer", 1000))
+	lab := imageUse{tenant: "lab/5", password: "secret", works: true}
+	tryImage(t, d, latest, lab)
+	if got := offeredTo(t, d, latest); !slices.Equal(got, []string{lab.tenant}) {
+		t.Errorf("offered to %q, want only %s", got, lab.tenant)
+	}
+
+	defer leaveContainer(t, d, "moved", latest)()
+	spec := runtime.TaskSpec{ID: runtime.TaskID{AllocID: "moved", Task: "main"}, Config: map[string]any{"image": first}}
+	_, err := d.EnsureImage(imageshare.WithVerification(t.Context()), spec)
+	if !errors.Is(err, imageshare.ErrReplaced) {
+		t.Errorf("verified with the former digest: got %v, want %v", err, imageshare.ErrReplaced)
 	}
 }
 

@@ -227,6 +227,8 @@ func permanentCause(err error, auth taskconfig.Credentials) string {
 	switch {
 	case errors.As(err, &login):
 		return login.Error()
+	case errors.Is(err, errFalseDiffID):
+		return "the image is invalid; build and push it again"
 	case errors.Is(err, netguard.ErrInternal):
 		return "the job's namespace may not use this address; an operator can allow its host with a registry block " +
 			"in the agent's configuration"

@@ -40,7 +40,7 @@ func (d *Driver) UnverifiedTasks(ctx context.Context) (tasks []imageshare.Unveri
 	all, err := d.ownContainers(ctx, s, uncheckedFilter)
 	for _, c := range all {
 		tasks = append(tasks, imageshare.UnverifiedTask{
-			AllocID: c.Labels[runtime.LabelAlloc], Task: c.Labels[runtime.LabelTask], Job: c.Labels[runtime.LabelJob],
+			AllocID: c.Labels[runtime.LabelAlloc], Task: c.Labels[runtime.LabelTask],
 			Image: c.Image, Invalid: c.Labels[labelImageCheck] == imageInvalid,
 		})
 	}
@@ -97,9 +97,14 @@ func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, 
 	}
 
 	if d.lacksVerifiedGrant(img, o.ImageUser.Tenant) {
-		if err := d.verifyGrant(ctx, s, img, o); err != nil {
-			return err
-		}
+		err = d.verifyGrant(ctx, s, img, o)
+	}
+	if errors.Is(err, errFalseDiffID) { // its next use pulls it again, and fails
+		err := s.flagImage(ctx, img.Name(), labelDamaged, true)
+		return errors.Join(err, s.recordImageCheck(ctx, c, img, imageInvalid))
+	}
+	if err != nil {
+		return err
 	}
 	return s.recordImageCheck(ctx, c, img, imageValid)
 }

@@ -30,6 +30,9 @@ const unverifiedImagePrefix = "drover unverified "
 var errChainID = fmt.Errorf("the image's first layer is not a tar archive; build and push the image again: %w",
 	errdefs.ErrFailedPrecondition)
 
+// errFalseDiffID means that a registry has delivered a layer intact, and that it differs from the image's config.
+var errFalseDiffID = fmt.Errorf("it does not match the digest in the image's config: %w", errdefs.ErrFailedPrecondition)
+
 // pullVerifier is the resolver of one pull attempt. containerd does not download blobs that it has or layers whose
 // snapshots it has, so a registry could name another tenant's content without having it. pullVerifier requires that
 // each blob either arrives from the registry or belongs to an image that is verified for the recipients of the pull.
@@ -264,11 +267,14 @@ func (v *pullVerifier) verifyLayer(ctx context.Context, layer ocispec.Descriptor
 	if v.layers[want] || v.p.Has(want) {
 		return nil
 	}
+	var delivered digest.Digest
 	if v.p.Has(layer.Digest) {
-		if got, err := c8dimages.GetDiffID(ctx, v.s.ContentStore(), layer); err == nil && got == want {
-			return nil
-		}
+		delivered, _ = c8dimages.GetDiffID(ctx, v.s.ContentStore(), layer) // on failure, it is downloaded again
 	}
+	if delivered != "" && delivered == want {
+		return nil
+	}
+
 	body, err := v.fetcher.Fetch(ctx, layer)
 	if err != nil {
 		return err
@@ -282,6 +288,9 @@ func (v *pullVerifier) verifyLayer(ctx context.Context, layer ocispec.Descriptor
 	got, err := digest.FromReader(plain)
 	if err != nil {
 		return err
+	}
+	if got == delivered {
+		return fmt.Errorf("layer %s: %w", layer.Digest, errFalseDiffID)
 	}
 	if got != want {
 		return fmt.Errorf("layer %s does not match the digest in the image's config: %w", layer.Digest,

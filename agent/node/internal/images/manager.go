@@ -54,6 +54,8 @@ type Config struct {
 	Logger           hclog.Logger
 	// Pull pulls an image with the credentials of a task.
 	Pull func(ctx context.Context, task runtime.TaskID, image string) error
+	// Assigned returns the node's allocations.
+	Assigned func() []runtime.Local
 }
 
 // Manager manages a node's share of the cluster's images. It imports archives, reports local images to the servers,

@@ -23,7 +23,8 @@ import (
 // checkTime is how long an upgradedNode takes to check an image on its disk.
 const checkTime = 10 * time.Second
 
-// upgradedNode has tasks whose images behave as their names say: valid, forged, damaged or pulled.
+// upgradedNode has tasks whose images behave as their names say: valid, forged or damaged. Other names
+// are pulled. An allocation's ID is the initial of its namespace and a number, and all belong to jobs of one name.
 type upgradedNode struct {
 	twoCopies
 	conditions condition.Set
@@ -33,13 +34,13 @@ type upgradedNode struct {
 	level    int
 	healthy  bool
 	listErr  error
-	registry map[string]error // by job
+	registry map[string]error // by allocation ID
 	pulls    []string         // allocation IDs
 }
 
 func startUpgradedNode(t *testing.T, tasks ...imageshare.UnverifiedTask) *upgradedNode {
 	n := &upgradedNode{tasks: tasks, level: feature.ImageSharing, healthy: true}
-	cfg := Config{Logger: hclog.NewNullLogger(), Pull: n.pull}
+	cfg := Config{Logger: hclog.NewNullLogger(), Pull: n.pull, Assigned: n.assigned}
 	cfg.Level = func() (level int) {
 		n.locked(func() { level = n.level })
 		return level
@@ -67,10 +68,10 @@ func (n *upgradedNode) UnverifiedTasks(context.Context) ([]imageshare.Unverified
 }
 
 func (n *upgradedNode) VerifyImage(_ context.Context, image string) (string, error) {
-	switch image {
-	case "pulled":
-		return "pulled@digest", nil
-	case "damaged":
+	switch {
+	case strings.Contains(image, "/"):
+		return image + ":pinned", nil
+	case image == "damaged":
 		return "", errors.New("input/output error")
 	}
 
@@ -85,19 +86,33 @@ func (n *upgradedNode) VerifyImage(_ context.Context, image string) (string, err
 	return "", nil
 }
 
-func (n *upgradedNode) pull(ctx context.Context, id runtime.TaskID, image string) error {
+func (n *upgradedNode) assigned() (all []runtime.Local) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !imageshare.IsVerification(ctx) || image != "pulled@digest" {
+	for _, t := range n.tasks {
+		group := &state.AllocGroup{Namespace: t.AllocID[:1], JobID: "web"}
+		all = append(all, runtime.Local{Alloc: &state.Alloc{ID: t.AllocID, AllocGroup: group}})
+	}
+	return all
+}
+
+func (n *upgradedNode) pull(ctx context.Context, id runtime.TaskID, image string) error {
+	if strings.HasPrefix(image, "hanging.example/") {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !imageshare.IsVerification(ctx) || !strings.HasSuffix(image, ":pinned") {
 		return nil // the cache has it
 	}
 
 	n.pulls = append(n.pulls, id.AllocID)
-	i := slices.IndexFunc(n.tasks, func(t imageshare.UnverifiedTask) bool { return t.AllocID == id.AllocID })
-	if err := n.registry[n.tasks[i].Job]; err != nil {
+	if err := n.registry[id.AllocID]; err != nil {
 		return err
 	}
-	n.tasks = slices.Delete(n.tasks, i, i+1)
+	n.tasks = slices.DeleteFunc(n.tasks, func(t imageshare.UnverifiedTask) bool { return t.AllocID == id.AllocID })
 	return nil
 }
 
@@ -135,23 +150,44 @@ func TestInvalidTasksAreReportedAtOnce(t *testing.T) {
 	})
 }
 
+func tasksOf(image string, allocIDs ...string) (tasks []imageshare.UnverifiedTask) {
+	for _, id := range allocIDs {
+		tasks = append(tasks, imageshare.UnverifiedTask{AllocID: id, Image: image})
+	}
+	return tasks
+}
+
 func TestPulledImagesAreVerifiedAfterTheUpgrade(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		task := func(alloc, job string) imageshare.UnverifiedTask {
-			return imageshare.UnverifiedTask{AllocID: alloc, Job: job, Image: "pulled"}
-		}
-		n := startUpgradedNode(t, task("a1", "a"), task("a2", "a"), task("b1", "b"), task("b2", "b"))
-		n.locked(func() { n.level, n.registry = 5, map[string]error{"a": errors.New("connection refused")} })
+		n := startUpgradedNode(t, tasksOf("registry.example/app", "a1", "a2", "b1", "b2")...)
+		n.locked(func() { n.level, n.registry = 5, map[string]error{"a1": errors.New("connection refused")} })
 		n.expect(t, time.Hour, "")
 
 		n.locked(func() { n.level = feature.ImageSharing })
-		n.expect(t, upgradeInterval, "ImageUnverified: a1 a2", "a1", "b1", "b2")
+		n.expect(t, 2*busyInterval, "ImageUnverified: a1 a2", "a1", "b1", "b2")
 
-		n.locked(func() { n.registry["a"] = runtime.ErrNotRetryable })
+		n.locked(func() { n.registry["a1"] = runtime.ErrNotRetryable })
 		n.expect(t, maxVerifyDelay, "ImageUnverified: a1 a2", "a1")
 
 		n.locked(func() { n.registry = nil })
-		n.expect(t, 2*relistInterval, "", "a1", "a2")
+		n.expect(t, 3*relistInterval, "", "a1", "a2")
+	})
+}
+
+func TestReplacedImageDoesNotFailOtherReplicas(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := startUpgradedNode(t, tasksOf("registry.example/app", "a1", "a2")...)
+		n.locked(func() { n.registry = map[string]error{"a1": imageshare.ErrReplaced} })
+		n.expect(t, 2*busyInterval, "ImageUnverified: a1", "a1", "a2")
+	})
+}
+
+func TestHangingRegistryIsReportedAndDelaysNoOther(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n := startUpgradedNode(t, slices.Concat(tasksOf("hanging.example/first", "a1"),
+			tasksOf("hanging.example/second", "a2"), tasksOf("registry.example/app", "b1"))...)
+		n.expect(t, 2*busyInterval, "", "b1")
+		n.expect(t, slowPull, "ImageUnverified: a1 a2")
 	})
 }
 
