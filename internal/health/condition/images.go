@@ -23,10 +23,10 @@ func imageKinds() []Kind {
 		},
 		{
 			Code: state.ConditionImageUnverified, OnNode: true, Combined: true,
-			Summary: "runs from an image that cannot be verified",
-			Advice: "An earlier version stored the image, so it may have the layers of a private one. Its registry " +
-				"does not deliver it, or the node's copy is damaged or gone; the agent's log says which. " +
-				"Deploy an image that the registry has, or purge the job if you do not trust it.",
+			Summary: "runs from an unverified image",
+			Advice: "An earlier version stored the image, so it may have the layers of a private one. The agent's " +
+				"log has the cause. If the registry no longer delivers the image, deploy another one. If the node's " +
+				"copy has changed, or came from a file, replace the allocations. Purge the job if you do not trust it.",
 		},
 	}
 }

@@ -18,6 +18,12 @@ func (o *overview) checkImages() {
 		p.Suggestions = []state.Suggested{
 			{Text: "Purge the job", Command: suggest.Command("job stop --purge", p.Subject.Namespace, p.Subject.ID)},
 		}
+		if j := o.snap.Job(p.Subject.Namespace, p.Subject.ID); j != nil && j.ParentID != "" {
+			p.Suggestions = slices.Insert(p.Suggestions, 0, state.Suggested{
+				Text:    "Purge the job that launches it",
+				Command: suggest.Command("job stop --purge", j.Namespace, j.ParentID),
+			})
+		}
 		o.add(p)
 	}
 

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -9,6 +10,23 @@ import (
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
+
+func TestInvalidRunSuggestsPurgingItsParent(t *testing.T) {
+	c := st.New(t, st.Running)
+	c.Job.ParentID = "nightly"
+	c.Node("a").Conditions = []state.Condition{{Code: state.ConditionImageInvalid, Subject: c.Alloc.ID[:8]}}
+	o := newOverview(Input{Snap: c.Snapshot()})
+	o.out, o.visible = new(state.Overview), func(string) bool { return true }
+	o.checkImages()
+
+	var got []string
+	for _, s := range o.out.Problems[0].Suggestions {
+		got = append(got, s.Command)
+	}
+	if want := []string{"drover job stop --purge nightly", "drover job stop --purge db"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
 
 func TestImageConditionsAreReportedByJob(t *testing.T) {
 	type reported struct{ problems, warnings int }
