@@ -104,6 +104,17 @@ func testFalseDiffIDPulledEarlier(t *testing.T, h *host) {
 	expectUnverified(t, d, "false!")
 	tryImage(t, d, registry.name(), shopRefused)
 	tryImage(t, d, private.name(), bankLogin)
+
+	// A verification may end after the tag has moved to a valid image.
+	invalid := valueOf(s.GetImage(ctx, registry.name()))
+	registry.publish(t, randomImage(t, "corrected", 1000))
+	tryImage(t, d, registry.name(), shopAllowed)
+	if err := s.rejectCached(ctx, invalid); err != nil {
+		t.Fatal(err)
+	}
+	if valueOf(localImage(ctx, s, registry.name())) == nil {
+		t.Error("the corrected image is no longer usable")
+	}
 }
 
 // testTagMovesAfterVerification checks that a verified grant holds only for its digest.

@@ -99,14 +99,22 @@ func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, 
 	if d.lacksVerifiedGrant(img, o.ImageUser.Tenant) {
 		err = d.verifyGrant(ctx, s, img, o)
 	}
-	if errors.Is(err, errFalseDiffID) { // its next use pulls it again, and fails
-		err := s.flagImage(ctx, img.Name(), labelDamaged, true)
-		return errors.Join(err, s.recordImageCheck(ctx, c, img, imageInvalid))
+	if errors.Is(err, errFalseDiffID) {
+		return errors.Join(s.rejectCached(ctx, img), s.recordImageCheck(ctx, c, img, imageInvalid))
 	}
 	if err != nil {
 		return err
 	}
 	return s.recordImageCheck(ctx, c, img, imageValid)
+}
+
+// rejectCached makes the next use of an image pull it again, unless its name has moved to another image.
+func (s *session) rejectCached(ctx context.Context, img client.Image) error {
+	current, err := s.GetImage(ctx, img.Name())
+	if err != nil || current.Target().Digest != img.Target().Digest {
+		return daemonerr.Wrap(err, "look up the image")
+	}
+	return s.flagImage(ctx, img.Name(), labelDamaged, true)
 }
 
 // verifyGrant pulls an image by its digest, and copies the verified grants to the name that the image has.
