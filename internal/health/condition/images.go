@@ -24,9 +24,10 @@ func imageKinds() []Kind {
 		{
 			Code: state.ConditionImageUnverified, OnNode: true, Combined: true,
 			Summary: "runs from an unverified image",
-			Advice: "An earlier version stored the image, so it may have the layers of a private one. The agent's " +
-				"log has the cause. If the registry no longer delivers the image, deploy another one. If the node's " +
-				"copy has changed, or came from a file, replace the allocations. Purge the job if you do not trust it.",
+			Advice: "An earlier version stored the image, so it may have the layers of a private one. The node " +
+				"may still be downloading it; otherwise the agent's log has the cause. If the registry no longer " +
+				"delivers the image, deploy another one. If the node's copy has changed, or came from a file, " +
+				"replace the allocations. Purge the job if you do not trust it.",
 		},
 	}
 }

@@ -156,6 +156,7 @@ func (v *taskVerifier) startPulls(ctx context.Context) (busy bool) {
 		if p.reportAt.IsZero() {
 			p.reportAt = time.Now().Add(slowPull)
 		}
+		v.cfg.Logger.Info("queued the download of an image to verify it", "alloc_id", p.tasks[0].AllocID)
 		image, tasks, refused := p.pull, p.tasks, make(chan bool, 1)
 		p.refused = refused
 		v.pulls.Go(func() { refused <- v.pull(ctx, image, tasks) })
