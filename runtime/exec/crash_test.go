@@ -8,6 +8,7 @@ import (
 	osexec "os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -245,4 +246,28 @@ func TestImpostor(t *testing.T) {
 		t.Errorf("got cgroup %q", got)
 	}
 	fx.remove(id)
+}
+
+// TestAgentCrashDuringProbe checks that the isolation probe leaves no file if its agent dies.
+func TestAgentCrashDuringProbe(t *testing.T) {
+	fx := newFixture(t)
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// Init reads EOF instead of its request. The pipe stays open, so that the driver waits for init's report.
+	script := "#!/bin/sh\nexec " + self + ` "$@" 9<&3 3</dev/null` + "\n"
+	fx.driver.cfg.Exe = filepath.Join(t.TempDir(), "orphan")
+	if err := os.WriteFile(fx.driver.cfg.Exe, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	_, err = fx.driver.probeIsolation(IsolationNone, probeTimeout)
+	if err == nil || !strings.Contains(err.Error(), "the agent died") {
+		t.Fatalf("got the error %v, want init's report that the agent died", err)
+	}
+	if left, err := os.ReadDir(fx.cfg.Dir); len(left) > 0 || err != nil {
+		t.Errorf("the driver's directory has the entries %v (error %v), want none", left, err)
+	}
 }

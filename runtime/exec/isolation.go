@@ -89,12 +89,7 @@ func (d *Driver) tryIsolation(m isolation, timeout time.Duration) (err error) {
 			err = fmt.Errorf("%w within %s; check whether the machine is overloaded", errProbeTimeout, timeout)
 		}
 	}()
-	dir, err := os.Open(d.cfg.Dir)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	in, err := startInit(d.cfg.Exe, "probe", m, nil, dir, nil, nil, nil)
+	in, err := startInit(d.cfg.Exe, "probe", m, nil, nil, nil, nil, nil)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,8 +31,8 @@ type initProcess struct {
 	lines    *bufio.Reader
 }
 
-// startInit starts exe as the init process of the named task. A nil stdout or stderr discards that output, and a nil
-// control disables exec requests.
+// startInit starts exe as the init process of the named task. With a nil dir, it writes no files. A nil stdout or
+// stderr discards that output, and a nil control disables exec requests.
 func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr, control *os.File) (*initProcess,
 	error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -50,20 +51,11 @@ func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr,
 		return nil, err
 	}
 	defer reportW.Close()
-	if stdout == nil {
-		stdout = null
-	}
-	if stderr == nil {
-		stderr = null
-	}
-	if control == nil {
-		control = null
-	}
 	pidfd := -1
 	attr := &syscall.ProcAttr{Env: append(initEnv(), env...), Dir: "/", Sys: m.attributes()}
 	attr.Sys.PidFD = &pidfd
 	for _, f := range []*os.File{null, stdout, stderr, requestR, reportW, dir, control} {
-		attr.Files = append(attr.Files, f.Fd())
+		attr.Files = append(attr.Files, cmp.Or(f, null).Fd())
 	}
 	pid, err := syscall.ForkExec(exe, []string{"drover", execinit.Command, name}, attr)
 	if err == nil && pidfd < 0 {

@@ -92,7 +92,8 @@ func (in *initState) abort(reason string, permanent bool) int {
 	return exitAborted
 }
 
-// writeExit writes the exit file into its preallocated blocks. This fails only if the directory has been removed.
+// writeExit writes the exit file into its preallocated blocks. This fails only if the directory has been removed, or
+// in a probe, which has none.
 func (in *initState) writeExit(x Exit) {
 	data, _ := json.Marshal(x)
 	_ = WriteFileAt(dirFD, ExitFile, ExitTemp, data, writeInPlace)
