@@ -34,7 +34,7 @@ func Parse(exprs []string, zone string) (*Schedule, error) {
 	}
 	s := &Schedule{zone: loc}
 	for _, text := range exprs {
-		e, err := parseExpression(text)
+		e, err := cachedExpression(text)
 		if err != nil {
 			return nil, err
 		}
