@@ -256,8 +256,8 @@ func TestAgentCrashDuringProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Init reads EOF instead of its request. The pipe stays open, so that the driver waits for init's report.
-	script := "#!/bin/sh\nexec " + self + ` "$@" 9<&3 3</dev/null` + "\n"
+	// Init reads EOF instead of its request. cat takes the request, because init may exit before it is sent.
+	script := "#!/bin/sh\ncat <&3 >/dev/null 4>&- &\nexec " + self + ` "$@" 3</dev/null` + "\n"
 	fx.driver.cfg.Exe = filepath.Join(t.TempDir(), "orphan")
 	if err := os.WriteFile(fx.driver.cfg.Exe, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
