@@ -36,6 +36,7 @@ func TestImageAccess(t *testing.T) {
 			"earlier start":  testStartWithEarlierGrant,
 			"earlier false":  testFalseDiffIDPulledEarlier,
 			"earlier moved":  testTagMovesAfterVerification,
+			"earlier moving": testTagMovesDuringVerification,
 			"earlier copy":   testCopyPulledEarlier,
 			"earlier grant":  testEarlierGrantIsVerified,
 			"import's layer": testImportDoesNotVouch,

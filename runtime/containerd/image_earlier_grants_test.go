@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/containerd/containerd/v2/client"
@@ -80,22 +82,30 @@ func testCopyPulledEarlier(t *testing.T, h *host) {
 	}
 }
 
+// withFalseDiffID returns an image that has its own layer, but whose config names the layer of another image.
+func withFalseDiffID(t *testing.T, other v1.Image) v1.Image {
+	config := &v1.ConfigFile{OS: "linux", Architecture: platforms.DefaultSpec().Architecture}
+	own := valueOf(randomImage(t, t.Name(), 1000).Layers())[0]
+	forged := layerWithDiffID{own, valueOf(other.ConfigFile()).RootFS.DiffIDs[0]}
+	return valueOf(mutate.AppendLayers(valueOf(mutate.ConfigFile(empty.Image, config)), forged))
+}
+
+// pullUnverified pulls the public image of a registry as version 0.5.0 did.
+func pullUnverified(t *testing.T, d *Driver, registry *stubRegistry) {
+	s, ctx, err := d.session(t.Context())
+	snapshotter := client.WithPullSnapshotter(valueOf(s, err).snapshotter)
+	valueOf(s.Pull(ctx, registry.name(), client.WithPullUnpack, snapshotter))
+	grantUnverified(t, d, registry.name(), everyTenant, registry.digest(t))
+}
+
 // testFalseDiffIDPulledEarlier tests an image whose registry has its own layer, but whose config names a private one.
 func testFalseDiffIDPulledEarlier(t *testing.T, h *host) {
 	d := pullDriver(t, h, PullConfig{})
 	private, _ := privateRegistry(t)
 	tryImage(t, d, private.name(), bankLogin)
 
-	config := &v1.ConfigFile{OS: "linux", Architecture: platforms.DefaultSpec().Architecture}
-	own := valueOf(randomImage(t, t.Name(), 1000).Layers())[0]
-	forged := layerWithDiffID{own, valueOf(private.img.ConfigFile()).RootFS.DiffIDs[0]}
-	img := valueOf(mutate.AppendLayers(valueOf(mutate.ConfigFile(empty.Image, config)), forged))
-	registry := newStubRegistry(t, img, noFaults)
-
-	s, ctx, err := d.session(t.Context())
-	snapshotter := client.WithPullSnapshotter(valueOf(s, err).snapshotter)
-	valueOf(s.Pull(ctx, registry.name(), client.WithPullUnpack, snapshotter))
-	grantUnverified(t, d, registry.name(), everyTenant, registry.digest(t))
+	registry := newStubRegistry(t, withFalseDiffID(t, private.img), noFaults)
+	pullUnverified(t, d, registry)
 	defer leaveContainer(t, d, "false", registry.name())()
 
 	if err := verifyPulled(t, d, "false", registry.name(), shopAllowed); err != nil {
@@ -104,16 +114,52 @@ func testFalseDiffIDPulledEarlier(t *testing.T, h *host) {
 	expectUnverified(t, d, "false!")
 	tryImage(t, d, registry.name(), shopRefused)
 	tryImage(t, d, private.name(), bankLogin)
+}
 
-	// A verification may end after the tag has moved to a valid image.
-	invalid := valueOf(s.GetImage(ctx, registry.name()))
-	registry.publish(t, randomImage(t, "corrected", 1000))
-	tryImage(t, d, registry.name(), shopAllowed)
-	if err := s.rejectCached(ctx, invalid); err != nil {
-		t.Fatal(err)
+// testTagMovesDuringVerification checks that the result for one digest does not affect the next digest of its tag.
+func testTagMovesDuringVerification(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
+	private, _ := privateRegistry(t)
+	tryImage(t, d, private.name(), bankLogin)
+
+	t.Run("valid", func(t *testing.T) { verifyWhileTagMoves(t, d, randomImage(t, "older", 1000)) })
+	t.Run("invalid", func(t *testing.T) { verifyWhileTagMoves(t, d, withFalseDiffID(t, private.img), "moving!") })
+}
+
+// verifyWhileTagMoves verifies an image while the node pulls a newer one by the same tag.
+func verifyWhileTagMoves(t *testing.T, d *Driver, older v1.Image, wantUnverified ...string) {
+	var registry *stubRegistry
+	var moveTag atomic.Bool
+	registry = newStubRegistry(t, older, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.Contains(r.URL.Path, "/manifests/sha256:") && moveTag.Swap(false) {
+				registry.publish(t, randomImage(t, "newer", 1000))
+				_, err := d.EnsureImage(t.Context(), runtime.TaskSpec{
+					Config:    map[string]any{"image": registry.name(), "force_pull": true},
+					ImageUser: runtime.ImageUser{Tenant: shopAllowed.tenant},
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			}
+			next.ServeHTTP(w, r)
+		})
+	})
+	pullUnverified(t, d, registry)
+	defer leaveContainer(t, d, "moving", registry.name())()
+
+	moveTag.Store(true)
+	if err := verifyPulled(t, d, "moving", registry.name(), shopAllowed); err != nil || moveTag.Load() {
+		t.Fatalf("got the error %v, and the tag has moved: %t", err, !moveTag.Load())
 	}
-	if valueOf(localImage(ctx, s, registry.name())) == nil {
-		t.Error("the corrected image is no longer usable")
+	expectUnverified(t, d, wantUnverified...)
+
+	s, ctx, err := d.session(t.Context())
+	if valueOf(localImage(ctx, valueOf(s, err), registry.name())) == nil {
+		t.Error("the newer image is no longer usable")
+	}
+	if got := d.grants(registry.name()).verifiedTenants(registry.digest(t)); !slices.Equal(got, []string{everyTenant}) {
+		t.Errorf("the newer image is verified for %q, want every tenant", got)
 	}
 }
 

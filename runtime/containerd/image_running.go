@@ -110,14 +110,22 @@ func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, 
 
 // rejectCached makes the next use of an image pull it again, unless its name has moved to another image.
 func (s *session) rejectCached(ctx context.Context, img client.Image) error {
-	current, err := s.GetImage(ctx, img.Name())
-	if err != nil || current.Target().Digest != img.Target().Digest {
-		return daemonerr.Wrap(err, "look up the image")
+	if moved, err := s.nameHasMoved(ctx, img); moved || err != nil {
+		return err
 	}
 	return s.flagImage(ctx, img.Name(), labelDamaged, true)
 }
 
-// verifyGrant pulls an image by its digest, and copies the verified grants to the name that the image has.
+// nameHasMoved reports whether the name of an image now refers to another digest.
+func (s *session) nameHasMoved(ctx context.Context, img client.Image) (bool, error) {
+	current, err := s.GetImage(ctx, img.Name())
+	if err != nil {
+		return false, daemonerr.Wrap(err, "look up the image")
+	}
+	return current.Target().Digest != img.Target().Digest, nil
+}
+
+// verifyGrant pulls an image by its digest, and copies the verified grants to its name, unless that has moved.
 func (d *Driver) verifyGrant(ctx context.Context, s *session, img client.Image, o taskconfig.Options) error {
 	named, err := reference.ParseDockerRef(o.Image)
 	if err != nil {
@@ -131,11 +139,15 @@ func (d *Driver) verifyGrant(ctx context.Context, s *session, img client.Image, 
 		}
 	}
 
+	defer d.copiesChanged()
+	if moved, err := s.nameHasMoved(ctx, img); moved || err != nil {
+		return err
+	}
+
 	verified := imageGrants{}
 	for _, tenant := range d.grants(o.Image).verifiedTenants(id) {
 		verified[verifiedPrefix+tenant] = id
 	}
-	defer d.copiesChanged()
 	return d.addGrants(img.Name(), verified)
 }
 
