@@ -413,7 +413,7 @@ func (t *Table) saveLoop(ctx context.Context) {
 }
 
 func writeTable(path string, cached tableFile) error {
-	err := atomicfile.WriteFunc(path, atomicfile.Options{Concurrent: true}, func(w io.Writer) error {
+	err := atomicfile.WriteFunc(path, atomicfile.Options{}, func(w io.Writer) error {
 		z, err := flate.NewWriter(w, flate.BestSpeed)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -217,5 +218,20 @@ func testFullTableAfterMismatch(t *testing.T) {
 		if got := OpenTable(table.cfg).version; got != table.version {
 			t.Errorf("%s: after a restart, the version is %v, want %v", step.name, got, table.version)
 		}
+	}
+}
+
+func TestSaveReplacesTemporaryFileOfKilledAgent(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "table")
+	if err := os.WriteFile(file+".tmp", []byte("partial"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := writeTable(file, tableFile{Table: &state.NetTable{Index: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	if entries, err := os.ReadDir(dir); len(entries) != 1 || err != nil {
+		t.Errorf("got the entries %v and the error %v, want only the table", entries, err)
 	}
 }
