@@ -62,6 +62,7 @@ type connection struct {
 	mu     sync.Mutex
 	cur    *session
 	daemon *Daemon
+	closed bool
 }
 
 func (c *connection) init(cfg Config, logger hclog.Logger) { c.cfg, c.log = cfg, logger }
@@ -69,6 +70,7 @@ func (c *connection) init(cfg Config, logger hclog.Logger) { c.cfg, c.log = cfg,
 func (c *connection) close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.closed = true
 	if c.cur == nil {
 		return nil
 	}
@@ -97,6 +99,9 @@ func (c *connection) current() *session {
 func (c *connection) get(ctx context.Context) (*session, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.closed { // a late call must not start a daemon that has been stopped
+		return nil, fmt.Errorf("the containerd driver is closed: %w", runtime.ErrUnavailable)
+	}
 	if c.cur != nil {
 		return c.cur, c.revive(ctx)
 	}
