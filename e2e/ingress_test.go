@@ -149,7 +149,7 @@ func (s *servingScenario) canaryShare(t *testing.T) {
 	command(t, s.via, 0, "job", "run", w.file(t))
 	w.Env = map[string]string{"HELLO_VERSION": "2"}
 	command(t, s.via, 0, "job", "run", w.file(t))
-	const requests, clients = 10_000, 8
+	const requests, clients = 30_000, 8
 	var canary, failed atomic.Int64
 	client := &http.Transport{MaxIdleConnsPerHost: clients}
 	defer client.CloseIdleConnections()
@@ -182,8 +182,10 @@ func (s *servingScenario) canaryShare(t *testing.T) {
 	}
 	all.Wait()
 	t.Logf("of %d requests, the canary got %d; %d failed", requests, canary.Load(), failed.Load())
-	if got := canary.Load(); got < 435 || got > 565 || failed.Load() > 0 {
-		t.Errorf("the canary got %d of %d requests, want 500 ± 65; %d failed", got, requests, failed.Load())
+
+	// The tolerance is over five standard deviations, which chance exceeds once in four million runs.
+	if got := canary.Load(); got < 1305 || got > 1695 || failed.Load() > 0 {
+		t.Errorf("the canary got %d of %d requests, want 1500 ± 195; %d failed", got, requests, failed.Load())
 	}
 	command(t, s.via, 0, "job", "stop", "--purge", "share")
 }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -59,10 +60,15 @@ func TestShares(t *testing.T) {
 		"no canary":    {state.Route{Canary: 5}, stable, map[string]int{"a": 2500, "b": 7500}},
 		"by client":    {state.Route{Sticky: state.StickyIP}, stable, map[string]int{"a": 2500, "b": 7500}},
 	} {
-		got := countPicks(newRoute(c.route, c.endpoints...), 10000, requestFrom)
-		for id, want := range c.want {
-			if off := got[id] - want; max(off, -off) > 65+want/30 {
-				t.Errorf("%s: %s got %d of 10000 requests, want %d", name, id, got[id], want)
+		const requests = 60_000
+		got := countPicks(newRoute(c.route, c.endpoints...), requests, requestFrom)
+		for id, parts := range c.want {
+			// The count is binomial. Chance exceeds six standard deviations a few times in a billion.
+			share := float64(parts) / 10_000
+			want := requests * share
+			tolerance := 6 * math.Sqrt(want*(1-share))
+			if math.Abs(float64(got[id])-want) > tolerance {
+				t.Errorf("%s: %s got %d of %d requests, want %.0f ± %.0f", name, id, got[id], requests, want, tolerance)
 			}
 		}
 	}
