@@ -129,7 +129,7 @@ func TestConnectionsAreBalanced(t *testing.T) {
 		for _, s := range servers {
 			s.calls.Store(0)
 		}
-		const calls = 5000
+		const calls = 6000
 		inNetns(t, n.Netns("client"), func() error {
 			for range calls {
 				if _, err := fetch(web); err != nil {
