@@ -392,6 +392,7 @@ func (t *Table) saveLoop(ctx context.Context) {
 		return
 	}
 	var last tableFile
+	failing := false
 	for wait := saveInterval; ; {
 		done := pause.Aligned(ctx, wait) != nil
 		t.mu.Lock()
@@ -400,10 +401,13 @@ func (t *Table) saveLoop(ctx context.Context) {
 		changed := cached.Table != last.Table || !maps.Equal(cached.Verified, last.Verified)
 		if changed && cached.Table != nil {
 			start := time.Now()
-			if err := writeTable(t.cfg.File, cached); err != nil {
-				t.cfg.Logger.Warn("cannot cache the service table on disk", "error", err)
+			err := writeTable(t.cfg.File, cached)
+			if err == nil {
+				last = cached
+			} else if !failing {
+				t.cfg.Logger.Warn("cannot cache the service table on disk; retrying", "error", err)
 			}
-			last = cached
+			failing = err != nil
 			wait = max(saveInterval, saveWaitFactor*time.Since(start))
 		}
 		if done {

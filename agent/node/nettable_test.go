@@ -235,3 +235,31 @@ func TestSaveReplacesTemporaryFileOfKilledAgent(t *testing.T) {
 		t.Errorf("got the entries %v and the error %v, want only the table", entries, err)
 	}
 }
+
+func TestFailedSaveIsRetried(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "table")
+		var log strings.Builder
+		table := OpenTable(TableConfig{File: file, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})})
+		table.received = &state.NetTable{Index: 7}
+		if err := os.Mkdir(file, 0o700); err != nil { // a file cannot replace a directory
+			t.Fatal(err)
+		}
+
+		time.AfterFunc(time.Minute, func() {
+			if err := os.Remove(file); err != nil {
+				t.Error(err)
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		table.saveLoop(ctx)
+
+		if saved, err := readTable(file); err != nil || saved.Table.Index != 7 {
+			t.Errorf("got the table %+v and the error %v, want index 7", saved.Table, err)
+		}
+		if got := strings.Count(log.String(), "[WARN]"); got != 1 {
+			t.Errorf("got %d warnings, want 1:\n%s", got, &log)
+		}
+	})
+}
