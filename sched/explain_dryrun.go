@@ -125,6 +125,8 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		gp.Scaling = fmt.Sprintf("%d (scaled; the job file has %d)", s.Count, s.Declared)
 	}
 	inPlace, later := g.inPlaceAndLater()
+	deferred := len(later)
+	later = slices.DeleteFunc(later, func(r request) bool { return r.alongside == nil })
 	gp.Replace, gp.InPlace = len(later)+len(g.stopFirst), inPlace
 	for _, s := range out.diff.stops {
 		if s.alloc.TaskGroup == gp.TaskGroup {
@@ -162,6 +164,7 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	for _, h := range g.unmet {
 		gp.Held, gp.Waits = len(g.slots), append(gp.Waits, h.String())
 	}
+	gp.Held += deferred - len(later) // these replace no allocation
 	gp.Held, gp.Waits = gp.Held+len(g.held), append(gp.Waits, g.heldReasons()...)
 	if g.batchLimit.queued > 0 {
 		gp.Held, gp.Waits = g.batchLimit.queued, append(gp.Waits, g.queueReason())

@@ -38,3 +38,16 @@ func TestDryRunAll(t *testing.T) {
 		t.Errorf("got error %v, want ErrIndexMismatch", err)
 	}
 }
+
+// A rescheduled canary waits while the other allocation of its slot uses the preparation. It replaces nothing.
+func TestDryRunWhileRescheduledCanaryWaits(t *testing.T) {
+	w := newPreparingWorld(t, func(_ *state.Job, g *state.TaskGroup) { g.Update.Canary = 1 })
+	w.deploy("v2")
+	for _, id := range w.toRun() {
+		w.must(state.StopAlloc{AllocID: id, PrepareFirst: true, Time: w.now})
+	}
+
+	if got := DryRun(w.snap(), w.renamed("web", "web"), w.now).Groups[0]; got.Held != 1 || got.Replace != 1 {
+		t.Errorf("got %+v, want the canary placed later and the other allocation replaced", got)
+	}
+}
