@@ -50,22 +50,3 @@ func (o Options) orDefault() Options {
 	}
 	return o
 }
-
-// earlier returns the earlier of two times, where 0 means never.
-func earlier(a, b int64) int64 {
-	if a == 0 || (b != 0 && b < a) {
-		return b
-	}
-	return a
-}
-
-// sign returns -1 if less is set, 1 if only greater is set, and 0 otherwise.
-func sign(less, greater bool) int {
-	switch {
-	case less:
-		return -1
-	case greater:
-		return 1
-	}
-	return 0
-}

@@ -325,8 +325,6 @@ func (na *nodeAllocs) add(o nodeAlloc, ended map[string]bool) {
 	}
 }
 
-func jobOf(a *state.Alloc) state.JobKey { return state.JobKey{Namespace: a.Namespace, ID: a.JobID} }
-
 func (pr *preemptor) costOf(a *state.Alloc) *allocCost {
 	s, known := pr.costs[a.AllocGroup]
 	if !known {

@@ -163,8 +163,6 @@ func sortedJobs(snap *state.Snapshot, keys map[state.JobKey]bool) []*state.Job {
 	return jobs
 }
 
-func keyOf(j *state.Job) state.JobKey { return state.JobKey{Namespace: j.Namespace, ID: j.ID} }
-
 // seed returns the seed for the allocation IDs of a pass. It is unique among the passes of a cluster.
 func (c Cursor) seed() [16]byte {
 	h := sha256.New()

@@ -317,13 +317,6 @@ func stoppedLater(a, b *state.Alloc) bool {
 	return at > other || at == other && newer(a, b)
 }
 
-func newer(a, b *state.Alloc) bool {
-	if a.CreateIndex != b.CreateIndex {
-		return a.CreateIndex > b.CreateIndex
-	}
-	return a.ID > b.ID
-}
-
 // healthy reports whether an allocation is healthy and its node is reachable.
 func (d *jobDiff) healthy(a *state.Alloc) bool {
 	return !d.unreachable[a] && d.snap.Healthy(a) && !d.onProbation(a)

@@ -94,10 +94,6 @@ func newRequeueSet() requeueSet {
 	}
 }
 
-func compareKeys(a, b state.JobKey) int {
-	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.ID, b.ID))
-}
-
 // group returns the group's name, or "" for a demand that is only a search pivot.
 func (d demand) group() string {
 	if d.spec == nil {

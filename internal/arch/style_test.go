@@ -195,13 +195,13 @@ const earlyDispatch = "cmd/drover/internal/early/early_linux.go"
 
 func TestForbiddenCalls(t *testing.T) {
 	fset, all := sources(t)
-	pure := []string{"state", "sched", "sched/csivolumes", "sched/autoscale"}
 	bubbles := map[string]bool{} // packages whose tests use synctest, where helpers sleep in virtual time
 	for _, s := range all {
 		bubbles[s.dir] = bubbles[s.dir] || s.test && strings.Contains(s.text, "simtime")
 	}
 	for _, s := range all {
 		bubble := bubbles[s.dir]
+		pure := s.dir == "state" || topFolder(s.dir) == "sched"
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			switch x := n.(type) {
 			case *ast.GoStmt:
@@ -223,7 +223,7 @@ func TestForbiddenCalls(t *testing.T) {
 					t.Errorf("%s: time.Sleep in a test outside a synctest bubble: wait for a condition instead",
 						fset.Position(x.Pos()))
 				}
-				if !s.test && slices.Contains(pure, s.dir) && slices.Contains([]string{"Now", "Since", "Until", "After",
+				if !s.test && pure && slices.Contains([]string{"Now", "Since", "Until", "After",
 					"Tick"}, x.Sel.Name) {
 					t.Errorf("%s: time.%s in a pure package: take the time as an argument", fset.Position(x.Pos()),
 						x.Sel.Name)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-version"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -111,17 +112,17 @@ func compare(l, r string) int {
 	}
 	if a, err := strconv.ParseInt(l, 10, 64); err == nil {
 		if b, err := strconv.ParseInt(r, 10, 64); err == nil {
-			return sign(a < b, a > b)
+			return order.Sign(a < b, a > b)
 		}
 	}
 	if a, err := strconv.ParseFloat(l, 64); err == nil {
 		if b, err := strconv.ParseFloat(r, 64); err == nil {
-			return sign(a < b, a > b)
+			return order.Sign(a < b, a > b)
 		}
 	}
 	if a, ok := parseAmount(l); ok {
 		if b, ok := parseAmount(r); ok && a.kind == b.kind {
-			return sign(a.n < b.n, a.n > b.n)
+			return order.Sign(a.n < b.n, a.n > b.n)
 		}
 	}
 	return strings.Compare(l, r)
@@ -141,17 +142,6 @@ func equal(l, r string) bool {
 	}
 	b, isAmount := parseAmount(r)
 	return isAmount && a == b
-}
-
-// sign converts the results of two comparisons to -1, 1 or 0. Unlike cmp.Compare, it treats NaN as equal.
-func sign(less, greater bool) int {
-	switch {
-	case less:
-		return -1
-	case greater:
-		return 1
-	}
-	return 0
 }
 
 // matcher returns a function that matches a regular expression. A literal pattern is compiled once. A pattern that

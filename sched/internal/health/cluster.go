@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -70,7 +71,7 @@ func (o *overview) checkPodNetwork(n *state.Node) {
 // markUnreachable forces an inspection of the allocations' jobs, even though the allocations report themselves healthy.
 func (o *overview) markUnreachable(allocs []*state.Alloc) {
 	for _, a := range allocs {
-		o.unreachable[jobOf(a)] = true
+		o.unreachable[order.JobOf(a)] = true
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -126,7 +127,7 @@ func (o *overview) nodesOf(allocs []*state.Alloc) (ids []string) {
 // allReady reports whether a job has exactly its desired allocations and all are ready, and returns their number. It
 // reads only counters, so it may return a false negative.
 func (o *overview) allReady(j *state.Job) (wanted int, ok bool) {
-	key := keyOf(j)
+	key := order.KeyOf(j)
 	if j.Blocked != nil || o.unreachable[key] || o.snap.AllocsUnsettled(key) > 0 || len(j.Predecessors()) > 0 {
 		return 0, false
 	}
@@ -216,7 +217,7 @@ func (g *groupAllocs) add(a *state.Alloc) {
 		g.slots = append(g.slots, make([]slotAllocs, more)...)
 	}
 	s := &g.slots[a.Index]
-	if s.newest == nil || newer(a, s.newest) {
+	if s.newest == nil || order.Newer(a, s.newest) {
 		s.newest, a = a, s.newest
 	}
 	if a != nil && !a.TerminalClient() {
@@ -379,14 +380,14 @@ func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupA
 	}
 	if n := missing - unplaced - allocs.stopping; n > 0 && !o.within(since, startGrace) {
 		counts.absent += n
-		counts.since = earlier(counts.since, since)
+		counts.since = order.Earlier(counts.since, since)
 	}
 }
 
 // status returns an allocation's displayed status. It looks up the node only if the job has allocations on a node that
 // is not ready.
 func (o *overview) status(a *state.Alloc) string {
-	if len(o.unreachable) > 0 && o.unreachable[jobOf(a)] {
+	if len(o.unreachable) > 0 && o.unreachable[order.JobOf(a)] {
 		return o.snap.ClientStatus(a)
 	}
 	return a.ClientStatus
@@ -405,7 +406,7 @@ func (counts *jobCounts) recordProblem(a *state.Alloc, c allocCondition) {
 	if c != condCrashing {
 		since = max(since, a.ClientModifyTime)
 	}
-	counts.since = earlier(counts.since, since)
+	counts.since = order.Earlier(counts.since, since)
 }
 
 // reportedLater reports whether the last report of a is newer than that of b.
@@ -415,7 +416,7 @@ func reportedLater(a, b *state.Alloc) bool {
 
 // checkResizes reports the allocations of a job that their nodes cannot resize or are slow to resize.
 func (o *overview) checkResizes(j *state.Job) {
-	if o.snap.AllocsUnsettled(keyOf(j)) == 0 {
+	if o.snap.AllocsUnsettled(order.KeyOf(j)) == 0 {
 		return
 	}
 	p := state.Problem{Kind: state.ProblemResize, Subject: subjectOf(j)}
@@ -426,7 +427,7 @@ func (o *overview) checkResizes(j *state.Job) {
 		}
 		p.Count++
 		p.NodeIDs = append(p.NodeIDs, a.NodeID)
-		p.Since, p.AllocID = earlier(p.Since, a.DesiredTime), a.ID
+		p.Since, p.AllocID = order.Earlier(p.Since, a.DesiredTime), a.ID
 		p.Why = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName,
 			sentence.From(cmp.Or(a.ResizeError(), "the node has not reported the new limits")))
 		p.Suggestions = []state.Suggested{{
@@ -463,14 +464,3 @@ func (o *overview) checkSleeping(j *state.Job) {
 		})
 	}
 }
-
-func keyOf(j *state.Job) state.JobKey { return state.JobKey{Namespace: j.Namespace, ID: j.ID} }
-
-func jobOf(a *state.Alloc) state.JobKey { return state.JobKey{Namespace: a.Namespace, ID: a.JobID} }
-
-func newer(a, b *state.Alloc) bool {
-	return cmp.Or(cmp.Compare(a.CreateIndex, b.CreateIndex), cmp.Compare(a.ID, b.ID)) > 0
-}
-
-// earlier returns the earlier of two times, ignoring one that is zero.
-func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/sched/csivolumes"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -69,7 +70,7 @@ func newOverview(in Input) *overview {
 		if n.Status != state.NodeStatusReady {
 			o.lost[n.ID] = true
 			for a := range snap.AllocsByNode(n.ID) {
-				o.unreachable[jobOf(a)] = true
+				o.unreachable[order.JobOf(a)] = true
 			}
 		}
 	}

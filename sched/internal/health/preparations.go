@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +37,7 @@ func (o *overview) awaitsPreparation(j *state.Job, g *state.TaskGroup) bool {
 
 // checkRestarts reports tasks that are not restarted because they could not start again, unless checkVariables has.
 func (o *overview) checkRestarts(j *state.Job) {
-	if o.snap.AllocsUnsettled(keyOf(j)) == 0 || o.hasProblem(state.ProblemVariable, j) {
+	if o.snap.AllocsUnsettled(order.KeyOf(j)) == 0 || o.hasProblem(state.ProblemVariable, j) {
 		return
 	}
 
@@ -45,7 +46,7 @@ func (o *overview) checkRestarts(j *state.Job) {
 		if reason := a.RestartError(); reason != "" && o.snap.Live(a) {
 			p.Count++
 			p.NodeIDs = append(p.NodeIDs, a.NodeID)
-			p.Since, p.AllocID = earlier(p.Since, a.ClientModifyTime), a.ID
+			p.Since, p.AllocID = order.Earlier(p.Since, a.ClientModifyTime), a.ID
 			p.Why = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName, sentence.From(reason))
 			p.Suggestions = suggestInspection(a)
 		}

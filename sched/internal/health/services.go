@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -113,11 +114,11 @@ func (o *overview) checkPublishedPorts(busy map[string][]*state.Node) {
 		}
 		for _, n := range busy[port] {
 			for a := range o.snap.AllocsByNode(n.ID) {
-				if a.TerminalClient() || a.TerminalDesired() || reported[jobOf(a)] || !o.visible(a.Namespace) ||
+				if a.TerminalClient() || a.TerminalDesired() || reported[order.JobOf(a)] || !o.visible(a.Namespace) ||
 					!slices.ContainsFunc(a.Ports, publishes) {
 					continue
 				}
-				reported[jobOf(a)] = true
+				reported[order.JobOf(a)] = true
 				o.add(state.Problem{
 					Kind: state.ProblemService, AllocID: a.ID, What: "a published port is not being served",
 					Subject: state.Subject{Type: "job", ID: a.JobID, Name: a.JobID, Namespace: a.Namespace},

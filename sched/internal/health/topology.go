@@ -2,6 +2,7 @@ package health
 
 import (
 	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -74,7 +75,7 @@ func (t *topologyBuilder) addAllocs(n *state.Node) (count int) {
 			continue
 		}
 		count++
-		key := jobOf(a)
+		key := order.JobOf(a)
 		job, known := t.jobs[key]
 		if !known {
 			job = len(t.Jobs)

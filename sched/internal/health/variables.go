@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -43,7 +44,7 @@ func (o *overview) checkVariables(j *state.Job) {
 		if d.failed || !d.starting && !o.within(d.progress, deliveryStep(g)) {
 			stuck.stale = append(stuck.stale, d.stale...)
 			stuck.paths = append(stuck.paths, d.paths...)
-			stuck.progress = earlier(stuck.progress, d.progress)
+			stuck.progress = order.Earlier(stuck.progress, d.progress)
 			stuck.failed = stuck.failed || d.failed
 		}
 	}

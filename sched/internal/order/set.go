@@ -1,11 +1,11 @@
-package sched
+package order
 
 import "github.com/tidwall/btree"
 
-// orderedSet is a copy-on-write set with the methods of btree.BTreeG. It is an interface because the compiler would
+// Set is a copy-on-write set with the methods of btree.BTreeG. It is an interface because the compiler would
 // generate a concrete tree's methods again in every package that holds a Cursor or a Calendar.
-type orderedSet[T any] interface {
-	Copy() orderedSet[T]
+type Set[T any] interface {
+	Copy() Set[T]
 	Len() int
 	Get(key T) (T, bool)
 	Min() (T, bool)
@@ -18,9 +18,10 @@ type orderedSet[T any] interface {
 
 type treeSet[T any] struct{ *btree.BTreeG[T] }
 
-func newIndex[T any](compare func(a, b T) int) orderedSet[T] {
+// NewSet returns an empty set.
+func NewSet[T any](compare func(a, b T) int) Set[T] {
 	less := func(a, b T) bool { return compare(a, b) < 0 }
 	return treeSet[T]{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
 
-func (s treeSet[T]) Copy() orderedSet[T] { return treeSet[T]{s.BTreeG.Copy()} }
+func (s treeSet[T]) Copy() Set[T] { return treeSet[T]{s.BTreeG.Copy()} }
