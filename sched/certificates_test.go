@@ -214,7 +214,7 @@ func TestCertificateShares(t *testing.T) {
 		names = append(names, fmt.Sprintf("n%d.test", i))
 	}
 
-	for namespace, want := range map[string]int{"shop": certificateShare, "default": state.MaxCertificates} {
+	for namespace, want := range map[string]int{"shop": 1000, "default": state.MaxCertificates} {
 		w, table := newWorld(t, Options{}), &state.NetTable{}
 		w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank"}})
 		greedy := certificateRoute(namespace, "a.test", names...)
@@ -232,7 +232,9 @@ func TestCertificateShares(t *testing.T) {
 			t.Errorf("%s: %d are due, want %d and bank's", namespace, len(due), want)
 		}
 		problems := Overview(w.snap(), state.ClusterHealth{Leader: "a"}, func(string) bool { return true }, 0).Problems
-		warnings := CertificateOptions{}.limitWarnings(w.snap(), namespace, []string{"new.test"})
+		services := []state.Service{{Ingress: &state.Ingress{Hosts: []string{"new.test"}, TLS: state.TLSAuto}}}
+		added := &state.Job{Namespace: namespace, TaskGroups: []state.TaskGroup{{Services: services}}}
+		warnings := CertificateOptions{}.Warnings(w.snap(), added)
 		if len(problems) != 1 || problems[0].Subject.Name != namespace || len(warnings) != 1 {
 			t.Errorf("%s: problems %+v, warnings %q", namespace, problems, warnings)
 		}

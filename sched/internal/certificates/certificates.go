@@ -1,4 +1,4 @@
-package sched
+package certificates
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 // the backoff.
 const failureMemory = 7 * 24 * time.Hour
 
-// CertificateOptions holds the leader's ACME settings.
-type CertificateOptions struct {
+// Options holds the leader's ACME settings.
+type Options struct {
 	Resolvers  bool     // Traefik's certresolver tags count as requests
 	DNS        bool     // a DNS provider is configured
 	DNSDomains []string // the domains that the provider manages; empty means all
@@ -27,26 +27,24 @@ type CertificateOptions struct {
 }
 
 // UsesDNS reports whether a name is validated with a DNS-01 challenge.
-func (o CertificateOptions) UsesDNS(name string) bool {
+func (o Options) UsesDNS(name string) bool {
 	return o.DNS && (len(o.DNSDomains) == 0 ||
 		slices.ContainsFunc(o.DNSDomains, func(domain string) bool { return strings.HasSuffix("."+name, "."+domain) }))
 }
 
-// CertificateWishes returns the command that updates the set of hosts that need certificates to match the routes in
-// table. It ignores wildcards, as feature level 3 requires. If resolvers is set, Traefik's certresolver tags count as
-// requests. left is the number of hosts omitted because of a limit.
-func CertificateWishes(
+// HostWishes implements sched.CertificateWishes.
+func HostWishes(
 	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
 ) (cmd state.WantCertificates, left int) {
 	return reconcileCertificates(snap, wantedHosts(table, resolvers), date)
 }
 
-// Wishes is like CertificateWishes, but includes wildcards, and omits the hosts that they cover.
-func (o CertificateOptions) Wishes(
+// Wishes is like HostWishes, but includes wildcards, and omits the hosts that they cover.
+func (o Options) Wishes(
 	snap *state.Snapshot, table *state.NetTable, date int64,
 ) (cmd state.WantCertificates, left int) {
 	if snap.Level() < 4 {
-		return CertificateWishes(snap, table, o.Resolvers, date)
+		return HostWishes(snap, table, o.Resolvers, date)
 	}
 	wanted := wantedHosts(table, o.Resolvers)
 	wildcards := o.wantedWildcards(snap, table)
@@ -60,7 +58,7 @@ func (o CertificateOptions) Wishes(
 		_, requested := wanted[base]
 		reserved := snap.Certificate(base) != nil && snap.Certificate(base).API
 		w.Base = w.Skipped == "" && !reserved &&
-			(w.Service == state.ServiceConfigured || requested && table.Owners.Of(base).Allows(w.Namespace))
+			(w.Service == state.ServiceConfigured || (requested && table.Owners.Of(base).Allows(w.Namespace)))
 		wildcards[host] = w
 	}
 	if nodesServeWildcards(snap) {
@@ -94,11 +92,11 @@ func nodesServeWildcards(snap *state.Snapshot) bool {
 // until the wildcard's is issued.
 func covers(snap *state.Snapshot, w state.CertificateWish, host string, date int64) bool {
 	isBase := w.Host == "*."+host
-	if w.Host == "" || w.Skipped != "" || isBase && !w.Base {
+	if w.Host == "" || w.Skipped != "" || (isBase && !w.Base) {
 		return false
 	}
 	shared := validCertificate(snap, w.Host, date)
-	return shared != nil && (shared.Base || !isBase) || validCertificate(snap, host, date) == nil
+	return (shared != nil && (shared.Base || !isBase)) || validCertificate(snap, host, date) == nil
 }
 
 func validCertificate(snap *state.Snapshot, host string, date int64) *state.IssuedCertificate {
@@ -141,12 +139,12 @@ func reconcileCertificates(
 // remembered reports whether the row of an unused name without a certificate is kept for its record of orders.
 func remembered(c *state.Certificate, date int64) bool {
 	return c.Orders.Matters(date) || len(c.Orders.Leftovers()) > 0 ||
-		c.Failures > 0 && date < c.Tried+int64(failureMemory)
+		(c.Failures > 0 && date < c.Tried+int64(failureMemory))
 }
 
 // requestedNames returns the names for which a route requests certificates, including those that cannot have one.
 func requestedNames(r *state.Route, resolvers bool) []string {
-	if r.Certificate == "" || r.Certificate == state.TLSResolver && !resolvers {
+	if r.Certificate == "" || (r.Certificate == state.TLSResolver && !resolvers) {
 		return nil
 	}
 	parsed, err := r.ParseRule()
@@ -184,8 +182,7 @@ func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.Certifi
 }
 
 // wantedWildcards returns the wildcards that the operator or a service requests.
-func (o CertificateOptions) wantedWildcards(snap *state.Snapshot,
-	table *state.NetTable) map[string]state.CertificateWish {
+func (o Options) wantedWildcards(snap *state.Snapshot, table *state.NetTable) map[string]state.CertificateWish {
 	wanted := map[string]state.CertificateWish{}
 	for _, host := range o.Wildcards {
 		wanted[host] = state.CertificateWish{Host: host, Namespace: state.NamespaceDefault,
@@ -199,8 +196,8 @@ func (o CertificateOptions) wantedWildcards(snap *state.Snapshot,
 			continue
 		}
 		w.Skipped = skipReason(w.Host, w.Namespace)
-		if same := (first.Skipped == "") == (w.Skipped == ""); !known || !same && w.Skipped == "" ||
-			same && holdsCertificate(snap, w) {
+		same := (first.Skipped == "") == (w.Skipped == "")
+		if !known || (!same && w.Skipped == "") || (same && holdsCertificate(snap, w)) {
 			wanted[w.Host] = w
 		}
 	}
@@ -208,7 +205,7 @@ func (o CertificateOptions) wantedWildcards(snap *state.Snapshot,
 }
 
 // wildcardChecker returns a function that returns why a namespace gets no certificate for a wildcard, or "".
-func (o CertificateOptions) wildcardChecker(owners *state.HostOwners) func(wildcard, namespace string) string {
+func (o Options) wildcardChecker(owners *state.HostOwners) func(wildcard, namespace string) string {
 	covered := sync.OnceValue(func() map[string][]string { // owned names by the wildcard that covers them
 		all := map[string][]string{}
 		if owners == nil {
@@ -238,7 +235,7 @@ func (o CertificateOptions) wildcardChecker(owners *state.HostOwners) func(wildc
 }
 
 // Warnings returns a warning for each name of a job that gets no certificate although the job requests one.
-func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
+func (o Options) Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	names, hosts := jobCertificateNames(job)
 	out = o.limitWarnings(snap, job.Namespace, slices.Concat(names, hosts))
 	out = append(out, o.sharedHostWarnings(job, hosts)...)
@@ -262,7 +259,7 @@ func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out 
 
 // sharedHostWarnings returns a warning for each host of a multiregion job that is validated over HTTP. The CA's request
 // reaches only one of the regions.
-func (o CertificateOptions) sharedHostWarnings(job *state.Job, hosts []string) (out []string) {
+func (o Options) sharedHostWarnings(job *state.Job, hosts []string) (out []string) {
 	if job.RegionalCopy == nil || len(job.RegionalCopy.Regions) < 2 {
 		return nil
 	}
@@ -312,11 +309,8 @@ func jobCertificateNames(job *state.Job) (names, exact []string) {
 	return slices.Compact(names), exact
 }
 
-// DueCertificates returns the hosts whose certificates should be ordered now. The namespaces with the fewest recent
-// orders come first, so that one cannot use up the cluster's limit; then renewals, then the hosts with the fewest
-// failures. A certificate from a CA other than directory is replaced, because users often start with a staging CA that
-// browsers do not trust.
-func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
+// Due implements sched.DueCertificates.
+func Due(snap *state.Snapshot, directory string, date int64) (hosts []string) {
 	var due []*state.Certificate
 	recent := map[string]int{}
 	for c := range snap.Certificates() {

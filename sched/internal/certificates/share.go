@@ -1,4 +1,4 @@
-package sched
+package certificates
 
 import (
 	"fmt"
@@ -79,7 +79,7 @@ func limitCertificates(snap *state.Snapshot, wanted map[string]state.Certificate
 }
 
 // limitWarnings returns a warning if a namespace has too few certificates left for the given names.
-func (o CertificateOptions) limitWarnings(snap *state.Snapshot, namespace string, names []string) []string {
+func (o Options) limitWarnings(snap *state.Snapshot, namespace string, names []string) []string {
 	if len(names) == 0 {
 		return nil
 	}
