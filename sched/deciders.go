@@ -2,6 +2,7 @@ package sched
 
 import (
 	"github.com/drover-io/drover/sched/internal/certificates"
+	"github.com/drover-io/drover/sched/internal/nodeloss"
 	"github.com/drover-io/drover/sched/internal/relays"
 	"github.com/drover-io/drover/state"
 )
@@ -43,4 +44,71 @@ func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) []str
 // browsers do not trust.
 func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
 	return certificates.Due(snap, directory, date)
+}
+
+// Evidence is the liveness of a node as determined from its lease and from probes.
+// See docs/internals/failure-detection.md.
+type Evidence string
+
+// Kinds of evidence, best first. A node without evidence keeps its status.
+const (
+	EvidenceNone    Evidence = nodeloss.EvidenceNone
+	EvidenceFresh   Evidence = nodeloss.EvidenceFresh   // the lease is current
+	EvidenceAnswers Evidence = nodeloss.EvidenceAnswers // the lease has expired, but the agent responds to probes
+	EvidenceAccepts Evidence = nodeloss.EvidenceAccepts // the lease has expired; the agent accepts connections only
+	EvidenceRefused Evidence = nodeloss.EvidenceRefused // connections are refused: the agent died, containers may run
+	EvidenceSilent  Evidence = nodeloss.EvidenceSilent  // unreachable from a quorum of voters, each probing separately
+)
+
+// Observation is the evidence about one node.
+type Observation struct {
+	NodeID   string
+	Evidence Evidence
+	Since    int64  // cluster time at which this evidence was first observed
+	Boot     uint64 // the agent's boot counter; 0 if unknown
+}
+
+// NodeLoss updates the status of nodes from observations. Marking a node down is subject to the eviction guard, whose
+// new state is returned as next. An operator's state.DeclareNodeLost bypasses NodeLoss, and a down node returns by
+// registering. wake is the cluster time at which to call NodeLoss again, or 0 to wait for an observation to change.
+func NodeLoss(
+	snap *state.Snapshot, obs []Observation, g Guard, now int64, opts Options,
+) (cmds []state.Command, next Guard, wake int64) {
+	observed := make([]nodeloss.Observation, len(obs))
+	for i, o := range obs {
+		observed[i] = nodeloss.Observation{NodeID: o.NodeID, Evidence: string(o.Evidence), Since: o.Since, Boot: o.Boot}
+	}
+
+	opts = opts.orDefault()
+	cmds, guard, wake := nodeloss.Decide(snap, observed, nodeloss.Guard(g), now,
+		nodeloss.Options{LostAfter: opts.LostAfter, EvictionHold: opts.EvictionHold})
+	return cmds, Guard(guard), wake
+}
+
+// States of the eviction guard for one pool.
+const (
+	GuardFree    = nodeloss.GuardFree    // failed nodes are marked down immediately
+	GuardSlow    = nodeloss.GuardSlow    // nodes are marked down at a limited rate
+	GuardHolding = nodeloss.GuardHolding // a network failure is likely, so no node is marked down
+)
+
+// Guard keeps a network failure from rescheduling every allocation at the same time. It records which nodes were
+// recently marked down and which pools became unreachable. The zero value is ready to use. A returned Guard is
+// immutable.
+type Guard nodeloss.Guard
+
+// GuardView is the state of the eviction guard as shown in the node status and metrics.
+type GuardView struct {
+	Pools []PoolGuardView
+}
+
+// PoolGuardView is the state of the eviction guard for one node pool.
+type PoolGuardView nodeloss.PoolGuardView
+
+// View returns the guard's state for display: one row for each pool that has any state, ordered by name.
+func (g Guard) View() (v GuardView) {
+	for _, p := range nodeloss.Guard(g).View() {
+		v.Pools = append(v.Pools, PoolGuardView(p))
+	}
+	return v
 }

@@ -10,6 +10,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// The parameters that docs/internals/failure-detection.md promises.
+const (
+	guardWindow, guardInterval      = time.Minute, 10 * time.Second
+	guardBurstPercent, guardMinPool = 10, 4
+)
+
 // TestGuardLimitsEvictions checks the guard's guarantees with random evidence: a burst of at most max(1, 10%) of a pool
 // per window, one node per ten seconds after that, and none while more than a third is unreachable and the hold has not
 // ended.
@@ -23,6 +29,7 @@ func TestGuardLimitsEvictions(t *testing.T) {
 			w.node(names[i])
 		}
 		var downs []int64
+		var wasHeld bool
 		evidence := map[string]Evidence{}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			w.now += int64(rapid.SampledFrom([]time.Duration{time.Second, 5 * time.Second, 40 * time.Second,
@@ -36,14 +43,16 @@ func TestGuardLimitsEvictions(t *testing.T) {
 			if rapid.IntRange(0, 20).Draw(t, "allow") == 0 {
 				w.must(state.AllowEvictions{Time: w.now})
 			}
-			downs = stepNodeLoss(t, w, names, evidence, downs)
+			downs, wasHeld = stepNodeLoss(t, w, names, evidence, downs, wasHeld)
 		}
 	})
 }
 
 // stepNodeLoss runs NodeLoss once, and checks and applies the result. It returns the times at which nodes were marked
-// down.
-func stepNodeLoss(t *rapid.T, w *world, names []string, evidence map[string]Evidence, downs []int64) []int64 {
+// down, and whether the guard has held evictions since the pool last had no node to evict.
+func stepNodeLoss(
+	t *rapid.T, w *world, names []string, evidence map[string]Evidence, downs []int64, wasHeld bool,
+) ([]int64, bool) {
 	var obs []Observation
 	members, unreachable := 0, 0
 	for _, name := range names {
@@ -62,7 +71,6 @@ func stepNodeLoss(t *rapid.T, w *world, names []string, evidence map[string]Evid
 			obs = append(obs, Observation{NodeID: name, Evidence: e, Since: w.now, Boot: n.Boot})
 		}
 	}
-	held := w.guard.pools["default"].holdSince
 	cmds, next, wake := NodeLoss(w.snap(), obs, w.guard, w.now, Options{})
 	w.guard = next
 	if wake != 0 && wake <= w.now {
@@ -79,11 +87,13 @@ func stepNodeLoss(t *rapid.T, w *world, names []string, evidence map[string]Evid
 		w.must(cmd)
 	}
 	quick := max(1, members*guardBurstPercent/100)
-	holding := next.pools["default"].holdSince != 0
+	pools := next.View().Pools
+	holding := len(pools) > 0 && pools[0].State == GuardHolding
+	hasSuspects := declared > 0 || (len(pools) > 0 && pools[0].Waiting > 0)
 	switch {
 	case holding && declared > 0:
 		t.Fatalf("%d nodes were evicted during a hold", declared)
-	case held == 0 && !holding && !next.pools["default"].slow && declared > 0 && looksPartitioned(unreachable, members):
+	case !wasHeld && declared > 0 && looksPartitioned(unreachable, members):
 		t.Fatalf("%d nodes were evicted although %d of %d are unreachable", declared, unreachable, members)
 	case declared > quick:
 		t.Fatalf("%d of %d nodes were evicted in one step", declared, members)
@@ -103,7 +113,7 @@ func stepNodeLoss(t *rapid.T, w *world, names []string, evidence map[string]Evid
 	if limit := max(1, len(names)*guardBurstPercent/100) + int(guardWindow/guardInterval); recent > limit {
 		t.Fatalf("%d nodes were evicted within the window, want at most %d", recent, limit)
 	}
-	return downs
+	return downs, holding || (wasHeld && hasSuspects)
 }
 
 func looksPartitioned(unreachable, members int) bool {

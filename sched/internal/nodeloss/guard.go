@@ -1,9 +1,9 @@
-package sched
+package nodeloss
 
 import (
+	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -15,16 +15,14 @@ const (
 	guardMinPool      = 4                // smaller pools count as partitioned only if all nodes are unreachable
 )
 
-// States of the eviction guard for one pool.
+// States of the eviction guard for one pool; see sched.GuardFree.
 const (
-	GuardFree    = "free"    // failed nodes are marked down immediately
-	GuardSlow    = "slow"    // nodes are marked down at a limited rate
-	GuardHolding = "holding" // a network failure is likely, so no node is marked down
+	GuardFree    = "free"
+	GuardSlow    = "slow"
+	GuardHolding = "holding"
 )
 
-// Guard keeps a network failure from rescheduling every allocation at the same time. It records which nodes were
-// recently marked down and which pools became unreachable. The zero value is ready to use. A returned Guard is
-// immutable.
+// Guard implements sched.Guard.
 type Guard struct {
 	pools map[string]poolGuard
 }
@@ -48,11 +46,6 @@ type eviction struct {
 	at   int64
 }
 
-// GuardView is the state of the eviction guard as shown in the node status and metrics.
-type GuardView struct {
-	Pools []PoolGuardView
-}
-
 // PoolGuardView is the state of the eviction guard for one node pool.
 type PoolGuardView struct {
 	Pool    string
@@ -64,9 +57,8 @@ type PoolGuardView struct {
 	NextAt  int64  `json:",omitempty"` // cluster time of the next permitted eviction
 }
 
-// View returns the guard's state for display: one row for each pool that has any state, ordered by name.
-func (g Guard) View() GuardView {
-	var v GuardView
+// View returns one row for each pool that has any state, ordered by name.
+func (g Guard) View() (rows []PoolGuardView) {
 	for _, name := range slices.Sorted(maps.Keys(g.pools)) {
 		p := g.pools[name]
 		row := PoolGuardView{
@@ -79,9 +71,9 @@ func (g Guard) View() GuardView {
 		case p.slow || p.waiting > 0:
 			row.State = GuardSlow
 		}
-		v.Pools = append(v.Pools, row)
+		rows = append(rows, row)
 	}
-	return v
+	return rows
 }
 
 // recentlyEvicted reports whether the node was marked down within the guard's window.
@@ -100,10 +92,7 @@ func (g Guard) admit(lp *livenessPass, allowedAt int64) Guard {
 	for _, name := range slices.Sorted(maps.Keys(lp.pools)) {
 		p := lp.pools[name]
 		slices.SortFunc(p.suspects, func(a, b suspect) int {
-			if a.since != b.since {
-				return sign(a.since < b.since, a.since > b.since)
-			}
-			return strings.Compare(a.node.ID, b.node.ID)
+			return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(a.node.ID, b.node.ID))
 		})
 		if pg, ok := g.pools[name].admit(p, lp, allowedAt); ok {
 			next.pools[name] = pg
@@ -114,24 +103,18 @@ func (g Guard) admit(lp *livenessPass, allowedAt int64) Guard {
 
 // admit decides for one pool, and reports whether the returned state must be kept.
 func (g poolGuard) admit(p *poolLiveness, lp *livenessPass, allowedAt int64) (poolGuard, bool) {
-	next := g
-	next.evicted = nil
-	next.unreachable = p.unreachable
-	next.size = p.size
-	next.nextAt = 0
-	next.waiting = 0
+	next := poolGuard{unreachable: p.unreachable, size: p.size}
 	for _, l := range g.evicted {
 		if lp.now-l.at < int64(guardWindow) {
 			next.evicted = append(next.evicted, l)
 		}
 	}
 	if len(p.suspects) == 0 {
-		next.holdSince = 0
-		next.held = nil
-		next.slow = false
-		next.slowSince = 0
 		return next, len(next.evicted) > 0
 	}
+
+	next.holdSince, next.held = g.holdSince, g.held
+	next.slow, next.slowSince = g.slow, g.slowSince
 	next.updateHold(p, lp, allowedAt)
 	if next.holdSince != 0 {
 		next.nextAt = next.holdSince + int64(lp.opts.EvictionHold)

@@ -1,4 +1,4 @@
-package sched
+package nodeloss
 
 import (
 	"cmp"
@@ -7,41 +7,37 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
-// Evidence is the liveness of a node as determined from its lease and from probes.
-// See docs/internals/failure-detection.md.
-type Evidence string
-
-// Kinds of evidence, best first. A node without evidence keeps its status.
+// Kinds of evidence; see sched.Evidence.
 const (
-	EvidenceNone    Evidence = ""
-	EvidenceFresh   Evidence = "fresh"   // the lease is current
-	EvidenceAnswers Evidence = "answers" // the lease has expired, but the agent responds to probes
-	EvidenceAccepts Evidence = "accepts" // the lease has expired; the agent accepts connections only
-	EvidenceRefused Evidence = "refused" // connections are refused: the agent died, containers may run
-	EvidenceSilent  Evidence = "silent"  // unreachable from a quorum of voters, each probing separately
+	EvidenceNone    = ""
+	EvidenceFresh   = "fresh"
+	EvidenceAnswers = "answers"
+	EvidenceAccepts = "accepts"
+	EvidenceRefused = "refused"
+	EvidenceSilent  = "silent"
 )
 
-// Observation is the evidence about one node.
+// Observation is a sched.Observation.
 type Observation struct {
-	NodeID   string
-	Evidence Evidence
-	Since    int64  // cluster time at which this evidence was first observed
-	Boot     uint64 // the agent's boot counter; 0 if unknown
+	NodeID, Evidence string
+	Since            int64
+	Boot             uint64
 }
+
+// Options has the fields of sched.Options that concern node loss.
+type Options struct{ LostAfter, EvictionHold time.Duration }
 
 // changesPerCommand limits the size of a SetNodeStatus command. A change takes up to 300 bytes.
 const changesPerCommand = 1000
 
-// NodeLoss updates the status of nodes from observations. Marking a node down is subject to the eviction guard, whose
-// new state is returned as next. An operator's state.DeclareNodeLost bypasses NodeLoss, and a down node returns by
-// registering. wake is the cluster time at which to call NodeLoss again, or 0 to wait for an observation to change.
-func NodeLoss(
+// Decide implements sched.NodeLoss.
+func Decide(
 	snap *state.Snapshot, obs []Observation, g Guard, now int64, opts Options,
 ) (cmds []state.Command, next Guard, wake int64) {
-	opts = opts.orDefault()
 	lp := &livenessPass{now: now, opts: opts, pools: map[string]*poolLiveness{}}
 	for n := range snap.PresentNodes() { // an unreachable removed node does not indicate a network failure
 		lp.pool(n.NodePool).count(n, g, now)
@@ -56,7 +52,7 @@ func NodeLoss(
 		lp.markSuspects(lp.pools[name])
 	}
 	for _, p := range next.pools {
-		lp.wake = earlier(lp.wake, p.nextAt)
+		lp.wake = order.Earlier(lp.wake, p.nextAt)
 	}
 	slices.SortFunc(lp.changes, func(a, b state.NodeStatusChange) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	for part := range slices.Chunk(lp.changes, changesPerCommand) {
@@ -65,7 +61,7 @@ func NodeLoss(
 	return cmds, next, lp.wake
 }
 
-// livenessPass holds the state of one call of NodeLoss.
+// livenessPass holds the state of one call of Decide.
 type livenessPass struct {
 	now     int64
 	opts    Options
@@ -117,7 +113,7 @@ func (p *poolLiveness) count(n *state.Node, g Guard, now int64) {
 func (lp *livenessPass) excuseRestart(snap *state.Snapshot, o Observation) Observation {
 	onlyAgentMissing := o.Evidence != EvidenceFresh && o.Evidence != EvidenceSilent
 	if onlyAgentMissing && snap.UpgradeNode(o.NodeID).Status == state.UpgradeNodeRestarting {
-		o.Evidence, lp.wake = EvidenceNone, earlier(lp.wake, lp.now+int64(time.Second))
+		o.Evidence, lp.wake = EvidenceNone, order.Earlier(lp.wake, lp.now+int64(time.Second))
 	}
 	return o
 }
@@ -153,7 +149,7 @@ func (lp *livenessPass) observe(n *state.Node, o Observation) {
 func (lp *livenessPass) disconnect(p *poolLiveness, n *state.Node, o Observation, reason string) {
 	if n.Status != state.NodeStatusDisconnected {
 		lp.setStatus(n, state.NodeStatusDisconnected, reason)
-		lp.wake = earlier(lp.wake, lp.now+int64(lp.opts.LostAfter))
+		lp.wake = order.Earlier(lp.wake, lp.now+int64(lp.opts.LostAfter))
 		return
 	}
 	due := n.StatusUpdatedAt + int64(lp.opts.LostAfter)
@@ -161,7 +157,7 @@ func (lp *livenessPass) disconnect(p *poolLiveness, n *state.Node, o Observation
 		due = max(due, o.Since+int64(lp.opts.LostAfter)/10)
 	}
 	if due > lp.now {
-		lp.wake = earlier(lp.wake, due)
+		lp.wake = order.Earlier(lp.wake, due)
 		return
 	}
 	p.unreachable++

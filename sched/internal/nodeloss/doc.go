@@ -1,0 +1,2 @@
+// Package nodeloss marks nodes as disconnected or down. See docs/internals/failure-detection.md.
+package nodeloss
