@@ -1,4 +1,4 @@
-package sched
+package periodic
 
 import (
 	"cmp"
@@ -6,39 +6,33 @@ import (
 
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
 // launchBatch limits the runs that one command starts. Each run is a new job.
 const launchBatch = 500
 
-// Calendar caches the next launch time of each periodic job between calls of Launches. With the zero Calendar, Launches
-// scans all jobs and returns the same result.
+// Calendar implements sched.Calendar.
 type Calendar struct {
 	cluster    string
 	generation uint64
 	index      uint64
 	ahead      int64 // of the date, relative to cluster time
 	jobs       map[state.JobKey]parsedSchedule
-	due        orderedSet[dueJob] // ordered by launch time
+	due        order.Set[parsedSchedule] // ordered by launch time
 }
 
 // parsedSchedule is the parsed schedule of a job.
 type parsedSchedule struct {
+	key      state.JobKey
 	source   *state.Periodic
 	schedule *cron.Schedule
 	due      int64 // next launch, in Unix nanoseconds
 }
 
-// Launches returns the commands that start the periodic jobs that are due at the date that the leader has accepted. If
-// several launches were missed, only the latest is started. wake is the cluster time at which to call Launches again,
-// or 0 for never.
-func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state.Command, wake int64) {
-	return c.LaunchesExcept(snap, now, date, func(string) bool { return false })
-}
-
-// LaunchesExcept is like Launches, but the jobs of paused namespaces stay due.
-func (c *Calendar) LaunchesExcept(
+// Launches implements sched.Calendar.LaunchesExcept.
+func (c *Calendar) Launches(
 	snap *state.Snapshot, now, date int64, paused func(namespace string) bool,
 ) (cmds []state.Command, wake int64) {
 	if snap.Passive() {
@@ -47,12 +41,12 @@ func (c *Calendar) LaunchesExcept(
 
 	c.advance(snap, date)
 	out := state.LaunchJobs{Term: snap.LeadTerm(), Time: now}
-	c.due.Scan(func(d dueJob) bool {
+	c.due.Scan(func(d parsedSchedule) bool {
 		switch {
-		case d.at > date:
+		case d.due > date:
 			// Cluster time gains a nanosecond with each pass. Without the margin, the wake-up would be that much too
 			// early.
-			wake = now + d.at - date + int64(time.Millisecond)
+			wake = now + d.due - date + int64(time.Millisecond)
 			return false
 		case len(out.Launches) == launchBatch:
 			wake = now
@@ -65,7 +59,7 @@ func (c *Calendar) LaunchesExcept(
 			cmds = append(cmds, stops...)
 			return true
 		}
-		slot := c.jobs[d.key].schedule.Last(time.Unix(0, d.at).Add(-time.Second), time.Unix(0, date))
+		slot := d.schedule.Last(time.Unix(0, d.due).Add(-time.Second), time.Unix(0, date))
 		out.Launches = append(out.Launches, state.Launch{
 			Namespace: j.Namespace, JobID: j.ID, JobModifyIndex: j.JobModifyIndex, Until: j.Runs.Until,
 			Slot: slot.Unix(),
@@ -103,11 +97,11 @@ func (c *Calendar) advance(snap *state.Snapshot, date int64) {
 	ahead := snap.Date(snap.LatestTime()) - snap.LatestTime()
 	if c.due == nil || c.cluster != snap.ClusterID() || c.generation != snap.Generation() || c.index > snap.Index() ||
 		c.index < snap.DirtyFloor() || c.ahead != ahead {
-		*c = Calendar{jobs: map[state.JobKey]parsedSchedule{}, due: newIndex(func(a, b dueJob) int {
-			return cmp.Or(cmp.Compare(a.at, b.at), compareKeys(a.key, b.key))
+		*c = Calendar{jobs: map[state.JobKey]parsedSchedule{}, due: order.NewSet(func(a, b parsedSchedule) int {
+			return cmp.Or(cmp.Compare(a.due, b.due), order.CompareKeys(a.key, b.key))
 		})}
 		for j := range snap.Jobs() {
-			c.update(snap, keyOf(j), j, date)
+			c.update(snap, order.KeyOf(j), j, date)
 		}
 	} else {
 		for k := range snap.JobsNewsSince(c.index) {
@@ -124,7 +118,7 @@ func (c *Calendar) advance(snap *state.Snapshot, date int64) {
 func (c *Calendar) update(snap *state.Snapshot, key state.JobKey, j *state.Job, date int64) {
 	t, known := c.jobs[key]
 	if known {
-		c.due.Delete(dueJob{t.due, key})
+		c.due.Delete(t)
 		delete(c.jobs, key)
 	}
 	if j == nil || j.Stop || j.Periodic == nil || !j.Periodic.Enabled || j.Runs == nil {
@@ -135,7 +129,7 @@ func (c *Calendar) update(snap *state.Snapshot, key state.JobKey, j *state.Job, 
 		if err != nil {
 			return // it was valid at registration, so another Drover version accepted it
 		}
-		t = parsedSchedule{source: j.Periodic, schedule: schedule}
+		t = parsedSchedule{key: key, source: j.Periodic, schedule: schedule}
 	}
 	next := snap.NextSlotOf(j, t.schedule, date)
 	if next.IsZero() {
@@ -143,5 +137,5 @@ func (c *Calendar) update(snap *state.Snapshot, key state.JobKey, j *state.Job, 
 	}
 	t.due = next.UnixNano()
 	c.jobs[key] = t
-	c.due.Set(dueJob{t.due, key})
+	c.due.Set(t)
 }

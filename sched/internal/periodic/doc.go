@@ -1,0 +1,2 @@
+// Package periodic starts the runs of periodic jobs that are due.
+package periodic
