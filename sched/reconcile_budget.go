@@ -3,6 +3,7 @@ package sched
 import (
 	"slices"
 
+	"github.com/drover-io/drover/sched/internal/variables"
 	"github.com/drover-io/drover/state"
 )
 
@@ -41,24 +42,12 @@ func (s *slot) needsBudget(d *jobDiff, a *state.Alloc) bool {
 	return s.countsAsAvailable(d, a) || !d.unreachable[a] && (d.snap.Ready(a) || len(d.snap.ReadyServices(a)) > 0)
 }
 
-// providesServices reports whether an allocation is ready for all the given services and expected to stay so.
-func providesServices(snap *state.Snapshot, a *state.Alloc, services []string) bool {
-	if snap.Updating(a) {
-		return false
-	}
-	if snap.Ready(a) {
-		return true
-	}
-	has := snap.ReadyServices(a)
-	return !slices.ContainsFunc(services, func(name string) bool { return !slices.Contains(has, name) })
-}
-
 // othersProvideServices applies the budget to an allocation that is ready for only some of its services. It reports
 // whether fewer than limit other slots are unavailable for those services.
 func (g *groupDiff) othersProvideServices(d *jobDiff, own *slot, a *state.Alloc, limit int) bool {
 	services := d.snap.ReadyServices(a)
 	stays := func(o *state.Alloc) bool {
-		return !g.disrupted[o] && !d.unreachable[o] && providesServices(d.snap, o, services)
+		return !g.disrupted[o] && !d.unreachable[o] && variables.ProvidesServices(d.snap, o, services)
 	}
 	for i := 0; i < len(g.slots) && limit > 0; i++ {
 		s := &g.slots[i]

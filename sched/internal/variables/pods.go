@@ -1,23 +1,22 @@
-package sched
+package variables
 
 import (
 	"time"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
 // renewDelay lets variables that are written one after the other reach a pod in one deployment.
 const renewDelay = 2 * time.Second
 
-// PodCursor holds the state that RenewPods keeps between calls. It is a cache: with the zero value, RenewPods scans all
-// jobs and returns the same result.
+// PodCursor implements sched.PodCursor.
 type PodCursor struct {
 	variables uint64         // index of the latest change of a variable
 	outdated  []state.JobKey // jobs whose pods had old values
 }
 
-// RenewPods creates a new version of each job whose long-running pods use a key of a variable that has changed. A
-// paused deployment defers that. wake is the cluster time at which to call it again, or 0.
+// RenewPods implements sched.RenewPods.
 func RenewPods(snap *state.Snapshot, c PodCursor, now int64) (cmds []state.Command, next PodCursor, wake int64) {
 	next.variables = snap.VariablesIndex()
 	visit := func(j *state.Job) {
@@ -29,11 +28,11 @@ func RenewPods(snap *state.Snapshot, c PodCursor, now int64) (cmds []state.Comma
 			return
 		}
 
-		next.outdated = append(next.outdated, keyOf(j))
+		next.outdated = append(next.outdated, order.KeyOf(j))
 		switch due := changed + int64(renewDelay); {
 		case j.Stop, j.Rollout != nil && j.Rollout.Status == state.RolloutPaused:
 		case due > now:
-			wake = earlier(wake, due)
+			wake = order.Earlier(wake, due)
 		default:
 			cmds = append(cmds, state.RenewPods{Term: snap.LeadTerm(), Namespace: j.Namespace, JobID: j.ID, Time: now})
 		}

@@ -1,15 +1,15 @@
-package sched
+package variables
 
 import (
 	"cmp"
 	"slices"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
-// VariableCursor holds the state that RenewVariables keeps between calls. It is a cache: with the zero value,
-// RenewVariables scans all jobs and returns the same result.
-type VariableCursor struct {
+// Cursor implements sched.VariableCursor.
+type Cursor struct {
 	variables uint64 // index of the latest change of a variable
 	policies  uint64 // index of the latest change of an ACL policy
 	nodes     uint64 // index of the latest change of a node
@@ -21,11 +21,9 @@ type VariableCursor struct {
 // maxGrants limits the number of allocations in one command.
 const maxGrants = 10_000
 
-// RenewVariables grants running allocations permission to apply pending changes: variables that were written or purged
-// since their templates read them, and restarts that a template or a user has requested. An allocation that is not
-// ready gets its grant immediately. The others get it within their group's disruption budget.
-func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, VariableCursor) {
-	next := VariableCursor{
+// Renew implements sched.RenewVariables.
+func Renew(snap *state.Snapshot, c Cursor) ([]state.Command, Cursor) {
+	next := Cursor{
 		variables: snap.VariablesIndex(), nodes: snap.NodesIndex(), index: snap.Index(), level: snap.Level(),
 		policies: snap.PoliciesIndex(),
 	}
@@ -41,7 +39,7 @@ func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, Va
 		}
 		cmd.Allocs = append(cmd.Allocs, granted[:min(len(granted), maxGrants)]...)
 		if waiting || len(granted) > 0 {
-			next.waiting = append(next.waiting, keyOf(j))
+			next.waiting = append(next.waiting, order.KeyOf(j))
 		}
 	}
 	if len(cmd.Allocs) == 0 {
@@ -52,15 +50,14 @@ func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, Va
 }
 
 // jobsToGrant returns the jobs that may need a grant now, and the waiting jobs for which nothing has changed.
-func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (jobs []*state.Job,
-	unchanged []state.JobKey) {
+func (c Cursor) jobsToGrant(snap *state.Snapshot, next Cursor) (jobs []*state.Job, unchanged []state.JobKey) {
 	seen := map[state.JobKey]bool{}
 	add := func(j *state.Job) {
-		if j == nil || !j.InService() || seen[keyOf(j)] {
+		if j == nil || !j.InService() || seen[order.KeyOf(j)] {
 			return
 		}
-		if snap.RestartsPending(keyOf(j)) > 0 || next.variables > 0 && mayReadVariables(j) {
-			seen[keyOf(j)] = true
+		if snap.RestartsPending(order.KeyOf(j)) > 0 || (next.variables > 0 && mayReadVariables(j)) {
+			seen[order.KeyOf(j)] = true
 			jobs = append(jobs, j)
 		}
 	}
@@ -84,7 +81,7 @@ func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (
 }
 
 // validFor reports whether it is enough to examine the jobs that have changed since the cursor's snapshot.
-func (c VariableCursor) validFor(snap *state.Snapshot) bool {
+func (c Cursor) validFor(snap *state.Snapshot) bool {
 	return c.variables == snap.VariablesIndex() && c.policies == snap.PoliciesIndex() && c.level == snap.Level() &&
 		snap.DirtyFloor() <= c.index && c.index <= snap.Index()
 }
@@ -312,7 +309,7 @@ func (b *restartBudget) othersProvideServices(own *replica, a *state.Alloc, n ne
 	}
 	stays := func(o *state.Alloc) bool {
 		unproven := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.isUnproven(o)
-		return !b.granted[o] && !unproven && providesServices(b.snap, o, services)
+		return !b.granted[o] && !unproven && ProvidesServices(b.snap, o, services)
 	}
 	for _, r := range b.replicas {
 		if r == own || slices.ContainsFunc(r.live, stays) {
@@ -336,4 +333,16 @@ func (b *restartBudget) mayRestart(a *state.Alloc) bool {
 	return slices.ContainsFunc(j.Group(a.TaskGroup).Tasks, func(t state.Task) bool {
 		return slices.ContainsFunc(t.Templates, restarts)
 	})
+}
+
+// ProvidesServices reports whether an allocation is ready for all the given services and expected to stay so.
+func ProvidesServices(snap *state.Snapshot, a *state.Alloc, services []string) bool {
+	if snap.Updating(a) {
+		return false
+	}
+	if snap.Ready(a) {
+		return true
+	}
+	has := snap.ReadyServices(a)
+	return !slices.ContainsFunc(services, func(name string) bool { return !slices.Contains(has, name) })
 }

@@ -1,0 +1,2 @@
+// Package variables delivers changed variables and requested restarts to running allocations and pods.
+package variables
