@@ -2,6 +2,7 @@ package sched
 
 import (
 	"github.com/drover-io/drover/sched/internal/certificates"
+	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/sched/internal/nodeloss"
 	"github.com/drover-io/drover/sched/internal/periodic"
 	"github.com/drover-io/drover/sched/internal/relays"
@@ -154,4 +155,15 @@ type PodCursor variables.PodCursor
 func RenewPods(snap *state.Snapshot, c PodCursor, now int64) (cmds []state.Command, next PodCursor, wake int64) {
 	cmds, cursor, wake := variables.RenewPods(snap, variables.PodCursor(c), now)
 	return cmds, PodCursor(cursor), wake
+}
+
+// Garbage returns at most one CollectGarbage command of limited size that removes rows that are no longer needed. The
+// last allocation of every desired slot is always kept: without it, a completed batch job would run again.
+func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	return garbage.Collect(snap, now, false)
+}
+
+// GarbageNow is like Garbage, but ignores retention periods, and also removes stopped jobs and failed batch jobs.
+func GarbageNow(snap *state.Snapshot, now int64) []state.Command {
+	return garbage.CollectNow(snap, now)
 }

@@ -1,13 +1,13 @@
 package sched
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
 )
@@ -40,8 +40,8 @@ func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 	if n.layout == nil || n.slot == 0 {
 		return out
 	}
-	if h, bound := n.layout.data[spec.group.Name][n.slot-1]; bound && h.node.ID != n.node.ID {
-		out = append(out, dataElsewhere{volume: h.volume, node: h.node, slot: n.slot})
+	if h, bound := n.layout.data[spec.group.Name][n.slot-1]; bound && h.Node.ID != n.node.ID {
+		out = append(out, dataElsewhere{volume: h.Volume, node: h.Node, slot: n.slot})
 	}
 	return out
 }
@@ -305,93 +305,14 @@ func (r dataElsewhere) remedy(spec *groupSpec, nodes []*candidateNode) (string, 
 	return action + "; to start elsewhere without the data, purge the job and run it again", len(nodes)
 }
 
-// dataLocation identifies the node that has an allocation's data.
-type dataLocation struct {
-	node   *state.Node
-	alloc  *state.Alloc // last writer
-	volume string
-}
-
-// dataLocations returns the locations of a group's data, by index. It ignores allocations of a purged job with the same
-// name.
-func dataLocations(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]dataLocation {
-	if !g.MountsVolumes() {
-		return nil
-	}
-	renamed := func(a *state.Alloc) bool {
-		own := state.JobGroup{Job: snap.JobVersion(job.Namespace, job.ID, job.Version), Group: g}
-		other := snap.JobGroupOf(a)
-		return own.Job != nil && !state.OnEveryNode(job.Type) && snap.Interchanged(job, own, other) &&
-			other.Job.Group(g.Name) == nil
-	}
-
-	var own []*state.Alloc
-	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
-		if a.CreateIndex >= job.CreateIndex && (a.TaskGroup == g.Name || renamed(a)) {
-			own = append(own, a)
-		}
-	}
-	locations, inherited := lastWriters(snap, own, g), lastWriters(snap, snap.ReplacedAllocs(job, g), g)
-	if locations == nil && inherited == nil {
-		return relatedData(snap, job, g)
-	}
-
-	if inherited == nil || state.OnEveryNode(job.Type) {
-		return locations
-	}
-	maps.Copy(inherited, locations)
-	return inherited
-}
-
-// lastWriters returns where the newest of the allocations at each index has written to a volume of g, or nil.
-func lastWriters(snap *state.Snapshot, allocs []*state.Alloc, g *state.TaskGroup) (locations map[int]dataLocation) {
-	for _, a := range allocs {
-		if last, has := locations[a.Index]; has && newer(last.alloc, a) {
-			continue
-		}
-		if n, volume := writtenVolume(snap, a, g); volume != "" {
-			if locations == nil {
-				locations = map[int]dataLocation{}
-			}
-			locations[a.Index] = dataLocation{node: cmp.Or(snap.RestoredNode(a), n), alloc: a, volume: volume}
-		}
-	}
-	return locations
-}
-
-// writtenVolume returns a volume that an allocation has written to and that the group still writes to, and its node.
-// The name is "" if no such volume exists.
-func writtenVolume(snap *state.Snapshot, a *state.Alloc, g *state.TaskGroup) (*state.Node, string) {
-	n := snap.Node(a.NodeID)
-	if n == nil {
-		return nil, ""
-	}
-	current := slices.DeleteFunc(g.KeptOn(n, a.Index), func(name string) bool {
-		return snap.Volume(snap.VolumeKey(a.Namespace, name, true)) != nil
-	})
-	if len(current) == 0 || !a.HasStarted() {
-		return nil, ""
-	}
-	if job := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil {
-		if oldGroup := job.Group(a.TaskGroup); oldGroup != nil {
-			for _, name := range oldGroup.KeptOn(n, a.Index) {
-				if slices.Contains(current, name) {
-					return n, name
-				}
-			}
-		}
-	}
-	return nil, ""
-}
-
 // pinToData records the slots that are tied to the node that has their data.
 func (jl *jobLayout) pinToData(snap *state.Snapshot, job *state.Job) {
 	jl.snap = snap
 	for i := range job.TaskGroups {
 		jl.pinStickyDisks(snap, job, &job.TaskGroups[i])
-		if locations := dataLocations(snap, job, &job.TaskGroups[i]); locations != nil {
+		if locations := locality.Volumes(snap, job, &job.TaskGroups[i]); locations != nil {
 			if jl.data == nil {
-				jl.data = map[string]map[int]dataLocation{}
+				jl.data = map[string]map[int]locality.Location{}
 			}
 			jl.data[job.TaskGroups[i].Name] = locations
 		}

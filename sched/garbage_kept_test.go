@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,7 +56,7 @@ func (w keptWorld) stopJob(id string, purge bool) {
 func (w keptWorld) keeps(forced bool, want ...string) {
 	w.t.Helper()
 	for range 3 {
-		cmds, _ := collect(w.snap(), w.now+int64(720*time.Hour), forced)
+		cmds, _ := garbage.Collect(w.snap(), w.now+int64(720*time.Hour), forced)
 		for _, cmd := range cmds {
 			rows := cmd.(state.CollectGarbage)
 			rows.Time, rows.Any = w.now, true
@@ -264,7 +265,7 @@ func TestNewestFailedBatchJobsAreKept(t *testing.T) {
 	w.keeps(false)
 
 	var ids []string
-	for i := range maxKeptFailures + 1 {
+	for i := range garbage.MaxKeptFailures + 1 {
 		w.now++
 		ids = append(ids, fmt.Sprintf("build-%03d", i))
 		w.register(job(ids[i], once))

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
 )
 
@@ -160,8 +161,8 @@ func (h *history) leaderEvent() {
 	case "garbage":
 		age := time.Duration(rapid.IntRange(0, 30).Draw(h.t, "age")) * time.Hour
 		cmds, wake := Garbage(w.snap(), w.now+int64(age))
-		if plain, plainWake := naiveGarbage(w.snap(), w.now+int64(age)); !reflect.DeepEqual(sortGarbage(cmds),
-			sortGarbage(plain)) || wake != plainWake {
+		plain, plainWake := garbage.Exhaustive(w.snap(), w.now+int64(age))
+		if !reflect.DeepEqual(sortGarbage(cmds), sortGarbage(plain)) || wake != plainWake {
 			h.t.Fatalf("Garbage returned %+v, wake %d; want %+v, wake %d", cmds, wake, plain, plainWake)
 		}
 		cmds, _ = Garbage(w.snap(), w.now)

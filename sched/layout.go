@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/sched/internal/constraint"
+	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
 )
 
@@ -12,16 +13,16 @@ import (
 // scope, which is a group's name or "" for the whole job.
 type jobLayout struct {
 	fleet  *fleet
-	nodes  map[string]map[int]int          // allocation count by scope and node position
-	values map[valueKey]map[string]int     // allocation count by attribute value
-	keys   map[string][]valueKey           // the entries of values that each group contributes to
-	snap   *state.Snapshot                 // used to locate volumes; may be nil
-	data   map[string]map[int]dataLocation // location of volume data, by group and index
-	system map[string]*systemSlots         // slots of the groups that run on every node
-	disks  map[string]map[int]string       // node with the sticky disk, by group and index
-	pools  *poolLedger                     // see ledger
-	sets   []*volumeSet                    // see volumeSets
-	quota  *jobQuota                       // nil if the job has no quota
+	nodes  map[string]map[int]int               // allocation count by scope and node position
+	values map[valueKey]map[string]int          // allocation count by attribute value
+	keys   map[string][]valueKey                // the entries of values that each group contributes to
+	snap   *state.Snapshot                      // used to locate volumes; may be nil
+	data   map[string]map[int]locality.Location // location of volume data, by group and index
+	system map[string]*systemSlots              // slots of the groups that run on every node
+	disks  map[string]map[int]string            // node with the sticky disk, by group and index
+	pools  *poolLedger                          // see ledger
+	sets   []*volumeSet                         // see volumeSets
+	quota  *jobQuota                            // nil if the job has no quota
 
 	writers map[string][]state.VolumeWriter // cache of the writers of shared volumes, by name
 	claims  map[string][]state.VolumeClaim  // cache of the claims on remote volumes, by key

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -64,10 +65,10 @@ func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc 
 		return nil
 	}
 	job = snap.WithRetainedGroups(job)
-	last := map[slotKey]*state.Alloc{}
-	taken := map[slotKey]bool{}
+	last := map[order.Slot]*state.Alloc{}
+	taken := map[order.Slot]bool{}
 	for a := range snap.AllocsByJob(key.Namespace, key.ID) {
-		k := slotKey{a.TaskGroup, a.Index}
+		k := order.SlotOf(a)
 		last[k], taken[k] = a, taken[k] || snap.Holds(a)
 	}
 	var out []*state.Alloc

@@ -226,22 +226,6 @@ func (d *jobDiff) isPastCommand() bool {
 		parent.Rollout.Ended() || parent.Rollout.Before.JobID != d.job.ID)
 }
 
-// relatedData returns where a group that has not written to its volumes finds their data: a one-off job at its parent,
-// and any other job at its before_deploy command.
-func relatedData(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]dataLocation {
-	if parent := snap.Job(job.Namespace, job.ParentID); job.OneOff != nil && parent != nil {
-		return dataLocations(snap, parent, cmp.Or(parent.Group(g.Name), g))
-	}
-
-	var allocs []*state.Alloc
-	for run := range snap.OneOffs(job.Namespace, job.ID) {
-		if run.OneOff.Kind == state.OneOffBefore && !run.Purge && run.Group(g.Name) != nil {
-			allocs = slices.AppendSeq(allocs, snap.AllocsByJob(run.Namespace, run.ID))
-		}
-	}
-	return lastWriters(snap, allocs, g)
-}
-
 // afterBefore returns the job as it will be once its command has succeeded. A dry run shows the steps from then on.
 func afterBefore(j *state.Job) *state.Job {
 	if !j.Rollout.AwaitsBefore() {

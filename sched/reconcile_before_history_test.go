@@ -3,6 +3,7 @@ package sched
 import (
 	"testing"
 
+	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
 )
 
@@ -45,7 +46,7 @@ func TestDataOfBeforeIsFoundAfterCollection(t *testing.T) {
 	for _, replaces := range [][]string{nil, {"without-data"}} {
 		j := *w.web()
 		j.Replaces = replaces
-		if n := dataLocations(w.snap(), &j, &j.TaskGroups[0])[0].node; n == nil || n.ID != "n3" {
+		if n := locality.Volumes(w.snap(), &j, &j.TaskGroups[0])[0].Node; n == nil || n.ID != "n3" {
 			t.Errorf("a job that replaces %v finds its data on %v, want n3", replaces, n)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
 )
 
@@ -97,7 +98,7 @@ func TestGarbageIsCollectedInBatches(t *testing.T) {
 		if len(cmds) == 0 {
 			break
 		}
-		if n := len(cmds[0].(state.CollectGarbage).Allocs); n > garbageBatch {
+		if n := len(cmds[0].(state.CollectGarbage).Allocs); n > garbage.Batch {
 			t.Fatalf("%d rows in one command", n)
 		}
 		if steps == 0 && wake != w.now {
@@ -135,7 +136,7 @@ func TestTerminalAllocsPerJobAreLimited(t *testing.T) {
 		t.Fatal("nothing was collected")
 	}
 	w.must(cmds[0])
-	if got, want := w.snap().AllocCount(), garbagePerJob+1; got != want {
+	if got, want := w.snap().AllocCount(), garbage.PerJob+1; got != want {
 		t.Errorf("%d allocations are kept, want %d", got, want)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
 )
 
@@ -203,12 +204,12 @@ func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) st
 		return stopReason{} // the node may return, and must then run the job only if it has not done so
 	}
 
-	if due := n.StatusUpdatedAt + int64(garbageNodeAfter); d.now < due {
+	if due := n.StatusUpdatedAt + int64(garbage.NodeAfter); d.now < due {
 		d.due = earlier(d.due, due)
 		return stopReason{}
 	}
 
-	reason := because("its node has been down for %s", garbageNodeAfter)
+	reason := because("its node has been down for %s", garbage.NodeAfter)
 	if isRun {
 		reason.cause.Code = cause.NodeDown // see jobcondition.WasAbandoned
 	}
@@ -436,4 +437,12 @@ func (g *groupDiff) describeSystemStrategy() string {
 			describePromotion(g.spec.job))
 	}
 	return fmt.Sprintf("Updates %d of %d nodes at a time, old before new.", min(limit, nodes), nodes)
+}
+
+// isPastRun reports whether a job is a finished run that is stored only as an outcome. A sysbatch run would otherwise
+// start on each node that joins or returns, long after its scheduled time.
+func (d *jobDiff) isPastRun() bool {
+	j := d.job
+	finished := jobcondition.IsRun(j) && j.Blocked == nil && d.snap.JobStatus(j) == state.JobStatusDead
+	return finished && d.now >= jobcondition.FinishedAt(d.snap, j)+int64(j.Kept())
 }

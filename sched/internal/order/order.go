@@ -39,3 +39,12 @@ func Sign(less, greater bool) int {
 	}
 	return 0
 }
+
+// Slot identifies one slot of a job.
+type Slot struct {
+	Group string
+	Index int
+}
+
+// SlotOf returns the slot of an allocation.
+func SlotOf(a *state.Alloc) Slot { return Slot{a.TaskGroup, a.Index} }

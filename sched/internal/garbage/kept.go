@@ -1,18 +1,21 @@
-package sched
+package garbage
 
 import (
 	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/sched/internal/health"
+	"github.com/drover-io/drover/sched/internal/locality"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
-// maxKeptFailures limits the failed batch jobs of a namespace that outlast their retention period. A pipeline may give
+// MaxKeptFailures limits the failed batch jobs of a namespace that outlast their retention period. A pipeline may give
 // each of its jobs a new name.
-const maxKeptFailures = 100
+const MaxKeptFailures = 100
 
 // awaitsStart reports whether a job is stopped, and is kept so that a user can start it again.
 func awaitsStart(j *state.Job) bool {
@@ -30,8 +33,8 @@ func (c *collector) withoutAwaited(jobs []state.JobKey) []state.JobKey {
 	visit = func(j *state.Job) {
 		for i := range j.TaskGroups {
 			for _, d := range j.Dependencies(&j.TaskGroups[i]) {
-				if on := c.snap.Job(j.Namespace, d.On(j)); on != nil && !awaited[keyOf(on)] {
-					awaited[keyOf(on)] = true
+				if on := c.snap.Job(j.Namespace, d.On(j)); on != nil && !awaited[order.KeyOf(on)] {
+					awaited[order.KeyOf(on)] = true
 					visit(on)
 				}
 			}
@@ -120,17 +123,45 @@ func (c *collector) keptFailures() map[*state.Job]bool {
 	c.failures = map[*state.Job]bool{}
 	for _, jobs := range byNamespace {
 		slices.SortStableFunc(jobs, func(a, b *state.Job) int { return cmp.Compare(b.SubmitTime, a.SubmitTime) })
-		for _, j := range jobs[:min(len(jobs), maxKeptFailures)] {
+		for _, j := range jobs[:min(len(jobs), MaxKeptFailures)] {
 			c.failures[j] = true
 		}
 	}
 	return c.failures
 }
 
-// isPastRun reports whether a job is a finished run that is stored only as an outcome. A sysbatch run would otherwise
-// start on each node that joins or returns, long after its scheduled time.
-func (d *jobDiff) isPastRun() bool {
-	j := d.job
-	finished := jobcondition.IsRun(j) && j.Blocked == nil && d.snap.JobStatus(j) == state.JobStatusDead
-	return finished && d.now >= jobcondition.FinishedAt(d.snap, j)+int64(j.Kept())
+// withDisk returns the allocations of a job whose directories hold sticky disk data.
+func (c *collector) withDisk(j *state.Job) map[*state.Alloc]bool {
+	out := map[*state.Alloc]bool{}
+	for i := range j.TaskGroups {
+		for _, a := range locality.DiskHolders(c.snap, j, &j.TaskGroups[i]) {
+			out[a] = true
+		}
+	}
+	return out
+}
+
+// abandonedOnFullNode reports whether a failed allocation has filled its node with a sticky disk that nothing will
+// inherit, because a replacement has started elsewhere. If such disks were retained, one job could fill every node.
+func (c *collector) abandonedOnFullNode(j *state.Job, a *state.Alloc) bool {
+	n, g := c.snap.Node(a.NodeID), j.Group(a.TaskGroup)
+	if n == nil || g == nil || n.Resources.DiskMB > 0 || a.ClientStatus != state.ClientFailed || j.KeepFor > 0 {
+		return false
+	}
+	holder := locality.DiskHolders(c.snap, j, g)[a.Index]
+	if holder == nil || holder.NodeID == n.ID || !order.Newer(holder, a) {
+		return false
+	}
+	if mayHaveBeenDown := n.StatusUpdatedAt > holder.CreateTime; mayHaveBeenDown && g.EphemeralDisk.Migrate {
+		return false // the replacement then started without the data
+	}
+
+	inSameSlot := func(u condition.DiskUser) bool { // the data may have passed to a successor since it was measured
+		user := c.snap.Alloc(u.AllocID)
+		return user != nil && order.JobOf(user) == order.JobOf(a) && user.Name == a.Name
+	}
+	return slices.ContainsFunc(n.Conditions, func(low state.Condition) bool {
+		largestFirst := condition.DiskUsers(low)
+		return len(largestFirst) > 0 && inSameSlot(largestFirst[0])
+	})
 }

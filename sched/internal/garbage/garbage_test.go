@@ -1,4 +1,4 @@
-package sched
+package garbage
 
 import (
 	"strings"
@@ -12,7 +12,7 @@ import (
 // collectedAfter lists the kinds of rows that are garbage after some time.
 func collectedAfter(d time.Duration) func(*st.Cluster) string {
 	return func(c *st.Cluster) string {
-		cmds, _ := Garbage(c.Snapshot(), c.Now+int64(d))
+		cmds, _ := Collect(c.Snapshot(), c.Now+int64(d), false)
 		if len(cmds) == 0 {
 			return ""
 		}

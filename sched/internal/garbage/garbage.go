@@ -1,4 +1,4 @@
-package sched
+package garbage
 
 import (
 	"cmp"
@@ -6,24 +6,21 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/sched/internal/locality"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
 // Retention periods, in cluster time, and limits of garbage collection.
 const (
-	garbageAllocAfter = 4 * time.Hour  // terminal allocations that were replaced or whose job is dead
-	garbageNodeAfter  = 24 * time.Hour // removed nodes, and system allocations on down nodes
-	garbagePerJob     = 100            // maximum number of terminal allocations per job
-	garbageBatch      = 2000           // rows per command; an ID takes about 40 bytes
+	allocAfter = 4 * time.Hour  // terminal allocations that were replaced or whose job is dead
+	NodeAfter  = 24 * time.Hour // removed nodes, and system allocations on down nodes
+	PerJob     = 100            // maximum number of terminal allocations per job
+	Batch      = 2000           // rows per command; an ID takes about 40 bytes
 )
 
-// Garbage returns at most one CollectGarbage command of limited size that removes rows that are no longer needed. The
-// last allocation of every desired slot is always kept: without it, a completed batch job would run again.
-func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return collect(snap, now, false)
-}
-
-func collect(snap *state.Snapshot, now int64, forced bool) (cmds []state.Command, wake int64) {
+// Collect implements sched.Garbage. If forced is set, it also removes stopped jobs and failed batch jobs.
+func Collect(snap *state.Snapshot, now int64, forced bool) (cmds []state.Command, wake int64) {
 	c := &collector{snap: snap, now: now, forced: forced, inherited: snap.InheritedAllocs()}
 	used := map[state.JobKey]bool{}
 	for k := range snap.JobsOfAllocs() {
@@ -34,32 +31,53 @@ func collect(snap *state.Snapshot, now int64, forced bool) (cmds []state.Command
 	}
 	for j := range snap.Jobs() {
 		// Without a finished allocation, only a job that has none at all can be garbage.
-		k := keyOf(j)
+		k := order.KeyOf(j)
 		mayExpire := !used[k] && !j.Stays()
 		if mayExpire || snap.AllocsOver(k) > 0 {
 			c.collectJob(j)
 		}
 	}
+	return c.finish()
+}
+
+// Exhaustive examines every job and allocation. Tests compare it with Collect, which skips most of them.
+func Exhaustive(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	c := &collector{snap: snap, now: now}
+	for j := range snap.Jobs() {
+		c.collectJob(j)
+	}
+	for a := range snap.Allocs() {
+		at, finished := c.finishedAt(a)
+		orphan := finished && snap.Job(a.Namespace, a.JobID) == nil
+		if orphan && (snap.Level() >= 4 || c.pastRetention(at, allocAfter)) {
+			c.collectAlloc(a)
+		}
+	}
+	return c.finish()
+}
+
+// finish adds the expired jobs and the nodes, and returns the command.
+func (c *collector) finish() (cmds []state.Command, wake int64) {
 	c.collectExpiredJobs()
-	for n := range snap.Nodes() {
+	for n := range c.snap.Nodes() {
 		c.collectNode(n)
 	}
 	if len(c.out.Allocs) == 0 && len(c.out.Jobs) == 0 && len(c.out.Nodes) == 0 {
 		return nil, c.wake
 	}
 	if c.full() {
-		c.wake = now
+		c.wake = c.now
 	}
-	c.out.Term, c.out.Time = snap.LeadTerm(), now
+	c.out.Term, c.out.Time = c.snap.LeadTerm(), c.now
 	return []state.Command{c.out}, c.wake
 }
 
-// anyAge is added to the time by GarbageNow so that every retention period has expired.
+// anyAge is added to the time by CollectNow so that every retention period has expired.
 const anyAge = 100 * 365 * 24 * time.Hour
 
-// GarbageNow is like Garbage, but ignores retention periods, and also removes stopped jobs and failed batch jobs.
-func GarbageNow(snap *state.Snapshot, now int64) []state.Command {
-	cmds, _ := collect(snap, now+int64(anyAge), true)
+// CollectNow implements sched.GarbageNow.
+func CollectNow(snap *state.Snapshot, now int64) []state.Command {
+	cmds, _ := Collect(snap, now+int64(anyAge), true)
 	for i, cmd := range cmds {
 		if c, ok := cmd.(state.CollectGarbage); ok {
 			c.Time = now
@@ -88,7 +106,7 @@ type collector struct {
 }
 
 func (c *collector) full() bool {
-	return len(c.out.Allocs)+len(c.out.Jobs)+len(c.out.Nodes) >= garbageBatch
+	return len(c.out.Allocs)+len(c.out.Jobs)+len(c.out.Nodes) >= Batch
 }
 
 // pastRetention reports whether a retention period has expired. If not, it schedules a wake-up for the expiry.
@@ -97,7 +115,7 @@ func (c *collector) pastRetention(ended int64, after time.Duration) bool {
 	if due <= c.now {
 		return true
 	}
-	c.wake = earlier(c.wake, due)
+	c.wake = order.Earlier(c.wake, due)
 	return false
 }
 
@@ -123,16 +141,16 @@ func (c *collector) collectJob(j *state.Job) {
 		return
 	}
 	hasData := len(data) > 0 && c.locatesServiceData(j)
-	keeps := j.Stays() || j.KeptByStack() || hasData || !c.forced && awaitsStart(j)
+	keeps := j.Stays() || j.KeptByStack() || hasData || (!c.forced && awaitsStart(j))
 	finished := !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead
 	if finished && c.pastRetention(latest, j.Kept()) && !c.isOutcome(j) && !c.snap.IsOnlyRecordOfSlot(j) {
-		c.expired = append(c.expired, keyOf(j))
+		c.expired = append(c.expired, order.KeyOf(j))
 		return
 	}
 	slices.SortFunc(superseded, func(a, b *state.Alloc) int { return -cmp.Compare(a.CreateIndex, b.CreateIndex) })
 	for i, a := range superseded {
 		at, _ := c.finishedAt(a)
-		if i >= garbagePerJob || c.abandonedOnFullNode(j, a) || c.pastRetention(at, max(garbageAllocAfter, j.KeepFor)) {
+		if i >= PerJob || c.abandonedOnFullNode(j, a) || c.pastRetention(at, max(allocAfter, j.KeepFor)) {
 			c.collectAlloc(a)
 		}
 	}
@@ -144,10 +162,10 @@ func (c *collector) collectExpiredJobs() {
 	// If not all fit into one command, dependents go first.
 	slices.SortStableFunc(jobs, func(a, b state.JobKey) int {
 		aDepends, bDepends := c.dependsOnOthers(a), c.dependsOnOthers(b)
-		return sign(aDepends && !bDepends, bDepends && !aDepends)
+		return order.Sign(aDepends && !bDepends, bDepends && !aDepends)
 	})
 	n := 0
-	for rows := len(c.out.Allocs); n < len(jobs) && rows < garbageBatch; n++ {
+	for rows := len(c.out.Allocs); n < len(jobs) && rows < Batch; n++ {
 		rows++
 		for range c.snap.AllocsByJob(jobs[n].Namespace, jobs[n].ID) {
 			rows++
@@ -179,8 +197,8 @@ func (c *collector) superseded(j *state.Job, data map[*state.Alloc]bool) (out []
 		switch {
 		case !finished:
 			alive = true
-		case c.precedesUnstarted(a, last[slotKey{a.TaskGroup, a.Index}]):
-		case last[slotKey{a.TaskGroup, a.Index}] != a && !data[a] && !disks[a]:
+		case c.precedesUnstarted(a, last[order.SlotOf(a)]):
+		case last[order.SlotOf(a)] != a && !data[a] && !disks[a]:
 			out = append(out, a)
 		}
 	}
@@ -194,15 +212,9 @@ func (c *collector) collectAllocs(j *state.Job) {
 	}
 }
 
-// slotKey identifies one slot of a job.
-type slotKey struct {
-	group string
-	index int
-}
-
 // newest returns the newest allocation of every desired slot of a job, or of every slot of a stopped run that is kept.
-func (c *collector) newest(j *state.Job) map[slotKey]*state.Alloc {
-	last := map[slotKey]*state.Alloc{}
+func (c *collector) newest(j *state.Job) map[order.Slot]*state.Alloc {
+	last := map[order.Slot]*state.Alloc{}
 	isStoppedOutcome := j.Stop && c.isOutcome(j)
 	if j.Stop && !isStoppedOutcome {
 		return last
@@ -211,8 +223,8 @@ func (c *collector) newest(j *state.Job) map[slotKey]*state.Alloc {
 		if !isStoppedOutcome && !c.snap.WantsSlot(j, a) && !jobcondition.StoppedEarly(c.snap, j, a) {
 			continue
 		}
-		k := slotKey{a.TaskGroup, a.Index}
-		if b := last[k]; b == nil || newer(a, b) {
+		k := order.SlotOf(a)
+		if b := last[k]; b == nil || order.Newer(a, b) {
 			last[k] = a
 		}
 	}
@@ -223,11 +235,11 @@ func (c *collector) newest(j *state.Job) map[slotKey]*state.Alloc {
 func (c *collector) withData(j *state.Job) map[*state.Alloc]bool {
 	var out map[*state.Alloc]bool
 	for i := range j.TaskGroups {
-		for _, h := range dataLocations(c.snap, j, &j.TaskGroups[i]) {
+		for _, h := range locality.Volumes(c.snap, j, &j.TaskGroups[i]) {
 			if out == nil {
 				out = map[*state.Alloc]bool{}
 			}
-			out[h.alloc] = true
+			out[h.Alloc] = true
 		}
 	}
 	return out
@@ -248,7 +260,7 @@ func (c *collector) locatesServiceData(j *state.Job) bool {
 // command.
 func (c *collector) collectOrphans(k state.JobKey) {
 	for a := range c.snap.AllocsByJob(k.Namespace, k.ID) {
-		if at, finished := c.finishedAt(a); finished && (a.DesiredTime != 0 || c.pastRetention(at, garbageAllocAfter)) {
+		if at, finished := c.finishedAt(a); finished && (a.DesiredTime != 0 || c.pastRetention(at, allocAfter)) {
 			c.collectAlloc(a)
 		}
 	}
@@ -263,14 +275,14 @@ func (c *collector) collectAlloc(a *state.Alloc) {
 // collectNode collects a removed node that has no allocations or volumes. Any other node may return, and its row holds
 // its eligibility and keeps it in an upgrade.
 func (c *collector) collectNode(n *state.Node) {
-	removed := n.Removed() || n.Status == state.NodeStatusDown && c.snap.WasRemoved(n.ID)
+	removed := n.Removed() || (n.Status == state.NodeStatusDown && c.snap.WasRemoved(n.ID))
 	if !removed || c.full() || c.snap.HasVolume(n.ID) {
 		return
 	}
 	for range c.snap.AllocsByNode(n.ID) {
 		return
 	}
-	if c.pastRetention(n.StatusUpdatedAt, garbageNodeAfter) {
+	if c.pastRetention(n.StatusUpdatedAt, NodeAfter) {
 		c.out.Nodes = append(c.out.Nodes, n.ID)
 	}
 }
