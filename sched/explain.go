@@ -155,12 +155,10 @@ func (fr *filterResults) suggest(spec *groupSpec) []state.Suggestion {
 // blockedReason summarizes why a group is blocked. The text contains no counts, so it changes only when the reason
 // does.
 func (g *groupOutcome) blockedReason() string {
-	if len(g.unmet) > 0 {
-		return fmt.Sprintf("group %q %s", g.spec.group.Name, g.unmet[0].summary)
+	if reason := g.waits.blocked()[0].reason; reason != "" {
+		return fmt.Sprintf("group %q %s", g.spec.group.Name, reason)
 	}
-	if held := g.blockedHolds(); len(held) > 0 && len(g.unplaced) == 0 {
-		return fmt.Sprintf("group %q %s", g.spec.group.Name, held[0].reason)
-	}
+
 	s := g.searchToExplain()
 	spec, results := s.spec, s.runFilters()
 	switch {
@@ -188,18 +186,18 @@ func (g *groupOutcome) blockedReason() string {
 func (g *groupOutcome) searchToExplain() *search {
 	if g.system != nil {
 		g.system.unplacedOn = map[int]bool{}
-		for _, r := range g.unplaced {
-			if r.spec == g.unplaced[0].spec { // an explanation covers one version
+		for _, r := range g.unplaced() {
+			if r.spec == g.unplaced()[0].spec { // an explanation covers one version
 				g.system.unplacedOn[g.system.positions[r.index]] = true
 			}
 		}
 	}
-	if len(g.unplaced) == 0 {
+	if len(g.unplaced()) == 0 {
 		return g.search
 	}
-	s := g.searchFor(g.unplaced[0].spec)
-	s.slot = g.unplaced[0].index + 1
-	if len(g.renamed) > 0 && g.nodeWithout(&g.unplaced[0], g.renamed) < 0 {
+	s := g.searchFor(g.unplaced()[0].spec)
+	s.slot = g.unplaced()[0].index + 1
+	if len(g.renamed) > 0 && g.nodeWithout(&g.unplaced()[0].request, g.renamed) < 0 {
 		s.leaving = g.renamed // stopping them would not help
 	}
 	return s
@@ -249,7 +247,7 @@ func (p *pass) explanation(out *outcome) *state.Explanation {
 }
 
 func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanation {
-	if out.diff.job.AllAtOnce && len(g.unplaced) > 0 {
+	if out.diff.job.AllAtOnce && len(g.unplaced()) > 0 {
 		// Place the allocations that do fit, to show what remains for the others. This includes allocations that are
 		// waiting for a predecessor to stop and therefore do not count as unplaced.
 		g.search.place(g.leadingBatch(g.requests, 0), p.salt)
@@ -257,18 +255,20 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 	s := g.searchToExplain()
 	a, results := s.spec, s.runFilters()
 	e := state.GroupExplanation{
-		TaskGroup: a.group.Name, Wanted: g.desiredCount(), Unplaced: len(g.unplaced),
+		TaskGroup: a.group.Name, Wanted: g.desiredCount(), Unplaced: len(g.unplaced()),
 		NodesEvaluated: len(results.candidates), NodesFeasible: results.feasible, Reasons: results.view(a),
 		Wishes:  s.preferences(),
-		Delayed: g.delayed, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: len(g.awaitingStop) + len(g.stopFirst),
+		Delayed: g.delayed, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: g.waits.count(imminent),
 		Complete: g.finished - g.givenUp,
 	}
-	for _, h := range slices.Concat(g.unmet, g.updateWaits) {
-		e.Waits = append(e.Waits, h.String())
+	for w := range g.waits.with(ofGroup) {
+		if w.reason != "" {
+			e.Waits = append(e.Waits, w.String())
+		}
 	}
-	e.Waits = append(e.Waits, g.heldReasons()...)
+	e.Waits = append(e.Waits, g.waits.requestReasons()...)
 	if row := g.unprepared(out.diff); row != nil {
-		e.Awaiting = len(g.awaitingStop)
+		e.Awaiting = len(g.waits[waitForStop])
 		e.Waits = append(e.Waits, "waits because "+jobcondition.DescribePreparation(out.diff.snap, row))
 	}
 	if e.Queued = g.batchLimit.queued; e.Queued > 0 {
@@ -281,7 +281,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 	}
 	g.explainSlotless(&e)
 	e.Preempted = out.diff.preempted(e.TaskGroup)
-	if len(g.unplaced) == 0 || results.feasible > 0 {
+	if len(g.unplaced()) == 0 || results.feasible > 0 {
 		return e
 	}
 	if closest := results.closestFit(a); closest >= 0 {

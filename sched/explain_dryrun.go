@@ -81,7 +81,6 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	for _, s := range out.diff.stops {
 		view.Stops = append(view.Stops, p.stopped(s.alloc, s.description.text))
 	}
-	blocked := false
 	for i := range out.groups {
 		g := &out.groups[i]
 		view.Groups = append(view.Groups, p.planGroup(&out, g, view))
@@ -92,7 +91,6 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 			plan := &view.Groups[i]
 			plan.Rollout = strings.TrimSpace("Runs the before_deploy command first. " + plan.Rollout)
 		}
-		blocked = blocked || len(g.unplaced) > 0
 	}
 	for _, a := range out.diff.live {
 		if a.InPlace > since {
@@ -104,7 +102,7 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 			view.Groups = countStop(view.Groups, s.alloc.TaskGroup)
 		}
 	}
-	if blocked {
+	if out.hasWait(waitForCapacity) {
 		view.Explanation = p.explanation(&out)
 	}
 	view.NewVolumes = out.plannedVolumes()
@@ -119,15 +117,13 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) state.GroupPlan {
 	gp := state.GroupPlan{
 		TaskGroup: g.spec.group.Name,
-		Ignore:    g.keep + g.finished + g.delayed + len(g.awaitingStop), Unplaced: len(g.unplaced),
+		Ignore:    g.keep + g.finished + g.delayed + len(g.waits[waitForStop]), Unplaced: len(g.unplaced()),
 	}
 	if s := out.diff.job.Scaled[gp.TaskGroup]; s.Count != s.Declared {
 		gp.Scaling = fmt.Sprintf("%d (scaled; the job file has %d)", s.Count, s.Declared)
 	}
-	inPlace, later := g.inPlaceAndLater()
-	deferred := len(later)
-	later = slices.DeleteFunc(later, func(r request) bool { return r.alongside == nil })
-	gp.Replace, gp.InPlace = len(later)+len(g.stopFirst), inPlace
+	later, placements, inPlace := g.deferredSteps()
+	gp.Replace, gp.InPlace = len(later)+len(g.waits[waitForStopFirst]), inPlace
 	for _, s := range out.diff.stops {
 		if s.alloc.TaskGroup == gp.TaskGroup {
 			gp.Stop++
@@ -157,15 +153,15 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		}
 		gp.Preempt += len(r.evicts)
 	}
-	for _, r := range g.stopFirst {
+	for _, r := range g.waits[waitForStopFirst] {
 		reason := r.description.text + "; the replacement is placed after it has stopped"
-		view.Stops = append(view.Stops, p.stopped(cmp.Or(r.alongside, r.stop), reason))
+		view.Stops = append(view.Stops, p.stopped(r.replaced(), reason))
 	}
-	for _, h := range g.unmet {
-		gp.Held, gp.Waits = len(g.slots), append(gp.Waits, h.String())
+	for _, w := range g.waits[waitToStart] {
+		gp.Held, gp.Waits = len(g.slots), append(gp.Waits, w.String())
 	}
-	gp.Held += deferred - len(later) // these replace no allocation
-	gp.Held, gp.Waits = gp.Held+len(g.held), append(gp.Waits, g.heldReasons()...)
+	gp.Held += placements + g.waits.count(placedLater)
+	gp.Waits = append(gp.Waits, g.waits.requestReasons()...)
 	if g.batchLimit.queued > 0 {
 		gp.Held, gp.Waits = g.batchLimit.queued, append(gp.Waits, g.queueReason())
 	}
@@ -182,17 +178,24 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	return gp
 }
 
-// inPlaceAndLater returns the number of in-place updates, now or later, and the deferred replacements.
-func (g *groupOutcome) inPlaceAndLater() (inPlace int, later []request) {
+// deferredSteps sorts out the requests that wait for their turn. It returns the allocations that they replace, and how
+// many are for empty slots. inPlace is the number of updates in place, now or later.
+func (g *groupOutcome) deferredSteps() (replacements []request, placements, inPlace int) {
 	updated := map[*state.Alloc]bool{}
 	for _, rep := range g.replacements {
 		if rep.inPlace || rep.resizes {
 			updated[rep.old] = true
 		}
 	}
-	return len(updated), slices.DeleteFunc(slices.Clone(g.deferred), func(r request) bool {
-		return updated[r.alongside]
-	})
+
+	for _, r := range g.waits.requests(waitForTurn) {
+		if r.alongside == nil {
+			placements++
+		} else if !updated[r.alongside] {
+			replacements = append(replacements, r)
+		}
+	}
+	return replacements, placements, len(updated)
 }
 
 // resized returns the number of allocations that are resized in place, now or later.
@@ -208,7 +211,7 @@ func (g *groupOutcome) resized() (n int) {
 // describeResizing returns sentences on how the group's allocations get new amounts of CPU and memory.
 func (g *groupOutcome) describeResizing(d *jobDiff) (notes []string) {
 	switch n := g.resized(); {
-	case n > 0 && g.gradual:
+	case n > 0 && g.waits.has(waitForResize):
 		notes = append(notes, fmt.Sprintf("Resizes %d in place, %d at a time. No task is restarted.", n,
 			max(1, g.spec.group.Update.MaxParallel)))
 	case n > 0:

@@ -110,3 +110,32 @@ const maxUnsetVariables = 1000
 func Caveats(snap *state.Snapshot, job *state.Job) []string {
 	return append(singletonWarnings(job), storage.Caveats(snap, job)...)
 }
+
+// dependencyWarnings returns warnings about dependencies that cannot be satisfied without a user's action.
+func dependencyWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
+	seen := map[string]bool{}
+	for i := range job.TaskGroups {
+		for _, d := range job.Dependencies(&job.TaskGroups[i]) {
+			on := snap.Job(job.Namespace, d.On(job))
+			text := ""
+			switch {
+			case d.On(job) == job.ID:
+			case d.IsHook(job): // it is applied together with the job, whose deployment fails otherwise
+			case on == nil:
+				text = fmt.Sprintf("depends_on: job %q does not exist yet; this job will wait for it", d.Job)
+			case on.Stop:
+				text = fmt.Sprintf("depends_on: job %q is stopped; this job will wait until it is running again", d.Job)
+			case d.Group != "" && on.Group(d.Group) == nil:
+				text = fmt.Sprintf("depends_on: job %q has no group %q yet; this job will wait for it", d.Job, d.Group)
+			case d.Condition == state.DependsCompleted && on.Type == state.JobTypeService &&
+				(d.Group == "" || !on.Group(d.Group).MayComplete()):
+				text = fmt.Sprintf("depends_on: job %q is a service and does not normally complete", d.Job)
+			}
+			if text != "" && !seen[text] {
+				seen[text] = true
+				out = append(out, text)
+			}
+		}
+	}
+	return out
+}

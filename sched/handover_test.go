@@ -125,7 +125,7 @@ func TestGroupHeldAtZero(t *testing.T) {
 	}
 
 	s.w.register(s.onDemand("", split("new update=default")))
-	if !heldAtZero(s.web(), "new", s.w.now) {
+	if !pinnedAtZero(s.web(), "new", s.w.now) {
 		t.Error("the rename has ended the override")
 	}
 }

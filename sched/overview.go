@@ -59,7 +59,7 @@ func (s *healthScheduler) Admits(j *state.Job, g *state.TaskGroup) func(*state.N
 }
 
 func (s *healthScheduler) UpToDate(j *state.Job) func(*state.Alloc) bool {
-	d := jobDiff{snap: s.snap, job: j, equivalentCache: map[versionPair]bool{}}
+	d := jobDiff{snap: s.snap, job: j, comparisons: map[comparison]bool{}}
 	return func(a *state.Alloc) bool { return d.runsVersion(a, j) }
 }
 
@@ -70,7 +70,7 @@ func (s *healthScheduler) StoppedWithJob(a *state.Alloc) bool {
 func (s *healthScheduler) CannotWake(j *state.Job) map[string]string {
 	reasons := map[string]string{}
 	for _, g := range s.dryPass().strandedGroups(j) {
-		if name := g.spec.group.Name; !heldAtZero(j, name, s.now) {
+		if name := g.spec.group.Name; !pinnedAtZero(j, name, s.now) {
 			reasons[name] = g.why
 		}
 	}

@@ -45,11 +45,11 @@ func (p *pass) mayPreempt(job *state.Job) bool {
 
 // preempt places a group's unplaced requests by evicting other allocations. It reports whether they fit into the plan.
 func (p *pass) preempt(out *outcome, g *groupOutcome) (complete bool) {
-	if len(g.unplaced) == 0 || !p.mayPreempt(out.diff.job) || g.victimsOf(out.diff, &g.unplaced[0]) != nil {
+	d, unplaced := out.diff, g.unplaced()
+	if len(unplaced) == 0 || !p.mayPreempt(d.job) || g.victimsOf(d, &unplaced[0].request) != nil {
 		return true
 	}
-	reqs := g.unplaced
-	g.unplaced = nil
+	reqs := g.waits.take(waitForCapacity)
 	for len(reqs) > 0 {
 		first := reqs[0]
 		n := slices.IndexFunc(reqs, func(r request) bool { return r.spec != first.spec || r.canary != first.canary })
@@ -57,9 +57,9 @@ func (p *pass) preempt(out *outcome, g *groupOutcome) (complete bool) {
 			n = len(reqs)
 		}
 		if first.kind != requestMissing || out.diff.job.AllAtOnce && g.batchOf(&first) == 0 { // already tried
-			g.unplaced = append(g.unplaced, reqs[:n]...)
+			g.waits.delay(waitForCapacity, "", reqs[:n]...)
 		} else if tried := p.preemptBatch(out, g, reqs[:n]); tried < n {
-			g.unplaced = append(g.unplaced, reqs[tried:]...)
+			g.waits.delay(waitForCapacity, "", reqs[tried:]...)
 			return false
 		}
 		reqs = reqs[n:]
@@ -75,7 +75,7 @@ func (p *pass) preemptBatch(out *outcome, g *groupOutcome, reqs []request) (trie
 	var placed []placement
 	for ; tried < len(reqs); tried++ {
 		if g.batchLimit.admit(len(placed)+1) == len(placed) { // max_parallel is reached
-			g.unplaced = append(g.unplaced, reqs[tried:]...)
+			g.waits.delay(waitForCapacity, "", reqs[tried:]...)
 			tried = len(reqs)
 			break
 		}
@@ -88,9 +88,9 @@ func (p *pass) preemptBatch(out *outcome, g *groupOutcome, reqs []request) (trie
 		}
 		got := pr.find(s, r)
 		if got == nil {
-			g.unplaced = append(g.unplaced, *r)
+			g.waits.delay(waitForCapacity, "", *r)
 			if !s.perSlot() { // the remaining requests would fail too
-				g.unplaced = append(g.unplaced, reqs[tried+1:]...)
+				g.waits.delay(waitForCapacity, "", reqs[tried+1:]...)
 				tried = len(reqs)
 				break
 			}
@@ -391,7 +391,7 @@ func (pr *preemptor) simulateEviction(after candidateNode, spec *groupSpec, evic
 // preempted describes the allocations of a group that were preempted and have not been replaced.
 func (d *jobDiff) preempted(group string) (out []string) {
 	last := map[int]*state.Alloc{}
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		if b := last[a.Index]; a.TaskGroup == group && !a.Canary && (b == nil || newer(a, b)) {
 			last[a.Index] = a
 		}
@@ -413,14 +413,14 @@ var preemptFlags = map[string]string{
 // suggestPreemption suggests enabling preemption for the job's type if it is disabled and would help.
 func (p *pass) suggestPreemption(g *groupOutcome) []state.Suggestion {
 	job := g.spec.job
-	if p.mayPreempt(job) || p.snap.Level() < 3 || len(g.unplaced) == 0 {
+	if p.mayPreempt(job) || p.snap.Level() < 3 || len(g.unplaced()) == 0 {
 		return nil
 	}
-	s := g.searchFor(g.unplaced[0].spec)
+	s := g.searchFor(g.unplaced()[0].spec)
 	pr := p.syncPreemptor()
 	nodes := map[int]bool{}
-	for i := range g.unplaced {
-		for _, l := range pr.lowerBounds(s, &g.unplaced[i]) {
+	for i := range g.unplaced() {
+		for _, l := range pr.lowerBounds(s, &g.unplaced()[i].request) {
 			if !nodes[l.pos] && pr.suffices(s, l.pos, pr.preemptible(s.spec, l.pos)) {
 				nodes[l.pos] = true
 			}

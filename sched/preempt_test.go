@@ -140,7 +140,7 @@ func BenchmarkPreempt(b *testing.B) {
 					capacity: newCapacity(f, w.now), builder: &planBuilder{maxAllocs: 2000}}
 				out := p.prepare(diffJob(next, next.Job("default", "high"), p.evacuations, w.now))
 				g := &out.groups[0]
-				g.unplaced = g.requests
+				g.waits.delay(waitForCapacity, "", g.requests...)
 				p.preempt(&out, g)
 				if got := len(g.placed); (got == 0) != (name == "infeasible") {
 					b.Fatalf("placed %d", got)

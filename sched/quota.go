@@ -255,7 +255,7 @@ func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool
 	if s.stopping != nil && q.blocks(r.spec, s.stopping) {
 		fits := g.fitsAfterStop(r.spec, s.stopping, p.salt)
 		if fits {
-			g.awaitingStop = append(g.awaitingStop, r)
+			g.waits.delay(waitForStop, "", r)
 		}
 		return fits
 	}
@@ -272,12 +272,11 @@ func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool
 	g.disrupt(out.diff, s, old)
 	r.alongside = old
 	if !p.preparedOn(g, &r, old, node) {
-		g.deferred = append(g.deferred, r)
+		g.waits.delay(waitForTurn, "", r)
 		return true
 	}
 	r.description = because("stopped to fit a canary into quota %q", q.quota.Name)
-	g.stopFirst = append(g.stopFirst, r)
-	p.builder.stop(out.diff.job, []stop{{old, r.description}})
+	p.stopFor(out, g, r)
 	return true
 }
 
@@ -303,28 +302,28 @@ func (g *groupOutcome) fitsAfterStop(spec *groupSpec, old *state.Alloc, salt uin
 
 // waitsForQuota reports whether only a change of the quota or its usage can help the unplaced requests of a version.
 func (g *groupOutcome) waitsForQuota(spec *groupSpec) bool {
-	replaces := func(r request) bool {
+	replaces := func(r wait) bool {
 		return r.kind != requestMissing || r.canary || cmp.Or(r.stopping, r.alongside) != nil
 	}
-	return len(g.awaitingStop) == 0 && g.search.layout.quota.exhausted(spec, nil) &&
-		!slices.ContainsFunc(g.unplaced, replaces)
+	return !g.waits.has(waitForStop) && g.search.layout.quota.exhausted(spec, nil) &&
+		!slices.ContainsFunc(g.unplaced(), replaces)
 }
 
 // surplus returns the allocations of a job that count against its quota, are stopping, and will not be replaced.
 func (p *pass) surplus(d *jobDiff) (out []*state.Alloc) {
-	if d.surplusCached {
-		return d.surplusCache
+	if d.surplus != nil {
+		return *d.surplus
 	}
 	stops := map[*state.Alloc]bool{}
 	for _, s := range d.stops {
 		stops[s.alloc] = true
 	}
-	for a := range p.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		if p.snap.Holds(a) && (a.DesiredStatus == state.DesiredStop || stops[a]) && !p.snap.WantsSlot(d.job, a) {
 			out = append(out, a)
 		}
 	}
-	d.surplusCache, d.surplusCached = out, true
+	d.surplus = &out
 	return out
 }
 

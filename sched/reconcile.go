@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
 
@@ -130,8 +129,12 @@ func (p *pass) planJob(job *state.Job) outcome {
 	if d.rollout != nil {
 		p.builder.setRollout(d.rollout)
 	}
-	p.holdRenamed(&out)
-	p.holdCanaries(&out)
+	for _, gate := range gates() {
+		if gate.stops != nil {
+			gate.stops(p, &out)
+		}
+	}
+
 	if n := p.builder.admitStops(d.stops); n < len(d.stops) {
 		d.stops, out.complete = d.stops[:n], false
 	}
@@ -149,8 +152,8 @@ func (p *pass) prepare(d *jobDiff) outcome {
 	specs := make([]*groupSpec, 0, len(d.groups))
 	for _, gd := range d.groups {
 		specs = append(specs, gd.spec)
-		if fallback := cmp.Or(gd.stable, gd.previous); fallback != nil {
-			specs = append(specs, fallback)
+		if older := gd.olderSpec(); older != nil {
+			specs = append(specs, older)
 		}
 	}
 	out := outcome{diff: d, layout: newJobLayout(p.capacity.fleet, specs), complete: true}
@@ -180,12 +183,12 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 		return false
 	}
 	p.startStable(g)
-	p.holdUnprepared(out, g)
-	p.holdRecreated(out, g)
-	p.holdSingletons(out, g)
-	p.holdCounterparts(out, g)
-	p.holdForPruned(out.diff, g)
-	p.holdForPreparedNode(out.diff, g)
+	for _, gate := range gates() {
+		if gate.requests != nil {
+			gate.requests(p, out, g)
+		}
+	}
+
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
 	}
@@ -236,12 +239,14 @@ func (g *groupDiff) batchOf(r *request) int {
 // placeBatch places the requests of one batch, and reports whether all of them fit into the plan.
 func (p *pass) placeBatch(out *outcome, g *groupOutcome, reqs []request) bool {
 	s, spec := g.searchFor(reqs[0].spec), reqs[0].spec
+
+	// A group with data never runs twice in a slot, so no node is tried until the old allocation has stopped.
 	if spec.exclusive {
 		reqs = slices.DeleteFunc(slices.Clone(reqs), func(r request) bool {
 			switch {
 			case r.stopping != nil:
 				g.fitsInPlaceOf(spec, r.stopping)
-				g.awaitingStop = append(g.awaitingStop, r)
+				g.waits.delay(waitForStop, "", r)
 			case r.kind == requestOutdated:
 				p.handleUnplaced(out, g, []request{r})
 			default:
@@ -324,29 +329,37 @@ func (g *groupOutcome) undo(r placement) {
 	}
 }
 
-// handleUnplaced handles requests that found no node. A request whose predecessor is still stopping waits for its
-// resources. An outdated allocation is stopped first if its replacement would then fit, because a full node cannot run
-// both. Otherwise it keeps running.
+// handleUnplaced decides what the requests that found no node wait for.
 func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 	for _, r := range left {
+		missing, outdated := r.kind == requestMissing, r.kind == requestOutdated
 		switch {
-		case r.kind == requestMissing && out.diff.awaitsMove(r.spec, r.index, true):
-			g.awaitingStop = append(g.awaitingStop, r)
-		case r.kind == requestMissing && r.stopping != nil && g.canWaitFor(r.spec, r.stopping, p.salt):
-			g.awaitingStop = append(g.awaitingStop, r)
+		case missing && out.diff.awaitsMove(r.spec, r.index, true):
+			g.waits.delay(waitForStop, "", r)
+		case missing && r.stopping != nil && g.canWaitFor(r.spec, r.stopping, p.salt):
+			g.waits.delay(waitForStop, "", r)
 		case r.canary && p.freeQuotaForCanary(out, g, r):
-		case r.kind == requestOutdated && p.stopHelps(g, r.replacement(), r.spec.exclusive):
-			g.stopFirst = append(g.stopFirst, r)
-			p.builder.stop(out.diff.job, []stop{{r.stop, r.description}})
-		case r.kind == requestOutdated && p.awaitsSurplus(out, g, r, r.stop):
-			g.deferred = append(g.deferred, r)
-		case r.kind == requestMissing && p.awaitsSurplus(out, g, r, r.stopping):
-			g.awaitingStop = append(g.awaitingStop, r)
-		default:
-			g.unplaced = append(g.unplaced, r)
+		case outdated && p.stopHelps(g, r.replacement(), r.spec.exclusive):
+			// A full node cannot run both, but the replacement fits once the old allocation has stopped.
+			p.stopFor(out, g, r)
+		case outdated && p.awaitsSurplus(out, g, r, r.stop):
+			g.waits.delay(waitForTurn, "", r)
+		case missing && p.awaitsSurplus(out, g, r, r.stopping):
+			g.waits.delay(waitForStop, "", r)
+		default: // an outdated allocation keeps running
+			g.waits.delay(waitForCapacity, "", r)
 		}
 	}
 }
+
+// stopFor stops the allocation that a request replaces. A later pass places the request.
+func (p *pass) stopFor(out *outcome, g *groupOutcome, r request) {
+	g.waits.delay(waitForStopFirst, "", r)
+	p.builder.stopOne(out.diff.job, r.replaced(), r.description)
+}
+
+// replaced returns the allocation that a request takes the place of.
+func (r *request) replaced() *state.Alloc { return cmp.Or(r.alongside, r.stop) }
 
 // replacement returns the replacement that a request of kind requestOutdated performs.
 func (r *request) replacement() *replacement {
@@ -358,8 +371,8 @@ func (g *groupOutcome) canWaitFor(spec *groupSpec, old *state.Alloc, salt uint64
 	return g.fitsInPlaceOf(spec, old) || g.search.layout.quota.blocks(spec, old) && g.fitsAfterStop(spec, old, salt)
 }
 
-// fitsInPlaceOf reports whether a new allocation would fit on the node of a stopping one, and if so holds the resources
-// for it.
+// fitsInPlaceOf reports whether a new allocation would fit on the node of a stopping one, and if so sets its resources
+// aside.
 func (g *groupOutcome) fitsInPlaceOf(spec *groupSpec, old *state.Alloc) bool {
 	s := g.searchFor(spec)
 	pos := s.fleet.position(old.NodeID)
@@ -369,36 +382,4 @@ func (g *groupOutcome) fitsInPlaceOf(spec *groupSpec, old *state.Alloc) bool {
 	s.holdForReplacement(pos, old)
 	s.layout.add(spec.group.Name, pos, 1)
 	return true
-}
-
-// updateBlocked records on the job why and since when allocations cannot be placed. The record changes only when their
-// number or an unmet dependency changes. Allocations that are only waiting for others to stop are not blocked.
-func (p *pass) updateBlocked(out *outcome) {
-	var first *groupOutcome
-	counts := map[string]int{}
-	for i := range out.groups {
-		g := &out.groups[i]
-		if n := len(g.unplaced) + len(g.blockedHolds()); n > 0 || len(g.unmet) > 0 {
-			counts[g.spec.group.Name] = n // 0 if the group is waiting for a dependency
-			if first == nil {
-				first = g
-			}
-		}
-	}
-	old := out.diff.job.Blocked
-	if first == nil {
-		if old != nil {
-			p.builder.setBlocked(out.diff.job, nil)
-		}
-		return
-	}
-	sameCounts := old != nil && maps.Equal(counts, old.Groups)
-	if sameCounts && (len(first.unmet)+len(first.blockedHolds()) == 0 || old.Reason == first.blockedReason()) {
-		return
-	}
-	blocked := &state.Blocked{Since: p.now, Groups: counts, Reason: first.blockedReason()}
-	if old != nil {
-		blocked.Since = old.Since
-	}
-	p.builder.setBlocked(out.diff.job, blocked)
 }

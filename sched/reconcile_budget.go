@@ -19,28 +19,24 @@ type budget struct {
 	disrupted map[*state.Alloc]bool // allocations disrupted in this pass
 }
 
-// countsAsAvailable reports whether an allocation makes its slot available: it is healthy, or it is the slot's first
-// allocation and has been ready since it started. A replacement or a changed allocation must become healthy first.
+// countsAsAvailable reports whether an allocation makes its slot available.
 func (s *slot) countsAsAvailable(d *jobDiff, a *state.Alloc) bool {
-	if d.healthy(a) || a.Resizing() && a.Serves() && d.available(a) { // a resize interrupts nothing
+	if r := d.readinessOf(a); r != fullyReady {
+		return r == fullyHealthy
+	}
+	if a.Resizing() && a.Serves() { // a resize interrupts nothing
 		return true
 	}
-	first := !s.hadStop && s.terminal == nil && !slices.ContainsFunc(s.live, func(b *state.Alloc) bool {
-		return newer(a, b)
-	})
-	untouched := a.Health == state.HealthStarting && a.VariablesIndex == 0 && a.TaskStates.Restarts() == 0
-	return first && untouched && len(d.job.Predecessors()) == 0 && d.available(a)
-}
 
-// available reports whether an allocation is ready and expected to stay so.
-func (d *jobDiff) available(a *state.Alloc) bool {
-	return !d.unreachable[a] && d.snap.Ready(a) && !d.snap.Updating(a)
+	// A slot's first allocation counts from when it is ready. A replacement or a changed one must become healthy first.
+	isOlder := func(b *state.Alloc) bool { return newer(a, b) }
+	first := !s.hadStop && s.terminal == nil && !slices.ContainsFunc(s.live, isOlder) && len(d.job.Predecessors()) == 0
+	untouched := a.Health == state.HealthStarting && a.VariablesIndex == 0 && a.TaskStates.Restarts() == 0
+	return first && untouched
 }
 
 // needsBudget reports whether stopping an allocation would interrupt traffic.
-func (s *slot) needsBudget(d *jobDiff, a *state.Alloc) bool {
-	return s.countsAsAvailable(d, a) || !d.unreachable[a] && (d.snap.Ready(a) || len(d.snap.ReadyServices(a)) > 0)
-}
+func (d *jobDiff) needsBudget(a *state.Alloc) bool { return d.readinessOf(a) >= partlyReady }
 
 // othersProvideServices applies the budget to an allocation that is ready for only some of its services. It reports
 // whether fewer than limit other slots are unavailable for those services.
@@ -73,20 +69,20 @@ func (s *slot) covered(d *jobDiff, without *state.Alloc) bool {
 	return slices.ContainsFunc(s.live, func(a *state.Alloc) bool { return a != without && s.countsAsAvailable(d, a) })
 }
 
-// mayStop reports whether an allocation may be disrupted voluntarily if at most limit slots may be unavailable. An
-// allocation needs no budget if it is not ready or its slot has another available allocation. An allocation that is
-// ready but not healthy waits only for other slots to be ready, because they may never become healthy either.
+// mayStop reports whether an allocation may be disrupted voluntarily if at most limit slots may be unavailable.
 func (g *groupDiff) mayStop(d *jobDiff, s *slot, a *state.Alloc, limit int) bool {
-	switch {
-	case a.Canary || !s.needsBudget(d, a) || s.covered(d, a):
+	switch r := d.readinessOf(a); {
+	case a.Canary || !d.needsBudget(a) || s.covered(d, a):
 		return true
 	case s.countsAsAvailable(d, a):
 		return g.unavailable < limit
-	case !d.snap.Ready(a):
+	case r == partlyReady:
 		return g.othersProvideServices(d, s, a, limit)
-	case !d.available(a): // it is being updated, so its slot is already counted
+	case r == readyUpdating: // its slot is already counted
 		return g.unready <= limit
 	}
+
+	// It is ready but not healthy. It waits only for other slots to be ready, because they may never become healthy either.
 	return g.unready < limit
 }
 
@@ -125,13 +121,18 @@ func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUn
 	return min(surge, 1) * maxUnavailable, strictSurge, maxUnavailable
 }
 
-// mayAdvance reports whether the rollout may move another slot to the unproven version.
-func (g *groupDiff) mayAdvance(available bool) bool {
-	if g.waits {
+// mayAdvance reports whether the deployment may move another slot to the desired version. serves is set if the slot's
+// allocation takes traffic.
+func (g *groupDiff) mayAdvance(serves bool) bool {
+	if g.waits.has(waitToAdvance) {
 		return false
 	}
 
-	limit := g.spec.group.Update.MaxParallel
-	unlimited := limit == 0 || g.spec.group.Update.Recreate
-	return unlimited || g.inFlight < limit || !available && (!g.hasNewVersion() || g.rollout.Best > 0)
+	u := &g.spec.group.Update
+	if u.MaxParallel == 0 || u.Recreate || g.inFlight < u.MaxParallel {
+		return true
+	}
+
+	// A slot that serves nothing need not wait for its turn, unless the new version has yet to be healthy anywhere.
+	return !serves && (!g.hasNewVersion() || g.rollout.Best > 0)
 }

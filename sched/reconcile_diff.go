@@ -2,44 +2,45 @@ package sched
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
 
 // jobDiff is the difference between a job's allocations and its desired state. It does not assign nodes.
 type jobDiff struct {
-	snap            *state.Snapshot
-	job             *state.Job
-	now             int64
-	evacuations     evacuations
-	stops           []stop
-	groups          []*groupDiff
-	live            []*state.Alloc        // allocations that stay or run until they are replaced
-	due             int64                 // next time-based evaluation; 0 for never
-	equivalentCache map[versionPair]bool  // cache: two versions have the same tasks and checks
-	sameTasksCache  map[versionPair]bool  // cache: two versions have the same tasks
-	resizableCache  map[versionPair]bool  // cache: two versions differ only in what can be resized in place
-	unreachable     map[*state.Alloc]bool // allocations on unreachable nodes; they may be running
-	siteReturns     map[string]int64      // cache, see expectedUntil
-	rollout         *state.RolloutChange  // nil if the rollout is unchanged
-	deferred        bool                  // the rest is deferred until the rollout change is applied
-	awaitsVolumes   bool                  // allocations wait for their volumes to move
-	awaitsDrain     bool                  // system allocations wait for their node to be drained
-
-	orderedSurplus map[*state.Alloc]bool // surplus allocations of ordered groups, see stopInOrder
-
-	hasRemovedGroup bool                   // an allocation belongs to a group that is neither current nor retained
-	byPosition      map[int][]*state.Alloc // see counterpartsAt
-
+	snap         *state.Snapshot
+	job          *state.Job
+	now          int64
+	evacuations  evacuations
 	preparations []*state.Preparation
+	groups       []*groupDiff // the job's own groups, then the retained ones
+	byName       map[string]*groupDiff
 
-	beforeWait string         // see beforeObstacle
-	awaited    []state.JobKey // jobs that the before_deploy command waits for, or runs in
+	stops       []stop
+	live        []*state.Alloc        // allocations that stay or run until they are replaced
+	unreachable map[*state.Alloc]bool // allocations on unreachable nodes; they may be running
+	rollout     *state.RolloutChange  // nil if the rollout is unchanged
+	deferred    bool                  // the rest is deferred until the rollout change is applied
+	beforeWait  string                // see beforeObstacle
 
-	surplusCache  []*state.Alloc // see pass.surplus
-	surplusCached bool
+	hasRemovedGroup bool // an allocation belongs to a group that is neither current nor retained
+
+	// When to evaluate the job again, apart from the waits of its groups.
+	due           int64          // the next time; 0 for never
+	awaited       []state.JobKey // when one of these jobs changes
+	awaitsVolumes bool           // when volumes change, because allocations wait for theirs to move
+	retryAlways   bool           // in every pass, because a stop waits for a drain or for another job
+
+	// Caches.
+	readiness   map[*state.Alloc]readiness // see readinessOf
+	comparisons map[comparison]bool        // see related
+	siteReturns map[string]int64           // see expectedUntil
+	byPosition  map[int][]*state.Alloc     // see allocsAt
+	surplus     *[]*state.Alloc            // see pass.surplus
 }
 
 // evacuations lists the allocations and nodes that must be vacated.
@@ -49,16 +50,11 @@ type evacuations struct {
 	drains   map[string]*state.Drain // by node
 }
 
-// versionPair is the cache key for comparing a group in two job versions.
-type versionPair struct {
-	a, b  uint64
-	group string
-}
-
 // stop is an allocation to stop without a replacement in the same step.
 type stop struct {
 	alloc       *state.Alloc
 	description stopReason
+	surplus     bool // it belongs to no desired slot
 }
 
 // groupDiff is the part of a jobDiff for one group.
@@ -66,33 +62,28 @@ type groupDiff struct {
 	budget
 	succession
 	preparations
+	olderVersions
 	batchLimit   batchLimit
 	spec         *groupSpec // the desired version
-	stable       *groupSpec // the fallback while the desired version is unproven; nil if equivalent
 	inRollout    bool       // the job's rollout includes this group
 	status       string     // rollout status
 	rollout      state.GroupRollout
 	slots        []slot
-	requests     []request         // for empty slots, in slot order
-	replacements []replacement     // outdated or migrating allocations, most urgent first
-	leaving      []*state.Alloc    // running alongside their replacements until those are healthy
-	keep         int               // slots that need no change
-	deferred     []request         // replacements deferred to a later step
-	delayed      int               // failed allocations waiting for their reschedule delay
-	due          int64             // earliest end of such a delay
-	givenUp      int               // failed allocations that are not rescheduled
-	system       *systemSlots      // nil unless the group runs on every node
-	finished     int               // allocations that failed permanently or completed
-	started      bool              // an allocation was placed since the job was last started
-	waking       bool              // a deployment has woken the group, see noteWaking
-	gated        bool              // the group has dependencies and has not started
-	hookFailure  string            // why a hook that the group waits for will not complete
-	unmet        []unmetDependency // dependencies that are not satisfied
-	updateWaits  []unmetDependency // ordered dependencies that hold back the update of a started group
-	mustComplete bool              // see state.Job.AwaitsCompletion
+	requests     []request      // for empty slots, in slot order
+	replacements []replacement  // outdated or migrating allocations, most urgent first
+	waits        waitSet        // what cannot be done in this pass
+	leaving      []*state.Alloc // running alongside their replacements until those are healthy
+	keep         int            // slots that need no change
+	delayed      int            // failed allocations waiting for their reschedule delay
+	due          int64          // earliest end of such a delay
+	givenUp      int            // failed allocations that are not rescheduled
+	system       *systemSlots   // nil unless the group runs on every node
+	finished     int            // allocations that failed permanently or completed
+	started      bool           // an allocation was placed since the job was last started
+	waking       bool           // a deployment has woken the group, see noteWaking
+	mustComplete bool           // see state.Job.AwaitsCompletion
 
-	followsBefore bool // its deployment begins once the before_deploy command has succeeded
-	heldByBefore  bool // and its desired version must not run until then
+	watchesDependencies bool // the job is evaluated when one that the group depends on changes
 }
 
 // request is an allocation that needs a node.
@@ -161,41 +152,16 @@ type slot struct {
 
 // diffJob compares a job with its allocations. A deleted job needs no allocations.
 func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) *jobDiff {
-	d := &jobDiff{snap: snap, job: job, now: now, evacuations: evac, equivalentCache: map[versionPair]bool{}}
-	byName := map[string]*groupDiff{}
+	d := &jobDiff{
+		snap: snap, job: job, now: now, evacuations: evac, preparations: snap.Preparations(job),
+		byName: map[string]*groupDiff{}, readiness: map[*state.Alloc]readiness{}, comparisons: map[comparison]bool{},
+	}
 	if !job.Stop {
-		for i := range job.TaskGroups {
-			g := d.newGroup(&job.TaskGroups[i])
-			if state.OnEveryNode(job.Type) {
-				g.initSystemSlots(d)
-			}
-			d.groups, byName[g.spec.group.Name] = append(d.groups, g), g
-		}
-		d.addPredecessors(byName)
+		d.addGroups()
 	}
-	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
-		if a.CreateIndex < job.CreateIndex && a.TerminalClient() {
-			continue // belongs to a purged job with the same name
-		}
-		g := byName[a.TaskGroup]
-		g.markStarted(a, job)
-		if g == nil {
-			d.hasRemovedGroup = true
-			d.stopSurplus(a)
-		} else if s := g.slotOf(a); s != nil {
-			g.noteExclusive(d, s, a)
-			if !g.handleDisconnected(d, s, a) {
-				s.add(d, a)
-			}
-		} else if g.system != nil {
-			g.handleSlotless(d, a)
-		} else {
-			d.stopSurplus(a)
-		}
+	for a := range d.allocs() {
+		d.addAlloc(a)
 	}
-	d.stopInOrder()
-	d.stopDependentsFirst()
-	d.preparations = snap.Preparations(job)
 	for _, g := range d.groups {
 		g.excludeFullNodes(d)
 		g.enforceDrainDeadlines(d)
@@ -204,11 +170,13 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		g.loadPreparations(d)
 		g.countBudget(d)
 	}
-	for _, g := range d.groups {
-		g.checkDependencies(d)
-		g.checkHooks(d)
+
+	for _, gate := range gates() {
+		if gate.diff != nil {
+			gate.diff(d)
+		}
 	}
-	d.holdForBefore()
+
 	if d.deferred = d.advanceRollout(); d.deferred {
 		d.stops = slices.DeleteFunc(d.stops, d.conflictsWithRollout)
 	} else {
@@ -216,6 +184,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 			g.reconcile(d)
 		}
 	}
+
 	slices.SortFunc(d.stops, func(a, b stop) int {
 		return cmp.Or(strings.Compare(a.alloc.TaskGroup, b.alloc.TaskGroup), cmp.Compare(a.alloc.Index, b.alloc.Index),
 			strings.Compare(a.alloc.ID, b.alloc.ID))
@@ -223,31 +192,88 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 	return d
 }
 
-func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
-	g := &groupDiff{
-		spec: newGroupSpec(d.job, group).withVolumes(d.snap), batchLimit: newBatchLimit(d, group),
-		slots: make([]slot, max(0, d.job.CountInForce(group))), mustComplete: d.job.AwaitsCompletion(group.Name),
+// allocs yields all allocations of the job.
+func (d *jobDiff) allocs() iter.Seq[*state.Alloc] {
+	return d.snap.AllocsByJob(d.job.Namespace, d.job.ID)
+}
+
+// addStop stops an allocation without a replacement in the same step.
+func (d *jobDiff) addStop(a *state.Alloc, why stopReason) {
+	d.stops = append(d.stops, stop{alloc: a, description: why})
+}
+
+// hasLasted reports whether a duration has passed since a time, and otherwise schedules an evaluation for then.
+func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
+	due := since + int64(duration)
+	if d.now < due {
+		d.due = earlier(d.due, due)
 	}
-	for i := range g.slots {
-		g.slots[i].index = i
+	return d.now >= due
+}
+
+// addGroups adds the job's groups with empty slots.
+func (d *jobDiff) addGroups() {
+	all := d.snap.WithRetainedGroups(d.job).TaskGroups
+	for i := range all {
+		group, isRetained := &all[i], i >= len(d.job.TaskGroups)
+		if !isRetained {
+			group = &d.job.TaskGroups[i] // not the copy
+		}
+
+		g := &groupDiff{
+			spec: newGroupSpec(d.job, group).withVolumes(d.snap), batchLimit: newBatchLimit(d, group),
+			slots: make([]slot, max(0, d.job.CountInForce(group))), mustComplete: d.job.AwaitsCompletion(group.Name),
+		}
+		for i := range g.slots {
+			g.slots[i].index = i
+		}
+		if ro := d.job.Rollout; ro != nil {
+			g.rollout, g.inRollout = ro.Groups[group.Name]
+			g.status = effectiveStatus(ro)
+		}
+
+		g.olderVersions = g.findOlderVersions(d)
+		if isRetained {
+			g.retain(d, group)
+		}
+		if state.OnEveryNode(d.job.Type) {
+			g.initSystemSlots(d)
+		}
+		d.groups, d.byName[group.Name] = append(d.groups, g), g
 	}
-	if ro := d.job.Rollout; ro != nil {
-		g.rollout, g.inRollout = ro.Groups[group.Name]
-		g.status = effectiveStatus(ro)
-	}
-	if !g.inRollout || g.status == state.RolloutSuccessful {
-		return g
+	d.linkSuccessors()
+}
+
+// addAlloc puts an allocation into its slot, or stops it if it has none.
+func (d *jobDiff) addAlloc(a *state.Alloc) {
+	if a.CreateIndex < d.job.CreateIndex && a.TerminalClient() {
+		return // belongs to a purged job with the same name
 	}
 
-	v := d.snap.FallbackVersion(d.job, group.Name)
-	if v == nil {
-		return g
+	g := d.byName[a.TaskGroup]
+	if g == nil {
+		d.hasRemovedGroup = true
+		d.stopSurplus(a)
+		return
 	}
-	failedToMove := g.status == state.RolloutFailed && d.snap.ChangesPlacement(v, d.job, group.Name)
-	if failedToMove || !d.equivalent(v, d.job, group.Name) {
-		g.stable = versionSpec(d.snap, d.job, v, group.Name)
+
+	g.started = g.started || a.CreateIndex > d.job.StartIndex || a.IsToRun()
+	switch s := g.slotOf(a); {
+	case s != nil:
+		g.noteExclusive(d, s, a)
+		if !g.handleDisconnected(d, s, a) {
+			s.add(d, a)
+		}
+	case g.system != nil:
+		g.handleSlotless(d, a)
+	default:
+		d.stopSurplus(a)
 	}
-	return g
+}
+
+// anyLive reports whether a live allocation of the group, other than a canary, satisfies f.
+func (g *groupDiff) anyLive(f func(*state.Alloc) bool) bool {
+	return slices.ContainsFunc(g.slots, func(s slot) bool { return slices.ContainsFunc(s.live, f) })
 }
 
 // stopSurplus stops an allocation that belongs to no desired slot. Allocations that have exited are marked too, so that
@@ -267,8 +293,7 @@ func (d *jobDiff) stopSurplus(a *state.Alloc) {
 	case d.job.Group(a.TaskGroup) == nil:
 		reason = because("group %s was removed from the job", a.TaskGroup)
 	}
-	d.noteOrderedSurplus(a)
-	d.stops = append(d.stops, stop{a, reason})
+	d.stops = append(d.stops, stop{alloc: a, description: reason, surplus: true})
 }
 
 func (s *slot) add(d *jobDiff, a *state.Alloc) {
@@ -305,7 +330,7 @@ func (s *slot) addCanary(d *jobDiff, a *state.Alloc, live bool) {
 	case !live:
 		s.terminalCanary = a
 	case s.canary != nil:
-		d.stops = append(d.stops, stop{s.canary, because("duplicate of %s", a.ID)})
+		d.addStop(s.canary, because("duplicate of %s", a.ID))
 		s.canary = a
 	default:
 		s.canary = a
@@ -316,57 +341,6 @@ func stoppedLater(a, b *state.Alloc) bool {
 	at, other := max(a.DesiredTime, a.ClientModifyTime), max(b.DesiredTime, b.ClientModifyTime)
 	return at > other || at == other && newer(a, b)
 }
-
-// healthy reports whether an allocation is healthy and its node is reachable.
-func (d *jobDiff) healthy(a *state.Alloc) bool {
-	return !d.unreachable[a] && d.snap.Healthy(a) && !d.onProbation(a)
-}
-
-// equivalent reports whether a group has the same tasks and checks in two versions.
-func (d *jobDiff) equivalent(a, b *state.Job, group string) bool {
-	if a.Version == b.Version {
-		return true
-	}
-	k := versionPair{a.Version, b.Version, group}
-	same, known := d.equivalentCache[k]
-	if !known {
-		same = d.snap.Equivalent(a, b, group)
-		d.equivalentCache[k] = same
-	}
-	return same
-}
-
-// runsVersion reports whether an allocation runs version v or an equivalent version.
-func (d *jobDiff) runsVersion(a *state.Alloc, v *state.Job) bool {
-	if a.JobVersion == v.Version {
-		return true
-	}
-	k := versionPair{a.JobVersion, v.Version, a.TaskGroup}
-	if same, known := d.equivalentCache[k]; known {
-		return same
-	}
-	version := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
-	d.equivalentCache[k] = version != nil && d.snap.Equivalent(version, v, a.TaskGroup)
-	return d.equivalentCache[k]
-}
-
-// sameTasks reports whether an allocation can change to a version without restarting its tasks.
-func (d *jobDiff) sameTasks(a *state.Alloc, v *state.Job) bool {
-	k := versionPair{a.JobVersion, v.Version, a.TaskGroup}
-	same, known := d.sameTasksCache[k]
-	if !known {
-		version := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
-		same = version != nil && state.SameWork(version, v, a.TaskGroup)
-		if d.sameTasksCache == nil {
-			d.sameTasksCache = map[versionPair]bool{}
-		}
-		d.sameTasksCache[k] = same
-	}
-	return same
-}
-
-// hasNewVersion reports whether the desired version differs from the last stable one.
-func (g *groupDiff) hasNewVersion() bool { return g.stable != nil }
 
 // rolling reports whether slots should move to the desired version now.
 func (g *groupDiff) rolling() bool {
@@ -404,29 +378,6 @@ func (g *groupDiff) countBudget(d *jobDiff) {
 			g.inFlight++
 		}
 	}
-}
-
-// targetSpec returns the version that a slot should run.
-func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
-	if to := g.forcedSpec(s); to != nil {
-		return to
-	}
-	if g.stable == nil || g.rollingIn(s) {
-		return g.spec
-	}
-	started := func(a *state.Alloc) bool { return d.runsVersion(a, d.job) }
-	if g.status == state.RolloutPaused && slices.ContainsFunc(s.live, started) {
-		return g.spec
-	}
-	for _, a := range s.live { // keep a healthy allocation, unless an older version is being restored
-		if !d.runsVersion(a, d.job) || g.status == state.RolloutFailed && !d.healthy(a) {
-			return g.stable
-		}
-	}
-	if len(s.live) == 0 {
-		return g.stable
-	}
-	return g.spec
 }
 
 // migrationReason returns why an allocation cannot stay as it is even if it runs the slot's target version to, or no

@@ -22,7 +22,7 @@ const siteReturnGrace = 20 * time.Second
 // is down, unless its site is returning. Only an allocation that is autoscale.Stranded is stopped at once.
 func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool {
 	if autoscale.Stranded(d.snap, g.spec.group, a) {
-		d.stops = append(d.stops, stop{a, because("its node became unreachable before it started")})
+		d.addStop(a, because("its node became unreachable before it started"))
 		s.hadStop = true
 		return true
 	}
@@ -106,17 +106,15 @@ func (g *groupDiff) expireDisconnected(d *jobDiff) {
 			switch {
 			case due > d.now && (s.awaited == nil || newer(s.awaited, a)):
 				if s.awaited != nil {
-					d.stops = append(d.stops,
-						stop{s.awaited, because("replacement for %s, and its node is also unreachable", a.ID)})
+					d.addStop(s.awaited, because("replacement for %s, and its node is also unreachable", a.ID))
 				}
 				s.awaited, d.due = a, earlier(d.due, due)
 			case due > d.now:
-				d.stops = append(d.stops,
-					stop{a, because("replacement for %s, and its node is also unreachable", s.awaited.ID)})
+				d.addStop(a, because("replacement for %s, and its node is also unreachable", s.awaited.ID))
 			case len(s.live) == 0 && (s.terminal == nil || newer(a, s.terminal)):
 				s.terminal = a // it will be replaced
 			default:
-				d.stops = append(d.stops, stop{a, because("its node was unreachable for longer than lost_after")})
+				d.addStop(a, because("its node was unreachable for longer than lost_after"))
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sort"
 
@@ -12,29 +11,6 @@ import (
 // A new allocation displaces allocations of retained groups if it cannot run alongside them. They stop first, and only
 // if the new allocation then fits.
 
-// mustNotOverlap reports whether an allocation of one group may start only after that of the other has stopped, given
-// that one replaces the other.
-func mustNotOverlap(a, b *state.TaskGroup) bool {
-	plugins := len(a.CSIPlugins()) > 0 && len(b.CSIPlugins()) > 0
-	return a.Singleton || b.Singleton || plugins || a.Alone() && b.Alone()
-}
-
-// counterparts returns the allocations of a request's slot under other group names that must stop before it is placed.
-func (g *groupDiff) counterparts(d *jobDiff, r *request) (out []*state.Alloc) {
-	own := state.JobGroup{Job: r.spec.job, Group: r.spec.group}
-	for _, a := range d.counterpartsAt(g.position(r)) {
-		other := d.snap.JobGroupOf(a)
-		if !d.snap.Interchanged(d.job, own, other) {
-			continue
-		}
-		overlaps := d.snap.Holds(a) && !a.Fenced && !a.Canary && !r.canary && mustNotOverlap(own.Group, other.Group)
-		if overlaps || d.snap.Excludes(a, own.Group) {
-			out = append(out, a)
-		}
-	}
-	return out
-}
-
 // position identifies a request's slot across groups: by its node's position in a system job, and otherwise by index.
 func (g *groupDiff) position(r *request) int {
 	if g.system != nil {
@@ -43,19 +19,23 @@ func (g *groupDiff) position(r *request) int {
 	return r.index
 }
 
-// counterpartsAt returns the allocations of all groups at a position that have not exited.
-func (d *jobDiff) counterpartsAt(position int) []*state.Alloc {
+// positionOf is like position for an allocation.
+func (d *jobDiff) positionOf(a *state.Alloc) int {
+	if state.OnEveryNode(d.job.Type) {
+		return d.evacuations.fleet.position(a.NodeID)
+	}
+	return a.Index
+}
+
+// allocsAt returns the allocations of all groups at a position that have not exited.
+func (d *jobDiff) allocsAt(position int) []*state.Alloc {
 	if d.byPosition != nil {
 		return d.byPosition[position]
 	}
 
 	d.byPosition = map[int][]*state.Alloc{}
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
-		at := a.Index
-		if state.OnEveryNode(d.job.Type) {
-			at = d.evacuations.fleet.position(a.NodeID)
-		}
-		if !a.TerminalClient() {
+	for a := range d.allocs() {
+		if at := d.positionOf(a); !a.TerminalClient() {
 			d.byPosition[at] = append(d.byPosition[at], a)
 		}
 	}
@@ -64,7 +44,7 @@ func (d *jobDiff) counterpartsAt(position int) []*state.Alloc {
 
 // retainedServes reports whether a retained group is healthy at a position.
 func (d *jobDiff) retainedServes(position int) bool {
-	return slices.ContainsFunc(d.counterpartsAt(position), func(a *state.Alloc) bool {
+	return slices.ContainsFunc(d.allocsAt(position), func(a *state.Alloc) bool {
 		return d.job.Group(a.TaskGroup) == nil && d.healthy(a) && !d.isStopping(a)
 	})
 }
@@ -84,97 +64,15 @@ func (g *groupDiff) unavailableFirst(d *jobDiff, reqs []request) []request {
 
 // mayDisplaceOn reports whether a predecessor or a removed group of a system job holds resources on a node.
 func (d *jobDiff) mayDisplaceOn(pos int) bool {
-	return len(d.job.Predecessors()) > 0 && slices.ContainsFunc(d.counterpartsAt(pos), func(a *state.Alloc) bool {
+	return len(d.job.Predecessors()) > 0 && slices.ContainsFunc(d.allocsAt(pos), func(a *state.Alloc) bool {
 		return d.job.Group(a.TaskGroup) == nil || d.job.Predecessor(a.TaskGroup) != nil
 	})
 }
 
-// placesCounterpart reports whether this pass has placed an allocation that a request of g must not overlap with.
-func (o *outcome) placesCounterpart(g *groupOutcome, r *request) bool {
-	own := state.JobGroup{Job: r.spec.job, Group: r.spec.group}
-	for i := range o.groups {
-		for _, placed := range o.groups[i].placed {
-			other := state.JobGroup{Job: placed.spec.job, Group: placed.spec.group}
-			if o.groups[i].position(placed.request) == g.position(r) && mustNotOverlap(own.Group, other.Group) &&
-				o.diff.snap.Interchanged(o.diff.job, own, other) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// holdCounterparts removes the requests and replacements that have counterparts.
-func (p *pass) holdCounterparts(out *outcome, g *groupOutcome) {
-	d := out.diff
-	if !d.hasRemovedGroup && len(d.job.Predecessors()) == 0 {
-		return
-	}
-
-	held := func(r request) bool {
-		others := g.counterparts(d, &r)
-		switch {
-		case len(others) == 0 && !(g.retained && out.placesCounterpart(g, &r)):
-			return false
-		case g.retained:
-			if r.stop != nil && !r.stop.TerminalClient() { // it would run again if its node returned
-				p.stopNow(d, r.stop, r.description)
-			}
-		case !r.canary && d.runsOnReachableNode(others[0]) && len(g.predecessors) > 0:
-			g.displacing = append(g.displacing, r)
-		case p.waitsInVain(g, &r, others[0]):
-			g.unfit = append(g.unfit, r)
-		case d.snap.Excludes(others[0], r.spec.group):
-			g.held = append(g.held, d.heldBy(&r, others[0]))
-		default:
-			g.hold(1, waitsForStopOf(others[0]))
-		}
-		return true
-	}
-	g.requests = slices.DeleteFunc(g.requests, held)
-	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return !m.inPlace && !m.resizes && !m.to.exclusive && held(m.request)
-	})
-}
-
-// holdForPruned removes the requests whose slot is still running in a pruned job, see state.Job.Replaces.
-func (p *pass) holdForPruned(d *jobDiff, g *groupOutcome) {
-	if len(g.requests) == 0 || len(d.job.Replaces) == 0 {
-		return
-	}
-
-	pruned := d.snap.ReplacedAllocs(d.job, g.spec.group)
-	g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
-		for _, a := range pruned {
-			sameSlot := a.Index == r.index
-			if g.system != nil {
-				sameSlot = d.evacuations.fleet.position(a.NodeID) == g.position(&r)
-			}
-
-			switch {
-			case sameSlot && p.waitsInVain(g, &r, a):
-				g.unfit = append(g.unfit, r)
-			case sameSlot && d.snap.Excludes(a, r.spec.group):
-				g.held = append(g.held, d.heldBy(&r, a))
-			case sameSlot && d.snap.Holds(a) && !a.Fenced:
-				g.hold(1, waitsForStopOf(a))
-			default:
-				continue
-			}
-			return true
-		}
-		return false
-	})
-}
-
-func waitsForStopOf(a *state.Alloc) string {
-	return fmt.Sprintf("waits for %s on node %s to stop, because they cannot run at the same time", a.Name, a.NodeName)
-}
-
 // stopNow adds a stop that was not part of the diff.
 func (p *pass) stopNow(d *jobDiff, a *state.Alloc, description stopReason) {
-	d.stops = append(d.stops, stop{a, description})
-	p.builder.stop(d.job, []stop{{a, description}})
+	d.addStop(a, description)
+	p.builder.stopOne(d.job, a, description)
 }
 
 // displaceable is an allocation that belongs to a retained group or is stopping.
@@ -210,7 +108,7 @@ func (d *jobDiff) displaceables(g *groupDiff) (all []displaceable) {
 	}
 
 	all = append(all, g.abandoned(d)...)
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		if d.runsOnReachableNode(a) && d.isStopping(a) {
 			all = append(all, displaceable{alloc: a})
 		}
@@ -220,7 +118,7 @@ func (d *jobDiff) displaceables(g *groupDiff) (all []displaceable) {
 }
 
 // abandoned returns the unready allocations of an added group's earlier versions while it waits for its canaries. They
-// hold room that a predecessor has already given up.
+// occupy resources that a predecessor has already given up.
 func (g *groupDiff) abandoned(d *jobDiff) (all []displaceable) {
 	if !g.added || g.system != nil || g.status != state.RolloutRunning || !g.rollout.Canarying() {
 		return nil
@@ -245,7 +143,7 @@ func (d *jobDiff) isStopping(a *state.Alloc) bool {
 func (g *groupOutcome) nodeWithout(r *request, victims []displaceable, preferred ...int) int {
 	s := g.searchFor(r.spec)
 	if r.kind != requestMissing { // the slot's own allocation can stop first too
-		victims = append(slices.Clip(victims), displaceable{alloc: cmp.Or(r.alongside, r.stop), group: g.groupDiff})
+		victims = append(slices.Clip(victims), displaceable{alloc: r.replaced(), group: g.groupDiff})
 	}
 
 	count := func(delta int) {
@@ -297,11 +195,11 @@ func (g *groupOutcome) victimsOf(d *jobDiff, r *request) []displaceable {
 	}
 
 	var victims, others []displaceable
-	counterparts := g.counterparts(d, r)
+	conflicts := g.conflicts(d, r)
 	_, strictSurge := r.spec.group.Surge()
 	mayStopFirst := !strictSurge && !r.canary || g.search.layout.quota.exhausted(r.spec, nil)
 	for _, v := range d.displaceables(g.groupDiff) {
-		if slices.Contains(counterparts, v.alloc) {
+		if slices.Contains(conflicts, v.alloc) {
 			victims = append(victims, v)
 		} else if mayStopFirst || v.group == nil {
 			others = append(others, v)
@@ -325,7 +223,7 @@ func (g *groupOutcome) victimsOf(d *jobDiff, r *request) []displaceable {
 
 // mayDisplace reports whether the update strategy of g allows stopping a victim for a request now.
 func (o *outcome) mayDisplace(g *groupOutcome, r *request, v displaceable, victims int) bool {
-	if v.group == nil || !v.slot.needsBudget(o.diff, v.alloc) {
+	if v.group == nil || !o.diff.needsBudget(v.alloc) {
 		return true
 	}
 	if r.canary {
@@ -352,7 +250,7 @@ func (o *outcome) mayDisplace(g *groupOutcome, r *request, v displaceable, victi
 
 // starting returns the number of a group's slots that have been given resources but are not healthy yet.
 func (g *groupOutcome) starting(d *jobDiff) int {
-	n := len(g.placed) + len(g.stopFirst) + len(g.awaitingStop)
+	n := len(g.placed) + g.waits.count(imminent)
 	if g.displaced {
 		n++
 	}
@@ -369,7 +267,8 @@ func (g *groupOutcome) starting(d *jobDiff) int {
 // that is unavailable anyway. The other requests wait for their turn.
 func (p *pass) displace(out *outcome, g *groupOutcome) {
 	d := out.diff
-	waiting := slices.Concat(g.displacing, g.unplaced)
+	conflicting := g.waits.take(waitForDisplacement)
+	waiting := slices.Concat(conflicting, g.waits.requests(waitForCapacity))
 	if len(waiting) == 0 {
 		return
 	}
@@ -379,19 +278,21 @@ func (p *pass) displace(out *outcome, g *groupOutcome) {
 	refused := slices.ContainsFunc(victims, func(v displaceable) bool {
 		return !out.mayDisplace(g, r, v, len(victims))
 	})
-	if len(victims) == 0 || refused && r.canary {
-		for _, r := range g.displacing {
+
+	// No stop would help, or a canary would need the last available allocations. Each request reports its own obstacle.
+	if len(victims) == 0 || (refused && r.canary) {
+		for _, r := range conflicting {
 			if g.nodeWithout(&r, nil) < 0 {
-				g.unplaced = append(g.unplaced, r)
+				g.waits.delay(waitForCapacity, "", r)
 			} else {
-				g.hold(1, waitsForStopOf(g.counterparts(d, &r)[0]))
+				g.waits.delay(waitForDisplacement, waitsForStopOf(g.conflicts(d, &r)[0]), r)
 			}
 		}
 		return
 	}
 
-	g.displacing, g.unplaced = waiting, nil
-	g.hold(len(waiting), waitsForStopOf(victims[0].alloc))
+	g.waits[waitForCapacity] = nil
+	g.waits.delay(waitForDisplacement, waitsForStopOf(victims[0].alloc), waiting...)
 	if refused || !p.preparedToDisplace(d, g, r, victims) {
 		return
 	}
@@ -421,7 +322,6 @@ func (p *pass) placeGroups(out *outcome) bool {
 
 	for i := 0; i < own && len(out.diff.job.Predecessors()) > 0; i++ {
 		p.displace(out, &out.groups[i])
-		out.groups[i].holdPostponed()
 	}
 
 	for i := own; i < len(out.groups); i++ {
@@ -433,7 +333,7 @@ func (p *pass) placeGroups(out *outcome) bool {
 
 	for i := range out.groups { // not earlier, because preemption must not place them
 		g := &out.groups[i]
-		g.unplaced = append(g.unplaced, g.unfit...)
+		g.waits.delay(waitForCapacity, "", g.waits.take(waitForRename)...)
 	}
 	return true
 }

@@ -52,7 +52,7 @@ func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
 	switch {
 	case result != nil && result.ClientStatus == state.ClientComplete:
 		for _, a := range s.live {
-			d.stops = append(d.stops, stop{a, because("its replacement has completed")})
+			d.addStop(a, because("its replacement has completed"))
 		}
 		g.finished++
 		return true
@@ -63,84 +63,17 @@ func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
 	case len(s.live) == 0 || !s.terminal.TerminalClient():
 	case s.supersedes(s.terminal), g.status == state.RolloutFailed && g.hasNewVersion() &&
 		d.failedWith(s, d.job):
-		d.stops = append(d.stops, stop{s.terminal, because("duplicate of %s", s.live[0].ID)})
+		d.addStop(s.terminal, because("duplicate of %s", s.live[0].ID))
 		s.terminal = nil
 	}
 	return false
-}
-
-// forbidsFallback reports whether the stable version must not return to a slot that it has left. It would run on newer
-// data, or repeat work that it has completed.
-func (g *groupDiff) forbidsFallback() bool {
-	return g.spec.group.Update.NoFallback || g.spec.group.Pod != nil || g.spec.group.MayComplete()
-}
-
-// mayFallBack reports whether a slot may run the stable version.
-func (g *groupDiff) mayFallBack(d *jobDiff, s *slot) bool {
-	if !g.forbidsFallback() {
-		return true
-	}
-
-	isStable := func(a *state.Alloc) bool { return d.runsVersion(a, g.stable.job) && !d.snap.Exited(a) }
-	stillRuns := func() bool {
-		return slices.ContainsFunc(g.slots, func(o slot) bool { return slices.ContainsFunc(o.live, isStable) })
-	}
-
-	last := s.incumbent()
-	switch {
-	case g.isPodWithData(): // a new slot may have a volume from earlier, and slots may share one
-		return last != nil && isStable(last) && (stillRuns() || !g.hasPlacedNewer(d))
-	case last != nil:
-		return isStable(last)
-	}
-	return stillRuns()
-}
-
-// permittedSpec is like targetSpec, but respects ordered dependencies and forbidsFallback. It returns nil if the slot
-// must stay as it is.
-func (g *groupDiff) permittedSpec(d *jobDiff, s *slot) *groupSpec {
-	to := g.targetSpec(d, s)
-	held := g.heldByBefore || len(g.updateWaits) > 0 && g.awaitsUpdate(d, s)
-	switch {
-	case held && g.mayStay(d, s):
-		return nil
-	case held && g.stable != nil && g.mayFallBack(d, s):
-		return g.stable
-	case held:
-		return g.incumbentSpec(d, s)
-	case to == g.spec || g.mayFallBack(d, s):
-		return to
-	case g.mayStay(d, s) && !d.runsVersion(s.incumbent(), d.job):
-		return nil
-	}
-	return g.spec
-}
-
-// incumbentSpec returns the version that heals or moves a slot whose update is held back, even if it never became
-// stable. It returns nil if the slot was not serving.
-func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
-	a := s.incumbent()
-	if a == nil || g.mustComplete || d.snap.Exited(a) || a.TerminalDesired() && a.DesiredTime < d.job.SubmitTime {
-		return nil
-	}
-
-	v := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if v == nil || v.CreateIndex != d.job.CreateIndex {
-		return nil
-	}
-	return versionSpec(d.snap, d.job, v, a.TaskGroup)
-}
-
-// mayStay reports whether a slot's incumbent needs neither healing nor a move.
-func (g *groupDiff) mayStay(d *jobDiff, s *slot) bool {
-	return s.hasExited(d) || len(s.live) > 0 && !d.moveReason(s.incumbent(), g.spec).stops()
 }
 
 // leave keeps a slot as it is, although it does not run the desired version.
 func (g *groupDiff) leave(d *jobDiff, s *slot) {
 	d.live = append(d.live, s.live...)
 	if old := s.incumbent(); old != nil && g.rollingIn(s) {
-		g.deferred = append(g.deferred, request{
+		g.waits.delay(waitForTurn, "", request{
 			index: s.index, spec: g.spec, kind: requestSurge, alongside: old, description: replacedBy(d.job),
 		})
 	} else {
@@ -154,7 +87,5 @@ func (g *groupDiff) worksTowardCompletion(d *jobDiff) bool {
 		steady := a.Serves() || a.TaskStates.Restarts() == 0
 		return a.ClientStatus == state.ClientRunning && steady && d.runsVersion(a, d.job)
 	}
-	return g.mustComplete && slices.ContainsFunc(g.slots, func(s slot) bool {
-		return slices.ContainsFunc(s.live, works)
-	})
+	return g.mustComplete && g.anyLive(works)
 }

@@ -3,39 +3,10 @@ package sched
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
 )
-
-// hasLasted reports whether a duration has passed since a time, and otherwise schedules an evaluation for then.
-func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
-	due := since + int64(duration)
-	if d.now < due {
-		d.due = earlier(d.due, due)
-	}
-	return d.now >= due
-}
-
-// onProbation reports whether an allocation of an unfinished deployment has yet to outlast its crashes, or those of the
-// allocation that it replaces.
-func (d *jobDiff) onProbation(a *state.Alloc) bool {
-	probation := failfast.ProbationOf(d.snap, d.job, a)
-	return probation > 0 && d.isBeingDeployed(a) && !d.hasLasted(a.ClientModifyTime, probation)
-}
-
-// isBeingDeployed reports whether the current deployment has created an allocation, or has taken it over from an
-// unfinished one, as after scaling.
-func (d *jobDiff) isBeingDeployed(a *state.Alloc) bool {
-	if a.CreateIndex >= d.job.JobModifyIndex {
-		return true
-	}
-
-	stable := d.snap.StableVersion(d.job, a.TaskGroup)
-	proven := stable != nil && !stable.Rollout.Worked && d.runsVersion(a, stable)
-	return !proven && d.runsVersion(a, d.job)
-}
 
 // failsFast reports whether update.fail_fast applies. A rollback has no version left to return to.
 func (g *groupDiff) failsFast(d *jobDiff) bool {
@@ -65,19 +36,19 @@ func (g *groupDiff) lastingFault(d *jobDiff) (reason string) {
 	}
 
 	changedAt, mayProgress := g.rollout.Since, false
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		reachable := d.snap.ClientStatus(a) == a.ClientStatus
 		if !reachable || a.CreateIndex < d.job.CreateIndex {
 			continue
 		}
 
-		unproven := a.TaskGroup == g.spec.group.Name && d.runsVersion(a, d.job) && !d.healthy(a)
-		if unproven {
+		starting := a.TaskGroup == g.spec.group.Name && d.runsVersion(a, d.job) && !d.healthy(a)
+		if starting {
 			reason = cmp.Or(reason, g.faultOf(d, a))
 		}
 		if a.TerminalClient() {
 			changedAt = max(changedAt, a.ClientModifyTime)
-		} else if unproven || a.TerminalDesired() {
+		} else if starting || a.TerminalDesired() {
 			mayProgress = true
 		}
 	}
@@ -124,8 +95,7 @@ func (g *groupDiff) awaitsImageCheck(d *jobDiff) bool {
 		return !d.unreachable[a] && d.runsVersion(a, d.job) &&
 			failfast.AwaitsImageCheck(g.spec.group, a.TaskStates.Map())
 	}
-	return g.hasDockerCheck() &&
-		slices.ContainsFunc(g.slots, func(s slot) bool { return slices.ContainsFunc(s.live, starts) })
+	return g.hasDockerCheck() && g.anyLive(starts)
 }
 
 // hasDockerCheck reports whether the group has a check that follows Docker or comes from an image.
@@ -147,4 +117,42 @@ func (d *jobDiff) startsNothing() bool {
 		}
 	}
 	return true
+}
+
+// failedProbe returns why an allocation has reached the failure threshold of a readiness probe, or "". It counts if
+// others wait for it, or if it follows Docker, unless it is older than a deployment that may be repairing it.
+func (g *groupDiff) failedProbe(d *jobDiff) string {
+	awaited := g.precedesWhenHealthy(d)
+	if !awaited && !g.hasDockerCheck() {
+		return ""
+	}
+
+	retry := d.startsNothing()
+	probes := slices.DeleteFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
+		return !(awaited && c.IsProbe(state.ProbeReadiness)) && !failfast.FollowsDocker(g.spec.group, &c)
+	})
+	for _, s := range g.slots {
+		for _, a := range s.live {
+			decides := (a.CreateIndex >= d.job.JobModifyIndex || retry) && !d.job.AutoReverted()
+			if !awaited && !decides || d.unreachable[a] || !d.runsVersion(a, d.job) {
+				continue
+			}
+			for _, c := range probes {
+				if r := c.StateIn(a.TaskStates.Map()[c.Home].Checks); r != nil && r.Status == state.CheckCritical {
+					return failfast.DescribeCheck(*r)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// precedesWhenHealthy reports whether another group has an ordered dependency on the group's health.
+func (g *groupDiff) precedesWhenHealthy(d *jobDiff) bool {
+	awaits := func(on state.Dependency) bool {
+		return on.Ordered && on.Group == g.spec.group.Name && on.Condition == state.DependsHealthy
+	}
+	return slices.ContainsFunc(d.groups, func(o *groupDiff) bool {
+		return slices.ContainsFunc(o.spec.group.DependsOn, awaits)
+	})
 }

@@ -328,7 +328,7 @@ func newBatchLimit(d *jobDiff, g *state.TaskGroup) batchLimit {
 	if t.limit == 0 {
 		return t
 	}
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		if a.TaskGroup == g.Name && d.snap.Holds(a) {
 			t.free--
 		}
@@ -350,13 +350,18 @@ func (g *groupOutcome) queueUnplaced() {
 	if g.batchLimit.limit == 0 || g.batchLimit.free > 0 {
 		return
 	}
-	found := len(g.unplaced)
-	g.unplaced = slices.DeleteFunc(g.unplaced, func(r request) bool { return r.kind == requestMissing })
-	g.batchLimit.queued += found - len(g.unplaced)
+	found := len(g.unplaced())
+	g.waits[waitForCapacity] = slices.DeleteFunc(g.unplaced(), func(w wait) bool { return w.kind == requestMissing })
+	g.batchLimit.queued += found - len(g.unplaced())
 }
 
 // queueReason describes what the queued allocations are waiting for.
 func (g *groupDiff) queueReason() string {
 	return fmt.Sprintf("waits for other allocations to finish: %d of %d run at a time", g.batchLimit.limit,
 		g.desiredCount())
+}
+
+// stopOne is like stop for a single allocation.
+func (b *planBuilder) stopOne(job *state.Job, a *state.Alloc, why stopReason) {
+	b.stop(job, []stop{{alloc: a, description: why}})
 }

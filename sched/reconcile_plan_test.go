@@ -139,7 +139,8 @@ func TestBetterLiveAllocIsKept(t *testing.T) {
 		{"the older allocation", alloc("1", "running", 0, 5), alloc("2", "running", 0, 9)},
 		{"the allocation with the lower ID", alloc("1", "running", 0, 5), alloc("2", "running", 0, 5)},
 	} {
-		d := &jobDiff{snap: w.snap(), job: &state.Job{}, unreachable: map[*state.Alloc]bool{far: true}}
+		d := diffJob(w.snap(), &state.Job{}, evacuations{}, w.now)
+		d.markUnreachable(far)
 		if d.better(c.a, c.b) != c.a || d.better(c.b, c.a) != c.a {
 			t.Errorf("%s is not kept", c.name)
 		}

@@ -34,7 +34,7 @@ func (d *jobDiff) isOutdatedPod(a *state.Alloc) bool {
 // hasPlacedNewer reports whether any slot has had a later version than the stable one.
 func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
 	isNewer := func(a *state.Alloc) bool {
-		return a != nil && a.JobVersion > g.stable.job.Version && !d.runsVersion(a, g.stable.job)
+		return a != nil && a.JobVersion > g.fallback.job.Version && !d.runsVersion(a, g.fallback.job)
 	}
 	return slices.ContainsFunc(g.slots, func(s slot) bool {
 		return isNewer(s.terminal) || isNewer(s.stopped) || slices.ContainsFunc(s.live, isNewer)
@@ -44,7 +44,7 @@ func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
 // healsOldPods reports whether the group is in a rollout that may never end, and may run two versions in one slot.
 func (g *groupDiff) healsOldPods(d *jobDiff) bool {
 	group := g.spec.group
-	if group.Pod == nil || g.stable == nil || g.system != nil || !g.rolling() {
+	if group.Pod == nil || g.fallback == nil || g.system != nil || !g.rolling() {
 		return false
 	}
 	return !group.Alone() && !group.KeepsData() && !group.MayComplete() && d.outlastsDeadline()
@@ -67,11 +67,11 @@ func (g *groupDiff) healBesideSuccessor(d *jobDiff, s *slot) bool {
 	if old == nil && s.outdated != nil && s.outdated.DesiredTime >= next.CreateTime { // it did not stop to make room
 		old = s.outdated
 	}
-	if old == nil || !d.runsVersion(old, g.stable.job) {
+	if old == nil || !d.runsVersion(old, g.fallback.job) {
 		return false
 	}
 
 	d.live = append(d.live, next)
-	g.addRequest(d, request{index: s.index, spec: g.stable, alongside: next}, s.terminal)
+	g.addRequest(d, request{index: s.index, spec: g.fallback, alongside: next}, s.terminal)
 	return true
 }

@@ -10,7 +10,7 @@ import (
 func TestOldPodDoesNotStartOnChangedData(t *testing.T) {
 	c := statetest.New(t)
 	c.Job.TaskGroups[0].Pod = &state.Pod{}
-	d := &jobDiff{snap: c.Snapshot(), job: c.Job, equivalentCache: map[versionPair]bool{}}
+	d := &jobDiff{snap: c.Snapshot(), job: c.Job, comparisons: map[comparison]bool{}}
 	spec := &groupSpec{job: c.Job, group: &c.Job.TaskGroups[0]}
 
 	migrating := c.AddAlloc(c.Job, "b")
@@ -28,7 +28,7 @@ func TestOldPodDoesNotStartOnChangedData(t *testing.T) {
 		"the old version still runs":                 {[]slot{vacated, old, updated}, true},
 		"the new version has not started":            {[]slot{vacated}, true},
 	} {
-		g := &groupDiff{spec: spec, stable: spec, slots: tc.slots}
+		g := &groupDiff{spec: spec, olderVersions: olderVersions{fallback: spec}, slots: tc.slots}
 		if got := g.mayFallBack(d, &g.slots[0]); got != tc.want {
 			t.Errorf("%s: got %t, want %t", name, got, tc.want)
 		}

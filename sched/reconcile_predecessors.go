@@ -17,28 +17,20 @@ type succession struct {
 	added        bool // see state.Job.AddsSuccessor
 	successors   []*groupDiff
 	predecessors []*groupDiff
-	waits        bool // its update waits for the groups that take over its services
-	postponed    int  // slots of an added group that stay empty for now
 }
 
-// addPredecessors adds the retained groups, and links all predecessors with their successors.
-func (d *jobDiff) addPredecessors(byName map[string]*groupDiff) {
-	all := d.snap.WithRetainedGroups(d.job).TaskGroups
-	for i := len(d.job.TaskGroups); i < len(all); i++ {
-		group := &all[i]
-		g := d.newGroup(group)
-		g.spec = newGroupSpec(d.snap.FallbackVersion(d.job, group.Name), d.job.ScaledGroup(group)).withVolumes(d.snap)
-		g.spec.scaled = d.job.ScaledGroup(group) != group
-		g.retained, g.started = true, true
-		if state.OnEveryNode(d.job.Type) {
-			g.initSystemSlots(d)
-		}
-		d.groups, byName[group.Name] = append(d.groups, g), g
-	}
+// retain makes the older version the desired one, for a group that the job's current version lacks.
+func (g *groupDiff) retain(d *jobDiff, group *state.TaskGroup) {
+	g.spec = newGroupSpec(g.older, d.job.ScaledGroup(group)).withVolumes(d.snap)
+	g.spec.scaled = d.job.ScaledGroup(group) != group
+	g.retained, g.started = true, true
+}
 
+// linkSuccessors links all predecessors with their successors.
+func (d *jobDiff) linkSuccessors() {
 	for _, p := range d.job.Predecessors() {
 		for _, name := range p.Successors {
-			if old, next := byName[p.Group], byName[name]; old != nil && next != nil {
+			if old, next := d.byName[p.Group], d.byName[name]; old != nil && next != nil {
 				old.successors = append(old.successors, next)
 				next.predecessors = append(next.predecessors, old)
 				next.added = d.job.AddsSuccessor(name)
@@ -49,20 +41,6 @@ func (d *jobDiff) addPredecessors(byName map[string]*groupDiff) {
 
 // deployed reports whether the desired version is promoted and healthy in all slots of a group.
 func (g *groupDiff) deployed(d *jobDiff) bool { return !g.rollout.Canarying() && g.progress(d).done }
-
-// awaitSuccessors delays the update of a group until the groups that take over its services are deployed. It does not
-// wait for one that may be waiting for it in turn.
-func (g *groupDiff) awaitSuccessors(d *jobDiff) {
-	if g.retained || g.rollout.Canarying() {
-		return
-	}
-
-	g.waits = slices.ContainsFunc(g.successors, func(next *groupDiff) bool {
-		blocked := d.job.Blocked != nil && d.job.Blocked.Groups[next.spec.group.Name] > 0 && !next.rollout.Canarying()
-		mayShareData := g.stable != nil && mustNotOverlap(g.stable.group, next.spec.group)
-		return !blocked && !mayShareData && len(next.successors) == 0 && !next.deployed(d)
-	})
-}
 
 // displacedAll reports whether an added group has a predecessor without any allocation.
 func (g *groupDiff) displacedAll() bool {
@@ -104,11 +82,11 @@ func (g *groupDiff) withdraw(d *jobDiff) {
 				d.live = append(d.live, a)
 				g.keep++
 			} else {
-				d.stops = append(d.stops, stop{a, because("its deployment failed")})
+				d.addStop(a, because("its deployment failed"))
 			}
 		}
 		if a := s.terminal; a != nil && !a.TerminalClient() {
-			d.stops = append(d.stops, stop{a, because("its node was lost")})
+			d.addStop(a, because("its node was lost"))
 		}
 	}
 }
@@ -135,8 +113,7 @@ func (g *groupDiff) postponeRequests(d *jobDiff) {
 		slots[g.slots[i].index] = &g.slots[i]
 	}
 
-	requested := len(g.requests)
-	g.requests = slices.DeleteFunc(g.unavailableFirst(d, g.requests), func(r request) bool {
+	isEarly := func(r request) bool {
 		switch s := slots[r.index]; {
 		case r.canary:
 			return false
@@ -149,8 +126,16 @@ func (g *groupDiff) postponeRequests(d *jobDiff) {
 		}
 		free--
 		return limited && free < 0
-	})
-	g.postponed = requested - len(g.requests)
+	}
+
+	reason := "waits for its first allocations to be healthy"
+	if g.status == state.RolloutPaused {
+		reason = "waits for the deployment to be resumed"
+	} else if g.rollout.Canarying() {
+		reason = "waits for its canaries to be promoted"
+	}
+	g.requests = g.unavailableFirst(d, g.requests)
+	g.delayRequests(waitForDeployment, reason, isEarly)
 
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
 		return !m.migrates && !g.rollingIn(m.slot)
@@ -160,7 +145,7 @@ func (g *groupDiff) postponeRequests(d *jobDiff) {
 // skipDisplacedSlots leaves the slots of a retained group empty whose allocations were stopped for the current version.
 func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
 	displaced, replaced := map[int]bool{}, replacedBy(d.job).cause
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		if a.TaskGroup == g.spec.group.Name && a.StopCause() == replaced {
 			displaced[a.Index] = true
 		}
@@ -190,11 +175,11 @@ func (g *groupDiff) creditPredecessors() {
 
 // discountReplaced keeps a retained group from being blocked on allocations that its successors have replaced.
 func (g *groupOutcome) discountReplaced(d *jobDiff) {
-	if !g.retained || len(g.unplaced) == 0 {
+	if !g.retained || len(g.unplaced()) == 0 {
 		return
 	}
 
-	replaced := len(g.unplaced)
+	replaced := len(g.unplaced())
 	for _, next := range g.successors {
 		replaced = min(replaced, next.progress(d).healthy)
 	}
@@ -204,27 +189,7 @@ func (g *groupOutcome) discountReplaced(d *jobDiff) {
 			replaced += len(o.slots) - o.empty
 		}
 	}
-	g.unplaced = g.unplaced[min(replaced, len(g.unplaced)):]
-}
-
-// holdPostponed records why slots of an added group stay empty.
-func (g *groupOutcome) holdPostponed() {
-	switch {
-	case g.status == state.RolloutPaused:
-		g.hold(g.postponed, "waits for the deployment to be resumed")
-	case g.rollout.Canarying():
-		g.hold(g.postponed, "waits for its canaries to be promoted")
-	default:
-		g.hold(g.postponed, "waits for its first allocations to be healthy")
-	}
-}
-
-// hold records n requests that wait for the same reason.
-func (g *groupOutcome) hold(n int, reason string) {
-	for range n {
-		g.held = append(g.held, heldRequest{reason: reason})
-		reason = ""
-	}
+	g.waits[waitForCapacity] = g.unplaced()[min(replaced, len(g.unplaced())):]
 }
 
 // planRetained adds to a dry run that the allocations of a retained group stop later.

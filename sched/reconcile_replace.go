@@ -10,7 +10,7 @@ import (
 // the changes fit into the plan.
 func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	g.creditPredecessors()
-	for _, r := range g.unplaced {
+	for _, r := range g.unplaced() {
 		if r.first && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
 			g.unavailable--
 			g.unready--
@@ -22,8 +22,8 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 		if rep.resizes {
 			continue
 		}
-		if rep.advances && !g.mayAdvance(rep.needsBudget(out.diff, rep.old)) {
-			g.deferred = append(g.deferred, rep.request)
+		if rep.advances && !g.mayAdvance(out.diff.needsBudget(rep.old)) {
+			g.waits.delay(waitForTurn, "", rep.request)
 			continue
 		}
 		if p.builder.admit(rep.to, []request{rep.request}) == 0 {
@@ -34,6 +34,8 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 			p.updateInPlace(out, g, rep, maxUnavailable)
 			continue
 		}
+
+		// The new allocation starts first if the strategy allows that and a node has the capacity.
 		if g.surge < surge && !full[rep.to] {
 			if p.placeSurge(out, g, rep) {
 				continue
@@ -60,7 +62,7 @@ func (g *groupOutcome) markInFlight(rep *replacement) {
 // service until the check passes.
 func (p *pass) updateInPlace(out *outcome, g *groupOutcome, rep *replacement, limit int) {
 	if !g.mayStop(out.diff, rep.slot, rep.old, limit) {
-		g.deferred = append(g.deferred, rep.request)
+		g.waits.delay(waitForTurn, "", rep.request)
 		return
 	}
 	g.disrupt(out.diff, rep.slot, rep.old)
@@ -92,7 +94,7 @@ func (p *pass) placeSurge(out *outcome, g *groupOutcome, rep *replacement) bool 
 
 // disregard keeps allocations that are being replaced from lowering their nodes' scores until restore is called.
 // Otherwise evenly used nodes would tie, and a deployment could move all replicas to a few of them. Limits such as
-// distinct_hosts use the same counts and must hold meanwhile, so it does nothing for a group that has any.
+// distinct_hosts use the same counts and apply meanwhile, so it does nothing for a group that has any.
 func (s *search) disregard(allocs []*state.Alloc) (restore func()) {
 	if len(s.spec.limits) > 0 {
 		allocs = nil
@@ -111,8 +113,8 @@ func (p *pass) preemptSurge(out *outcome, g *groupOutcome, rep *replacement) boo
 	if !p.mayPreempt(out.diff.job) || p.preemptBatch(out, g, []request{rep.request}) == 0 {
 		return false
 	}
-	if n := len(g.unplaced); n > 0 && g.unplaced[n-1].alongside == rep.old {
-		g.unplaced = g.unplaced[:n-1] // the caller decides whether to stop first or wait
+	if n := len(g.unplaced()); n > 0 && g.unplaced()[n-1].alongside == rep.old {
+		g.waits[waitForCapacity] = g.unplaced()[:n-1] // the caller decides whether to stop first or wait
 		return false
 	}
 	g.surge++
@@ -131,36 +133,37 @@ type stopTerms struct {
 // stopFirst stops an allocation before its replacement is placed, if the budget allows it and the replacement then
 // fits.
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stopTerms) {
-	hasTraffic := rep.needsBudget(out.diff, rep.old) || g.awaitedByRequests(out.diff, rep.old)
-	if t.strictSurge && out.layout.quota.blocks(rep.to, rep.old) { // otherwise the deployment would never finish
-		t.strictSurge = false
-	}
-	freesSoon := hasTraffic && t.surge > 0 && g.stopping // resources may become free shortly
-	if freesSoon || !g.mayStop(out.diff, rep.slot, rep.old, t.maxUnavailable) {
-		g.deferred = append(g.deferred, rep.request)
+	d := out.diff
+	hasTraffic := d.needsBudget(rep.old) || g.awaitedByRequests(d, rep.old)
+	freesSoon := hasTraffic && t.surge > 0 && g.stopping // then the replacement can run alongside it
+	if freesSoon || !g.mayStop(d, rep.slot, rep.old, t.maxUnavailable) {
+		g.waits.delay(waitForTurn, "", rep.request)
 		return
 	}
 
-	node := p.nodeToPrepare(out.diff, g, &rep.request, rep.old) // before stopHelps holds resources
-	switch {
-	case hasTraffic && t.strictSurge && !rep.old.Migrate, !p.stopHelps(g, rep, t.surge == 0):
-		if p.moveTarget(&rep.request) >= 0 { // the move will stop it
-			p.preparedOn(g, &rep.request, rep.old, node)
-		}
-		if (t.surge == 0 || t.full) && !p.awaitsSurplus(out, g, rep.request, rep.old) {
-			g.unplaced = append(g.unplaced, rep.request)
-		} else {
-			g.deferred = append(g.deferred, rep.request)
-		}
-	default:
-		g.disrupt(out.diff, rep.slot, rep.old)
+	// An explicit max_surge forbids the stop, unless a user has asked for it or the quota would never allow a surge.
+	mustSurge := hasTraffic && t.strictSurge && !rep.old.Migrate && !out.layout.quota.blocks(rep.to, rep.old)
+	node := p.nodeToPrepare(d, g, &rep.request, rep.old) // before stopHelps sets resources aside
+	if !mustSurge && p.stopHelps(g, rep, t.surge == 0) {
+		g.disrupt(d, rep.slot, rep.old)
 		g.markInFlight(rep)
-		if !p.preparedOn(g, &rep.request, rep.old, node) {
-			g.deferred = append(g.deferred, rep.request)
-			return
+		if p.preparedOn(g, &rep.request, rep.old, node) {
+			g.waits.delay(waitForStopFirst, "", rep.request)
+			p.builder.stopOne(d.job, rep.old, rep.reason)
+		} else {
+			g.waits.delay(waitForTurn, "", rep.request)
 		}
-		g.stopFirst = append(g.stopFirst, rep.request)
-		p.builder.stop(out.diff.job, []stop{{rep.old, rep.reason}})
+		return
+	}
+
+	// The old allocation keeps running, unless the move of its volume stops it.
+	if p.moveTarget(&rep.request) >= 0 {
+		p.preparedOn(g, &rep.request, rep.old, node)
+	}
+	if (t.surge == 0 || t.full) && !p.awaitsSurplus(out, g, rep.request, rep.old) {
+		g.waits.delay(waitForCapacity, "", rep.request)
+	} else { // no node has been tried, or the quota is about to allow it
+		g.waits.delay(waitForTurn, "", rep.request)
 	}
 }
 
@@ -188,26 +191,16 @@ func (g *groupOutcome) searchFor(spec *groupSpec) *search {
 	if spec == g.spec {
 		return g.search
 	}
-	if g.stableSearch == nil {
-		g.stableSearch = g.search.newSearch(spec, g.search.layout, g.search.algorithm)
-		g.stableSearch.prepared = g.stored
+	if g.olderSearch == nil {
+		g.olderSearch = g.search.newSearch(spec, g.search.layout, g.search.algorithm)
+		g.olderSearch.prepared = g.stored
 	}
-	return g.stableSearch
+	return g.olderSearch
 }
 
 // resizable reports whether an allocation can stay on its node and change to a version by being resized.
 func (d *jobDiff) resizable(a *state.Alloc, to *groupSpec) bool {
-	k := versionPair{a.JobVersion, to.job.Version, a.TaskGroup}
-	resizable, known := d.resizableCache[k]
-	if !known {
-		version := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
-		resizable = d.snap.Level() >= 4 && version != nil && state.Resizable(version, to.job, a.TaskGroup)
-		if d.resizableCache == nil {
-			d.resizableCache = map[versionPair]bool{}
-		}
-		d.resizableCache[k] = resizable
-	}
-	if !resizable {
+	if !d.related(relationResizable, a.JobVersion, to.job, a.TaskGroup) {
 		return false
 	}
 	n := d.snap.Node(a.NodeID)
@@ -267,9 +260,8 @@ func (p *pass) resize(out *outcome, g *groupOutcome, rep *replacement) bool {
 	}
 	if r.Disruptive && !g.isImmediate(d, rep) {
 		_, _, limit := g.limits(rep)
-		if rep.advances && !g.mayAdvance(rep.needsBudget(d, a)) || !g.mayStop(d, rep.slot, a, limit) {
-			g.deferred = append(g.deferred, rep.request)
-			g.gradual = true
+		if (rep.advances && !g.mayAdvance(d.needsBudget(a))) || !g.mayStop(d, rep.slot, a, limit) {
+			g.waits.delay(waitForResize, "", rep.request)
 			return true
 		}
 		g.disrupt(d, rep.slot, a)

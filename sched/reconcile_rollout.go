@@ -15,7 +15,7 @@ const resizeGrace = 15 * time.Second
 
 // advanceRollout updates a job's rollout: its progress, promotion, success or failure. It reports whether the remaining
 // work must wait for the next pass, which sees the result.
-func (d *jobDiff) advanceRollout() (wait bool) {
+func (d *jobDiff) advanceRollout() (deferred bool) {
 	current := d.job.Rollout
 	switch {
 	case current == nil || d.job.Stop:
@@ -32,30 +32,32 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 	case current.Status != state.RolloutRunning:
 		return false
 	}
+
+	// Every group records its progress. The first one that fails gives the deployment its description.
 	next, groups := *current, d.rolloutGroups()
 	done := allDone(groups) && !current.AwaitsBefore()
 	for i := range groups {
 		w := &groups[i]
-		w.awaitSuccessors(d)
 		if reason := w.advance(d, &w.groupProgress, done); reason != "" && next.Status == state.RolloutRunning {
 			next.Status, next.Overdue = state.RolloutFailed, d.outlastsDeadline()
 			next.Description = fmt.Sprintf("group %q: %s", w.spec.group.Name, reason)
-			if next.Overdue && w.hookFailure == "" {
+			if next.Overdue && w.waits.failure() == "" {
 				next.Description += "; the rollout continues"
 			}
 		}
 	}
+
 	switch {
 	case next.Status != state.RolloutRunning:
 	case done && slices.ContainsFunc(groups, func(w rolloutGroup) bool { return w.awaitsStops(d) }):
 	case done:
 		next.Status = state.RolloutSuccessful
-		wait = len(current.Predecessors) > 0
+		deferred = len(current.Predecessors) > 0 // the success removes the retained groups
 	default:
-		wait = d.autoPromote()
+		deferred = d.autoPromote()
 	}
 	d.recordRollout(current, &next)
-	return wait
+	return deferred
 }
 
 // conflictsWithRollout reports whether the rollout change may modify the allocation of a stop, which the store would
@@ -152,7 +154,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 		}
 		g.status = effectiveStatus(next)
 		if next.Status == state.RolloutSuccessful {
-			g.stable = nil // the desired version is now the stable one
+			g.fallback = nil // the desired version is now the stable one
 		}
 	}
 	d.rollout = d.rolloutChange(*next)
@@ -286,27 +288,32 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	}
 	if g.idle(d) {
 		g.rollout.Since, g.rollout.Ready = 0, false
-		return g.hookFailure
-	} else if g.restartsDeadline(d) {
+		return g.waits.failure()
+	}
+	if g.restartsDeadline(d) {
 		g.rollout.Since = d.now
 	}
-	deadline := g.spec.group.Update.ProgressDeadline
-	late := deadline > 0 && d.now >= g.rollout.Since+int64(deadline)
+
 	// If nothing is being replaced, progress matters only at completion or at the deadline. This avoids a write for
 	// each allocation.
+	deadline := g.spec.group.Update.ProgressDeadline
+	late := deadline > 0 && d.now >= g.rollout.Since+int64(deadline)
 	replaces := g.hasNewVersion() || len(d.job.Predecessors()) > 0
 	if n := progress.healthy + progress.healthyCanaries; n > g.rollout.Best && (replaces || done || late) {
 		g.rollout.Best = n
 		g.rollout.Since = max(g.rollout.Since, min(progress.since, d.now))
 	}
+
 	switch {
 	case g.rollout.Canarying() && progress.healthyCanaries >= g.requiredCanaries():
 		g.rollout.Ready = true // no deadline applies while waiting for promotion
 		return ""
-	case g.rollout.Ready:
+	case g.rollout.Ready: // a canary is no longer healthy, and gets a new deadline
 		g.rollout.Ready, g.rollout.Since = false, d.now
-	case progress.done && !g.rollout.Canarying(), progress.unreachable > 0 &&
-		progress.healthy+progress.unreachable == len(g.slots):
+	case progress.done && !g.rollout.Canarying(): // only other groups are unfinished
+		return ""
+	case progress.unreachable > 0 && progress.healthy+progress.unreachable == len(g.slots):
+		// The remaining slots are on unreachable nodes, which says nothing about the version.
 		return ""
 	}
 	return cmp.Or(g.lastingFault(d), g.failedProbe(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
@@ -317,11 +324,10 @@ func (g *groupDiff) restartsDeadline(d *jobDiff) bool {
 	return g.rollout.Since == 0 || g.rollout.Since < min(d.job.SubmitTime, d.now) && g.spec.group.MayComplete()
 }
 
-// idle reports whether no deadline applies to a group, because it is waiting for a dependency, a successor or its own
-// start or completion, or was scaled to zero before its canaries were promoted.
+// idle reports whether no deadline applies to a group.
 func (g *groupDiff) idle(d *jobDiff) bool {
-	return len(g.unmet)+len(g.updateWaits) > 0 || g.waits || g.worksTowardCompletion(d) || g.awaitsImageCheck(d) ||
-		g.followsBefore || g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
+	lacksCanarySlot := g.rollout.Canarying() && g.system == nil && len(g.slots) == 0 // it was scaled to zero
+	return g.waits.count(ofGroup) > 0 || lacksCanarySlot || g.worksTowardCompletion(d) || g.awaitsImageCheck(d)
 }
 
 // requiredCanaries returns how many canaries must be healthy for a promotion. The group may have been scaled down.
@@ -342,13 +348,10 @@ func (g *groupDiff) awaitsPromotion(d *jobDiff, s *slot, a *state.Alloc, to *gro
 // failureReason returns why an unfinished group has failed. If it has not, failureReason returns "" and schedules an
 // evaluation for the progress deadline.
 func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline time.Duration) string {
-	if a := progress.unresized; a != nil {
-		giveUp := a.DesiredTime + int64(resizeGrace)
-		if d.now >= giveUp {
-			return fmt.Sprintf("%s: %s", a.Name, a.ResizeError())
-		}
-		d.due = earlier(d.due, giveUp)
+	if a := progress.unresized; a != nil && d.hasLasted(a.DesiredTime, resizeGrace) {
+		return fmt.Sprintf("%s: %s", a.Name, a.ResizeError())
 	}
+
 	due := g.rollout.Since + int64(deadline)
 	patient := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
 	switch {

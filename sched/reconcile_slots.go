@@ -10,7 +10,7 @@ import (
 
 // reconcileSlots determines what each slot of a group needs.
 func (g *groupDiff) reconcileSlots(d *jobDiff) {
-	if len(g.unmet) > 0 {
+	if g.waits.has(waitToStart) {
 		return
 	}
 	g.requests = make([]request, 0, g.empty)
@@ -39,9 +39,9 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 		switch {
 		case len(s.live) == 0:
 			g.fillSlot(d, s, to)
-		case current != nil || d.unreachable[other]: // wait until an unreachable node returns or is down
+		case current != nil, g.awaitsPromotion(d, s, other, to):
 			g.keep++
-		case g.awaitsPromotion(d, s, other, to):
+		case d.unreachable[other]: // it may still be running, so it stays until its node returns or is down
 			g.keep++
 		default:
 			g.addReplacement(d, s, other, to)
@@ -107,9 +107,10 @@ func (g *groupDiff) replaceImmediately(d *jobDiff) {
 // isImmediate reports whether a replacement is exempt from the disruption budget.
 func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
 	if m.outdated && g.spec.group.Update.Recreate {
-		return !g.waits
+		return !g.waits.has(waitToAdvance)
 	}
-	return state.RunsToEnd(d.job.Type) || m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive
+	together := m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive
+	return together || state.RunsToEnd(d.job.Type)
 }
 
 // immediateRequest returns the request that stops the old allocation in the same step.
@@ -134,7 +135,7 @@ func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
 		if d.keepsPlugin(a, drain) {
 			return false
 		}
-		d.stops = append(d.stops, stop{a, because("the drain deadline of its node has passed")})
+		d.addStop(a, because("the drain deadline of its node has passed"))
 		return true
 	}
 	for i := range g.slots {
@@ -172,14 +173,14 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 				d.live = append(d.live, c)
 				continue
 			}
-			d.stops = append(d.stops, stop{c, reason})
+			d.addStop(c, reason)
 			s.canary = nil
 		}
 		switch {
-		case i < desired && !g.heldByBefore && g.status == state.RolloutRunning:
+		case i < desired && !g.waits.has(waitToRun) && g.status == state.RolloutRunning:
 			g.addRequest(d, request{index: i, spec: g.spec, canary: true}, s.terminalCanary)
 		case i >= desired && s.terminalCanary != nil:
-			d.stops = append(d.stops, stop{s.terminalCanary, because("no longer a canary")})
+			d.addStop(s.terminalCanary, because("no longer a canary"))
 		}
 	}
 }
@@ -201,13 +202,13 @@ func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, othe
 		if current == nil || a == current {
 			return a == cmp.Or(current, other)
 		}
-		return a == other && !d.healthy(current) && (s.needsBudget(d, a) || g.rolling()) // it is or may become ready
+		return a == other && !d.healthy(current) && (d.needsBudget(a) || g.rolling()) // it is or may become ready
 	}
 	s.live = slices.DeleteFunc(s.live, func(a *state.Alloc) bool {
 		if stays(a) {
 			return false
 		}
-		d.stops = append(d.stops, stop{a, d.pruneReason(a, cmp.Or(current, other), to)})
+		d.addStop(a, d.pruneReason(a, cmp.Or(current, other), to))
 		g.surge--
 		g.stopping = g.stopping || !d.unreachable[a]
 		return true
@@ -238,21 +239,6 @@ func (d *jobDiff) better(a, b *state.Alloc) *state.Alloc {
 	return b
 }
 
-// keepRank ranks an allocation by how desirable it is to keep.
-func (d *jobDiff) keepRank(a *state.Alloc) int {
-	switch {
-	case d.unreachable[a]:
-		return 0
-	case d.healthy(a):
-		return 4
-	case d.snap.Ready(a):
-		return 3
-	case a.ClientStatus == state.ClientRunning:
-		return 2
-	}
-	return 1
-}
-
 // fillSlot handles a slot without a live allocation.
 func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	if s.isAbandoned() {
@@ -263,14 +249,17 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		g.keep++
 		return
 	}
-	// the rollout reaches this slot
+
+	// The deployment has not reached this slot yet. It gets the new version only if it is its turn, and if that version
+	// is not known to be unable to start.
 	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
 		switch {
-		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.stable):
+		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.fallback):
 			g.inFlight++
 		case g.mayFallBack(d, s):
-			to = g.stable
-		case g.spec.group.Pod != nil && !g.waits: // the rollout may never end, so the slot cannot wait for it
+			to = g.fallback
+		case g.spec.group.Pod != nil && !g.waits.has(waitToAdvance):
+			// A deployment of pods may never end, so the slot cannot wait for it.
 			g.inFlight++
 		default:
 			g.leave(d, s)

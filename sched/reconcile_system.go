@@ -32,7 +32,7 @@ func (g *groupDiff) initSystemSlots(d *jobDiff) {
 	if g.spec.group.Count == 0 || g.system.past {
 		return
 	}
-	to, other := g.spec, g.stable
+	to, other := g.spec, g.fallback
 	if other != nil && !g.rolling() {
 		to, other = other, to
 	}
@@ -98,7 +98,7 @@ func (spec *groupSpec) providedBy(n *candidateNode) bool {
 func (d *jobDiff) indexAssigner(group string) func(node string) int {
 	byNode, taken := map[string]int{}, map[int]bool{}
 	for _, live := range []bool{true, false} { // an old plan may have assigned an index twice
-		for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+		for a := range d.allocs() {
 			if _, has := byNode[a.NodeID]; a.TaskGroup == group && d.snap.Live(a) == live && !has && !taken[a.Index] {
 				byNode[a.NodeID], taken[a.Index] = a.Index, true
 			}
@@ -140,7 +140,7 @@ func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 		return
 	}
 	if reason := g.slotlessStopReason(d, a); reason.stops() {
-		d.stops = append(d.stops, stop{a, reason})
+		d.addStop(a, reason)
 	} else {
 		g.system.slotless = append(g.system.slotless, a)
 		if !a.TerminalClient() {
@@ -167,7 +167,7 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) stopReason {
 		return because("stopped at a user's request")
 	case n.Drain != nil:
 		return d.drainStopReason(a, n.Drain)
-	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.stable == nil || g.rolling()) && !g.spec.admits(n),
+	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.fallback == nil || g.rolling()) && !g.spec.admits(n),
 		g.leftBehind(d, a):
 		return d.excludedStopReason()
 	}
@@ -229,7 +229,7 @@ func (g *groupDiff) finishedOnExcludedNode(d *jobDiff, a *state.Alloc, n *state.
 // leftBehind reports whether an allocation has outdated tasks, and its node lacks a volume or a device for the version
 // that has been deployed to other nodes.
 func (g *groupDiff) leftBehind(d *jobDiff, a *state.Alloc) bool {
-	deployed := g.stable == nil && len(g.slots) > 0
+	deployed := g.fallback == nil && len(g.slots) > 0
 	pos := d.evacuations.fleet.position(a.NodeID)
 	return deployed && pos >= 0 && !d.sameTasks(a, g.spec.job) && !g.spec.providedBy(d.candidateAt(pos))
 }
@@ -250,7 +250,7 @@ func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) stopReason
 	}
 	for other := range d.snap.AllocsByNode(a.NodeID) {
 		if other.JobType != state.JobTypeSystem && !other.TerminalClient() && d.snap.AllocPlugins(other) == nil {
-			d.awaitsDrain = true
+			d.retryAlways = true
 			return stopReason{}
 		}
 	}
@@ -265,7 +265,7 @@ func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) stopReason
 func (d *jobDiff) keepsPlugin(a *state.Alloc, drain *state.Drain) bool {
 	overdue := drain.Deadline != 0 && drain.Deadline <= d.now
 	keep := d.snap.PluginUser(a) != nil || !overdue && d.snap.DetachesVolume(a)
-	d.awaitsDrain = d.awaitsDrain || keep
+	d.retryAlways = d.retryAlways || keep
 	return keep
 }
 
@@ -338,7 +338,7 @@ func (g *groupDiff) sparesNewNode(s *slot) bool {
 // forcedSpec returns the version that a slot must run regardless of the rollout's progress, or nil.
 func (g *groupDiff) forcedSpec(s *slot) *groupSpec {
 	if s.onlySpec == nil && g.system != nil && g.rollout.Canarying() && g.status == state.RolloutFailed {
-		return g.stable // a failed version that was never promoted is removed completely
+		return g.fallback // a failed version that was never promoted is removed completely
 	}
 	return s.onlySpec
 }

@@ -14,17 +14,16 @@ import (
 func (g *groupDiff) noteWaking(d *jobDiff) {
 	name := g.spec.group.Name
 	deploying := g.inRollout && g.status == state.RolloutRunning
-	if !deploying || len(g.slots) == 0 || len(g.slots[0].live) > 0 || heldAtZero(d.job, name, d.now) {
+	if !deploying || len(g.slots) == 0 || len(g.slots[0].live) > 0 || pinnedAtZero(d.job, name, d.now) {
 		return
 	}
 
-	stable := d.snap.FallbackVersion(d.job, name)
-	if stable == nil || !stable.Group(name).Scaling.ScalesToZero() {
+	if g.older == nil || !g.older.Group(name).Scaling.ScalesToZero() {
 		return
 	}
 
 	var last *state.Alloc
-	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+	for a := range d.allocs() {
 		inSlot := a.TaskGroup == name && a.Index == 0 && !a.Canary
 		if inSlot && (last == nil || newer(a, last)) {
 			last = a
@@ -32,13 +31,13 @@ func (g *groupDiff) noteWaking(d *jobDiff) {
 	}
 
 	g.waking = last == nil || last.StopCause().Code == cause.CountLowered
-	if g.waking && g.stable == nil { // the versions have the same tasks, but may have different constraints
-		g.stable = versionSpec(d.snap, d.job, stable, name)
+	if g.waking && g.fallback == nil { // the versions have the same tasks, but may have different constraints
+		g.fallback, g.previous = versionSpec(d.snap, d.job, g.older, name), nil
 	}
 }
 
-// heldAtZero reports whether a user has scaled a group to zero, so that it is not expected to serve requests.
-func heldAtZero(j *state.Job, group string, now int64) bool {
+// pinnedAtZero reports whether a user has scaled a group to zero, so that it is not expected to serve requests.
+func pinnedAtZero(j *state.Job, group string, now int64) bool {
 	o := j.ActiveOverride(group, now)
 	return o != nil && o.Ceiling && o.Count == 0
 }
@@ -64,42 +63,42 @@ func (p *pass) startStable(g *groupOutcome) {
 	if !g.versionsOverlap() && fits(g.spec) {
 		return
 	}
-	if g.requests[i].stopping == nil && !fits(g.stable) { // a stopping allocation may hold what it needs
+	if g.requests[i].stopping == nil && !fits(g.fallback) { // a stopping allocation may hold what it needs
 		return
 	}
 
-	g.requests[i].spec = g.stable
+	g.requests[i].spec = g.fallback
 	// Canaries are placed first and could take its resources, so they wait for the next pass.
 	g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return r.canary })
 }
 
 // versionsOverlap reports whether the deployment runs the new version alongside the stable one.
 func (g *groupDiff) versionsOverlap() bool {
-	from, to, name := g.stable.job, g.spec.job, g.spec.group.Name
+	from, to, name := g.fallback.job, g.spec.job, g.spec.group.Name
 	if state.SameWork(from, to, name) && state.SameChecks(from, to, name) {
 		return false
 	}
 
 	surge, _ := g.spec.group.Surge()
-	return g.rollout.Canarying() || surge > 0 && !g.stable.group.Singleton
+	return g.rollout.Canarying() || surge > 0 && !g.fallback.group.Singleton
 }
 
 // startedAsFallback reports whether startStable has placed an allocation. It is replaced even if the new version
 // changes only checks or resources, because a broken update in place would leave the group with nothing that serves.
 func (g *groupDiff) startedAsFallback(d *jobDiff, a *state.Alloc) bool {
-	return g.stable != nil && g.stable.group.Scaling.ScalesToZero() && a.CreateIndex > d.job.JobModifyIndex &&
+	return g.fallback != nil && g.fallback.group.Scaling.ScalesToZero() && a.CreateIndex > d.job.JobModifyIndex &&
 		!d.runsVersion(a, d.job) && g.versionsOverlap()
 }
 
 // awaitedByRequests reports whether an allocation is the starting stable version of a group that scales to zero. It is
 // not ready, but the ingress holds requests for it. a may be nil.
 func (g *groupDiff) awaitedByRequests(d *jobDiff, a *state.Alloc) bool {
-	return a != nil && g.stable != nil && g.stable.group.Scaling.ScalesToZero() &&
-		a.Health == state.HealthStarting && !d.unreachable[a] && d.runsVersion(a, g.stable.job)
+	return a != nil && g.fallback != nil && g.fallback.group.Scaling.ScalesToZero() &&
+		a.Health == state.HealthStarting && !d.unreachable[a] && d.runsVersion(a, g.fallback.job)
 }
 
 // betterOutdated is like jobDiff.better for two outdated allocations. It does not give up the stable version of a
-// waking group for an unproven one that has only started sooner.
+// waking group for a newer one that has only started sooner.
 func (g *groupDiff) betterOutdated(d *jobDiff, a, b *state.Alloc) *state.Alloc {
 	best := d.better(a, b)
 	if d.healthy(best) {

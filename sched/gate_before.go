@@ -12,38 +12,35 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A version with a before_deploy command runs nowhere until a one-off job has run that command successfully. Only the
-// groups that the command depends on are deployed earlier.
+// A user's new version needs a database migration, which is its before_deploy command. The version runs nowhere until a
+// one-off job has run that command successfully. Only the groups that the command depends on are deployed earlier.
 
 // beforePlacementGrace is how long a deployment with fail_fast waits for a node that can run its command.
 const beforePlacementGrace = 30 * time.Second
 
-// holdForBefore marks the groups that wait for the command.
-func (d *jobDiff) holdForBefore() {
+// gateBeforeDeploy delays the groups that follow the command.
+func gateBeforeDeploy(d *jobDiff) {
 	if !d.job.Rollout.AwaitsBefore() || d.job.Stop {
 		return
 	}
 
 	d.beforeWait = d.beforeObstacle()
-	wait := unmetDependency{"waits for the before_deploy command", cmp.Or(d.beforeWait, "it has not succeeded")}
+	w := wait{reason: "waits for the before_deploy command", progress: cmp.Or(d.beforeWait, "it has not succeeded")}
 	needed := neededByBefore(d.job)
 	for _, g := range d.groups {
-		name := g.spec.group.Name
-		if g.retained || slices.Contains(needed, name) {
-			continue
-		}
-
-		stable := d.snap.FallbackVersion(d.job, name)
-		g.followsBefore = true
-		if g.heldByBefore = stable == nil || !d.equivalent(stable, d.job, name); g.heldByBefore {
-			g.updateWaits = append(g.updateWaits, wait)
+		switch name := g.spec.group.Name; {
+		case g.retained || slices.Contains(needed, name):
+		case g.older != nil && d.equivalent(g.older, d.job, name):
+			g.waits.add(waitToFinish, wait{})
+		default:
+			g.waits.add(waitToRun, w)
 		}
 	}
 }
 
 // startsNothingYet reports whether all new groups wait for the command, so that those they replace can keep running.
 func (d *jobDiff) startsNothingYet() bool {
-	isNew := func(group string) bool { return d.snap.FallbackVersion(d.job, group) == nil }
+	isNew := func(group string) bool { return d.byName[group].older == nil }
 	return d.job.Rollout.AwaitsBefore() && !slices.ContainsFunc(neededByBefore(d.job), isNew)
 }
 
@@ -82,7 +79,7 @@ func (d *jobDiff) beforeObstacle() string {
 		await(on.On(d.job))
 		on.Ordered = on.Ordered || on.On(d.job) == d.job.ID // its update would interrupt the command
 		if progress := dependencyProgress(d.snap, d.job, on); progress != "" {
-			return unmetDependency{describeDependency(d.job, on), progress}.String()
+			return dependencyWait(d.job, on, progress).String()
 		}
 	}
 	return ""
@@ -200,13 +197,13 @@ func describeCommandFailure(run *state.Job, a *state.Alloc) string {
 
 // settleOneOff reports whether the slot belongs to a one-off job and has had its only allocation.
 func (g *groupDiff) settleOneOff(d *jobDiff, s *slot) bool {
-	if d.job.OneOff == nil || jobcondition.OneOffAlloc(d.snap, d.job) == nil && !d.isPastCommand() {
+	if d.job.OneOff == nil || (jobcondition.OneOffAlloc(d.snap, d.job) == nil && !d.isPastCommand()) {
 		return false
 	}
 
 	for _, a := range s.live {
 		if a.Migrate {
-			d.stops = append(d.stops, stop{a, because("stopped at a user's request")})
+			d.addStop(a, because("stopped at a user's request"))
 		} else {
 			d.live = append(d.live, a)
 			g.keep++

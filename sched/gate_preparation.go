@@ -13,24 +13,58 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// An update stops a working allocation only once a node has prepared its replacement, see state.Preparation. The
-// replacement is then placed on that node, if it still fits there.
+// A user updates a database, whose old allocation must stop before the new one starts, and mistypes the image's name.
+// The old allocation keeps running until a node has prepared its replacement: fetched its images and read its secrets
+// (state.Preparation). The replacement is then placed on that node, if it still fits there.
+//
+// The gate covers requests that stop an allocation in the same step. Other code that stops one first calls preparedOn.
 
 // maxPreparations limits the preparations of a group that replaces all its allocations at the same time.
 const maxPreparations = 500
 
 // preparations is the part of a groupDiff that concerns preparations. Its maps are by allocation index.
 type preparations struct {
-	stored    map[int]*state.Preparation // those of the versions that the group may place
-	needed    map[int]bool               // this pass has relied on the stored one, or has replaced it
-	preparing bool                       // a stop is waiting for one
-	previous  *groupSpec                 // see previousSpec
+	stored map[int]*state.Preparation // those of the versions that the group may place
+	needed map[int]bool               // this pass has relied on the stored one, or has replaced it
+}
+
+// gatePreparation delays the requests that stop an allocation in the same step, until they are prepared.
+func gatePreparation(p *pass, out *outcome, g *groupOutcome) {
+	var updates []request
+	for _, r := range g.requests {
+		if r.kind == requestOutdated && p.needsPreparation(out.diff, &r, r.stop) {
+			updates = append(updates, r)
+		}
+	}
+	if len(updates) == 0 {
+		return
+	}
+
+	n := min(len(updates), maxPreparations)
+	unready := p.prepareAll(out.diff, g, updates[:n])
+	if g.system != nil {
+		// Each node proceeds on its own. Those beyond the limit wait for a later pass.
+		for _, r := range updates[n:] {
+			unready[r.index] = len(g.needed) > 0
+		}
+	} else if len(unready) > 0 {
+		// The versions are not meant to run together, so the requests wait for each other.
+		for _, r := range updates {
+			unready[r.index] = true
+		}
+	}
+
+	// With these settings, not even an empty slot gets the new version early.
+	allWait := g.waits.has(waitForPreparation) && (g.spec.group.Update.Recreate || out.diff.job.AllAtOnce)
+	g.delayRequests(waitForTurn, "", func(r request) bool {
+		return allWait || (r.kind == requestOutdated && unready[r.index])
+	})
 }
 
 // loadPreparations reads the group's preparations.
 func (g *groupDiff) loadPreparations(d *jobDiff) {
 	for _, row := range d.preparations {
-		inUse := row.JobVersion == g.spec.job.Version || g.stable != nil && row.JobVersion == g.stable.job.Version
+		inUse := row.JobVersion == g.spec.job.Version || (g.fallback != nil && row.JobVersion == g.fallback.job.Version)
 		if row.TaskGroup != g.spec.group.Name || !inUse {
 			continue
 		}
@@ -39,31 +73,9 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 		}
 		g.stored[row.Index] = row
 	}
-	g.previous = g.previousSpec(d)
 }
 
-// previousSpec returns the version that waits for a preparation in a service without a stable version, or nil.
-func (g *groupDiff) previousSpec(d *jobDiff) *groupSpec {
-	if len(g.stored) == 0 || g.hasNewVersion() || d.job.Type != state.JobTypeService || g.isPodWithData() {
-		return nil
-	}
-	row := g.unprepared(d)
-	if row == nil {
-		return nil
-	}
-
-	a := d.snap.Alloc(row.Replaces)
-	if a == nil || a.JobID != d.job.ID || a.TaskGroup != row.TaskGroup || d.runsVersion(a, d.job) {
-		return nil
-	}
-	v := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if v == nil || a.CreateIndex < d.job.CreateIndex {
-		return nil
-	}
-	return versionSpec(d.snap, d.job, v, a.TaskGroup)
-}
-
-// restartsPrevious reports whether an empty slot gets the version of previousSpec again.
+// restartsPrevious reports whether an empty slot gets the previous version again.
 func (g *groupDiff) restartsPrevious(d *jobDiff, s *slot) bool {
 	a := cmp.Or(s.overdue, s.incumbent())
 	if g.previous == nil || a == nil || d.snap.Exited(a) {
@@ -72,22 +84,23 @@ func (g *groupDiff) restartsPrevious(d *jobDiff, s *slot) bool {
 	return d.runsVersion(a, g.previous.job) && g.knownUnstartable(d, s, g.previous)
 }
 
-// needsPreparation reports whether old may stop for a request only once that is prepared. An allocation that a user has
-// stopped never waits, and one that does not work waits only if its group is preparing: it may just be restarting.
-// A dry run shows the steps that follow the preparation.
+// needsPreparation reports whether old may stop for a request only once that is prepared.
 func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
+	// A dry run shows the steps that follow the preparation, and an allocation that a user has stopped never waits.
 	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.MustMigrate() || d.unreachable[old] {
 		return false
 	}
 
+	// An allocation that does not work waits only if its group is already preparing: it may just be restarting. A renamed
+	// one also waits for a successor without a node, which has no preparation.
+	renamed := d.isRenamed(old)
 	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
-	renamed := d.isRenamed(old) // it also waits for a successor without a node, which has no preparation
-	begun = begun || renamed && old.HasStarted()
-	works := d.healthy(old) || p.snap.Ready(old) || p.snap.Updating(old) || len(p.snap.ReadyServices(old)) > 0
+	worthKeeping := d.readinessOf(old) > notReady || begun || (renamed && old.HasStarted())
+
 	updates := old.PrepareFirst || r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
-	return (works || begun) && updates && (renamed || slices.ContainsFunc(r.spec.group.Tasks, hasInputs))
+	return worthKeeping && updates && (renamed || slices.ContainsFunc(r.spec.group.Tasks, hasInputs))
 }
 
 // hasInputs reports whether a task has an image, templates or expressions, which a node may be unable to provide.
@@ -116,7 +129,9 @@ func (p *pass) preparedOn(g *groupOutcome, r *request, old *state.Alloc, pos int
 			NodeID: p.capacity.fleet.nodes[pos].node.ID, Replaces: old.ID,
 		})
 	}
-	g.preparing = g.preparing || !ready
+	if !ready {
+		g.waits.delay(waitForPreparation, "", *r)
+	}
 	return ready
 }
 
@@ -164,44 +179,10 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	return p.moveTarget(r)
 }
 
-// holdUnprepared removes the requests that stop an allocation in the same step, until they are prepared. Except in a
-// system job, they wait for each other, because the versions are not meant to run together.
-func (p *pass) holdUnprepared(out *outcome, g *groupOutcome) {
-	var updates []request
-	for _, r := range g.requests {
-		if r.kind == requestOutdated && p.needsPreparation(out.diff, &r, r.stop) {
-			updates = append(updates, r)
-		}
-	}
-	if len(updates) == 0 {
-		return
-	}
-
-	waits := p.prepareAll(out.diff, g, updates[:min(len(updates), maxPreparations)])
-	if g.system != nil {
-		for _, r := range updates[min(len(updates), maxPreparations):] {
-			waits[r.index] = len(g.needed) > 0
-		}
-	} else if len(waits) > 0 {
-		for _, r := range updates {
-			waits[r.index] = true
-		}
-	}
-
-	holdAll := g.preparing && (g.spec.group.Update.Recreate || out.diff.job.AllAtOnce)
-	g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
-		held := holdAll || r.kind == requestOutdated && waits[r.index]
-		if held {
-			g.deferred = append(g.deferred, r)
-		}
-		return held
-	})
-}
-
 // prepareAll prepares requests of kind requestOutdated, and returns the indexes of those that are not ready. It places
 // them temporarily, so that they do not all choose the same node.
-func (p *pass) prepareAll(d *jobDiff, g *groupOutcome, updates []request) (waits map[int]bool) {
-	waits = map[int]bool{}
+func (p *pass) prepareAll(d *jobDiff, g *groupOutcome, updates []request) (unready map[int]bool) {
+	unready = map[int]bool{}
 	for _, r := range updates {
 		var placed []placement
 		if group := r.spec.group; !r.spec.exclusive && !group.Singleton && !group.Update.Recreate {
@@ -216,10 +197,10 @@ func (p *pass) prepareAll(d *jobDiff, g *groupOutcome, updates []request) (waits
 			pos = p.nodeToPrepare(d, g, &r, r.stop)
 		}
 		if !p.preparedOn(g, &r, r.stop, pos) {
-			waits[r.index] = true
+			unready[r.index] = true
 		}
 	}
-	return waits
+	return unready
 }
 
 // preparedToDisplace is like preparedOn for a request that stops allocations of retained groups.
@@ -230,38 +211,6 @@ func (p *pass) preparedToDisplace(d *jobDiff, g *groupOutcome, r *request, victi
 		}
 	}
 	return true
-}
-
-// holdCanaries withdraws the stop of a canary that a user reschedules, until its replacement is prepared.
-func (p *pass) holdCanaries(out *outcome) {
-	d := out.diff
-	for i := range out.groups {
-		g := &out.groups[i]
-		if !g.rollout.Canarying() {
-			continue
-		}
-
-		g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
-			at := slices.IndexFunc(d.stops, func(s stop) bool {
-				a := s.alloc
-				return r.canary && a.Canary && a.PrepareFirst && a.TaskGroup == r.spec.group.Name && a.Index == r.index
-			})
-			if at < 0 || !d.mayKeepRunning(d.stops[at].alloc) {
-				return false
-			}
-
-			// The slot has one preparation, and its other allocation may need that first.
-			old := d.stops[at].alloc
-			taken := slices.ContainsFunc(g.slots[r.index].live, func(a *state.Alloc) bool { return a.PrepareFirst })
-			out.layout.add(old.TaskGroup, p.capacity.fleet.position(old.NodeID), 1)
-			if !taken && p.preparedOn(g, &r, old, p.nodeToPrepare(d, g, &r, old)) {
-				out.layout.add(old.TaskGroup, p.capacity.fleet.position(old.NodeID), -1)
-				return false
-			}
-			d.stops, g.deferred = slices.Delete(d.stops, at, at+1), append(g.deferred, r)
-			return true
-		})
-	}
 }
 
 // prunePreparations deletes the job's preparations that are no longer needed.
@@ -297,6 +246,7 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 		return false
 	}
 
+	// The replacement is not placed yet. If the old allocation has stopped, it still has to find the prepared node.
 	old := d.snap.Alloc(row.Replaces)
 	vacated := len(g.slots[i].live) == 0 && (old == nil || !d.snap.Live(old))
 	return vacated || !row.Status.Ready
@@ -312,6 +262,9 @@ func (b *planBuilder) setPreparation(row state.Preparation) {
 
 // unprepared returns the preparation that best explains why the group's new version is not placed, or nil.
 func (g *groupDiff) unprepared(d *jobDiff) *state.Preparation {
+	if len(d.preparations) == 0 {
+		return nil
+	}
 	return jobcondition.Unprepared(d.snap, d.job, g.spec.group.Name)
 }
 
@@ -322,7 +275,7 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot, fallback *groupSpec) b
 	if row == nil {
 		return false
 	}
-	if s.terminal != nil {
+	if s.terminal != nil { // it has failed, or was lost with its node
 		return row.Status.Error != ""
 	}
 
@@ -336,15 +289,16 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot, fallback *groupSpec) b
 	return row.Status.Error != ""
 }
 
-// holdsMove reports whether the move of a volume must not stop an allocation yet, because the version that would follow
-// it is not prepared.
-func (g *groupDiff) holdsMove(d *jobDiff, a *state.Alloc) bool {
+// delaysMove reports whether the move of a volume must not stop an allocation yet, because the version that would
+// follow it is not prepared.
+func (g *groupDiff) delaysMove(d *jobDiff, a *state.Alloc) bool {
 	row := g.unprepared(d)
-	return row != nil && g.rolling() && !d.runsVersion(a, d.job) && (row.Status.Error == "" || !g.runsStable(d, a))
-}
+	if row == nil || !g.rolling() || d.runsVersion(a, d.job) {
+		return false
+	}
 
-func (g *groupDiff) runsStable(d *jobDiff, a *state.Alloc) bool {
-	return g.hasNewVersion() && d.runsVersion(a, g.stable.job)
+	// Once the preparation has failed, the slot is healed with the fallback, so that version may move.
+	return row.Status.Error == "" || !g.hasNewVersion() || !d.runsVersion(a, g.fallback.job)
 }
 
 // moveTarget returns the position of the node to which a pool volume of a request is moving, or -1.
@@ -361,8 +315,8 @@ func (p *pass) moveTarget(r *request) int {
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
 func (g *groupDiff) preparationFailure(d *jobDiff) string {
 	patient := g.spec.group.Update.ProgressDeadline > 0 || g.spec.group.Pod != nil
-	row, waits := g.unprepared(d), !g.failsFast(d) && patient
-	if row == nil || !row.Status.Failed || waits {
+	row := g.unprepared(d)
+	if row == nil || !row.Status.Failed || (patient && !g.failsFast(d)) {
 		return ""
 	}
 	return jobcondition.DescribePreparation(d.snap, row)

@@ -7,23 +7,70 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A job that is renamed, and a group that is renamed without a deployment, have no slots left. Their allocations keep
-// running until the groups that have no allocations yet are prepared. See state.Job.ReplacedBy.
+// A user renames a job and applies with --prune, or renames a group that has no deployments. The allocations under the
+// old name have no slots left, but keep running until the groups under the new name are prepared. See
+// state.Job.ReplacedBy.
 
-// holdRenamed withdraws the stops under the old name and the requests under the new one, until those are prepared.
-func (p *pass) holdRenamed(out *outcome) {
-	d := out.diff
+// gateRenamedJobStops withdraws the stops under the old name and delays the requests under the new one, until those are
+// prepared.
+func gateRenamedJobStops(p *pass, out *outcome) {
+	d, waits := out.diff, false
 	if !d.job.Stop {
-		out.awaitsRename = p.prepareAddedGroups(out) || d.hasRemovedGroup && d.startsNothingYet()
-	} else if len(d.stops) > 0 {
-		out.awaitsRename = d.job.PruneWaits() || slices.ContainsFunc(d.job.ReplacedBy, func(id string) bool {
+		waits = p.prepareAddedGroups(out) || (d.hasRemovedGroup && d.startsNothingYet())
+	} else if len(d.stops) > 0 { // this may be the job under its old name
+		waits = d.job.PruneWaits() || slices.ContainsFunc(d.job.ReplacedBy, func(id string) bool {
 			return p.isUnprepared(state.JobKey{Namespace: d.job.Namespace, ID: id})
 		})
 	}
 
-	if out.awaitsRename {
+	if waits {
+		d.retryAlways = true
 		d.stops = slices.DeleteFunc(d.stops, func(s stop) bool { return d.lostItsGroup(s.alloc) })
 	}
+}
+
+// gateRenamedJob delays the requests under the new name that need an allocation under the old one to stop.
+func gateRenamedJob(p *pass, out *outcome, g *groupOutcome) {
+	d := out.diff
+	if len(g.requests) > 0 && len(d.job.Replaces) > 0 {
+		pruned := d.snap.ReplacedAllocs(d.job, g.spec.group)
+		g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return p.awaitPruned(d, g, r, pruned) })
+	}
+	if len(g.stored) > 0 {
+		g.delayRequests(waitForStop, "", func(r request) bool { return p.awaitsPreparedNode(d, g, &r) })
+	}
+}
+
+// awaitPruned delays a request whose slot is still running in a pruned job, and reports whether it did.
+func (p *pass) awaitPruned(d *jobDiff, g *groupOutcome, r request, pruned []*state.Alloc) bool {
+	for _, a := range pruned {
+		if d.positionOf(a) != g.position(&r) {
+			continue
+		}
+
+		mayRun := d.snap.Excludes(a, r.spec.group) || (d.snap.Holds(a) && !a.Fenced)
+		if mayRun || p.waitsInVain(g, &r, a) {
+			p.awaitConflict(d, g, r, a)
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsPreparedNode reports whether a request needs the resources of a renamed allocation on its prepared node. It
+// would otherwise be placed on a node that is not prepared.
+func (p *pass) awaitsPreparedNode(d *jobDiff, g *groupOutcome, r *request) bool {
+	pos := g.searchFor(r.spec).preparedNode(r.index)
+	if pos < 0 || r.kind != requestMissing || len(d.job.Predecessors()) > 0 {
+		return false
+	}
+
+	old := d.snap.Alloc(g.stored[r.index].Replaces)
+	if old == nil || !d.runsOnReachableNode(old) || !d.isRenamed(old) {
+		return false
+	}
+	leaves := old.TerminalDesired() || g.needed[r.index] || p.builder.unlimited
+	return leaves && g.nodeWithout(r, nil, pos) != pos
 }
 
 // lostItsGroup reports whether an allocation has to stop only because its job was stopped or its group was removed.
@@ -98,13 +145,6 @@ func (d *jobDiff) renamedAllocs() (olds []displaceable) {
 	return olds
 }
 
-// hasStarted reports whether one of the group's live allocations has started a task.
-func (g *groupDiff) hasStarted() bool {
-	return slices.ContainsFunc(g.slots, func(s slot) bool {
-		return slices.ContainsFunc(s.live, (*state.Alloc).HasStarted)
-	})
-}
-
 // prepareAddedGroups prepares the groups that have no allocations, and reports whether the old allocations must wait.
 func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 	d := out.diff
@@ -120,16 +160,17 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 		switch {
 		case g.retained || g.finished > g.givenUp:
 		case g.empty < len(g.slots):
-			waits = waits || !g.hasStarted() && olds[0].alloc.JobID != d.job.ID
+			// The group has allocations. A pruned job stops only once one of them has started a task.
+			waits = waits || (!g.anyLive((*state.Alloc).HasStarted) && olds[0].alloc.JobID != d.job.ID)
 		case p.prepareAddedGroup(d, g, olds):
-			added, waits = append(added, g), waits || g.preparing
+			added, waits = append(added, g), waits || g.waits.has(waitForPreparation)
 		case slices.ContainsFunc(olds, func(v displaceable) bool { return g.maySucceed(d, v.alloc) }):
 			waits = true // its requests remain, so that the job reports why they cannot be placed
 		}
 	}
 	if waits {
 		for _, g := range added {
-			g.deferred, g.requests = append(g.deferred, g.requests...), nil
+			g.delayRequests(waitForTurn, "", func(request) bool { return true })
 		}
 	}
 	return waits
@@ -188,11 +229,7 @@ func (g *groupOutcome) closestTo(d *jobDiff, r *request, olds []displaceable) (c
 			rank += 2
 		}
 
-		position := a.Index
-		if g.system != nil {
-			position = g.search.fleet.position(a.NodeID)
-		}
-		if position == g.position(r) {
+		if d.positionOf(a) == g.position(r) {
 			rank++
 		}
 		if rank > best {
@@ -234,31 +271,4 @@ func (p *pass) nodeInPlaceOf(g *groupOutcome, r *request, old *state.Alloc, olds
 // waitsInVain reports whether a request that must not overlap with old would not fit after the rename either.
 func (p *pass) waitsInVain(g *groupOutcome, r *request, old *state.Alloc) bool {
 	return slices.Contains(g.renamed, displaceable{alloc: old}) && p.nodeInPlaceOf(g, r, old, g.renamed) < 0
-}
-
-// holdForPreparedNode removes the requests that need the resources of a renamed allocation on their prepared node. They
-// would otherwise be placed on a node that is not prepared.
-func (p *pass) holdForPreparedNode(d *jobDiff, g *groupOutcome) {
-	if len(g.stored) == 0 {
-		return
-	}
-
-	g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
-		s := g.searchFor(r.spec)
-		pos := s.preparedNode(r.index)
-		if pos < 0 || r.kind != requestMissing {
-			return false
-		}
-
-		old := d.snap.Alloc(g.stored[r.index].Replaces)
-		if old == nil || !d.runsOnReachableNode(old) || len(d.job.Predecessors()) > 0 {
-			return false
-		}
-		leaves := old.TerminalDesired() || g.needed[r.index] || p.builder.unlimited
-		if !d.isRenamed(old) || !leaves || g.nodeWithout(&r, nil, pos) == pos {
-			return false
-		}
-		g.awaitingStop = append(g.awaitingStop, r)
-		return true
-	})
 }

@@ -1,0 +1,29 @@
+package sched
+
+// A gate is one reason to delay a step of a job. It adds waits (wait.go), and removes the requests or stops that they
+// concern. A gate takes part in one or more stages of a pass, and sees what the gates before it have left.
+type gate struct {
+	// diff runs once the allocations are in their slots, before the deployment advances and before any request exists.
+	diff func(*jobDiff)
+	// stops runs once requests and stops are known, before the stops enter the plan.
+	stops func(*pass, *outcome)
+	// requests runs before the requests of a group are placed.
+	requests func(*pass, *outcome, *groupOutcome)
+}
+
+// gates returns all gates in the order in which they run. Each has its own file.
+func gates() []gate {
+	return []gate{
+		{diff: gateDependencies},
+		{diff: gateHooks},
+		{diff: gateBeforeDeploy},
+		{diff: gateMovedServices},
+		{diff: gateOrderedStops}, // ordered starts depend on each placement, see placeInOrder
+		{requests: gatePreparation},
+		{requests: gateRecreate},
+		{requests: gateSingleton},
+		{requests: gateRenamedGroup},
+		{stops: gateRenamedJobStops, requests: gateRenamedJob},
+		{stops: gateRescheduledCanary},
+	}
+}

@@ -1,0 +1,85 @@
+package sched
+
+import (
+	"github.com/drover-io/drover/internal/health/failfast"
+	"github.com/drover-io/drover/state"
+)
+
+// readiness is how well an allocation works. A higher value is a stronger reason to keep it.
+type readiness uint8
+
+const (
+	notReady      readiness = iota // it takes no traffic, or its node is unreachable
+	restarting                     // it takes no traffic only because it is being restarted or gets new variables
+	partlyReady                    // it takes traffic for some of its services
+	readyUpdating                  // it takes traffic, but is about to be restarted
+	fullyReady                     // it takes traffic and is expected to continue
+	fullyHealthy                   // it has done so for long enough to count as progress of a deployment
+)
+
+// readinessOf returns the readiness of an allocation. It must not be called before all allocations are in their slots.
+func (d *jobDiff) readinessOf(a *state.Alloc) readiness {
+	r, known := d.readiness[a]
+	if known || d.unreachable[a] {
+		return r
+	}
+
+	switch updating := d.snap.Updating(a); {
+	case d.snap.Healthy(a) && !d.mayCrashAgain(a):
+		r = fullyHealthy
+	case d.snap.Ready(a):
+		r = fullyReady
+		if updating {
+			r = readyUpdating
+		}
+	case a.ClientStatus == state.ClientRunning && len(d.snap.ReadyServices(a)) > 0:
+		r = partlyReady
+	case updating:
+		r = restarting
+	}
+
+	d.readiness[a] = r
+	return r
+}
+
+func (d *jobDiff) healthy(a *state.Alloc) bool   { return d.readinessOf(a) == fullyHealthy }
+func (d *jobDiff) available(a *state.Alloc) bool { return d.readinessOf(a) >= fullyReady }
+
+// mayCrashAgain reports whether an allocation of an unfinished deployment has yet to run for longer than it, or the
+// allocation that it replaces, ran between crashes.
+func (d *jobDiff) mayCrashAgain(a *state.Alloc) bool {
+	period := failfast.ProbationOf(d.snap, d.job, a)
+	return period > 0 && d.isBeingDeployed(a) && !d.hasLasted(a.ClientModifyTime, period)
+}
+
+// isBeingDeployed reports whether the current deployment has created an allocation, or has taken it over from an
+// unfinished one, as after scaling.
+func (d *jobDiff) isBeingDeployed(a *state.Alloc) bool {
+	if a.CreateIndex >= d.job.JobModifyIndex {
+		return true
+	}
+
+	stable := d.byName[a.TaskGroup].stable
+	wasDeployed := stable != nil && !stable.Rollout.Worked && d.runsVersion(a, stable)
+	return !wasDeployed && d.runsVersion(a, d.job)
+}
+
+// keepRank ranks an allocation by how desirable it is to keep.
+func (d *jobDiff) keepRank(a *state.Alloc) int {
+	switch r := d.readinessOf(a); {
+	case d.unreachable[a]:
+		return 0
+	case r == fullyHealthy:
+		return 4
+	case r >= readyUpdating:
+		return 3
+	case a.ClientStatus == state.ClientRunning:
+		return 2
+	}
+	return 1
+}
+
+func (d *jobDiff) runsOnReachableNode(a *state.Alloc) bool {
+	status := d.snap.ClientStatus(a)
+	return status == state.ClientPending || status == state.ClientRunning
+}
