@@ -12,24 +12,31 @@
 // The leader runs the deciders in this order, each on the snapshot that results from the previous one's commands.
 // Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Overview are read-only.
 //
-// Reconcile consists of these parts:
+// Reconcile consists of these parts. docs/internals/deployments.md follows a job through them.
 //
 //	Cursor       selects the jobs to evaluate             reconcile_cursor.go, reconcile_requeue.go
 //	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
-//	rollouts     track progress, promotion and failure    reconcile_rollout.go
+//	readiness    says how well an allocation works        reconcile_readiness.go
+//	versions     choose the version that a slot runs      reconcile_versions.go, reconcile_pod.go, reconcile_wake.go
+//	gates        delay steps, each for one reason         gate.go, gate_*.go, wait.go
+//	rollouts     track progress, promotion and failure    reconcile_rollout.go, reconcile_fail_fast.go
 //	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
-//	preparations delay stops until a node is prepared     reconcile_prepare*.go
 //	succession   keeps renamed groups until replaced      reconcile_predecessors.go, reconcile_displace.go
 //	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
-//	held         orders starts, and separates singletons  reconcile_order.go
 //	search       finds the best node for an allocation    search.go, filter*.go, score*.go
 //	preemptor    evicts allocations of lower priority     preempt*.go
 //	jobQuota     enforces the namespace's quota           quota.go
 //	planBuilder  builds the plan within its size limits   reconcile_plan.go
+//	outcome      says when to evaluate the job again      reconcile_outcome.go
 //
 // [Reconcile] lists the rules that it applies to each allocation.
 //
 // The package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
+//
+// # Adding a reason to wait
+//
+// Write a file gate_NAME.go that starts with the user's situation, and add its row to gates (gate.go). Choose the kind
+// of its waits in wait.go. Explanations, dry runs, deadlines and the next evaluation follow from the kind.
 //
 // # Adding a filter
 //
@@ -48,8 +55,8 @@
 //
 // # Adding a controller
 //
-//  1. Write a decider. Its voluntary stops must go through mayStop, and its restarts through restartBudget. It must
-//     return no command once the state has converged, and none above the cluster's feature level.
+//  1. Write a decider below internal, and export it in deciders.go. It must return no command once the state has
+//     converged, and none above the cluster's feature level. Voluntary stops belong in Reconcile, behind mayStop.
 //  2. List it in steps (agent/server/schedule.go) and above. A controller that does I/O or has its own interval gets a
 //     loop like that in agent/server/relays.go instead. Start the loop in agent/server/leader.go, and pass the result
 //     of every attempt to term.observe, which raises a condition.

@@ -101,6 +101,8 @@ func (d *jobDiff) advanceBefore() bool {
 			next.Status, next.Description = state.RolloutFailed, "the before_deploy command "+failure
 		}
 	}
+
+	// Nothing has changed: the command still waits for the same reason, or is still running.
 	if !start && !next.Ended() && before == *next.Before {
 		return false
 	}
@@ -131,12 +133,12 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 		if own.Update.FailFast {
 			due = min(due, run.Blocked.Since+int64(beforePlacementGrace))
 		}
-	case a == nil:
+	case a == nil: // it has not been planned yet
 	case d.snap.ClientStatus(a) == state.ClientLost:
 		return false, fmt.Sprintf("was lost with node %s, and may have run in part", a.NodeName)
 	case a.TerminalDesired():
 		return false, "was stopped: " + a.DesiredDescription
-	case a.TerminalClient() && d.now < due:
+	case a.TerminalClient() && d.now < due: // later, the node has ended it for its timeout
 		return false, "failed: " + describeCommandFailure(run, a)
 	case a.ClientStatus == state.ClientPending:
 		task := a.TaskStates.Map()[run.OneOff.Task]
@@ -146,10 +148,9 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 		}
 	}
 
-	if d.now >= due {
+	if d.hasPassed(due) {
 		return false, late
 	}
-	d.due = earlier(d.due, due)
 	return false, ""
 }
 

@@ -86,13 +86,7 @@ func (d *jobDiff) isRenamed(a *state.Alloc) bool {
 
 // mayKeepRunning reports whether the stop of an allocation may wait, and schedules an evaluation for when it may not.
 func (d *jobDiff) mayKeepRunning(a *state.Alloc) bool {
-	if drain := d.evacuations.drains[a.NodeID]; drain != nil && drain.Deadline != 0 {
-		if drain.Deadline <= d.now {
-			return false
-		}
-		d.due = earlier(d.due, drain.Deadline)
-	}
-	return d.snap.Live(a) && !a.MustMigrate()
+	return !d.isOverdue(d.evacuations.drains[a.NodeID]) && d.snap.Live(a) && !a.MustMigrate()
 }
 
 // isUnprepared reports whether the jobs that a job replaces must keep running. It adds nothing to the plan.

@@ -31,7 +31,7 @@ import (
 //     that receives no traffic may always be stopped.
 //   - An update stops a working allocation first only once a node has prepared its replacement (state.Preparation).
 //   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
-//     are replaced with the last stable version (state.StableVersion). A failed rollout does not stop rescheduling.
+//     are replaced with the fallback (state.FallbackVersion). A failed rollout does not stop rescheduling.
 //   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
 //     A completed batch allocation is never replaced. An allocation on a disconnected node is kept, because it may
 //     still be running. A group's disconnect block overrides the rules for down and disconnected nodes.

@@ -114,6 +114,8 @@ func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUn
 		}
 		return surge, strictSurge, maxUnavailable
 	}
+
+	// A move, as in a drain, follows the migrate block instead of the update block.
 	maxUnavailable = 1
 	if group.Migrate.HealthCheck != "" {
 		maxUnavailable = max(1, group.Migrate.MaxParallel)

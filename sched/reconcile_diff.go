@@ -202,13 +202,22 @@ func (d *jobDiff) addStop(a *state.Alloc, why stopReason) {
 	d.stops = append(d.stops, stop{alloc: a, description: why})
 }
 
-// hasLasted reports whether a duration has passed since a time, and otherwise schedules an evaluation for then.
-func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
-	due := since + int64(duration)
+// hasPassed reports whether a time has been reached, and otherwise schedules an evaluation for then.
+func (d *jobDiff) hasPassed(due int64) bool {
 	if d.now < due {
 		d.due = earlier(d.due, due)
 	}
 	return d.now >= due
+}
+
+// hasLasted is like hasPassed for a duration since a time.
+func (d *jobDiff) hasLasted(since int64, duration time.Duration) bool {
+	return d.hasPassed(since + int64(duration))
+}
+
+// isOverdue is like hasPassed for the deadline of a drain, which may be nil or have none.
+func (d *jobDiff) isOverdue(drain *state.Drain) bool {
+	return drain != nil && drain.Deadline != 0 && d.hasPassed(drain.Deadline)
 }
 
 // addGroups adds the job's groups with empty slots.

@@ -50,16 +50,10 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 // keepsUnreachable reports whether an allocation on the unreachable node n must not be replaced yet. rule may be nil.
 func (d *jobDiff) keepsUnreachable(a *state.Alloc, n *state.Node, rule *state.Disconnect) bool {
 	keep := rule != nil && !rule.Replace && !a.MustMigrate()
-	if until := d.expectedUntil(n); until > d.now && !a.Fenced && !a.MustMigrate() {
-		keep, d.due = true, earlier(d.due, until)
-	}
-	if rule != nil && rule.StopOnClientAfter > 0 {
-		stoppedBy := n.StatusUpdatedAt + int64(rule.StopOnClientAfter+cutOffGrace)
-		if stoppedBy > d.now {
-			keep, d.due = true, earlier(d.due, stoppedBy) // it may still be running
-		}
-	}
-	return keep
+	mayReturn := !a.Fenced && !a.MustMigrate() && !d.hasPassed(d.expectedUntil(n))
+	stopsItself := rule != nil && rule.StopOnClientAfter > 0
+	mayStillRun := stopsItself && !d.hasLasted(n.StatusUpdatedAt, rule.StopOnClientAfter+cutOffGrace)
+	return keep || mayReturn || mayStillRun
 }
 
 // expectedUntil returns until when a down node is expected to return with its site, or 0. Otherwise the first node to

@@ -65,8 +65,8 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 func (d *jobDiff) conflictsWithRollout(s stop) bool {
 	a, next := s.alloc, d.rollout.Rollout
 	succeeds := next.Status == state.RolloutSuccessful || next.Proven
-	return a.Canary && next.Groups[a.TaskGroup].Promoted ||
-		succeeds && len(d.job.Predecessors()) > 0 && d.job.Group(a.TaskGroup) != nil
+	promotes := a.Canary && next.Groups[a.TaskGroup].Promoted
+	return promotes || (succeeds && len(d.job.Predecessors()) > 0 && d.job.Group(a.TaskGroup) != nil)
 }
 
 // mayRecover reports whether the job's deployment has failed but its version can still become stable if all its
@@ -75,7 +75,8 @@ func (d *jobDiff) mayRecover() bool {
 	return !d.job.Stop && d.job.Rollout.Failed() && !d.job.Rollout.AwaitsBefore() && d.snap.Level() >= 4
 }
 
-// recover marks a failed version as proven once all its allocations are healthy, and reports whether it did.
+// recover makes a failed version stable (state.Rollout.Proven) once all its allocations are healthy, and reports
+// whether it did.
 func (d *jobDiff) recover() bool {
 	watched := d.rolloutGroups()
 	if !allDone(watched) || !slices.ContainsFunc(watched, func(w rolloutGroup) bool { return w.healthy > 0 }) {
@@ -171,22 +172,24 @@ func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 // shouldRevert reports whether a failed version must be reverted to the last stable one. The resulting version is
 // equivalent to the stable one, so it is never reverted again.
 func (d *jobDiff) shouldRevert() bool {
-	wanted, changes := false, d.job.Rollout.AwaitsBefore() && !d.job.AutoReverted()
-	for _, g := range d.groups {
-		wanted = wanted || !g.retained && g.spec.group.Update.AutoRevert
-	}
-	if !wanted || d.job.AutoReverted() && len(d.job.PodVariables) > 0 { // a revert does not restore variables
+	wants := func(g *groupDiff) bool { return !g.retained && g.spec.group.Update.AutoRevert }
+	repeats := d.job.AutoReverted() && len(d.job.PodVariables) > 0 // a revert does not restore variables
+	if repeats || !slices.ContainsFunc(d.groups, wants) {
 		return false
 	}
+
+	// The job is reverted as a whole, so this may be another version than a group's fallback.
 	stable := d.snap.StableVersion(d.job, "")
 	if stable == nil {
 		return false
 	}
-	for _, g := range d.groups {
+
+	differs := func(g *groupDiff) bool {
 		name := g.spec.group.Name
-		changes = changes || !d.equivalent(stable, d.job, name) || d.snap.ChangesPlacement(stable, d.job, name)
+		return !d.equivalent(stable, d.job, name) || d.snap.ChangesPlacement(stable, d.job, name)
 	}
-	return changes || len(stable.TaskGroups) != len(d.job.TaskGroups)
+	failedBefore := d.job.Rollout.AwaitsBefore() && !d.job.AutoReverted() // its command may be the only change
+	return failedBefore || slices.ContainsFunc(d.groups, differs) || len(stable.TaskGroups) != len(d.job.TaskGroups)
 }
 
 // groupProgress is a group's progress towards the desired version.
@@ -354,6 +357,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 
 	due := g.rollout.Since + int64(deadline)
 	patient := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
+	isOutage := g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll())
 	switch {
 	case !patient && deadline == 0 && progress.failed != nil:
 		return describeFailure(progress.failed)
@@ -365,8 +369,8 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 			reason += ": " + jobcondition.DescribePreparation(d.snap, row)
 		}
 		return reason
-	case !patient && progress.nonCanaryFailed && g.unavailable == len(g.slots) &&
-		(g.hasNewVersion() || g.displacedAll()):
+	case !patient && progress.nonCanaryFailed && isOutage:
+		// The update has taken the whole group down, so it does not get the rest of its deadline.
 		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:
 		d.due = earlier(d.due, due)

@@ -60,12 +60,16 @@ func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *gr
 	if rep.migrates = rep.reason.stops(); !rep.migrates {
 		rep.reason = replacedBy(to.job)
 	}
+
+	// A change of only checks or resources needs no new allocation, unless the group has just woken.
 	if to != g.spec || !g.startedAsFallback(d, old) {
 		rep.inPlace = rep.outdated && !rep.migrates && d.sameTasks(old, to.job)
 		rep.resizable = !rep.inPlace && !d.failedWith(s, to.job) && d.resizable(old, to)
 	}
 	rep.advances = g.rollingIn(s) && rep.outdated && !g.isInFlight(d, s)
 	rep.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: rep.reason}
+
+	// If an earlier replacement in this slot has failed, the next one is subject to the reschedule policy.
 	if rep.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &rep.request, s.terminal) {
 		g.replacements = append(g.replacements, rep)
 	}
@@ -125,14 +129,7 @@ func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
 	}
 	stopIfOverdue := func(a *state.Alloc) bool {
 		drain := d.evacuations.drains[a.NodeID]
-		if drain == nil || drain.Deadline == 0 {
-			return false
-		}
-		if drain.Deadline > d.now {
-			d.due = earlier(d.due, drain.Deadline)
-			return false
-		}
-		if d.keepsPlugin(a, drain) {
+		if !d.isOverdue(drain) || d.keepsPlugin(a, drain) {
 			return false
 		}
 		d.addStop(a, because("the drain deadline of its node has passed"))
@@ -202,7 +199,9 @@ func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, othe
 		if current == nil || a == current {
 			return a == cmp.Or(current, other)
 		}
-		return a == other && !d.healthy(current) && (d.needsBudget(a) || g.rolling()) // it is or may become ready
+
+		// The old allocation stays until its replacement is healthy, if it takes traffic or may still come to.
+		return a == other && !d.healthy(current) && (d.needsBudget(a) || g.rolling())
 	}
 	s.live = slices.DeleteFunc(s.live, func(a *state.Alloc) bool {
 		if stays(a) {
@@ -232,8 +231,8 @@ func (d *jobDiff) better(a, b *state.Alloc) *state.Alloc {
 	if b == nil {
 		return a
 	}
-	// the older one has run longer
-	if by := cmp.Compare(d.keepRank(a), d.keepRank(b)); by > 0 || by == 0 && newer(b, a) {
+	// Of two equal ones, the older has run longer.
+	if by := cmp.Compare(d.keepRank(a), d.keepRank(b)); by > 0 || (by == 0 && newer(b, a)) {
 		return a
 	}
 	return b
@@ -291,7 +290,7 @@ func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 		r.description = because("run again with job version %d", d.job.Version)
 	case !last.TerminalClient():
 		r.description = because("its node was lost")
-	case !same:
+	case !same: // another version gets no reschedule delay
 		r.description = replacedBy(r.spec.job)
 	case !g.reschedule(d, &r, last):
 		return
@@ -302,13 +301,13 @@ func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 // reschedule makes r the replacement of a failed allocation, and reports whether the policy allows that now.
 func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool {
 	delay, ok := rescheduleDelay(r.spec.group.ReschedulePolicy, failed)
-	if !ok || r.spec.group.Pod != nil && d.snap.WasLastAttempt(failed) {
+	if !ok || (r.spec.group.Pod != nil && d.snap.WasLastAttempt(failed)) {
 		g.finished++
 		g.givenUp++
 		return false
 	}
-	if due := failed.ClientModifyTime + int64(delay); due > d.now {
-		d.due, g.due = earlier(d.due, due), earlier(g.due, due)
+	if due := failed.ClientModifyTime + int64(delay); !d.hasPassed(due) {
+		g.due = earlier(g.due, due)
 		g.delayed++
 		return false
 	}

@@ -204,8 +204,7 @@ func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) st
 		return stopReason{} // the node may return, and must then run the job only if it has not done so
 	}
 
-	if due := n.StatusUpdatedAt + int64(garbage.NodeAfter); d.now < due {
-		d.due = earlier(d.due, due)
+	if !d.hasLasted(n.StatusUpdatedAt, garbage.NodeAfter) {
 		return stopReason{}
 	}
 
@@ -240,12 +239,9 @@ func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) stopReason
 	switch {
 	case drain.Spares(a):
 		return stopReason{}
-	case state.RunsToEnd(a.JobType) && drain.Deadline != 0 && drain.Deadline <= d.now:
+	case state.RunsToEnd(a.JobType) && d.isOverdue(drain):
 		return because("the drain deadline of its node has passed")
 	case state.RunsToEnd(a.JobType):
-		if drain.Deadline != 0 {
-			d.due = earlier(d.due, drain.Deadline)
-		}
 		return stopReason{}
 	}
 	for other := range d.snap.AllocsByNode(a.NodeID) {
@@ -329,8 +325,8 @@ func (s *slot) unused() bool { return len(s.live) == 0 && s.terminal == nil && !
 // rollingIn is like rolling for one slot.
 func (g *groupDiff) rollingIn(s *slot) bool { return g.rolling() || s.canaryNode }
 
-// sparesNewNode reports whether a slot's node has just joined and should leave it to another node to prove the desired
-// version.
+// sparesNewNode reports whether a slot's node has just joined and should leave it to another node to try the desired
+// version first.
 func (g *groupDiff) sparesNewNode(s *slot) bool {
 	return g.system != nil && s.unused() && g.rollout.Best == 0
 }

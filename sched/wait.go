@@ -22,7 +22,7 @@ func (w wait) String() string {
 	return w.reason + ": " + w.progress
 }
 
-// waitKind says what a wait delays, or what ends it. Explanations list waits in this order.
+// waitKind says what a group may not do (waitTo), or what a request lacks (waitFor). Explanations use this order.
 type waitKind int
 
 const (
@@ -55,19 +55,20 @@ const (
 	retryAlways                           // other jobs can end or undo it, so every pass evaluates the job
 	retryOnCapacity                       // the job is evaluated when a node that fits the request gains capacity
 	retryOnReport                         // the job is evaluated at every report about its allocations
+	blocks                                // every such wait is blocked
 	imminent                              // its resources are set aside, so it counts as starting
 	placedLater                           // explanations give its reason, and a dry run counts it as placed later
 )
 
 // waitTraits lists the consequences of each kind of wait.
 var waitTraits = [numWaitKinds]waitTrait{
-	waitToStart:   ofGroup,
+	waitToStart:   ofGroup | blocks,
 	waitToUpdate:  ofGroup,
 	waitToRun:     ofGroup,
 	waitToAdvance: ofGroup,
 	waitToFinish:  ofGroup,
 
-	waitForCapacity:     ofRequest | retryOnCapacity,
+	waitForCapacity:     ofRequest | retryOnCapacity | blocks,
 	waitForRename:       ofRequest,
 	waitForStop:         ofRequest | retryAlways | retryOnCapacity | imminent,
 	waitForStopFirst:    ofRequest | imminent,
@@ -84,7 +85,7 @@ type waitSet [numWaitKinds][]wait
 
 // add records a wait.
 func (s *waitSet) add(kind waitKind, w wait) {
-	w.blocked = w.blocked || kind == waitToStart || kind == waitForCapacity
+	w.blocked = w.blocked || waitTraits[kind]&blocks != 0
 	s[kind] = append(s[kind], w)
 }
 
