@@ -28,7 +28,7 @@ func TestPagesHaveNoHistory(t *testing.T) {
 	texts["docs/README.md"] = markdown(t)["docs/README.md"]
 
 	for name, text := range texts {
-		if !strings.HasPrefix(name, "upgrading") && featureLevel.MatchString(text) {
+		if !strings.HasPrefix(strings.TrimPrefix(name, "internals/"), "upgrading") && featureLevel.MatchString(text) {
 			t.Errorf("%s mentions a feature level: move the sentence to an upgrade page", name)
 		}
 

@@ -12,8 +12,9 @@ import (
 const generated = "configuration.md container-options.md job-file.md metrics.md nomad-metrics.md nomad-routes.md " +
 	"routes.md kubernetes-fields.md compose-keys.md"
 
-// Read returns the texts of the README and the hand-written pages by file name, which is unique across the folders. It
-// omits the index. root is the path of the repository.
+// Read returns the texts of the README and the hand-written pages by file name, which is unique across the folders. The
+// names of the pages on internals start with "internals/". It omits the index.
+// root is the path of the repository.
 func Read(t testing.TB, root string) map[string]string {
 	t.Helper()
 	top, _ := filepath.Glob(root + "/docs/[a-z]*.md") // the patterns are valid
@@ -25,6 +26,9 @@ func Read(t testing.TB, root string) map[string]string {
 	texts := map[string]string{}
 	for _, path := range slices.Concat([]string{root + "/README.md"}, top, topics) {
 		name := filepath.Base(path)
+		if filepath.Base(filepath.Dir(path)) == "internals" { // such a page may explain a task page of the same name
+			name = "internals/" + name
+		}
 		if slices.Contains(strings.Fields(generated), name) {
 			continue
 		}
