@@ -60,8 +60,9 @@ TESTRUN = DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello 
 test-build:
 	@$(COMPILE) list -p $(CORES) -test -export -deps ./... >/dev/null
 
+# With SKIP_RACE_CORE=1, test and the following test-rest leave out the packages that race-core runs.
 test: deps-test build $(BIN)/hello ## run the fast tests and one real cluster, and list what was skipped
-	@$(TESTRUN) first
+	@$(TESTRUN) first $(if $(filter 1,$(SKIP_RACE_CORE)),-except $(RACE_CORE))
 
 test-full: deps-test build $(BIN)/hello ## run both tiers of Go tests, including the slow ones and the real clusters
 	@$(TESTRUN) full
@@ -114,10 +115,8 @@ RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/arti
 race-build:
 	CGO_ENABLED=1 $(COMPILE) list -p $(CORES) -race -test -export -deps $(RACE_CORE) >/dev/null
 
-# The skipped tests repeat one failure many times and would dominate the run time.
-race-core: deps-test ## the same for the most concurrent packages
-	CGO_ENABLED=1 GOGC=200 $(GO) test -race -count=1 -vet=off -timeout 15m \
-	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere|FiftyIncrementalBackupsUnderWrites)$$' $(RACE_CORE)
+race-core: deps-test build $(BIN)/hello ## run all tests of the most concurrent packages, with the race detector where they allow it
+	@$(TESTRUN) race $(RACE_CORE)
 
 properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200), simulate YEARS (default 10) and run JOBS (default 2000) generated jobs in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)

@@ -1,4 +1,4 @@
-# Runs .ci/run. The release workflow calls this one.
+# Runs the four parts of .ci/run. The release workflow calls this one.
 name: CI
 
 on:
@@ -11,26 +11,25 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # dist/apidiff.sh reads the last release
-          persist-credentials: false
+  checks:
+    uses: ./.github/workflows/ci-part.yml
+    with:
+      part: checks
 
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26.x"
-          check-latest: true
-          cache: false
+  first-tier:
+    uses: ./.github/workflows/ci-part.yml
+    with:
+      part: first-tier
 
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
+  # Runs the tests that the first tier skipped as slow, also if that tier failed.
+  second-tier:
+    needs: first-tier
+    if: ${{ !cancelled() }}
+    uses: ./.github/workflows/ci-part.yml
+    with:
+      part: second-tier
 
-      - name: Test as root
-        run: |
-          sudo git config --system --add safe.directory "$PWD"
-          sudo env "PATH=$PATH" .ci/run
+  race-ui:
+    uses: ./.github/workflows/ci-part.yml
+    with:
+      part: race-ui

@@ -15,30 +15,62 @@ const (
 )
 
 func main() {
-	if len(os.Args) != 2 || !slices.Contains([]string{"first", "rest", "full"}, os.Args[1]) {
-		fmt.Fprintln(os.Stderr, "usage: testrun first|rest|full")
+	name, patterns, ok := parseArgs(os.Args[1:])
+	if !ok {
+		fmt.Fprintln(os.Stderr, "usage: testrun first [-except PACKAGE...] | rest | full | race PACKAGE...")
 		os.Exit(2)
 	}
 
-	if err := runTier(os.Args[1]); err != nil {
+	if err := runTier(name, patterns); err != nil {
 		fmt.Fprintf(os.Stderr, "FAIL\n%v\n", err)
 		os.Exit(1)
 	}
 	fmt.Println("PASS")
 }
 
-func runTier(name string) error {
+func parseArgs(args []string) (name string, patterns []string, ok bool) {
+	switch {
+	case len(args) == 1 && slices.Contains([]string{"first", "rest", "full"}, args[0]):
+		return args[0], nil, true
+	case len(args) > 2 && args[0] == "first" && args[1] == "-except":
+		return args[0], args[2:], true
+	case len(args) > 1 && args[0] == "race":
+		return args[0], args[1:], true
+	}
+	return "", nil, false
+}
+
+func runTier(name string, patterns []string) error {
 	if name == "first" {
 		if err := os.RemoveAll(slowFile); err != nil {
 			return err
 		}
 	}
 
-	queues, err := plan(name)
+	packages, err := matchPackages(patterns)
 	if err != nil {
 		return err
 	}
+	if name == "race" {
+		return displayed(name, func(r *runner) error { return r.runWithDetector(".", "-race", packages) })
+	}
 
+	queues, err := plan(name, packages)
+	if err != nil {
+		return err
+	}
+	return displayed(name, func(r *runner) error {
+		err := r.run(queues)
+		if name == "first" {
+			// The second tier can run after a failure too.
+			err = errors.Join(err, saveSlowTests(r.slow))
+		}
+		return err
+	})
+}
+
+// displayed calls run with a runner whose results gotestsum displays and saves.
+func displayed(name string, run func(*runner) error) error {
 	display := exec.Command("go", "tool", "-modfile=dist/tools.mod", "gotestsum", "--format-hide-empty-pkg",
 		"--format-icons=text", "--hide-summary=skipped", "--jsonfile=bin/test-"+name+".json",
 		"--raw-command", "--", "cat")
@@ -52,25 +84,26 @@ func runTier(name string) error {
 	}
 
 	r := newRunner(events)
-	err = errors.Join(r.run(queues), events.Close(), display.Wait())
+	err = errors.Join(run(r), events.Close(), display.Wait())
 	r.summarize(os.Stdout)
-	if err != nil || name != "first" {
-		return err
-	}
+	return err
+}
 
-	slow, err := json.Marshal(r.slow)
+func saveSlowTests(slow map[string][]string) error {
+	text, err := json.Marshal(slow)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(slowFile, slow, 0o644)
+	return os.WriteFile(slowFile, text, 0o644)
 }
 
-func plan(name string) ([]queue, error) {
+// plan returns the commands of a tier, for all packages but those in except.
+func plan(name string, except []string) ([]queue, error) {
 	packages, cacheable, err := listPackages(".")
 	if err != nil {
 		return nil, err
 	}
-	packages = testOrder(packages)
+	packages = slices.DeleteFunc(testOrder(packages), func(pkg string) bool { return slices.Contains(except, pkg) })
 
 	switch name {
 	case "first":
@@ -85,7 +118,7 @@ func plan(name string) ([]queue, error) {
 		err = json.Unmarshal(text, &slow)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the list of slow tests, which a successful `make test` writes: %w", err)
+		return nil, fmt.Errorf("read the list of slow tests, which `make test` writes: %w", err)
 	}
 	return secondTier(packages, slow), nil
 }

@@ -29,17 +29,27 @@ type runner struct {
 	events          io.Writer
 	lastMessage     map[testID]string   // has an entry for every test that started
 	slow            map[string][]string // names of the tests that tier.Slow skipped, by package
+	complete        map[testID]bool     // by top-level test: it has ended, and no part of it was skipped
 	skipped, failed []string
 	passed          int
 	errs            []error
 }
 
 func newRunner(events io.Writer) *runner {
-	return &runner{events: events, lastMessage: map[testID]string{}, slow: map[string][]string{}}
+	return &runner{events: events, lastMessage: map[testID]string{}, slow: map[string][]string{},
+		complete: map[testID]bool{}}
 }
 
 // run runs all commands, also after one has failed.
 func (r *runner) run(queues []queue) error {
+	r.runQueues(queues)
+	if r.passed == 0 {
+		r.errs = append(r.errs, errors.New("no test passed"))
+	}
+	return errors.Join(r.errs...)
+}
+
+func (r *runner) runQueues(queues []queue) {
 	var wg sync.WaitGroup
 	for _, q := range queues {
 		wg.Go(func() {
@@ -52,11 +62,6 @@ func (r *runner) run(queues []queue) error {
 		})
 	}
 	wg.Wait()
-
-	if r.passed == 0 {
-		r.errs = append(r.errs, errors.New("no test passed"))
-	}
-	return errors.Join(r.errs...)
 }
 
 func (r *runner) goTest(c command) error {
@@ -97,6 +102,7 @@ func (r *runner) add(line []byte) error {
 	}
 
 	id := testID{strings.Replace(e.Package, module, ".", 1), e.Test}
+	r.noteCompletion(id, e.Action)
 	switch {
 	case e.Action == "fail":
 		r.failed = append(r.failed, fmt.Sprintf("FAIL %s %s", id.pkg, id.name))
@@ -115,6 +121,21 @@ func (r *runner) add(line []byte) error {
 
 	_, err := fmt.Fprintf(r.events, "%s\n", line)
 	return err
+}
+
+func (r *runner) noteCompletion(id testID, action string) {
+	top, _, isSubtest := strings.Cut(id.name, "/")
+	key := testID{id.pkg, top}
+	_, decided := r.complete[key] // subtests end before their parent
+
+	switch action {
+	case "skip":
+		r.complete[key] = false
+	case "pass", "fail":
+		if !isSubtest && !decided {
+			r.complete[key] = true
+		}
+	}
 }
 
 // finish records the result of a command.

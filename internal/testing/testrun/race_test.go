@@ -1,0 +1,81 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestWhatTheDetectorLeavesOutRunsWithoutIt(t *testing.T) {
+	const pkg = "./internal/testing/testrun/testdata/detector"
+	log := filepath.Join(t.TempDir(), "log")
+	t.Setenv("SAMPLE_LOG", log)
+
+	// A build tag stands in for -race, which needs a C compiler and a second build of the standard library.
+	r := newRunner(io.Discard)
+	if err := r.runWithDetector("../../..", "-tags=detector", []string{pkg}); err == nil {
+		t.Error("the failure with the detector was lost")
+	}
+
+	text, err := os.ReadFile(log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"Example_excluded plain\n",
+		"TestExcluded plain\n",
+		"TestFailsWithDetector race\n",
+		"TestKilledAnywhere plain\n",
+		"TestOrdinary race\n",
+		"TestSkipsASubtest/part plain\n",
+		"TestSkipsItself plain\n",
+	}
+	if diff := cmp.Diff(want, slices.Sorted(strings.Lines(string(text)))); diff != "" {
+		t.Errorf("tests that ran (-want +got):\n%s", diff)
+	}
+
+	if len(r.errs) != 1 {
+		t.Errorf("got the errors %v, want only that of the run with the detector", r.errs)
+	}
+	if len(r.skipped) != 1 || !strings.Contains(r.skipped[0], "TestAlwaysSkips") {
+		t.Errorf("got the skipped tests %q, want only TestAlwaysSkips", r.skipped)
+	}
+}
+
+func TestFirstTierLeavesOutOnlyTheGivenPackages(t *testing.T) {
+	t.Chdir("../../..")
+	packagesOf := func(except ...string) (all []string) {
+		others, err := matchPackages(except)
+		if err != nil {
+			t.Fatal(err)
+		}
+		queues, err := plan("first", others)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, q := range queues {
+			for _, c := range q.commands {
+				all = append(all, c.packages...)
+			}
+		}
+		return all
+	}
+
+	// testOrder puts api/server at the front whether it is listed or not.
+	without := packagesOf("./api/server", "./internal/testing/simnet/...")
+	missing := slices.DeleteFunc(packagesOf(), func(pkg string) bool { return slices.Contains(without, pkg) })
+	slices.Sort(missing)
+	if want := []string{"./api/server", "./internal/testing/simnet"}; !slices.Equal(missing, want) {
+		t.Errorf("left out %q, want %q", missing, want)
+	}
+
+	if _, err := matchPackages([]string{"./gone"}); err == nil {
+		t.Error("a package that does not exist was accepted")
+	}
+}

@@ -1,0 +1,5 @@
+//go:build detector
+
+package detector
+
+const build = "race"
