@@ -21,6 +21,16 @@ import (
 // cooldown is how long an unreachable backend gets requests only if no other is available.
 const cooldown = 2 * time.Second
 
+// randomSource returns a number from 0 to n-1. It is nil except in tests, which set a seeded one.
+type randomSource func(n int) int
+
+func (source randomSource) intN(n int) int {
+	if source == nil {
+		return rand.IntN(n)
+	}
+	return source(n)
+}
+
 // backend is an endpoint of a route.
 type backend struct {
 	id            string // for sticky cookies; opaque, and the same on every node
@@ -112,8 +122,9 @@ func (p *pool) add(b backend) {
 
 // candidates selects the backends that may get a request: those that have not been tried and are not cooling down.
 type candidates struct {
-	tried []*backend
-	now   time.Time
+	tried  []*backend
+	now    time.Time
+	random randomSource
 }
 
 func (c candidates) allows(b *backend) bool {
@@ -126,7 +137,7 @@ func (c candidates) allows(b *backend) bool {
 // pick chooses the backend for a request, other than those in tried. It returns nil if none is left.
 func (r *route) pick(req *http.Request, tried []*backend) *backend {
 	all := r.backends.Load()
-	c := candidates{tried, time.Now()}
+	c := candidates{tried, time.Now(), r.random}
 	if r.Sticky == state.StickyCookie {
 		if b := all.byCookie(req, r.cookieName()); b != nil && c.allows(b) {
 			return b
@@ -138,7 +149,7 @@ func (r *route) pick(req *http.Request, tried []*backend) *backend {
 		client = xxhash.Sum64String(clientIP(req))
 		percentile = int(client % 100)
 	} else if all.canaryPercent > 0 {
-		percentile = rand.IntN(100)
+		percentile = r.random.intN(100)
 	}
 	order := [2]*pool{&all.stable, &all.canaries}
 	if percentile < all.canaryPercent {
@@ -178,7 +189,7 @@ func (p *pool) leastOpen(c candidates) *backend {
 		return first
 	}
 	best, bestOpen, tiedWeight := first, first.open.Load(), first.weight
-	start := rand.IntN(len(p.all))
+	start := c.random.intN(len(p.all))
 	for i := range min(len(p.all), maxCompared) {
 		b := &p.all[(start+i)%len(p.all)]
 		if b == first || !c.allows(b) {
@@ -189,7 +200,7 @@ func (p *pool) leastOpen(c candidates) *backend {
 		case -1:
 			best, bestOpen, tiedWeight = b, open, b.weight
 		case 0:
-			if tiedWeight += b.weight; rand.IntN(tiedWeight) < b.weight {
+			if tiedWeight += b.weight; c.random.intN(tiedWeight) < b.weight {
 				best, bestOpen = b, open
 			}
 		}
@@ -204,7 +215,7 @@ func (p *pool) random(c candidates) *backend {
 	}
 	at := 0
 	for range 8 { // the first draw almost always succeeds
-		n := rand.IntN(p.sum[len(p.sum)-1])
+		n := c.random.intN(p.sum[len(p.sum)-1])
 		at, _ = slices.BinarySearch(p.sum, n+1)
 		if c.allows(&p.all[at]) {
 			return &p.all[at]

@@ -4,15 +4,28 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/drover-io/drover/state"
 )
+
+// seeded returns a source that gives the same numbers in every run.
+func seeded() randomSource {
+	var mu sync.Mutex
+	numbers := rand.New(rand.NewPCG(1, 2))
+	return func(n int) int {
+		mu.Lock()
+		defer mu.Unlock()
+		return numbers.IntN(n)
+	}
+}
 
 // countPicks picks a backend for each client, and counts the picks by allocation.
 func countPicks(r *route, clients int, newRequest func(client int) *http.Request) map[string]int {
@@ -28,7 +41,7 @@ func requestFrom(client int) *http.Request {
 }
 
 func newRoute(r state.Route, endpoints ...state.Endpoint) *route {
-	out := &route{Route: r}
+	out := &route{Route: r, random: seeded()}
 	out.setEndpoints(endpoints...)
 	return out
 }
@@ -71,6 +84,28 @@ func TestShares(t *testing.T) {
 				t.Errorf("%s: %s got %d of %d requests, want %.0f ± %.0f", name, id, got[id], requests, want, tolerance)
 			}
 		}
+	}
+}
+
+// TestSeededChoicesRepeat fails if the balancer draws a number from another source than that of its proxy.
+func TestSeededChoicesRepeat(t *testing.T) {
+	t.Parallel()
+	choices := func() (allocs []string) {
+		s := newSite(t, state.Route{Canary: 30})
+		s.setEndpoints(pod("a", 1, 0, false), pod("b", 2, 0, false), pod("c", 3, 0, false), pod("new", 4, 0, true))
+		r := s.proxy.table.Load().services[s.table.Services[0].Key()].routes[0]
+		shared := sharedRoutes{r: {r, newRoute(state.Route{}, pod("other", 5, 0, false))}}
+
+		for i := range 300 {
+			b := shared.balance(r).pick(requestFrom(i), nil)
+			b.open.Add(1) // so that later picks compare the backends, and break ties
+			allocs = append(allocs, b.alloc)
+		}
+		return allocs
+	}
+
+	if first, second := choices(), choices(); !slices.Equal(first, second) {
+		t.Errorf("two proxies with the same seed chose\n%v and\n%v", first, second)
 	}
 }
 
@@ -147,7 +182,7 @@ func TestLocality(t *testing.T) {
 		pod("near", 1, 0, false), {AllocID: "far", Node: 2, Port: 80}, {AllocID: "new", Node: 2, Slot: 1, Canary: true},
 	}}
 	build := func(from state.Route) *route {
-		r := &route{Route: from}
+		r := &route{Route: from, random: seeded()}
 		r.backends.Store(newBackends(table, s, &from, nil))
 		return r
 	}

@@ -57,7 +57,7 @@ func (x *export) route(t *table) *route {
 		exported = *s
 	}
 
-	r := &route{service: x.Key(), export: x}
+	r := &route{service: x.Key(), export: x, random: x.proxy.random}
 	r.Route, exported.Endpoints = x.match(source.Regions, &exported)
 	if !x.isHTTP() {
 		r.Sticky = "" // the client's address is unknown

@@ -45,6 +45,7 @@ type Proxy struct {
 	logins     *loginQueues
 	spools     spoolQuotas
 	panics     *panics.Recorder
+	random     randomSource // of the routes
 
 	maxPerClient atomic.Int64  // connections at each port; 0 means no limit
 	rejected     atomic.Uint64 // connections rejected by that limit

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"math/rand/v2"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -53,7 +52,7 @@ func (s sharedRoutes) balance(r *route) *route {
 		}
 
 		weight := sums[len(sums)-1]
-		if total += weight; rand.IntN(total) < weight {
+		if total += weight; r.random.intN(total) < weight {
 			chosen = member
 		}
 	}

@@ -58,7 +58,8 @@ func (a attempt) canMove() bool {
 		return false
 	}
 
-	all, others := a.route.backends.Load(), candidates{append(slices.Clip(a.tried), a.backend), time.Now()}
+	all := a.route.backends.Load()
+	others := candidates{tried: append(slices.Clip(a.tried), a.backend), now: time.Now()}
 	return all.stable.random(others) != nil || all.canaries.random(others) != nil
 }
 

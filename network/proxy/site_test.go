@@ -38,6 +38,7 @@ func newSite(t testing.TB, routes ...state.Route) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
+	p.random = seeded()
 	s := &site{t: t, proxy: p, log: log, table: state.NetTable{Range: netip.MustParsePrefix(state.DefaultPodRange),
 		Nodes: []state.NetNode{{Number: 1, HostIP: netip.MustParseAddr("127.0.0.1")}}}}
 	s.http, s.https = s.serve(state.EntryHTTP), s.serve(state.EntryHTTPS)

@@ -42,6 +42,7 @@ type route struct {
 	backends atomic.Pointer[backends]
 	counters *counters
 	export   *export // nil unless the route serves a tunnel from another region
+	random   randomSource
 }
 
 // Set replaces the routing table. The caller must not modify t afterwards. Slices that t shares with the previous table
@@ -100,7 +101,7 @@ func (p *Proxy) buildService(t *state.NetTable, source *state.NetService) *servi
 	s := &service{}
 	identity := identityHeaders(source.Routes)
 	for _, r := range source.Routes {
-		out := &route{Route: r, service: source.Key(), counters: p.metrics.forService(source.Key())}
+		out := &route{Route: r, service: source.Key(), counters: p.metrics.forService(source.Key()), random: p.random}
 		out.rule, _ = r.ParseRule() // checkRules reports the error
 		out.handler = p.chain(out, identity)
 		s.routes = append(s.routes, out)
