@@ -135,7 +135,7 @@ func TestDataDirLockEndsWithItsProcess(t *testing.T) {
 			t.Fatal(err)
 		}
 		os.Stdout.WriteString("held by " + strconv.Itoa(child.Process.Pid) + "\n")
-		time.Sleep(time.Hour)   // without a timer, the runtime would report a deadlock and exit
+		time.Sleep(time.Hour)   // real time: until it is killed; without a timer, Go would report a deadlock
 		runtime.KeepAlive(held) // otherwise the garbage collector closes the locked file
 	}
 	holder := exec.Command("/proc/self/exe", "-test.run", "^TestDataDirLockEndsWithItsProcess$")

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/internal/network/multiplex"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -225,9 +226,7 @@ func TestAbandonedConnectionGetsNoHandshake(t *testing.T) {
 		t.Fatal("an open connection counts as closed")
 	}
 	client.Close()
-	for start := time.Now(); !closedByPeer(server) && time.Since(start) < 5*time.Second; {
-		time.Sleep(time.Millisecond)
-	}
+	waitfor.Until(t, "the connection is closed", func() bool { return closedByPeer(server) })
 
 	a := &Agent{network: hostNetwork{}, peerTLS: newPeerTLS(nil), metrics: metrics.New("test")}
 	p, err := openPeerListener(t.Context(), a, "127.0.0.1:0", hclog.NewNullLogger())

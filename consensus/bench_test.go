@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // countingFSM is an FSM that only counts commands.
@@ -62,16 +64,13 @@ func benchCluster(b *testing.B) (leader *Consensus, all []*Consensus) {
 			b.Fatal(err)
 		}
 	}
-	for until := time.Now().Add(20 * time.Second); time.Now().Before(until); {
-		for _, c := range all {
-			if c.IsLeader() && c.VerifyLeader(b.Context()) == nil {
-				return c, all
-			}
-		}
-		<-time.After(20 * time.Millisecond)
-	}
-	b.Fatal("no leader")
-	return nil, nil
+	leads := func(c *Consensus) bool { return c.IsLeader() && c.VerifyLeader(b.Context()) == nil }
+	at := -1
+	waitfor.Until(b, "a leader is elected", func() bool {
+		at = slices.IndexFunc(all, leads)
+		return at >= 0
+	})
+	return all[at], all
 }
 
 // BenchmarkPropose proposes 1 KB commands from varying numbers of goroutines. Set TMPDIR to choose the disk.

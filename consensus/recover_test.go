@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // markedJournal is a journal that appends a marker to its snapshot.
@@ -24,18 +25,6 @@ func (m *markedJournal) Snapshot() func(io.Writer) error {
 		_, err := io.WriteString(w, "recovered\n")
 		return err
 	}
-}
-
-// eventually waits in virtual time until ok returns true.
-func eventually(t *testing.T, op string, ok func() bool) {
-	t.Helper()
-	for range 600 {
-		if ok() {
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	t.Fatal("not within a minute: " + op)
 }
 
 // Two of three servers lose their disks. The third recovers with its whole log, and the others rejoin as new servers.
@@ -61,7 +50,7 @@ func TestRecover(t *testing.T) {
 		if _, err := l.Propose(t.Context(), []byte("maybe")); !errors.Is(err, ErrUnknownOutcome) {
 			t.Fatalf("a lone leader acknowledged: %v", err)
 		}
-		eventually(t, "the lone leader steps down", func() bool { id, _ := l.Leader(); return id == "" })
+		waitfor.Until(t, "the lone leader steps down", func() bool { id, _ := l.Leader(); return id == "" })
 		at := l.Standing()
 		gap, err := l.Entries(at.Commit, 10)
 		if err != nil || len(gap) != 1 || string(gap[0].Data) != "maybe" || at.LastIndex <= at.Commit ||
@@ -71,7 +60,7 @@ func TestRecover(t *testing.T) {
 		if err := l.Recover(t.Context(), &markedJournal{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the survivor becomes the leader", l.IsLeader)
+		waitfor.Until(t, "the survivor becomes the leader", l.IsLeader)
 		cl.propose(l, "c")
 		if got, want := l.fsm.all(), []string{"a", "b", "maybe", "recovered", "c"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
@@ -88,7 +77,7 @@ func TestRecover(t *testing.T) {
 			if err := l.AddNonvoter(t.Context(), again.id, again.addr); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "a wiped server votes again", func() bool {
+			waitfor.Until(t, "a wiped server votes again", func() bool {
 				promoted, err := l.PromoteCaughtUp(t.Context())
 				return err == nil && len(promoted) == 1
 			})
@@ -123,7 +112,7 @@ func TestRecoverAfterRestart(t *testing.T) {
 		if err := f.Recover(t.Context(), &journal{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the survivor becomes the leader", f.IsLeader)
+		waitfor.Until(t, "the survivor becomes the leader", f.IsLeader)
 		cl.propose(f, "b")
 		if got, want := f.fsm.all(), []string{"a", "b"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
@@ -134,7 +123,7 @@ func TestRecoverAfterRestart(t *testing.T) {
 		}
 		cl.stop(f)
 		f = cl.open(f.id, f.host.IP()) // the recovery is durable
-		eventually(t, "the survivor becomes the leader after a restart", f.IsLeader)
+		waitfor.Until(t, "the survivor becomes the leader after a restart", f.IsLeader)
 		if got, want := f.fsm.all(), []string{"a", "b"}; !slices.Equal(got, want) {
 			t.Errorf("after a restart: got %q, want %q", got, want)
 		}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/need"
-	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
@@ -137,23 +136,14 @@ func must(t *testing.T, err error) {
 }
 
 // eventually waits until check succeeds and returns how long that took. It allows four times the expected time,
-// because retries and disks vary on any host, and then the time that a slow or busy host adds.
+// because retries and disks vary on any host, and more on a slow or busy one.
 func eventually(t *testing.T, expected time.Duration, desc string, check func(context.Context) error) time.Duration {
 	t.Helper()
-	const interval = 25 * time.Millisecond
-
-	start := time.Now()
-	_, err := waitfor.Poll(t.Context(), 4*expected, interval, check)
+	took, err := waitfor.Eventually(t.Context(), 4*expected, 25*time.Millisecond, check)
 	if err != nil {
-		// After a shorter extension, the error might only say that the check was canceled.
-		if extension := speed.Scale(expected) - expected; extension >= time.Second {
-			_, err = waitfor.Poll(t.Context(), min(extension, time.Minute), interval, check)
-		}
+		t.Fatalf("%s: %v", desc, err)
 	}
-	if err != nil {
-		t.Fatalf("%s, after %s in total: %v", desc, time.Since(start).Round(time.Second), err)
-	}
-	return time.Since(start)
+	return took
 }
 
 // command runs the CLI against a node, checks the exit code and returns the output.

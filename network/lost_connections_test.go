@@ -238,14 +238,14 @@ func TestDirectClientsLeaveLostAllocationThatStillRuns(t *testing.T) {
 		callers := o.direct()
 		conns := o.connect(callers...)
 		o.publish(state.ImpairedDown) // only its agent is dead
-		<-time.After(sweepRetry)
+		<-time.After(sweepRetry)      // real time: until the kernel's connections are swept again
 		o.publish(state.ImpairedDown)
 		o.wantReset(conns)
 
 		insistent := o.connect(callers...)
 		for range 2 {
 			o.publish(state.ImpairedDown)
-			<-time.After(sweepRetry)
+			<-time.After(sweepRetry) // real time: until the kernel's connections are swept again
 		}
 		o.wantOpen(insistent)
 	})
@@ -274,7 +274,7 @@ func TestVerificationIsRepeatedWhenThePathWorks(t *testing.T) {
 		restore := o.cut()
 		for range 2 {
 			o.publish("", e)
-			<-time.After(sweepRetry)
+			<-time.After(sweepRetry) // real time: until the kernel's connections are swept again
 		}
 		restore()
 		o.publish("", e)
@@ -290,7 +290,7 @@ func TestVerifiedConnectionKeepsItsTimeout(t *testing.T) {
 	for range 4 {
 		o.restartAgent()
 		o.publish("", farPod)
-		<-time.After(600 * time.Millisecond)
+		<-time.After(600 * time.Millisecond) // real time: the kernel's rate limit of challenge ACKs
 	}
 
 	o.far.in(t, func() error {

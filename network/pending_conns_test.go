@@ -26,7 +26,7 @@ func TestCalled(t *testing.T) {
 		want(false)
 		var callers []net.Conn
 		for range 3 {
-			c, err := net.DialTimeout("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), time.Second)
+			c, err := net.DialTimeout("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), time.Minute)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -114,7 +114,7 @@ func (p *proxied) settle() {
 
 	for _, ns := range []string{"/proc/thread-self/ns/net", p.node.Netns("near"), p.backendNS} {
 		inNetns(p.t, ns, func() error {
-			_, err := waitfor.Poll(p.t.Context(), patience, 10*time.Millisecond, acknowledged)
+			_, err := waitfor.Eventually(p.t.Context(), patience, 10*time.Millisecond, acknowledged)
 			return err
 		})
 	}
@@ -238,7 +238,7 @@ func TestProxiedConnectionsSurviveAPartitionAndADrain(t *testing.T) {
 	p.cut()
 	p.table.Impaired, p.table.DeadPaths = map[int]state.Impairment{1: state.ImpairedDisconnected}, []int{1}
 	p.setEndpoints(p.remote)
-	<-time.After(11 * time.Second) // longer than an unanswered request may wait
+	<-time.After(11 * time.Second) // real time: longer than an unanswered request may wait
 
 	p.heal()
 	p.table.Impaired, p.table.DeadPaths = nil, nil
@@ -292,7 +292,7 @@ func TestOnlySafeRequestsLeaveASilentNode(t *testing.T) {
 
 			p.cut()
 			reusing := p.send(p.http, "GET /now", host, "")
-			<-time.After(500 * time.Millisecond)
+			<-time.After(500 * time.Millisecond) // real time: the request goes to the silent node first
 			p.setEndpoints(p.remote, state.Endpoint{AllocID: "near", Node: 3, Slot: 9, Listen: 80, Port: 8080})
 			p.expect("GET on an idle connection", reusing, 8*time.Second, true) // before the request expires
 			close(p.release)
@@ -343,7 +343,7 @@ func TestAbandonedRequestsAreNotDeliveredLater(t *testing.T) {
 
 	restore := p.dropAll()
 	impatient, post := p.send(p.http, "DELETE /", "h1", ""), p.send(p.http, "POST /", "h1", body)
-	<-time.After(2 * time.Second)
+	<-time.After(2 * time.Second) // real time: the kernel retransmits both requests
 	p.ok(impatient.Close())
 	p.expect("POST on an idle connection", post, patience, false)
 
@@ -366,7 +366,7 @@ func TestNewCallsAvoidAStalledConnection(t *testing.T) {
 	restore := p.dropAll()
 	for start := time.Now(); time.Since(start) < 15*time.Second; { // until the next retransmission is 11 seconds away
 		impatient := call()
-		<-time.After(500 * time.Millisecond)
+		<-time.After(500 * time.Millisecond) // real time: the kernel's retransmissions back off
 		p.ok(impatient.Close())
 	}
 
@@ -391,7 +391,7 @@ func TestHTTP2CallIsNotDeliveredAfterItHasFailed(t *testing.T) {
 			call := p.send(p.http, "POST /", "h2", body)
 			if shared {
 				// The stream ends long before the next retransmission, so the proxy finds the call alone.
-				<-time.After(14500 * time.Millisecond)
+				<-time.After(14500 * time.Millisecond) // real time: just after the retransmission at 13 seconds
 				restore()
 				close(p.release)
 				p.expect("stream", stream, patience, true)
@@ -399,7 +399,7 @@ func TestHTTP2CallIsNotDeliveredAfterItHasFailed(t *testing.T) {
 			} else {
 				p.expect("call", call, patience, false)
 				restore()
-				<-time.After(5 * time.Second) // beyond the next retransmission
+				<-time.After(5 * time.Second) // real time: beyond the next retransmission
 			}
 
 			if delivered := len(p.arrived) > 0; delivered != shared {

@@ -212,7 +212,7 @@ func TestRunRestoresALink(t *testing.T) {
 		if err := errors.Join(err, netlink.LinkDel(l)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := waitfor.Poll(ctx, 20*time.Second, 10*time.Millisecond, func(context.Context) error {
+		if _, err := waitfor.Eventually(ctx, 20*time.Second, 10*time.Millisecond, func(context.Context) error {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			_, err := netlink.LinkByName(cfg.podLink(web.Slot))

@@ -52,7 +52,7 @@ func TestUnansweredAttemptsAreBalancedAgain(t *testing.T) {
 
 		restore()
 		o.wantOpen(established)
-		_, err := waitfor.Poll(o.t.Context(), patience, 20*time.Millisecond, func(context.Context) error {
+		_, err := waitfor.Eventually(o.t.Context(), patience, 20*time.Millisecond, func(context.Context) error {
 			o.near.mu.Lock()
 			defer o.near.mu.Unlock()
 			if len(o.near.ruleset.current.services[hostPort{[4]byte{10, 127, 0, 1}, 80}].slots) == 1 {

@@ -161,7 +161,7 @@ func TestTaskAPISocket(t *testing.T) {
 	id := runtime.TaskID{AllocID: allocID, Task: "app"}
 	for range 2 {
 		var client net.Conn
-		_, err := waitfor.Poll(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
+		_, err := waitfor.Eventually(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
 			spec, _ := h.machine.Spec(id)
 			dir, err := os.Open(spec.Dirs.Secrets)
 			if err != nil {

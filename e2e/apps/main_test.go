@@ -72,7 +72,7 @@ func must(t *testing.T, err error) {
 }
 
 func eventually(ctx context.Context, check func(context.Context) error) error {
-	_, err := waitfor.Poll(ctx, patience, 2*time.Second, check)
+	_, err := waitfor.Eventually(ctx, patience, 2*time.Second, check)
 	return err
 }
 

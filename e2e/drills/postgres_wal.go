@@ -131,7 +131,7 @@ func (w *walDrill) survive(ctx context.Context, f walFault) (time.Duration, erro
 }
 
 func eventually(ctx context.Context, f func(context.Context) error) error {
-	_, err := waitfor.Poll(ctx, 3*time.Minute, 500*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Eventually(ctx, 3*time.Minute, 500*time.Millisecond, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		return f(ctx)

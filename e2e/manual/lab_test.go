@@ -170,12 +170,10 @@ func (m *machine) shows(script, pattern string) string {
 
 func (l *lab) eventually(description string, check func() error) {
 	l.t.Helper()
-	var last error
-	if _, err := waitfor.Poll(l.t.Context(), waitTimeout, 250*time.Millisecond, func(context.Context) error {
-		last = check()
-		return last
+	if _, err := waitfor.Eventually(l.t.Context(), waitTimeout, 250*time.Millisecond, func(context.Context) error {
+		return check()
 	}); err != nil {
-		l.t.Fatalf("%s: not within %s: %v", description, waitTimeout, last)
+		l.t.Fatalf("%s: %v", description, err)
 	}
 }
 

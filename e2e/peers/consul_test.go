@@ -214,7 +214,7 @@ func (c *catalogCluster) query(t *testing.T, path string, out any) string {
 
 func eventually(t *testing.T, check func(ctx context.Context) error) {
 	t.Helper()
-	if _, err := waitfor.Poll(t.Context(), commandTimeout, time.Second/4, check); err != nil {
+	if _, err := waitfor.Eventually(t.Context(), commandTimeout, time.Second/4, check); err != nil {
 		t.Fatal(err)
 	}
 }

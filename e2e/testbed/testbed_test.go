@@ -59,7 +59,7 @@ func TestMachineLifecycle(t *testing.T) {
 		}
 		return c.Close()
 	}
-	if _, err := waitfor.Poll(t.Context(), 30*time.Second, 10*time.Millisecond, dial); err != nil {
+	if _, err := waitfor.Eventually(t.Context(), 30*time.Second, 10*time.Millisecond, dial); err != nil {
 		t.Fatal(err)
 	}
 	if got := len(Named(m.Processes(), "hello")); got != 1 {
@@ -74,13 +74,13 @@ func TestMachineLifecycle(t *testing.T) {
 	if err := m.HealLink(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := waitfor.Poll(t.Context(), 30*time.Second, 10*time.Millisecond, dial); err != nil {
+	if _, err := waitfor.Eventually(t.Context(), 30*time.Second, 10*time.Millisecond, dial); err != nil {
 		t.Fatal("after healing:", err)
 	}
 	if err := m.Signal(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := waitfor.Poll(t.Context(), 30*time.Second, 10*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Eventually(t.Context(), 30*time.Second, 10*time.Millisecond, func(context.Context) error {
 		if alive, code, err := m.Status(pid); err != nil || alive || code != 137 {
 			return fmt.Errorf("alive %v, code %d, %v", alive, code, err)
 		}
@@ -108,7 +108,7 @@ func bootID(t *testing.T, m *Machine) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := waitfor.Poll(t.Context(), 30*time.Second, 5*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Eventually(t.Context(), 30*time.Second, 5*time.Millisecond, func(context.Context) error {
 		if alive, _, err := m.Status(pid); err != nil || alive {
 			return fmt.Errorf("still running, %v", err)
 		}

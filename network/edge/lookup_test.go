@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // slowResolver starts a resolver that knows every name and responds after a delay.
@@ -80,9 +81,5 @@ func TestDemotedResolverIsProbed(t *testing.T) {
 	s.upstream.mu.Lock()
 	s.upstream.resolvers[0].nextProbe = time.Now()
 	s.upstream.mu.Unlock()
-	for deadline := time.Now().Add(10 * time.Second); s.resolve(t) != "NOERROR 192.0.2.1"; {
-		if time.Now().After(deadline) {
-			t.Fatal("the first resolver is not used again")
-		}
-	}
+	waitfor.Until(t, "the first resolver is used again", func() bool { return s.resolve(t) == "NOERROR 192.0.2.1" })
 }

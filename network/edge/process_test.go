@@ -96,7 +96,7 @@ func (n *node) startAgentWithView(v View) (p *Process, stop func()) {
 
 func (n *node) waitFor(condition string, check func() error) {
 	n.t.Helper()
-	if _, err := waitfor.Poll(context.Background(), waitTimeout, 5*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Eventually(context.Background(), waitTimeout, 5*time.Millisecond, func(context.Context) error {
 		return check()
 	}); err != nil {
 		log, _ := os.ReadFile(filepath.Join(n.cfg.Dir, "edge.log"))

@@ -3,7 +3,6 @@ package proxy
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -74,18 +73,6 @@ func (s *site) open(request string) (net.Conn, *bufio.Reader) {
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 	fmt.Fprint(c, request)
 	return c, bufio.NewReader(c)
-}
-
-func (s *site) await(what string, done func() bool) {
-	s.t.Helper()
-	if _, err := waitfor.Poll(s.t.Context(), 30*time.Second, time.Millisecond, func(context.Context) error {
-		if !done() {
-			return errors.New("still waiting for " + what)
-		}
-		return nil
-	}); err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // idleConns returns the number of pooled connections, and how many of them have something to read.
@@ -291,7 +278,7 @@ func TestIdleConnectionIsCheckedBeforeUse(t *testing.T) {
 				t.Fatalf("%s: request %d got %d %q; the backend got %d", name, i+1, status, body, requests.Load())
 			}
 			spoil(last.Load())
-			s.await("the backend's packet", func() bool {
+			waitfor.Until(t, "the backend's packet arrives", func() bool {
 				all, readable := s.proxy.transports.simple.idleConns()
 				return all == readable
 			})
@@ -320,7 +307,7 @@ func TestPoolClosesUnusableConnections(t *testing.T) {
 	if _, err := io.ReadAll(peer); err != nil {
 		t.Errorf("the expired connection is still open: %v", err)
 	}
-	(&site{t: t}).await("an empty pool", func() bool {
+	waitfor.Until(t, "the pool is empty", func() bool {
 		all, _ := pool.idleConns()
 		return all == 0
 	})
@@ -352,9 +339,9 @@ func TestLeavingClientClosesTheBackendConnection(t *testing.T) {
 		for line := ""; !strings.Contains(line, want); { // while the backend is still responding
 			line = must(in.ReadString('\n'))
 		}
-		s.await("the request", func() bool { return requests.Load() == 2 })
+		waitfor.Until(t, "the request arrives", func() bool { return requests.Load() == 2 })
 		_ = c.Close()
-		s.await("the end of the request", func() bool { return closed.Load() && s.proxy.Traffic()[0].Open == 0 })
+		waitfor.Until(t, "the request ends", func() bool { return closed.Load() && s.proxy.Traffic()[0].Open == 0 })
 		if all, _ := s.proxy.transports.simple.idleConns(); all != 0 || requests.Load() != 2 {
 			t.Errorf("%q: %d idle connections after %d requests", sent, all, requests.Load())
 		}

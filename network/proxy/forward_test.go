@@ -118,7 +118,7 @@ func TestTimeoutsDoNotCutStreams(t *testing.T) {
 		if got, err := in.ReadString('\n'); err != nil || got != "event\n" { // before the stream ends
 			t.Fatalf("got %q, %v", got, err)
 		}
-		<-time.After(timeout * 4 / 5)
+		<-time.After(timeout * 4 / 5) // real time: the stream outlasts the timeout on real sockets
 		next <- "event"
 	}
 	close(next)
@@ -172,7 +172,7 @@ func TestRequestsAreCountedAndLogged(t *testing.T) {
 		}
 	}()
 	var text []byte
-	_, err := waitfor.Poll(t.Context(), 10*time.Second, time.Millisecond, func(context.Context) error {
+	_, err := waitfor.Eventually(t.Context(), 10*time.Second, time.Millisecond, func(context.Context) error {
 		var err error
 		if text, err = os.ReadFile(s.log.Name()); err == nil && strings.Count(string(text), "\n") < 2 {
 			err = io.ErrUnexpectedEOF

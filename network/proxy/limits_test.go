@@ -7,8 +7,10 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
-	"time"
+
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func TestIPStrategy(t *testing.T) {
@@ -64,16 +66,13 @@ func TestRetry(t *testing.T) {
 	})
 	s.setEndpoints(s.closedEndpoint("down"))
 	down := &s.proxy.table.Load().services[s.table.Services[0].Key()].routes[0].backends.Load().stable.all[0]
-	replaced := make(chan struct{})
-	go func() {
-		defer close(replaced)
-		for down.cooldownUntil.Load() == nil && t.Context().Err() == nil { // until the first attempt has failed
-			time.Sleep(time.Millisecond)
-		}
-		s.setEndpoints(up)
-	}()
-	s.expect(502, "the body", "POST", "http:///", "the body")
-	<-replaced
+	var client sync.WaitGroup
+	defer client.Wait()
+	client.Go(func() { s.expect(502, "the body", "POST", "http:///", "the body") })
+	waitfor.Until(t, "the first attempt has failed", func() bool { return down.cooldownUntil.Load() != nil })
+	s.setEndpoints(up)
+
+	client.Wait()
 	if calls != 1 {
 		t.Errorf("the backend received the request %d times", calls)
 	}
@@ -127,9 +126,9 @@ func TestBuffering(t *testing.T) {
 	s.expect(200, strings.Repeat("x", limit), "GET", "http:///?size=100000&known", "")
 
 	// Without space, bodies are streamed.
-	for !s.proxy.spools.disk.take("default", maxSpoolDisk/spoolShares, maxSpoolDisk) {
-		time.Sleep(time.Millisecond) // the last handler has not returned yet
-	}
+	waitfor.Until(t, "the last handler has released its space", func() bool {
+		return s.proxy.spools.disk.take("default", maxSpoolDisk/spoolShares, maxSpoolDisk)
+	})
 	chunked(full, 200, "-1")
 	if !s.proxy.spools.disk.take("other", 1<<20, maxSpoolDisk) {
 		t.Error("each namespace must have its own share")

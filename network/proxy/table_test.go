@@ -10,6 +10,7 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,7 +41,7 @@ func TestReplacedTableIsFreed(t *testing.T) {
 		t.Fatalf("got %q", status)
 	}
 	set()
-	s.await("the first table to be freed", func() bool {
+	waitfor.Until(t, "the first table is freed", func() bool {
 		runtime.GC()
 		return services.Value() == nil && routes.Value() == nil
 	})

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -35,13 +36,13 @@ func killShim(t *testing.T, d *Driver, id runtime.TaskID) {
 			noError(t, shim.kill(t.Context()))
 		}
 	}
-	eventually(t, "the bundle is gone", func() bool { return !isDir(d.bundleDir(s, containerID(id))) })
+	waitfor.Until(t, "the bundle is gone", func() bool { return !isDir(d.bundleDir(s, containerID(id))) })
 }
 
 func startTrap(t *testing.T, d *Driver, spec runtime.TaskSpec) processID {
 	t.Helper()
 	pid := start(t, d, spec).PID
-	eventually(t, "the task is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })
+	waitfor.Until(t, "the task is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })
 
 	at, _, err := processStart(pid)
 	noError(t, err)
@@ -63,7 +64,9 @@ func testAdopted(t *testing.T, h *host, terminal bool) {
 		if again := start(t, d, spec); !again.Attached || again.PID != p.pid {
 			t.Fatalf("started %+v, want process %d", again, p.pid)
 		}
-		eventually(t, "the output arrives", func() bool { return strings.Count(read(t, spec.Stdout), "hangup") == i+1 })
+		waitfor.Until(t, "the output arrives", func() bool {
+			return strings.Count(read(t, spec.Stdout), "hangup") == i+1
+		})
 	}
 
 	if code, out, _, err := execIn(t, d, spec, "moo", "/bin/probe", "echo", "3"); code != 3 || out != "moo" {
@@ -98,7 +101,7 @@ func testExitWithoutShim(t *testing.T, h *host) {
 
 	killShim(t, d, spec.ID)
 	noError(t, syscall.Kill(p.pid, syscall.SIGTERM))
-	eventually(t, "the process exits", func() bool { return !p.running() })
+	waitfor.Until(t, "the process exits", func() bool { return !p.running() })
 	wantTerminated(t, d, spec)
 
 	if usage, err := d.Stats(t.Context(), spec.ID); usage.CPUNanos == 0 {
@@ -132,7 +135,7 @@ func testNotAdopted(t *testing.T, h *host, reason string) {
 	if ended := exit.Unknown || errors.Is(err, runtime.ErrNotFound); !ended {
 		t.Errorf("exit %+v, %v", exit, err)
 	}
-	eventually(t, "the process is gone", func() bool { return !p.running() })
+	waitfor.Until(t, "the process is gone", func() bool { return !p.running() })
 	if again := start(t, d, spec); again.Attached {
 		t.Error("attached to a dead task")
 	}

@@ -41,13 +41,13 @@ func testPendingOutput(t *testing.T, h *host, sig syscall.Signal) {
 	var resuming sync.WaitGroup
 	defer resuming.Wait()
 	out := &lateWriter{before: sync.OnceFunc(func() {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // real time: until the command has exited
 		_ = syscall.Kill(stat.parent, sig)
 		resuming.Go(func() {
-			time.Sleep(3 * drainIdleTime)
+			time.Sleep(3 * drainIdleTime) // real time: the shim stalls for longer than the driver waits
 			_ = syscall.Kill(stat.parent, syscall.SIGCONT)
 		})
-		time.Sleep(drainIdleTime / 3) // until the signal has arrived
+		time.Sleep(drainIdleTime / 3) // real time: until the signal has arrived
 	})}
 
 	code, err := d.Exec(t.Context(), spec, runtime.Command{Args: []string{"/bin/probe", "echo", "0"},
@@ -70,9 +70,9 @@ func TestContainerChangesAfterCommandHasExited(t *testing.T) {
 		execDuring := func(name string, change func() error) {
 			changed := make(chan error, 1)
 			out := &lateWriter{before: sync.OnceFunc(func() {
-				time.Sleep(time.Second) // until the command has exited
+				time.Sleep(time.Second) // real time: until the command has exited
 				go func() { changed <- change() }()
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * time.Second) // real time: the shim receives the change while output is pending
 			})}
 
 			code, err := d.Exec(ctx, spec, runtime.Command{Args: []string{"/bin/probe", "echo", "0"},

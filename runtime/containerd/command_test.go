@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -78,11 +79,11 @@ func testTerminal(t *testing.T, h *host) {
 			t.Errorf("exit code %d, %v", code, err)
 		}
 	})
-	eventually(t, "the command prints the initial size", func() bool {
+	waitfor.Until(t, "the command prints the initial size", func() bool {
 		return strings.Contains(out.String(), "size 33 77 xterm\r\n")
 	})
 	sizes <- runtime.TTYSize{Rows: 11, Columns: 22}
-	eventually(t, "the command prints the new size", func() bool {
+	waitfor.Until(t, "the command prints the new size", func() bool {
 		return strings.Contains(out.String(), "size 11 22 xterm\r\n")
 	})
 	if _, err := w.Write([]byte("moo\r")); err != nil {
@@ -110,7 +111,7 @@ func testAbandonedCommand(t *testing.T, h *host) {
 		}
 	})
 	mark := runtime.CommandMark + d.cfg.NodeID + "/"
-	eventually(t, "the command is running", func() bool { return countMarked(mark) == 2 })
+	waitfor.Until(t, "the command is running", func() bool { return countMarked(mark) == 2 })
 	cancel()
 	wg.Wait()
 	if n := countMarked(mark); n != 0 {
@@ -130,7 +131,7 @@ func testAbandonedCommand(t *testing.T, h *host) {
 		_, _ = d.Exec(t.Context(), spec, runtime.Command{Args: []string{"/bin/probe", "hide"}, Stdout: io.Discard,
 			Stderr: io.Discard})
 	})
-	eventually(t, "the command is running", func() bool { return countMarked(mark) == 2 })
+	waitfor.Until(t, "the command is running", func() bool { return countMarked(mark) == 2 })
 	next := h.driver(t, "n-abandoned") // the restarted agent
 	wg.Wait()
 	if n := countMarked(mark); n != 0 {
@@ -202,11 +203,11 @@ func checkCanceledCommands(t *testing.T, d *Driver, spec runtime.TaskSpec, first
 			_, _ = d.Exec(ctx, spec, runtime.Command{Args: args, Stdout: &out, Stderr: &out})
 		}()
 
-		eventually(t, "the child writes", func() bool { return len(out.String()) > 200 || returned.Load() })
+		waitfor.Until(t, "the child writes", func() bool { return len(out.String()) > 200 || returned.Load() })
 		cancel()
-		eventually(t, "the command returns", returned.Load)
+		waitfor.Until(t, "the command returns", returned.Load)
 		if mode == "run" {
-			eventually(t, "the child has exited", func() bool {
+			waitfor.Until(t, "the child has exited", func() bool {
 				return !slices.ContainsFunc(proctree.Children(firstPID), func(pid int) bool {
 					st, err := proctree.ReadStat(pid)
 					return err == nil && !st.Exited

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 
 	"github.com/drover-io/drover/internal/testing/speed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -88,7 +89,7 @@ func testSignals(t *testing.T, h *host) {
 	spec := h.task(t, d, "trap")
 	start(t, d, spec)
 	prints := func(text string) {
-		eventually(t, "the task prints "+text, func() bool { return strings.Contains(read(t, spec.Stdout), text) })
+		waitfor.Until(t, "the task prints "+text, func() bool { return strings.Contains(read(t, spec.Stdout), text) })
 	}
 	prints("ready")
 	if sig, err := d.StopSignal(t.Context(), spec.ID); err != nil || sig != 37 {
@@ -239,7 +240,7 @@ func testAttach(t *testing.T, h *host) {
 	if speed.Check(again.StartedAt.Sub(started.StartedAt).Abs(), 5*time.Second) != nil {
 		t.Errorf("started at %s, again %s", started.StartedAt, again.StartedAt)
 	}
-	eventually(t, "the task is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })
+	waitfor.Until(t, "the task is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })
 	if err := second.Signal(t.Context(), spec.ID, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +272,7 @@ esac
 			t.Errorf("Start: %v", err)
 		}
 	})
-	eventually(t, "runc has started the process", func() bool {
+	waitfor.Until(t, "runc has started the process", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "started"))
 		return err == nil
 	})

@@ -16,6 +16,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/host/diskspace"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // TestTidy runs its cases sequentially, because each one inspects all images of the daemon.
@@ -205,7 +206,9 @@ func testTidyPulled(t *testing.T, h *host) {
 		_, err := ensure(t, f.d, config)
 		pulled <- err
 	}()
-	eventually(t, "the second image is being pulled", func() bool { return len(s.requestsTo("/blobs/")) > requested })
+	waitfor.Until(t, "the second image is being pulled", func() bool {
+		return len(s.requestsTo("/blobs/")) > requested
+	})
 	f.tidy()
 	if !f.has(s.name()) {
 		t.Error("an image was removed while it was being pulled")

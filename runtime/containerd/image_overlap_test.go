@@ -19,7 +19,7 @@ func testCommonLayer(t *testing.T, h *host) {
 	s := newStubRegistry(t, img, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if isLayer(r, img) {
-				time.Sleep(time.Second) // so that the pulls overlap
+				time.Sleep(time.Second) // real time: so that the pulls overlap
 			}
 			next.ServeHTTP(w, r)
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -44,7 +45,7 @@ func testSlowPullOfOtherTenant(t *testing.T, h *host) {
 				t.Errorf("the slow pull with another %s: %v", difference, err)
 			}
 		})
-		eventually(t, "the download hangs", hanging.Load)
+		waitfor.Until(t, "the download hangs", hanging.Load)
 
 		other := runtime.TaskSpec{Config: map[string]any{"image": name}, ImageUser: runtime.ImageUser{Tenant: "bank"}}
 		if _, err := d.EnsureImage(ctx, other); err != nil {

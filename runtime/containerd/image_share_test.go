@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -108,7 +109,7 @@ func testPulledFromPeer(t *testing.T, h *host) {
 		t.Fatalf("the copy is complete without a layer: %v", err)
 	}
 	tryImage(t, reader, image, imageUse{tenant: "bank/7", works: true})
-	eventually(t, "the layer is fetched again", complete)
+	waitfor.Until(t, "the layer is fetched again", complete)
 
 	reader.forgetGrants(imageshare.Name(image)) // it must not look like an operator's image
 	tryImage(t, reader, image, imageUse{tenant: "shop/8"})

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/linkswap"
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -119,7 +120,7 @@ func TestContainerLogsAndLayer(t *testing.T) {
 			t.Fatal(err)
 		}
 		run(t, d, spec)
-		eventually(t, "the write fails", func() bool { return strings.Contains(read(t, spec.Stdout), "read-only") })
+		waitfor.Until(t, "the write fails", func() bool { return strings.Contains(read(t, spec.Stdout), "read-only") })
 
 		s, ctx, err := d.session(t.Context())
 		if err != nil {

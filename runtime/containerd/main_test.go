@@ -23,6 +23,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 )
@@ -200,7 +201,7 @@ func installedHost(t *testing.T) *host {
 		"--address", h.address, "--log-level", "warn"}, log: filepath.Join(h.dir, "containerd.log")}
 	h.kill, h.start = p.kill, func(t *testing.T) {
 		p.start(t)
-		eventually(t, "containerd responds", func() bool { return isResponding(t.Context(), h.address) })
+		waitfor.Until(t, "containerd responds", func() bool { return isResponding(t.Context(), h.address) })
 	}
 	h.start(t)
 	t.Cleanup(func() { p.kill(t) })
@@ -249,7 +250,7 @@ func killHard(t *testing.T, pid func() int) {
 		t.Fatal(err)
 	}
 	// A concurrent Wait may already have started a new daemon.
-	eventually(t, "the daemon is dead", func() bool { return pid() != p })
+	waitfor.Until(t, "the daemon is dead", func() bool { return pid() != p })
 }
 
 // driver opens a driver for an agent on this host.
@@ -434,17 +435,6 @@ func read(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(b)
-}
-
-func eventually(t *testing.T, desc string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
-	defer cancel()
-	for !ok() {
-		if pause.For(ctx, 10*time.Millisecond) != nil {
-			t.Fatalf("timed out after %s waiting until %s", testTimeout, desc)
-		}
-	}
 }
 
 func anys(list []string) []any {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func TestOutputResumesAfterAFailedWrite(t *testing.T) {
@@ -46,38 +48,40 @@ func TestOutputResumesAfterAFailedWrite(t *testing.T) {
 			must(os.WriteFile(stdout, make([]byte, 1<<20), 0)) // more than the pipes hold
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
 			must(os.WriteFile(stdout, []byte("kept\n"), 0))
-			eventually(t, "it continues", func() bool { return strings.HasSuffix(read(t, spec.Stdout), "kept\n") })
+			waitfor.Until(t, "it continues", func() bool { return strings.HasSuffix(read(t, spec.Stdout), "kept\n") })
 			return
 		}
 
 		failWrite := func(pipe, log string) {
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Max: unix.RLIM_INFINITY}, nil))
 			must(os.WriteFile(pipe, []byte("lost\n"), 0))
-			eventually(t, "the log is closed", func() bool { return openFilesOf(shim.pid)[filepath.Base(log)] == "" })
+			waitfor.Until(t, "the log is closed", func() bool {
+				return openFilesOf(shim.pid)[filepath.Base(log)] == ""
+			})
 			must(unix.Prlimit(shim.pid, unix.RLIMIT_FSIZE, &limit, nil))
 		}
 
 		moved := filepath.Join(spec.Dirs.Local, filepath.Base(spec.Stdout))
 		must(os.Rename(spec.Stdout, moved))
 		failWrite(stdout, spec.Stdout)
-		eventually(t, "the driver notices", func() bool { return d.outputFailure() != nil })
+		waitfor.Until(t, "the driver notices", func() bool { return d.outputFailure() != nil })
 		if err := d.Tidy(ctx); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("without the log file, Tidy returned %v", err)
 		}
 		must(os.Rename(moved, spec.Stdout))
 
-		eventually(t, "the failure ends", func() bool {
+		waitfor.Until(t, "the failure ends", func() bool {
 			r.check(ctx, s)
 			return d.Tidy(ctx) == nil
 		})
 		must(os.WriteFile(stdout, []byte("kept\n"), 0))
-		eventually(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
+		waitfor.Until(t, "the output is copied", func() bool { return read(t, spec.Stdout) == "kept\n" })
 
 		t.Log("the task exits before the next check")
 		failWrite(stderr, spec.Stderr)
 		must(errors.Join(os.WriteFile(stderr, []byte("last\n"), 0), unix.Kill(pid, unix.SIGKILL)))
 		must(d.Remove(ctx, spec.ID))
-		eventually(t, "its last output is copied", func() bool { return read(t, spec.Stderr) == "last\n" })
+		waitfor.Until(t, "its last output is copied", func() bool { return read(t, spec.Stderr) == "last\n" })
 	})
 }
 

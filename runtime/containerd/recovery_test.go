@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
@@ -48,12 +49,14 @@ func testDaemonKilled(t *testing.T, h *host) {
 	wg.Go(func() { exit = wait(t, d, spec.ID) })
 	h.kill(t)
 	h.start(t)
-	eventually(t, "the task is signaled through the new daemon", func() bool {
+	waitfor.Until(t, "the task is signaled through the new daemon", func() bool {
 		return d.Signal(t.Context(), spec.ID, syscall.SIGHUP) == nil
 	})
-	eventually(t, "the task prints the signal", func() bool { return strings.Contains(read(t, spec.Stdout), "hangup") })
+	waitfor.Until(t, "the task prints the signal", func() bool {
+		return strings.Contains(read(t, spec.Stdout), "hangup")
+	})
 	var found []runtime.Found
-	eventually(t, "the task is listed", func() bool {
+	waitfor.Until(t, "the task is listed", func() bool {
 		var err error
 		found, err = d.List(t.Context())
 		return err == nil && len(found) == 1
@@ -93,7 +96,7 @@ func testExitsMissed(t *testing.T, h *host) {
 		}
 	}
 	for _, pid := range pids[1:] {
-		eventually(t, "the process has exited", func() bool {
+		waitfor.Until(t, "the process has exited", func() bool {
 			_, state, err := processStart(pid)
 			return err != nil || state == 'Z'
 		})
@@ -140,7 +143,7 @@ func testDaemonDown(t *testing.T, h *host) {
 		t.Errorf("wait without a daemon: %v", err)
 	}
 	h.start(t)
-	eventually(t, "the driver reconnects", func() bool { _, err := d.List(t.Context()); return err == nil })
+	waitfor.Until(t, "the driver reconnects", func() bool { _, err := d.List(t.Context()); return err == nil })
 	if again := start(t, d, spec); !again.Attached || again.PID != st.PID {
 		t.Errorf("attached to %+v, want %+v", again, st)
 	}
@@ -162,7 +165,7 @@ func testShimKilled(t *testing.T, h *host) {
 		t.Errorf("exit %+v, want a failure", exit)
 	}
 	h.remove(t, d, spec.ID)
-	eventually(t, "the process is gone", func() bool {
+	waitfor.Until(t, "the process is gone", func() bool {
 		_, state, err := processStart(st.PID)
 		return err != nil || state == 'Z'
 	})
@@ -181,7 +184,7 @@ func testRebooted(t *testing.T, h *host) {
 		t.Fatal(err)
 	}
 	if h.builtIn { // the note is written after Wait returns, and deleting the task stops the shim
-		eventually(t, "the shim has recorded the exit", func() bool {
+		waitfor.Until(t, "the shim has recorded the exit", func() bool {
 			_, ok, err := exitnote.Read(exitsDir(s.address), containerID(spec.ID))
 			return ok && err == nil
 		})

@@ -23,6 +23,7 @@ import (
 
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -714,7 +715,7 @@ func testTwoTasks(t *testing.T, h *host) {
 			}
 		})
 	}
-	eventually(t, "the download reports progress", func() bool {
+	waitfor.Until(t, "the download reports progress", func() bool {
 		_, total, ok := d.PullProgress(t.Context(), spec)
 		return ok && total > 100_000
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -131,7 +132,7 @@ func testOneDaemon(t *testing.T, h *host) {
 	wantOne()
 
 	noError(t, first.start()) // as older agents did
-	eventually(t, "two daemons run", func() bool { return len(first.processes()) == 2 })
+	waitfor.Until(t, "two daemons run", func() bool { return len(first.processes()) == 2 })
 	wantOne()
 
 	noError(t, errors.Join(os.Remove(first.pidFile()), os.Mkdir(first.pidFile(), 0o700))) // it cannot be written
@@ -152,5 +153,5 @@ func testUnusedSnapshotDir(t *testing.T, h *host) {
 	dir := filepath.Join(s.root, "snapshots", "4711")
 	noError(t, os.Mkdir(dir, 0o700))
 	noError(t, d.sweepSnapshots(ctx, s))
-	eventually(t, "the directory is deleted", func() bool { return !isDir(dir) })
+	waitfor.Until(t, "the directory is deleted", func() bool { return !isDir(dir) })
 }

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -129,9 +130,9 @@ func (t sweepTest) deleteInShim(id runtime.TaskID, socket string) {
 
 func (t sweepTest) wantGone(shim processID, socket string, id runtime.TaskID) {
 	t.Helper()
-	eventually(t.T, "the shim has exited", func() bool { return !shim.running() })
-	eventually(t.T, "the socket is gone", func() bool { return !isPresent(socket) })
-	eventually(t.T, "the bundle is gone", func() bool { return !isPresent(t.d.bundleDir(t.s, containerID(id))) })
+	waitfor.Until(t.T, "the shim has exited", func() bool { return !shim.running() })
+	waitfor.Until(t.T, "the socket is gone", func() bool { return !isPresent(socket) })
+	waitfor.Until(t.T, "the bundle is gone", func() bool { return !isPresent(t.d.bundleDir(t.s, containerID(id))) })
 }
 
 func isPresent(path string) bool {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -69,18 +70,18 @@ func TestIsBusy(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	defer listen(t, socket).Close()
 	pid := spinning.Process.Pid
-	eventually(t, "a running process is busy", func() bool { return isBusy(pid, socket) })
+	waitfor.Until(t, "a running process is busy", func() bool { return isBusy(pid, socket) })
 	if err := spinning.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a stopped process is not busy", func() bool { return !isBusy(pid, socket+".missing") })
+	waitfor.Until(t, "a stopped process is not busy", func() bool { return !isBusy(pid, socket+".missing") })
 
 	sleeping := exec.Command("sleep", "600")
 	if err := sleeping.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = sleeping.Process.Kill(); _ = sleeping.Wait() }()
-	eventually(t, "a sleeping process is not busy", func() bool { return !isBusy(sleeping.Process.Pid, socket) })
+	waitfor.Until(t, "a sleeping process is not busy", func() bool { return !isBusy(sleeping.Process.Pid, socket) })
 	if !isBusy(sleeping.Process.Pid, socket+".missing") {
 		t.Error("a daemon that is not listening yet does not count as starting")
 	}
@@ -92,7 +93,7 @@ func TestHungDaemonIsRestarted(t *testing.T) {
 		spec := h.task(t, d, "trap")
 		later := h.task(t, d, "exit", "3")
 		started := start(t, d, spec)
-		eventually(t, "the task is ready", func() bool { return read(t, spec.Stdout) == "ready\n" })
+		waitfor.Until(t, "the task is ready", func() bool { return read(t, spec.Stdout) == "ready\n" })
 		var waiting sync.WaitGroup
 		defer waiting.Wait()
 		var exit runtime.Exit
@@ -106,7 +107,7 @@ func TestHungDaemonIsRestarted(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer daemon.kill(t.Context()) // in case the test fails
-		eventually(t, "the daemon has stopped", func() bool { return !isBusy(daemon.pid, "") })
+		waitfor.Until(t, "the daemon has stopped", func() bool { return !isBusy(daemon.pid, "") })
 		var fingerprint runtime.Fingerprint
 		waiting.Go(func() { fingerprint = d.Fingerprint(t.Context()) })
 		w := d.watchdog(10 * time.Millisecond)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/testing/speed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -95,7 +96,7 @@ func TestExecTerminal(t *testing.T) {
 			if _, err := fmt.Fprintln(w, line); err != nil {
 				fx.Fatal(err)
 			}
-			eventually(fx.T, "the terminal shows "+want, func() bool { return strings.Contains(out.String(), want) })
+			waitfor.Until(fx.T, "the terminal shows "+want, func() bool { return strings.Contains(out.String(), want) })
 		}
 		typed("stty size", "33 77\r\n")
 		sizes <- runtime.TTYSize{Rows: 11, Columns: 22}
@@ -104,7 +105,7 @@ func TestExecTerminal(t *testing.T) {
 		typed("echo $TERM", "xterm\r\n")
 		typed("cat", "cat")
 		typed("moo", "moo\r\n")
-		eventually(fx.T, "cat echoes the line", func() bool { return strings.Count(out.String(), "moo\r\n") == 2 })
+		waitfor.Until(fx.T, "cat echoes the line", func() bool { return strings.Count(out.String(), "moo\r\n") == 2 })
 		if _, err := w.Write([]byte("\x03")); err != nil { // ^C goes to the foreground process
 			fx.Fatal(err)
 		}
@@ -114,7 +115,7 @@ func TestExecTerminal(t *testing.T) {
 			if n > 1000 {
 				fx.Fatalf("^C did not interrupt the foreground process: %q", out.String())
 			}
-			<-time.After(10 * time.Millisecond)
+			<-time.After(10 * time.Millisecond) // real time: the shell handles the signal
 		}
 		if _, err := fmt.Fprintln(w, "exit 5"); err != nil {
 			fx.Fatal(err)
@@ -144,9 +145,9 @@ func TestExecKilledOnDisconnect(t *testing.T) {
 				fx.Error(err)
 			}
 		})
-		eventually(fx.T, "the command is running", func() bool { return strings.Contains(out.String(), "ready") })
+		waitfor.Until(fx.T, "the command is running", func() bool { return strings.Contains(out.String(), "ready") })
 		mark := runtime.CommandMark + "node-1/"
-		eventually(fx.T, "its children are running", func() bool { return len(markedWith(mark)) >= 4 })
+		waitfor.Until(fx.T, "its children are running", func() bool { return len(markedWith(mark)) >= 4 })
 		cancel()
 		wg.Wait()
 		if leftovers := markedWith(mark); len(leftovers) > 0 {
@@ -173,7 +174,7 @@ func TestExecKilledWithTask(t *testing.T) {
 				fx.Errorf("exit code %d, %v, %q", code, err, out.String())
 			}
 		})
-		eventually(fx.T, "the command is running", func() bool { return strings.Contains(out.String(), "ready") })
+		waitfor.Until(fx.T, "the command is running", func() bool { return strings.Contains(out.String(), "ready") })
 		if err := fx.driver.Signal(fx.ctx(), spec.ID, syscall.SIGKILL); err != nil {
 			fx.Fatal(err)
 		}
@@ -192,7 +193,7 @@ func TestStats(t *testing.T) {
 		fx.start(spec)
 		fx.waitForOutput("up")
 		var u runtime.Usage
-		eventually(fx.T, "the task has used CPU time", func() bool {
+		waitfor.Until(fx.T, "the task has used CPU time", func() bool {
 			var err error
 			if u, err = fx.driver.Stats(fx.ctx(), spec.ID); err != nil {
 				fx.Fatal(err)

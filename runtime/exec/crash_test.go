@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -97,7 +98,7 @@ func (fx *fixture) crashAt(step string, runs bool) {
 	if err != nil || started.Attached != runs {
 		fx.Fatalf("start: got %+v, %v", started, err)
 	}
-	eventually(fx.T, "the task is running", func() bool { data, _ := os.ReadFile(proof); return len(data) > 1 })
+	waitfor.Until(fx.T, "the task is running", func() bool { data, _ := os.ReadFile(proof); return len(data) > 1 })
 	if data, _ := os.ReadFile(proof); string(data) != "x\n" {
 		fx.Errorf("the task ran more than once: %q", data)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -198,7 +199,7 @@ func TestKilledInitIsAnUnknownExit(t *testing.T) {
 		if x := fx.wait(spec.ID); !x.Unknown || x.Success() {
 			fx.Errorf("got %+v", x)
 		}
-		eventually(fx.T, "the command dies with init", func() bool { return !alive(started.PID) })
+		waitfor.Until(fx.T, "the command dies with init", func() bool { return !alive(started.PID) })
 	})
 }
 
@@ -217,7 +218,7 @@ func TestOrphansDie(t *testing.T) {
 
 		spec = fx.spec(orphan + `exec sleep 1000`)
 		fx.start(spec)
-		eventually(fx.T, "the orphan exists",
+		waitfor.Until(fx.T, "the orphan exists",
 			func() bool { _, err := os.Stat(filepath.Join(fx.root, "web", "orphan")); return err == nil })
 		fx.remove(spec.ID) // checks for remaining processes
 		fx.remove(spec.ID) // a second removal is not an error
@@ -226,7 +227,7 @@ func TestOrphansDie(t *testing.T) {
 		spec = fx.spec(orphan + `exec sleep 1000`)
 		spec.Cgroup = "" // only the environment marker can identify the orphan
 		fx.start(spec)
-		eventually(fx.T, "the orphan exists",
+		waitfor.Until(fx.T, "the orphan exists",
 			func() bool { _, err := os.Stat(filepath.Join(fx.root, "web", "orphan")); return err == nil })
 		if err := syscall.Kill(fx.record(spec.ID).PID, syscall.SIGKILL); err != nil {
 			fx.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -178,25 +179,10 @@ func (fx *fixture) read(name string) string {
 	return string(data)
 }
 
-// eventually polls until ok, or fails the test.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(20 * time.Second)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 // waitForOutput waits until the task has written text to its standard output.
 func (fx *fixture) waitForOutput(text string) {
 	fx.Helper()
-	eventually(fx.T, "the task prints "+text, func() bool { return strings.Contains(fx.read("out"), text) })
+	waitfor.Until(fx.T, "the task prints "+text, func() bool { return strings.Contains(fx.read("out"), text) })
 }
 
 func alive(pid int) bool {

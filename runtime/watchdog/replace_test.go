@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func TestReplace(t *testing.T) {
@@ -44,6 +46,6 @@ func TestReplace(t *testing.T) {
 		}
 
 		r.renew(time.Hour)
-		eventually(t, "the task is signaled", signaled)
+		waitfor.Until(t, "the task is signaled", signaled)
 	})
 }

@@ -1,7 +1,6 @@
 package watchdog
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -22,20 +21,6 @@ func TestMain(m *testing.M) {
 		os.Exit(Main(os.Args[2:]))
 	}
 	os.Exit(m.Run())
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	ctx := context.WithoutCancel(t.Context()) // cleanup functions wait too
-	_, err := waitfor.Poll(ctx, 30*time.Second, 10*time.Millisecond, func(context.Context) error {
-		if !done() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatalf("timed out waiting until %s", what)
-	}
 }
 
 // rig is a Watchdog with the cgroup of an allocation named "a".
@@ -66,13 +51,13 @@ func forEachVersion(t *testing.T, test func(t *testing.T, r rig)) {
 }
 
 func (r rig) close() {
-	eventually(r.t, "the task is gone", func() bool { r.task.kill(); return r.task.empty() })
+	waitfor.Until(r.t, "the task is gone", func() bool { r.task.kill(); return r.task.empty() })
 	if err := r.Set(nil); err != nil {
 		r.t.Error(err)
 	}
-	eventually(r.t, "the watchdog has exited", func() bool { return r.pid() == 0 })
+	waitfor.Until(r.t, "the watchdog has exited", func() bool { return r.pid() == 0 })
 	for _, c := range []cgroup{r.task, r.parent.child("a"), r.parent} {
-		eventually(r.t, c.Dir+" is removed", func() bool {
+		waitfor.Until(r.t, c.Dir+" is removed", func() bool {
 			return !errors.Is(errors.Join(unix.Rmdir(c.Dir), unix.Rmdir(c.Pids)), unix.EBUSY)
 		})
 	}
@@ -103,7 +88,7 @@ func (r rig) run() (signaled func() bool) {
 	exists := func(name string) func() bool {
 		return func() bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }
 	}
-	eventually(r.t, "the task has started", exists("ready"))
+	waitfor.Until(r.t, "the task has started", exists("ready"))
 	return exists("term")
 }
 
@@ -123,12 +108,12 @@ func TestSignalsThenKills(t *testing.T) {
 			t.Fatal("the task was signaled while its lease was valid")
 		}
 		r.renew(time.Hour)
-		eventually(t, "the task is signaled", signaled)
+		waitfor.Until(t, "the task is signaled", signaled)
 		if r.task.empty() {
 			t.Fatal("the task was killed before the second deadline")
 		}
 		r.renew(2 * time.Hour)
-		eventually(t, "the task is killed", r.task.empty)
+		waitfor.Until(t, "the task is killed", r.task.empty)
 	})
 }
 
@@ -143,7 +128,7 @@ func TestLeaseOutlivesAgentAndFile(t *testing.T) {
 		if err := errors.Join(next.Set(nil), os.RemoveAll(r.cfg.Dir)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the task is killed", r.task.empty)
+		waitfor.Until(t, "the task is killed", r.task.empty)
 	})
 }
 
@@ -158,7 +143,7 @@ func TestCheckRestartsProcess(t *testing.T) {
 		if err := unix.Kill(first, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the watchdog is restarted", func() bool {
+		waitfor.Until(t, "the watchdog is restarted", func() bool {
 			return r.Check() == nil && r.pid() != 0 && r.pid() != first
 		})
 	})

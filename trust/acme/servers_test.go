@@ -259,7 +259,7 @@ func startPebble(t *testing.T) Authority {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // killed by the context
-	if _, err := waitfor.Poll(t.Context(), time.Minute, 50*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Eventually(t.Context(), time.Minute, 50*time.Millisecond, func(context.Context) error {
 		conn, err := net.Dial("tcp", "127.0.0.1:14000")
 		if err != nil {
 			return err

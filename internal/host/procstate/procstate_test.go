@@ -18,7 +18,7 @@ func TestSamples(t *testing.T) {
 	}
 	waitUntil := func(desc string, cond func(Sample) bool) (s Sample) {
 		t.Helper()
-		if _, err := waitfor.Poll(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
+		if _, err := waitfor.Eventually(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
 			if s = Read(cmd.Process.Pid); !cond(s) {
 				return fmt.Errorf("got sample %+v", s)
 			}

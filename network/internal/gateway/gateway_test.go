@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -53,7 +54,7 @@ func TestHalfClose(t *testing.T) {
 		t.Errorf("after the endpoint's half-close, it read %d of %d bytes", len(got), len(data))
 	}
 
-	eventually(t, "the gateway releases both tunnels", func() bool {
+	waitfor.Until(t, "the gateway releases both tunnels", func() bool {
 		us.mu.Lock()
 		defer us.mu.Unlock()
 		return len(us.grants) == 1 // the connection
@@ -175,7 +176,7 @@ func TestSilentGateway(t *testing.T) {
 	}
 
 	silent.Store(false)
-	eventually(t, "the problem ends", func() bool { return len(eu.Problems()) == 0 })
+	waitfor.Until(t, "the problem ends", func() bool { return len(eu.Problems()) == 0 })
 	eu.reach("us")
 }
 
@@ -284,16 +285,16 @@ func TestOpenTunnelsClose(t *testing.T) {
 					echo("us")(c)
 					close(closed)
 				}))
-				c := eu.reach("us")
+				c, limit := eu.reach("us"), speed.Scale(5*time.Second)
 
 				[]*region{eu, us}[i].change(func(n *state.NetRegions, _ *state.NetService) { change(n) })
-				_ = c.SetDeadline(time.Now().Add(5 * time.Second))
+				_ = c.SetDeadline(time.Now().Add(limit))
 				if _, err := io.ReadAll(c); !errors.Is(err, errAborted) {
 					t.Errorf("read: %v, want %v", err, errAborted)
 				}
 				select {
 				case <-closed:
-				case <-time.After(5 * time.Second):
+				case <-time.After(limit):
 					t.Error("the connection to the endpoint is still open")
 				}
 				if _, err := eu.dial(); err == nil {
@@ -327,7 +328,7 @@ func TestRotationInterruptsNothing(t *testing.T) {
 		check()
 	}
 
-	eventually(t, "new tunnels use the new certificate", func() bool {
+	waitfor.Until(t, "new tunnels use the new certificate", func() bool {
 		eu.mu.Lock()
 		defer eu.mu.Unlock()
 		return eu.links[linkKey{"us", us.addr}].conns[0].cert == eu.cert.Load()

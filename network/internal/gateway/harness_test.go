@@ -17,7 +17,6 @@ import (
 
 	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -232,16 +231,4 @@ func roundTrip(t *testing.T, c io.ReadWriter) {
 		t.Fatal(err)
 	}
 	expect(t, c, "ping")
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	if _, err := waitfor.Poll(t.Context(), testTimeout, 5*time.Millisecond, func(context.Context) error {
-		if !holds() {
-			return fmt.Errorf("expected that %s", what)
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -35,7 +36,7 @@ func (r *region) scaleToZero() {
 
 func (r *region) awaitHeld() {
 	r.t.Helper()
-	eventually(r.t, "the service is awaited in "+r.name, func() bool {
+	waitfor.Until(r.t, "the service is awaited in "+r.name, func() bool {
 		waiting, _ := r.proxy.Waiting()
 		return len(waiting) == 1
 	})
