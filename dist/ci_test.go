@@ -66,7 +66,10 @@ func runCI(t *testing.T, failing string, args ...string) (result ciResult) {
 }
 
 func TestCIRunsEveryStepThatCanRun(t *testing.T) {
-	all := strings.Fields("build check deps race-build race-core test-build test-rest test-ui test:without-race:repeats")
+	all := []string{
+		"build", "check", "deps", "race-build", "race-core", "test-build", "test-rest", "test-ui",
+		"test:without-race:repeats",
+	}
 	needBuild := []string{
 		"NOT RUN race-build, which needs build", "NOT RUN race-core, which needs build",
 		"NOT RUN test, which needs build", "NOT RUN test-build, which needs build",
