@@ -59,14 +59,10 @@ func runTier(name string, patterns []string) error {
 	if err != nil {
 		return err
 	}
-	return displayed(name, func(r *runner) error {
-		err := r.run(queues)
-		if name == "first" {
-			// The second tier can run after a failure too.
-			err = errors.Join(err, saveSlowTests(r.slow))
-		}
-		return err
-	})
+	if name == "first" {
+		return displayed(name, func(r *runner) error { return r.runAndSaveSlow(queues, slowFile) })
+	}
+	return displayed(name, func(r *runner) error { return r.run(queues) })
 }
 
 // displayed calls run with a runner whose results gotestsum displays and saves.
@@ -89,12 +85,15 @@ func displayed(name string, run func(*runner) error) error {
 	return err
 }
 
-func saveSlowTests(slow map[string][]string) error {
-	text, err := json.Marshal(slow)
-	if err != nil {
-		return err
+// runAndSaveSlow also saves the list of slow tests after a failure, so that the second tier can still run.
+func (r *runner) runAndSaveSlow(queues []queue, path string) error {
+	failure := r.run(queues)
+
+	slow, err := json.Marshal(r.slow)
+	if err == nil {
+		err = os.WriteFile(path, slow, 0o644)
 	}
-	return os.WriteFile(slowFile, text, 0o644)
+	return errors.Join(failure, err)
 }
 
 // plan returns the commands of a tier, for all packages but those in except.

@@ -47,6 +47,18 @@ func TestFailures(t *testing.T) {
 	}
 }
 
+func TestSlowTestsAreSavedAfterAFailure(t *testing.T) {
+	failing := command{dir: "../../..", env: []string{"CI=true"}, flags: []string{"-short"}, packages: []string{sample}}
+	path := filepath.Join(t.TempDir(), "slow.json")
+	if err := newRunner(io.Discard).runAndSaveSlow([]queue{{1, []command{failing}}}, path); err == nil {
+		t.Error("the failure was lost")
+	}
+
+	if text, err := os.ReadFile(path); !strings.Contains(string(text), `"TestSlow"`) {
+		t.Errorf("got the list %s, %v, want TestSlow in it", text, err)
+	}
+}
+
 // TestTiersRunEveryTestOnce checks that the two steps of CI do the same work as a plain `go test`.
 func TestTiersRunEveryTestOnce(t *testing.T) {
 	t.Setenv("CI", "")
