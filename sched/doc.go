@@ -12,7 +12,7 @@
 // The leader runs the deciders in this order, each on the snapshot that results from the previous one's commands.
 // Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Overview are read-only.
 //
-// Reconcile consists of these parts. docs/internals/deployments.md follows a job through them.
+// Reconcile consists of these parts. docs/internals/deployments.md explains them, and how to add a reason to wait.
 //
 //	Cursor       selects the jobs to evaluate             reconcile_cursor.go, reconcile_requeue.go
 //	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
@@ -32,11 +32,6 @@
 // [Reconcile] lists the rules that it applies to each allocation.
 //
 // The package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
-//
-// # Adding a reason to wait
-//
-// Write a file gate_NAME.go that starts with the user's situation, and add its row to gates (gate.go). Choose the kind
-// of its waits in wait.go. Explanations, dry runs, deadlines and the next evaluation follow from the kind.
 //
 // # Adding a filter
 //

@@ -9,7 +9,8 @@ import (
 )
 
 // A user's web server needs its database, and says so in depends_on. The web server starts only once the database has
-// started, is healthy or has completed. An ordered dependency also applies to updates, and in reverse when the job stops.
+// started, is healthy or has completed. An ordered dependency also applies to updates, and in reverse when the job
+// stops.
 
 // gateDependencies delays the first start of a group, or its update, until its dependencies are satisfied.
 func gateDependencies(d *jobDiff) {

@@ -91,8 +91,8 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 		return false
 	}
 
-	// An allocation that does not work waits only if its group is already preparing: it may just be restarting. A renamed
-	// one also waits for a successor without a node, which has no preparation.
+	// An allocation that does not work waits only if its group is already preparing: it may just be restarting. A
+	// renamed one also waits for a successor without a node, which has no preparation.
 	renamed := d.isRenamed(old)
 	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version

@@ -57,7 +57,7 @@ func (p *pass) awaitConflict(d *jobDiff, g *groupOutcome, r request, a *state.Al
 // that one replaces the other.
 func mustNotOverlap(a, b *state.TaskGroup) bool {
 	plugins := len(a.CSIPlugins()) > 0 && len(b.CSIPlugins()) > 0
-	return a.Singleton || b.Singleton || plugins || a.Alone() && b.Alone()
+	return a.Singleton || b.Singleton || plugins || (a.Alone() && b.Alone())
 }
 
 // conflicts returns the allocations of a request's slot under other group names that must stop before it is placed.

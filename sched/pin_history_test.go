@@ -126,7 +126,8 @@ func (h *gateHistory) group(r *rand.Rand, j *state.Job, name, image string) stat
 	}
 	feature := r.IntN(12)
 	if j.Type == "system" {
-		g.Count, g.Update.Recreate, g.Update.MaxSurge, feature = 1, false, nil, oneOf(r, 3, 5, 8, 11)
+		g.Count, g.Update.Recreate, g.Update.MaxSurge = 1, false, nil
+		feature = oneOf(r, 3, 5, 8, 11)
 	}
 	if feature <= 2 || feature == 4 {
 		g.Update.MaxSurge, g.Update.Canary, g.Update.AutoPromote = nil, 0, false
@@ -201,7 +202,8 @@ func (h *gateHistory) event() {
 	case k < 14 && j.Type == state.JobTypeService:
 		g := oneOf(h.rand, j.TaskGroups...)
 		h.try(state.ScaleGroup{Term: h.term, Namespace: j.Namespace, JobID: id, Group: g.Name, Time: h.now,
-			From: j.CountInForce(&g), To: oneOf(h.rand, 0, 0, 1, 3), By: oneOf(h.rand, state.ScaledByIdle, state.ScaledByUser)})
+			From: j.CountInForce(&g), To: oneOf(h.rand, 0, 0, 1, 3),
+			By: oneOf(h.rand, state.ScaledByIdle, state.ScaledByUser)})
 	case k < 15:
 		h.try(state.StopJob{Namespace: j.Namespace, JobID: id, Time: h.now})
 	case k < 19:
@@ -255,7 +257,8 @@ func (h *gateHistory) reportTask(a *state.Alloc, status string, health state.Hea
 			task.Checks[n-1].Status = state.CheckCritical
 		}
 	}
-	report := state.AllocReport{ID: a.ID, Status: status, Health: health, Tasks: map[string]state.TaskState{"main": task}}
+	report := state.AllocReport{ID: a.ID, Status: status, Health: health,
+		Tasks: map[string]state.TaskState{"main": task}}
 	h.try(state.Report{Time: h.now, Nodes: []state.NodeReport{{
 		NodeID: a.NodeID, Boot: h.snap().Node(a.NodeID).Boot, Seq: h.seqs, Allocs: []state.AllocReport{report},
 	}}})
@@ -268,7 +271,8 @@ func (h *gateHistory) answer() {
 			ready := state.PreparationStatus{Ready: true}
 			status := oneOf(h.rand, ready, ready, state.PreparationStatus{}, state.PreparationStatus{Error: "no image"})
 			if p.Status == (state.PreparationStatus{}) || h.rand.IntN(6) == 0 {
-				h.try(state.ReportPreparations{NodeID: p.NodeID, Status: map[string]state.PreparationStatus{p.ID: status}})
+				h.try(state.ReportPreparations{NodeID: p.NodeID,
+					Status: map[string]state.PreparationStatus{p.ID: status}})
 			}
 		}
 	}

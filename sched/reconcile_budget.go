@@ -82,7 +82,8 @@ func (g *groupDiff) mayStop(d *jobDiff, s *slot, a *state.Alloc, limit int) bool
 		return g.unready <= limit
 	}
 
-	// It is ready but not healthy. It waits only for other slots to be ready, because they may never become healthy either.
+	// It is ready but not healthy. It waits only for other slots to be ready, because they may never become healthy
+	// either.
 	return g.unready < limit
 }
 

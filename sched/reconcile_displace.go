@@ -35,7 +35,8 @@ func (d *jobDiff) allocsAt(position int) []*state.Alloc {
 
 	d.byPosition = map[int][]*state.Alloc{}
 	for a := range d.allocs() {
-		if at := d.positionOf(a); !a.TerminalClient() {
+		if !a.TerminalClient() {
+			at := d.positionOf(a)
 			d.byPosition[at] = append(d.byPosition[at], a)
 		}
 	}

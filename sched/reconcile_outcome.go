@@ -176,7 +176,8 @@ func (p *pass) updateBlocked(out *outcome) {
 		return
 	}
 
-	// The reason for a lack of capacity is expensive and changes with other jobs, so it is renewed only with the counts.
+	// The reason for a lack of capacity is expensive and changes with other jobs, so it is renewed only with the
+	// counts.
 	onlyCapacity := len(first.waits.blocked()) == len(first.unplaced())
 	if old != nil && maps.Equal(counts, old.Groups) && (onlyCapacity || old.Reason == first.blockedReason()) {
 		return

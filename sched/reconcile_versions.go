@@ -59,8 +59,8 @@ func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
 		return g.spec
 	}
 
-	// The deployment is paused, has failed or waits for promotion. It takes no further slot, and an empty slot is healed
-	// with the fallback.
+	// The deployment is paused, has failed or waits for promotion. It takes no further slot, and an empty slot is
+	// healed with the fallback.
 	isNew := func(a *state.Alloc) bool { return d.runsVersion(a, d.job) }
 	if g.status == state.RolloutPaused && slices.ContainsFunc(s.live, isNew) {
 		return g.spec
