@@ -182,7 +182,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	if !p.resizeAll(out, g) {
 		return false
 	}
-	p.startStable(g)
+	p.startFallback(g)
 	for _, gate := range gates() {
 		if gate.requests != nil {
 			gate.requests(p, out, g)

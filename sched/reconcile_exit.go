@@ -30,8 +30,8 @@ func (s *slot) supersedes(a *state.Alloc) bool {
 	return slices.ContainsFunc(s.live, func(b *state.Alloc) bool { return newer(b, a) })
 }
 
-// incumbent returns the allocation that holds the slot or held it last, or nil. One that only runs alongside its
-// predecessor does not hold it yet.
+// incumbent returns the allocation that fills the slot or filled it last, or nil. One that only runs alongside its
+// predecessor does not fill it yet.
 func (s *slot) incumbent() (oldest *state.Alloc) {
 	for _, a := range s.live {
 		if oldest == nil || newer(oldest, a) {

@@ -31,7 +31,7 @@ func (d *jobDiff) isOutdatedPod(a *state.Alloc) bool {
 	return g != nil && g.Pod != nil && !d.runsVersion(a, d.job)
 }
 
-// hasPlacedNewer reports whether any slot has had a later version than the stable one.
+// hasPlacedNewer reports whether any slot has had a later version than the fallback.
 func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
 	isNewer := func(a *state.Alloc) bool {
 		return a != nil && a.JobVersion > g.fallback.job.Version && !d.runsVersion(a, g.fallback.job)

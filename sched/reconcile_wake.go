@@ -8,7 +8,7 @@ import (
 )
 
 // A new job version wakes a sleeping group. The group then has no allocation that could keep serving if that version is
-// broken, so its first slot starts with the stable version, and the deployment proceeds like any other.
+// broken, so its first slot starts with the fallback, and the deployment proceeds like any other.
 
 // noteWaking sets waking if a deployment has woken the group and nothing has been placed in its first slot since.
 func (g *groupDiff) noteWaking(d *jobDiff) {
@@ -42,9 +42,9 @@ func pinnedAtZero(j *state.Job, group string, now int64) bool {
 	return o != nil && o.Ceiling && o.Count == 0
 }
 
-// startStable gives the first slot of a waking group to the stable version. It does not if that version cannot be
+// startFallback gives the first slot of a waking group to the fallback. It does not if that version cannot be
 // placed, or if the new version would replace it at once. A dry run shows the placement of the new version instead.
-func (p *pass) startStable(g *groupOutcome) {
+func (p *pass) startFallback(g *groupOutcome) {
 	if !g.waking || p.builder.unlimited {
 		return
 	}
@@ -72,7 +72,7 @@ func (p *pass) startStable(g *groupOutcome) {
 	g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return r.canary })
 }
 
-// versionsOverlap reports whether the deployment runs the new version alongside the stable one.
+// versionsOverlap reports whether the deployment runs the new version alongside the fallback.
 func (g *groupDiff) versionsOverlap() bool {
 	from, to, name := g.fallback.job, g.spec.job, g.spec.group.Name
 	if state.SameWork(from, to, name) && state.SameChecks(from, to, name) {
@@ -83,21 +83,21 @@ func (g *groupDiff) versionsOverlap() bool {
 	return g.rollout.Canarying() || surge > 0 && !g.fallback.group.Singleton
 }
 
-// startedAsFallback reports whether startStable has placed an allocation. It is replaced even if the new version
+// startedAsFallback reports whether startFallback has placed an allocation. It is replaced even if the new version
 // changes only checks or resources, because a broken update in place would leave the group with nothing that serves.
 func (g *groupDiff) startedAsFallback(d *jobDiff, a *state.Alloc) bool {
 	return g.fallback != nil && g.fallback.group.Scaling.ScalesToZero() && a.CreateIndex > d.job.JobModifyIndex &&
 		!d.runsVersion(a, d.job) && g.versionsOverlap()
 }
 
-// awaitedByRequests reports whether an allocation is the starting stable version of a group that scales to zero. It is
-// not ready, but the ingress holds requests for it. a may be nil.
+// awaitedByRequests reports whether an allocation is the starting fallback of a group that scales to zero. It is
+// not ready, but the ingress queues requests for it. a may be nil.
 func (g *groupDiff) awaitedByRequests(d *jobDiff, a *state.Alloc) bool {
 	return a != nil && g.fallback != nil && g.fallback.group.Scaling.ScalesToZero() &&
 		a.Health == state.HealthStarting && !d.unreachable[a] && d.runsVersion(a, g.fallback.job)
 }
 
-// betterOutdated is like jobDiff.better for two outdated allocations. It does not give up the stable version of a
+// betterOutdated is like jobDiff.better for two outdated allocations. It does not give up the fallback of a
 // waking group for a newer one that has only started sooner.
 func (g *groupDiff) betterOutdated(d *jobDiff, a, b *state.Alloc) *state.Alloc {
 	best := d.better(a, b)
