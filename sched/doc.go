@@ -4,15 +4,16 @@
 //	NodeLoss        marks nodes as disconnected or down, subject to the eviction guard
 //	Launches        starts the runs of periodic jobs that are due
 //	Volumes         places the replicas of pool volumes, and moves them or fails them over
-//	Reconcile       compares jobs with their allocations, and stops and places allocations
 //	RenewPods       starts deployments for pods whose variables have changed
+//	Reconcile       compares jobs with their allocations, and stops and places allocations
 //	RenewVariables  delivers changed variables to allocations, a few at a time
+//	EndDrains       completes the drains of empty nodes
 //	Garbage         removes rows that are no longer needed
 //
 // The leader runs the deciders in this order, each on the snapshot that results from the previous one's commands.
 // Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Overview are read-only.
 //
-// Reconcile consists of these parts. docs/internals/deployments.md explains them, and how to add a reason to wait.
+// [Reconcile] lists its rules, and docs/internals/deployments.md explains its parts and how to add a reason to wait:
 //
 //	Cursor       selects the jobs to evaluate             reconcile_cursor.go, reconcile_requeue.go
 //	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
@@ -28,8 +29,6 @@
 //	jobQuota     enforces the namespace's quota           quota.go
 //	planBuilder  builds the plan within its size limits   reconcile_plan.go
 //	outcome      says when to evaluate the job again      reconcile_outcome.go
-//
-// [Reconcile] lists the rules that it applies to each allocation.
 //
 // The package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
 //

@@ -173,7 +173,7 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	}
 	gp.Resizing = g.describeResizing(out.diff)
 	for _, r := range later {
-		view.Later = append(view.Later, p.stopped(r.alongside, r.description.text))
+		view.Later = append(view.Later, p.stopped(r.replaced(), r.description.text))
 	}
 	return gp
 }
@@ -189,9 +189,9 @@ func (g *groupOutcome) deferredSteps() (replacements []request, placements, inPl
 	}
 
 	for _, r := range g.waits.requests(waitForTurn) {
-		if r.alongside == nil {
+		if r.kind == requestMissing && r.alongside == nil {
 			placements++
-		} else if !updated[r.alongside] {
+		} else if !updated[r.replaced()] {
 			replacements = append(replacements, r)
 		}
 	}

@@ -7,11 +7,11 @@ type gate struct {
 	diff func(*jobDiff)
 	// stops runs once requests and stops are known, before the stops enter the plan.
 	stops func(*pass, *outcome)
-	// requests runs before the requests of a group are placed.
+	// requests runs before the requests of a group are placed. The steps of a rolling update are in its replacements.
 	requests func(*pass, *outcome, *groupOutcome)
 }
 
-// gates returns all gates in the order in which they run. Each has its own file.
+// gates returns all gates. Within a stage they run in this order. Each has its own file.
 func gates() []gate {
 	return []gate{
 		{diff: gateDependencies},

@@ -19,7 +19,7 @@ func gateDependencies(d *jobDiff) {
 	for _, g := range d.groups {
 		all := d.job.Dependencies(g.spec.group)
 		isOrdered := func(on state.Dependency) bool { return on.Ordered }
-		follows := !g.retained && slices.ContainsFunc(g.spec.group.DependsOn, isOrdered)
+		hasOrdered := !g.retained && slices.ContainsFunc(g.spec.group.DependsOn, isOrdered)
 
 		switch {
 		case !g.started && len(g.slots) > 0 && len(all) > 0:
@@ -33,7 +33,7 @@ func gateDependencies(d *jobDiff) {
 			if !g.waits.has(waitToStart) {
 				g.awaitOrdered(d, waitToStart)
 			}
-		case follows && slices.ContainsFunc(g.slots, func(s slot) bool { return g.awaitsUpdate(d, &s) }):
+		case hasOrdered && slices.ContainsFunc(g.slots, func(s slot) bool { return g.awaitsUpdate(d, &s) }):
 			g.watchesDependencies = true
 			g.awaitOrdered(d, waitToUpdate)
 		}

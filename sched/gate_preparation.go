@@ -43,7 +43,7 @@ func gatePreparation(p *pass, out *outcome, g *groupOutcome) {
 	n := min(len(updates), maxPreparations)
 	unready := p.prepareAll(out.diff, g, updates[:n])
 	if g.system != nil {
-		// Each node proceeds on its own. Those beyond the limit wait for a later pass.
+		// Each node proceeds on its own. Those beyond the limit wait for a later pass, unless no agent can prepare.
 		for _, r := range updates[n:] {
 			unready[r.index] = len(g.needed) > 0
 		}
@@ -94,10 +94,10 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 	// An allocation that does not work waits only if its group is already preparing: it may just be restarting. A
 	// renamed one also waits for a successor without a node, which has no preparation.
 	renamed := d.isRenamed(old)
-	begun := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
+	isPreparing := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
-	worthKeeping := d.readinessOf(old) > notReady || begun || (renamed && old.HasStarted())
+	worthKeeping := d.readinessOf(old) > notReady || isPreparing || (renamed && old.HasStarted())
 
 	updates := old.PrepareFirst || r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
 	return worthKeeping && updates && (renamed || slices.ContainsFunc(r.spec.group.Tasks, hasInputs))
@@ -172,6 +172,9 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 		g.undo(placed[0])
 		return placed[0].pos
 	}
+
+	// No node has the capacity now. If old is stopped nevertheless, its node or its volume's new node is the best
+	// guess.
 	stopsAnyway := p.mayPreempt(d.job) || s.spec.group.Update.Recreate || s.spec.group.Singleton
 	if stopsAnyway && s.eligible(home) {
 		return home
@@ -314,9 +317,9 @@ func (p *pass) moveTarget(r *request) int {
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
 func (g *groupDiff) preparationFailure(d *jobDiff) string {
-	patient := g.spec.group.Update.ProgressDeadline > 0 || g.spec.group.Pod != nil
+	awaitsDeadline := g.spec.group.Update.ProgressDeadline > 0 || g.spec.group.Pod != nil
 	row := g.unprepared(d)
-	if row == nil || !row.Status.Failed || (patient && !g.failsFast(d)) {
+	if row == nil || !row.Status.Failed || (awaitsDeadline && !g.failsFast(d)) {
 		return ""
 	}
 	return jobcondition.DescribePreparation(d.snap, row)

@@ -18,7 +18,7 @@ func gateRenamedGroup(p *pass, out *outcome, g *groupOutcome) {
 		return
 	}
 
-	waits := func(r request) bool {
+	delay := func(r request) bool {
 		others := g.conflicts(d, &r)
 		switch {
 		case g.retained && (len(others) > 0 || out.placesConflict(g, &r)):
@@ -35,16 +35,16 @@ func gateRenamedGroup(p *pass, out *outcome, g *groupOutcome) {
 		}
 		return true
 	}
-	g.requests = slices.DeleteFunc(g.requests, waits)
+	g.requests = slices.DeleteFunc(g.requests, delay)
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return !m.inPlace && !m.resizes && !m.to.exclusive && waits(m.request)
+		return !m.inPlace && !m.resizes && !m.to.exclusive && delay(m.request)
 	})
 }
 
 // awaitConflict delays a request until an allocation under another name has stopped.
 func (p *pass) awaitConflict(d *jobDiff, g *groupOutcome, r request, a *state.Alloc) {
 	switch {
-	case p.waitsInVain(g, &r, a):
+	case p.fitsNowhereWithout(g, &r, a):
 		g.waits.delay(waitForRename, "", r)
 	case d.snap.Excludes(a, r.spec.group):
 		g.waits.add(waitForAlloc, d.singletonWait(r, a))

@@ -49,7 +49,7 @@ func (p *pass) awaitPruned(d *jobDiff, g *groupOutcome, r request, pruned []*sta
 		}
 
 		mayRun := d.snap.Excludes(a, r.spec.group) || (d.snap.Holds(a) && !a.Fenced)
-		if mayRun || p.waitsInVain(g, &r, a) {
+		if mayRun || p.fitsNowhereWithout(g, &r, a) {
 			p.awaitConflict(d, g, r, a)
 			return true
 		}
@@ -92,13 +92,13 @@ func (d *jobDiff) mayKeepRunning(a *state.Alloc) bool {
 // isUnprepared reports whether the jobs that a job replaces must keep running. It adds nothing to the plan.
 func (p *pass) isUnprepared(key state.JobKey) bool {
 	j := p.snap.Job(key.Namespace, key.ID)
-	if waits, known := p.unprepared[key]; known || j == nil || j.Stop || len(j.Replaces) == 0 {
+	if waits, known := p.keepsPruned[key]; known || j == nil || j.Stop || len(j.Replaces) == 0 {
 		return waits
 	}
-	if p.unprepared == nil {
-		p.unprepared = map[state.JobKey]bool{}
+	if p.keepsPruned == nil {
+		p.keepsPruned = map[state.JobKey]bool{}
 	}
-	p.unprepared[key] = false // its groups may depend on each other
+	p.keepsPruned[key] = false // its groups may depend on each other
 
 	builder, preemptor := p.builder, p.preemptor // a new preemptor would follow the wrong plan
 	p.builder = &planBuilder{unlimited: builder.unlimited}
@@ -106,9 +106,9 @@ func (p *pass) isUnprepared(key state.JobKey) bool {
 
 	out := p.prepare(diffJob(p.snap, j, p.evacuations, p.now))
 	rolledBack := j.AutoReverted() && len(out.diff.prunedAllocs()) > 0 // to a version without the new groups
-	p.unprepared[key] = rolledBack || p.prepareAddedGroups(&out) || out.diff.startsNothingYet() ||
+	p.keepsPruned[key] = rolledBack || p.prepareAddedGroups(&out) || out.diff.startsNothingYet() ||
 		slices.ContainsFunc(out.dependencies(), p.isUnprepared)
-	return p.unprepared[key]
+	return p.keepsPruned[key]
 }
 
 // prunedAllocs returns the allocations of other jobs that wait for this job.
@@ -152,13 +152,13 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 		g := &out.groups[i]
 		g.renamed = olds
 		switch {
-		case g.retained || g.finished > g.givenUp:
+		case g.retained || g.finished > g.givenUp: // it is not new, or has already completed its work
 		case g.empty < len(g.slots):
 			// The group has allocations. A pruned job stops only once one of them has started a task.
 			waits = waits || (!g.anyLive((*state.Alloc).HasStarted) && olds[0].alloc.JobID != d.job.ID)
 		case p.prepareAddedGroup(d, g, olds):
 			added, waits = append(added, g), waits || g.waits.has(waitForPreparation)
-		case slices.ContainsFunc(olds, func(v displaceable) bool { return g.maySucceed(d, v.alloc) }):
+		case slices.ContainsFunc(olds, func(v displaceable) bool { return g.mayBeSuccessorOf(d, v.alloc) }):
 			waits = true // its requests remain, so that the job reports why they cannot be placed
 		}
 	}
@@ -170,8 +170,9 @@ func (p *pass) prepareAddedGroups(out *outcome) (waits bool) {
 	return waits
 }
 
-// maySucceed reports whether the group may be the successor of an allocation, rather than meant to run alongside it.
-func (g *groupDiff) maySucceed(d *jobDiff, old *state.Alloc) bool {
+// mayBeSuccessorOf reports whether the group may be the successor of an allocation, rather than meant to run alongside
+// it.
+func (g *groupDiff) mayBeSuccessorOf(d *jobDiff, old *state.Alloc) bool {
 	version := d.snap.JobGroupOf(old).Job
 	return old.JobID != d.job.ID || version == nil || version.Group(g.spec.group.Name) == nil
 }
@@ -212,7 +213,8 @@ func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome, olds []displaceabl
 	return placeable || n == nil || n.Attributes[nodeattr.Prepares] == ""
 }
 
-// closestTo returns the allocation that a request most likely replaces. olds must not be empty.
+// closestTo returns the allocation that a request most likely replaces. The same group name counts most, then the same
+// task name, then the same position. olds must not be empty.
 func (g *groupOutcome) closestTo(d *jobDiff, r *request, olds []displaceable) (closest *state.Alloc) {
 	best := -1
 	for _, v := range olds {
@@ -262,7 +264,7 @@ func (p *pass) nodeInPlaceOf(g *groupOutcome, r *request, old *state.Alloc, olds
 	return -1
 }
 
-// waitsInVain reports whether a request that must not overlap with old would not fit after the rename either.
-func (p *pass) waitsInVain(g *groupOutcome, r *request, old *state.Alloc) bool {
+// fitsNowhereWithout reports whether a request that must not overlap with old would not fit after the rename either.
+func (p *pass) fitsNowhereWithout(g *groupOutcome, r *request, old *state.Alloc) bool {
 	return slices.Contains(g.renamed, displaceable{alloc: old}) && p.nodeInPlaceOf(g, r, old, g.renamed) < 0
 }

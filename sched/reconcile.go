@@ -80,7 +80,7 @@ type pass struct {
 	quotas map[string]*quotaLedger // by name, created on demand
 	pools  poolLedger
 
-	unprepared map[state.JobKey]bool // cache of isUnprepared
+	keepsPruned map[state.JobKey]bool // cache of isUnprepared
 }
 
 // run plans the jobs in order until the plan is full, and records in requeue which jobs to evaluate again. It reports

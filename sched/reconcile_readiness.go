@@ -59,8 +59,9 @@ func (d *jobDiff) isBeingDeployed(a *state.Alloc) bool {
 		return true
 	}
 
-	stable := d.byName[a.TaskGroup].stable
-	wasDeployed := stable != nil && !stable.Rollout.Worked && d.runsVersion(a, stable)
+	// A version that has only Worked was superseded before its deployment could finish.
+	g := d.byName[a.TaskGroup]
+	wasDeployed := g != nil && g.stable != nil && !g.stable.Rollout.Worked && d.runsVersion(a, g.stable)
 	return !wasDeployed && d.runsVersion(a, d.job)
 }
 

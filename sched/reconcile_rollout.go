@@ -356,10 +356,10 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 	}
 
 	due := g.rollout.Since + int64(deadline)
-	patient := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
+	isPod := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
 	isOutage := g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll())
 	switch {
-	case !patient && deadline == 0 && progress.failed != nil:
+	case !isPod && deadline == 0 && progress.failed != nil:
 		return describeFailure(progress.failed)
 	case deadline > 0 && d.now >= due:
 		reason := fmt.Sprintf("no progress within %s", deadline)
@@ -369,7 +369,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 			reason += ": " + jobcondition.DescribePreparation(d.snap, row)
 		}
 		return reason
-	case !patient && progress.nonCanaryFailed && isOutage:
+	case !isPod && progress.nonCanaryFailed && isOutage:
 		// The update has taken the whole group down, so it does not get the rest of its deadline.
 		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:

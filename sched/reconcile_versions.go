@@ -8,6 +8,7 @@ import (
 )
 
 // olderVersions is the part of a groupDiff that names the versions before the desired one. Any of them may be nil.
+// stable and older are looked up only while the job has an unfinished or failed deployment, or may have hooks.
 type olderVersions struct {
 	stable *state.Job // the newest version that became healthy, see state.Snapshot.StableVersion
 	older  *state.Job // the version that the deployment starts from, see state.Snapshot.FallbackVersion
@@ -22,7 +23,14 @@ type olderVersions struct {
 // findOlderVersions returns the older versions of a group.
 func (g *groupDiff) findOlderVersions(d *jobDiff) olderVersions {
 	name := g.spec.group.Name
-	v := olderVersions{stable: d.snap.StableVersion(d.job, name), older: d.snap.FallbackVersion(d.job, name)}
+
+	// Most jobs have nothing left to deploy, and are spared the scan of their versions.
+	var v olderVersions
+	r := d.job.Rollout
+	deploys := r != nil && (r.Status != state.RolloutSuccessful || r.AwaitsBefore() || len(r.Predecessors) > 0)
+	if deploys || len(d.job.DependsOn) > 0 {
+		v.stable, v.older = d.snap.StableVersion(d.job, name), d.snap.FallbackVersion(d.job, name)
+	}
 
 	if v.older != nil && g.inRollout && g.status != state.RolloutSuccessful {
 		// With the same tasks, the older version is needed only if the new constraints have failed to match a node.
@@ -47,7 +55,7 @@ func (g *groupDiff) findOlderVersions(d *jobDiff) olderVersions {
 // olderSpec returns the version other than the desired one that the group may place, or nil.
 func (v *olderVersions) olderSpec() *groupSpec { return cmp.Or(v.fallback, v.previous) }
 
-// hasNewVersion reports whether a deployment has to replace the group's older version.
+// hasNewVersion reports whether a deployment has to replace an older version of the group. It is false for a new job.
 func (v *olderVersions) hasNewVersion() bool { return v.fallback != nil }
 
 // targetSpec returns the version that a slot should run, if no gate delays it.

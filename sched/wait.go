@@ -33,7 +33,7 @@ const (
 	waitToFinish                  // the group is unchanged, and only the deployment's result waits
 
 	waitForCapacity     // no node is feasible
-	waitForRename       // like waitForCapacity, but it conflicts with a renamed allocation and so must not preempt
+	waitForRename       // it conflicts with a renamed allocation; becomes waitForCapacity after preemption
 	waitForStop         // an allocation that is stopping has the resources or the data that it needs
 	waitForStopFirst    // like waitForStop, for an allocation that this plan stops
 	waitForTurn         // the old allocation keeps running until the budget or a gate lets it stop
@@ -167,11 +167,12 @@ func (s *waitSet) requestReasons() (reasons []string) {
 	return reasons
 }
 
-// delayRequests removes the group's requests for which waits is true, and records that they wait for the same reason.
-func (g *groupDiff) delayRequests(kind waitKind, reason string, waits func(request) bool) {
+// delayRequests removes the group's requests for which mustWait is true, and records that they wait for the same
+// reason.
+func (g *groupDiff) delayRequests(kind waitKind, reason string, mustWait func(request) bool) {
 	var delayed []request
 	g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
-		if !waits(r) {
+		if !mustWait(r) {
 			return false
 		}
 		delayed = append(delayed, r)
