@@ -48,3 +48,22 @@ func (o *overview) explainBefore(j *state.Job, p *state.Problem) {
 		p.Suggestions = []state.Suggested{{Text: "Read its output", Command: jobCommand("logs --all", run)}}
 	}
 }
+
+// checkHold reports changes that wait for a Helm hook that is gone. A failed hook or deployment has its own problem.
+func (o *overview) checkHold(j *state.Job) {
+	if j.Hold == nil || !j.InService() || j.Rollout.Failed() {
+		return
+	}
+
+	for _, id := range j.Hold.Hooks {
+		if hook := o.snap.Job(j.Namespace, id); hook == nil || hook.Stop {
+			o.add(state.Problem{
+				Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime,
+				What:        "the latest release has not taken effect",
+				Why:         fmt.Sprintf("Its hook %s was stopped before it completed.", id),
+				Suggestions: []state.Suggested{{Text: "Apply the release again, or revert its stack"}},
+			})
+			return
+		}
+	}
+}
