@@ -215,14 +215,6 @@ func Explain(snap *state.Snapshot, namespace, jobID string, now int64) *state.Ex
 	return p.explanation(&out)
 }
 
-// explainBriefly is like Explain, but reuses a fleet and omits suggestions that require reading every allocation.
-func explainBriefly(f *fleet, snap *state.Snapshot, job *state.Job, now int64) *state.Explanation {
-	p := newDryPassOn(f, snap, now, BinPack)
-	p.brief = true
-	out := p.planJob(job)
-	return p.explanation(&out)
-}
-
 // newDryPass returns a pass whose plan is never applied. It has no size limit and uses a private fleet.
 func newDryPass(snap *state.Snapshot, now int64, fallback Algorithm) *pass {
 	return newDryPassOn(newFleet(snap), snap, now, fallback)

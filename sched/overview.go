@@ -3,7 +3,6 @@ package sched
 import (
 	"sync"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/sched/internal/health"
 	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
@@ -51,7 +50,10 @@ type healthScheduler struct {
 }
 
 func (s *healthScheduler) Explain(j *state.Job) []state.GroupExplanation {
-	return explainBriefly(s.fleet(), s.snap, j, s.now).Groups
+	p := newDryPassOn(s.fleet(), s.snap, s.now, BinPack)
+	p.brief = true // omit the suggestions that require reading every allocation
+	out := p.planJob(j)
+	return p.explanation(&out).Groups
 }
 
 func (s *healthScheduler) Admits(j *state.Job, g *state.TaskGroup) func(*state.Node) bool {
@@ -61,10 +63,6 @@ func (s *healthScheduler) Admits(j *state.Job, g *state.TaskGroup) func(*state.N
 func (s *healthScheduler) UpToDate(j *state.Job) func(*state.Alloc) bool {
 	d := jobDiff{snap: s.snap, job: j, comparisons: map[comparison]bool{}}
 	return func(a *state.Alloc) bool { return d.runsVersion(a, j) }
-}
-
-func (s *healthScheduler) StoppedWithJob(a *state.Alloc) bool {
-	return a.StopCause().Code == cause.JobStopped
 }
 
 func (s *healthScheduler) CannotWake(j *state.Job) map[string]string {

@@ -114,8 +114,8 @@ func (c *classifier) starting(a *state.Alloc) bool {
 
 // startupTime returns how long the probes of an allocation allow its tasks to take, one after another.
 func (c *classifier) startupTime(a *state.Alloc) (total time.Duration) {
-	if j := c.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil && j.Group(a.TaskGroup) != nil {
-		for _, t := range j.Group(a.TaskGroup).Tasks {
+	if g := c.snap.JobGroupOf(a).Group; g != nil {
+		for _, t := range g.Tasks {
 			total += t.StartupTime()
 		}
 	}
@@ -187,13 +187,11 @@ func (c *classifier) cannotStop(a *state.Alloc) bool {
 
 // stopTime returns the longest time that the job allows for stopping an allocation's tasks.
 func (c *classifier) stopTime(a *state.Alloc) time.Duration {
-	if j := c.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil && j.Group(a.TaskGroup) != nil {
-		return stopTimeOf(j.Group(a.TaskGroup))
+	g := c.snap.JobGroupOf(a).Group
+	if g == nil {
+		return 0
 	}
-	return 0
-}
 
-func stopTimeOf(g *state.TaskGroup) time.Duration {
 	total := g.ShutdownDelay
 	for i := range g.Tasks {
 		total += g.Tasks[i].ShutdownDelay + g.Tasks[i].KillTimeout

@@ -46,7 +46,7 @@ func (o *overview) checkCertificates() {
 		o.addOverLimit(namespace, overLimit[namespace])
 	}
 	if len(waiting) > 0 {
-		o.add(state.Problem{Kind: state.ProblemCertificate, Subject: state.Subject{Type: "cluster", Name: "Cluster"},
+		o.add(state.Problem{Kind: state.ProblemCertificate, Subject: clusterSubject(),
 			What:        fmt.Sprintf("hosts without a certificate wait for a rate limit: %d", len(waiting)),
 			Why:         describeAttempt(o.snap.NextAttempt(waiting[0], o.out.Now)),
 			Suggestions: []state.Suggested{{Text: "List the hosts", Command: "drover ingress certificates -A"}}})
@@ -122,7 +122,7 @@ func (o *overview) checkACMESettings() {
 	for _, s := range servers {
 		if s.Alive && s.ACME != servers[leader].ACME {
 			o.warn(state.Problem{Kind: state.ProblemCertificate,
-				Subject: state.Subject{Type: "server", ID: s.ID, Name: s.Name},
+				Subject: serverSubject(s),
 				What:    "server's ACME settings differ from those of the leader, " + servers[leader].Name,
 				Why: "Certificates are ordered with the settings of the current leader. Give all servers the same " +
 					"ingress.acme block, and reload them."})

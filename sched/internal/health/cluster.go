@@ -151,9 +151,8 @@ func (o *overview) checkDrivers(n *state.Node) {
 // usesDriver reports whether a task that should be running on a node needs a driver.
 func (o *overview) usesDriver(n *state.Node, driver string) bool {
 	return len(o.desiredOn(n, func(a *state.Alloc) bool {
-		j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-		return j != nil && j.Group(a.TaskGroup) != nil && slices.ContainsFunc(j.Group(a.TaskGroup).Tasks,
-			func(t state.Task) bool { return state.DriverOf(&t) == driver })
+		g := o.snap.JobGroupOf(a).Group
+		return g != nil && slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return state.DriverOf(&t) == driver })
 	})) > 0
 }
 

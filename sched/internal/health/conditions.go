@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -24,11 +25,12 @@ func FailureTolerance(cluster *state.ClusterHealth) int {
 	return max(0, tolerance)
 }
 
+func isLogFailure(c state.Condition) bool { return c.Code == state.ConditionRaftLogFailing }
+
 // logsWithoutQuorum returns the voters that cannot write their logs, if that alone prevents a quorum.
 func logsWithoutQuorum(cluster *state.ClusterHealth) (ids []string) {
-	logFails := func(c state.Condition) bool { return c.Code == state.ConditionRaftLogFailing }
 	for _, s := range cluster.Servers {
-		if s.Voter && slices.ContainsFunc(cluster.Conditions[s.ID], logFails) {
+		if s.Voter && slices.ContainsFunc(cluster.Conditions[s.ID], isLogFailure) {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -57,15 +59,13 @@ func (o *overview) checkConditions() {
 	cluster := &o.out.Cluster
 	for _, s := range cluster.Servers {
 		n, all := o.snap.Node(s.ID), cluster.Conditions[s.ID]
-		logFails := slices.ContainsFunc(all, func(c state.Condition) bool {
-			return c.Code == state.ConditionRaftLogFailing
-		})
+		logFails := slices.ContainsFunc(all, isLogFailure)
 
 		for _, c := range all {
 			listedWithNode := n != nil && n.Status == state.NodeStatusReady && n.HasCondition(c.Code)
 			causeIsKnown := logFails && c.Code == state.ConditionNotReplicating
 			if s.Alive && !listedWithNode && !causeIsKnown {
-				o.addCondition(serverProblem(s, c), c)
+				o.addCondition(describe(state.ProblemServer, serverSubject(s), c), c)
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func (o *overview) conditionSince(p *state.Problem) int64 {
 }
 
 func nodeProblem(n *state.Node, c state.Condition) state.Problem {
-	p := describe(state.ProblemNode, state.Subject{Type: "node", ID: n.ID, Name: n.Name}, c)
+	p := describe(state.ProblemNode, nodeSubject(n), c)
 	stopsAllocations := slices.Contains(condition.KindOf(c.Code).Causes, state.ProblemFailing)
 	if stopsAllocations && n.Drain == nil {
 		p.Suggestions = []state.Suggested{
@@ -139,15 +139,42 @@ func nodeProblem(n *state.Node, c state.Condition) state.Problem {
 	return p
 }
 
-func serverProblem(s state.ServerHealth, c state.Condition) state.Problem {
-	return describe(state.ProblemServer, state.Subject{Type: "server", ID: s.ID, Name: s.Name}, c)
-}
-
 func describe(problemKind string, subject state.Subject, c state.Condition) state.Problem {
 	kind := condition.KindOf(c.Code)
 	return state.Problem{
 		Kind: problemKind, Condition: c.Code, Subject: subject, Since: c.Since,
 		What: subject.Type + " " + kind.Summary,
 		Why:  strings.TrimSpace(string(c.Code) + ": " + c.Message + ". " + kind.Advice),
+	}
+}
+
+// nameDiskUsers adds the allocations that fill a disk to its problem, as far as the reader may see them.
+func (o *overview) nameDiskUsers(p *state.Problem, c state.Condition) {
+	for _, u := range condition.DiskUsers(c) {
+		a := o.snap.Alloc(u.AllocID)
+		if a == nil || !o.visible(a.Namespace) {
+			continue
+		}
+
+		id := a.ID[:8]
+		p.Why += fmt.Sprintf(" Allocation %s of job %s/%s uses %s.", id, a.Namespace, a.JobID, u.Amount)
+		if len(p.Suggestions) > 0 {
+			continue
+		}
+
+		p.Suggestions = []state.Suggested{
+			{Text: "List the files of allocation " + id, Command: suggest.Command("alloc fs ls", a.Namespace, id)},
+		}
+		j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+		switch {
+		case a.TerminalClient():
+			p.Suggestions = append(p.Suggestions, state.Suggested{
+				Text: "Delete all stopped jobs and replaced allocations, with their files", Command: "drover system gc",
+			})
+		case j != nil && !j.Group(a.TaskGroup).EphemeralDisk.Sticky: // a replacement would inherit a sticky disk
+			p.Suggestions = append(p.Suggestions, state.Suggested{
+				Text: "Replace it, which discards its files", Command: suggest.Command("alloc stop", a.Namespace, id),
+			})
+		}
 	}
 }

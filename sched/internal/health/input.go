@@ -20,8 +20,6 @@ type Scheduler interface {
 	Admits(j *state.Job, g *state.TaskGroup) func(*state.Node) bool
 	// UpToDate returns a test of whether an allocation runs the job's version or an equivalent one.
 	UpToDate(j *state.Job) func(*state.Alloc) bool
-	// StoppedWithJob reports whether an allocation was stopped because its job was.
-	StoppedWithJob(a *state.Alloc) bool
 	// CannotWake returns the reason for each sleeping group that has no node to wake on, by group name.
 	CannotWake(j *state.Job) map[string]string
 	// PoolVolumes returns the problems of pool volumes and storage pools.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/sched/internal/order"
@@ -201,8 +202,8 @@ func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 func (o *overview) countStopped(a *state.Alloc, g *groupAllocs, counts *jobCounts) {
 	at := max(a.DesiredTime, a.ClientModifyTime)
 	g.changed = max(g.changed, at)
-	g.replaced = g.replaced || !o.scheduler.StoppedWithJob(a) && !a.Canary && o.within(at, startGrace) &&
-		a.DesiredTime >= g.woken
+	withJob := a.StopCause().Code == cause.JobStopped
+	g.replaced = g.replaced || (!withJob && !a.Canary && o.within(at, startGrace) && a.DesiredTime >= g.woken)
 	switch {
 	case !o.snap.Holds(a), a.Fenced:
 	case o.cannotStop(a):

@@ -45,10 +45,8 @@ func (o *overview) checkOldForwarders() {
 
 	var ids []string
 	nodes := map[string]state.Subject{}
-	for n := range o.snap.Nodes() {
-		if n.Level < feature.LogSettings && n.Status == state.NodeStatusReady {
-			ids, nodes[n.ID] = append(ids, n.ID), nodeSubject(n)
-		}
+	for _, n := range o.agentsBelow(feature.LogSettings) {
+		ids, nodes[n.ID] = append(ids, n.ID), nodeSubject(n)
 	}
 	if len(ids) == 0 {
 		return

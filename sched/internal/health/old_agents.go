@@ -8,14 +8,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkOldAgents warns about faults that remain on a node until its agent is upgraded.
-func (o *overview) checkOldAgents(routes []state.IngressRoute) {
-	var old []*state.Node
+// agentsBelow returns the ready nodes whose agents do not support a feature level.
+func (o *overview) agentsBelow(level int) (old []*state.Node) {
 	for n := range o.snap.Nodes() {
-		if n.Level < feature.SeparateBackends && n.Status == state.NodeStatusReady {
+		if n.Level < level && n.Status == state.NodeStatusReady {
 			old = append(old, n)
 		}
 	}
+	return old
+}
+
+// checkOldAgents warns about faults that remain on a node until its agent is upgraded.
+func (o *overview) checkOldAgents(routes []state.IngressRoute) {
+	old := o.agentsBelow(feature.SeparateBackends)
 	if len(old) == 0 {
 		return
 	}

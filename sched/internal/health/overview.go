@@ -139,6 +139,10 @@ func omitted(all, listed []state.Problem) (rest []state.Problem) {
 
 func clusterSubject() state.Subject { return state.Subject{Type: "cluster", Name: "Cluster"} }
 
+func serverSubject(s state.ServerHealth) state.Subject {
+	return state.Subject{Type: "server", ID: s.ID, Name: s.Name}
+}
+
 func volumeSubject(v *state.Volume) state.Subject {
 	return state.Subject{Type: "volume", ID: v.Name, Name: v.Name, Namespace: v.Namespace}
 }
@@ -168,7 +172,7 @@ func (o *overview) checkServers() {
 		})
 	}
 	for _, s := range c.Servers {
-		p := state.Problem{Kind: state.ProblemServer, Subject: state.Subject{Type: "server", ID: s.ID, Name: s.Name}}
+		p := state.Problem{Kind: state.ProblemServer, Subject: serverSubject(s)}
 		switch {
 		case !s.Alive && s.Voter:
 			p.What = "server is unreachable"
@@ -257,7 +261,7 @@ func failureTolerance(nodes []state.Amount, all state.Amount) int {
 // reportLostNode reports a node that is down or unreachable.
 func (o *overview) reportLostNode(n *state.Node) {
 	p := state.Problem{
-		Kind: state.ProblemNode, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+		Kind: state.ProblemNode, Subject: nodeSubject(n),
 		Since: n.StatusUpdatedAt, Why: sentence.From(n.StatusDescription), What: "node is down",
 		Suggestions: []state.Suggested{o.suggestRemoval(n.ID, n.Name)},
 	}

@@ -36,7 +36,7 @@ func (o *overview) checkPaths() {
 	}
 	for _, s := range o.out.Cluster.Servers {
 		if o.snap.Node(s.ID) == nil {
-			agents[s.ID] = state.Subject{Type: "server", ID: s.ID, Name: s.Name}
+			agents[s.ID] = serverSubject(s)
 			reports[s.ID] = o.out.Cluster.Conditions[s.ID]
 		}
 	}
@@ -194,7 +194,7 @@ func (o *overview) routeProblems(reports map[string][]state.Condition, paths []s
 	}
 
 	reported := map[*state.ServiceName]bool{}
-	for _, r := range o.snap.Routing(o.sharedMiddlewares(), o.visible).List() {
+	for _, r := range o.routes() {
 		row := o.snap.ServiceName(r.Namespace, r.ServiceName)
 		if row == nil || reported[row] || r.Serving == 0 || !o.visible(r.Namespace) {
 			continue

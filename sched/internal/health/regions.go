@@ -168,10 +168,8 @@ func describeFailovers(all []regions.Failover) string {
 
 func (o *overview) checkFailoverAgents() {
 	var names []string
-	for n := range o.snap.Nodes() {
-		if n.Level < feature.Regions && n.Status == state.NodeStatusReady {
-			names = append(names, n.Name)
-		}
+	for _, n := range o.agentsBelow(feature.Regions) {
+		names = append(names, n.Name)
 	}
 	if len(names) == 0 {
 		return

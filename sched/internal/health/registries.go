@@ -22,15 +22,12 @@ func (o *overview) checkRegistryLogins() {
 		return
 	}
 
-	for n := range o.snap.Nodes() {
-		if n.Level < feature.RegistryLogins && n.Status == state.NodeStatusReady {
-			o.warn(state.Problem{
-				Kind: state.ProblemRegistry, Subject: nodeSubject(n), What: "node cannot use registry logins",
-				Why: "Older agents pull without them, so they get images of those registries only if no other node " +
-					"fits. Upgrade this agent.",
-			})
-			return
-		}
+	if old := o.agentsBelow(feature.RegistryLogins); len(old) > 0 {
+		o.warn(state.Problem{
+			Kind: state.ProblemRegistry, Subject: nodeSubject(old[0]), What: "node cannot use registry logins",
+			Why: "Older agents pull without them, so they get images of those registries only if no other node " +
+				"fits. Upgrade this agent.",
+		})
 	}
 }
 

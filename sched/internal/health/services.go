@@ -96,7 +96,7 @@ func (o *overview) checkNodeIngress(named bool) {
 			return !a.TerminalClient() && slices.ContainsFunc(a.Ports, replaces)
 		}) {
 			o.add(state.Problem{
-				Kind: state.ProblemService, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+				Kind: state.ProblemService, Subject: nodeSubject(n),
 				What: "ingress is not serving all routes", Why: sentence.From(reason),
 				Condition: state.ConditionIngressFailing,
 			})
@@ -136,7 +136,7 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 	if why := o.snap.UnregisteredService(j); why != "" {
 		o.add(state.Problem{
 			Kind: state.ProblemService, Since: j.SubmitTime, What: "a service is not registered", Why: why,
-			Subject: state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace},
+			Subject: subjectOf(j),
 			Suggestions: []state.Suggested{{
 				Text: "View the job's service names", Command: jobCommand("inspect", j),
 			}},

@@ -60,13 +60,10 @@ func shortNameChoices(n *state.Namespace, allow string) []state.Suggested {
 
 // checkOldDNSServers warns about one of the nodes that resolve all short names.
 func (o *overview) checkOldDNSServers() {
-	for n := range o.snap.Nodes() {
-		if n.Level < feature.ShortNames && n.Status == state.NodeStatusReady {
-			o.warn(state.Problem{
-				Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "services can take over public DNS names",
-				Why: "Older agents resolve the short names of every namespace. Upgrade this agent.",
-			})
-			return
-		}
+	if old := o.agentsBelow(feature.ShortNames); len(old) > 0 {
+		o.warn(state.Problem{
+			Kind: state.ProblemNetwork, Subject: nodeSubject(old[0]), What: "services can take over public DNS names",
+			Why: "Older agents resolve the short names of every namespace. Upgrade this agent.",
+		})
 	}
 }

@@ -93,7 +93,7 @@ func (o *overview) checkPublicServers() {
 			continue
 		}
 		o.add(state.Problem{
-			Kind: state.ProblemSite, Subject: state.Subject{Type: "server", ID: s.ID, Name: s.Name},
+			Kind: state.ProblemSite, Subject: serverSubject(s),
 			What: "server has no public address", Suggestions: []state.Suggested{suggestSiteList()},
 			Why: fmt.Sprintf("Nodes outside site %s cannot connect to it. Restart its agent with --public-address "+
 				"set to the IPv4 address at which they reach the machine, and open 4647/tcp, 4648/tcp, 4648/udp and "+

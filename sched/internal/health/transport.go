@@ -78,7 +78,7 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 
 func encryptionLostProblem(n *state.Node) state.Problem {
 	return state.Problem{
-		Kind: state.ProblemEncryption, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+		Kind: state.ProblemEncryption, Subject: nodeSubject(n),
 		What:      "node can no longer encrypt pod network traffic",
 		Condition: state.ConditionEncryptionFailing,
 		Why: sentence.From(n.Attributes[state.AttrUnencrypted]) +

@@ -26,13 +26,13 @@ func (o *overview) mayBeSlow(a *state.Alloc) bool {
 
 // listensElsewhere reports whether a task has had time to start, but listens on other addresses than a check probes.
 func (o *overview) listensElsewhere(a *state.Alloc) bool {
-	j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if j == nil || j.Group(a.TaskGroup) == nil || o.within(a.CreateTime, startGrace) {
+	g := o.snap.JobGroupOf(a).Group
+	if g == nil || o.within(a.CreateTime, startGrace) {
 		return false
 	}
 
 	tasks := a.TaskStates.Map()
-	return slices.ContainsFunc(j.Group(a.TaskGroup).Checks(), func(c state.GroupCheck) bool {
+	return slices.ContainsFunc(g.Checks(), func(c state.GroupCheck) bool {
 		s := c.StateIn(tasks[c.Home].Checks)
 		inGrace := c.CheckRestart != nil && o.within(a.CreateTime, c.CheckRestart.Grace)
 		return s != nil && s.Cause == cause.ListensElsewhere && !inGrace

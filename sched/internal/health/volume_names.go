@@ -19,7 +19,7 @@ func (o *overview) checkVolumeNames() {
 
 		o.warn(state.Problem{
 			Kind: state.ProblemVolume, What: "volume hides a host volume",
-			Subject: state.Subject{Type: "volume", ID: v.Name, Name: v.Name, Namespace: v.Namespace},
+			Subject: volumeSubject(v),
 			Why:     sentence.From(d.Text) + " " + sentence.From(d.Remedy),
 			Suggestions: []state.Suggested{
 				{Text: "List the volumes", Command: suggest.Command("volume list", v.Namespace)},
