@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,8 +22,8 @@ type nodeExplainer struct {
 	snap          *state.Snapshot
 	fleet         *fleet
 	node          candidateNode
-	liveAllocs    map[state.JobKey]map[string]int // live allocations on the node
-	allocsCounted int                             // counted so far
+	liveAllocs    map[jobGroup]int // live allocations on the node
+	allocsCounted int              // counted so far
 }
 
 // ExplainNode reports a node's free resources, why blocked jobs do not fit on it, and how many more allocations of each
@@ -36,15 +37,11 @@ func ExplainNode(snap *state.Snapshot, id string, now int64) *state.NodeExplanat
 	pos := f.position(id)
 	ne := &nodeExplainer{
 		snap: snap, fleet: f, node: candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now},
-		liveAllocs: map[state.JobKey]map[string]int{},
+		liveAllocs: map[jobGroup]int{},
 	}
 	for a := range snap.AllocsByNode(id) {
-		if snap.Live(a) && !a.TerminalDesired() {
-			key := state.JobKey{Namespace: a.Namespace, ID: a.JobID}
-			if ne.liveAllocs[key] == nil {
-				ne.liveAllocs[key] = map[string]int{}
-			}
-			ne.liveAllocs[key][a.TaskGroup]++
+		if snap.Live(a) {
+			ne.liveAllocs[jobGroup{jobOf(a), a.TaskGroup}]++
 		}
 	}
 	e := &state.NodeExplanation{
@@ -87,8 +84,7 @@ func (ne *nodeExplainer) explainGroups(e *state.NodeExplanation) {
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b *state.Job) int {
-		blocked := sign(a.Blocked != nil && b.Blocked == nil, a.Blocked == nil && b.Blocked != nil)
-		return cmp.Or(blocked, cmp.Compare(b.Priority, a.Priority))
+		return cmp.Or(order.Prefer(a.Blocked != nil, b.Blocked != nil), cmp.Compare(b.Priority, a.Priority))
 	})
 	seen := 0
 	for _, j := range jobs {
@@ -121,7 +117,7 @@ func (ne *nodeExplainer) explainJob(j *state.Job) []state.NodeFit {
 	if limited {
 		for a := range ne.snap.AllocsByJob(j.Namespace, j.ID) {
 			ne.allocsCounted++
-			if ne.snap.Live(a) && !a.TerminalDesired() {
+			if ne.snap.Live(a) {
 				n.layout.add(a.TaskGroup, ne.fleet.position(a.NodeID), 1)
 			}
 		}
@@ -130,7 +126,7 @@ func (ne *nodeExplainer) explainJob(j *state.Job) []state.NodeFit {
 	for _, a := range specs {
 		fit := state.NodeFit{
 			Namespace: j.Namespace, JobID: j.ID, TaskGroup: a.group.Name,
-			Here: ne.liveAllocs[state.JobKey{Namespace: j.Namespace, ID: j.ID}][a.group.Name],
+			Here: ne.liveAllocs[jobGroup{keyOf(j), a.group.Name}],
 		}
 		if j.Blocked != nil {
 			fit.Unplaced = j.Blocked.Groups[a.group.Name]

@@ -16,21 +16,21 @@ import (
 // quotaLedger tracks the usage of a quota, including the placements of the current pass.
 type quotaLedger struct {
 	usage    *state.QuotaUsage
-	reserved map[quotaGroup]state.QuotaAmount // for replacements of stopped allocations
-	total    state.QuotaAmount                // all that is reserved
+	reserved map[jobGroup]state.QuotaAmount // for replacements of stopped allocations
+	total    state.QuotaAmount              // all that is reserved
 }
 
-// quotaGroup identifies a group of a job.
-type quotaGroup struct {
+// jobGroup identifies a group of a job.
+type jobGroup struct {
 	job  state.JobKey
 	name string
 }
 
 func newQuotaLedger(snap *state.Snapshot, q *state.Quota) *quotaLedger {
-	l := &quotaLedger{usage: snap.QuotaUsage(q), reserved: map[quotaGroup]state.QuotaAmount{}}
+	l := &quotaLedger{usage: snap.QuotaUsage(q), reserved: map[jobGroup]state.QuotaAmount{}}
 	for key := range snap.QuotaJobs(q) {
 		for _, a := range awaitingReplacement(snap, key) {
-			group := quotaGroup{key, a.TaskGroup}
+			group := jobGroup{key, a.TaskGroup}
 			amount := l.usage.AmountOf(&a.Resources)
 			l.reserved[group] = addAmount(l.reserved[group], amount)
 			l.total = addAmount(l.total, amount)
@@ -140,7 +140,7 @@ func (q *jobQuota) shortage(spec *groupSpec, n *state.Node, replaced *state.Allo
 		freed = u.AmountOf(&replaced.Resources)
 	}
 	// Groups with a reservation ignore the reservations of other groups, which prevents deadlock.
-	if freed == nil && q.ledger.reserved[quotaGroup{keyOf(q.job), spec.group.Name}] == nil {
+	if freed == nil && q.ledger.reserved[jobGroup{keyOf(q.job), spec.group.Name}] == nil {
 		reserved = q.ledger.total
 	}
 	for i, needs := range q.amount(spec, n) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -323,14 +324,9 @@ func Due(snap *state.Snapshot, directory string, date int64) (hosts []string) {
 			due = append(due, c)
 		}
 	}
-	rank := func(c *state.Certificate) int {
-		if c.Issued != nil {
-			return 0
-		}
-		return 1
-	}
 	slices.SortStableFunc(due, func(a, b *state.Certificate) int {
-		return cmp.Or(recent[a.Namespace]-recent[b.Namespace], rank(a)-rank(b), a.Failures-b.Failures)
+		renewalFirst := order.Prefer(a.Issued != nil, b.Issued != nil)
+		return cmp.Or(recent[a.Namespace]-recent[b.Namespace], renewalFirst, a.Failures-b.Failures)
 	})
 	for _, c := range due {
 		hosts = append(hosts, c.Host)

@@ -40,11 +40,9 @@ func (c *Check) Passes(lookup Lookup) bool {
 }
 
 // String formats the constraint as a user would write it: ${attr.kernel.name} = linux.
-func (c *Check) String() string { return constraintText(c.Constraint) }
-
-func constraintText(c state.Constraint) string {
+func (c *Check) String() string {
 	parts := make([]string, 0, 3)
-	for _, s := range []string{c.LTarget, Operand(c.Operand), c.RTarget} {
+	for _, s := range []string{c.Constraint.LTarget, Operand(c.Constraint.Operand), c.Constraint.RTarget} {
 		if s != "" {
 			parts = append(parts, s)
 		}

@@ -161,8 +161,7 @@ func (c *collector) collectExpiredJobs() {
 	jobs := c.snap.Dispensable(c.withoutAwaited(c.expired))
 	// If not all fit into one command, dependents go first.
 	slices.SortStableFunc(jobs, func(a, b state.JobKey) int {
-		aDepends, bDepends := c.dependsOnOthers(a), c.dependsOnOthers(b)
-		return order.Sign(aDepends && !bDepends, bDepends && !aDepends)
+		return order.Prefer(c.dependsOnOthers(a), c.dependsOnOthers(b))
 	})
 	n := 0
 	for rows := len(c.out.Allocs); n < len(jobs) && rows < Batch; n++ {

@@ -92,12 +92,10 @@ func writtenVolume(snap *state.Snapshot, a *state.Alloc, g *state.TaskGroup) (*s
 	if len(current) == 0 || !a.HasStarted() {
 		return nil, ""
 	}
-	if job := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil {
-		if oldGroup := job.Group(a.TaskGroup); oldGroup != nil {
-			for _, name := range oldGroup.KeptOn(n, a.Index) {
-				if slices.Contains(current, name) {
-					return n, name
-				}
+	if oldGroup := snap.JobGroupOf(a).Group; oldGroup != nil {
+		for _, name := range oldGroup.KeptOn(n, a.Index) {
+			if slices.Contains(current, name) {
+				return n, name
 			}
 		}
 	}

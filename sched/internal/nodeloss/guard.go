@@ -78,12 +78,9 @@ func (g Guard) View() (rows []PoolGuardView) {
 
 // recentlyEvicted reports whether the node was marked down within the guard's window.
 func (g Guard) recentlyEvicted(pool, node string, now int64) bool {
-	for _, l := range g.pools[pool].evicted {
-		if l.node == node && now-l.at < int64(guardWindow) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(g.pools[pool].evicted, func(l eviction) bool {
+		return l.node == node && now-l.at < int64(guardWindow)
+	})
 }
 
 // admit decides for every pool how many suspects are marked down now, and returns the new state.

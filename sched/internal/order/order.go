@@ -40,6 +40,9 @@ func Sign(less, greater bool) int {
 	return 0
 }
 
+// Prefer orders true before false.
+func Prefer(a, b bool) int { return Sign(a && !b, b && !a) }
+
 // Slot identifies one slot of a job.
 type Slot struct {
 	Group string

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -149,7 +150,7 @@ func (p *Planner) replicaNodes(u *unit) (nodes []*state.Node) {
 	}
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
 		x, y := first.Member(a.ID), first.Member(b.ID)
-		return cmp.Or(prefer(!u.separates(a), !u.separates(b)), prefer(x.Newer(y), y.Newer(x)))
+		return cmp.Or(order.Prefer(!u.separates(a), !u.separates(b)), order.Prefer(x.Newer(y), y.Newer(x)))
 	})
 	return nodes
 }

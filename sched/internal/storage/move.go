@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -23,7 +24,7 @@ const (
 func (p *Planner) advanceMove(u *unit) *state.ChangePoolVolumes {
 	moving := u.where(func(v *state.Volume) bool { return v.Pool.Move != nil })
 	move := slices.MinFunc(moving, func(a, b *state.Volume) int { // the latest request decides
-		return cmp.Or(prefer(a.Pool.Move.Cause != state.MoveFollows, b.Pool.Move.Cause != state.MoveFollows),
+		return cmp.Or(order.Prefer(a.Pool.Move.Cause != state.MoveFollows, b.Pool.Move.Cause != state.MoveFollows),
 			cmp.Compare(b.Pool.Move.Started, a.Pool.Move.Started))
 	}).Pool.Move
 	inPhase := func(phase string) []*state.Volume {
@@ -69,12 +70,12 @@ func caughtUp(volumes []*state.Volume) bool {
 // call, so each job gets one.
 func (p *Planner) mayStop(u *unit) bool {
 	running := slices.DeleteFunc(slices.Clone(u.users), func(user User) bool { return user.Alloc == nil })
-	key := func(user User) state.JobKey { return state.JobKey{Namespace: user.Job.Namespace, ID: user.Job.ID} }
-	if slices.ContainsFunc(running, func(user User) bool { return p.frozen[key(user)] || !p.placer.MayStop(user) }) {
+	mustWait := func(user User) bool { return p.frozen[order.KeyOf(user.Job)] || !p.placer.MayStop(user) }
+	if slices.ContainsFunc(running, mustWait) {
 		return false
 	}
 	for _, user := range running {
-		p.frozen[key(user)] = true
+		p.frozen[order.KeyOf(user.Job)] = true
 	}
 	return true
 }
@@ -187,7 +188,7 @@ func (p *Planner) targetsOf(u *unit) []*state.Node {
 		return len(u.where(func(v *state.Volume) bool { m := v.Pool.Member(n.ID); return m != nil && m.Verified() }))
 	}
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
-		return cmp.Or(prefer(!failed(a), !failed(b)), cmp.Compare(replicas(b), replicas(a)),
+		return cmp.Or(order.Prefer(!failed(a), !failed(b)), cmp.Compare(replicas(b), replicas(a)),
 			cmp.Compare(p.free(b), p.free(a)))
 	})
 	return nodes
@@ -205,7 +206,8 @@ func (p *Planner) chooseTarget(u *unit, nodes []*state.Node) (target *state.Node
 			p.placer.Reserve(u.residents(), n.ID)
 			return n, ""
 		}
-		if closest == nil || cmp.Or(prefer(n.TakesWork(), closest.TakesWork()), len(rejections)-len(reasons)) < 0 {
+		if closest == nil ||
+			cmp.Or(order.Prefer(n.TakesWork(), closest.TakesWork()), len(rejections)-len(reasons)) < 0 {
 			closest, reasons = n, rejections
 		}
 	}

@@ -205,14 +205,3 @@ func (p *Planner) nodeName(id string) string {
 	}
 	return id
 }
-
-// prefer orders true before false.
-func prefer(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
-}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -99,10 +100,10 @@ func (p *Planner) rankReplicas(u *unit, v *state.Volume) []*state.PoolMember {
 	slices.SortStableFunc(replicas, func(a, b *state.PoolMember) int {
 		return cmp.Or(
 			cmp.Compare(p.gradeReplica(u, v, a), p.gradeReplica(u, v, b)),
-			prefer(a.Status.Problem == "", b.Status.Problem == ""),
+			order.Prefer(a.Status.Problem == "", b.Status.Problem == ""),
 			cmp.Compare(companions(u, b.NodeID), companions(u, a.NodeID)),
-			prefer(a.HasUniqueData(), b.HasUniqueData()),
-			prefer(a.Verified(), b.Verified()),
+			order.Prefer(a.HasUniqueData(), b.HasUniqueData()),
+			order.Prefer(a.Verified(), b.Verified()),
 			cmp.Compare(p.overlap(v, a.NodeID), p.overlap(v, b.NodeID)),
 		)
 	})
@@ -155,7 +156,7 @@ func (p *Planner) gradeNode(u *unit, v *state.Volume, n *state.Node) int {
 func (u *unit) lead() *state.Volume {
 	return slices.MinFunc(u.volumes, func(a, b *state.Volume) int {
 		x, y := a.Pool.Policy.Replicas, b.Pool.Policy.Replicas
-		return cmp.Or(prefer(x > 0, y > 0), cmp.Compare(x, y))
+		return cmp.Or(order.Prefer(x > 0, y > 0), cmp.Compare(x, y))
 	})
 }
 
@@ -197,7 +198,7 @@ type replicaSite struct {
 
 func (a replicaSite) compare(b replicaSite) int {
 	return cmp.Or(cmp.Compare(a.grade, b.grade), cmp.Compare(b.companions, a.companions),
-		prefer(a.holdsUnit, b.holdsUnit), cmp.Compare(a.overlap, b.overlap), prefer(a.member, b.member))
+		order.Prefer(a.holdsUnit, b.holdsUnit), cmp.Compare(a.overlap, b.overlap), order.Prefer(a.member, b.member))
 }
 
 // chooseReplica returns the best node with a grade better than the given one for another replica of a volume. If there

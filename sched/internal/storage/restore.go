@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -176,7 +177,7 @@ func (p restorePlacement) candidates() (nodes []*state.Node) {
 	former := p.nodeName(p.restores[0].From.NodeID)
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
 		return cmp.Or(cmp.Compare(p.lastTried(a), p.lastTried(b)),
-			prefer(suits[a], suits[b]), prefer(a.Name == former, b.Name == former),
+			order.Prefer(suits[a], suits[b]), order.Prefer(a.Name == former, b.Name == former),
 			cmp.Compare(p.load[a.ID], p.load[b.ID]), cmp.Compare(p.free(b), p.free(a)))
 	})
 	return nodes

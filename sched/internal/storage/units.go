@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -82,7 +83,7 @@ func unitsOf(snap *state.Snapshot) (units []*unit) {
 			units = append(units, u)
 		}
 	}
-	slices.SortStableFunc(units, func(a, b *unit) int { return prefer(a.moving(), b.moving()) })
+	slices.SortStableFunc(units, func(a, b *unit) int { return order.Prefer(a.moving(), b.moving()) })
 	return units
 }
 
@@ -179,7 +180,7 @@ func (u *unit) residents() (residents []User) {
 	}
 
 	slices.SortStableFunc(users, func(a, b User) int {
-		return cmp.Or(prefer(a.Alloc != nil, b.Alloc != nil), prefer(a.Group.Singleton, b.Group.Singleton))
+		return cmp.Or(order.Prefer(a.Alloc != nil, b.Alloc != nil), order.Prefer(a.Group.Singleton, b.Group.Singleton))
 	})
 	for _, user := range users {
 		if !slices.ContainsFunc(residents, func(o User) bool { return o.excludes(user) || user.excludes(o) }) {

@@ -325,12 +325,12 @@ func (b *restartBudget) othersProvideServices(own *replica, a *state.Alloc, n ne
 
 // mayRestart reports whether a grant can restart a task of the allocation.
 func (b *restartBudget) mayRestart(a *state.Alloc) bool {
-	j := b.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if a.RestartPending() != "" || j == nil || j.Group(a.TaskGroup) == nil {
+	g := b.snap.JobGroupOf(a).Group
+	if a.RestartPending() != "" || g == nil {
 		return true
 	}
 	restarts := func(t state.Template) bool { return t.ChangeMode == state.ChangeRestart && !t.Once }
-	return slices.ContainsFunc(j.Group(a.TaskGroup).Tasks, func(t state.Task) bool {
+	return slices.ContainsFunc(g.Tasks, func(t state.Task) bool {
 		return slices.ContainsFunc(t.Templates, restarts)
 	})
 }
