@@ -66,7 +66,7 @@ func changesSincePlacement(snap *state.Snapshot, a *state.Alloc) []string {
 
 // searchWithout scores nodes for an allocation as if it did not exist: its resources are free and it is not counted.
 func (p *pass) searchWithout(job *state.Job, a *state.Alloc) *search {
-	s := p.searchForGroup(job, a.TaskGroup, func(other *state.Alloc) bool { return other.ID != a.ID })
+	s := p.searchForGroup(job, a.TaskGroup, a.ID)
 	if pos := s.fleet.position(a.NodeID); pos >= 0 && p.snap.Holds(a) {
 		s.addFree(pos, allocResources(&a.Resources))
 		s.free[pos].ports = s.free[pos].ports.Without(portsOf(a)...)
@@ -80,9 +80,9 @@ func (p *pass) searchWithout(job *state.Job, a *state.Alloc) *search {
 	return s
 }
 
-// searchForGroup returns a search for one group of a job version. It takes into account the live allocations for which
-// include returns true.
-func (p *pass) searchForGroup(job *state.Job, group string, include func(*state.Alloc) bool) *search {
+// searchForGroup returns a search for one group of a job version. It takes into account the live allocations, except
+// the one with the ID ignored.
+func (p *pass) searchForGroup(job *state.Job, group, ignored string) *search {
 	var specs []*groupSpec
 	var target *groupSpec
 	for i := range job.TaskGroups {
@@ -95,7 +95,7 @@ func (p *pass) searchForGroup(job *state.Job, group string, include func(*state.
 	layout := newJobLayout(p.capacity.fleet, specs)
 	layout.pinToData(p.snap, job)
 	for a := range p.snap.AllocsByJob(job.Namespace, job.ID) {
-		if include(a) && p.snap.Live(a) && !a.TerminalDesired() {
+		if a.ID != ignored && p.snap.Live(a) {
 			layout.add(a.TaskGroup, p.capacity.fleet.position(a.NodeID), 1)
 		}
 	}
@@ -119,7 +119,6 @@ func (s *search) rank(e *state.AllocExplanation, results *filterResults, chosen 
 	slices.SortFunc(order, func(a, b scoredNode) int {
 		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(tieBreaker(a), tieBreaker(b)))
 	})
-	best := ""
 	for i, c := range order {
 		if i >= maxRunnersUp && c.pos != chosen && len(e.RunnersUp) >= maxRunnersUp {
 			continue
@@ -129,9 +128,6 @@ func (s *search) rank(e *state.AllocExplanation, results *filterResults, chosen 
 		if c.pos == chosen {
 			e.Chosen = n
 			continue
-		}
-		if i == 0 {
-			best = n.NodeName
 		}
 		if len(e.RunnersUp) < maxRunnersUp {
 			e.RunnersUp = append(e.RunnersUp, n)
@@ -144,6 +140,7 @@ func (s *search) rank(e *state.AllocExplanation, results *filterResults, chosen 
 		e.Chosen.Failed = results.describeNode(s.spec, chosen)
 		e.Notes = append(e.Notes, "the allocation could not be placed on this node now")
 	case e.Chosen.Rank > 1:
+		best := e.RunnersUp[0].NodeName
 		note := fmt.Sprintf("node %s now scores higher, but only `drover rebalance` moves running allocations", best)
 		e.Notes = append(e.Notes, note)
 	}

@@ -102,7 +102,7 @@ func (d *drainPlanner) searchFor(a *state.Alloc) *search {
 		return s
 	}
 	if job := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil && job.Group(a.TaskGroup) != nil {
-		s = d.searchForGroup(job, a.TaskGroup, func(*state.Alloc) bool { return true })
+		s = d.searchForGroup(job, a.TaskGroup, "")
 		s.layout.ledger().predicts = true
 	}
 	d.searches[k] = s

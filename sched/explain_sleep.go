@@ -23,7 +23,7 @@ func (p *pass) strandedGroups(j *state.Job) (out []strandedGroup) {
 			continue
 		}
 
-		s := p.searchForGroup(j, g.Name, func(*state.Alloc) bool { return true })
+		s := p.searchForGroup(j, g.Name, "")
 		s.slot, s.layout.ledger().predicts = 1, true
 		for a := range p.snap.AllocsByJob(j.Namespace, j.ID) {
 			if a.TaskGroup == g.Name && p.snap.Holds(a) {

@@ -113,7 +113,6 @@ func Caveats(snap *state.Snapshot, job *state.Job) []string {
 
 // dependencyWarnings returns warnings about dependencies that cannot be satisfied without a user's action.
 func dependencyWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
-	seen := map[string]bool{}
 	for i := range job.TaskGroups {
 		for _, d := range job.Dependencies(&job.TaskGroups[i]) {
 			on := snap.Job(job.Namespace, d.On(job))
@@ -131,8 +130,7 @@ func dependencyWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 				(d.Group == "" || !on.Group(d.Group).MayComplete()):
 				text = fmt.Sprintf("depends_on: job %q is a service and does not normally complete", d.Job)
 			}
-			if text != "" && !seen[text] {
-				seen[text] = true
+			if text != "" && !slices.Contains(out, text) {
 				out = append(out, text)
 			}
 		}

@@ -71,11 +71,6 @@ func deviceLookup(d *state.NodeDevice) constraint.Lookup {
 	}
 }
 
-// accepts reports whether a device group matches the request, regardless of how many instances are free.
-func (d *deviceSpec) accepts(kind *state.NodeDevice) bool {
-	return d.Matches(kind) && d.failedCheck(kind) == nil
-}
-
 // failedCheck returns the first constraint that a device group does not satisfy, or nil.
 func (d *deviceSpec) failedCheck(kind *state.NodeDevice) *constraint.Check {
 	lookup := deviceLookup(kind)
@@ -128,8 +123,8 @@ func findDevices(specs []deviceSpec, total *state.NodeResources,
 func (d *deviceSpec) candidates(total *state.NodeResources) []*state.NodeDevice {
 	var out []*state.NodeDevice
 	for i := range total.Devices {
-		if d.accepts(&total.Devices[i]) {
-			out = append(out, &total.Devices[i])
+		if kind := &total.Devices[i]; d.Matches(kind) && d.failedCheck(kind) == nil {
+			out = append(out, kind)
 		}
 	}
 	if d.affinities != nil {

@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -114,12 +115,7 @@ func (r noHostNetwork) text(*groupSpec) string {
 func (r noHostNetwork) textOn(spec *groupSpec, n *candidateNode) string {
 	has := "the node has no host networks"
 	if len(n.node.HostNetworks) > 0 {
-		var names []string
-		for name := range n.node.HostNetworks {
-			names = append(names, name)
-		}
-		slices.Sort(names)
-		has = "available: " + strings.Join(names, ", ")
+		has = "available: " + strings.Join(slices.Sorted(maps.Keys(n.node.HostNetworks)), ", ")
 	}
 	return withFilterName(r, spec) + "; " + has
 }

@@ -70,7 +70,7 @@ func volumeReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) rea
 
 func unpooledReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
 	if p := n.layout; p != nil && p.snap != nil && (n.slot > 0 || !v.PerAlloc) {
-		k := state.JobKey{Namespace: spec.job.Namespace, ID: spec.job.ID}
+		k := keyOf(spec.job)
 		if conflict := p.snap.VolumeTrouble(n.node, k, spec.group.Name, max(0, n.slot-1), v,
 			n.stopped...); conflict != nil {
 			return volumeConflict{*conflict}
@@ -165,10 +165,7 @@ func (jl *jobLayout) claimConflict(namespace string, v *state.Volume, r *state.V
 		claims = jl.snap.VolumeClaims(v)
 		jl.claims[v.Key()] = claims
 	}
-	if conflict := jl.snap.ClaimTrouble(n.node, namespace, v, r, claims, n.stopped...); conflict != nil {
-		return volumeConflict{*conflict}
-	}
-	return nil
+	return asReason(jl.snap.ClaimTrouble(n.node, namespace, v, r, claims, n.stopped...))
 }
 
 // volumesKey returns the pseudo job key under which jobs wait for a change to any volume. No quota has its name.
@@ -266,36 +263,30 @@ type dataElsewhere struct {
 
 func (dataElsewhere) filter() string { return filterVolume }
 
-func (r dataElsewhere) text(spec *groupSpec) string {
-	nodeStatus := ""
+// obstacle returns a clause on why the node with the data takes no allocations, if so, and what to do about the node.
+func (r dataElsewhere) obstacle() (clause, action string) {
 	switch {
 	case r.node.Removed():
-		nodeStatus = ", which was removed"
+		return ", which was removed", "rejoin"
 	case r.node.Status != state.NodeStatusReady:
-		nodeStatus = ", which is " + r.node.Status
+		return ", which is " + r.node.Status, "recover"
 	case r.node.Eligibility != state.NodeEligible:
-		nodeStatus = ", which is ineligible"
+		return ", which is ineligible", "enable scheduling on"
 	case r.node.HasCondition(state.ConditionDiskFailing):
-		nodeStatus = ", which cannot write to its disk"
+		return ", which cannot write to its disk", "repair the disk of"
 	}
+	return "", "free up resources on"
+}
+
+func (r dataElsewhere) text(spec *groupSpec) string {
+	clause, _ := r.obstacle()
 	return fmt.Sprintf("volume %q with the data of %s[%d] is on node %s%s", r.volume, spec.group.Name, r.slot-1,
-		r.node.Name, nodeStatus)
+		r.node.Name, clause)
 }
 
 func (r dataElsewhere) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
-	action := "free up resources on node " + r.node.Name
-	switch {
-	case r.node.Removed():
-		action = "rejoin node " + r.node.Name
-	case r.node.Status != state.NodeStatusReady:
-		action = "recover node " + r.node.Name
-	case r.node.Eligibility != state.NodeEligible:
-		action = "enable scheduling on node " + r.node.Name
-	case r.node.HasCondition(state.ConditionDiskFailing):
-		action = "repair the disk of node " + r.node.Name
-	}
-
-	action += ", which has the data"
+	_, action := r.obstacle()
+	action += " node " + r.node.Name + ", which has the data"
 	if snap := spec.volumeSnap; snap != nil {
 		key := snap.VolumeKey(spec.job.Namespace, r.volume, true)
 		if command := snap.RecoveryCommand(key, r.node.ID); command != "" {

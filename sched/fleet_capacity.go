@@ -146,11 +146,10 @@ func (s *search) holdForReplacement(pos int, old *state.Alloc) {
 	f := &s.free[pos]
 	spec := s.spec
 	n := s.fleet.nodes[pos].node
-	more := minus(spec.resourcesOn(n), allocResources(&old.Resources))
 	k := resourceHold{
 		pos: pos, addrs: max(0, spec.addresses()-addressesOf(old)),
 		ports:     slices.DeleteFunc(slices.Clone(spec.staticPorts), f.ports.Has),
-		resources: resources{CPU: max(0, more.CPU), MemoryMB: max(0, more.MemoryMB), DiskMB: max(0, more.DiskMB)},
+		resources: deficit(spec.resourcesOn(n), allocResources(&old.Resources)),
 	}
 	next, _ := chooseCoresAndDevices(spec, n, f.claims.without(coresAndDevicesOf(&old.Resources)))
 	k.hardware.cores = slices.DeleteFunc(next.cores, f.claims.hasCore)

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,17 +26,13 @@ type victims struct {
 
 // better reports whether evicting v is less costly than evicting o, which may be nil.
 func (v *victims) better(o *victims) bool {
-	switch {
-	case o == nil || v.maxPriority != o.maxPriority:
-		return o == nil || v.maxPriority < o.maxPriority
-	case len(v.allocs) != len(o.allocs):
-		return len(v.allocs) < len(o.allocs)
-	case v.prioritySum != o.prioritySum:
-		return v.prioritySum < o.prioritySum
-	case v.excess != o.excess:
-		return v.excess < o.excess
-	}
-	return v.pos < o.pos
+	return o == nil || cmp.Or(
+		cmp.Compare(v.maxPriority, o.maxPriority),
+		cmp.Compare(len(v.allocs), len(o.allocs)),
+		cmp.Compare(v.prioritySum, o.prioritySum),
+		cmp.Compare(v.excess, o.excess),
+		cmp.Compare(v.pos, o.pos),
+	) < 0
 }
 
 // mayPreempt reports whether the scheduler configuration lets jobs of this type preempt.
@@ -342,10 +339,7 @@ func (pr *preemptor) preemptible(spec *groupSpec, pos int) []nodeAlloc {
 
 	limit, known := pr.maxPriority[spec.job]
 	if !known { // use the job's current priority, even for an older version
-		limit = spec.job.Priority - state.PreemptionLead
-		if j := pr.snap.Job(spec.job.Namespace, spec.job.ID); j != nil {
-			limit = j.Priority - state.PreemptionLead
-		}
+		limit = cmp.Or(pr.snap.Job(spec.job.Namespace, spec.job.ID), spec.job).Priority - state.PreemptionLead
 		pr.maxPriority[spec.job] = limit
 	}
 	live := pr.allocsOn(pos).live

@@ -38,7 +38,7 @@ func (o Options) PlanRebalance(snap *state.Snapshot, selected func(*state.Job) b
 				})
 				continue
 			}
-			s := p.searchForGroup(job, g.spec.group.Name, func(*state.Alloc) bool { return true })
+			s := p.searchForGroup(job, g.spec.group.Name, "")
 			if layout = cmp.Or(layout, s.layout); layout != s.layout {
 				s = p.capacity.newSearch(s.spec, layout, s.algorithm)
 			}

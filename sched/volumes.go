@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
@@ -21,24 +22,19 @@ func Restores(snap *state.Snapshot, now int64) []state.Command {
 }
 
 func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
-	return storage.NewPlanner(snap, now, &volumePlacer{snap: snap, now: now, searches: map[*state.TaskGroup]*search{},
-		specs: map[*state.TaskGroup]*groupSpec{}})
+	return storage.NewPlanner(snap, now, &volumePlacer{
+		snap: snap, now: now, searches: map[*state.TaskGroup]*search{}, specs: map[*state.TaskGroup]*groupSpec{},
+		dryPass: sync.OnceValue(func() *pass { return newDryPass(snap, now, DefaultOptions().Algorithm) }),
+	})
 }
 
 // volumePlacer implements storage.Placer.
 type volumePlacer struct {
 	snap     *state.Snapshot
 	now      int64
-	pass     *pass // nil until needed
+	dryPass  func() *pass
 	specs    map[*state.TaskGroup]*groupSpec
 	searches map[*state.TaskGroup]*search
-}
-
-func (p *volumePlacer) dryPass() *pass {
-	if p.pass == nil {
-		p.pass = newDryPass(p.snap, p.now, Options{}.orDefault().Algorithm)
-	}
-	return p.pass
 }
 
 // place assigns the users to a node, and returns the reasons why the first that does not fit is rejected.
@@ -47,7 +43,7 @@ func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string)
 	for _, u := range users {
 		s := p.searches[u.Group]
 		if s == nil {
-			s = p.dryPass().searchForGroup(u.Job, u.Group.Name, func(*state.Alloc) bool { return true })
+			s = p.dryPass().searchForGroup(u.Job, u.Group.Name, "")
 			p.searches[u.Group] = s
 		}
 		pos, from := s.fleet.position(nodeID), -1
