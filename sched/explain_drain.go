@@ -118,7 +118,7 @@ func (c Cursor) EndDrains(snap *state.Snapshot, now int64) []state.Command {
 	var empty []string
 	for _, pos := range c.fleet.draining {
 		if n := snap.Node(c.fleet.nodes[pos].node.ID); n != nil && snap.Emptied(n) &&
-			!newVolumePlanner(snap, now).HoldsDrain(n) {
+			!newVolumePlanner(snap, now).DelaysDrain(n) {
 			empty = append(empty, n.ID)
 		}
 	}

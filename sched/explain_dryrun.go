@@ -247,7 +247,7 @@ func (g *groupOutcome) describeResizing(d *jobDiff) (notes []string) {
 // changesSize reports whether a live allocation's version declares other amounts of CPU or memory for a task.
 func (g *groupOutcome) changesSize(d *jobDiff, t *state.Task) bool {
 	return slices.ContainsFunc(d.live, func(a *state.Alloc) bool {
-		v := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+		v := d.versionOf(a)
 		if a.TaskGroup != g.spec.group.Name || v == nil || v.Group(a.TaskGroup).Task(t.Name) == nil {
 			return false
 		}

@@ -61,7 +61,6 @@ type classFilter interface {
 type candidateNode struct {
 	freeNode
 	pos    int        // position in the fleet
-	now    int64      // cluster time
 	layout *jobLayout // nil if the job's other allocations are irrelevant
 	slot   int        // index of the allocation to place, plus 1; 0 for any
 

@@ -12,7 +12,7 @@ type capacity struct {
 	fleet    *fleet
 	free     []freeResources // by node position
 	now      int64
-	holds    []resourceHold
+	reserves []reserve
 	assigned map[int][]assignment // ports, cores and devices assigned in this pass, by position
 	spare    [][]scoredNode       // reusable buffers for searches
 
@@ -31,7 +31,7 @@ func (c *capacity) reservedOn(pos int) (out reservations) {
 		out.add(*g.reservations)
 		out.ports = append(out.ports, g.static...)
 	}
-	for _, k := range c.holds {
+	for _, k := range c.reserves {
 		if k.pos == pos {
 			out.add(reservations{k.ports, k.hardware})
 		}
@@ -45,7 +45,7 @@ func newCapacity(f *fleet, now int64) *capacity {
 
 // candidateAt returns the current state of a node. The result is valid until the next call.
 func (s *search) candidateAt(pos int) *candidateNode {
-	s.current = candidateNode{freeNode: freeNode{s.fleet.nodes[pos], s.free[pos]}, pos: pos, now: s.now,
+	s.current = candidateNode{freeNode: freeNode{s.fleet.nodes[pos], s.free[pos]}, pos: pos,
 		layout: s.layout,
 		slot:   s.slot, stopped: s.stopped, replaces: s.replaces}
 	return &s.current
@@ -140,13 +140,13 @@ func (n *candidateNode) without(old *state.Alloc) *candidateNode {
 	return &after
 }
 
-// holdForReplacement sets aside the resources of a stopping allocation for its replacement on the same node, so that no
-// other allocation of the job relies on them. Other jobs see what is actually free, see releaseHolds.
-func (s *search) holdForReplacement(pos int, old *state.Alloc) {
+// reserveForReplacement sets aside the resources of a stopping allocation for its replacement on the same node, so that
+// no other allocation of the job relies on them. Other jobs see what is actually free, see releaseReserves.
+func (s *search) reserveForReplacement(pos int, old *state.Alloc) {
 	f := &s.free[pos]
 	spec := s.spec
 	n := s.fleet.nodes[pos].node
-	k := resourceHold{
+	k := reserve{
 		pos: pos, addrs: max(0, spec.addresses()-addressesOf(old)),
 		ports:     slices.DeleteFunc(slices.Clone(spec.staticPorts), f.ports.Has),
 		resources: deficit(spec.resourcesOn(n), allocResources(&old.Resources)),
@@ -157,17 +157,17 @@ func (s *search) holdForReplacement(pos int, old *state.Alloc) {
 	s.addFree(pos, minus(resources{}, k.resources))
 	f.ports, f.claims = f.ports.With(k.ports...), f.claims.with(&n.Resources, k.hardware)
 	f.addrs -= k.addrs
-	s.holds = append(s.holds, k)
+	s.reserves = append(s.reserves, k)
 	s.layout.quota.reserve(spec, n, old)
 }
 
-// hasHold reports whether resources on a node are set aside for a replacement.
-func (c *capacity) hasHold(pos int) bool {
-	return slices.ContainsFunc(c.holds, func(k resourceHold) bool { return k.pos == pos })
+// hasReserve reports whether resources on a node are set aside for a replacement.
+func (c *capacity) hasReserve(pos int) bool {
+	return slices.ContainsFunc(c.reserves, func(k reserve) bool { return k.pos == pos })
 }
 
-// resourceHold is what a replacement needs in addition to the resources of its predecessor.
-type resourceHold struct {
+// reserve is what a replacement needs in addition to the resources of its predecessor.
+type reserve struct {
 	pos       int
 	resources resources
 	ports     []int
@@ -175,15 +175,15 @@ type resourceHold struct {
 	addrs     int32
 }
 
-// releaseHolds undoes all calls of holdForReplacement.
-func (c *capacity) releaseHolds() {
-	for _, k := range c.holds {
+// releaseReserves undoes all calls of reserveForReplacement.
+func (c *capacity) releaseReserves() {
+	for _, k := range c.reserves {
 		f := &c.free[k.pos]
 		c.addFree(k.pos, k.resources)
 		f.ports, f.claims = f.ports.Without(k.ports...), f.claims.without(k.hardware)
 		f.addrs += k.addrs
 	}
-	c.holds = nil
+	c.reserves = nil
 }
 
 func portsOf(a *state.Alloc) []int {

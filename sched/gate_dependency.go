@@ -171,17 +171,12 @@ func meetsCondition(snap *state.Snapshot, a *state.Alloc, condition string) bool
 
 // awaitsProbes reports whether an allocation has probes and is not ready, although its health is not measured.
 func awaitsProbes(snap *state.Snapshot, a *state.Alloc) bool {
-	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if a.Health != state.HealthUnsaid || j == nil || j.Group(a.TaskGroup) == nil {
-		return false
-	}
+	g := snap.JobGroupOf(a).Group
+	return a.Health == state.HealthUnsaid && g != nil && hasProbes(g) && !snap.Ready(a)
+}
 
-	for _, t := range j.Group(a.TaskGroup).Tasks {
-		if len(t.Probes) > 0 {
-			return !snap.Ready(a)
-		}
-	}
-	return false
+func hasProbes(g *state.TaskGroup) bool {
+	return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Probes) > 0 })
 }
 
 // progressOnNodes is like dependencyProgress within a system job. It counts slots, because a new node has no allocation

@@ -168,9 +168,8 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	if indifferent && !old.Migrate && s.feasible(home) && !s.lacksLogin(home) {
 		return home
 	}
-	if placed, _ := s.place([]request{{index: r.index, spec: r.spec}}, p.salt); len(placed) > 0 {
-		g.undo(placed[0])
-		return placed[0].pos
+	if pos := g.findNode(r.spec, r.index, p.salt); pos >= 0 {
+		return pos
 	}
 
 	// No node has the capacity now. If old is stopped nevertheless, its node or its volume's new node is the best

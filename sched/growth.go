@@ -208,7 +208,7 @@ func (p *pass) growOnNode(out *outcome, g *groupOutcome, rep *replacement) bool 
 		}
 	}
 
-	s.holdForReplacement(pos, a)
+	s.reserveForReplacement(pos, a)
 	return true
 }
 

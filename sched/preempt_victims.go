@@ -70,7 +70,7 @@ func (pr *preemptor) lowerBounds(s *search, r *request) (out []lowerBound) {
 
 // lowerBoundOn computes a node's bound from its resources and static ports. It reports false if they rule the node out.
 func (pr *preemptor) lowerBoundOn(s *search, pos int) (l lowerBound, possible bool) {
-	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || s.hasHold(pos) {
+	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || s.hasReserve(pos) {
 		return l, false
 	}
 	allocs := pr.allocsOn(pos)
@@ -282,14 +282,14 @@ func (c Cursor) changedNodes(snap *state.Snapshot, applied bool, f *fleet) map[i
 }
 
 // eachPreempting calls yield with each waiting job that could be placed on one of the nodes by preemption.
-func (q requeueSet) eachPreempting(pr *preemptor, positions map[int]bool, now int64, yield func(state.JobKey)) {
+func (q requeueSet) eachPreempting(pr *preemptor, positions map[int]bool, yield func(state.JobKey)) {
 	nodes := slices.Sorted(maps.Keys(positions))
 	q.preempting.Scan(func(k state.JobKey) bool {
 		entry := q.get(k)
 		for _, blocked := range entry.unplaced {
 			if slices.ContainsFunc(nodes, func(pos int) bool {
 				allowed := !entry.system || slices.Contains(blocked.nodes, pr.fleet.nodes[pos].node.ID)
-				return allowed && pr.wouldFit(blocked.spec, pos, now)
+				return allowed && pr.wouldFit(blocked.spec, pos)
 			}) {
 				yield(k)
 				return true
@@ -300,8 +300,8 @@ func (q requeueSet) eachPreempting(pr *preemptor, positions map[int]bool, now in
 }
 
 // wouldFit reports whether an allocation would fit on a node if all preemptible allocations were evicted.
-func (pr *preemptor) wouldFit(spec *groupSpec, pos int, now int64) bool {
-	n := candidateNode{freeNode: pr.fleet.nodeAt(pos), pos: pos, now: now}
+func (pr *preemptor) wouldFit(spec *groupSpec, pos int) bool {
+	n := candidateNode{freeNode: pr.fleet.nodeAt(pos), pos: pos}
 	if !n.ready() || n.node.Level < 3 {
 		return false
 	}

@@ -291,13 +291,12 @@ func (g *groupDiff) isReplacing(a *state.Alloc) bool {
 func (g *groupOutcome) fitsAfterStop(spec *groupSpec, old *state.Alloc, salt uint64) bool {
 	s := g.searchFor(spec)
 	s.stopped, s.replaces = []*state.Alloc{old}, old
-	placed, _ := s.place([]request{{index: old.Index, spec: spec}}, salt)
+	pos := g.findNode(spec, old.Index, salt)
 	s.stopped, s.replaces = nil, nil
-	for _, placement := range placed {
-		g.undo(placement)
-		s.layout.quota.reserve(spec, s.fleet.nodes[placement.pos].node, old)
+	if pos >= 0 {
+		s.layout.quota.reserve(spec, s.fleet.nodes[pos].node, old)
 	}
-	return len(placed) > 0
+	return pos >= 0
 }
 
 // waitsForQuota reports whether only a change of the quota or its usage can help the unplaced requests of a version.
@@ -347,11 +346,9 @@ func (p *pass) awaitsSurplus(out *outcome, g *groupOutcome, r request, old *stat
 	if old != nil {
 		return g.fitsAfterStop(r.spec, old, p.salt)
 	}
-	s := g.searchFor(r.spec)
-	placed, _ := s.place([]request{{index: r.index, spec: r.spec}}, p.salt)
-	for _, placement := range placed {
-		g.undo(placement)
-		q.extra = addAmount(q.extra, q.amount(r.spec, s.fleet.nodes[placement.pos].node))
+	pos := g.findNode(r.spec, r.index, p.salt)
+	if pos >= 0 {
+		q.extra = addAmount(q.extra, q.amount(r.spec, p.capacity.fleet.nodes[pos].node))
 	}
-	return len(placed) > 0
+	return pos >= 0
 }

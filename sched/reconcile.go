@@ -106,7 +106,7 @@ func (p *pass) run(jobs []*state.Job, requeue requeueSet) (truncated bool) {
 			p.converged, changed = append(p.converged, key), false
 		}
 		truncated = !out.complete
-		p.capacity.releaseHolds()
+		p.capacity.releaseReserves()
 		entry := out.requeueEntry(changed)
 		entry.preempts = p.mayPreempt(job)
 		if len(entry.unplaced) > 0 {
@@ -317,6 +317,17 @@ func (p *pass) placeAtomic(out *outcome, g *groupOutcome, reqs []request) bool {
 	return finished
 }
 
+// findNode returns the position of the node that a slot would get for a version, or -1. It places nothing.
+func (g *groupOutcome) findNode(spec *groupSpec, index int, salt uint64) int {
+	placed, _ := g.searchFor(spec).place([]request{{index: index, spec: spec}}, salt)
+	if len(placed) == 0 {
+		return -1
+	}
+
+	g.undo(placed[0])
+	return placed[0].pos
+}
+
 // undo reverts a placement.
 func (g *groupOutcome) undo(r placement) {
 	s, name := g.searchFor(r.spec), g.spec.group.Name
@@ -379,7 +390,7 @@ func (g *groupOutcome) fitsInPlaceOf(spec *groupSpec, old *state.Alloc) bool {
 	if pos < 0 || !s.eligible(pos) || !spec.fits(s.candidateAt(pos).without(old)) {
 		return false
 	}
-	s.holdForReplacement(pos, old)
+	s.reserveForReplacement(pos, old)
 	s.layout.add(spec.group.Name, pos, 1)
 	return true
 }

@@ -97,7 +97,7 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 	next.requeue.eachReady(gained, nodesChanged, now, markDirty)
 	if next.requeue.preempting.Len() > 0 {
 		touched := c.changedNodes(snap, applied, fleet)
-		next.requeue.eachPreempting(newPreemptor(snap, fleet, &planBuilder{}), touched, now, markDirty)
+		next.requeue.eachPreempting(newPreemptor(snap, fleet, &planBuilder{}), touched, markDirty)
 	}
 	return next, sortedJobs(snap, dirty)
 }

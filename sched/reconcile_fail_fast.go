@@ -16,16 +16,9 @@ func (g *groupDiff) failsFast(d *jobDiff) bool {
 // awaitsStops reports whether a deployment that fails fast stays open, because the old allocations are still stopping.
 // The first crash of their replacements may come only then.
 func (g *groupDiff) awaitsStops(d *jobDiff) bool {
-	if !g.failsFast(d) {
-		return false
-	}
-
-	for i := range g.slots {
-		if a := g.slots[i].stopping; a != nil && !d.hasLasted(a.DesiredTime, g.spec.group.Update.HealthyDeadline) {
-			return true
-		}
-	}
-	return false
+	return g.failsFast(d) && slices.ContainsFunc(g.slots, func(s slot) bool {
+		return s.stopping != nil && !d.hasLasted(s.stopping.DesiredTime, g.spec.group.Update.HealthyDeadline)
+	})
 }
 
 // lastingFault returns why a group that fails fast gives up, or "". The clocks of nodes cannot be trusted, so a fault's
@@ -100,8 +93,7 @@ func (g *groupDiff) awaitsImageCheck(d *jobDiff) bool {
 
 // hasDockerCheck reports whether the group has a check that follows Docker or comes from an image.
 func (g *groupDiff) hasDockerCheck() bool {
-	probed := slices.ContainsFunc(g.spec.group.Tasks, func(t state.Task) bool { return len(t.Probes) > 0 })
-	return probed && slices.ContainsFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
+	return hasProbes(g.spec.group) && slices.ContainsFunc(g.spec.group.Checks(), func(c state.GroupCheck) bool {
 		return c.Probe != nil && c.Probe.FromImage || failfast.FollowsDocker(g.spec.group, &c)
 	})
 }

@@ -1,10 +1,12 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
@@ -189,17 +191,11 @@ func (r *request) shape() shape {
 	return shape{stops: r.stop != nil, reschedules: r.reschedules(), alongside: r.alongside != nil}
 }
 
-// byShape orders placements by the columns that they need.
+// byShape orders placements by the columns that they need, the simplest first.
 func byShape(a, b placement) int {
-	rank := func(s shape) (n int) {
-		for i, has := range []bool{s.stops, s.reschedules, s.alongside} {
-			if has {
-				n += 1 << i
-			}
-		}
-		return n
-	}
-	return rank(a.shape()) - rank(b.shape())
+	x, y := a.shape(), b.shape()
+	return cmp.Or(order.Prefer(y.alongside, x.alongside), order.Prefer(y.reschedules, x.reschedules),
+		order.Prefer(y.stops, x.stops))
 }
 
 // place adds placements of one version of a group, which must be all canaries or none. It adds one record per shape, or

@@ -253,7 +253,7 @@ func (q requeueSet) eachReady(gained []freeNode, nodesChanged bool, now int64, y
 			return true
 		})
 		if n.ready() {
-			open = append(open, &candidateNode{freeNode: n, now: now})
+			open = append(open, &candidateNode{freeNode: n})
 		}
 	}
 	if len(open) > 0 {

@@ -20,7 +20,7 @@ func (q requeueSet) slowReady(gained []freeNode, others bool, now int64) map[sta
 		}
 		for _, w := range m.unplaced {
 			for _, n := range gained {
-				fits := !m.system && n.ready() && len(w.spec.rejections(&candidateNode{freeNode: n, now: now})) == 0
+				fits := !m.system && n.ready() && len(w.spec.rejections(&candidateNode{freeNode: n})) == 0
 				if fits || slices.Contains(w.nodes, n.node.ID) {
 					out[m.key] = true
 				}

@@ -48,7 +48,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 	}
 
 	switch {
-	case next.Status != state.RolloutRunning:
+	case next.Status != state.RolloutRunning: // it has just failed
 	case done && slices.ContainsFunc(groups, func(w rolloutGroup) bool { return w.awaitsStops(d) }):
 	case done:
 		next.Status = state.RolloutSuccessful
@@ -119,24 +119,16 @@ func (d *jobDiff) rolloutGroups() (out []rolloutGroup) {
 // autoPromote promotes all groups with canaries if every canary is healthy and every such group sets auto_promote. It
 // reports whether it did.
 func (d *jobDiff) autoPromote() bool {
-	hasCanaries := false
-	for _, g := range d.groups {
-		if !g.rollout.Canarying() {
-			continue
-		}
-		hasCanaries = true
-		if !g.rollout.Ready || !g.spec.group.Update.AutoPromote {
-			return false
-		}
+	canarying := slices.DeleteFunc(slices.Clone(d.groups), func(g *groupDiff) bool { return !g.rollout.Canarying() })
+	objects := func(g *groupDiff) bool { return !g.rollout.Ready || !g.spec.group.Update.AutoPromote }
+	if slices.ContainsFunc(canarying, objects) {
+		return false
 	}
-	for _, g := range d.groups {
-		if g.rollout.Canarying() {
-			g.rollout.Promoted = true
-			g.rollout.Ready = false
-			g.rollout.Since = d.now
-		}
+
+	for _, g := range canarying {
+		g.rollout.Promoted, g.rollout.Ready, g.rollout.Since = true, false, d.now
 	}
-	return hasCanaries
+	return len(canarying) > 0
 }
 
 // recordRollout records the new state of the rollout if it differs from the previous one.

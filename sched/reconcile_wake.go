@@ -53,13 +53,7 @@ func (p *pass) startFallback(g *groupOutcome) {
 		return
 	}
 
-	fits := func(spec *groupSpec) bool {
-		placed, _ := g.searchFor(spec).place([]request{{spec: spec}}, p.salt)
-		for _, placement := range placed {
-			g.undo(placement)
-		}
-		return len(placed) > 0
-	}
+	fits := func(spec *groupSpec) bool { return g.findNode(spec, 0, p.salt) >= 0 }
 	if !g.versionsOverlap() && fits(g.spec) {
 		return
 	}

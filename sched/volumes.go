@@ -133,7 +133,7 @@ func PlacePoolVolume(snap *state.Snapshot, pool string, cs []state.Constraint, c
 	err := errors.New("the cluster has no nodes")
 	free := func(n *candidateNode) int64 { return n.node.Resources.PoolMB - used[n.node.ID] }
 	for pos := range f.nodes {
-		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now}
+		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos}
 		if reasons := spec.rejections(n); len(reasons) > 0 {
 			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
 		} else if trouble := storage.Trouble(n.node, capacityMB, used[n.node.ID]); trouble != nil {
@@ -166,7 +166,7 @@ func PlaceVolume(snap *state.Snapshot, pool string, cs []state.Constraint, now i
 	bestFlaps := false
 	err := errors.New("the cluster has no nodes")
 	for pos := range f.nodes {
-		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now}
+		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos}
 		if reasons := spec.rejections(n); len(reasons) > 0 {
 			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
 			continue

@@ -217,9 +217,9 @@ func (p *Planner) chooseTarget(u *unit, nodes []*state.Node) (target *state.Node
 	return nil, fmt.Sprintf("no node fits; the closest is %s: %s", closest.Name, strings.Join(reasons, "; "))
 }
 
-// HoldsDrain reports whether the drain of a node must continue for the sake of its volumes. A move is always awaited.
+// DelaysDrain reports whether the drain of a node must continue for the sake of its volumes. A move is always awaited.
 // Until the deadline, so are primaries that cannot move yet and replicas whose replacement is under way.
-func (p *Planner) HoldsDrain(n *state.Node) bool {
+func (p *Planner) DelaysDrain(n *state.Node) bool {
 	overdue := n.Drain.Deadline != 0 && n.Drain.Deadline <= p.now
 	for _, u := range p.units {
 		switch {

@@ -248,7 +248,7 @@ func TestDrainMovesWholeUnits(t *testing.T) {
 
 func TestDrainWaitsForVolumes(t *testing.T) {
 	holds := func(c *st.Cluster) bool {
-		return NewPlanner(c.Snapshot(), c.Now, testPlacer{c}).HoldsDrain(c.Node("a"))
+		return NewPlanner(c.Snapshot(), c.Now, testPlacer{c}).DelaysDrain(c.Node("a"))
 	}
 	stuck, overdue := st.All(full("b"), full("c")), st.Elapsed(time.Second)
 	replica := func(c *st.Cluster) {

@@ -171,9 +171,9 @@ type restartBudget struct {
 	needs    map[*state.Alloc]need
 	granted  map[*state.Alloc]bool
 
-	vacant   int // replicas without an allocation that is desired to run
-	unready  int // replicas with such allocations, none of which is ready
-	unproven int // replicas that are ready, but have not become healthy since their last change
+	vacant    int // replicas without an allocation that is desired to run
+	unready   int // replicas with such allocations, none of which is ready
+	unsettled int // replicas that are ready, but have not become healthy since their last change
 }
 
 // replicaKey identifies a replica: by its node in a system job, otherwise by its index.
@@ -208,7 +208,7 @@ func newRestartBudget(snap *state.Snapshot, j *state.Job, key budgetKey, needs m
 			continue
 		}
 		r.ready = append(r.ready, a)
-		if needs[a] == needsChange || !b.isUnproven(a) {
+		if needs[a] == needsChange || !b.isUnsettled(a) {
 			r.proven = append(r.proven, a)
 		}
 	}
@@ -239,9 +239,9 @@ func (b *restartBudget) isDesired(a *state.Alloc) bool {
 	return a.Index < b.job.CountInForce(b.group)
 }
 
-// isUnproven reports whether a ready allocation has yet to show that its current configuration works. If only a check
+// isUnsettled reports whether a ready allocation has yet to show that its current configuration works. If only a check
 // warning keeps it from becoming healthy, it stops counting at its healthy_deadline.
-func (b *restartBudget) isUnproven(a *state.Alloc) bool {
+func (b *restartBudget) isUnsettled(a *state.Alloc) bool {
 	if b.group.Update.HealthCheck == state.HealthManual {
 		return false
 	}
@@ -264,7 +264,7 @@ func (b *restartBudget) count(r *replica, delta int) {
 	case len(r.ready) == 0:
 		b.unready += delta
 	case len(r.proven) == 0:
-		b.unproven += delta
+		b.unsettled += delta
 	}
 }
 
@@ -284,7 +284,7 @@ func (b *restartBudget) tryGrant(a *state.Alloc, n need) bool {
 		used += b.vacant
 	}
 	if n == needsChange {
-		used += b.unproven
+		used += b.unsettled
 	}
 	covered := slices.ContainsFunc(r.proven, func(other *state.Alloc) bool { return other != a })
 	if limit := b.group.Update.MaxParallel; limit > 0 && used >= limit && !covered {
@@ -308,8 +308,8 @@ func (b *restartBudget) othersProvideServices(own *replica, a *state.Alloc, n ne
 		return true
 	}
 	stays := func(o *state.Alloc) bool {
-		unproven := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.isUnproven(o)
-		return !b.granted[o] && !unproven && ProvidesServices(b.snap, o, services)
+		unsettled := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.isUnsettled(o)
+		return !b.granted[o] && !unsettled && ProvidesServices(b.snap, o, services)
 	}
 	for _, r := range b.replicas {
 		if r == own || slices.ContainsFunc(r.live, stays) {
