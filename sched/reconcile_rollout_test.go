@@ -85,7 +85,7 @@ func limits(g *state.TaskGroup) (down, maxSurge int) {
 // pass reconciles and applies once, and reports whether there was a plan. between runs before the plan is applied.
 func (r *rolloutHistory) pass(between func()) bool {
 	w, before := r.w, r.w.snap()
-	cmds, next, _ := w.reconcile()
+	cmds, next, _ := Reconcile(before, w.cur, w.now)
 	w.cur = next
 	if len(cmds) == 0 {
 		return false

@@ -79,7 +79,7 @@ func (w *world) try(cmd state.Command) any {
 // pass runs Reconcile once and applies the result. The returned plan is nil if there was nothing to do.
 func (w *world) pass() (*state.ApplyPlan, state.PlanResult, int64) {
 	w.t.Helper()
-	cmds, next, wake := w.reconcile()
+	cmds, next, wake := Reconcile(w.snap(), w.cur, w.now)
 	w.cur = next
 	if len(cmds) == 0 {
 		return nil, state.PlanResult{}, wake
