@@ -101,7 +101,8 @@ func sameExposure(a, b *Job) bool {
 	return slices.EqualFunc(a.TaskGroups, b.TaskGroups, same)
 }
 
-// holdAfterStart returns the Hold of a job that is started again. One that only delayed its pruning ends.
+// holdAfterStart returns the Hold of a job that is started again. It returns nil if the Hold only postponed the
+// job's pruning.
 func (j *Job) holdAfterStart() *HookHold {
 	awaited := func(d Dependency) bool { return slices.Contains(j.Hold.Hooks, d.Job) }
 	if j.Hold == nil || !slices.ContainsFunc(j.DependsOn, awaited) {
