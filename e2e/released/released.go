@@ -14,10 +14,11 @@ const (
 	Level3 = "3c37025c" // feature level 3
 	Level4 = "2406dcca" // feature level 4
 	Level5 = "bd5e0782" // feature level 5
+	Level6 = "1b5315fa" // feature level 6
 )
 
 // All returns the commits of all released versions, oldest first.
-func All() []string { return []string{Level2, Level3, Level4, Level5} }
+func All() []string { return []string{Level2, Level3, Level4, Level5, Level6} }
 
 // Binary returns the path of a released binary, dir/drover-<commit>, and builds it from git if it does not exist. The
 // working directory must be in the repository.

@@ -34,7 +34,7 @@ func Paths(commit string) []string {
 		paths = append(paths, "/v1/vars", "/v1/var/shop/db", "/v1/var/mail/smtp", "/v1/var/mail/smtp?version=1",
 			"/v1/services", "/v1/service/shop", "/v1/service/proxy", "/v1/deployments", "/v1/acl/tokens")
 	}
-	if commit == Level4 || commit == Level5 {
+	if commit != Level2 && commit != Level3 {
 		jobs = append(jobs, "wiki")
 		paths = append(paths, "/v1/namespaces", "/v1/var/wiki/leader")
 	}
