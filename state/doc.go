@@ -18,7 +18,12 @@
 // # Mixed-version clusters
 //
 // Servers of different versions compare hashes of their tables, so the behavior of apply is frozen for each feature
-// level. That includes every string that apply stores in a row. To change the behavior, branch on the level.
+// level. That includes every string that apply stores in a row. To change the behavior, branch on the level. TestReplay
+// checks this with logs that the releases recorded, which are never regenerated.
+//
+// In new code, the leader infers and apply only checks and stores. Work out defaults, renames and the like before
+// proposing, and carry the result in the command with a check-and-set index. A release freezes each guess that apply
+// makes, as level 6 did with job_defaults.go, job_pod_variables.go and job_rename.go.
 //
 // A new field of a row or command must have omitempty, so that rows that do not use it keep their bytes and hashes. It
 // must also be the last field of its struct, because packed commands identify fields by position.

@@ -20,8 +20,9 @@ const (
 	JobStatusDead    = "dead"
 )
 
-// Job is one version of a job specification. JSON names are those of Nomad's API. Package jobspecs resolves all
-// defaults before a Job exists; apply sets only the fields that ClearClusterFields lists.
+// Job is one version of a job specification. JSON names are those of Nomad's API. Package jobspecs fills in the
+// defaults of the job file. Apply sets the fields that ClearClusterFields lists, including Defaults, which selects the
+// defaults that depend on when the job was first registered.
 //
 // The diff tags of Job and its nested types give the fields' names in a job file, see DiffJobs.
 type Job struct {

@@ -2,8 +2,8 @@
 //
 // The package implements the route handlers, authorization, forwarding between agents, blocking queries, the views
 // computed from stored rows, and the OpenAPI document. It does not schedule, store data or parse job files, and it
-// imports none of the packages that do, apart from state. Backend declares what it needs from an agent as small
-// interfaces.
+// imports none of the packages that do, apart from state. Backend lists what it needs from an agent: an interface for
+// each larger subject, and many single functions and values.
 //
 // Any agent accepts any request. It either serves the request or forwards it, once, to the leader or to the node of the
 // allocation. An agent that cannot serve a forwarded request names the correct target, which the first agent then

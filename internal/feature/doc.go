@@ -6,7 +6,7 @@
 // # Adding a level
 //
 // A released level never gains a command, field or meaning, because its servers would reject the entry or apply it
-// differently. Level 5 is released, and additions go into level 6. Only the first addition after a release needs
+// differently. Level 6 is released, and additions go into level 7. Only the first addition after a release needs
 // steps 1 and 6:
 //
 //  1. Raise MaxLevel in state/store_tables.go. All additions until the next release share that level.
@@ -20,6 +20,6 @@
 //  6. List the level in sched/filter_agent_test.go. Name it in docs/operate/upgrading.md, and describe what changes for
 //     operators in docs/operate/upgrading-steps.md.
 //
-// After a release, update the level above and TestReleasedLevelsGainNoJobFields in package state, and add an archive to
-// e2e/released.
+// After a release, update the level above and TestReleasedLevelsGainNoJobFields in package state, and follow the
+// checklist in dist/README.md, which records the release's logs.
 package feature
