@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-	"unicode/utf8"
 
 	"github.com/drover-io/drover/internal/cause"
 )
@@ -17,11 +16,17 @@ type Report struct {
 }
 
 func (c Report) info() commandInfo {
-	level := levelIf(len(c.Runs) > 0 || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel2),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel3) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel3),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel4) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel4),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel5) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel5),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel6) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel6))
+	reports := func(inRun func(ReportRun) bool, inNode func(NodeReport) bool) bool {
+		return slices.ContainsFunc(c.Runs, inRun) || slices.ContainsFunc(c.Nodes, inNode)
+	}
+
+	level := max(
+		needs(2, len(c.Runs) > 0 || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel2)),
+		needs(3, reports(ReportRun.needsLevel3, NodeReport.needsLevel3)),
+		needs(4, reports(ReportRun.needsLevel4, NodeReport.needsLevel4)),
+		needs(5, reports(ReportRun.needsLevel5, NodeReport.needsLevel5)),
+		needs(6, reports(ReportRun.needsLevel6, NodeReport.needsLevel6)),
+	)
 	return commandInfo{kind: "Report", level: level, at: c.Time}
 }
 
@@ -270,23 +275,4 @@ func truncateTasks(in map[string]TaskState) map[string]TaskState {
 	}
 	BoundCrashTails(out)
 	return out
-}
-
-// lastOf returns the last n elements of s, or s.
-func lastOf[E any](s []E, n int) []E {
-	if len(s) > n {
-		return s[len(s)-n:]
-	}
-	return s
-}
-
-// truncate shortens s to at most n bytes without splitting a character.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
 }

@@ -299,14 +299,3 @@ func (t *tx) putImage(img *Image) {
 	}
 	tableOf[Image](t.next).put(t, img)
 }
-
-// sortedSet returns a sorted copy of list without duplicates, or nil if list is empty.
-func sortedSet(list []string) []string {
-	out := slices.Clone(list)
-	slices.Sort(out)
-	out = slices.Compact(out)
-	if len(out) == 0 {
-		return nil
-	}
-	return out
-}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/ingress/rule"
 )
 
@@ -184,8 +185,8 @@ type WantCertificates struct {
 func (c WantCertificates) info() commandInfo {
 	wildcards := slices.ContainsFunc(c.Wishes, func(w CertificateWish) bool { return w.Base || w.Skipped != "" })
 	causes := slices.ContainsFunc(c.Wishes, func(w CertificateWish) bool { return w.SkipCause != "" })
-	return commandInfo{kind: "WantCertificates", level: levelIf(true, true, wildcards, causes), at: c.Time,
-		leader: true, term: c.Term}
+	level := max(feature.Certificates, needs(feature.Wildcards, wildcards), needs(feature.Causes, causes))
+	return commandInfo{kind: "WantCertificates", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c WantCertificates) apply(t *tx) (any, error) {

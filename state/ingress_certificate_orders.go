@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state/internal/orders"
 )
 
@@ -130,7 +131,7 @@ type NoteOrder struct {
 
 func (c NoteOrder) info() commandInfo {
 	limits := c.Unvalidated || c.RetryAfter != 0 || c.Account || c.Issued != nil && c.Issued.Base
-	level := levelIf(true, true, limits, c.Cause != "")
+	level := max(feature.Certificates, needs(feature.OrderLimits, limits), needs(feature.Causes, c.Cause != ""))
 	return commandInfo{kind: "NoteOrder", level: level, at: c.Time, leader: true, term: c.Term}
 }
 

@@ -43,11 +43,6 @@ func (s *Snapshot) ingressClaim(namespace, job string) *ingressClaim {
 // has reports whether the claim includes name. c may be nil.
 func (c *ingressClaim) has(name string) bool { return c != nil && inSorted(c.Names, name) }
 
-func inSorted(names []string, name string) bool {
-	_, found := slices.BinarySearch(names, name)
-	return found
-}
-
 // hasClaimed reports whether a job holds a name. Below level 4 it always returns true.
 func (s *Snapshot) hasClaimed(namespace, job, name string) bool {
 	return s.meta.Level < 4 || s.ingressClaim(namespace, job).has(name)

@@ -28,9 +28,14 @@ type RegisterJob struct {
 func (c RegisterJob) info() commandInfo {
 	s := commandInfo{kind: "RegisterJob", level: 1, at: c.Time, request: c.RequestID}
 	if c.Job != nil {
-		s.level = levelIf(c.Job.needsLevel2(), c.Job.needsLevel3() || c.Job.hasWideNames() || c.Job.usesTemplates() ||
-			c.Job.hasVolumes() || c.Scales || c.Submission != nil,
-			c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped, c.Job.needsLevel5(), c.Job.needsLevel6())
+		s.level = max(
+			needs(2, c.Job.needsLevel2()),
+			needs(3, c.Job.needsLevel3() || c.Job.hasWideNames() || c.Job.usesTemplates() || c.Job.hasVolumes()),
+			needs(3, c.Scales || c.Submission != nil),
+			needs(4, c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped),
+			needs(5, c.Job.needsLevel5()),
+			needs(6, c.Job.needsLevel6()),
+		)
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
 	return s
@@ -59,10 +64,7 @@ type StopJob struct {
 }
 
 func (c StopJob) info() commandInfo {
-	level := levelIf(false, c.NoShutdownDelay)
-	if c.Replaced {
-		level = feature.RunOutcomes
-	}
+	level := max(needs(feature.NoShutdownDelay, c.NoShutdownDelay), needs(feature.RunOutcomes, c.Replaced))
 	return commandInfo{
 		kind: "StopJob", level: level, at: c.Time, request: c.RequestID,
 		object: "job " + c.Namespace + "/" + c.JobID,
@@ -80,7 +82,7 @@ type StopAlloc struct {
 }
 
 func (c StopAlloc) info() commandInfo {
-	level := levelIf(false, c.NoShutdownDelay, false, false, c.PrepareFirst)
+	level := max(needs(feature.NoShutdownDelay, c.NoShutdownDelay), needs(feature.PrepareFirst, c.PrepareFirst))
 	return commandInfo{kind: "StopAlloc", level: level, at: c.Time, request: c.RequestID, object: "alloc " + c.AllocID}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // ApplyJobs atomically registers and stops several jobs. From level 3 on.
@@ -42,8 +44,9 @@ func (c ApplyJobs) info() commandInfo {
 	level5 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel5() })
 	level6 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel6() })
 	level6 = level6 || c.Origins != nil || len(c.Variables) > 0
+	level := max(feature.Stacks, needs(4, level4), needs(5, level5), needs(6, level6))
 	return commandInfo{
-		kind: "ApplyJobs", level: levelIf(true, true, level4, level5, level6), at: c.Time, request: c.RequestID,
+		kind: "ApplyJobs", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
 	}
 }
@@ -340,7 +343,7 @@ type RevertStack struct {
 }
 
 func (c RevertStack) info() commandInfo {
-	level := levelIf(true, true, false, false, c.NoHostVolumes != nil)
+	level := max(feature.Stacks, needs(feature.NoHostVolume, c.NoHostVolumes != nil))
 	return commandInfo{
 		kind: "RevertStack", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("stack %s/%s to version %d", c.Namespace, c.Name, c.Version),

@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -10,15 +9,6 @@ import (
 	"strings"
 	"time"
 )
-
-func sortedKeys[V any](m map[string]V) []string {
-	if len(m) == 0 {
-		return nil // fast path: most maps are empty
-	}
-	keys := slices.AppendSeq(make([]string, 0, len(m)), maps.Keys(m))
-	slices.Sort(keys)
-	return keys
-}
 
 // sortErrors sorts errors that were collected in map order, so that the result is deterministic.
 func sortErrors(errs []error) {

@@ -17,10 +17,19 @@ type RegisterNode struct {
 }
 
 func (c RegisterNode) info() commandInfo {
-	level := levelIf(c.Moved || c.Node != nil && c.Node.Resources.needsLevel2(),
-		c.Node != nil && c.Node.needsLevel3(),
-		c.Node != nil && (len(c.Node.NamedVolumes)+len(c.Node.CSIPlugins) > 0 || c.Node.Resources.PoolMB != 0),
-		c.Node != nil && (len(c.Node.Conditions) > 0 || !c.Node.Location().IsZero() || c.Node.Relay))
+	level := needs(2, c.Moved)
+	if n := c.Node; n != nil {
+		level = max(
+			level,
+			needs(2, n.Resources.needsLevel2()),
+			needs(3, n.needsLevel3()),
+			needs(feature.VolumeOwners, len(n.NamedVolumes) > 0),
+			needs(feature.CSI, len(n.CSIPlugins) > 0),
+			needs(feature.PoolVolumes, n.Resources.PoolMB != 0),
+			needs(feature.Conditions, len(n.Conditions) > 0),
+			needs(feature.Sites, !n.Location().IsZero() || n.Relay),
+		)
+	}
 	return commandInfo{kind: "RegisterNode", level: level, at: c.Time}
 }
 

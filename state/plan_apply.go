@@ -30,11 +30,14 @@ func (c ApplyPlan) info() commandInfo {
 		return r.JobVersion != nil || r.Canary || len(r.Beside) > 0 || len(r.Evict) > 0
 	}
 	needsLevel5 := func(r PlanRecord) bool { return slices.ContainsFunc(r.Stop, StopRef.hasCause) }
-	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, needsLevel2),
-		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, needsLevel3),
-		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4),
-		slices.ContainsFunc(c.Records, needsLevel5),
-		len(c.Preparations) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel6))
+
+	level := max(
+		needs(2, c.Columns != nil || slices.ContainsFunc(c.Records, needsLevel2)),
+		needs(3, len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, needsLevel3)),
+		needs(4, len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4)),
+		needs(5, slices.ContainsFunc(c.Records, needsLevel5)),
+		needs(6, len(c.Preparations) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel6)),
+	)
 	return commandInfo{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 

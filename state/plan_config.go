@@ -1,6 +1,10 @@
 package state
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/drover-io/drover/internal/feature"
+)
 
 // Placement algorithms, which rank the feasible nodes.
 const (
@@ -29,8 +33,9 @@ type SetSchedulerConfig struct {
 }
 
 func (c SetSchedulerConfig) info() commandInfo {
+	level := max(feature.SchedulerConfig, needs(feature.Preemption, c.Config.PreemptionConfig != nil))
 	return commandInfo{
-		kind: "SetSchedulerConfig", level: levelIf(true, c.Config.PreemptionConfig != nil), at: c.Time,
+		kind: "SetSchedulerConfig", level: level, at: c.Time,
 		request: c.RequestID, object: "scheduler configuration",
 	}
 }

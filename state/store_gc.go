@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+)
 
 // CollectGarbage deletes rows that are no longer needed. Rows that have come back into use are skipped.
 type CollectGarbage struct {
@@ -13,7 +17,8 @@ type CollectGarbage struct {
 }
 
 func (c CollectGarbage) info() commandInfo {
-	return commandInfo{kind: "CollectGarbage", level: levelIf(false, c.Any), at: c.Time, leader: true, term: c.Term}
+	level := needs(feature.KeepFor, c.Any)
+	return commandInfo{kind: "CollectGarbage", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 // CollectGarbageResult is the result of CollectGarbage. It counts the deleted rows.

@@ -8,12 +8,11 @@ import (
 	"github.com/drover-io/drover/internal/feature"
 )
 
-// levelIf returns the feature level that a command needs. uses[i] is true if the command uses a feature of level i+2.
-func levelIf(uses ...bool) int {
-	for i, used := range slices.Backward(uses) {
-		if used {
-			return i + 2
-		}
+// needs returns the level of a feature if a command uses it, and otherwise 1. The level of a command is the maximum
+// over its features.
+func needs(level int, used bool) int {
+	if used {
+		return level
 	}
 	return 1
 }

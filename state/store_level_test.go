@@ -49,17 +49,6 @@ func TestLevelOfFields(t *testing.T) {
 	}
 }
 
-func TestLevelIf(t *testing.T) {
-	for _, c := range []struct {
-		came []bool
-		want int
-	}{{nil, 1}, {[]bool{false, false}, 1}, {[]bool{true}, 2}, {[]bool{true, false}, 2}, {[]bool{false, true}, 3}} {
-		if got := levelIf(c.came...); got != c.want {
-			t.Errorf("levelIf(%v) = %d, want %d", c.came, got, c.want)
-		}
-	}
-}
-
 // TestLevel3 checks that templates, and names with characters other than ASCII letters, digits, dots and dashes,
 // require level 3.
 func TestLevel3(t *testing.T) {

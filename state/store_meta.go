@@ -3,6 +3,8 @@ package state
 import (
 	"fmt"
 	"net/netip"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // metaRow is the single row of cluster-wide metadata.
@@ -137,7 +139,7 @@ type InitCluster struct {
 }
 
 func (c InitCluster) info() commandInfo {
-	return commandInfo{kind: "InitCluster", level: levelIf(c.Epoch != ""), at: c.Time}
+	return commandInfo{kind: "InitCluster", level: needs(feature.Epoch, c.Epoch != ""), at: c.Time}
 }
 
 // Lead is the first entry of a leader's term. It stores the term of its own log entry, see Snapshot.LeadTerm.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Roles that an invitation grants and that a joining machine may request.
@@ -35,7 +37,8 @@ type Enrol struct {
 }
 
 func (c Enrol) info() commandInfo {
-	return commandInfo{kind: "Enrol", level: levelIf(true, true, c.Failed != ""), at: c.Time}
+	level := max(feature.Trust, needs(feature.WantedServers, c.Failed != ""))
+	return commandInfo{kind: "Enrol", level: level, at: c.Time}
 }
 
 // ErrNotInvited is returned when an invitation is unknown, used up or expired, or does not permit the request.
@@ -242,7 +245,7 @@ type Invite struct {
 
 func (c Invite) info() commandInfo {
 	expires := c.Invitation.TokenTTL != 0 || c.Invitation.FixedExpiry
-	return commandInfo{kind: "Invite", level: levelIf(false, true, expires), at: c.Time}
+	return commandInfo{kind: "Invite", level: max(feature.Trust, needs(feature.TokenRenewal, expires)), at: c.Time}
 }
 
 func (c Invite) apply(t *tx) (any, error) {

@@ -327,13 +327,3 @@ func (t *tx) releaseVolumes(namespace string) error {
 	}
 	return nil
 }
-
-// without returns a copy of list without the given elements, or nil if none remain.
-func without(list []string, exclude ...string) (out []string) {
-	for _, s := range list {
-		if !slices.Contains(exclude, s) {
-			out = append(out, s)
-		}
-	}
-	return out
-}

@@ -2,20 +2,27 @@ package feature
 
 // Level 2 adds:
 //   - affinities, spreads, reserved cores, millicores, memory_max and devices
-//   - the scheduler configuration and node pools
-//   - the cluster's epoch, and nodes that change their address
+//   - node pools
+//   - nodes that change their address
 //   - the last output of failed tasks
 //   - columnar reports and plans, packed registrations, and several registrations in one entry
 //   - the check of a leader's command against the term of its own entry
 const (
-	Images = 2 // the cluster stores imported images
+	Epoch           = 2 // state.Snapshot.Epoch
+	Images          = 2 // the cluster stores imported images
+	SchedulerConfig = 2 // the cluster stores the scheduler configuration
 )
 
 // Level 3 adds Unicode names for jobs, groups and tasks, and the fields that zero-downtime updates need. Those fields
 // are marked "from level 3 on".
 const (
-	PodSubnets = 3 // nodes are assigned pod subnets
-	Trust      = 3 // secure clusters
+	Certificates    = 3 // the leader orders ACME certificates for routes
+	KeepFor         = 3 // state.Job.KeepFor, and garbage collection that ignores it
+	NoShutdownDelay = 3 // a stop can skip the shutdown delay
+	PodSubnets      = 3 // nodes are assigned pod subnets
+	Preemption      = 3 // the scheduler configuration has settings for preemption
+	Stacks          = 3 // jobs are applied and reverted together
+	Trust           = 3 // secure clusters
 )
 
 // Level 4 adds the fields marked "from level 4 on", and:
@@ -35,6 +42,7 @@ const (
 	CSI              = 4 // CSI plugins and volumes
 	NodeExec         = 4 // alloc-exec no longer includes alloc-node-exec
 	NodeRemoval      = 4 // a removed node leaves a tombstone, and its agent stops its tasks
+	OrderLimits      = 4 // certificate orders record the rate limits of the ACME server
 	PoolVolumes      = 4 // volumes in storage pools
 	RemoteVolumes    = 4 // volumes on file servers and other storage systems
 	RestartBudget    = 4 // the leader grants restarts within the disruption budget
@@ -42,6 +50,7 @@ const (
 	VolumeClaims     = 4 // allocations on a down node keep their volumes
 	VolumeOwners     = 4 // volumes belong to namespaces
 	WantedServers    = 4 // the wanted number of servers is stored, and a joining machine replaces a failed one
+	Wildcards        = 4 // wildcard certificates cover their base domain, and hosts can be skipped
 	WorkloadIdentity = 4 // workload identities, their signing keys and their policies
 )
 
@@ -99,5 +108,6 @@ const (
 	PrepareFirst   = 6 // an allocation is stopped for an update only once its replacement is prepared
 	RegistryLogins = 6 // namespaces store registry logins, and the leader pins tags
 	NodeDisk       = 6 // nodes report the disk space that is free, and low space stops no allocation
+	NoHostVolume   = 6 // state.VolumeRequest.NoHostVolume
 	ShortNames     = 6 // an operator decides whether a namespace's short DNS names resolve outside it
 )
