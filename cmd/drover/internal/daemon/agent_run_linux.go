@@ -67,7 +67,7 @@ func holdReloads(a *cli.App) chan os.Signal {
 	}
 
 	held := make(chan os.Signal, 1)
-	signal.Notify(held, syscall.SIGHUP)
+	a.Notify(held, syscall.SIGHUP)
 	return held
 }
 

@@ -14,7 +14,7 @@ import (
 
 func TestStartingAgentHoldsReloads(t *testing.T) {
 	signal.Ignore(syscall.SIGHUP) // as after a restart for a new address
-	held := holdReloads(&cli.App{In: strings.NewReader("")})
+	held := holdReloads(cli.NewApp(strings.NewReader(""), nil, nil))
 
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
