@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// localPort is the port that simulates the host's Unix socket.
-const localPort = 1
+// localPort is the port that simulates the host's Unix socket. It is not 1, which tests dial to be refused.
+const localPort = 2
 
 // ListenLocal simulates listening on a Unix socket whose clients are all root. The path is ignored.
 func (h *Host) ListenLocal(ctx context.Context, _ string) (net.Listener, error) {
