@@ -160,7 +160,7 @@ func TestUnreachableAgentIsNamed(t *testing.T) {
 }
 
 // TestIdleDevAgentLeavesNothing checks that a dev agent without jobs removes its temporary data directory when it
-// exits, and that an agent with a job keeps it.
+// exits, and that an agent with a job keeps it. It runs in real time, because `drover agent` opens real sockets.
 func TestIdleDevAgentLeavesNothing(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)

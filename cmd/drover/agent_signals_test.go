@@ -6,17 +6,20 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
 
-// agentProcess is a running `drover agent` command with a fake service manager. The test sends its signals.
+// agentProcess is a running `drover agent` command with a fake service manager. The test sends its signals. The
+// command opens real sockets, so the tests that use it run in real time.
 type agentProcess struct {
 	*backgroundCmd
 	signals       chan<- os.Signal
@@ -52,14 +55,18 @@ func (h *storyCluster) agentProcess(args ...string) *agentProcess {
 		return getenv(name)
 	}
 	registered := make(chan chan<- os.Signal, 1)
-	a.Notify = func(c chan<- os.Signal, _ ...os.Signal) { registered <- c }
+	a.Notify = func(c chan<- os.Signal, signals ...os.Signal) {
+		if slices.Contains(signals, os.Signal(syscall.SIGTERM)) { // a starting agent asks only for SIGHUP
+			registered <- c
+		}
+	}
 	ctx, cancel := context.WithCancel(h.t.Context())
 	p.cancel = cancel
 	p.wg.Go(func() { p.code = execute(ctx, a, args) })
 	h.t.Cleanup(func() { p.interrupt() })
 	select {
 	case p.signals = <-registered:
-	case <-time.After(time.Minute):
+	case <-time.After(timeLimit(h.t, time.Minute)):
 		h.t.Fatal("the agent did not install a signal handler:\n" + p.out.String())
 	}
 	return p
@@ -232,7 +239,10 @@ func TestDrainAndLeave(t *testing.T) {
 	})
 	h.must("node", "eligibility", "--disable", "n1")
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 3, `stdout = "x"`)))
-	h.must("job", "run", "--detach", h.file("stubborn.hcl", jobSpec("stubborn", "service", 1, `ignore_term = true`)))
+	killTimeout := min(timeLimit(t, 5*time.Second), config.Default().Client.MaxKillTimeout)
+	stubborn := strings.Replace(jobSpec("stubborn", "service", 1, `ignore_term = true`), "config {",
+		fmt.Sprintf("kill_timeout = %q\nconfig {", killTimeout), 1)
+	h.must("job", "run", "--detach", h.file("stubborn.hcl", stubborn))
 	h.waitAllocs("web", 3, "running")
 	h.waitAllocs("stubborn", 1, "running")
 	if y := h.run("agent", "leave", "--node", "n2"); y.code != 1 ||
@@ -240,7 +250,8 @@ func TestDrainAndLeave(t *testing.T) {
 		t.Errorf("leave with running allocations: exit %d\n%s", y.code, y.all())
 	}
 	h.must("node", "eligibility", "--enable", "n1")
-	// The stubborn task takes 5 s to stop, so the drain misses its deadline.
+	// The stubborn task takes killTimeout to stop, so the drain misses its deadline, and the next drain still finds
+	// the task.
 	y := h.run("agent", "leave", "--node", "n2", "--drain", "--deadline", "1s")
 	if y.code != 1 || !strings.Contains(y.err, "timed out after 1s\n  Remaining: stubborn.g[0]") {
 		t.Errorf("exit %d\n%s", y.code, y.all())

@@ -21,6 +21,7 @@ func agentArgs(t *testing.T, extra ...string) []string {
 		"-serf-port", fmt.Sprint(p.Serf), "--log-level", "warn"}, extra...)
 }
 
+// TestAgentCommand runs in real time, because `drover agent` opens real sockets.
 func TestAgentCommand(t *testing.T) {
 	t.Parallel()
 	h := &storyCluster{t: t, tmp: t.TempDir()}
@@ -77,7 +78,8 @@ func TestAgentCommand(t *testing.T) {
 	}
 }
 
-// TestFailedStartLeavesNothing checks that an agent that fails to start removes its temporary data directory.
+// TestFailedStartLeavesNothing checks that an agent that fails to start removes its temporary data directory. It runs
+// in real time, because the agent must fail to bind a real port.
 func TestFailedStartLeavesNothing(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -92,49 +94,50 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 }
 
 func TestCompletion(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
-	h.waitAllocs("web", 1, "running")
-	id := h.idOf("web.g[0]")
-	h.must("context", "set", "prod", "--address", "x:1")
-	for _, c := range []struct{ line, want string }{
-		{"job status ", "web\trunning\n"},
-		{"stop w", "web\trunning\n"},
-		{"alloc status ", id + "\tweb.g[0] running\n"},
-		{"logs " + id + " ", "t\n"},
-		{"node status ", "n1\tready\n"},
-		{"node lost " + h.idOf("n1")[:4], h.idOf("n1") + "\tn1 ready\n"},
-		{"job stop web ", ""},
-		{"server members ", ""},
-		{"completion ", "install\tInstall shell completion\nbash\nzsh\nfish\n"},
-		{"job status --namespace ", "default\t1 job\n"},
-		{"job status --output ", "table\nwide\njson\nyaml\nname\n"},
-		{"job wait --for comp", "running\ncomplete\nhealthy\ndead\nstopped\n"},
-		{"monitor --node n", "n1\tserver alive\n"},
-		{"server force-leave ", "n1\tserver alive\n"},
-		{"explain job.all", "job.all_at_once\tPlace all allocations of a group together, or none\n"},
-		{"--context ", "prod\n"},
-		{"context use ", "prod\n"},
-		{"jo", "job\tRun and manage jobs\njoin\tJoin this machine to a cluster\n"},
-	} {
-		words := strings.Split(c.line, " ")
-		x := h.run(append([]string{"__complete"}, words...)...)
-		got := x.out[:strings.LastIndex(x.out, ":")]
-		if x.code != 0 || got != c.want || !strings.HasPrefix(x.err, "Completion ended") {
-			t.Errorf("%q: exit %d, %q, want %q; errors %q", c.line, x.code, got, c.want, x.err)
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
+		h.waitAllocs("web", 1, "running")
+		id := h.idOf("web.g[0]")
+		h.must("context", "set", "prod", "--address", "x:1")
+		for _, c := range []struct{ line, want string }{
+			{"job status ", "web\trunning\n"},
+			{"stop w", "web\trunning\n"},
+			{"alloc status ", id + "\tweb.g[0] running\n"},
+			{"logs " + id + " ", "t\n"},
+			{"node status ", "n1\tready\n"},
+			{"node lost " + h.idOf("n1")[:4], h.idOf("n1") + "\tn1 ready\n"},
+			{"job stop web ", ""},
+			{"server members ", ""},
+			{"completion ", "install\tInstall shell completion\nbash\nzsh\nfish\n"},
+			{"job status --namespace ", "default\t1 job\n"},
+			{"job status --output ", "table\nwide\njson\nyaml\nname\n"},
+			{"job wait --for comp", "running\ncomplete\nhealthy\ndead\nstopped\n"},
+			{"monitor --node n", "n1\tserver alive\n"},
+			{"server force-leave ", "n1\tserver alive\n"},
+			{"explain job.all", "job.all_at_once\tPlace all allocations of a group together, or none\n"},
+			{"--context ", "prod\n"},
+			{"context use ", "prod\n"},
+			{"jo", "job\tRun and manage jobs\njoin\tJoin this machine to a cluster\n"},
+		} {
+			words := strings.Split(c.line, " ")
+			x := h.run(append([]string{"__complete"}, words...)...)
+			got := x.out[:strings.LastIndex(x.out, ":")]
+			if x.code != 0 || got != c.want || !strings.HasPrefix(x.err, "Completion ended") {
+				t.Errorf("%q: exit %d, %q, want %q; errors %q", c.line, x.code, got, c.want, x.err)
+			}
 		}
-	}
-	for _, shell := range []string{"bash", "zsh", "fish"} {
-		if x := h.run("completion", shell); x.code != 0 || !strings.Contains(x.out, "__complete") {
-			t.Errorf("%s: exit %d", shell, x.code)
+		for _, shell := range []string{"bash", "zsh", "fish"} {
+			if x := h.run("completion", shell); x.code != 0 || !strings.Contains(x.out, "__complete") {
+				t.Errorf("%s: exit %d", shell, x.code)
+			}
 		}
-	}
-	h.stop()
-	if x := h.run("__complete", "job", "status", ""); x.code != 0 || x.out != ":4\n" ||
-		strings.Contains(x.err, "cannot reach") {
-		t.Errorf("without an agent: exit %d, %q, %q", x.code, x.out, x.err)
-	}
+		h.stop()
+		if x := h.run("__complete", "job", "status", ""); x.code != 0 || x.out != ":4\n" ||
+			strings.Contains(x.err, "cannot reach") {
+			t.Errorf("without an agent: exit %d, %q, %q", x.code, x.out, x.err)
+		}
+	})
 }
 
 func TestSingleDashes(t *testing.T) {
@@ -172,11 +175,12 @@ func TestSingleDashes(t *testing.T) {
 
 // TestInterruptedAtStart checks the exit code of a command that is interrupted before it has anything to detach from.
 func TestInterruptedAtStart(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if x := h.runIn(ctx, "", "job", "status"); x.code != cli.ExitInterrupted || x.err != "Interrupted.\n" {
-		t.Errorf("exit %d: %s", x.code, x.all())
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if x := h.runIn(ctx, "", "job", "status"); x.code != cli.ExitInterrupted || x.err != "Interrupted.\n" {
+			t.Errorf("exit %d: %s", x.code, x.all())
+		}
+	})
 }

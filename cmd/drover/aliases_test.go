@@ -39,27 +39,29 @@ func TestCommandAliases(t *testing.T) {
 
 // TestJobDelete checks that `job delete` and its aliases purge a job, and that `job stop` keeps it.
 func TestJobDelete(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	file := h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`))
-	for verb, kept := range map[string]bool{"stop": true, "delete": false, "rm": false} {
-		h.must("job", "run", "--detach", file)
-		h.must("job", verb, "web")
-		if out := h.must("job", "list", "-o", "name"); strings.Contains(out, "web") != kept {
-			t.Errorf("after job %s, the jobs are %q", verb, out)
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		file := h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`))
+		for verb, kept := range map[string]bool{"stop": true, "delete": false, "rm": false} {
+			h.must("job", "run", "--detach", file)
+			h.must("job", verb, "web")
+			if out := h.must("job", "list", "-o", "name"); strings.Contains(out, "web") != kept {
+				t.Errorf("after job %s, the jobs are %q", verb, out)
+			}
 		}
-	}
+	})
 }
 
 // TestExecOpensAShell checks that looking for a shell does not consume the input. The fake driver has sh but not bash.
 func TestExecOpensAShell(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
-	for _, args := range [][]string{{"exec", "web"}, {"alloc", "exec", "web", "--"}} {
-		if x := h.runIn(t.Context(), "echo inside\nexit 3\n", args...); x.code != 3 ||
-			!strings.Contains(x.out, "inside") {
-			t.Errorf("%v: exit %d\n%s", args, x.code, x.all())
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
+		for _, args := range [][]string{{"exec", "web"}, {"alloc", "exec", "web", "--"}} {
+			if x := h.runIn(t.Context(), "echo inside\nexit 3\n", args...); x.code != 3 ||
+				!strings.Contains(x.out, "inside") {
+				t.Errorf("%v: exit %d\n%s", args, x.code, x.all())
+			}
 		}
-	}
+	})
 }

@@ -27,7 +27,7 @@ const jobWithPort = `job "ported" {
 }`
 
 // TestPortForward checks that local connections are forwarded to an allocation's port, in both directions, until the
-// command is interrupted.
+// command is interrupted. It runs in real time, because the command and the node use real sockets for the port.
 func TestPortForward(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -88,20 +88,21 @@ func TestPortForward(t *testing.T) {
 
 // The ports of a stopped allocation may belong to another one.
 func TestPortForwardRefusesStoppedAllocation(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", "--detach", h.file("ported.hcl", jobWithPort))
-	h.waitAllocs("ported", 1, "running")
-	h.must("job", "stop", "--detach", "ported")
-	h.waitAllocs("ported", 1, "ended")
-	allocs, _, err := h.api.JobAllocations(t.Context(), "ported", api.QueryOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", "--detach", h.file("ported.hcl", jobWithPort))
+		h.waitAllocs("ported", 1, "running")
+		h.must("job", "stop", "--detach", "ported")
+		h.waitAllocs("ported", 1, "ended")
+		allocs, _, err := h.api.JobAllocations(t.Context(), "ported", api.QueryOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
 
-	conn, other := net.Pipe()
-	defer other.Close()
-	if err := h.api.ForwardPort(t.Context(), allocs[0].ID, "http", conn); !errors.Is(err, api.ErrConflict) {
-		t.Errorf("got %v, want a conflict", err)
-	}
+		conn, other := net.Pipe()
+		defer other.Close()
+		if err := h.api.ForwardPort(t.Context(), allocs[0].ID, "http", conn); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("got %v, want a conflict", err)
+		}
+	})
 }

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -44,7 +47,8 @@ func TestMain(m *testing.M) {
 	os.Exit(memdir.Run(m))
 }
 
-// storyCluster runs commands against a single agent that listens on loopback ports and uses the fake driver.
+// storyCluster runs commands against a single agent that listens on loopback ports and uses the fake driver. The ports
+// are simulated if the test runs inVirtualTime.
 type storyCluster struct {
 	t     *testing.T
 	addr  string
@@ -95,7 +99,7 @@ func startStoryCluster(t *testing.T, membership *agent.Membership, edit []func(*
 		h.createToken()
 	}
 	var err error
-	if h.api, err = api.New(api.Config{Addr: h.addr, Token: h.token}); err != nil {
+	if h.api, err = api.New(api.Config{Addr: h.addr, Token: h.token, Dial: dialer(t)}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(h.api.Close)
@@ -105,7 +109,13 @@ func startStoryCluster(t *testing.T, membership *agent.Membership, edit []func(*
 // createToken creates the management token through the agent's local socket.
 func (h *storyCluster) createToken() {
 	h.t.Helper()
-	root, err := api.New(api.Config{Addr: "unix://" + filepath.Join(h.dir, "api.sock")})
+	cfg := api.Config{Addr: "unix://" + filepath.Join(h.dir, "api.sock")}
+	if host := simulatedHost(h.t); host != nil {
+		dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return host.DialLocal(ctx) }
+		cfg = api.Config{Addr: h.addr, Dial: dial}
+	}
+
+	root, err := api.New(cfg)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -135,12 +145,19 @@ func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) er
 	if len(cfg.Drivers.Enabled) > 0 { // the test uses real drivers
 		drivers = nil
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	a, err := agent.Open(ctx, cfg, agent.Options{
+
+	opts := agent.Options{
 		Version: "test", Drivers: drivers, Membership: membership, ConfineTemplates: true, CSIHost: storage,
 		Installer: fakeInstaller{},
 		Exit:      func(code int) { h.t.Errorf("the agent tried to exit with code %d", code) },
-	})
+	}
+	if host := simulatedHost(h.t); host != nil {
+		opts.Network = host
+		opts.ConfineTemplates = false // an idle child process would stop virtual time
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	a, err := agent.Open(ctx, cfg, opts)
 	if err != nil {
 		cancel()
 		return err
@@ -231,7 +248,7 @@ func (h *storyCluster) ready() *storyCluster {
 // because after a restore a node may still report an allocation as stopped.
 func (h *storyCluster) wait(desc string, check func(context.Context) error) {
 	h.t.Helper()
-	if _, err := waitfor.Poll(h.t.Context(), time.Minute, 75*time.Millisecond, check); err != nil {
+	if _, err := waitfor.Poll(h.t.Context(), timeLimit(h.t, time.Minute), 75*time.Millisecond, check); err != nil {
 		h.t.Fatalf("%s: %v", desc, err)
 	}
 }
@@ -303,12 +320,21 @@ func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *cli.App {
 			"DROVER_ADDR": "http://" + h.addr, "DROVER_TOKEN": h.token, "XDG_CONFIG_HOME": h.tmp,
 		}[name]
 	}
+	a.Dial = dialer(h.t)
+	a.Notify = func(chan<- os.Signal, ...os.Signal) {} // the signals of the process are not meant for its commands
 	a.Drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
 	a.Machine = host.Machine{Root: filepath.Join(h.tmp, "machine")}
 	a.Inspector = daemon.Inspector{Facts: healthyMachine, Traces: noTraces}
 	a.SocketLink = filepath.Join(h.tmp, "drover.sock")
 	a.AnnouncePrefix, a.FallbackURL = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.unusedURL()
 	return a
+}
+
+// proxy returns a reverse proxy to the agent.
+func (h *storyCluster) proxy() *httputil.ReverseProxy {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
+	proxy.Transport = &http.Transport{DialContext: dialer(h.t), DisableKeepAlives: true}
+	return proxy
 }
 
 // must runs a command, fails the test unless it succeeds, and returns its standard output.

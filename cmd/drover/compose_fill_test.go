@@ -15,46 +15,47 @@ import (
 
 func TestApplyFillsVolumesOnce(t *testing.T) {
 	tier.Slow(t, "waits for a node to create three volumes")
-	t.Parallel()
-	h := newStoryCluster(t).ready()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
 
-	dir := t.TempDir()
-	write := func(name, text string) {
-		err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644))
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	leaveUnfilled := func(name string) (path string) {
-		req := api.VolumeCreateRequest{Name: name, Unfilled: true}
-		if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		h.wait("the volume", func(ctx context.Context) error {
-			v, _, err := h.api.Volume(ctx, name, api.QueryOptions{})
-			if err != nil || v.Path == "" {
-				return fmt.Errorf("got %+v, %w", v, err)
-			}
-			path = v.Path
-			return nil
-		})
-		return path
-	}
-
-	write(dir+"/compose.yml", "{name: p, services: {web: {image: app, volumes: [./a:/a, ./b:/b, ./c:/c]}}}")
-	leaveUnfilled("p_b")                         // an apply stopped before its import
-	write(leaveUnfilled("p_c")+"/file", "first") // another one lost the response to its import
-
-	for _, text := range []string{"first", "second"} {
-		for _, name := range []string{"a", "b", "c"} {
-			write(filepath.Join(dir, name, "file"), text)
-		}
-		h.must("apply", "-f", dir+"/compose.yml")
-
-		for _, name := range []string{"p_a", "p_b", "p_c"} {
-			if !strings.Contains(h.must("volume", "export", "--force", name), "first") {
-				t.Errorf("after the %s apply, %s lacks the first file", text, name)
+		dir := t.TempDir()
+		write := func(name, text string) {
+			err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644))
+			if err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
+		leaveUnfilled := func(name string) (path string) {
+			req := api.VolumeCreateRequest{Name: name, Unfilled: true}
+			if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			h.wait("the volume", func(ctx context.Context) error {
+				v, _, err := h.api.Volume(ctx, name, api.QueryOptions{})
+				if err != nil || v.Path == "" {
+					return fmt.Errorf("got %+v, %w", v, err)
+				}
+				path = v.Path
+				return nil
+			})
+			return path
+		}
+
+		write(dir+"/compose.yml", "{name: p, services: {web: {image: app, volumes: [./a:/a, ./b:/b, ./c:/c]}}}")
+		leaveUnfilled("p_b")                         // an apply stopped before its import
+		write(leaveUnfilled("p_c")+"/file", "first") // another one lost the response to its import
+
+		for _, text := range []string{"first", "second"} {
+			for _, name := range []string{"a", "b", "c"} {
+				write(filepath.Join(dir, name, "file"), text)
+			}
+			h.must("apply", "-f", dir+"/compose.yml")
+
+			for _, name := range []string{"p_a", "p_b", "p_c"} {
+				if !strings.Contains(h.must("volume", "export", "--force", name), "first") {
+					t.Errorf("after the %s apply, %s lacks the first file", text, name)
+				}
+			}
+		}
+	})
 }

@@ -44,4 +44,7 @@
 // Stories are scripted command line sessions. Those in testdata run against one agent with a fake driver. Those in
 // e2e/cli/testdata run against a real cluster with `make test-cli`. Tests that need an agent or the whole command tree
 // live in this package; unit tests live with their code.
+//
+// The stories in testdata and the tests with an agent run in virtual time on a simulated network: see inVirtualTime. A
+// test that needs real sockets or child processes runs in real time, says why, and scales its limits with timeLimit.
 package main

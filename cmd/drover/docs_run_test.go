@@ -42,7 +42,7 @@ var notRun = map[string]string{
 }
 
 // TestDocsRun runs the inline commands of the manual that have a <placeholder> against a secure cluster. The commands
-// of shell blocks are run by e2e/manual.
+// of shell blocks are run by e2e/manual. It runs in real time, because its task is a real process.
 func TestDocsRun(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t, func(c *config.Config) {
@@ -88,7 +88,7 @@ func (h *storyCluster) runDocCommand(page, line string) {
 			args[i] = filepath.Join(h.tmp, arg)
 		}
 	}
-	ctx, interrupt := context.WithTimeout(h.t.Context(), time.Minute)
+	ctx, interrupt := context.WithTimeout(h.t.Context(), timeLimit(h.t, time.Minute))
 	defer interrupt()
 	var out lockedBuffer
 	follows := regexp.MustCompile(`^drover (alloc|job) .* -[fw] `).MatchString(line + " ")

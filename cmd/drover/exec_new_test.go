@@ -11,42 +11,43 @@ import (
 
 func TestExecNew(t *testing.T) {
 	tier.Slow(t, "starts several containers")
-	t.Parallel()
-	h := newStoryCluster(t).ready()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
 
-	token := func(capability string) string {
-		const rules = `namespace "default" { capabilities = ["read-job", %q] }`
-		h.must("acl", "policy", "apply", capability, h.file("policy.hcl", fmt.Sprintf(rules, capability)))
-		return h.secretFor("--policy=" + capability)
-	}
-	exec := "exec --new " + token("alloc-exec")
+		token := func(capability string) string {
+			const rules = `namespace "default" { capabilities = ["read-job", %q] }`
+			h.must("acl", "policy", "apply", capability, h.file("policy.hcl", fmt.Sprintf(rules, capability)))
+			return h.secretFor("--policy=" + capability)
+		}
+		exec := "exec --new " + token("alloc-exec")
 
-	h.must("job", "run", "--detach", h.webJobFile(`task "u" { driver = "fake" }`,
-		"config {\nrun_for = \"1ms\"\nexit_code = 1\n}"))
-	h.refuses("one of: --task u, --task t", exec+" web env")
-	h.refuses("no such task", exec+" --group other web env")
-	h.refuses("requires alloc-exec", "exec --new "+token("submit-job")+" --task t web env")
+		h.must("job", "run", "--detach", h.webJobFile(`task "u" { driver = "fake" }`,
+			"config {\nrun_for = \"1ms\"\nexit_code = 1\n}"))
+		h.refuses("one of: --task u, --task t", exec+" web env")
+		h.refuses("no such task", exec+" --group other web env")
+		h.refuses("requires alloc-exec", "exec --new "+token("submit-job")+" --task t web env")
 
-	if got := h.pipe("piped", exec+" --task t web cat", 0, ""); got.all() != "piped" {
-		t.Errorf("got %q, want only the command's output", got.all())
-	}
-	h.wantOutput(exec+" --task t web exit 7", 7)
-	if jobs, _, err := h.api.Jobs(t.Context(), api.QueryOptions{}); err != nil || len(jobs) != 1 {
-		t.Errorf("the command returned before its container was gone: %d jobs, %v", len(jobs), err)
-	}
-	if _, err := h.api.StopExecJob(t.Context(), "web", api.WriteOptions{}); !errors.Is(err, api.ErrInvalid) {
-		t.Errorf("deleting an ordinary job: %v", err)
-	}
-	h.wantJobs("default/web:0")
+		if got := h.pipe("piped", exec+" --task t web cat", 0, ""); got.all() != "piped" {
+			t.Errorf("got %q, want only the command's output", got.all())
+		}
+		h.wantOutput(exec+" --task t web exit 7", 7)
+		if jobs, _, err := h.api.Jobs(t.Context(), api.QueryOptions{}); err != nil || len(jobs) != 1 {
+			t.Errorf("the command returned before its container was gone: %d jobs, %v", len(jobs), err)
+		}
+		if _, err := h.api.StopExecJob(t.Context(), "web", api.WriteOptions{}); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("deleting an ordinary job: %v", err)
+		}
+		h.wantJobs("default/web:0")
 
-	const raw = "task \"u\" {\ndriver = \"raw_exec\"\nconfig { command = \"x\" }\n}"
-	h.must("job", "run", "--detach", h.webJobFile(raw, ""))
-	h.refuses("requires alloc-node-exec", exec+" --task u web env")
+		const raw = "task \"u\" {\ndriver = \"raw_exec\"\nconfig { command = \"x\" }\n}"
+		h.must("job", "run", "--detach", h.webJobFile(raw, ""))
+		h.refuses("requires alloc-node-exec", exec+" --task u web env")
 
-	h.must("job", "run", "--detach", h.containerFile("root", "", "", "privileged = true"))
-	h.must("job", "scale", "--detach", "root", "0")
-	h.refuses("the job is privileged", exec+" root env")
-	h.must("job", "scale", "--detach", "root", "1")
-	h.must("job", "stop", "--detach", "root")
-	h.refuses("the job is privileged", exec+" root env")
+		h.must("job", "run", "--detach", h.containerFile("root", "", "", "privileged = true"))
+		h.must("job", "scale", "--detach", "root", "0")
+		h.refuses("the job is privileged", exec+" root env")
+		h.must("job", "scale", "--detach", "root", "1")
+		h.must("job", "stop", "--detach", "root")
+		h.refuses("the job is privileged", exec+" root env")
+	})
 }

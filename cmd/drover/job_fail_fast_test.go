@@ -33,12 +33,15 @@ func failFastJob(h *storyCluster, setting bool, task string) string {
 func TestFailFastRollsBack(t *testing.T) {
 	tier.Slow(t, "waits for several deployments")
 	t.Parallel()
-	t.Run("command", func(t *testing.T) { testFailFast(t, "--fail-fast", false) })
-	t.Run("leader", func(t *testing.T) { testFailFast(t, "--fail-fast=false", true) })
+	t.Run("command", func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) { testFailFast(t, "--fail-fast", false) })
+	})
+	t.Run("leader", func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) { testFailFast(t, "--fail-fast=false", true) })
+	})
 }
 
 func testFailFast(t *testing.T, flag string, setting bool) {
-	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", flag, failFastJob(h, setting, ""))
 
@@ -64,9 +67,9 @@ func testFailFast(t *testing.T, flag string, setting bool) {
 
 func TestFailFastWaitsUntilANewJobIsHealthy(t *testing.T) {
 	tier.Slow(t, "waits for a crash loop")
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	file := h.file("late.hcl", `job "late" {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		file := h.file("late.hcl", `job "late" {
   group "g" {
     update { min_healthy_time = "1m" }
     restart { delay = "100ms" }
@@ -80,15 +83,17 @@ func TestFailFastWaitsUntilANewJobIsHealthy(t *testing.T) {
   }
 }`)
 
-	h.wantOutput("job run --fail-fast "+file, 1, "exit code 1", "Condition: ")
+		h.wantOutput("job run --fail-fast "+file, 1, "exit code 1", "Condition: ")
+	})
 }
 
 func TestFailFastWithoutAnOlderVersion(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	file := failFastJob(h, false, `config {; start_error = "no image"; not_retryable = true; }`)
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		file := failFastJob(h, false, `config {; start_error = "no image"; not_retryable = true; }`)
 
-	h.wantOutput("job run --fail-fast --detach "+file, 1, "fail-fast", "detach")
-	h.wantOutput("job run --fail-fast "+file, 1, "Registered job", `task "t" cannot start`, "no image")
-	h.wantOutput("deployment status web", 0, "failed", "no image")
+		h.wantOutput("job run --fail-fast --detach "+file, 1, "fail-fast", "detach")
+		h.wantOutput("job run --fail-fast "+file, 1, "Registered job", `task "t" cannot start`, "no image")
+		h.wantOutput("deployment status web", 0, "failed", "no image")
+	})
 }

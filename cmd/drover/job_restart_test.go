@@ -14,14 +14,10 @@ import (
 // TestJobRestartWaitsForReady checks that an allocation whose health check does not pass after a restart fails the
 // command, and exhausts the disruption budget even if the batch is larger.
 func TestJobRestartWaitsForReady(t *testing.T) {
-	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("web.hcl", fmt.Sprintf(`job "web" {
+	inVirtualTime(t, func(t *testing.T) {
+		ln := listen(t)
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", h.file("web.hcl", fmt.Sprintf(`job "web" {
   group "g" {
     count = 2
     update { min_healthy_time = "0s" }
@@ -39,41 +35,43 @@ func TestJobRestartWaitsForReady(t *testing.T) {
     }
   }
 }`, ln.Addr().(*net.TCPAddr).Port)))
-	h.must("job", "restart", "web")
-	if out := h.must("job", "status", "web"); strings.Contains(out, "Last Failure") {
-		t.Errorf("a requested restart is shown as a failure:\n%s", out)
-	}
+		h.must("job", "restart", "web")
+		if out := h.must("job", "status", "web"); strings.Contains(out, "Last Failure") {
+			t.Errorf("a requested restart is shown as a failure:\n%s", out)
+		}
 
-	ln.Close()
-	h.wantOutput("job restart --batch-size 2 --timeout 15s web", 1, "has not passed yet",
-		"waiting for the disruption budget")
-	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
-	if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
-		t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
-	}
+		ln.Close()
+		h.wantOutput("job restart --batch-size 2 --timeout 15s web", 1, "has not passed yet",
+			"waiting for the disruption budget")
+		allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
+		if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
+			t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
+		}
+	})
 }
 
 // TestJobRestartNeedsNoReplacement checks that the command does not wait for a replacement that will never be placed.
 func TestJobRestartNeedsNoReplacement(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("web.hcl", `job "web" {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", h.file("web.hcl", `job "web" {
   group "g" {
     update { min_healthy_time = "0s" }
     task "t" { driver = "fake" }
   }
 }`))
-	r := &job.Restarter{Client: h.api, Job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
-	stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
-	for index, desc := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
-		stopped.Name = fmt.Sprintf("web.g[%d]", index)
-		stopped.Index = index
-		if reason, err := r.PendingReplacement(t.Context(), stopped); reason != "" || err != nil {
-			t.Errorf("%s: still waiting because %q, %v", desc, reason, err)
+		r := &job.Restarter{Client: h.api, Job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
+		stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
+		for index, desc := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
+			stopped.Name = fmt.Sprintf("web.g[%d]", index)
+			stopped.Index = index
+			if reason, err := r.PendingReplacement(t.Context(), stopped); reason != "" || err != nil {
+				t.Errorf("%s: still waiting because %q, %v", desc, reason, err)
+			}
 		}
-	}
-	h.must("job", "stop", "web")
-	if _, err := r.PendingReplacement(t.Context(), stopped); err == nil {
-		t.Error("no error for a job that was stopped")
-	}
+		h.must("job", "stop", "web")
+		if _, err := r.PendingReplacement(t.Context(), stopped); err == nil {
+			t.Error("no error for a job that was stopped")
+		}
+	})
 }

@@ -31,23 +31,24 @@ const podWithKey = `job "web" {
 
 func TestStackWithRotatedAndRenamedKey(t *testing.T) {
 	tier.Slow(t, "waits for four deployments")
-	t.Parallel()
-	h := newStoryCluster(t).ready()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
 
-	const write, wait = "apply -f - --update-secrets", " --wait --timeout 30s"
-	release := func(key string) {
-		h.must("apply", "--stack", "shop", "--wait", "-f", h.file("web.hcl", fmt.Sprintf(podWithKey, key)))
-	}
+		const write, wait = "apply -f - --update-secrets", " --wait --timeout 30s"
+		release := func(key string) {
+			h.must("apply", "--stack", "shop", "--wait", "-f", h.file("web.hcl", fmt.Sprintf(podWithKey, key)))
+		}
 
-	h.pipe(kubeSecret("password: sesame"), write, 0, "")
-	release("password")
-	h.pipe(kubeSecret("password: sesame2"), write+wait, 0, "secrets/login changed")
-	h.pipe("", "stack status shop", 0, "unchanged, with new values")
+		h.pipe(kubeSecret("password: sesame"), write, 0, "")
+		release("password")
+		h.pipe(kubeSecret("password: sesame2"), write+wait, 0, "secrets/login changed")
+		h.pipe("", "stack status shop", 0, "unchanged, with new values")
 
-	h.pipe(kubeSecret("password: sesame3"), write, 0, "")
-	h.pipe(kubeSecret("password: sesame2, renamed: sesame"), write+wait, 0, "") // no version follows
+		h.pipe(kubeSecret("password: sesame3"), write, 0, "")
+		h.pipe(kubeSecret("password: sesame2, renamed: sesame"), write+wait, 0, "") // no version follows
 
-	release("renamed")
-	h.pipe(kubeSecret("renamed: sesame"), write, 0, "")
-	h.pipe("", "stack revert shop --timeout 15s", 1, "cannot start. The old allocations keep running")
+		release("renamed")
+		h.pipe(kubeSecret("renamed: sesame"), write, 0, "")
+		h.pipe("", "stack revert shop --timeout 15s", 1, "cannot start. The old allocations keep running")
+	})
 }

@@ -6,9 +6,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -108,8 +105,8 @@ func (h *storyCluster) wantJobs(want string) {
 // intercept returns the URL of a proxy to the agent, which lets handle see the requests for a path first. If handle
 // returns an error, that is the response.
 func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	proxy := h.proxy()
+	return serveHTTP(h.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var refusal *api.Error
 		if r.URL.Path == path {
 			refusal = handle()
@@ -124,199 +121,199 @@ func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
 		w.WriteHeader(http.StatusConflict)
 		_ = json.NewEncoder(w).Encode(refusal)
 	}))
-	h.t.Cleanup(server.Close)
-	return server.URL
 }
 
 func TestManifestsSecondApply(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	const apply = "apply -f - --stack shop --prune"
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const apply = "apply -f - --stack shop --prune"
 
-	h.pipe(kubeShop("password: sesame1, old: sesame", "a"), apply, 0, `"secrets/login" was created`)
-	h.pipe(kubeShop("password: sesame2, new: sesame", "a"), apply, 0, "keeps the stored value of password, old")
-	h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets --dry-run", 0, "would be updated")
-	h.wantLogin(map[string]string{"password": "sesame1", "old": "sesame", "new": "sesame"})
+		h.pipe(kubeShop("password: sesame1, old: sesame", "a"), apply, 0, `"secrets/login" was created`)
+		h.pipe(kubeShop("password: sesame2, new: sesame", "a"), apply, 0, "keeps the stored value of password, old")
+		h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets --dry-run", 0, "would be updated")
+		h.wantLogin(map[string]string{"password": "sesame1", "old": "sesame", "new": "sesame"})
 
-	h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets", 0, "password changed; new, old removed")
-	h.wantLogin(map[string]string{"password": "sesame3"})
-	h.pipe(kubeShop("password: sesame3", "a"), apply, 0, "version 1") // whether or not the leader was faster
-	h.wantJobs("default/migrate:0 default/web:1")
+		h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets", 0, "password changed; new, old removed")
+		h.wantLogin(map[string]string{"password": "sesame3"})
+		h.pipe(kubeShop("password: sesame3", "a"), apply, 0, "version 1") // whether or not the leader was faster
+		h.wantJobs("default/migrate:0 default/web:1")
 
-	h.pipe(kubeShop("password: sesame4", "a"), "convert -f - -o $TMP/jobs", 0, "| drover var import -")
-	h.pipe("", "apply -f $TMP/jobs --stack shop", 0, `"web" is unchanged`)
-	file, _ := os.ReadFile(filepath.Join(h.tmp, "jobs", "web.nomad.hcl"))
-	stored, _, err := h.api.JobSubmission(t.Context(), "web", 0, api.QueryOptions{})
-	if err != nil || stored.Source != string(file) || strings.Contains(stored.Source, "sesame") {
-		t.Errorf("apply stored %+v (%v), and convert wrote\n%s", stored, err, file)
-	}
+		h.pipe(kubeShop("password: sesame4", "a"), "convert -f - -o $TMP/jobs", 0, "| drover var import -")
+		h.pipe("", "apply -f $TMP/jobs --stack shop", 0, `"web" is unchanged`)
+		file, _ := os.ReadFile(filepath.Join(h.tmp, "jobs", "web.nomad.hcl"))
+		stored, _, err := h.api.JobSubmission(t.Context(), "web", 0, api.QueryOptions{})
+		if err != nil || stored.Source != string(file) || strings.Contains(stored.Source, "sesame") {
+			t.Errorf("apply stored %+v (%v), and convert wrote\n%s", stored, err, file)
+		}
+	})
 }
 
 // TestManifestsBinarySecret checks that a text value does not hide the stored binary value of its key.
 func TestManifestsBinarySecret(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
 
-	h.pipe(kubeSecret(""), "apply -f -", 0, "was created")
-	h.pipe(kubeSecret("")+"data: {key: /w==}\n", "apply -f -", 0, "was updated")
-	h.pipe(kubeSecret("key: sesame"), "apply -f -", 0, "keeps the stored value of key")
-	h.wantLogin(map[string]string{"key:base64": "/w=="})
+		h.pipe(kubeSecret(""), "apply -f -", 0, "was created")
+		h.pipe(kubeSecret("")+"data: {key: /w==}\n", "apply -f -", 0, "was updated")
+		h.pipe(kubeSecret("key: sesame"), "apply -f -", 0, "keeps the stored value of key")
+		h.wantLogin(map[string]string{"key:base64": "/w=="})
+	})
 }
 
 func TestManifestsRevert(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
 
-	h.pipe(kubeShop("password: sesame1", "blue"), "apply -f - --stack shop", 0, "")
-	h.pipe(kubeShop("password: sesame2", "green"), "apply -f - --stack shop --update-secrets", 0, "to version 1")
-	h.pipe("", "job inspect web", 0, `"green"`)
+		h.pipe(kubeShop("password: sesame1", "blue"), "apply -f - --stack shop", 0, "")
+		h.pipe(kubeShop("password: sesame2", "green"), "apply -f - --stack shop --update-secrets", 0, "to version 1")
+		h.pipe("", "job inspect web", 0, `"green"`)
 
-	h.pipe("", "stack revert shop --detach", 0, "secrets/login has changed since, and is not reverted")
-	h.pipe("", "job inspect web", 0, `"blue"`)
-	h.wantLogin(map[string]string{"password": "sesame2"})
+		h.pipe("", "stack revert shop --detach", 0, "secrets/login has changed since, and is not reverted")
+		h.pipe("", "job inspect web", 0, `"blue"`)
+		h.wantLogin(map[string]string{"password": "sesame2"})
+	})
 }
 
 func TestManifestsRefused(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	shop := kubeShop("password: sesame", "a")
-	custom := shop + "---\napiVersion: example.com/v1\nkind: \"Widget\\e[2J\"\nmetadata: {name: a}\n"
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		shop := kubeShop("password: sesame", "a")
+		custom := shop + "---\napiVersion: example.com/v1\nkind: \"Widget\\e[2J\"\nmetadata: {name: a}\n"
 
-	h.pipe(custom, "apply -f -", 1, "Widget")
-	h.pipe(custom, "convert -f - -o $TMP/out", 1, "Widget")
-	h.pipe(shop, "convert -f - -o $TMP/out.hcl", 1, "name a directory")
-	h.pipe(shop, "apply -f - --stack 'no name'", 1, "no name")
-	h.pipe(shop, "apply -f - -f testdata/broken.hcl", 1, "nothing was applied")
-	h.pipe(shop, "apply -f - --dry-run", 0, `"secrets/login" would be created`)
-	h.pipe(`{"kind":"Secret","stringData":{"a":"sesame"},"apiVersion":"v1"}`, "job run -", 1, "drover apply -f -")
-	h.wantJobs("")
-	h.wantLogin(nil)
+		h.pipe(custom, "apply -f -", 1, "Widget")
+		h.pipe(custom, "convert -f - -o $TMP/out", 1, "Widget")
+		h.pipe(shop, "convert -f - -o $TMP/out.hcl", 1, "name a directory")
+		h.pipe(shop, "apply -f - --stack 'no name'", 1, "no name")
+		h.pipe(shop, "apply -f - -f testdata/broken.hcl", 1, "nothing was applied")
+		h.pipe(shop, "apply -f - --dry-run", 0, `"secrets/login" would be created`)
+		h.pipe(`{"kind":"Secret","stringData":{"a":"sesame"},"apiVersion":"v1"}`, "job run -", 1, "drover apply -f -")
+		h.wantJobs("")
+		h.wantLogin(nil)
 
-	h.file("web.nomad.hcl", "mine")
-	h.pipe(shop, "convert -f - -o $TMP", 1, "web.nomad.hcl already exists")
-	if files, _ := filepath.Glob(filepath.Join(h.tmp, "*")); len(files) != 1 {
-		t.Errorf("got files %q, want only the existing one", files)
-	}
+		h.file("web.nomad.hcl", "mine")
+		h.pipe(shop, "convert -f - -o $TMP", 1, "web.nomad.hcl already exists")
+		if files, _ := filepath.Glob(filepath.Join(h.tmp, "*")); len(files) != 1 {
+			t.Errorf("got files %q, want only the existing one", files)
+		}
 
-	if err := os.Truncate(h.file("huge.yaml", shop), kubernetes.MaxInputBytes+1); err != nil {
-		t.Fatal(err)
-	}
-	h.pipe("", "apply -f $TMP/huge.yaml", 1, "exceeds the limit of 16 MiB")
+		if err := os.Truncate(h.file("huge.yaml", shop), kubernetes.MaxInputBytes+1); err != nil {
+			t.Fatal(err)
+		}
+		h.pipe("", "apply -f $TMP/huge.yaml", 1, "exceeds the limit of 16 MiB")
+	})
 }
 
 // TestManifestsInterrupted checks the variables after an apply that fails although its plan has succeeded.
 func TestManifestsInterrupted(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	const apply = "apply -f - --update-secrets --address "
-	shop := kubeShop("password: sesame", "a")
-	theirs := map[string]string{"password": "theirs"}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const apply = "apply -f - --update-secrets --address "
+		shop := kubeShop("password: sesame", "a")
+		theirs := map[string]string{"password": "theirs"}
 
-	refusing := h.intercept("/v1/jobs/apply", func() *api.Error { return api.NewError(api.CodeConflict, "", "full") })
-	h.pipe(shop, apply+refusing, 1, "full")
-	h.wantLogin(nil)
+		refusing := h.intercept("/v1/jobs/apply", func() *api.Error {
+			return api.NewError(api.CodeConflict, "", "full")
+		})
+		h.pipe(shop, apply+refusing, 1, "full")
+		h.wantLogin(nil)
 
-	overtaken := h.intercept("/v1/jobs/apply/plan", func() *api.Error {
-		h.pipe("", "var put secrets/login password=theirs", 0, "")
-		return nil
+		overtaken := h.intercept("/v1/jobs/apply/plan", func() *api.Error {
+			h.pipe("", "var put secrets/login password=theirs", 0, "")
+			return nil
+		})
+		h.pipe(shop, apply+overtaken, 1, "no job was applied")
+		h.pipe(shop, apply+refusing, 1, "full")
+		h.wantLogin(theirs)
+		h.wantJobs("")
+
+		concurrent := h.intercept("/v1/jobs/apply", func() *api.Error {
+			h.pipe(shop, "apply -f -", 0, "")
+			return nil
+		})
+		h.pipe(shop, apply+concurrent, 1, "are kept")
+		h.wantLogin(map[string]string{"password": "sesame"})
 	})
-	h.pipe(shop, apply+overtaken, 1, "no job was applied")
-	h.pipe(shop, apply+refusing, 1, "full")
-	h.wantLogin(theirs)
-	h.wantJobs("")
-
-	concurrent := h.intercept("/v1/jobs/apply", func() *api.Error {
-		h.pipe(shop, "apply -f -", 0, "")
-		return nil
-	})
-	h.pipe(shop, apply+concurrent, 1, "are kept")
-	h.wantLogin(map[string]string{"password": "sesame"})
 }
 
 func TestManifestsPrune(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	const prune = "apply --prune --yes -f "
-	web := kubeConfigMap("a") + kubeWorkload("Deployment", "web")
-	h.pipe(kubeShop("password: sesame", "a"), "apply -f -", 0, "")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const prune = "apply --prune --yes -f "
+		web := kubeConfigMap("a") + kubeWorkload("Deployment", "web")
+		h.pipe(kubeShop("password: sesame", "a"), "apply -f -", 0, "")
 
-	h.pipe("", prune+"-", 1, "is empty")
-	h.pipe("---\n# Source: shop/templates/web.yaml\n", prune+"-", 1, "is empty")
-	h.pipe("apiVersion: v1\nkind: List\nitems: []\n", prune+"-", 1, "nothing was applied")
-	h.pipe(kubeSecret("password: sesame"), prune+"-", 1, "would stop every job")
-	h.pipe(web+kubeSecret("password: sesame2"), "apply --prune --update-secrets -f -", 1, "use --yes")
-	h.file("web.yaml", web)
-	h.file("migrate.yaml", "")
-	h.pipe("", prune+"$TMP", 1, "migrate.yaml is empty")
+		h.pipe("", prune+"-", 1, "is empty")
+		h.pipe("---\n# Source: shop/templates/web.yaml\n", prune+"-", 1, "is empty")
+		h.pipe("apiVersion: v1\nkind: List\nitems: []\n", prune+"-", 1, "nothing was applied")
+		h.pipe(kubeSecret("password: sesame"), prune+"-", 1, "would stop every job")
+		h.pipe(web+kubeSecret("password: sesame2"), "apply --prune --update-secrets -f -", 1, "use --yes")
+		h.file("web.yaml", web)
+		h.file("migrate.yaml", "")
+		h.pipe("", prune+"$TMP", 1, "migrate.yaml is empty")
 
-	// The selected namespace is not pruned if the manifests name another.
-	elsewhere := strings.ReplaceAll(web, "\nmetadata: {", "\nmetadata: {namespace: other, ")
-	h.pipe(elsewhere, prune+"- --namespace default", 0, "drover job list --namespace other")
-	h.wantJobs("default/migrate:0 default/web:0 other/web:0")
+		// The selected namespace is not pruned if the manifests name another.
+		elsewhere := strings.ReplaceAll(web, "\nmetadata: {", "\nmetadata: {namespace: other, ")
+		h.pipe(elsewhere, prune+"- --namespace default", 0, "drover job list --namespace other")
+		h.wantJobs("default/migrate:0 default/web:0 other/web:0")
 
-	h.pipe(web, prune+"-", 0, `Stopping job "migrate"`)
-	h.wantLogin(map[string]string{"password": "sesame"})
+		h.pipe(web, prune+"-", 0, `Stopping job "migrate"`)
+		h.wantLogin(map[string]string{"password": "sesame"})
+	})
 }
 
 func TestManifestsPermissions(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	shop := kubeShop("password: sesame", "a")
-	applyAs := func(name, jobs, variables string) string {
-		h.must("acl", "policy", "apply", name, h.file(name, fmt.Sprintf(
-			"namespace \"default\" {\ncapabilities = [%s]\nvariables {\npath \"*\" { capabilities = [%s] }\n}\n}\n",
-			`"list-jobs", "read-job"`+jobs, variables)))
-		return "apply -f - --token " + h.must("acl", "token", "create", "--policy", name, "-t", "{{.SecretID}}")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		shop := kubeShop("password: sesame", "a")
+		applyAs := func(name, jobs, variables string) string {
+			h.must("acl", "policy", "apply", name, h.file(name, fmt.Sprintf(
+				"namespace \"default\" {\ncapabilities = [%s]\nvariables {\npath \"*\" { capabilities = [%s] }\n}\n}\n",
+				`"list-jobs", "read-job"`+jobs, variables)))
+			return "apply -f - --token " + h.must("acl", "token", "create", "--policy", name, "-t", "{{.SecretID}}")
+		}
 
-	h.pipe(shop, applyAs("no-jobs", "", `"read", "write"`), 1, "submit-job")
-	h.pipe(shop, applyAs("no-write", `, "submit-job"`, `"read"`), 1, "--skip Secret/login")
-	h.wantJobs("")
-	h.wantLogin(nil)
+		h.pipe(shop, applyAs("no-jobs", "", `"read", "write"`), 1, "submit-job")
+		h.pipe(shop, applyAs("no-write", `, "submit-job"`, `"read"`), 1, "--skip Secret/login")
+		h.wantJobs("")
+		h.wantLogin(nil)
 
-	noRead := applyAs("no-read", `, "submit-job"`, `"list", "write"`)
-	h.pipe(shop, noRead, 0, "was created")
-	h.pipe(kubeShop("password: sesame2", "a"), noRead, 0, "may not read it")
-	h.pipe(shop, noRead+" --update-secrets", 1, "may not read")
-	h.wantLogin(map[string]string{"password": "sesame"})
+		noRead := applyAs("no-read", `, "submit-job"`, `"list", "write"`)
+		h.pipe(shop, noRead, 0, "was created")
+		h.pipe(kubeShop("password: sesame2", "a"), noRead, 0, "may not read it")
+		h.pipe(shop, noRead+" --update-secrets", 1, "may not read")
+		h.wantLogin(map[string]string{"password": "sesame"})
+	})
 }
 
-// TestManifestsManyJobs checks that the jobs of an apply share the requests that resolve their images. It is not
-// parallel, because the leader has only api.LeaderWait for the write.
+// TestManifestsManyJobs checks that the jobs of an apply share the requests that resolve their images.
 func TestManifestsManyJobs(t *testing.T) {
 	tier.Slow(t, "applies 300 jobs")
-	h := newStoryCluster(t).ready()
-	registry := httptest.NewServer(http.NotFoundHandler())
-	defer registry.Close()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		registry := strings.TrimPrefix(serveHTTP(t, http.NotFoundHandler()), "http://")
 
-	var requests atomic.Int32
-	address := h.intercept("/v1/jobs/pin", func() *api.Error {
-		requests.Add(1)
-		return nil
-	})
+		var requests atomic.Int32
+		address := h.intercept("/v1/jobs/pin", func() *api.Error {
+			requests.Add(1)
+			return nil
+		})
 
-	input := kubeSecret("password: sesame") + kubeConfigMap("a")
-	for i := range 300 {
-		image := fmt.Sprintf("%s/app:%d", registry.Listener.Addr(), i%16)
-		input += strings.Replace(kubeWorkload("Deployment", fmt.Sprint("web", i)), kubeImage, image, 1)
-	}
-
-	var x cmdResult
-	for range 5 { // on an overloaded host, the write times out
-		requests.Store(0)
-		x = h.runIn(t.Context(), input, "apply", "-f", "-", "--stack", "big", "--address", address)
-		if !strings.Contains(x.err, "the leader did not finish") && !strings.Contains(x.err, "outcome is unknown") {
-			break
+		input := kubeSecret("password: sesame") + kubeConfigMap("a")
+		for i := range 300 {
+			image := fmt.Sprintf("%s/app:%d", registry, i%16)
+			input += strings.Replace(kubeWorkload("Deployment", fmt.Sprint("web", i)), kubeImage, image, 1)
 		}
-	}
-	if x.code != 0 || strings.Contains(x.all(), "sesame") {
-		t.Fatalf("got exit code %d, want 0 and no secret:\n%s", x.code, x.all())
-	}
 
-	if n := len(strings.Fields(h.must("job", "list", "-o", "name"))); n != 300 || requests.Load() != 1 {
-		t.Errorf("registered %d jobs with %d requests for images, want 300 and 1", n, requests.Load())
-	}
-	if n := strings.Count(x.err, "is not pinned"); n != 16 {
-		t.Errorf("got %d warnings, want one for each of the 16 images", n)
-	}
+		x := h.runIn(t.Context(), input, "apply", "-f", "-", "--stack", "big", "--address", address)
+		if x.code != 0 || strings.Contains(x.all(), "sesame") {
+			t.Fatalf("got exit code %d, want 0 and no secret:\n%s", x.code, x.all())
+		}
+
+		if n := len(strings.Fields(h.must("job", "list", "-o", "name"))); n != 300 || requests.Load() != 1 {
+			t.Errorf("registered %d jobs with %d requests for images, want 300 and 1", n, requests.Load())
+		}
+		if n := strings.Count(x.err, "is not pinned"); n != 16 {
+			t.Errorf("got %d warnings, want one for each of the 16 images", n)
+		}
+	})
 }

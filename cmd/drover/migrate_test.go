@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,8 +24,8 @@ const nomadManagement, nomadReader = "nomad-management", "nomad-reader"
 // fakeNomad serves a small Nomad cluster, in pages of two items. It fails the test if it receives a write, or a token
 // of another cluster. The tests in e2e/peers use a real server.
 type fakeNomad struct {
-	*httptest.Server
-	t *testing.T
+	URL string
+	t   *testing.T
 
 	mu      sync.Mutex
 	objects map[string]string // JSON by path, followed by a space and the namespace if there is one
@@ -81,8 +80,7 @@ func newFakeNomad(t *testing.T) *fakeNomad {
 			[{"DestPath": "local/a", "EmbeddedTmpl": "{{ with secret \"kv/data/ml\" }}{{ .Data.data.key }}{{ end }}"}]`),
 		"/v1/job/vm default": batch("vm", `"Stop": true`, `"Driver": "qemu"`),
 	}}
-	n.Server = httptest.NewServer(n)
-	t.Cleanup(n.Close)
+	n.URL = serveHTTP(t, n)
 	return n
 }
 
@@ -154,7 +152,6 @@ type migrationRig struct {
 }
 
 func newMigrationRig(t *testing.T) *migrationRig {
-	t.Parallel()
 	r := &migrationRig{storyCluster: newStoryCluster(t).ready(), nomad: newFakeNomad(t)}
 	r.nomad.set("/v1/job/vm default", "")
 	r.env = map[string]string{"NOMAD_ADDR": r.nomad.URL, "NOMAD_TOKEN": nomadManagement, "NOMAD_NAMESPACE": "shop",
@@ -167,6 +164,7 @@ func (r *migrationRig) migrate(ctx context.Context, args ...string) (stdout, std
 	var out, errOut bytes.Buffer
 	a := cli.NewApp(strings.NewReader(""), &out, &errOut)
 	a.Getenv = func(name string) string { return r.env[name] }
+	a.Dial = dialer(r.t)
 	a.AnnouncePrefix, a.FallbackURL = "drover-test-none/", r.nomad.URL // Nomad has the default port
 	code = execute(ctx, a, append([]string{"migrate", "nomad"}, args...))
 	if strings.Contains(out.String()+errOut.String(), "hunter") {
@@ -211,107 +209,113 @@ func (r *migrationRig) web() *api.JobView {
 }
 
 func TestMigrateNomad(t *testing.T) {
-	r := newMigrationRig(t)
-	ctx, shop := t.Context(), api.QueryOptions{Namespace: "shop"}
-	r.want(ctx, 0, map[string]string{"": "import", "job train": "import"})
-	r.want(ctx, 0, map[string]string{"": "imported", "job train": "imported", "policy web": "imported"}, "--apply")
-	first := r.web()
-	r.want(ctx, 0, map[string]string{"": "unchanged"}, "--apply")
-	if j := r.web(); !j.Stop || j.ModifyIndex != first.ModifyIndex || j.TaskGroups[0].Count != 3 {
-		t.Errorf("got %+v, want the stopped job with a count of 3, unchanged by the repeat", j.Job)
-	}
-	if s, _, err := r.api.JobSubmission(ctx, "web", 0, shop); err != nil || s.Source != nomadWebSource ||
-		s.VariableFlags["greeting"] != "hello" {
-		t.Errorf("got source %+v and error %v", s, err)
-	}
-	if role, _, err := r.api.ACLRole(ctx, "team", shop); err != nil || role.Policies[0] != "nomad-developer" {
-		t.Errorf("got %+v and error %v, want a role with Nomad's policy instead of the built-in one", role, err)
-	}
-	if p, _, err := r.api.ACLPolicy(ctx, "web", shop); err != nil || p.JobACL == nil || p.JobACL.JobID != "web" {
-		t.Errorf("got %+v and error %v, want the policy to be attached to the job", p, err)
-	}
-	if p, _, err := r.api.ACLPolicy(ctx, "anonymous", shop); err == nil && len(p.Namespaces) > 0 {
-		t.Errorf("requests without a token got %+v", p)
-	}
-
-	r.nomad.set("/v1/job/web shop", nomadWeb(2))
-	r.want(ctx, 0, map[string]string{"": "unchanged", "job web": "updated"}, "--apply")
-	if all, _, err := r.api.Allocations(ctx, api.QueryOptions{Namespace: "*"}); err != nil || len(all) > 0 {
-		t.Fatalf("got allocations %v and error %v before any job was started", all, err)
-	}
-	if _, err := r.api.StartJob(ctx, "web", api.WriteOptions{Namespace: "shop"}); err != nil {
-		t.Fatal(err)
-	}
-	r.wait("two allocations", func(context.Context) error {
-		if r.web().JobSummary.Summary["app"].Running != 2 {
-			return api.ErrNotFound
+	inVirtualTime(t, func(t *testing.T) {
+		r := newMigrationRig(t)
+		ctx, shop := t.Context(), api.QueryOptions{Namespace: "shop"}
+		r.want(ctx, 0, map[string]string{"": "import", "job train": "import"})
+		r.want(ctx, 0, map[string]string{"": "imported", "job train": "imported", "policy web": "imported"}, "--apply")
+		first := r.web()
+		r.want(ctx, 0, map[string]string{"": "unchanged"}, "--apply")
+		if j := r.web(); !j.Stop || j.ModifyIndex != first.ModifyIndex || j.TaskGroups[0].Count != 3 {
+			t.Errorf("got %+v, want the stopped job with a count of 3, unchanged by the repeat", j.Job)
 		}
-		return nil
-	})
-	r.want(ctx, 0, map[string]string{"": "unchanged"}, "--apply")
+		if s, _, err := r.api.JobSubmission(ctx, "web", 0, shop); err != nil || s.Source != nomadWebSource ||
+			s.VariableFlags["greeting"] != "hello" {
+			t.Errorf("got source %+v and error %v", s, err)
+		}
+		if role, _, err := r.api.ACLRole(ctx, "team", shop); err != nil || role.Policies[0] != "nomad-developer" {
+			t.Errorf("got %+v and error %v, want a role with Nomad's policy instead of the built-in one", role, err)
+		}
+		if p, _, err := r.api.ACLPolicy(ctx, "web", shop); err != nil || p.JobACL == nil || p.JobACL.JobID != "web" {
+			t.Errorf("got %+v and error %v, want the policy to be attached to the job", p, err)
+		}
+		if p, _, err := r.api.ACLPolicy(ctx, "anonymous", shop); err == nil && len(p.Namespaces) > 0 {
+			t.Errorf("requests without a token got %+v", p)
+		}
 
-	r.nomad.set("/v1/job/web shop", nomadWeb(5))
-	edited := map[string]string{"password": "hunter4"}
-	if _, err := r.api.PutVariable(ctx, "nomad/jobs/web", edited, nil,
-		api.WriteOptions{Namespace: "shop"}); err != nil {
-		t.Fatal(err)
-	}
-	r.want(ctx, 0, map[string]string{"": "unchanged", "job web": "kept", "variable nomad/jobs/web": "kept"}, "--apply")
-	r.nomad.set("/v1/var/nomad/jobs/web shop",
-		`{"Path": "nomad/jobs/web", "Items": {"password": "hunter5"}, "ModifyTime": 9000000000000000000}`)
-	r.want(ctx, 2, map[string]string{"": "unchanged", "job web": "kept", "variable nomad/jobs/web": "conflict"},
-		"--apply")
-	if v, _, err := r.api.Variable(ctx, "nomad/jobs/web", nil, shop); err != nil || !maps.Equal(v.Items, edited) {
-		t.Errorf("got %+v and error %v, want the edited variable", v, err)
-	}
-	r.want(ctx, 0, map[string]string{"": "unchanged", "job web": "kept", "variable nomad/jobs/web": "updated"},
-		"--apply", "--overwrite")
-	if j := r.web(); j.Stop || j.TaskGroups[0].Count != 2 || j.Rollout == nil {
-		t.Errorf("got %+v, want the job as it was started, with a deployment", j.Job)
-	}
+		r.nomad.set("/v1/job/web shop", nomadWeb(2))
+		r.want(ctx, 0, map[string]string{"": "unchanged", "job web": "updated"}, "--apply")
+		if all, _, err := r.api.Allocations(ctx, api.QueryOptions{Namespace: "*"}); err != nil || len(all) > 0 {
+			t.Fatalf("got allocations %v and error %v before any job was started", all, err)
+		}
+		if _, err := r.api.StartJob(ctx, "web", api.WriteOptions{Namespace: "shop"}); err != nil {
+			t.Fatal(err)
+		}
+		r.wait("two allocations", func(context.Context) error {
+			if r.web().JobSummary.Summary["app"].Running != 2 {
+				return api.ErrNotFound
+			}
+			return nil
+		})
+		r.want(ctx, 0, map[string]string{"": "unchanged"}, "--apply")
+
+		r.nomad.set("/v1/job/web shop", nomadWeb(5))
+		edited := map[string]string{"password": "hunter4"}
+		if _, err := r.api.PutVariable(ctx, "nomad/jobs/web", edited, nil,
+			api.WriteOptions{Namespace: "shop"}); err != nil {
+			t.Fatal(err)
+		}
+		r.want(ctx, 0, map[string]string{"": "unchanged", "job web": "kept", "variable nomad/jobs/web": "kept"},
+			"--apply")
+		r.nomad.set("/v1/var/nomad/jobs/web shop",
+			`{"Path": "nomad/jobs/web", "Items": {"password": "hunter5"}, "ModifyTime": 9000000000000000000}`)
+		r.want(ctx, 2, map[string]string{"": "unchanged", "job web": "kept", "variable nomad/jobs/web": "conflict"},
+			"--apply")
+		if v, _, err := r.api.Variable(ctx, "nomad/jobs/web", nil, shop); err != nil || !maps.Equal(v.Items, edited) {
+			t.Errorf("got %+v and error %v, want the edited variable", v, err)
+		}
+		r.want(ctx, 0, map[string]string{"": "unchanged", "job web": "kept", "variable nomad/jobs/web": "updated"},
+			"--apply", "--overwrite")
+		if j := r.web(); j.Stop || j.TaskGroups[0].Count != 2 || j.Rollout == nil {
+			t.Errorf("got %+v, want the job as it was started, with a deployment", j.Job)
+		}
+	})
 }
 
 func TestMigrateNomadInParts(t *testing.T) {
-	r := newMigrationRig(t)
-	ctx, interrupt := context.WithCancel(t.Context())
-	r.nomad.onRead = func(path string) {
-		if path == "/v1/var/nomad/jobs/web" {
-			interrupt()
+	inVirtualTime(t, func(t *testing.T) {
+		r := newMigrationRig(t)
+		ctx, interrupt := context.WithCancel(t.Context())
+		r.nomad.onRead = func(path string) {
+			if path == "/v1/var/nomad/jobs/web" {
+				interrupt()
+			}
 		}
-	}
-	r.want(ctx, cli.ExitInterrupted, map[string]string{"namespace shop": "imported", "policy web": "imported",
-		"variable nomad/jobs/web": "pending", "job web": "pending"}, "--apply", "w*")
-	r.want(t.Context(), 0, map[string]string{"namespace shop": "unchanged", "policy web": "unchanged",
-		"variable nomad/jobs/web": "imported", "job web": "imported"}, "--apply", "w*")
+		r.want(ctx, cli.ExitInterrupted, map[string]string{"namespace shop": "imported", "policy web": "imported",
+			"variable nomad/jobs/web": "pending", "job web": "pending"}, "--apply", "w*")
+		r.want(t.Context(), 0, map[string]string{"namespace shop": "unchanged", "policy web": "unchanged",
+			"variable nomad/jobs/web": "imported", "job web": "imported"}, "--apply", "w*")
 
-	r.env["NOMAD_TOKEN"] = nomadReader
-	r.want(t.Context(), 2, map[string]string{"node pool gpu": "imported", "job nightly": "imported",
-		"job train": "imported"}, "--apply", "--namespace", "default")
-	r.want(t.Context(), 2, map[string]string{"": "unchanged", "variable leader": "failed", "variable other": "failed",
-		"variable nomad/jobs/web": "failed"}, "--apply")
+		r.env["NOMAD_TOKEN"] = nomadReader
+		r.want(t.Context(), 2, map[string]string{"node pool gpu": "imported", "job nightly": "imported",
+			"job train": "imported"}, "--apply", "--namespace", "default")
+		r.want(t.Context(), 2, map[string]string{"": "unchanged", "variable leader": "failed",
+			"variable other": "failed", "variable nomad/jobs/web": "failed"}, "--apply")
+	})
 }
 
 func TestMigrateNomadKeepsClustersApart(t *testing.T) {
-	r := newMigrationRig(t)
-	redirect := httptest.NewServer(http.RedirectHandler(r.nomad.URL+"/v1/status/leader", http.StatusFound))
-	defer redirect.Close()
-	usual := r.env
-	for _, tt := range []struct{ name, value, want string }{
-		{"DROVER_ADDR", r.nomad.URL, "is not a Drover agent"},
-		{"DROVER_ADDR", "", "(the default) is not a Drover agent"},
-		{"DROVER_TOKEN", "", "sends NOMAD_TOKEN only to Nomad"},
-		{"DROVER_TOKEN", nomadManagement, "the same token"},
-		{"NOMAD_ADDR", "http://" + r.addr, "is a Drover agent, not Nomad"},
-		{"NOMAD_ADDR", redirect.URL, "status 302"},
-		{"NOMAD_TOKEN", "", "no namespace"},
-		{"NOMAD_CLIENT_CERT", "client.pem", "must be set together"},
-	} {
-		r.env = maps.Clone(usual)
-		r.env[tt.name] = tt.value
-		if out, errOut, code := r.migrate(t.Context(), "--apply"); code != 1 || !strings.Contains(errOut, tt.want) {
-			t.Errorf("%s=%s: exit code %d, want 1 and %q:\n%s%s", tt.name, tt.value, code, tt.want, out, errOut)
+	inVirtualTime(t, func(t *testing.T) {
+		r := newMigrationRig(t)
+		redirect := serveHTTP(t, http.RedirectHandler(r.nomad.URL+"/v1/status/leader", http.StatusFound))
+		usual := r.env
+		for _, tt := range []struct{ name, value, want string }{
+			{"DROVER_ADDR", r.nomad.URL, "is not a Drover agent"},
+			{"DROVER_ADDR", "", "(the default) is not a Drover agent"},
+			{"DROVER_TOKEN", "", "sends NOMAD_TOKEN only to Nomad"},
+			{"DROVER_TOKEN", nomadManagement, "the same token"},
+			{"NOMAD_ADDR", "http://" + r.addr, "is a Drover agent, not Nomad"},
+			{"NOMAD_ADDR", redirect, "status 302"},
+			{"NOMAD_TOKEN", "", "no namespace"},
+			{"NOMAD_CLIENT_CERT", "client.pem", "must be set together"},
+		} {
+			r.env = maps.Clone(usual)
+			r.env[tt.name] = tt.value
+			if out, errOut, code := r.migrate(t.Context(), "--apply"); code != 1 || !strings.Contains(errOut, tt.want) {
+				t.Errorf("%s=%s: exit code %d, want 1 and %q:\n%s%s", tt.name, tt.value, code, tt.want, out, errOut)
+			}
 		}
-	}
+	})
 }
 
 // setService adds a service job to Nomad. group has further fields of its group.
@@ -321,47 +325,52 @@ func (n *fakeNomad) setService(namespace, id, group string) {
 }
 
 func TestMigrateNomadPredictsTheImport(t *testing.T) {
-	r := newMigrationRig(t)
-	const ingress = `"Networks": [{"DynamicPorts": [{"Label": "http"}]}], "Services": [{"Name": "site",
+	inVirtualTime(t, func(t *testing.T) {
+		r := newMigrationRig(t)
+		const ingress = `"Networks": [{"DynamicPorts": [{"Label": "http"}]}], "Services": [{"Name": "site",
 		"PortLabel": "http", "Tags": ["urlprefix-example.com/"]}]`
-	r.nomad.set("/v1/namespace/strict", `{"Name": "strict", "Capabilities": {"DisabledTaskDrivers": ["fake"]}}`)
-	r.nomad.setService("strict", "x-refused", `"Count": 1`)
-	r.nomad.setService("default", "x-first", ingress)
-	r.nomad.setService("shop", "x-second", ingress)
-	r.nomad.setService("shop", "x-wide", `"Count": 9, "Constraints": [{"Operand": "distinct_hosts", "RTarget": "true"}]`)
+		r.nomad.set("/v1/namespace/strict", `{"Name": "strict", "Capabilities": {"DisabledTaskDrivers": ["fake"]}}`)
+		r.nomad.setService("strict", "x-refused", `"Count": 1`)
+		r.nomad.setService("default", "x-first", ingress)
+		r.nomad.setService("shop", "x-second", ingress)
+		r.nomad.setService("shop", "x-wide",
+			`"Count": 9, "Constraints": [{"Operand": "distinct_hosts", "RTarget": "true"}]`)
 
-	out, _, _ := r.migrate(t.Context(), "x-*")
-	for _, want := range []string{`of 9 allocations of group "g" cannot be`, "belongs to another namespace"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("the report lacks %q:\n%s", want, out)
+		out, _, _ := r.migrate(t.Context(), "x-*")
+		for _, want := range []string{`of 9 allocations of group "g" cannot be`, "belongs to another namespace"} {
+			if !strings.Contains(out, want) {
+				t.Errorf("the report lacks %q:\n%s", want, out)
+			}
 		}
-	}
 
-	results := map[string]string{"": "import", "job x-refused": "failed"}
-	r.want(t.Context(), 2, results, "x-*")
-	results[""] = "imported"
-	r.want(t.Context(), 2, results, "x-*", "--apply")
+		results := map[string]string{"": "import", "job x-refused": "failed"}
+		r.want(t.Context(), 2, results, "x-*")
+		results[""] = "imported"
+		r.want(t.Context(), 2, results, "x-*", "--apply")
 
-	r.nomad.set("/v1/namespace/strict", `{"Name": "strict"}`)
-	r.want(t.Context(), 0, map[string]string{"": "update", "job x-refused": "import"}, "x-refused", "--overwrite")
+		r.nomad.set("/v1/namespace/strict", `{"Name": "strict"}`)
+		r.want(t.Context(), 0, map[string]string{"": "update", "job x-refused": "import"}, "x-refused", "--overwrite")
+	})
 }
 
 func TestMigrateNomadReportsUnreadableState(t *testing.T) {
-	r := newMigrationRig(t)
-	for _, list := range []string{"versions", "deployments", "allocations"} {
-		r.nomad.set("forbidden", "/v1/job/web/"+list)
-		r.want(t.Context(), 2, map[string]string{"": "import", "job web": "failed"}, "web")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		r := newMigrationRig(t)
+		for _, list := range []string{"versions", "deployments", "allocations"} {
+			r.nomad.set("forbidden", "/v1/job/web/"+list)
+			r.want(t.Context(), 2, map[string]string{"": "import", "job web": "failed"}, "web")
+		}
 
-	r.nomad.set("forbidden", "/v1/nodes")
-	r.nomad.setService("default", "db", `"Volumes": {"v": {"Name": "v", "Type": "host", "Source": "store"}}`)
-	r.nomad.set("/v1/job/db/dispatch-1 default",
-		`{"ID": "db/dispatch-1", "Namespace": "default", "ParentID": "db", "Periodic": true}`)
-	out, _, code := r.migrate(t.Context(), "db")
-	if code != 2 || !strings.Contains(out, "nodes cannot be read") || strings.Contains(out, "volume create") {
-		t.Errorf("exit code %d, want 2 and no advice to create a volume:\n%s", code, out)
-	}
-	if !strings.Contains(out, "db/dispatch-1. They never end") {
-		t.Errorf("the report lacks the dispatched schedule:\n%s", out)
-	}
+		r.nomad.set("forbidden", "/v1/nodes")
+		r.nomad.setService("default", "db", `"Volumes": {"v": {"Name": "v", "Type": "host", "Source": "store"}}`)
+		r.nomad.set("/v1/job/db/dispatch-1 default",
+			`{"ID": "db/dispatch-1", "Namespace": "default", "ParentID": "db", "Periodic": true}`)
+		out, _, code := r.migrate(t.Context(), "db")
+		if code != 2 || !strings.Contains(out, "nodes cannot be read") || strings.Contains(out, "volume create") {
+			t.Errorf("exit code %d, want 2 and no advice to create a volume:\n%s", code, out)
+		}
+		if !strings.Contains(out, "db/dispatch-1. They never end") {
+			t.Errorf("the report lacks the dispatched schedule:\n%s", out)
+		}
+	})
 }

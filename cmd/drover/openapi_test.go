@@ -15,7 +15,8 @@ import (
 )
 
 // TestGeneratedClientListsJobs generates a Go client from /v1/openapi.json with oapi-codegen, builds it, and runs it
-// against an agent. Only testdata/openapi depends on the generator.
+// against an agent. Only testdata/openapi depends on the generator. It runs in real time, because the client is another
+// process.
 func TestGeneratedClientListsJobs(t *testing.T) {
 	tier.Slow(t, "builds a client generator")
 	t.Parallel()
@@ -51,7 +52,7 @@ func TestGeneratedClientListsJobs(t *testing.T) {
 
 func download(t *testing.T, from, to string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), timeLimit(t, 30*time.Second))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 )
 
+// TestDebugBundleIsWrittenAtomically runs in real time, because a CPU profile would stop virtual time.
 func TestDebugBundleIsWrittenAtomically(t *testing.T) {
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))

@@ -41,39 +41,41 @@ func (h *storyCluster) runWithStdin(in io.Reader, args ...string) cmdResult {
 // TestConfirmationPrompts checks that irreversible commands prompt for confirmation on a terminal. The stories cover
 // non-interactive use.
 func TestConfirmationPrompts(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("api.hcl", jobSpec("api-gateway", "service", 1, `stdout = "x"`)))
-	backup := h.tmp + "/backup.snap"
-	h.must("operator", "snapshot", "save", backup)
-	for _, c := range []struct{ line, answer, question string }{
-		{"job stop --yes api", "n", `The job "api" does not exist. Did you mean "api-gateway"? [y/N]`},
-		{"node lost n1", "n", "Node n1 is still reachable. Mark it as lost and reschedule its allocations? [y/N]"},
-		{"operator snapshot restore " + backup, "n", "The cluster has jobs. Replace its state with " + backup},
-		{"scale api 0", "y", `The job "api" does not exist. Did you mean "api-gateway"? [y/N]`},
-		{"operator snapshot restore " + backup, "y", "The cluster has jobs. Replace its state with " + backup},
-	} {
-		x := h.runWithStdin(terminalWithInput(t, c.answer), strings.Fields(c.line)...)
-		if declined := c.answer == "n"; !strings.Contains(x.err, c.question) || declined != (x.code == 1) ||
-			declined && (!strings.Contains(x.err, "canceled") || x.out != "") {
-			t.Errorf("%s, answered %s: exit %d\n%s", c.line, c.answer, x.code, x.all())
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", h.file("api.hcl", jobSpec("api-gateway", "service", 1, `stdout = "x"`)))
+		backup := h.tmp + "/backup.snap"
+		h.must("operator", "snapshot", "save", backup)
+		for _, c := range []struct{ line, answer, question string }{
+			{"job stop --yes api", "n", `The job "api" does not exist. Did you mean "api-gateway"? [y/N]`},
+			{"node lost n1", "n", "Node n1 is still reachable. Mark it as lost and reschedule its allocations? [y/N]"},
+			{"operator snapshot restore " + backup, "n", "The cluster has jobs. Replace its state with " + backup},
+			{"scale api 0", "y", `The job "api" does not exist. Did you mean "api-gateway"? [y/N]`},
+			{"operator snapshot restore " + backup, "y", "The cluster has jobs. Replace its state with " + backup},
+		} {
+			x := h.runWithStdin(terminalWithInput(t, c.answer), strings.Fields(c.line)...)
+			if declined := c.answer == "n"; !strings.Contains(x.err, c.question) || declined != (x.code == 1) ||
+				declined && (!strings.Contains(x.err, "canceled") || x.out != "") {
+				t.Errorf("%s, answered %s: exit %d\n%s", c.line, c.answer, x.code, x.all())
+			}
 		}
-	}
+	})
 }
 
 // TestNameBeforeID checks that a job name takes precedence over an allocation ID prefix.
 func TestNameBeforeID(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "web"`)))
-	name := h.idOf("web.g[0]")[:4]
-	if out := h.must("alloc", "logs", name); !strings.Contains(out, "web") {
-		t.Errorf("by ID prefix: %s", out)
-	}
-	h.must("job", "run", h.file("other.hcl", jobSpec(name, "service", 1, `stdout = "other"`)))
-	if out := h.must("alloc", "logs", name); !strings.Contains(out, "other") {
-		t.Errorf("by job name: %s", out)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "web"`)))
+		name := h.idOf("web.g[0]")[:4]
+		if out := h.must("alloc", "logs", name); !strings.Contains(out, "web") {
+			t.Errorf("by ID prefix: %s", out)
+		}
+		h.must("job", "run", h.file("other.hcl", jobSpec(name, "service", 1, `stdout = "other"`)))
+		if out := h.must("alloc", "logs", name); !strings.Contains(out, "other") {
+			t.Errorf("by job name: %s", out)
+		}
+	})
 }
 
 func TestRewriteCommandLine(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+// TestRegistryLogin runs in real time, because the agent tries a login over a real socket.
 func TestRegistryLogin(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -36,13 +37,14 @@ func TestRegistryLogin(t *testing.T) {
 }
 
 func TestUnresolvedTagIsNotReportedAsUnchanged(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	web := kubeSecret("password: sesame") + kubeConfigMap("a") +
-		strings.Replace(kubeWorkload("Deployment", "web"), kubeImage, "localhost:1/app:1", 1)
-	h.pipe(web, "apply -f -", 0, "is not pinned")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		web := kubeSecret("password: sesame") + kubeConfigMap("a") +
+			strings.Replace(kubeWorkload("Deployment", "web"), kubeImage, "localhost:1/app:1", 1)
+		h.pipe(web, "apply -f -", 0, "is not pinned")
 
-	for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
-		h.pipe(web, line, 0, "but localhost:1/app:1 could not be checked")
-	}
+		for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
+			h.pipe(web, line, 0, "but localhost:1/app:1 could not be checked")
+		}
+	})
 }

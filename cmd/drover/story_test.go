@@ -3,7 +3,6 @@ package main
 import (
 	"flag"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -41,41 +40,53 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output with the c
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
-			t.Parallel()
 			text, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
-			start := newStoryCluster
+
 			heading, _, _ := strings.Cut(string(text), "\n")
-			if strings.HasSuffix(heading, "Open cluster.") {
-				start = newOpenStoryCluster
-			}
-			runsRestic := strings.HasSuffix(heading, "Runs restic.")
-			if runsRestic {
-				tier.Slow(t, "runs restic")
-				need.Program(t, "restic")
-			}
-
-			var edit []func(*config.Config)
-			if strings.HasSuffix(heading, "Accepts upgrades.") {
-				edit = append(edit, func(c *config.Config) { c.Dev, c.RemoteUpgrade = false, "allow" })
-			}
-
-			got := start(t, edit...).ready().runStory(string(text))
-			if runsRestic {
-				got = story.NormalizePortable(got)
-			}
-			if *rewrite {
-				if err := os.WriteFile(path, []byte(got), 0o600); err != nil {
-					t.Fatal(err)
-				}
+			if !strings.HasSuffix(heading, "Runs restic.") {
+				inVirtualTime(t, func(t *testing.T) {
+					checkStory(t, path, string(text), clusterForStory(t, heading).runStory(string(text)))
+				})
 				return
 			}
-			if diff := cmp.Diff(string(text), got); diff != "" {
-				t.Errorf("output differs (-want +got); run with -rewrite to accept it:\n%s", diff)
-			}
+
+			// restic is a child process that connects to a real socket, so this story runs in real time.
+			tier.Slow(t, "runs restic")
+			need.Program(t, "restic")
+			t.Parallel()
+			got := clusterForStory(t, heading).runStory(string(text))
+			checkStory(t, path, string(text), story.NormalizePortable(got))
 		})
+	}
+}
+
+// clusterForStory starts the cluster that the first line of a story asks for.
+func clusterForStory(t *testing.T, heading string) *storyCluster {
+	t.Helper()
+	switch {
+	case strings.HasSuffix(heading, "Open cluster."):
+		return newOpenStoryCluster(t).ready()
+	case strings.HasSuffix(heading, "Accepts upgrades."):
+		return newStoryCluster(t, func(c *config.Config) { c.Dev, c.RemoteUpgrade = false, "allow" }).ready()
+	}
+	return newStoryCluster(t).ready()
+}
+
+// checkStory compares a story with its current output. With -rewrite, it updates the file instead.
+func checkStory(t *testing.T, path, want, got string) {
+	t.Helper()
+	if *rewrite {
+		if err := os.WriteFile(path, []byte(got), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("output differs (-want +got); run with -rewrite to accept it:\n%s", diff)
 	}
 }
 
@@ -144,9 +155,7 @@ func (h *storyCluster) words(line string) (args []string, in string) {
 		if path, ok := strings.CutPrefix(w, "$WEBHOOK"); ok {
 			mux := http.NewServeMux()
 			mux.Handle("/{$}", &alertsink.Sink{})
-			server := httptest.NewServer(mux)
-			h.t.Cleanup(server.Close)
-			w = server.URL + path
+			w = serveHTTP(h.t, mux) + path
 		}
 		if name, ok := strings.CutPrefix(w, "@"); ok {
 			w = h.idOf(name)

@@ -4,9 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -46,9 +43,9 @@ func clusterWithControlChars(t *testing.T) *storyCluster {
 // readOnlyProxy returns the URL of a proxy to the agent that rejects writes with a message that contains control
 // characters.
 func (h *storyCluster) readOnlyProxy() string {
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
+	proxy := h.proxy()
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return serveHTTP(h.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
 			proxy.ServeHTTP(w, r)
 			return
@@ -57,8 +54,6 @@ func (h *storyCluster) readOnlyProxy() string {
 		w.WriteHeader(http.StatusBadRequest)
 		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeInvalid, "", "%s", controls))
 	}))
-	h.t.Cleanup(s.Close)
-	return s.URL
 }
 
 // linesToEscape returns command lines that make cmd print user-supplied text.
@@ -85,65 +80,68 @@ func linesToEscape(cmd *cobra.Command, address string) [][]string {
 
 func TestNoCommandPrintsControlCharacters(t *testing.T) {
 	tier.Slow(t, "takes more than 5 seconds")
-	t.Parallel()
-	h := clusterWithControlChars(t)
-	address := h.readOnlyProxy()
-	var wg sync.WaitGroup
-	var shown lockedBuffer
-	running := make(chan struct{}, 8)
-	cli.Walk(newRoot(cli.NewApp(nil, nil, nil)), func(cmd *cobra.Command) {
-		for _, line := range linesToEscape(cmd, address) {
-			running <- struct{}{}
-			wg.Go(func() {
-				defer func() { <-running }()
-				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // some commands run until interrupted
-				defer cancel()
-				text := h.runIn(ctx, "", line...).all()
-				if strings.ContainsFunc(text, termtext.Unsafe) {
-					t.Errorf("%q prints %q", line, text)
-				}
-				_, _ = shown.Write([]byte(text))
-			})
+	inVirtualTime(t, func(t *testing.T) {
+		h := clusterWithControlChars(t)
+		address := h.readOnlyProxy()
+		var wg sync.WaitGroup
+		var shown lockedBuffer
+		running := make(chan struct{}, 8)
+		cli.Walk(newRoot(cli.NewApp(nil, nil, nil)), func(cmd *cobra.Command) {
+			for _, line := range linesToEscape(cmd, address) {
+				running <- struct{}{}
+				wg.Go(func() {
+					defer func() { <-running }()
+					// Some commands run until they are interrupted.
+					ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+					defer cancel()
+					text := h.runIn(ctx, "", line...).all()
+					if strings.ContainsFunc(text, termtext.Unsafe) {
+						t.Errorf("%q prints %q", line, text)
+					}
+					_, _ = shown.Write([]byte(text))
+				})
+			}
+		})
+		wg.Wait()
+		if n := strings.Count(shown.String(), "CANARY"); n < 100 {
+			t.Errorf("the commands print the text only %d times", n)
 		}
 	})
-	wg.Wait()
-	if n := strings.Count(shown.String(), "CANARY"); n < 100 {
-		t.Errorf("the commands print the text only %d times", n)
-	}
 }
 
 func TestEscapingKeepsValues(t *testing.T) {
-	t.Parallel()
-	h := clusterWithControlChars(t)
-	for format, decode := range map[string]func([]byte, any) error{"json": json.Unmarshal, "yaml": yaml.Unmarshal} {
-		var v struct {
-			Items map[string]string `yaml:"Items"`
+	inVirtualTime(t, func(t *testing.T) {
+		h := clusterWithControlChars(t)
+		for format, decode := range map[string]func([]byte, any) error{"json": json.Unmarshal, "yaml": yaml.Unmarshal} {
+			var v struct {
+				Items map[string]string `yaml:"Items"`
+			}
+			if err := decode([]byte(h.must("var", "get", "-o", format, "odd")), &v); err != nil ||
+				v.Items["note"] != controls {
+				t.Errorf("%s: %q, %v", format, v.Items, err)
+			}
 		}
-		if err := decode([]byte(h.must("var", "get", "-o", format, "odd")), &v); err != nil ||
-			v.Items["note"] != controls {
-			t.Errorf("%s: %q, %v", format, v.Items, err)
+		for _, line := range [][]string{
+			{"var", "get", "--item", "note", "odd"}, {"alloc", "logs", "--stdout", "odd"},
+			{"alloc", "logs", "--stderr", "odd"}, {"alloc", "fs", "cat", "odd", "alloc/logs/t.stdout"},
+		} {
+			if got := h.run(line...).all(); !strings.Contains(got, controls) {
+				t.Errorf("%q writes %q to a pipe", line, got)
+			}
+			tty, shown := openTerminal(t)
+			execute(t.Context(), h.app(strings.NewReader(""), tty, tty), line)
+			if err := tty.Close(); err != nil {
+				t.Error(err)
+			}
+			want := strings.Replace(controlsQuoted, `\u001b[35m`, "\x1b[35m", 1) + "\x1b[0m"
+			if got := shown(); !strings.Contains(got, want) {
+				t.Errorf("%q writes %q to a terminal, want %q", line, got, want)
+			}
 		}
-	}
-	for _, line := range [][]string{
-		{"var", "get", "--item", "note", "odd"}, {"alloc", "logs", "--stdout", "odd"},
-		{"alloc", "logs", "--stderr", "odd"}, {"alloc", "fs", "cat", "odd", "alloc/logs/t.stdout"},
-	} {
-		if got := h.run(line...).all(); !strings.Contains(got, controls) {
-			t.Errorf("%q writes %q to a pipe", line, got)
+		if got := h.must("job", "status", "--force-color", "odd"); !strings.Contains(got, "\x1b[32mrunning\x1b[0m") {
+			t.Errorf("no color in %q", got)
 		}
-		tty, shown := openTerminal(t)
-		execute(t.Context(), h.app(strings.NewReader(""), tty, tty), line)
-		if err := tty.Close(); err != nil {
-			t.Error(err)
-		}
-		want := strings.Replace(controlsQuoted, `\u001b[35m`, "\x1b[35m", 1) + "\x1b[0m"
-		if got := shown(); !strings.Contains(got, want) {
-			t.Errorf("%q writes %q to a terminal, want %q", line, got, want)
-		}
-	}
-	if got := h.must("job", "status", "--force-color", "odd"); !strings.Contains(got, "\x1b[32mrunning\x1b[0m") {
-		t.Errorf("no color in %q", got)
-	}
+	})
 }
 
 // TestCommandsDoNotWriteToStdio checks that commands write only to the app's streams, which escape control characters.

@@ -14,7 +14,7 @@ import (
 )
 
 // TestVolumeExample runs examples/volumes.nomad.hcl twice, and checks that the second allocation sees the data of the
-// first.
+// first. It runs in real time, because its task is a real process.
 func TestVolumeExample(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
@@ -33,7 +33,8 @@ func TestVolumeExample(t *testing.T) {
 	}
 }
 
-// TestVolumeNameWithSlash runs the example with a host volume and a created volume whose names contain a slash.
+// TestVolumeNameWithSlash runs the example with a host volume and a created volume whose names contain a slash. It runs
+// in real time, because its task is a real process.
 func TestVolumeNameWithSlash(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
@@ -70,12 +71,12 @@ func TestVolumeNameWithSlash(t *testing.T) {
 // TestPlanIncludesVolumeClaims checks that plans find a host volume that the job's namespace would claim, and that
 // they do not claim it.
 func TestPlanIncludesVolumeClaims(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t, func(c *config.Config) {
-		c.Client.HostVolumes = map[string]state.HostVolume{"pg": {Path: t.TempDir()}}
-	}).ready()
-	file := filepath.Join(t.TempDir(), "db.nomad.hcl")
-	if err := os.WriteFile(file, []byte(`job "db" {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t, func(c *config.Config) {
+			c.Client.HostVolumes = map[string]state.HostVolume{"pg": {Path: t.TempDir()}}
+		}).ready()
+		file := filepath.Join(t.TempDir(), "db.nomad.hcl")
+		if err := os.WriteFile(file, []byte(`job "db" {
   namespace = "bank"
   group "db" {
     volume "pg" {
@@ -85,17 +86,18 @@ func TestPlanIncludesVolumeClaims(t *testing.T) {
     task "db" { driver = "fake" }
   }
 }`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out := h.runIn(t.Context(), "", "apply", "--dry-run", "-f", file).all()
-	if !strings.Contains(out, "All allocations can be placed") || !strings.Contains(out, "has everything") {
-		t.Errorf("apply --dry-run:\n%s", out)
-	}
-	out = h.runIn(t.Context(), "", "job", "plan", file).all()
-	if !strings.Contains(out, "1 to place") || strings.Contains(out, "cannot be placed") {
-		t.Errorf("job plan:\n%s", out)
-	}
-	if out = h.runIn(t.Context(), "", "volume", "list").all(); strings.Contains(out, "bank") {
-		t.Errorf("a plan claimed the volume:\n%s", out)
-	}
+			t.Fatal(err)
+		}
+		out := h.runIn(t.Context(), "", "apply", "--dry-run", "-f", file).all()
+		if !strings.Contains(out, "All allocations can be placed") || !strings.Contains(out, "has everything") {
+			t.Errorf("apply --dry-run:\n%s", out)
+		}
+		out = h.runIn(t.Context(), "", "job", "plan", file).all()
+		if !strings.Contains(out, "1 to place") || strings.Contains(out, "cannot be placed") {
+			t.Errorf("job plan:\n%s", out)
+		}
+		if out = h.runIn(t.Context(), "", "volume", "list").all(); strings.Contains(out, "bank") {
+			t.Errorf("a plan claimed the volume:\n%s", out)
+		}
+	})
 }
