@@ -30,7 +30,9 @@ func TestGeneratedClientListsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	download(t, "http://"+h.addr+"/v1/openapi.json", filepath.Join(dir, "openapi.json"))
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // the first run downloads and builds the generator
+
+	// The first run downloads and builds the generator.
+	ctx, cancel := context.WithTimeout(t.Context(), timeLimit(t, 15*time.Minute))
 	defer cancel()
 	command := func(name string, args ...string) string {
 		t.Helper()
