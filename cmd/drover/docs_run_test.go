@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -91,7 +92,7 @@ func (h *storyCluster) runDocCommand(page, line string) {
 	ctx, interrupt := context.WithTimeout(h.t.Context(), timeLimit(h.t, time.Minute))
 	defer interrupt()
 	var out lockedBuffer
-	follows := regexp.MustCompile(`^drover (alloc|job) .* -[fw] `).MatchString(line + " ")
+	follows := regexp.MustCompile(`^drover (alloc .*|job .*|logs) -[fw] `).MatchString(line + " ")
 	done := make(chan int, 1)
 	go func() { done <- execute(ctx, h.app(strings.NewReader(""), &out, &out), args) }()
 	if follows {
@@ -99,6 +100,10 @@ func (h *storyCluster) runDocCommand(page, line string) {
 		interrupt()
 	}
 	code := <-done
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		h.t.Errorf("%s: %s: the command did not end\n%s", page, line, out.String())
+	}
+
 	changes := strings.HasPrefix(line, "drover job plan") && code == 1 // the plan has changes
 	if code != 0 && !changes && !(follows && code == cli.ExitInterrupted) {
 		h.t.Errorf("%s: %s: exit code %d\n%s", page, line, code, out.String())
