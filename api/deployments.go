@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/url"
 	"reflect"
+
+	"github.com/drover-io/drover/state"
 )
 
 // DeploymentView is the status of the rollout of one job version. Its ID is derived from the version.
@@ -21,6 +23,8 @@ type DeploymentView struct {
 	CreateIndex       uint64
 	ModifyIndex       uint64
 	Recovered         bool `json:",omitempty"` // it failed, but all its allocations became healthy later
+
+	Verdict state.DeploymentVerdict `json:",omitzero"` // empty if the server is too old to derive it
 }
 
 // DeploymentGroup is the deployment status of one task group.
@@ -96,6 +100,12 @@ func deploymentRoutes() []Route {
 			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true,
 			Response: reflect.TypeFor[DeploymentView](), Doc: "read the latest deployment of a job",
 		},
+		{
+			Name: "job.verdict", Method: get, Path: "/v1/job/{id}/verdict",
+			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true,
+			Query: []string{"goal", "fail_fast"}, Response: reflect.TypeFor[state.Verdict](),
+			Doc: "read whether the current version of a job has succeeded, has failed or is in progress",
+		},
 		writeRoute("deployment.promote", "/v1/deployment/promote/{id}", reflect.TypeFor[PromoteRequest](),
 			"promote the canaries of a deployment"),
 		writeRoute("deployment.pause", "/v1/deployment/pause/{id}", reflect.TypeFor[PauseRequest](),
@@ -131,6 +141,18 @@ func (c *Client) JobDeployments(ctx context.Context, job string, q QueryOptions)
 // JobDeployment reads the newest deployment of a job.
 func (c *Client) JobDeployment(ctx context.Context, job string, q QueryOptions) (*DeploymentView, QueryMeta, error) {
 	return readInto[*DeploymentView](ctx, c, "job.deployment", job, q, nil)
+}
+
+// JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". failFast applies the
+// rules of update.fail_fast even if the job does not set it. A server that has no verdicts responds with ErrNotFound.
+func (c *Client) JobVerdict(
+	ctx context.Context, job, goal string, failFast bool, q QueryOptions,
+) (*state.Verdict, QueryMeta, error) {
+	query := url.Values{"goal": {goal}}
+	if failFast {
+		query.Set("fail_fast", "true")
+	}
+	return readInto[*state.Verdict](ctx, c, "job.verdict", job, q, query)
 }
 
 // FindDeployment returns the only deployment whose ID starts with prefix.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -18,6 +19,7 @@ func deploymentHandlers() handlers {
 		"deployment.allocations": read(listDeploymentAllocs, watchAllJobs),
 		"job.deployments":        read(listJobDeployments, watchJob),
 		"job.deployment":         read(readJobDeployment, watchJob),
+		"job.verdict":            read(readJobVerdict, watchJob),
 		"deployment.promote":     withBody(promoteDeployment),
 		"deployment.pause":       withBody(pauseDeployment),
 		"deployment.fail":        respond(failDeployment),
@@ -31,8 +33,9 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 		ID: d.ID, Namespace: j.Namespace, JobID: j.ID, JobVersion: j.Version, JobCreateIndex: j.CreateIndex,
 		JobModifyIndex: j.JobModifyIndex, TaskGroups: map[string]api.DeploymentGroup{}, Status: d.Rollout.Status,
 		StatusDescription: d.Rollout.Description, CreateTime: snap.Date(j.SubmitTime), CreateIndex: j.JobModifyIndex,
-		ModifyIndex: d.Rollout.ModifyIndex, Recovered: d.Rollout.Status == state.RolloutFailed && d.Rollout.Proven,
+		ModifyIndex: d.Rollout.ModifyIndex, Verdict: verdict.OfDeployment(d.Rollout),
 	}
+	v.Recovered = v.Verdict.Code == state.VerdictRecovered
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		r, watched := d.Rollout.Groups[g.Name]
@@ -142,6 +145,20 @@ func readJobDeployment(c *call, snap *state.Snapshot) (*api.DeploymentView, erro
 			"or was registered before deployments were supported", c.id())
 	}
 	return &all[0], nil
+}
+
+func readJobVerdict(c *call, snap *state.Snapshot) (*state.Verdict, error) {
+	p := parser{values: c.query}
+	q := verdict.Query{Goal: verdict.Goal(p.oneOf("goal", verdict.Goals()...)), FailFast: p.flag("fail_fast")}
+	if p.err != nil {
+		return nil, p.err
+	}
+
+	j, err := c.job(snap)
+	if err != nil {
+		return nil, err
+	}
+	return new(verdict.Of(snap, j, c.clusterNow(snap), c.s.b.Decider.Explain, q)), nil
 }
 
 // updateDeployment proposes a user's command for the deployment in the path. bodyID is the optional ID in the request

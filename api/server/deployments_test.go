@@ -26,6 +26,7 @@ func (fixtureSets) Deployments() map[string]fixture {
 		"deployment.allocations": {id: id, unknown: api.CodeNotFound},
 		"job.deployments":        {id: deploymentID, unknown: api.CodeNotFound},
 		"job.deployment":         {id: deploymentID, unknown: api.CodeNotFound},
+		"job.verdict":            {id: deploymentID, unknown: api.CodeNotFound},
 		"deployment.promote": {id: id, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.PromoteRequest{All: true} }},
 		"deployment.pause": {id: id, unknown: api.CodeNotFound,
@@ -100,5 +101,36 @@ func TestDeploymentRoutes(t *testing.T) {
 		if d, _, err := c.JobDeployment(ctx, "rolled", api.QueryOptions{}); err != nil || d.Status != "failed" {
 			t.Errorf("%+v, %v", d, err)
 		}
+	})
+}
+
+func TestVerdictRoute(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		ctx, c := t.Context(), h.client("c1")
+		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+		id := h.startCanaryDeployment().DeploymentID()
+
+		v, meta, err := c.JobVerdict(ctx, "rolled", "", false, api.QueryOptions{})
+		if err != nil || v.Code != state.VerdictAwaitingPromotion || v.Version != 1 || v.Total.Missing != 1 {
+			t.Fatalf("got %+v, %v", v, err)
+		}
+		if d, _, err := c.Deployment(ctx, id, api.QueryOptions{}); err != nil || d.Verdict != v.Deployment {
+			t.Errorf("got %+v (%v), want the verdict %+v", d, err, v.Deployment)
+		}
+
+		if _, err := c.FailDeploymentWithReason(ctx, id, "too slow", api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		for goal, want := range map[string]state.VerdictCode{
+			"deployed": state.VerdictFailed, "running": state.VerdictInProgress,
+		} {
+			v, _, err := c.JobVerdict(ctx, "rolled", goal, true, api.QueryOptions{Index: meta.Index})
+			if err != nil || v.Code != want || v.Deployment.Reason != "too slow" {
+				t.Errorf("goal %s: got %+v (%v), want %s", goal, v, err, want)
+			}
+		}
+
+		_, _, err = c.JobVerdict(ctx, "rolled", "done", false, api.QueryOptions{})
+		wantCode(t, err, api.CodeInvalid)
 	})
 }

@@ -148,8 +148,7 @@ func (c *call) allocItem(snap *state.Snapshot) func(*state.Alloc) api.AllocListI
 			item.TaskResources = taskResources(snap, a)
 		}
 		if j := snap.Job(a.Namespace, a.JobID); j != nil && item.Healthy {
-			probation := failfast.ProbationOf(snap, j, a)
-			item.OnProbation = probation > 0 && c.clusterNow(snap) < a.ClientModifyTime+int64(probation)
+			item.OnProbation = failfast.OnProbation(snap, j, a, c.clusterNow(snap))
 		}
 		return item
 	}

@@ -159,3 +159,9 @@ func ProbationOf(snap *state.Snapshot, j *state.Job, a *state.Alloc) time.Durati
 	}
 	return d
 }
+
+// OnProbation reports whether an allocation has crashed too recently to count for a deployment at the cluster time now.
+func OnProbation(snap *state.Snapshot, j *state.Job, a *state.Alloc, now int64) bool {
+	probation := ProbationOf(snap, j, a)
+	return probation > 0 && now < a.ClientModifyTime+int64(probation)
+}

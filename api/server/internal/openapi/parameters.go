@@ -58,6 +58,8 @@ func commonParameters() map[string]queryParameter {
 		"volume":        {text, "a VolumeDataRequest as JSON"},
 		"variable":      {text, "also report whether the caller may write the variable with this path"},
 		"reason":        {text, "why the deployment failed; stored from feature level 5 on"},
+		"fail_fast":     {flag, "apply the rules of update.fail_fast even if the job does not set it"},
+		"goal":          {text, "deployed (the default), verified, running, complete, healthy, dead or stopped"},
 		"tag":           {text, "name of a tag"},
 		"version":       {number, "version of the job; defaults to the current version"},
 		"filter": {object{"type": "string", "maxLength": listing.MaxFilterLength},

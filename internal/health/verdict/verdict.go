@@ -1,0 +1,141 @@
+package verdict
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	jobStopped  = "the job was stopped"
+	allocFailed = "an allocation failed" // the reason of a failed version whose deployment gives none
+)
+
+// Verdict returns the verdict on the current version of the job.
+func (in *Input) Verdict(q Query) state.Verdict {
+	s := newSurvey(in, q)
+	v := s.count()
+	v.Deployment = OfDeployment(in.Job.Rollout)
+
+	if q.Goal.followsChange() {
+		v.Code, v.Reason = s.judgeChange(&v)
+	} else {
+		v.Code, v.Reason = s.judgeWait(&v)
+	}
+	v.Reason = cmp.Or(v.Reason, Summary(in.Job, v.Total))
+	return v
+}
+
+// judgeChange returns the code for the goals Deployed and Verified, and the reason if the counts do not say it.
+func (s *survey) judgeChange(v *state.Verdict) (state.VerdictCode, string) {
+	switch {
+	case s.Job.Stop:
+		return state.VerdictCancelled, jobStopped
+	case s.Job.StartsRuns() && s.Goal == Deployed:
+		return state.VerdictSucceeded, "the job has no allocations itself"
+	case AwaitsBefore(s.Job):
+		return state.VerdictInProgress, "the before_deploy command has not succeeded yet"
+	}
+
+	if reason := s.startObstacle(); reason != "" {
+		return state.VerdictCannotStart, reason
+	}
+	code, reason := judgeCounts(s.Job, v, s.Goal)
+	if s.batch {
+		return s.judgeBatch(v, code, reason)
+	}
+	return code, reason
+}
+
+// judgeCounts combines the deployment with the counts of the allocations. An update continues while single allocations
+// fail, so only its deployment can end it.
+func judgeCounts(j *state.Job, v *state.Verdict, goal Goal) (state.VerdictCode, string) {
+	r, observed := j.Rollout, outcomeOfChange(j, v)
+	update := ReplacesOlderVersion(j)
+	active := r != nil && !r.Ended()
+
+	switch {
+	case deploymentFails(j, goal):
+		return state.VerdictFailed, cmp.Or(r.Description, allocFailed)
+	case observed == outcomeBlocked:
+		return state.VerdictUnplaced, unplacedReason(j)
+	case update && active:
+		d := OfDeployment(r)
+		if d.Code == state.VerdictAwaitingPromotion {
+			return d.Code, d.Reason
+		}
+		return state.VerdictInProgress, ""
+	case observed == outcomeFailed:
+		return allocFailure(j, v.Total)
+	case observed == outcomeInProgress:
+		return state.VerdictInProgress, ""
+	case active && awaitsFirstDeployment(j, goal): // the allocations may be between two crashes
+		return state.VerdictInProgress, ""
+	}
+	return state.VerdictSucceeded, ""
+}
+
+// deploymentFails reports whether a failed deployment decides the verdict. That of an ordinary new job does not: the
+// job has no version to return to, so it succeeds whenever its allocations become ready.
+func deploymentFails(j *state.Job, goal Goal) bool {
+	r := j.Rollout
+	if !r.Failed() {
+		return false
+	}
+	return ReplacesOlderVersion(j) || r.Overdue || r.AwaitsBefore() || awaitsFirstDeployment(j, goal)
+}
+
+// awaitsFirstDeployment reports whether the deployment decides the verdict even for a new job. Only the leader knows
+// how long groups may take one after another, and a running task may yet exit with a failure.
+func awaitsFirstDeployment(j *state.Job, goal Goal) bool {
+	return goal == Verified || slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		return g.MayComplete() || FollowsOthers(g)
+	})
+}
+
+func unplacedReason(j *state.Job) string {
+	if j.Blocked == nil { // Amend may have a newer job than the counts
+		return ""
+	}
+	return j.Blocked.Reason
+}
+
+// allocFailure returns the code for allocations that have failed while no deployment is replacing a version.
+func allocFailure(j *state.Job, total state.VerdictCounts) (state.VerdictCode, string) {
+	switch {
+	case ReplacesOlderVersion(j) && total.NotReady == 0: // they failed right after the deployment had ended
+		return state.VerdictFailed, cmp.Or(j.Rollout.Description, allocFailed)
+	case total.Failed == 0:
+		return state.VerdictNotReady, ""
+	}
+	return state.VerdictAllocsFailed, ""
+}
+
+// Amend returns the verdict that v would be if some of its allocations were in other states, which are given by ID. It
+// is for the goals Deployed and Verified, and for service and system jobs.
+func Amend(j *state.Job, v state.Verdict, goal Goal, states map[string]string) state.Verdict {
+	if len(states) == 0 {
+		return v
+	}
+
+	v.Groups, v.Allocations = maps.Clone(v.Groups), slices.Clone(v.Allocations)
+	for i := range v.Allocations {
+		x := &v.Allocations[i]
+		if to, changes := states[x.ID]; changes {
+			c := v.Groups[x.TaskGroup]
+			*counter(&c, x.State)--
+			*counter(&c, to)++
+			v.Groups[x.TaskGroup], x.State = c, to
+		}
+	}
+	v.Total = sum(v.Groups)
+
+	decidedByCounts := v.Code != state.VerdictCancelled && v.Code != state.VerdictCannotStart && !AwaitsBefore(j)
+	if decidedByCounts {
+		v.Code, v.Reason = judgeCounts(j, &v, goal)
+		v.Reason = cmp.Or(v.Reason, Summary(j, v.Total))
+	}
+	return v
+}
