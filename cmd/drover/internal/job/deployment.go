@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/legacy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,41 +41,56 @@ func NewDeploymentCommand(a *cli.App) *cobra.Command {
 }
 
 func newDeploymentList(a *cli.App) *cobra.Command {
-	return cli.NewListCommand(a, cli.ListCommand[api.DeploymentView]{
+	return cli.NewListCommand(a, cli.ListCommand[judgedDeployment]{
 		Short:      "List deployments",
 		Example:    "  drover deployment list\n  drover deployment list --filter 'Status == \"running\"'",
 		SuggestFor: []string{"ls", "get"},
 		Queryable:  true,
-		Fetch:      (*api.Client).Deployments,
-		Order:      func(a, b api.DeploymentView) int { return cmp.Compare(b.CreateIndex, a.CreateIndex) },
+		Fetch:      listDeployments,
+		Order:      func(a, b judgedDeployment) int { return cmp.Compare(b.CreateIndex, a.CreateIndex) },
 		Empty:      "No deployments found.",
-		Name:       func(d api.DeploymentView) string { return d.ID },
-		Columns: []cli.Column[api.DeploymentView]{
-			{Header: "ID", Cell: func(d api.DeploymentView) string { return humanize.ShortID(d.ID, false) }},
-			{Header: "Job ID", Cell: func(d api.DeploymentView) string { return d.JobID }},
-			{Header: "Job Version", Cell: func(d api.DeploymentView) string {
+		Name:       func(d judgedDeployment) string { return d.ID },
+		Columns: []cli.Column[judgedDeployment]{
+			{Header: "ID", Cell: func(d judgedDeployment) string { return humanize.ShortID(d.ID, false) }},
+			{Header: "Job ID", Cell: func(d judgedDeployment) string { return d.JobID }},
+			{Header: "Job Version", Cell: func(d judgedDeployment) string {
 				return strconv.FormatUint(d.JobVersion, 10)
 			}},
-			{Header: "Status", Cell: func(d api.DeploymentView) string { return d.Status }},
-			{Header: "Description", Cell: func(d api.DeploymentView) string {
-				return humanize.OrDash(describeDeployment(&d))
+			{Header: "Status", Cell: func(d judgedDeployment) string { return d.Status }},
+			{Header: "Description", Cell: func(d judgedDeployment) string {
+				return humanize.OrDash(d.description())
 			}},
 		},
 	})
 }
 
-// describeDeployment returns what a deployment is waiting for, or the reason for its final status.
-func describeDeployment(d *api.DeploymentView) string {
-	for _, name := range cli.SortedKeys(d.TaskGroups) {
-		if d.TaskGroups[name].Ready && d.Status == state.RolloutRunning {
-			return "the canaries are healthy and are waiting for promotion"
-		}
+// judgedDeployment is a deployment with its verdict. The verdict is not part of the commands' JSON output.
+type judgedDeployment struct {
+	api.DeploymentView
+	verdict state.DeploymentVerdict
+}
+
+func withVerdict(d api.DeploymentView) judgedDeployment {
+	v := d.Verdict
+	if v.Code == "" {
+		v = legacy.DeploymentVerdict(&d)
 	}
-	description := alloc.SimplifyCheckNames(d.StatusDescription)
-	if d.Recovered {
-		return description + "; all allocations became healthy later"
+
+	d.Verdict = state.DeploymentVerdict{}
+	return judgedDeployment{d, v}
+}
+
+// description returns what a deployment is waiting for, or the reason for its final status.
+func (d judgedDeployment) description() string { return alloc.SimplifyCheckNames(d.verdict.Reason) }
+
+func listDeployments(c *api.Client, ctx context.Context,
+	q api.QueryOptions) ([]judgedDeployment, api.QueryMeta, error) {
+	views, meta, err := c.Deployments(ctx, q)
+	list := make([]judgedDeployment, len(views))
+	for i, d := range views {
+		list[i] = withVerdict(d)
 	}
-	return description
+	return list, meta, err
 }
 
 func newDeploymentStatus(a *cli.App) *cobra.Command {
@@ -91,10 +107,11 @@ func newDeploymentStatus(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d, err := cli.FetchOne(ctx, r, api.QueryOptions{Namespace: found.Namespace}, found.ID, c.Deployment)
+			view, err := cli.FetchOne(ctx, r, api.QueryOptions{Namespace: found.Namespace}, found.ID, c.Deployment)
 			if err != nil {
 				return err
 			}
+			d := withVerdict(*view)
 			return s.PrintNamed(a.Out, d, d.ID, func(w io.Writer) error { return writeDeployment(w, d) })
 		}),
 		ValidArgsFunction: a.CompleteJobs,
@@ -145,13 +162,13 @@ func deploymentToPromote(ctx context.Context, c *api.Client, noun, name string) 
 	return deploymentFinder(c)(ctx, name, api.QueryOptions{})
 }
 
-func writeDeployment(w io.Writer, d *api.DeploymentView) error {
+func writeDeployment(w io.Writer, d judgedDeployment) error {
 	if err := cli.WriteKeyValues(w, "ID", d.ID, "Job ID", d.JobID, "Job Version", strconv.FormatUint(d.JobVersion, 10),
-		"Status", d.Status, "Description", humanize.OrDash(describeDeployment(d))); err != nil {
+		"Status", d.Status, "Description", humanize.OrDash(d.description())); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nDeployed")
-	return writeDeploymentGroups(w, d)
+	return writeDeploymentGroups(w, &d.DeploymentView)
 }
 
 // writeDeploymentGroups prints a table with the progress of each task group in a deployment.

@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -70,8 +71,9 @@ func (f *MonitorOptions) newMonitor(
 	m := &versionMonitor{
 		jobWatcher: newJobWatcher(a, c, resp.Namespace, resp.ID), version: resp.Version,
 		versions: map[uint64]*state.Job{},
-		finished: resp.FinishedAt != 0, pruned: f.Pruned, failFast: f.FailFast,
+		finished: resp.FinishedAt != 0, pruned: f.Pruned,
 	}
+	m.goal, m.failFast = verdict.Deployed, f.FailFast
 	m.verbose, m.scale = f.verbose, f.scale
 	m.changeIndex = resp.Index
 	m.started = started

@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,7 +38,7 @@ func (m *versionMonitor) awaitsBefore() bool {
 		m.deadline = m.deadline.Add(time.Since(last))
 	}
 	m.before.polledAt = time.Now()
-	return r.Before.JobID != "" || m.job.Blocked == nil // a group that it needs may not fit
+	return verdict.AwaitsBefore(m.job)
 }
 
 // scalesOldVersion reports whether the change scales a group that serves until the command succeeds, and whether that

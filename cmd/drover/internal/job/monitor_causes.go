@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/health/failfast"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -88,7 +89,7 @@ func startObstacle(t state.TaskState) (e state.TaskEvent, ok bool) {
 // runsVersion reports whether an allocation belongs to the monitored version, or is retained by it.
 func (m *versionMonitor) runsVersion(x api.AllocListItem) bool {
 	older := m.versions[x.JobVersion]
-	return x.JobVersion == m.version || older != nil && upToDate(older, m.job, x.TaskGroup)
+	return x.JobVersion == m.version || older != nil && verdict.UpToDate(older, m.job, x.TaskGroup)
 }
 
 func shouldRun(x api.AllocListItem) bool { return isActive(x) && x.DesiredStatus == state.DesiredRun }

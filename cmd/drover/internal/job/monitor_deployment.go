@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,43 +22,7 @@ import (
 // there may be no older version that differs.
 const autoRevertWait = 5 * time.Second
 
-// replacesOlderVersion reports whether the job has a deployment that replaces an older version.
-func (m *versionMonitor) replacesOlderVersion() bool {
-	return m.job.Rollout != nil && !m.job.Rollout.Fresh
-}
-
-// deploymentOutcome adjusts the observed outcome for the job's deployment. A deployment continues while individual
-// allocations fail, so only its own status finishes monitoring.
-func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
-	if m.failedFirstDeployment() {
-		return outcomeFailed
-	}
-	if !m.replacesOlderVersion() {
-		if r := m.job.Rollout; m.awaitsFirstDeployment() && observed == outcomeReady && r != nil && !r.Ended() {
-			return outcomeInProgress // the allocations may be between two crashes
-		}
-		return observed
-	}
-	if m.defaultTimeout && !m.mayNeverEnd() {
-		m.deadline = time.Time{}
-	}
-	r := m.job.Rollout
-	switch {
-	case r.Failed():
-		return outcomeFailed
-	case r.Ended() || observed == outcomeBlocked:
-		return observed
-	case r.Status == state.RolloutRunning && needsPromotion(r):
-		return outcomeNeedsPromotion
-	}
-	return outcomeInProgress
-}
-
-// failedFirstDeployment reports whether the deployment has failed, and counts even if it replaces no older version.
-func (m *versionMonitor) failedFirstDeployment() bool {
-	r := m.job.Rollout
-	return r.Failed() && (m.awaitsFirstDeployment() || r.Overdue || r.AwaitsBefore())
-}
+func (m *versionMonitor) replacesOlderVersion() bool { return verdict.ReplacesOlderVersion(m.job) }
 
 // detachMessage returns a sentence that describes what continues after monitoring stops.
 func (m *versionMonitor) detachMessage() string {
@@ -76,18 +41,6 @@ func (m *versionMonitor) printPaused() {
 	}
 }
 
-// needsPromotion reports whether a deployment has canaries and all of them are ready for promotion.
-func needsPromotion(r *state.Rollout) bool {
-	anyReady := false
-	for _, g := range r.Groups {
-		if g.Canarying() && !g.Ready {
-			return false
-		}
-		anyReady = anyReady || g.Ready
-	}
-	return anyReady
-}
-
 // awaitingAutoRevert reports whether the leader may still revert the failed version automatically.
 func (m *versionMonitor) awaitingAutoRevert() bool {
 	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert }
@@ -99,15 +52,6 @@ func (m *versionMonitor) awaitingAutoRevert() bool {
 		m.revertDeadline = time.Now().Add(autoRevertWait)
 	}
 	return time.Now().Before(m.revertDeadline)
-}
-
-// awaitsRollback reports whether a reverted version has allocations that the scheduler has not stopped yet. They may
-// run beside those that fill every slot.
-func (m *versionMonitor) awaitsRollback() bool {
-	o := observation{systemPlan: m.systemPlan}
-	return m.revertReason != "" && slices.ContainsFunc(m.allocs, func(x api.AllocListItem) bool {
-		return shouldRun(x) && !m.runsVersion(x) && !o.onUntargetedNode(x)
-	})
 }
 
 // followRenewal switches to the next version if that differs only in the values of variables.
@@ -157,15 +101,16 @@ func (m *versionMonitor) writeCrashOutput(ctx context.Context) {
 func hasCrashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
 
 // finishFailedDeployment reports why the deployment failed and which versions have healthy allocations.
-func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProgress) error {
+func (m *versionMonitor) finishFailedDeployment(ctx context.Context, v state.Verdict) error {
 	if m.revertReason == "" {
 		m.printExplanation()
-		reason := m.abbreviate(cmp.Or(m.failReason, m.job.Rollout.Description, "an allocation failed"))
+		reason := m.abbreviate(cmp.Or(m.failReason, v.Reason))
 		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
 			return err
 		}
-		m.writeFailed(ctx, t.failed)
-		if len(t.failed) == 0 {
+		failed := m.failedAllocs(v)
+		m.writeFailed(ctx, failed)
+		if len(failed) == 0 {
 			m.writeCrashOutput(ctx) // a crashed task may still be restarting
 		}
 	}
@@ -208,7 +153,7 @@ func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) 
 			v := x.JobVersion
 			if len(m.condition.Serving) == 1 {
 				v = m.condition.Serving[0]
-			} else if older := m.versions[v]; older != nil && upToDate(older, m.job, x.TaskGroup) {
+			} else if older := m.versions[v]; older != nil && verdict.UpToDate(older, m.job, x.TaskGroup) {
 				v = m.job.Version // the current version retains this allocation
 			}
 			healthy[v]++
@@ -222,9 +167,4 @@ func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) 
 func (m *versionMonitor) finishCanaries() error {
 	return m.printf("The canaries of version %d are healthy after %.1f s. The previous version keeps running until "+
 		"you promote them:\n  %s\n", m.version, m.elapsed(), m.commandLine("job promote"))
-}
-
-// upToDate reports whether a deployment of job retains the group's allocations from the older version.
-func upToDate(older, job *state.Job, group string) bool {
-	return state.SameWork(older, job, group) && state.SameChecks(older, job, group)
 }

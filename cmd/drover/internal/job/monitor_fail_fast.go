@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/health/failfast"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,13 +22,6 @@ func checkFaults(g *state.TaskGroup, x api.AllocListItem) []failfast.Fault {
 		return nil
 	}
 	return failfast.OfChecks(g, x.TaskStates)
-}
-
-// leaderFailsFast reports whether the leader decides about all groups of the job's deployment.
-func (m *versionMonitor) leaderFailsFast() bool {
-	waits := func(g state.TaskGroup) bool { return !g.Update.FailFast }
-	r := m.job.Rollout
-	return r != nil && !r.Ended() && !m.job.AutoReverted() && !slices.ContainsFunc(m.job.TaskGroups, waits)
 }
 
 // probation returns how long an allocation that has crashed must run before it counts.
@@ -66,23 +60,8 @@ func (m *versionMonitor) printCheckWait(x api.AllocListItem) {
 	}
 }
 
-// awaitsFirstHealth reports whether an allocation of a new job has yet to last for its min_healthy_time. A task that
-// crashes after a few seconds must not count as deployed.
-func (m *versionMonitor) awaitsFirstHealth(x api.AllocListItem) bool {
-	r, g := m.job.Rollout, m.job.Group(x.TaskGroup)
-	if g != nil && g.MayComplete() && g.Update.HealthCheck != state.HealthManual { // a retry has no deployment
-		return !x.Healthy
-	}
-	if !m.failFast || r == nil || !r.Fresh || g == nil {
-		return false
-	}
-
-	_, deployed := r.Groups[g.Name]
-	return deployed && !x.Healthy && g.Update.HealthCheck != state.HealthManual
-}
-
 // lastingFault returns the reason of a fault that has lasted long enough, or "".
-func (m *versionMonitor) lastingFault(now time.Time, result outcome, t groupProgress) (reason string) {
+func (m *versionMonitor) lastingFault(now time.Time, code state.VerdictCode, t state.VerdictCounts) (reason string) {
 	since := map[string]time.Time{}
 	observe := func(owner string, faults ...failfast.Fault) {
 		for _, f := range faults {
@@ -108,7 +87,7 @@ func (m *versionMonitor) lastingFault(now time.Time, result outcome, t groupProg
 		}
 	}
 
-	if m.isUnplaced(result, t) {
+	if m.isUnplaced(code, t) {
 		observe("", failfast.Unplaced(m.job.Blocked))
 	}
 	m.faultSince = since
@@ -116,16 +95,16 @@ func (m *versionMonitor) lastingFault(now time.Time, result outcome, t groupProg
 }
 
 // isUnplaced reports whether only a lack of suitable nodes keeps the version from progressing.
-func (m *versionMonitor) isUnplaced(result outcome, t groupProgress) bool {
-	mayFreeResources := t.Stopping > 0 || len(m.pruned) > 0 || t.batch && t.Running > 0
+func (m *versionMonitor) isUnplaced(code state.VerdictCode, t state.VerdictCounts) bool {
+	mayFreeResources := t.Stopping > 0 || len(m.pruned) > 0 || (state.RunsToEnd(m.job.Type) && t.Running > 0)
 	stalled := t.Unplaced > 0 && t.Starting+t.Stabilizing == 0 && !mayFreeResources
-	return m.job.Blocked != nil && (result == outcomeBlocked || stalled)
+	return m.job.Blocked != nil && (code == state.VerdictUnplaced || stalled)
 }
 
 // noteUnplaced prints why allocations cannot be placed. It keeps the full explanation, which a rollback would change.
-func (m *versionMonitor) noteUnplaced(ctx context.Context, result outcome, t groupProgress) {
+func (m *versionMonitor) noteUnplaced(ctx context.Context, code state.VerdictCode, t state.VerdictCounts) {
 	m.explanation = nil
-	if !m.isUnplaced(result, t) {
+	if !m.isUnplaced(code, t) {
 		return
 	}
 
@@ -144,30 +123,31 @@ func (m *versionMonitor) printExplanation() {
 }
 
 // applyFailFast follows the leader's decision, or else gives up on a version with a lasting fault. It returns the
-// outcome to continue with. An error ends the command.
-func (m *versionMonitor) applyFailFast(ctx context.Context, result outcome, t groupProgress) (outcome, error) {
+// code to continue with. An error ends the command.
+func (m *versionMonitor) applyFailFast(ctx context.Context, code state.VerdictCode,
+	t state.VerdictCounts) (state.VerdictCode, error) {
 	switch r := m.job.Rollout; {
 	case r.Failed() && r.Fresh && r.ModifyIndex > m.changeIndex:
-		return outcomeFailed, m.giveUp(ctx, alloc.SimplifyCheckNames(r.Description))
-	case r.Failed() && !r.Fresh, result == outcomeReady, result == outcomeNeedsPromotion, m.finished:
-		return result, nil
+		return state.VerdictFailed, m.giveUp(ctx, alloc.SimplifyCheckNames(r.Description))
+	case r.Failed() && !r.Fresh, code == state.VerdictSucceeded, code == state.VerdictAwaitingPromotion, m.finished:
+		return code, nil
 	}
 
-	m.noteUnplaced(ctx, result, t)
+	m.noteUnplaced(ctx, code, t)
 	reason := ""
-	if !m.leaderFailsFast() {
-		reason = m.lastingFault(time.Now(), result, t)
+	if !verdict.LeaderFailsFast(m.job) {
+		reason = m.lastingFault(time.Now(), code, t)
 	}
 
 	switch {
-	case reason == "" && result == outcomeBlocked:
-		return outcomeInProgress, nil
+	case reason == "" && code == state.VerdictUnplaced:
+		return state.VerdictInProgress, nil
 	case reason == "":
-		return result, nil
+		return code, nil
 	case m.revertReason != "": // failing the rollback would stop it
-		return outcomeFailed, m.printf("The rollback cannot finish: %s\n", reason)
+		return state.VerdictFailed, m.printf("The rollback cannot finish: %s\n", reason)
 	}
-	return outcomeInProgress, m.giveUp(ctx, reason)
+	return state.VerdictInProgress, m.giveUp(ctx, reason)
 }
 
 // giveUp fails the version's deployment, if it has one. It returns nil if monitoring must continue with the rollback.

@@ -23,7 +23,7 @@ func TestOnlyALastingWrongListenerIsFatal(t *testing.T) {
 	for i, code := range steps {
 		m.allocs = []api.AllocListItem{{DesiredStatus: state.DesiredRun, ClientStatus: state.ClientRunning,
 			TaskStates: map[string]state.TaskState{"t": {Checks: []state.CheckState{{Cause: code}}}}}}
-		reason := m.lastingFault(time.Unix(int64(60*i), 0), outcomeInProgress, groupProgress{})
+		reason := m.lastingFault(time.Unix(int64(60*i), 0), state.VerdictInProgress, state.VerdictCounts{})
 		if got, want := reason != "", i == len(steps)-1; got != want {
 			t.Errorf("minute %d: the reason is %q", i, reason)
 		}
@@ -40,7 +40,7 @@ func TestFailingCheckIsFatalAtHealthyDeadline(t *testing.T) {
 		TaskStates: map[string]state.TaskState{"t": {Checks: []state.CheckState{{Status: state.CheckCritical}}}}}}
 
 	for minute := range int64(6) {
-		reason := m.lastingFault(time.Unix(60*minute, 0), outcomeInProgress, groupProgress{})
+		reason := m.lastingFault(time.Unix(60*minute, 0), state.VerdictInProgress, state.VerdictCounts{})
 		if got, want := reason != "", minute == 5; got != want {
 			t.Errorf("minute %d: the reason is %q", minute, reason)
 		}
@@ -94,12 +94,11 @@ func TestRouteURLs(t *testing.T) {
 }
 
 func TestRollbackIncludesStoppingTheCanary(t *testing.T) {
-	canary := api.AllocListItem{JobVersion: 1, DesiredStatus: state.DesiredRun, ClientStatus: state.ClientPending}
-	m := &versionMonitor{version: 2, revertReason: "failed",
-		jobWatcher: &jobWatcher{job: &state.Job{Version: 2}, allocs: []api.AllocListItem{canary}}}
-	restored := groupProgress{Wanted: 1, Running: 1}
-
-	if got, _ := m.evaluate(t.Context(), []groupProgress{restored}, restored); got != outcomeInProgress {
-		t.Errorf("the outcome is %d, want %d", got, outcomeInProgress)
+	m := &versionMonitor{revertReason: "failed"}
+	for canaries, want := range []bool{false, true} {
+		v := state.Verdict{Code: state.VerdictSucceeded, Total: state.VerdictCounts{Superseded: canaries}}
+		if got := m.postpones(t.Context(), v); got != want {
+			t.Errorf("with %d canaries, monitoring continues is %t, want %t", canaries, got, want)
+		}
 	}
 }

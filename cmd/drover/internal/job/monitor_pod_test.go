@@ -14,8 +14,7 @@ func TestDefaultTimeoutAppliesToPodsWithoutADeadline(t *testing.T) {
 		m := &versionMonitor{jobWatcher: &jobWatcher{job: j}, defaultTimeout: true}
 		m.deadline = time.Now()
 
-		m.extendTimeout()
-		m.deploymentOutcome(outcomeInProgress)
+		m.extendTimeout(state.VerdictCounts{})
 		if got, want := m.deadline.IsZero(), deadline > 0; got != want {
 			t.Errorf("progress deadline %s: waits without a timeout is %t, want %t", deadline, got, want)
 		}

@@ -13,12 +13,9 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
-
-// stableAfter is how long an allocation must run before it counts as running. Most mistakes in a job file make a task
-// exit immediately.
-const stableAfter = time.Second
 
 // versionMonitor monitors the allocations of one job version until they reach an outcome.
 type versionMonitor struct {
@@ -35,13 +32,12 @@ type versionMonitor struct {
 	condition      state.JobCondition    // at the outcome; older servers have none
 	createIndex    uint64                // of the job, whose versions start again if it is purged
 
-	untilHealthy bool // other regions wait for the outcome, so running allocations and healthy canaries do not suffice
-	promotes     bool // with untilHealthy, promote healthy canaries instead of waiting for a user
+	final    state.Verdict // that ended the monitoring
+	promotes bool          // with the goal verdict.Verified, promote healthy canaries instead of waiting for a user
 
 	before beforeProgress
 	scale  *api.ScaleRequest // see MonitorOptions.scale
 
-	failFast    bool
 	explanation *state.Explanation   // of the allocations that are unplaced
 	faultSince  map[string]time.Time // when each current fault was first seen
 	failReason  string               // why this monitor failed the deployment; older servers do not store it
@@ -72,7 +68,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 			return m.abort(ctx, err, m.detachMessage())
 		}
 		m.summaryOnly = m.hasManyAllocs()
-		m.failFast = cmp.Or(m.failFast, m.leaderFailsFast())
+		m.failFast = cmp.Or(m.failFast, verdict.LeaderFailsFast(m.job))
 		m.printAllocs(allocs)
 		m.printCauses()
 		m.printDependencyWait()
@@ -83,33 +79,46 @@ func (m *versionMonitor) run(ctx context.Context) error {
 			wait = beforePollInterval
 			continue
 		}
-		if err := m.checkPreparation(ctx); err != nil {
+
+		done, next, err := m.followVerdict(ctx)
+		if done || err != nil {
 			return err
 		}
-		m.extendTimeout()
-		now := time.Now()
-		obs := m.observation(now)
-		obs.overdue = func(x api.AllocListItem) bool { return m.overdue(x, now) }
-		groups := obs.count()
-		total := sum(groups)
-		m.progress(total.bar(20) + " " + total.summary())
+		wait = next
+	}
+}
 
-		var result outcome
-		result, wait = m.evaluate(ctx, groups, total)
-		if m.failFast {
-			wait = cmp.Or(wait, stableAfter) // faults age without a change to the job
-			if result, err = m.applyFailFast(ctx, result, total); err != nil {
-				return err
-			}
-		}
-		if result == outcomeNeedsPromotion && m.untilHealthy {
-			if err := m.passPromotion(ctx); err != nil {
-				return err
-			}
-		} else if result != outcomeInProgress {
-			return m.finish(ctx, result, total)
+// followVerdict prints the verdict of the last poll. Unless monitoring is done, it returns how soon to poll again even
+// if nothing changes.
+func (m *versionMonitor) followVerdict(ctx context.Context) (done bool, wait time.Duration, err error) {
+	v := m.serverVerdict(ctx)
+	m.printPreparation()
+	if v.Code == state.VerdictCannotStart {
+		return false, stableAfter, m.handleCannotStart(ctx, v)
+	}
+
+	m.extendTimeout(v.Total)
+	v = m.applyTimers(v, time.Now())
+	m.printCounts(v.Total)
+
+	wait = m.pollInterval(v.Total)
+	if m.postpones(ctx, v) {
+		v.Code, wait = state.VerdictInProgress, stableAfter
+	}
+	if m.failFast {
+		wait = cmp.Or(wait, stableAfter) // faults age without a change to the job
+		if v.Code, err = m.applyFailFast(ctx, v.Code, v.Total); err != nil {
+			return true, 0, err
 		}
 	}
+
+	switch {
+	case v.Code == state.VerdictInProgress:
+		return false, wait, nil
+	case v.Code == state.VerdictAwaitingPromotion && m.goal == verdict.Verified:
+		return false, wait, m.passPromotion(ctx)
+	}
+	return true, 0, m.finish(ctx, v)
 }
 
 // printDependencyWait reports, once per reason, that the job is waiting for a dependency. This is not an error, so
@@ -129,37 +138,38 @@ func (m *versionMonitor) printDependencyWait() {
 	fmt.Fprintf(m.app.Out, "Not started yet: %s. See: %s\n", b.Reason, m.command("why"))
 }
 
-// evaluate returns the current outcome, and how soon to poll again even if nothing changes.
-func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
-	total groupProgress) (result outcome, wait time.Duration) {
-	if total.batch && total.Starting+total.Missing-total.Queued+total.Old == 0 {
-		m.deadline = time.Time{} // every batch allocation that can run has started; do not limit its run time
+// pollInterval returns how soon to poll again even if nothing changes, or 0.
+func (m *versionMonitor) pollInterval(t state.VerdictCounts) time.Duration {
+	switch {
+	case t.Stabilizing > 0:
+		return stableAfter / 4
+	case verdict.NeedsTargets(m.job), t.Outdated+t.Retained > 0, m.preparation != nil:
+		return stableAfter // the set of nodes and preparations can change without a change to the job
+	case state.RunsToEnd(m.job.Type) && t.Failed > 0:
+		return stableAfter // package legacy may have failed to read whether they are rescheduled
 	}
-	if total.Stabilizing > 0 {
-		wait = stableAfter / 4
-	} else if m.systemPlan != nil || total.Old+total.Retained > 0 || m.preparation != nil {
-		wait = stableAfter // the set of nodes and preparations can change without a change to the job
-	}
-	result = m.deploymentOutcome(outcomeOf(m.withoutHeldGroups(ctx, groups)))
-	if decided, ok := m.sysbatchOutcome(result, total); ok {
-		return decided, stableAfter
-	}
+	return 0
+}
 
-	switch result {
-	case outcomeFailed:
-		if total.batch && m.willReschedule(ctx, total.failed) || m.awaitingAutoRevert() {
-			return outcomeInProgress, stableAfter
+// postpones reports whether monitoring continues despite a verdict, because the command expects it to change.
+func (m *versionMonitor) postpones(ctx context.Context, v state.Verdict) bool {
+	switch v.Code {
+	case state.VerdictFailed:
+		return m.awaitingAutoRevert()
+	case state.VerdictUnplaced:
+		return m.awaitsPruned(ctx)
+	case state.VerdictSucceeded:
+		// The scheduler may not have stopped the failed version's allocations, which can run beside the restored ones.
+		rollsBack := m.revertReason != "" && v.Total.Superseded > 0
+		return rollsBack || !m.confirmRetained(ctx, v.Total)
+	case state.VerdictAwaitingNodes:
+		if m.firstReport("awaits nodes") {
+			_ = m.printf("Waiting for unavailable nodes on which the job has not finished. See: %s\n",
+				m.command("status"))
 		}
-	case outcomeBlocked:
-		if m.awaitsPruned(ctx) {
-			return outcomeInProgress, stableAfter
-		}
-	case outcomeReady:
-		if m.awaitsRollback() || !m.confirmRetained(ctx, total) {
-			return outcomeInProgress, stableAfter
-		}
+		return true
 	}
-	return result, wait
+	return v.Code == state.VerdictCancelled // the job was started again before it was read
 }
 
 // awaitsPruned reports whether the job may only be waiting for the ports, volumes or quota of pruned jobs.
@@ -182,37 +192,6 @@ func (m *versionMonitor) awaitsPruned(ctx context.Context) bool {
 	e, _, err := m.client.ExplainJob(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
 	m.pruned = nil
 	return err == nil && !slices.ContainsFunc(e.Groups, func(g state.GroupExplanation) bool { return g.Unplaced > 0 })
-}
-
-// observation returns a snapshot based on the last poll.
-func (m *versionMonitor) observation(now time.Time) observation {
-	for _, x := range m.allocs {
-		if key := runKey(x); x.ClientStatus == state.ClientRunning && m.runningSince[key].IsZero() {
-			m.runningSince[key] = now
-		}
-	}
-	return observation{
-		job: m.job, allocs: m.allocs, systemPlan: m.systemPlan, untilHealthy: m.untilHealthy,
-		upToDate: func(version uint64, group string) bool {
-			older := m.versions[version]
-			return older != nil && upToDate(older, m.job, group)
-		},
-		stable: func(x api.AllocListItem) bool {
-			if m.awaitsFirstHealth(x) {
-				return false
-			}
-			return x.CreateIndex < m.changeIndex || now.Sub(m.runningSince[runKey(x)]) >= stableAfter+m.probation(x)
-		},
-	}
-}
-
-// runKey returns a key that identifies an allocation and changes with each task restart.
-func runKey(x api.AllocListItem) string {
-	restarts := 0
-	for _, t := range x.TaskStates {
-		restarts += t.Restarts
-	}
-	return fmt.Sprintf("%s %d", x.ID, restarts)
 }
 
 // loadVersions fetches the older job versions to which allocs belong, unless they are cached.
@@ -244,34 +223,13 @@ func (m *versionMonitor) loadVersions(ctx context.Context, allocs []api.AllocLis
 
 // confirmRetained reports whether allocations of older versions can stay in place. It runs a plan because only the
 // scheduler can determine whether their nodes are still feasible.
-func (m *versionMonitor) confirmRetained(ctx context.Context, t groupProgress) bool {
+func (m *versionMonitor) confirmRetained(ctx context.Context, t state.VerdictCounts) bool {
 	if t.Retained == 0 {
 		return true
 	}
 	view, err := m.client.PlanJobAs(ctx, &api.JobPlanRequest{Job: m.job, Pin: api.PinOff},
 		api.QueryOptions{Namespace: m.namespace})
 	return err == nil && !view.Changes()
-}
-
-// willReschedule reports whether a failed allocation of a batch job will be rescheduled under a limited policy.
-func (m *versionMonitor) willReschedule(ctx context.Context, failed []api.AllocListItem) bool {
-	for _, x := range failed {
-		g := m.job.Group(x.TaskGroup)
-		if g == nil || g.ReschedulePolicy.Unlimited {
-			continue // attempts are unlimited, so waiting might never finish
-		}
-		row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
-		if err != nil {
-			return true
-		}
-
-		own := m.versions[x.JobVersion] // see state.Snapshot.WasLastAttempt
-		wasLast := own != nil && own.IsBatchPod(g.Name) && own.Group(g.Name).ReschedulePolicy.Exhausted(row.Alloc)
-		if !wasLast && !g.ReschedulePolicy.Exhausted(row.Alloc) {
-			return true
-		}
-	}
-	return false
 }
 
 // reschedulesForever reports whether any failed allocation has an unlimited reschedule policy.
@@ -294,14 +252,15 @@ func (m *versionMonitor) finishSuperseded() error {
 	return cli.ExitCode(cli.ExitFailure)
 }
 
-// finish prints the final result and returns the corresponding exit code as an error.
-func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProgress) error {
+// finish prints the final verdict and returns the corresponding exit code as an error.
+func (m *versionMonitor) finish(ctx context.Context, v state.Verdict) error {
+	m.final = v
 	m.clearProgress()
 	m.readCondition(ctx)
 
-	err := m.printOutcome(ctx, result, t)
+	err := m.printVerdict(ctx, v)
 	m.printCondition()
-	m.printProblems(ctx, err == nil && result != outcomeNeedsPromotion && !t.batch)
+	m.printProblems(ctx, err == nil && v.Code == state.VerdictSucceeded && !state.RunsToEnd(m.job.Type))
 	return err
 }
 
@@ -321,30 +280,37 @@ func (m *versionMonitor) printCondition() {
 	}
 }
 
-func (m *versionMonitor) printOutcome(ctx context.Context, result outcome, t groupProgress) error {
-	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
-		(t.Overdue == 0 || m.job.Rollout.Failed())
-	failedFirstVersion := m.failedFirstDeployment()
-	switch {
-	case m.revertReason != "" || deploymentFailed || failedFirstVersion:
-		return m.finishFailedDeployment(ctx, t)
-	case result == outcomeBlocked:
-		return m.finishBlocked(ctx, t)
-	case m.sysbatch.failure != "" && t.Failed == 0:
-		return m.finishInterrupted()
-	case result == outcomeFailed && t.Failed == 0:
-		return m.finishNotReady(ctx, t)
-	case result == outcomeFailed:
-		return m.finishFailed(ctx, t)
-	case result == outcomeNeedsPromotion:
-		return m.finishCanaries()
+func (m *versionMonitor) printVerdict(ctx context.Context, v state.Verdict) error {
+	if m.revertReason != "" { // the verdict is about the rollback, but the user's version has failed
+		return m.finishFailedDeployment(ctx, v)
 	}
-	return m.finishReady(t)
+
+	switch v.Code {
+	case state.VerdictSucceeded:
+		return m.finishReady(v.Total)
+	case state.VerdictAwaitingPromotion:
+		return m.finishCanaries()
+	case state.VerdictUnplaced:
+		return m.finishBlocked(ctx, v.Total, m.failedAllocs(v))
+	case state.VerdictNotReady:
+		return m.finishNotReady(ctx, v.Total)
+	case state.VerdictAllocsFailed:
+		return m.finishFailed(ctx, v.Total, m.failedAllocs(v))
+	case state.VerdictInterrupted:
+		return m.finishInterrupted(v.Reason)
+	}
+	return m.finishFailedDeployment(ctx, v) // also for a code that a later release adds
+}
+
+// finishInterrupted reports a sysbatch job that has failed although none of its allocations has.
+func (m *versionMonitor) finishInterrupted(reason string) error {
+	err := m.printf("The job did not finish on every node (%s). See: %s\n", cli.OneLine(reason), m.command("status"))
+	return errors.Join(err, cli.ExitCode(cli.ExitFailure))
 }
 
 // runDurationSuffix returns a clause that reports how many complete allocations were stopped for exceeding
 // max_run_duration, or "" if none were.
-func (m *versionMonitor) runDurationSuffix(t groupProgress) string {
+func (m *versionMonitor) runDurationSuffix(t state.VerdictCounts) string {
 	n := 0
 	for _, s := range slotsOf(m.allocs) {
 		if s.alloc.ClientStatus == state.ClientComplete && anyTimedOut(s.alloc.TaskStates) {
@@ -377,7 +343,7 @@ func allocSubject(n, total int) string {
 	return fmt.Sprintf("%d of %d allocations", n, total)
 }
 
-func (m *versionMonitor) finishBlocked(ctx context.Context, t groupProgress) error {
+func (m *versionMonitor) finishBlocked(ctx context.Context, t state.VerdictCounts, failed []api.AllocListItem) error {
 	if err := m.printf("%s cannot be placed:\n", allocSubject(t.Unplaced, t.Wanted)); err != nil {
 		return err
 	}
@@ -388,9 +354,9 @@ func (m *versionMonitor) finishBlocked(ctx context.Context, t groupProgress) err
 	if err := alloc.WriteExplanation(m.app.Out, e); err != nil {
 		return err
 	}
-	m.writeFailed(ctx, t.failed)
+	m.writeFailed(ctx, failed)
 	var sentences []string
-	if n := t.Old + min(t.Retained, t.Unplaced); n > 0 {
+	if n := t.Outdated + min(t.Retained, t.Unplaced); n > 0 {
 		sentences = append(sentences, fmt.Sprintf("%s of an older version may keep running for now.",
 			humanize.Plural(n, "allocation")))
 	}
@@ -418,29 +384,30 @@ func (m *versionMonitor) writeFailed(ctx context.Context, failed []api.AllocList
 	writeFailed(m.app.Out, failed, m.unreported(last))
 }
 
-func (m *versionMonitor) finishFailed(ctx context.Context, t groupProgress) error {
+func (m *versionMonitor) finishFailed(ctx context.Context, t state.VerdictCounts, failed []api.AllocListItem) error {
 	if m.finished {
 		err := m.printf("%s failed in the previous run.\n", allocSubject(t.Failed, t.Wanted))
-		m.writeFailed(ctx, t.failed)
+		m.writeFailed(ctx, failed)
 		return errors.Join(cli.ExitCode(cli.ExitFailure), err)
 	}
+	batch := state.RunsToEnd(m.job.Type)
 	summary := allocSubject(t.Failed, t.Wanted) + " failed"
-	if t.batch && t.Wanted > 1 {
+	if batch && t.Wanted > 1 {
 		summary = fmt.Sprintf("%s completed, %d failed", allocSubject(t.Complete, t.Wanted), t.Failed)
 	}
 	if err := m.printf("%s after %.1f s.\n", summary, m.elapsed()); err != nil {
 		return err
 	}
-	m.writeFailed(ctx, t.failed)
-	if t.Old > 0 {
+	m.writeFailed(ctx, failed)
+	if t.Outdated > 0 {
 		fmt.Fprintf(m.app.Out, "The job is still running %s of an older version. The update continues once the "+
 			"failed allocations recover.\n",
-			humanize.Plural(t.Old, "allocation"))
+			humanize.Plural(t.Outdated, "allocation"))
 	}
 	hint := "Failed allocations are rescheduled according to the job's reschedule policy."
-	if t.batch && !m.reschedulesForever(t.failed) {
+	if batch && !m.reschedulesForever(failed) {
 		hint = "Failed allocations will not be rescheduled: the reschedule policy allows no more attempts."
-	} else if hasExited(m.job, t.failed[0]) {
+	} else if len(failed) > 0 && hasExited(m.job, failed[0]) {
 		hint = "To try the failed allocations again, run the job again."
 	}
 	fmt.Fprintf(m.app.Out, "%s See: %s\n", hint, m.command("status"))

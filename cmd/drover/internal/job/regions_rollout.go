@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -133,7 +134,7 @@ func (r *regionRollout) deploy(ctx, waitCtx context.Context, o *runOptions) erro
 
 // await waits until all allocations of a version are healthy, and describes the outcome.
 func (r *regionRollout) await(ctx context.Context, m *versionMonitor) (status string, err error) {
-	m.untilHealthy = true
+	m.goal = verdict.Verified
 	err = m.run(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -149,14 +150,13 @@ func (r *regionRollout) await(ctx context.Context, m *versionMonitor) (status st
 	}
 
 	var idle []string
-	groups := m.observation(time.Now()).count()
-	for _, g := range groups {
-		if g.Wanted == 0 && m.job.Group(g.Group) != nil {
-			idle = append(idle, g.Group)
+	for _, name := range cli.SortedKeys(m.final.Groups) {
+		if m.final.Groups[name].Wanted == 0 && m.job.Group(name) != nil {
+			idle = append(idle, name)
 		}
 	}
 	switch {
-	case sum(groups).Wanted == 0:
+	case m.final.Total.Wanted == 0:
 		return "not verified, because it has no allocations", nil
 	case len(idle) > 0:
 		return "healthy; not verified in groups without allocations: " + strings.Join(idle, ", "), nil

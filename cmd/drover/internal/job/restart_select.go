@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -82,7 +83,7 @@ func (r *Restarter) startsAgain(x api.AllocListItem) bool {
 	case len(r.tasks) > 0:
 		return false
 	case x.ClientStatus == state.ClientRunning:
-		return hasFailedTask(r.spec, x)
+		return verdict.HasFailedTask(r.spec.Group(x.TaskGroup), x.TaskStates)
 	case x.ClientStatus == state.ClientComplete:
 		return hasExited(r.spec, x) && len(r.groups) > 0
 	}

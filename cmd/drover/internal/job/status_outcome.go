@@ -57,7 +57,7 @@ func (st jobStatus) outcomeFields() (pairs []string) {
 	pairs = []string{"Ready", count}
 	if d := st.Deployment; d != nil {
 		status := fmt.Sprintf("version %d, %s", d.JobVersion, d.Status)
-		if description := describeDeployment(d); description != "" {
+		if description := withVerdict(*d).description(); description != "" {
 			status += ": " + description
 		}
 		pairs = append(pairs, "Deployment", status)
@@ -68,14 +68,19 @@ func (st jobStatus) outcomeFields() (pairs []string) {
 // writeDeployment prints the progress of a deployment that replaces an older version and has not succeeded.
 func (st jobStatus) writeDeployment(w io.Writer, a *cli.App) error {
 	d := st.Deployment
-	if d == nil || st.Rollout.Fresh || d.Status == state.RolloutSuccessful || d.Recovered {
+	if d == nil || st.Rollout.Fresh {
 		return nil
 	}
+	code := withVerdict(*d).verdict.Code
+	if code == state.VerdictSucceeded || code == state.VerdictRecovered {
+		return nil
+	}
+
 	fmt.Fprintln(w, "\nLatest Deployment")
 	if err := writeDeploymentGroups(w, d); err != nil {
 		return err
 	}
-	if d.Status == state.RolloutRunning && needsPromotion(st.Rollout) {
+	if code == state.VerdictAwaitingPromotion {
 		fmt.Fprintf(w, "  Promote the canaries: %s\n", CommandLine(a, "promote", st.Namespace, st.ID))
 	}
 	return nil

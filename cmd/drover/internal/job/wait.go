@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
 )
@@ -64,9 +64,9 @@ Exit codes:
 				return err
 			}
 			watcher := newJobWatcher(a, c, job.Namespace, job.ID)
-			watcher.deadline = watcher.started.Add(timeout)
+			watcher.goal, watcher.deadline = verdict.Goal(goal), watcher.started.Add(timeout)
 			monitor := versionMonitor{jobWatcher: watcher, versions: map[uint64]*state.Job{}}
-			w := &waiter{versionMonitor: monitor, goal: goal}
+			w := &waiter{versionMonitor: monitor}
 			return w.wait(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
@@ -80,7 +80,6 @@ Exit codes:
 // waiter waits until a job reaches a state.
 type waiter struct {
 	versionMonitor
-	goal         string
 	sawSubmitted bool // it has waited for a version other than an automatic rollback
 }
 
@@ -99,25 +98,33 @@ func (w *waiter) wait(ctx context.Context) error {
 		if err := w.loadVersions(ctx, allocs); err != nil {
 			return w.fail(ctx, err)
 		}
-		if reason := w.unattainable(); reason != "" {
+
+		v := w.serverVerdict(ctx)
+		if reason := w.unattainable(v); reason != "" {
 			w.clearProgress()
 			return fmt.Errorf("job %q cannot become %s: %s", w.id, w.goal, reason)
 		}
-		obs := w.observation(time.Now())
-		obs.untilHealthy = w.goal == "healthy"
-		groups := obs.count()
-		total := sum(groups)
-		w.progress(total.bar(20) + " " + total.summary())
-		if w.reached(total, outcomeOf(groups), allocs) {
+
+		w.printCounts(v.Total)
+		settling := w.goal == verdict.Healthy && len(w.unsettled(v, time.Now())) > 0
+		if v.Code == state.VerdictSucceeded && !settling {
 			return w.printf("Job %q is %s after %.1f s%s.\n", w.id, w.goal, w.elapsed(), w.unconfirmedSuffix(allocs))
 		}
-		pause = 0
-		if total.Stabilizing > 0 || w.goal == "healthy" && w.unproven() {
-			pause = stableAfter / 4
-		} else if w.sysbatch.unfinished {
-			pause = stableAfter // nodes can change without a change to the job
-		}
+		pause = w.pause(v, settling)
 	}
+}
+
+// pause returns how soon to poll again even if nothing changes, or 0.
+func (w *waiter) pause(v state.Verdict, settling bool) time.Duration {
+	d := v.Deployment.Code
+	accepted := d == "" || d == state.VerdictSucceeded || d == state.VerdictRecovered
+	switch {
+	case settling, v.Total.Stabilizing > 0, w.goal == verdict.Healthy && !accepted:
+		return stableAfter / 4
+	case w.job.Type == state.JobTypeSysBatch && !w.job.Stop:
+		return stableAfter // nodes can change without a change to the job
+	}
+	return 0
 }
 
 // unconfirmedSuffix returns a clause that warns about allocations on down nodes whose stop is unconfirmed, or "" if
@@ -155,7 +162,7 @@ func (w *waiter) fail(ctx context.Context, err error) error {
 }
 
 // unattainable returns why the job cannot reach the state, or "" if it can.
-func (w *waiter) unattainable() string {
+func (w *waiter) unattainable(v state.Verdict) string {
 	switch {
 	case w.job.StartsRuns() && w.goal != "dead" && w.goal != "stopped":
 		return "the job has no allocations itself; wait for one of the runs listed by " + w.command("status")
@@ -164,56 +171,10 @@ func (w *waiter) unattainable() string {
 		return "it is a " + w.job.Type + " job, which does not run to completion"
 	case w.job.Stop && w.goal != "dead" && w.goal != "stopped":
 		return "the job is stopped; start it with " + w.command("start")
-	case w.sysbatch.failure != "" && w.goal != "dead" && w.goal != "stopped":
-		return "it has " + w.sysbatch.failure + "; see " + w.command("status")
+	case v.Code == state.VerdictFailed:
+		return "it has " + cli.OneLine(v.Reason) + "; see " + w.command("status")
 	case w.goal == "healthy" && w.sawSubmitted && w.job.AutoReverted():
 		return "its deployment failed and is being rolled back; see " + w.command("status")
 	}
 	return ""
-}
-
-// unproven reports whether the leader has yet to accept the version. It may still do so after a failed deployment.
-// A deployment that waits for a user cannot succeed, so its allocations decide.
-func (w *waiter) unproven() bool {
-	r := w.job.Rollout
-	if r == nil || r.Ended() {
-		return r.Failed()
-	}
-
-	awaitsUser := r.Status == state.RolloutPaused
-	for _, g := range r.Groups {
-		awaitsUser = awaitsUser || g.Ready
-	}
-	return !awaitsUser || slices.ContainsFunc(w.allocs, func(x api.AllocListItem) bool { return x.OnProbation })
-}
-
-// reached reports whether the job is in the requested state.
-func (w *waiter) reached(t groupProgress, o outcome, allocs []api.AllocListItem) bool {
-	alive := slices.ContainsFunc(allocs, func(x api.AllocListItem) bool { return !alloc.IsTerminal(x) })
-	switch {
-	case w.sysbatch.unfinished && (t.Running == 0 || w.goal == "complete"):
-		return false
-	case w.sysbatch.failure != "":
-		return w.goal == "dead" && !alive
-	}
-	return w.countsReached(t, o, alive)
-}
-
-// countsReached reports whether the counts of the allocations show the requested state.
-func (w *waiter) countsReached(t groupProgress, o outcome, alive bool) bool {
-	switch w.goal {
-	case "running":
-		return t.Running+t.Stabilizing+t.Complete+t.Queued >= t.Wanted
-	case "healthy":
-		if t.Wanted > 0 && w.unproven() {
-			return false
-		}
-		return o == outcomeReady || t.batch && t.Running+t.Complete+t.Queued >= t.Wanted && t.Failed+t.Stopping == 0
-	case "complete":
-		return t.Complete >= t.Wanted
-	case "stopped":
-		return w.job.Stop && !alive
-	}
-	return !alive && (w.job.Stop || t.Wanted == t.Complete ||
-		t.batch && t.Complete+t.Failed >= t.Wanted && t.Missing == 0)
 }

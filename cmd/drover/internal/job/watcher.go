@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,9 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/legacy"
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -35,11 +38,14 @@ type jobWatcher struct {
 	deadline    time.Time // zero means no deadline
 	verbose     bool      // show full IDs
 
+	goal     verdict.Goal // if set, each poll reads a verdict
+	failFast bool
+
 	job             *state.Job // result of the last poll, together with allocs, as of lastIndex
 	preparation     *state.Preparation
 	allocs          []api.AllocListItem
-	systemPlan      *state.Explanation // target nodes of a system or sysbatch job; nil for other types
-	sysbatch        sysbatchStatus
+	verdict         *state.Verdict // on the version of job
+	legacy          *legacy.Job    // set instead of verdict if the server has none
 	lastIndex       uint64
 	readAt          time.Time
 	summaryOnly     bool
@@ -65,7 +71,7 @@ func newJobWatcher(a *cli.App, c *api.Client, namespace, id string) *jobWatcher 
 }
 
 func (w *jobWatcher) hasManyAllocs() bool {
-	return totalCount(w.job) > cli.ManyAllocs || w.systemPlan != nil && len(w.allocs) > cli.ManyAllocs
+	return totalCount(w.job) > cli.ManyAllocs || (verdict.NeedsTargets(w.job) && len(w.allocs) > cli.ManyAllocs)
 }
 
 func (w *jobWatcher) elapsed() float64 { return time.Since(w.started).Seconds() }
@@ -110,37 +116,81 @@ func (w *jobWatcher) poll(ctx context.Context, wait time.Duration) ([]api.AllocL
 	}
 }
 
-// read fetches the allocations and then the job, so that the job's information about unplaced allocations is never
-// older than the allocation list.
+// read fetches the verdict, the allocations and the job, in that order, so that a command has printed all that led to a
+// verdict before it acts on it. The first request blocks.
 func (w *jobWatcher) read(ctx context.Context) error {
 	q := api.QueryOptions{Namespace: w.namespace, Index: w.lastIndex, Wait: api.MinWait}
-	var allocs []api.AllocListItem
-	var firstIndex uint64 // index of the first page, so that a change between pages wakes the next poll
-	for {
-		page, meta, err := w.client.JobAllocations(ctx, w.id, q)
-		if err != nil {
-			return err
-		}
-		allocs = append(allocs, page...)
-		if firstIndex == 0 {
-			firstIndex = meta.Index
-		}
-		if meta.NextToken == "" {
-			break
-		}
-		q.NextToken, q.Index = meta.NextToken, 0
+	v, verdictIndex, err := w.readVerdict(ctx, q)
+	if err != nil {
+		return err
+	}
+	if v != nil {
+		q.Index = 0
+	}
+
+	allocs, allocsIndex, err := w.readAllocs(ctx, q)
+	if err != nil {
+		return err
 	}
 	job, _, err := w.client.Job(ctx, w.id, api.QueryOptions{Namespace: w.namespace})
 	if err != nil {
 		return err
 	}
-	if w.systemPlan, err = w.readSystemPlan(ctx, job.Job); err != nil {
-		return err
+
+	var old *legacy.Job
+	switch {
+	case v != nil && outdates(job.Job, v, verdictIndex):
+		w.lastIndex = 0
+		return w.read(ctx)
+	case v == nil && w.goal != "":
+		if old, err = legacy.ReadJob(ctx, w.client, job, allocs); err != nil {
+			return err
+		}
 	}
+
 	w.job, w.preparation = job.Job, job.JobSummary.Condition.Preparation
-	w.allocs, w.sysbatch = allocs, sysbatchStatusOf(job, allocs)
-	w.lastIndex, w.readAt = firstIndex, time.Now()
+	w.allocs, w.verdict, w.legacy = allocs, v, old
+	w.lastIndex, w.readAt = cmp.Or(verdictIndex, allocsIndex), time.Now()
 	return nil
+}
+
+// readVerdict returns nil if the watcher needs no verdict or the server has none. If the job is what was not found,
+// the next request reports that. Each poll asks again, because servers can be upgraded meanwhile.
+func (w *jobWatcher) readVerdict(ctx context.Context, q api.QueryOptions) (v *state.Verdict, index uint64, err error) {
+	if w.goal == "" {
+		return nil, 0, nil
+	}
+
+	v, meta, err := w.client.JobVerdict(ctx, w.id, string(w.goal), w.failFast, q)
+	if cli.IsNotFound(err) {
+		return nil, 0, nil
+	}
+	return v, meta.Index, err
+}
+
+// outdates reports whether a job got another version, or its deployment ended, after a verdict was read at an index.
+func outdates(job *state.Job, v *state.Verdict, index uint64) bool {
+	r := job.Rollout
+	endedSince := r != nil && r.Ended() && index > 0 && r.ModifyIndex > index
+	return job.Version != v.Version || endedSince
+}
+
+// readAllocs also returns the index of the first page, so that a change between pages wakes the next poll.
+func (w *jobWatcher) readAllocs(
+	ctx context.Context, q api.QueryOptions,
+) (allocs []api.AllocListItem, index uint64, err error) {
+	for {
+		page, meta, err := w.client.JobAllocations(ctx, w.id, q)
+		if err != nil {
+			return nil, 0, err
+		}
+
+		allocs, index = append(allocs, page...), cmp.Or(index, meta.Index)
+		if meta.NextToken == "" {
+			return allocs, index, nil
+		}
+		q.NextToken, q.Index = meta.NextToken, 0
+	}
 }
 
 // retry pauses after an error, or returns the error once failures have lasted for cli.RetryTimeout. It resets the query

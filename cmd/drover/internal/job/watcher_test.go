@@ -14,6 +14,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+const (
+	runs  = state.DesiredRun
+	stops = state.DesiredStop
+)
+
 // TestEveryExitIsPrinted checks that each exit code is printed once. A task that exits immediately can have an exit
 // time before its Started event, and a failed allocation can be replaced between two polls.
 func TestEveryExitIsPrinted(t *testing.T) {

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
+)
+
+// hideVerdicts makes later commands use a proxy that responds like a server without verdicts. It returns the number of
+// requests for a verdict so far.
+func (h *storyCluster) hideVerdicts() *atomic.Int32 {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	proxy.ModifyResponse = func(resp *http.Response) error {
+		if !strings.Contains(resp.Request.URL.Path, "/deployment") {
+			return nil
+		}
+
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		resp.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte(`"Verdict"`), []byte(`"Ignored"`))))
+		return err
+	}
+
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/verdict") {
+			r.Header.Del("Accept-Encoding")
+			proxy.ServeHTTP(w, r)
+			return
+		}
+
+		requests.Add(1)
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusNotFound)
+		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeNotFound, "", "no such route"))
+	}))
+	h.t.Cleanup(server.Close)
+	h.addr = server.Listener.Addr().String()
+	return &requests
+}
+
+// TestStoriesWithoutVerdicts checks that commands print the same against an older server.
+func TestStoriesWithoutVerdicts(t *testing.T) {
+	for _, name := range []string{"deployments", "batches", "renames", "versions"} {
+		t.Run(name, func(t *testing.T) {
+			tier.Slow(t, "repeats a story in real time")
+			t.Parallel()
+			text, err := os.ReadFile(filepath.Join("testdata", name+".txt"))
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			h := newStoryCluster(t).ready()
+			requests := h.hideVerdicts()
+			if diff := cmp.Diff(string(text), h.runStory(string(text))); diff != "" {
+				t.Errorf("output differs (-want +got):\n%s", diff)
+			}
+			if requests.Load() == 0 {
+				t.Error("no command asked for a verdict")
+			}
+		})
+	}
+}
