@@ -3,6 +3,7 @@ import { query, write } from "../api";
 import { now } from "../live";
 import { namespaceFlag } from "../jobs/address";
 import type { JobAllocs } from "../jobs/allocs";
+import { hasFailed, isActive, verdictOf } from "../jobs/verdict";
 import type { DeploymentView, JobView } from "../types";
 import { formatCount, formatDuration, pluralize, shellQuote } from "../format";
 import { Panel, AllocStrip, ratioWidth } from "./common";
@@ -16,9 +17,10 @@ const updateDeployment = (d: DeploymentView, verb: string, body?: object) =>
 /** Renders an active deployment, or a failed one that has not recovered. */
 export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; allocs: JobAllocs }) {
   const { deployment: d, job, allocs } = p;
-  const active = d.Status === "running" || d.Status === "paused";
+  const verdict = verdictOf(d);
+  const active = isActive(verdict);
   const awaitsCommand = job.Rollout?.Before && !job.Rollout.Before.Done; // its panel shows a failure
-  if (!active && (d.Status !== "failed" || d.Recovered || awaitsCommand)) return null;
+  if (!active && (!hasFailed(verdict) || awaitsCommand)) return null;
   const groups = Object.entries(d.TaskGroups ?? {});
   const previousCount = (group: string) => {
     if (allocs.allLive) {
@@ -29,7 +31,7 @@ export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; a
   };
   const canaries = groups.filter(([, g]) => g.DesiredCanaries > 0 && !g.Promoted);
   return (
-    <Panel title="Deployment" note={`version ${d.JobVersion}${d.Status === "paused" ? ", paused" : ""}`}>
+    <Panel title="Deployment" note={`version ${d.JobVersion}${verdict.Code === "paused" ? ", paused" : ""}`}>
       <table>
         <colgroup>
           <col style={{ width: "22%" }} />
@@ -98,7 +100,8 @@ function statusText(d: DeploymentView): string {
   if (groups.some((g) => g.DesiredCanaries > 0 && !g.Promoted && g.Ready)) {
     return "The canaries are healthy and are waiting for promotion.";
   }
-  if (d.StatusDescription) return d.StatusDescription;
+  const { Reason } = verdictOf(d);
+  if (Reason) return Reason;
   const remaining = groups.reduce((n, g) => n + Math.max(0, g.DesiredTotal - g.HealthyAllocs), 0);
   return remaining > 0
     ? `Waiting for ${pluralize(remaining, "allocation")} to become healthy.`
@@ -123,7 +126,7 @@ function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boole
           The canaries become regular allocations, and a rolling update replaces the remaining old allocations.
         </Action>
       )}
-      {d.Status === "paused" ? (
+      {verdictOf(d).Code === "paused" ? (
         <Action
           label="Resume"
           capability="submit-job"
