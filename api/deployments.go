@@ -144,7 +144,7 @@ func (c *Client) JobDeployment(ctx context.Context, job string, q QueryOptions) 
 }
 
 // JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". failFast applies the
-// rules of update.fail_fast even if the job does not set it. A server that has no verdicts responds with ErrNotFound.
+// rules of update.fail_fast even if the job does not set it. An older server responds with ErrInvalid.
 func (c *Client) JobVerdict(
 	ctx context.Context, job, goal string, failFast bool, q QueryOptions,
 ) (*state.Verdict, QueryMeta, error) {

@@ -46,8 +46,8 @@ func (h *storyCluster) hideVerdicts() *atomic.Int32 {
 
 		requests.Add(1)
 		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusNotFound)
-		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeNotFound, "", "no such route"))
+		w.WriteHeader(http.StatusBadRequest)
+		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeInvalid, "", `GET /v1/job/{id} has no parameter "goal"`))
 	}))
 	h.t.Cleanup(server.Close)
 	h.addr = server.Listener.Addr().String()

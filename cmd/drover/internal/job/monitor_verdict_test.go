@@ -18,15 +18,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// serve returns a client of a server whose responses depend on the last element of the path. nil means not found.
+// serve returns a client of a server whose responses depend on the last element of the path.
+// Without a response, it rejects the request as an older server does.
 func serve(t *testing.T, respond func(name string) any) *api.Client {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set(api.HeaderIndex, "10")
 		body := respond(path.Base(r.URL.Path))
 		if body == nil {
-			w.WriteHeader(http.StatusNotFound)
-			body = api.NewError(api.CodeNotFound, "", "not found")
+			w.WriteHeader(http.StatusBadRequest)
+			body = api.NewError(api.CodeInvalid, "", `GET /v1/job/{id} has no parameter "goal"`)
 		}
 		_ = json.NewEncoder(w).Encode(body)
 	}))

@@ -154,15 +154,15 @@ func (w *jobWatcher) read(ctx context.Context) error {
 	return nil
 }
 
-// readVerdict returns nil if the watcher needs no verdict or the server has none. If the job is what was not found,
-// the next request reports that. Each poll asks again, because servers can be upgraded meanwhile.
+// readVerdict returns nil if the watcher needs no verdict or the server has none. Each poll asks again, because
+// servers can be upgraded meanwhile.
 func (w *jobWatcher) readVerdict(ctx context.Context, q api.QueryOptions) (v *state.Verdict, index uint64, err error) {
 	if w.goal == "" {
 		return nil, 0, nil
 	}
 
 	v, meta, err := w.client.JobVerdict(ctx, w.id, string(w.goal), w.failFast, q)
-	if cli.IsNotFound(err) {
+	if legacy.LacksVerdicts(err) {
 		return nil, 0, nil
 	}
 	return v, meta.Index, err

@@ -2,12 +2,17 @@ package legacy
 
 import (
 	"context"
+	"errors"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
+
+// LacksVerdicts reports whether an error of api.Client.JobVerdict comes from an older agent. Such an agent takes the
+// path for that of a job named "<id>/verdict", and rejects the parameters.
+func LacksVerdicts(err error) bool { return errors.Is(err, api.ErrInvalid) }
 
 // DeploymentVerdict returns the verdict on a deployment. It reports an overdue one as failed, because the view does not
 // distinguish them.

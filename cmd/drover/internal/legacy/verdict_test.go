@@ -36,7 +36,9 @@ func TestVerdictReadsWhatTheListsOmit(t *testing.T) {
 	const run, running = state.DesiredRun, state.ClientRunning
 	failed := allocs("g", run, state.ClientFailed)
 	attempts := func(used int) api.AllocView {
-		a := &state.Alloc{AllocGroup: &state.AllocGroup{TaskGroup: "g"}}
+		a := &state.Alloc{
+			ID: "a", AllocGroup: &state.AllocGroup{JobID: "j", TaskGroup: "g"}, AllocNode: &state.AllocNode{NodeID: "n"},
+		}
 		a.RescheduleEvents = make([]state.RescheduleEvent, used)
 		return api.AllocView{Alloc: a}
 	}
