@@ -37,7 +37,8 @@ func TestVerdictReadsWhatTheListsOmit(t *testing.T) {
 	failed := allocs("g", run, state.ClientFailed)
 	attempts := func(used int) api.AllocView {
 		a := &state.Alloc{
-			ID: "a", AllocGroup: &state.AllocGroup{JobID: "j", TaskGroup: "g"}, AllocNode: &state.AllocNode{NodeID: "n"},
+			ID: "a", AllocGroup: &state.AllocGroup{JobID: "j", TaskGroup: "g"},
+			AllocNode: &state.AllocNode{NodeID: "n"},
 		}
 		a.RescheduleEvents = make([]state.RescheduleEvent, used)
 		return api.AllocView{Alloc: a}
