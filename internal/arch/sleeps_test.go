@@ -13,16 +13,13 @@ import (
 // realTimeMark starts the comment that says why a test has to sleep in real time.
 const realTimeMark = "// real time: "
 
-// pollsInRealTime is exempt until its story runs in virtual time.
-const pollsInRealTime = "cmd/drover/templates_test.go"
-
 // TestNoSleepsInRealTime finds time.Sleep and a bare <-time.After in test code that no bubble reaches.
 func TestNoSleepsInRealTime(t *testing.T) {
 	fset, all := sources(t)
 	packages := map[string][]*ast.File{}
 	for _, s := range all {
 		// The tests of simtime start their bubbles with a plain Test, which bubbleStarters does not know.
-		if s.test && s.dir != "internal/testing/simtime" && s.path != pollsInRealTime {
+		if s.test && s.dir != "internal/testing/simtime" {
 			packages[s.dir] = append(packages[s.dir], s.ast)
 		}
 	}
