@@ -1,8 +1,10 @@
 package network
 
 import (
+	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -12,41 +14,102 @@ import (
 	"github.com/drover-io/drover/network/nft"
 )
 
-// passComment identifies the rule that Drover inserts into the chains of other programs. Agents of all versions find
-// the rule by this text, so it must not change.
-//
 // A packet must pass every table. Docker's table drops unknown traffic and firewalld's rejects it, even if Drover's
-// table accepts it. Their chains therefore get a first rule that accepts the packets that Drover has marked.
+// table accepts it. Their chains therefore get rules that accept the packets that Drover has marked. See planPassRules.
 
-const passComment = "drover: pods"
+// Agents of all versions find those rules by their comments, which must not change.
+const (
+	passComment     = "drover: pods"     // accepts passMark
+	internalComment = "drover: internal" // accepts internalMark
+)
 
-// insertPassRules inserts the pass rule into the chains that need it, in the given tables or in all if tables is nil.
-// It returns the chains that it changed.
+func isPassRule(w nft.Written) bool { return w.Comment == passComment || w.Comment == internalComment }
+
+// insertPassRules puts the pass rules in their places, in the given tables or in all if tables is nil. It returns the
+// chains that had none before.
 func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) {
 	allChains, err := r.conn.Chains()
 	if err != nil {
 		return nil, err
 	}
-	rules := map[nft.Table][]nft.Written{}
-	var changes []nft.Change
+	owned, err := r.conn.OwnedTables()
+	if err != nil {
+		return nil, err
+	}
+
+	bases := map[nft.Table][]nft.Chain{}
 	for _, p := range allChains {
-		t, c := p.Table, p.Chain
-		if !filtersPodTraffic(p) || tables != nil && !slices.Contains(tables, t.Name) {
-			continue
-		}
-		if _, ok := rules[t]; !ok {
-			if rules[t], err = r.conn.Rules(t); err != nil {
-				return nil, err
-			}
-		}
-		isPassRule := func(w nft.Written) bool { return w.Chain == c.Name && w.Comment == passComment }
-		rejects := func(w nft.Written) bool { return w.Refuses }
-		if (c.Drops || slices.ContainsFunc(rules[t], rejects)) && !slices.ContainsFunc(rules[t], isPassRule) {
-			changes = append(changes, t.InsertRule(c.Name, passComment, nft.Join(nft.Marked(passMark), nft.Accept)))
-			chains = append(chains, fmt.Sprintf("%s of table %s", c.Name, t.Name))
+		if filtersPodTraffic(p) {
+			bases[p.Table] = append(bases[p.Table], p.Chain)
 		}
 	}
-	return chains, r.conn.Commit(changes...)
+	maps.DeleteFunc(r.blockedBy, func(t nft.Table, _ bool) bool {
+		return bases[t] == nil || !slices.Contains(owned, t)
+	})
+
+	var errs []error
+	for t := range bases {
+		if tables != nil && !slices.Contains(tables, t.Name) {
+			continue
+		}
+		added, err := r.updatePassRules(t, bases[t], slices.Contains(owned, t))
+		if err != nil {
+			errs = append(errs, fmt.Errorf("table %s: %w", t.Name, err))
+			continue
+		}
+		for _, c := range added {
+			chains = append(chains, fmt.Sprintf("%s of table %s", c, t.Name))
+		}
+	}
+	return chains, errors.Join(errs...)
+}
+
+// updatePassRules updates one table in one transaction, and returns the base chains that had no pass rule before.
+func (r *ruleset) updatePassRules(t nft.Table, bases []nft.Chain, owned bool) (added []string, err error) {
+	rules, err := r.conn.Rules(t)
+	if err != nil {
+		return nil, err
+	}
+	if owned { // the kernel would refuse any change
+		r.blockedBy[t] = blocksPods(bases, rules, r.cfg.Range)
+		return nil, nil
+	}
+
+	plan := planPassRules(bases, rules)
+	var changes []nft.Change
+	for _, w := range plan.remove {
+		changes = append(changes, t.DeleteRule(w))
+	}
+	for _, p := range plan.insert {
+		mark := uint32(passMark)
+		if p.comment == internalComment {
+			mark = internalMark
+		}
+
+		accept := nft.Join(nft.Marked(mark), nft.Accept)
+		if p.after == nil {
+			changes = append(changes, t.InsertRule(p.chain, p.comment, accept))
+		} else {
+			changes = append(changes, t.InsertRuleAfter(*p.after, p.comment, accept))
+		}
+	}
+	return plan.opened, r.conn.Commit(changes...)
+}
+
+// ownedTableFault describes a table that blocks pods and that Drover cannot change. It returns "" if there is none.
+func (r *ruleset) ownedTableFault() string {
+	var names []string
+	for t, blocks := range r.blockedBy {
+		if blocks {
+			names = append(names, t.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+
+	return fmt.Sprintf("the firewall's nftables table %s blocks the traffic of allocations, and only its owner can "+
+		"change it; `drover doctor` on this node prints the commands that allow the traffic", slices.Min(names))
 }
 
 // filtersPodTraffic reports whether a chain belongs to another program and sees pod traffic.
@@ -68,8 +131,7 @@ func (n *Network) watchRules(commits iter.Seq[nft.Foreign]) {
 	if legacyTables, err := os.ReadFile("/proc/net/ip_tables_names"); err == nil &&
 		strings.Contains(string(legacyTables), "filter") {
 		n.cfg.Log.Warn("this machine has iptables-legacy rules, which Drover cannot manage; if they drop forwarded "+
-			"packets, insert a rule that accepts pod traffic",
-			"rule", "iptables-legacy -I FORWARD -m mark --mark 0x1000/0x1000 -j ACCEPT")
+			"packets, `drover doctor` prints a rule that accepts pod traffic")
 	}
 	for commit := range commits {
 		check(commit)

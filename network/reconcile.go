@@ -75,7 +75,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 			c.Fault = err.Error()
 		}
 	}
-	c.Fault = cmp.Or(c.Fault, n.loopbackFault())
+	c.Fault = cmp.Or(c.Fault, n.ruleset.ownedTableFault(), n.loopbackFault())
 	n.publishCondition(c)
 	return next
 }

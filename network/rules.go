@@ -13,8 +13,13 @@ import (
 // table is Drover's nftables table. `nft list table ip drover` prints it.
 var table = nft.Table{Family: unix.NFPROTO_IPV4, Name: "drover"}
 
-// passMark marks the packets that the chains of other programs must accept.
-const passMark = 0x1000
+const (
+	// passMark marks the packets that the default policies of other programs' chains must not drop.
+	passMark = 0x1000
+	// internalMark marks the forwarded packets that their explicit rules must not drop either: those between pods, and
+	// the replies in connections that the rules have allowed. It includes passMark.
+	internalMark = passMark | 0x800
+)
 
 const (
 	overlayPort = state.OverlayPort // the UDP port of the VXLAN overlay
@@ -124,6 +129,11 @@ func (c Config) chains() []chainSpec {
 			nft.Join(nft.In(nft.Destination, c.Range), nft.Mark(passMark)),
 			nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Destination), nft.Mark(passMark)),
 			nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Source), nft.Mark(passMark)),
+			nft.Join(nft.Marked(passMark), nft.Reply, nft.Mark(internalMark)),
+			// An outside client of a published port may forge the address of a pod.
+			nft.Join(nft.Led, nft.NotInByPrefix(c.podLinkPrefix()), nft.NotInBy(overlayLink),
+				nft.NotInBy(c.wireguardName()), nft.Return),
+			nft.Join(nft.In(nft.Source, c.Range), nft.In(nft.Destination, c.Range), nft.Mark(internalMark)),
 		)},
 		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150}, []nft.Rule{
 			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),

@@ -21,6 +21,8 @@ type ruleset struct {
 	conn    *nft.Conn
 	current *rulesetState // nil if the kernel's table must be read again
 	regions regionRules
+
+	blockedBy map[nft.Table]bool // whether each table that another process owns blocks pods
 }
 
 // rulesetState mirrors the dynamic part of the nftables table.
@@ -58,7 +60,7 @@ func openRuleset(cfg Config) (*ruleset, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
-	return &ruleset{cfg: cfg, conn: conn}, nil
+	return &ruleset{cfg: cfg, conn: conn, blockedBy: map[nft.Table]bool{}}, nil
 }
 
 // apply updates the nftables table to match desired, and deletes the conntrack entries of UDP flows whose backend has

@@ -91,7 +91,7 @@ func nftablesTraces() ([]Trace, error) {
 			return nil, fmt.Errorf("read the rules of table %s: %w", t.Name, err)
 		}
 		for _, r := range rules {
-			if r.Comment == passComment {
+			if isPassRule(r) {
 				out = append(out, Trace{"nftables rule", "in " + t.Name + " " + r.Chain,
 					func() error { return commitChange(t.DeleteRule(r)) }})
 			}

@@ -100,6 +100,11 @@ func NotInBy(link string) Rule {
 	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))
 }
 
+// NotInByPrefix matches packets whose input interface has a name that does not start with prefix.
+func NotInByPrefix(prefix string) Rule {
+	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, []byte(prefix)))
+}
+
 func linkName(s string) []byte { return append([]byte(s), make([]byte, unix.IFNAMSIZ-len(s))...) }
 
 // In matches if an address is in a network.
@@ -179,6 +184,11 @@ const statusDNAT = 1 << 5 // IPS_DST_NAT
 // Begun matches packets of established and related connections.
 var Begun = Join(expression("ct", uint32Attr(unix.NFTA_CT_DREG, reg0), uint32Attr(unix.NFTA_CT_KEY, unix.NFT_CT_STATE)),
 	bitwise(native(stateEstablished), native(0)), compare(unix.NFT_CMP_NEQ, native(0)))
+
+// Reply matches packets that travel toward the side that has opened their connection.
+var Reply = Join(
+	expression("ct", uint32Attr(unix.NFTA_CT_DREG, reg0), uint32Attr(unix.NFTA_CT_KEY, unix.NFT_CT_DIRECTION)),
+	compare(unix.NFT_CMP_EQ, []byte{1}))
 
 // Invalid matches packets that conntrack cannot assign to a connection, such as a segment outside the TCP window.
 var Invalid = Join(

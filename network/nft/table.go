@@ -79,8 +79,18 @@ func (t Table) AddRule(chain string, r Rule) Change {
 // InsertRule inserts a rule at the start of a chain. nft and iptables print the comment.
 func (t Table) InsertRule(chain, comment string, r Rule) Change {
 	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, stringAttr(unix.NFTA_RULE_CHAIN, chain),
-		nest(unix.NFTA_RULE_EXPRESSIONS, r),
-		attr(unix.NFTA_RULE_USERDATA, []byte{0, byte(len(comment) + 1)}, []byte(comment), []byte{0}))
+		nest(unix.NFTA_RULE_EXPRESSIONS, r), commentAttr(comment))
+}
+
+// InsertRuleAfter inserts a rule after one that Rules has returned.
+func (t Table) InsertRuleAfter(previous Written, comment string, r Rule) Change {
+	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE|unix.NLM_F_APPEND,
+		stringAttr(unix.NFTA_RULE_CHAIN, previous.Chain), attr(unix.NFTA_RULE_POSITION, previous.handle),
+		nest(unix.NFTA_RULE_EXPRESSIONS, r), commentAttr(comment))
+}
+
+func commentAttr(comment string) []byte {
+	return attr(unix.NFTA_RULE_USERDATA, []byte{0, byte(len(comment) + 1)}, []byte(comment), []byte{0})
 }
 
 // AddSet creates a set or a map.
@@ -198,56 +208,38 @@ type Place struct {
 	Chain Chain
 }
 
-// Rules returns the rules of all chains of a table.
+// OwnedTables returns the tables that only the process that has created them may change.
+func (c *Conn) OwnedTables() ([]Table, error) {
+	const ownerFlag = 2 // NFT_TABLE_F_OWNER
+
+	var out []Table
+	for b, err := range c.query(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETTABLE, unix.NLM_F_DUMP, 0)) {
+		if err != nil {
+			return nil, err
+		}
+		if parseUint32(findAttr(b.attrs, unix.NFTA_TABLE_FLAGS))&ownerFlag != 0 {
+			out = append(out, Table{Family: b.family, Name: parseString(findAttr(b.attrs, unix.NFTA_TABLE_NAME))})
+		}
+	}
+	return out, nil
+}
+
+// Rules returns the rules of all chains of a table. Those of each chain are in the order of evaluation.
 func (c *Conn) Rules(t Table) ([]Written, error) {
 	var out []Written
 	for b, err := range c.query(t.request(unix.NFT_MSG_GETRULE, unix.NLM_F_DUMP)) {
 		if err != nil {
 			return nil, err
 		}
-		comment := findAttr(b.attrs, unix.NFTA_RULE_USERDATA)
-		if len(comment) > 2 && comment[0] == 0 && int(comment[1]) == len(comment)-2 {
-			comment = comment[2:]
-		}
-		out = append(out, Written{Chain: parseString(findAttr(b.attrs, unix.NFTA_RULE_CHAIN)),
-			Comment: parseString(comment),
-			handle:  findAttr(b.attrs, unix.NFTA_RULE_HANDLE),
-			Refuses: dropsOrRejects(findAttr(b.attrs, unix.NFTA_RULE_EXPRESSIONS))})
+		out = append(out, parseRule(b.attrs))
 	}
 	return out, nil
-}
-
-// Written describes an existing rule.
-type Written struct {
-	Chain, Comment string
-	Refuses        bool // the rule drops or rejects the packets that it matches
-	handle         []byte
 }
 
 // DeleteRule removes a rule that Rules has returned.
 func (t Table) DeleteRule(r Written) Change {
 	return t.request(unix.NFT_MSG_DELRULE, 0, stringAttr(unix.NFTA_RULE_CHAIN, r.Chain), attr(unix.NFTA_RULE_HANDLE,
 		r.handle))
-}
-
-func dropsOrRejects(rule []byte) bool {
-	for _, e := range attributes(rule) {
-		data := findAttr(e, unix.NFTA_EXPR_DATA)
-		switch parseString(findAttr(e, unix.NFTA_EXPR_NAME)) {
-		case "reject":
-			return true
-		case "immediate":
-			code := findAttr(data, unix.NFTA_IMMEDIATE_DATA, unix.NFTA_DATA_VERDICT, unix.NFTA_VERDICT_CODE)
-			if len(code) == 4 && parseUint32(code) == 0 {
-				return true
-			}
-		case "target": // an iptables target
-			if t := parseString(findAttr(data, unix.NFTA_TARGET_NAME)); t == "REJECT" || t == "DROP" {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func parseUint32(b []byte) uint32 {

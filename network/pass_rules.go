@@ -1,0 +1,190 @@
+package network
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/network/nft"
+)
+
+// dockerUserChain is where Docker tells administrators to restrict published ports. All of its rules are explicit.
+const dockerUserChain = "DOCKER-USER"
+
+// passRule is a pass rule at a position in another program's table.
+type passRule struct {
+	comment string
+	chain   string
+	after   *nft.Written // the other program's rule that precedes it; nil at the start of the chain
+}
+
+// passPlan holds the changes to one table.
+type passPlan struct {
+	insert []passRule
+	remove []nft.Written
+	opened []string // the base chains that get their first pass rule
+}
+
+// planPassRules returns the changes that give a table the pass rules that it needs, and no others.
+//
+// An input chain starts with the rule for passMark, which there covers the tunnels and DNS. A forward chain starts with
+// the rule for internalMark, and has the rule for passMark between its explicit rules and its default policy. Explicit
+// rules therefore apply to published ports and to the connections that tasks open to other networks.
+func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
+	chains, existing := splitRules(rules)
+	refuses := slices.ContainsFunc(rules, func(w nft.Written) bool { return w.Refuses })
+
+	var wanted []passRule
+	for _, base := range bases {
+		if !base.Drops && !refuses {
+			continue
+		}
+		first := slices.IndexFunc(existing, func(e existingRule) bool { return e.chain == base.Name })
+		if first < 0 {
+			plan.opened = append(plan.opened, base.Name)
+		}
+
+		switch {
+		case base.Hook == unix.NF_INET_FORWARD:
+			if p, found := chains.beforeDefaultPolicy(base.Name, base.Drops); found && !slices.Contains(wanted, p) {
+				wanted = append(wanted, p)
+			}
+			wanted = append(wanted, passRule{comment: internalComment, chain: base.Name})
+		case first < 0:
+			wanted = append(wanted, passRule{comment: passComment, chain: base.Name})
+		default: // an administrator may have inserted rules ahead of it
+			wanted = append(wanted, existing[first].passRule)
+		}
+	}
+
+	for _, e := range existing {
+		if i := slices.Index(wanted, e.passRule); i >= 0 {
+			wanted = slices.Delete(wanted, i, i+1)
+		} else {
+			plan.remove = append(plan.remove, e.written)
+		}
+	}
+	plan.insert = wanted
+	return plan
+}
+
+// blocksPods reports whether a table that has no pass rules refuses forwarded packets by default, and has no rule for
+// the addresses or the links of pods.
+func blocksPods(bases []nft.Chain, rules []nft.Written, pods netip.Prefix) bool {
+	chains, _ := splitRules(rules)
+	refusesByDefault := slices.ContainsFunc(bases, func(base nft.Chain) bool {
+		_, found := chains.beforeDefaultPolicy(base.Name, base.Drops)
+		return found && base.Hook == unix.NF_INET_FORWARD
+	})
+
+	return refusesByDefault && !slices.ContainsFunc(rules, func(w nft.Written) bool {
+		return !w.Refuses && (w.From.Overlaps(pods) || strings.HasPrefix(w.InBy, "dr"))
+	})
+}
+
+// existingRule is a pass rule that a table has.
+type existingRule struct {
+	passRule
+	written nft.Written
+}
+
+// foreignChains holds the rules of another program's table by chain, without the pass rules. The kernel guarantees that
+// their jumps form no loop.
+type foreignChains map[string][]*nft.Written
+
+func splitRules(rules []nft.Written) (chains foreignChains, existing []existingRule) {
+	chains = foreignChains{}
+	for i, w := range rules {
+		if isPassRule(w) {
+			existing = append(existing, existingRule{passRule{w.Comment, w.Chain, last(chains[w.Chain])}, w})
+		} else {
+			chains[w.Chain] = append(chains[w.Chain], &rules[i])
+		}
+	}
+	return chains, existing
+}
+
+func last(rules []*nft.Written) *nft.Written {
+	if len(rules) == 0 {
+		return nil
+	}
+	return rules[len(rules)-1]
+}
+
+// beforeDefaultPolicy returns the position between the explicit rules of a chain and its default policy, and whether
+// that policy refuses packets. dropsAtEnd is set if the packets that reach the end of the chain are dropped.
+func (f foreignChains) beforeDefaultPolicy(chain string, dropsAtEnd bool) (p passRule, refuses bool) {
+	rules := f.reachable(chain)
+	if end := last(rules); end != nil && f.endsChain(end) {
+		switch {
+		case end.Action == nft.ActionAccept:
+			return passRule{}, false
+		case end.Action == nft.ActionReturn:
+			rules = rules[:len(rules)-1]
+		case end.Target != "" && !f.isDefaultPolicy(end): // the chain continues in another one
+			return f.beforeDefaultPolicy(end.Target, dropsAtEnd)
+		}
+	}
+
+	refuses = dropsAtEnd
+	for len(rules) > 0 && f.isDefaultPolicy(last(rules)) {
+		refuses = refuses || f.mayRefuse(last(rules))
+		rules = rules[:len(rules)-1]
+	}
+	return passRule{passComment, chain, last(rules)}, refuses
+}
+
+// reachable returns the rules of a chain up to the first one that no packet gets past.
+func (f foreignChains) reachable(chain string) []*nft.Written {
+	rules := f[chain]
+	if i := slices.IndexFunc(rules, f.endsChain); i >= 0 {
+		return rules[:i+1]
+	}
+	return rules
+}
+
+// endsChain reports whether no packet continues to the rule after w.
+func (f foreignChains) endsChain(w *nft.Written) bool {
+	if w.Scope != nft.ScopeAll || w.Target == dockerUserChain {
+		return false
+	}
+	if w.Action == nft.ActionJump {
+		return f.neverReturns(w.Target)
+	}
+	return w.Action != nft.ActionNone && w.Action != nft.ActionOther
+}
+
+// neverReturns reports whether a chain decides about every packet. One that returns some packets and drops the others
+// is an allowlist or a rate limit, and not a default policy.
+func (f foreignChains) neverReturns(chain string) bool {
+	for _, w := range f[chain] {
+		if w.Action == nft.ActionReturn || (w.Action == nft.ActionGoto && !f.neverReturns(w.Target)) {
+			return false
+		}
+		if f.endsChain(w) {
+			return true
+		}
+	}
+	return false
+}
+
+// isDefaultPolicy reports whether a rule at the end of a chain is a part of its default policy. Such a rule only logs,
+// or refuses packets regardless of their addresses, ports and interfaces, or calls a chain of such rules, as ufw does.
+func (f foreignChains) isDefaultPolicy(w *nft.Written) bool {
+	switch w.Action {
+	case nft.ActionNone:
+		return true
+	case nft.ActionRefuse:
+		return w.Scope != nft.ScopeSpecific
+	case nft.ActionJump, nft.ActionGoto:
+		hasExplicit := slices.ContainsFunc(f[w.Target], func(w *nft.Written) bool { return !f.isDefaultPolicy(w) })
+		return w.Scope != nft.ScopeSpecific && w.Target != dockerUserChain && !hasExplicit
+	}
+	return false
+}
+
+func (f foreignChains) mayRefuse(w *nft.Written) bool {
+	return w.Refuses || slices.ContainsFunc(f[w.Target], f.mayRefuse)
+}
