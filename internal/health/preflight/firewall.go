@@ -14,10 +14,21 @@ import (
 )
 
 // podMark is the packet mark of pod network traffic. The agent inserts a rule that accepts marked packets into every
-// nftables table, but cannot change iptables-legacy tables.
+// nftables table, but cannot change iptables-legacy tables or those that another process owns.
 const podMark = 0x1000
 
+const firewalldTable = "inet firewalld"
+
+// quotedTable returns the family and name of an nftables table for a command line.
+func (r *ruleset) quotedTable() string {
+	family, name, _ := strings.Cut(r.table, " ")
+	return family + " " + suggest.Quote(name)
+}
+
 func (r *ruleset) legacy() bool { return strings.HasSuffix(r.tool, "-legacy") }
+
+// readOnly reports whether the agent cannot add its rules to the table.
+func (r *ruleset) readOnly() bool { return r.legacy() || r.owned }
 
 // chainResult is the result of evaluating one input chain for the ports of a Spec.
 type chainResult struct {
@@ -55,8 +66,8 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 				uncertain = appendUnique(uncertain, p)
 			}
 		}
-		if s.Tasks && r.legacy() && !s.Addr.Is6() {
-			out = append(out, r.checkPodTraffic(f.iface)...)
+		if s.Tasks && r.readOnly() && !s.Addr.Is6() {
+			out = append(out, r.checkPodTraffic(f)...)
 		}
 	}
 	switch {
@@ -79,7 +90,7 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 }
 
 // needsManualRule reports whether the operator must open p, because the rule that the agent adds does not cover it.
-func (r *ruleset) needsManualRule(p Port) bool { return !p.forPods() || r.legacy() }
+func (r *ruleset) needsManualRule(p Port) bool { return !p.forPods() || r.readOnly() }
 
 func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) chainResult {
 	res := chainResult{ruleset: r, input: input}
@@ -89,7 +100,7 @@ func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) cha
 	}
 	for _, port := range ports {
 		p := packet{protocol: port.Protocol, port: int(port.Addr.Port()), dst: s.Addr, in: iface}
-		if port.forPods() && r.legacy() {
+		if port.forPods() && r.readOnly() {
 			p.mark = podMark
 		}
 		for _, p.src = range sources {
@@ -132,7 +143,7 @@ func (res chainResult) fixCommands() (name, fix string, commands []string) {
 			allow = "ufw prepend allow" // ahead of the rule that denies them
 		}
 		return "ufw", "Open the ports:", res.perProtocol(allow + " %[2]s/%[1]s")
-	case res.table == "inet firewalld":
+	case res.table == firewalldTable:
 		command := "firewall-cmd --permanent"
 		if zone, ok := strings.CutPrefix(res.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
 			command += " --zone=" + suggest.Quote(zone)
@@ -142,8 +153,7 @@ func (res chainResult) fixCommands() (name, fix string, commands []string) {
 		}
 		return "firewalld", "Open the ports:", []string{command, "firewall-cmd --reload"}
 	case res.tool == "nft":
-		family, table, _ := strings.Cut(res.table, " ")
-		chainSpec := strings.ReplaceAll(family+" "+suggest.Quote(table)+" "+suggest.Quote(res.input), "%", "%%")
+		chainSpec := strings.ReplaceAll(res.quotedTable()+" "+suggest.Quote(res.input), "%", "%%")
 		return fmt.Sprintf("nftables (table %s, chain %s)", res.table, res.input), persist,
 			res.perProtocol("nft insert rule " + chainSpec + " %s dport '{ %s }' accept")
 	}
@@ -164,24 +174,4 @@ func (res chainResult) perProtocol(format string) (commands []string) {
 		}
 	}
 	return commands
-}
-
-// checkPodTraffic reports legacy rules that drop forwarded packets of allocations, or their DNS queries to the node.
-func (r *ruleset) checkPodTraffic(iface string) (out []api.Finding) {
-	for _, x := range []struct {
-		chain, traffic string
-		p              packet
-	}{
-		{"FORWARD", "forwarded packets", packet{protocol: "tcp", port: 49152, in: "drover0", out: iface}},
-		{"INPUT", "DNS queries", packet{protocol: "udp", port: 53, in: "drover0"}},
-	} {
-		x.p.mark = podMark
-		if passes, _ := r.passes(x.chain, x.p); passes == no {
-			f := finding(NameFirewall, api.FindingFailed, "%s drops %s of allocations", r.tool, x.traffic)
-			out = append(out,
-				withFix(f, "Accept this traffic, and add the same rule to the firewall's saved configuration:",
-					fmt.Sprintf("%s -I %s -m mark --mark %#[3]x/%#[3]x -j ACCEPT", r.tool, x.chain, podMark)))
-		}
-	}
-	return out
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/network/nft"
@@ -22,12 +23,13 @@ import (
 // Firewall holds the packet filter rules of a machine, excluding Drover's own table.
 type Firewall struct {
 	rulesets []*ruleset
-	iface    string // interface with the node's address; "" if unknown
-	err      error  // why some rules could not be read
+	iface    string     // interface with the node's address; "" if unknown
+	pod      netip.Addr // an address in the pod network; invalid if unknown
+	err      error      // why some rules could not be read
 }
 
 func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
-	f := Firewall{iface: interfaceOf(addr)}
+	f := Firewall{iface: interfaceOf(addr), pod: podAddress()}
 	tables, err := inputTables(addr.Is6())
 	if errors.Is(err, os.ErrPermission) {
 		return Firewall{err: errors.New("only root can read the rules")}
@@ -52,7 +54,11 @@ func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 				continue
 			}
 		}
-		add(readNft(ctx, t.family, t.name, addr.Is6()))
+		r, err := readNft(ctx, t.family, t.name, addr.Is6())
+		if err == nil {
+			r.owned = t.owned
+		}
+		add(r, err)
 	}
 	// Listing a legacy table that does not exist would create it.
 	if names, _ := os.ReadFile(legacyTables); slices.Contains(strings.Fields(string(names)), "filter") {
@@ -61,10 +67,11 @@ func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 	return f
 }
 
-// inputTable is an nftables table that has an input chain.
+// inputTable is an nftables table that has an input chain, or a forward chain that the agent cannot change.
 type inputTable struct {
 	family, name string
 	isIptables   bool // the table and the chain have the names that iptables gives them
+	owned        bool
 }
 
 // inputTables queries the kernel for the tables that filter incoming packets. Most machines have none, so neither nft
@@ -78,17 +85,20 @@ func inputTables(ipv6 bool) (tables []inputTable, err error) {
 	if ipv6 {
 		families = map[int]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV6: "ip6"}
 	}
+	owned, ownedErr := conn.OwnedTables()
 	chains, err := conn.Chains()
 	for _, p := range chains {
 		family := families[int(p.Table.Family)]
 		name := p.Table.Name
 		c := p.Chain
-		if family != "" && name != "drover" && c.Kind == "filter" && c.Hook == unix.NF_INET_LOCAL_IN {
+		isOwned := slices.Contains(owned, p.Table)
+		checked := c.Hook == unix.NF_INET_LOCAL_IN || (isOwned && c.Hook == unix.NF_INET_FORWARD)
+		if family != "" && name != "drover" && c.Kind == "filter" && checked {
 			tables = appendUnique(tables, inputTable{family, name, family != "inet" &&
-				name+" "+c.Name == "filter INPUT"})
+				name+" "+c.Name == "filter INPUT", isOwned})
 		}
 	}
-	return tables, errors.Join(err, conn.Close())
+	return tables, errors.Join(ownedErr, err, conn.Close())
 }
 
 func readIptables(ctx context.Context, tool string) (*ruleset, error) {
@@ -117,6 +127,20 @@ func commandOutput(ctx context.Context, program string, args ...string) ([]byte,
 		return nil, fmt.Errorf("%s: %w", program, errors.Join(ctx.Err(), err))
 	}
 	return text, nil
+}
+
+// podAddress returns an address in the pod network, whose unassigned addresses the agent routes to lo. It returns the
+// zero value if the machine has no such route.
+func podAddress() netip.Addr {
+	lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}
+	routes, _ := netlink.RouteList(lo, netlink.FAMILY_V4) // without an address, rules for sources may or may not match
+	for _, r := range routes {
+		if r.Dst != nil && r.Src != nil && r.Scope == netlink.SCOPE_UNIVERSE {
+			first, _ := netip.AddrFromSlice(r.Dst.IP.To4())
+			return first.Next()
+		}
+	}
+	return netip.Addr{}
 }
 
 func interfaceOf(addr netip.Addr) string {

@@ -101,7 +101,9 @@ func TestDockerForwarding(t *testing.T) {
 		{"iptables-nft", docker, allOpen},
 		{"iptables-legacy", docker + "-A " + pass, allOpen},
 		{"iptables-legacy", docker,
-			"failed: iptables-legacy drops forwarded packets of allocations\niptables-legacy -I " + pass},
+			"failed: iptables-legacy drops forwarded packets of allocations\niptables-legacy -A " + pass},
+		{"iptables-legacy", docker + "-A FORWARD -j REJECT\n", "failed: iptables-legacy drops forwarded packets of " +
+			"allocations\niptables-legacy -I FORWARD 2 -m mark --mark 0x1000/0x1000 -j ACCEPT"},
 	} {
 		f := Firewall{rulesets: []*ruleset{parseIptables(c.tool, c.rules)}}
 		if got := render(checkFirewall(nodeSpec(), f)...); got != c.want {

@@ -50,6 +50,9 @@ func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
 			if x.Chain.Type == "filter" && x.Chain.Hook == "input" {
 				r.inputs = append(r.inputs, x.Chain.Name)
 			}
+			if x.Chain.Type == "filter" && x.Chain.Hook == "forward" {
+				r.forwards = append(r.forwards, x.Chain.Name)
+			}
 		}
 	}
 	for _, x := range doc.Nftables {
@@ -182,7 +185,12 @@ func (n nftParser) field(left any) (match, comparison) {
 	kind, value := singleEntry(left)
 	if operands, _ := value.([]any); kind == "&" && len(operands) == 2 {
 		if inner, _ := singleEntry(operands[0]); inner == "meta" {
-			return n.field(operands[0])
+			applies, equals := n.field(operands[0])
+			mask, _ := operands[1].(float64)
+			return applies, func(p packet, v string) truth {
+				p.mark &= uint32(mask)
+				return equals(p, v)
+			}
 		}
 	}
 	arg, _ := value.(object)
@@ -211,6 +219,8 @@ func (n nftParser) comparison(field string) comparison {
 		return func(p packet, v string) truth { return isProtocol(p.protocol, v) }
 	case "meta iif", "meta iifname":
 		return func(p packet, v string) truth { return isInterface(p.in, v) }
+	case "meta oif", "meta oifname":
+		return func(p packet, v string) truth { return isInterface(p.out, v) }
 	case "meta nfproto":
 		return func(_ packet, v string) truth { return truthOf(n.ipv6 == (v == "ipv6")) }
 	case "ct state":
@@ -219,8 +229,8 @@ func (n nftParser) comparison(field string) comparison {
 		return func(_ packet, v string) truth { return truthOf(v == "host" || v == "unicast") }
 	case "ct status":
 		return func(packet, string) truth { return no }
-	case "meta mark": // input chains are evaluated for unmarked packets, so a mask makes no difference
-		return func(_ packet, v string) truth { return truthOf(v == "0") }
+	case "meta mark":
+		return func(p packet, v string) truth { return truthOf(v == fmt.Sprint(p.mark)) }
 	}
 	return func(packet, string) truth { return maybe }
 }

@@ -59,6 +59,9 @@ type ruleset struct {
 	table  string // family and name, for nft
 	chains map[string]*chain
 	inputs []string
+
+	forwards []string // the base chains for forwarded packets
+	owned    bool     // only the process that has created the table may change it
 }
 
 // outcome is the set of possible results for a packet in a chain.
