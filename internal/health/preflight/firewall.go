@@ -4,6 +4,7 @@ package preflight
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -55,12 +56,16 @@ func (s Spec) inboundPorts() []Port {
 func checkFirewall(s Spec, f Firewall) []api.Finding {
 	ports := s.inboundPorts()
 	var out []api.Finding
-	var uncertain []Port
+	var uncertain, closed []Port
 	for _, r := range f.rulesets {
 		for _, input := range r.inputs {
 			res := r.evaluate(input, ports, s, f.iface)
-			if slices.ContainsFunc(res.blocked, r.needsManualRule) {
+			switch {
+			case !slices.ContainsFunc(res.blocked, r.needsManualRule):
+			case len(s.Peers) > 0:
 				out = append(out, res.finding(len(s.Peers)))
+			default: // no node is known to need the ports
+				closed = append(closed, res.blocked...)
 			}
 			for _, p := range res.uncertain {
 				uncertain = appendUnique(uncertain, p)
@@ -80,6 +85,8 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	case f.err != nil:
 		reason := strings.ReplaceAll(f.err.Error(), "\n", "; ")
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "%s", reason))
+	case len(closed) > 0:
+		out = append(out, s.closedPortsFinding(closed))
 	case len(uncertain) > 0:
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "whether the rules accept %s depends on the "+
 			"sender, or on matches that cannot be evaluated", List(uncertain)))
@@ -87,6 +94,17 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 		out = append(out, finding(NameFirewall, api.FindingOK, "no input rule blocks the cluster's ports"))
 	}
 	return out
+}
+
+// closedPortsFinding returns the finding for blocked ports of a node that knows no other node in its site.
+func (s Spec) closedPortsFinding(closed []Port) api.Finding {
+	ports := slices.DeleteFunc(s.inboundPorts(), func(p Port) bool { return !slices.Contains(closed, p) })
+	needed := slices.DeleteFunc(slices.Clone(ports), func(p Port) bool { return p.Purpose == api.PurposeAPI })
+	if s.location.Public() && len(needed) > 0 {
+		return withFix(finding(NameFirewall, api.FindingWarning, "the firewall blocks %s", List(needed)),
+			"If the cluster has other sites, open these ports to their public addresses.")
+	}
+	return finding(NameFirewall, api.FindingOK, "the firewall blocks %s, which no other node needs yet", List(ports))
 }
 
 // needsManualRule reports whether the operator must open p, because the rule that the agent adds does not cover it.
@@ -132,45 +150,62 @@ func (res chainResult) finding(peers int) api.Finding {
 	return withFix(f, fix, commands...)
 }
 
-// fixCommands returns the name of the firewall, and the instruction and commands that open the blocked ports.
+// fixCommands returns the name of the firewall, and the instruction and commands that open the blocked ports to the
+// blocked peers.
 func (res chainResult) fixCommands() (name, fix string, commands []string) {
-	const persist = "Open the ports, and add the same rules to the firewall's saved configuration:"
+	const (
+		open    = "Open the ports to every other node:"
+		persist = "Open the ports to every other node, and add the same rules to the firewall's saved configuration:"
+	)
 	tool := strings.TrimSuffix(res.tool, "-nft")
+	family, ruleFamily := "ip", "ipv4"
+	if res.from[0].Is6() {
+		family, ruleFamily = "ip6", "ipv6"
+	}
+
 	switch {
 	case res.chains["ufw-user-input"] != nil || res.chains["ufw6-user-input"] != nil:
 		allow := "ufw allow"
 		if slices.ContainsFunc(res.droppedIn, func(c string) bool { return strings.HasSuffix(c, "-user-input") }) {
 			allow = "ufw prepend allow" // ahead of the rule that denies them
 		}
-		return "ufw", "Open the ports:", res.perProtocol(allow + " %[2]s/%[1]s")
+		return "ufw", open, res.perPeer(allow + " from %[1]s to any port %[3]s proto %[2]s")
 	case res.table == firewalldTable:
-		command := "firewall-cmd --permanent"
-		if zone, ok := strings.CutPrefix(res.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
-			command += " --zone=" + suggest.Quote(zone)
-		}
-		for _, p := range res.blocked {
-			command += " --add-port=" + p.String()
-		}
-		return "firewalld", "Open the ports:", []string{command, "firewall-cmd --reload"}
+		return "firewalld", open, res.firewalldCommands(ruleFamily)
 	case res.tool == "nft":
 		chainSpec := strings.ReplaceAll(res.quotedTable()+" "+suggest.Quote(res.input), "%", "%%")
 		return fmt.Sprintf("nftables (table %s, chain %s)", res.table, res.input), persist,
-			res.perProtocol("nft insert rule " + chainSpec + " %s dport '{ %s }' accept")
+			res.perPeer("nft insert rule " + chainSpec + " " + family + " saddr %s %s dport '{ %s }' accept")
 	}
-	return tool, persist, res.perProtocol(tool + " -I INPUT -p %s -m multiport --dports %s -j ACCEPT")
+	return tool, persist, res.perPeer(tool + " -I INPUT -s %s -p %s -m multiport --dports %s -j ACCEPT")
 }
 
-// perProtocol returns one command per protocol, by applying format to the protocol and its blocked ports.
-func (res chainResult) perProtocol(format string) (commands []string) {
-	for _, protocol := range []string{"tcp", "udp"} {
-		var numbers []string
+func (res chainResult) firewalldCommands(family string) (commands []string) {
+	command := "firewall-cmd --permanent"
+	if zone, ok := strings.CutPrefix(res.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
+		command += " --zone=" + suggest.Quote(zone)
+	}
+
+	const richRule = "%s --add-rich-rule='rule family=%s source address=%s port port=%d protocol=%s accept'"
+	for _, peer := range res.from {
 		for _, p := range res.blocked {
-			if p.Protocol == protocol {
-				numbers = append(numbers, strconv.Itoa(int(p.Addr.Port())))
-			}
+			commands = append(commands, fmt.Sprintf(richRule, command, family, peer, p.Addr.Port(), p.Protocol))
 		}
-		if len(numbers) > 0 {
-			commands = append(commands, fmt.Sprintf(format, protocol, strings.Join(numbers, ",")))
+	}
+	return append(commands, "firewall-cmd --reload")
+}
+
+// perPeer returns one command for each blocked peer and protocol, by applying format to the peer, the protocol and its
+// blocked ports.
+func (res chainResult) perPeer(format string) (commands []string) {
+	numbers := map[string][]string{}
+	for _, p := range res.blocked {
+		numbers[p.Protocol] = append(numbers[p.Protocol], strconv.Itoa(int(p.Addr.Port())))
+	}
+
+	for _, peer := range res.from {
+		for _, protocol := range slices.Sorted(maps.Keys(numbers)) {
+			commands = append(commands, fmt.Sprintf(format, peer, protocol, strings.Join(numbers[protocol], ",")))
 		}
 	}
 	return commands

@@ -48,17 +48,23 @@ const (
 
 func TestUfw(t *testing.T) {
 	const tcp, udp = "-p tcp -m multiport --dports 4646:4648 -j ACCEPT", "-p udp -m udp --dport 4648 -j ACCEPT"
+	const from = " from 10.0.0.2 to any port "
+	peer := []string{"10.0.0.2"}
 	for name, c := range map[string]struct {
 		rules, peers []string
 		want         string
 	}{
-		"default": {want: "failed: ufw blocks " + allPorts +
-			"\nufw allow 4646,4647,4648/tcp\nufw allow 4648,4790,4791/udp"},
+		"default": {peers: peer, want: "failed: ufw blocks " + allPorts +
+			"\nufw allow" + from + "4646,4647,4648 proto tcp\nufw allow" + from + "4648,4790,4791 proto udp"},
+		"the only server": {rules: []string{"-s 192.0.2.1/32 -p tcp -m tcp --dport 4646 -j ACCEPT"},
+			want: "ok: the firewall blocks 4647/tcp, 4648/tcp, 4648/udp, 4790/udp and 4791/udp, which no other node " +
+				"needs yet"},
 		"the agent opens the pod network's ports": {rules: []string{tcp, udp}, want: allOpen},
-		"only TCP": {rules: []string{tcp},
-			want: "failed: ufw blocks 4648/udp, 4790/udp and 4791/udp\nufw allow 4648,4790,4791/udp"},
-		"only the API is denied": {rules: []string{"-p tcp -m tcp --dport 4646 -j DROP", "-j ACCEPT"},
-			want: "warning: ufw blocks 4646/tcp\nufw prepend allow 4646/tcp"},
+		"only TCP": {rules: []string{tcp}, peers: []string{"10.0.0.2", "10.0.0.3"},
+			want: "failed: ufw blocks 4648/udp, 4790/udp and 4791/udp\nufw allow" + from + "4648,4790,4791 proto udp" +
+				"\nufw allow from 10.0.0.3 to any port 4648,4790,4791 proto udp"},
+		"only the API is denied": {rules: []string{"-p tcp -m tcp --dport 4646 -j DROP", "-j ACCEPT"}, peers: peer,
+			want: "warning: ufw blocks 4646/tcp\nufw prepend allow" + from + "4646 proto tcp"},
 		"by interface": {rules: []string{`-i eth+ -m comment --comment "a -j DROP" -j ACCEPT`}, want: allOpen},
 		"by subnet":    {rules: []string{"-s 10.0.0.0/24 -j ACCEPT"}, peers: []string{"10.0.0.2"}, want: allOpen},
 		"by subnet, without peers": {rules: []string{"-s 10.0.0.0/24 -j ACCEPT"},
@@ -66,7 +72,8 @@ func TestUfw(t *testing.T) {
 				"sender, or on matches that cannot be evaluated"},
 		"one peer is left out": {rules: []string{"! -s 10.0.0.3/32 -j ACCEPT", "-p udp -j ACCEPT"},
 			peers: []string{"10.0.0.2", "10.0.0.3"},
-			want:  "failed: ufw blocks 4646/tcp, 4647/tcp and 4648/tcp from 10.0.0.3\nufw allow 4646,4647,4648/tcp"},
+			want: "failed: ufw blocks 4646/tcp, 4647/tcp and 4648/tcp from 10.0.0.3" +
+				"\nufw allow from 10.0.0.3 to any port 4646,4647,4648 proto tcp"},
 	} {
 		text := fixture(t, "ufw.txt")
 		for _, r := range c.rules {
@@ -84,10 +91,13 @@ func TestFirewalld(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "failed: firewalld blocks " + allPorts + "\nfirewall-cmd --permanent --zone=public --add-port=4646/tcp " +
-		"--add-port=4647/tcp --add-port=4648/tcp --add-port=4648/udp --add-port=4790/udp --add-port=4791/udp\n" +
-		"firewall-cmd --reload"
-	if got := render(checkFirewall(nodeSpec(), Firewall{rulesets: []*ruleset{r}})...); got != want {
+	want := "failed: firewalld blocks " + allPorts
+	for _, p := range nodeSpec().inboundPorts() {
+		want += "\nfirewall-cmd --permanent --zone=public --add-rich-rule='rule family=ipv4 source address=10.0.0.2 " +
+			"port port=" + strings.Replace(p.String(), "/", " protocol=", 1) + " accept'"
+	}
+	want += "\nfirewall-cmd --reload"
+	if got := render(checkFirewall(nodeSpec("10.0.0.2"), Firewall{rulesets: []*ruleset{r}})...); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
 }
@@ -156,8 +166,24 @@ END`: "failed: nftables (table inet host, chain input) blocks 4647/tcp, 4790/udp
 		if got := render(check()...); got != allOpen {
 			t.Errorf("after %q: %s", found[0].Commands, got)
 		}
+
+		stranger := nodeSpec("10.0.0.3")
+		if got := render(checkFirewall(stranger, readFirewall(t.Context(), stranger.Addr))...); got == allOpen {
+			t.Errorf("%q opened the ports to everyone", found[0].Commands)
+		}
 	}
 	sh("nft flush ruleset")
+}
+
+func TestPublicNodeWithoutPeersGetsNoCommands(t *testing.T) {
+	s := nodeSpec()
+	s.location = site.Location{Site: "aws", PublicAddress: "203.0.113.7"}
+	f := Firewall{rulesets: []*ruleset{parseIptables("iptables-nft", fixture(t, "ufw.txt"))}}
+
+	const want = "warning: the firewall blocks 4647/tcp, 4648/tcp, 4648/udp and 4791/udp"
+	if got := render(checkFirewall(s, f)...); got != want {
+		t.Errorf("%s\nwant\n%s", got, want)
+	}
 }
 
 func TestUnreadableRulesAreNotOK(t *testing.T) {

@@ -162,8 +162,8 @@ func (g *probeGroup) failure(responds bool) api.Finding {
 	if cause.OfProbe(g.Cause, g.Detail) == cause.AgentUnresponsive {
 		return withFix(f, "Check the load on "+g.To+" and the log of its agent:", "journalctl -u drover")
 	}
-	fix := fmt.Sprintf("Allow %s in the firewall of %s and in any cloud firewall on the path. `drover doctor` on "+
-		"%[2]s prints the commands for its firewall.", List(g.allow), g.To)
+	fix := fmt.Sprintf("Allow %s from %s in the firewall of %s and in any cloud firewall on the path. "+
+		"`drover doctor` on %[3]s prints the commands for its firewall.", List(g.allow), List(g.from), g.To)
 	if !responds {
 		fix = fmt.Sprintf("Check that %s and its agent are running. %s", g.To, fix)
 	}
