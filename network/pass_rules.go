@@ -98,7 +98,7 @@ func splitRules(rules []nft.Written) (chains foreignChains, existing []existingR
 	chains = foreignChains{}
 	for i, w := range rules {
 		if isPassRule(w) {
-			existing = append(existing, existingRule{passRule{w.Comment, w.Chain, last(chains[w.Chain])}, w})
+			existing = append(existing, existingRule{passRule{w.Comment, w.Chain, lastRule(chains[w.Chain])}, w})
 		} else {
 			chains[w.Chain] = append(chains[w.Chain], &rules[i])
 		}
@@ -106,7 +106,7 @@ func splitRules(rules []nft.Written) (chains foreignChains, existing []existingR
 	return chains, existing
 }
 
-func last(rules []*nft.Written) *nft.Written {
+func lastRule(rules []*nft.Written) *nft.Written {
 	if len(rules) == 0 {
 		return nil
 	}
@@ -117,7 +117,7 @@ func last(rules []*nft.Written) *nft.Written {
 // that policy refuses packets. dropsAtEnd is set if the packets that reach the end of the chain are dropped.
 func (f foreignChains) beforeDefaultPolicy(chain string, dropsAtEnd bool) (p passRule, refuses bool) {
 	rules := f.reachable(chain)
-	if end := last(rules); end != nil && f.endsChain(end) {
+	if end := lastRule(rules); end != nil && f.endsChain(end) {
 		switch {
 		case end.Action == nft.ActionAccept:
 			return passRule{}, false
@@ -129,11 +129,11 @@ func (f foreignChains) beforeDefaultPolicy(chain string, dropsAtEnd bool) (p pas
 	}
 
 	refuses = dropsAtEnd
-	for len(rules) > 0 && f.isDefaultPolicy(last(rules)) {
-		refuses = refuses || f.mayRefuse(last(rules))
+	for len(rules) > 0 && f.isDefaultPolicy(lastRule(rules)) {
+		refuses = refuses || f.mayRefuse(lastRule(rules))
 		rules = rules[:len(rules)-1]
 	}
-	return passRule{passComment, chain, last(rules)}, refuses
+	return passRule{passComment, chain, lastRule(rules)}, refuses
 }
 
 // reachable returns the rules of a chain up to the first one that no packet gets past.

@@ -36,8 +36,8 @@ func connects(t *testing.T, from, to string, should bool) (connected bool) {
 	return connected
 }
 
-// listenIn accepts connections in a network namespace, and returns the address.
-func listenIn(t *testing.T, ns, addr string) string {
+// acceptIn accepts connections in a network namespace, and returns the address.
+func acceptIn(t *testing.T, ns, addr string) string {
 	t.Helper()
 	var l net.Listener
 	inNetns(t, ns, func() (err error) {
@@ -64,7 +64,7 @@ func TestExplicitRulesApplyToPublishedPorts(t *testing.T) {
 	m := lan(t, 1500)[0]
 	m.serve(t, Pod{AllocID: "db", Slot: 5, Ports: []state.AllocPort{{HostPort: 5432, To: 80}}})
 	m.serve(t, Pod{AllocID: "app", Slot: 6})
-	outside := listenIn(t, ownNamespace, "172.31.0.100:0")
+	outside := acceptIn(t, ownNamespace, "172.31.0.100:0")
 
 	const (
 		docker = "iptables -P FORWARD DROP; iptables -N DOCKER-USER; iptables -I FORWARD -j DOCKER-USER\n"
