@@ -52,7 +52,7 @@ func (n *Network) hostDrifts(o *observed) (all []drift) {
 	}
 	if len(off) > 0 {
 		all = append(all, drift{object: "IP forwarding", critical: true, repair: func(context.Context) error {
-			err := enableForwarding()
+			err := n.cfg.startForwarding()
 			for _, name := range off {
 				err = errors.Join(err, enableSysctl("conf/"+name+"/forwarding"))
 			}

@@ -130,7 +130,7 @@ func (n *Network) watchRules(commits iter.Seq[nft.Foreign]) {
 	check(nft.Foreign{}) // covers changes made before the watch started
 	if legacyTables, err := os.ReadFile("/proc/net/ip_tables_names"); err == nil &&
 		strings.Contains(string(legacyTables), "filter") {
-		n.cfg.Log.Warn("this machine has iptables-legacy rules, which Drover cannot manage; if they drop forwarded "+
+		n.cfg.Log.Warn("this machine has iptables-legacy rules, which Drover cannot manage; if they drop forwarded " +
 			"packets, `drover doctor` prints a rule that accepts pod traffic")
 	}
 	for commit := range commits {

@@ -46,6 +46,11 @@ type Config struct {
 	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
 	// LoopbackPorts returns the current Pod.Loopback of all pods by allocation ID. It may be nil.
 	LoopbackPorts func() map[string][]LoopbackPort
+	// RecordForwarding is called before IP forwarding is turned on. It may be nil.
+	RecordForwarding func() error
+	// OwnsForwarding reports whether IP forwarding is on only for the pod network, and returns what ForeignLinks
+	// returned when it was turned on. The node then forwards no other connections from these links. It may be nil.
+	OwnsForwarding func() (links []string, owns bool)
 	// JoinRoutes is what ForeignRoutes returned when the machine joined.
 	JoinRoutes []site.Route
 
@@ -147,7 +152,7 @@ func (n *Network) open() (err error) {
 	if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed, wider...); err != nil && len(n.pods) == 0 {
 		return err
 	}
-	if err := enableForwarding(); err != nil {
+	if err := n.cfg.startForwarding(); err != nil {
 		return err
 	}
 	if err := n.startEncryption(); err != nil {
@@ -166,6 +171,9 @@ func (n *Network) open() (err error) {
 		if err := n.resizePod(p); err != nil {
 			n.cfg.Log.Error("cannot change the MTU of an allocation", "alloc", p.AllocID, "error", err)
 		}
+	}
+	if o, err := observe(n.cfg, 0); err == nil { // otherwise, the first inspection adds the guard
+		n.ruleset.guard = n.cfg.forwardGuard(o)
 	}
 	if err := n.sync(); err != nil {
 		return err

@@ -21,6 +21,11 @@ type observed struct {
 	neighbors map[neighborKey]bool        // permanent entries that have the MAC address of the pod
 	uplink    int                         // the link that has the node's address; 0 if there is none
 	overlaps  bool                        // a route in the range may belong to another network
+
+	// These are indexed by link.
+	kinds         map[int]string // such as "bridge"; "" for a network card
+	addressed     map[int]bool   // the link has an IPv4 address
+	defaultRoutes map[int]bool
 }
 
 type linkState struct {
@@ -46,12 +51,15 @@ const confForwarding, confRouteLocalnet = 0, 25
 // observe reads the kernel's state.
 func observe(cfg Config, routes int) (*observed, error) {
 	o := &observed{links: map[string]linkState{}, routes: make(map[netip.Prefix]routeState, routes),
-		neighbors: map[neighborKey]bool{}}
+		neighbors: map[neighborKey]bool{}, kinds: map[int]string{}, addressed: map[int]bool{},
+		defaultRoutes: map[int]bool{}}
 	droverLinks := map[int]bool{}
 	const skipStats = 1 << 3 // RTEXT_FILTER_SKIP_STATS
 	err := dump(unix.RTM_GETLINK, func(m []byte) {
 		name, l := parseLink(m)
 		o.links[name], droverLinks[l.index] = l, isDroverLink(name)
+		kind := attribute(attribute(m[unix.SizeofIfInfomsg:], unix.IFLA_LINKINFO), unix.IFLA_INFO_KIND)
+		o.kinds[l.index] = string(bytes.TrimRight(kind, "\x00"))
 	}, nl.NewIfInfomsg(unix.AF_UNSPEC), nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStats)))
 	expected := append(cfg.rejectPrefixes(), cfg.overriddenRoutes()...)
 	ipv4 := &nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET}} // all three headers start with the family
@@ -59,8 +67,10 @@ func observe(cfg Config, routes int) (*observed, error) {
 		dump(unix.RTM_GETROUTE, func(m []byte) { o.addRoute(cfg, expected, droverLinks, m) }, ipv4),
 		dump(unix.RTM_GETNEIGH, o.addNeighbor, ipv4),
 		dump(unix.RTM_GETADDR, func(m []byte) {
+			link := int(nl.DeserializeIfAddrmsg(m).Index)
+			o.addressed[link] = true
 			if addrOf(attribute(m[unix.SizeofIfAddrmsg:], unix.IFA_LOCAL)) == cfg.HostIP {
-				o.uplink = int(nl.DeserializeIfAddrmsg(m).Index)
+				o.uplink = link
 			}
 		}, nl.NewIfAddrmsg(unix.AF_INET)))
 	if err != nil {
@@ -98,6 +108,9 @@ func (o *observed) addRoute(cfg Config, expected []netip.Prefix, droverLinks map
 	head, attrs := nl.DeserializeRtMsg(m), m[unix.SizeofRtMsg:]
 	if head.Table != unix.RT_TABLE_MAIN || head.Flags&unix.RTM_F_CLONED != 0 {
 		return
+	}
+	if head.Dst_len == 0 {
+		o.defaultRoutes[int(uint32Of(attribute(attrs, unix.RTA_OIF)))] = true
 	}
 	dst := netip.PrefixFrom(addrOf(attribute(attrs, unix.RTA_DST)), int(head.Dst_len))
 	if !dst.Overlaps(cfg.Range) {

@@ -35,6 +35,7 @@ type reconciler struct {
 	syncErr        error  // the result of the last sync
 	failures       int    // consecutive inspections that left something broken
 	lastEvent      time.Time
+	guardedFor     *observed // see updateForwardGuard
 }
 
 // inspect compares the kernel's state with the desired state, repairs the differences and reports those that remain. It
@@ -60,7 +61,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	if len(found) > 0 {
 		c = n.repairDrifts(ctx, found)
 	}
-	err = errors.Join(err, n.sweepErr, n.reconcileRules(), n.remapDeadTunnels(time.Now()))
+	err = errors.Join(err, n.sweepErr, n.updateForwardGuard(o), n.reconcileRules(), n.remapDeadTunnels(time.Now()))
 	if err != nil && c.Fault == "" {
 		c.Fault, c.Down = oneLine(err), n.rulesMissing()
 	}

@@ -135,6 +135,7 @@ func (c Config) chains() []chainSpec {
 				nft.NotInBy(c.wireguardName()), nft.Return),
 			nft.Join(nft.In(nft.Source, c.Range), nft.In(nft.Destination, c.Range), nft.Mark(internalMark)),
 		)},
+		{nft.Chain{Name: forwardGuardChain, Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -140}, nil},
 		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150}, []nft.Rule{
 			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),
 			nft.Join(overlay, nft.Mark(passMark)),

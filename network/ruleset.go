@@ -21,6 +21,7 @@ type ruleset struct {
 	conn    *nft.Conn
 	current *rulesetState // nil if the kernel's table must be read again
 	regions regionRules
+	guard   forwardGuard
 
 	blockedBy map[nft.Table]bool // whether each table that another process owns blocks pods
 }
@@ -277,6 +278,7 @@ func (r *ruleset) staticRules() []nft.Change {
 	}
 
 	first := r.regions.byChain(r.cfg)
+	first[forwardGuardChain] = r.guard.rules()
 	for _, c := range r.cfg.chains() {
 		c.rules = slices.Concat(first[c.Name], c.rules)
 		changes = append(changes, c.changes()...)

@@ -23,6 +23,7 @@ import (
 
 // openPods opens the pod network. It is closed with the client.
 func (c *Client) openPods() *netsync.Pods {
+	dir := filepath.Join(c.cfg.DataDir, "client")
 	pods := netsync.OpenPods(netsync.PodsConfig{
 		NodeID:           c.cfg.NodeID,
 		DataDir:          c.cfg.DataDir,
@@ -34,7 +35,8 @@ func (c *Client) openPods() *netsync.Pods {
 		Runner:           c.runner,
 		Secured:          c.cfg.Secured,
 		Changed:          c.LookAgain,
-		RecordForwarding: func() error { return recordForwardingOff(filepath.Join(c.cfg.DataDir, "client")) },
+		RecordForwarding: func() error { return recordForwardingOff(dir) },
+		OwnsForwarding:   func() ([]string, bool) { return ownsForwarding(dir, "/") },
 		Deferred:         c.cfg.DeferPodNetwork,
 		Logger:           c.log.Named("network"),
 	})

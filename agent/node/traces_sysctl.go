@@ -19,6 +19,8 @@ const (
 	// forwardingMarker is a file that exists if the agent has enabled forwarding. It contains the boot ID and the
 	// previous value of redirectsSysctl.
 	forwardingMarker = "forwarding"
+	// forwardingLinksFile lists the links that the machine had at that time. Earlier releases do not write it.
+	forwardingLinksFile = "forwarding-links"
 )
 
 func readValue(path string) string {
@@ -32,8 +34,22 @@ func recordForwardingOff(dir string) error {
 	if readValue(forwardSysctl) != "0" {
 		return nil
 	}
-	return os.WriteFile(filepath.Join(dir, forwardingMarker),
-		[]byte(readValue(bootIDFile)+" "+readValue(redirectsSysctl)+"\n"), 0o600)
+
+	links, err := network.ForeignLinks()
+	marker := readValue(bootIDFile) + " " + readValue(redirectsSysctl) + "\n"
+	return errors.Join(err,
+		os.WriteFile(filepath.Join(dir, forwardingLinksFile), []byte(strings.Join(links, "\n")), 0o600),
+		os.WriteFile(filepath.Join(dir, forwardingMarker), []byte(marker), 0o600))
+}
+
+// ownsForwarding reports whether the agent has enabled forwarding since boot, and returns the links that the machine
+// had then. An administrator takes it over by enabling it in a sysctl.d(5) file below root.
+func ownsForwarding(dir, root string) (links []string, owns bool) {
+	boot, _, ok := strings.Cut(readValue(filepath.Join(dir, forwardingMarker)), " ")
+	if !ok || boot != readValue(bootIDFile) || forwardingConfigured(root) != "" {
+		return nil, false
+	}
+	return strings.Fields(readValue(filepath.Join(dir, forwardingLinksFile))), true
 }
 
 // forwardingTraces returns the IP forwarding setting if the agent has enabled it since boot. The setting is kept if a

@@ -95,6 +95,11 @@ func NotOutByPrefix(prefix string) Rule {
 	return Join(meta(unix.NFT_META_OIFNAME), compare(unix.NFT_CMP_NEQ, []byte(prefix)))
 }
 
+// InBy matches packets whose input interface is link.
+func InBy(link string) Rule {
+	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_EQ, linkName(link)))
+}
+
 // NotInBy matches packets whose input interface is not link.
 func NotInBy(link string) Rule {
 	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))

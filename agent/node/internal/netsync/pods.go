@@ -51,8 +51,7 @@ type Pods struct {
 	secured  func() bool
 	disabled bool // the network is unavailable until the agent restarts
 
-	recordForwarding func() error
-	misaddressed     []string // the allocations that lacked their own address when the agent started
+	misaddressed []string // the allocations that lacked their own address when the agent started
 
 	mu        sync.Mutex
 	subnet    api.PodNetwork
@@ -82,9 +81,10 @@ type PodsConfig struct {
 	Runner     *runtime.Runner
 	Secured    func() bool // reports whether traffic between nodes must be encrypted
 	Changed    func()      // triggers a new fingerprint
-	// RecordForwarding is called before the network is opened, which enables IP forwarding.
-	RecordForwarding func() error
-	Logger           hclog.Logger
+	Logger     hclog.Logger
+
+	RecordForwarding func() error                       // see network.Config
+	OwnsForwarding   func() (links []string, owns bool) // see network.Config
 
 	Deferred bool // OpenDeferred opens the network instead of OpenPods; only for a machine without running pods
 }
@@ -93,16 +93,15 @@ type PodsConfig struct {
 // network.
 func OpenPods(cfg PodsConfig) *Pods {
 	p := &Pods{
-		file:             filepath.Join(cfg.DataDir, "client", "network.json"),
-		log:              cfg.Logger,
-		runner:           cfg.Runner,
-		changed:          cfg.Changed,
-		assigned:         make(chan api.PodNetwork, 1),
-		reopenCh:         make(chan struct{}, 1),
-		secured:          cfg.Secured,
-		recordForwarding: cfg.RecordForwarding,
-		problem:          "the cluster has not assigned this node a pod subnet yet",
-		table:            cfg.Table,
+		file:     filepath.Join(cfg.DataDir, "client", "network.json"),
+		log:      cfg.Logger,
+		runner:   cfg.Runner,
+		changed:  cfg.Changed,
+		assigned: make(chan api.PodNetwork, 1),
+		reopenCh: make(chan struct{}, 1),
+		secured:  cfg.Secured,
+		problem:  "the cluster has not assigned this node a pod subnet yet",
+		table:    cfg.Table,
 	}
 	p.cfg = network.Config{
 		Routed:     cfg.Routed,
@@ -113,7 +112,9 @@ func OpenPods(cfg PodsConfig) *Pods {
 		JoinRoutes: cfg.JoinRoutes,
 		Busy:       cfg.Changed,
 
-		LoopbackPorts: p.allLoopbackPorts,
+		LoopbackPorts:    p.allLoopbackPorts,
+		RecordForwarding: cfg.RecordForwarding,
+		OwnsForwarding:   cfg.OwnsForwarding,
 	}
 	p.removeOrphans()
 	ip, err := netip.ParseAddr(cfg.HostIP)
@@ -270,9 +271,6 @@ func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 		if a.Slot > 0 {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
 		}
-	}
-	if err := p.recordForwarding(); err != nil {
-		p.log.Warn("cannot record that IP forwarding was off; uninstall will leave it on", "error", err)
 	}
 	return network.Open(cfg)
 }
