@@ -196,7 +196,7 @@ func TestIngressWithoutPodNetworkSendsNoPlaintext(t *testing.T) {
 		eventually(t, time.Minute, fmt.Sprint("the worker's ingress responds with ", want), ingressStatus(worker, want))
 	}
 	overlap := func(verb string) {
-		_, err := worker.Run(t.Context(), "ip", "route", verb, "10.0.0.0/8", "via", server.IP.String())
+		_, err := worker.Run(t.Context(), "ip", "route", verb, "10.64.0.0/11", "via", server.IP.String())
 		must(t, err)
 	}
 
@@ -289,9 +289,9 @@ func TestNodeWithoutPodNetworkAvoidsPodAddresses(t *testing.T) {
 	}.file(t))
 	want(http.StatusOK, "1 pods")
 
-	rebootWith("ip route add 10.0.0.0/8 via " + server.IP.String())
+	rebootWith("ip route add 10.64.0.0/11 via " + server.IP.String())
 	want(http.StatusInternalServerError, "0 pods")
-	run("ip route delete 10.0.0.0/8")
+	run("ip route delete 10.64.0.0/11")
 	want(http.StatusOK, "1 pods")
 
 	const forwarding = "/proc/sys/net/ipv4/ip_forward"

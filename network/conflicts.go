@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -39,33 +38,34 @@ func FreeRange(routed bool) string {
 // ErrOverlap is wrapped by the error of Open if the machine routes a part of the range elsewhere.
 var ErrOverlap = errors.New("overlaps another network")
 
-// checkRange returns an error if the machine already routes a part of the range elsewhere, other than by the routes to
-// the overridden destinations.
-func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool, overridden ...netip.Prefix) error {
-	found, err := foreignRoutes(host, pods, routed, 1, overridden)
+// checkRange returns an error if the machine already routes a part of the range elsewhere, even by a wider route.
+func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
+	found, err := foreignRoutes(host, pods, routed, 1)
 	if len(found) == 0 {
 		return err
 	}
+	return overlapError(pods, found[0])
+}
+
+func overlapError(pods netip.Prefix, r site.Route) error {
 	return fmt.Errorf("the pod network's range %s %w that this machine reaches: %s via %s; remove that route, "+
-		"or create the cluster with another range: network { range = … }", pods, ErrOverlap, found[0].To, found[0].Via)
+		"or create the cluster with another range: network { range = … }", pods, ErrOverlap, r.To, r.Via)
 }
 
 // ForeignRoutes returns up to limit routes of this machine that the pod network's range must not contain.
 func ForeignRoutes(routed bool, limit int) ([]site.Route, error) {
-	found, err := foreignRoutes(&netlink.Handle{}, netip.PrefixFrom(netip.IPv4Unspecified(), 0), routed, limit, nil)
+	found, err := foreignRoutes(&netlink.Handle{}, netip.PrefixFrom(netip.IPv4Unspecified(), 0), routed, limit)
 	if err != nil {
 		return nil, err
 	}
 
-	used, err := usedAddresses(found)
+	used, err := usedAddresses(found, true)
 	return append(found, used[:min(len(used), limit-len(found))]...), err
 }
 
 // foreignRoutes returns the first routes that conflict with a range. With the routed transport the machine may
 // legitimately have routes to pods, so only the subnets of its own links count.
-func foreignRoutes(
-	host *netlink.Handle, pods netip.Prefix, routed bool, limit int, except []netip.Prefix,
-) (found []site.Route, err error) {
+func foreignRoutes(host *netlink.Handle, pods netip.Prefix, routed bool, limit int) (found []site.Route, err error) {
 	routes, err := host.RouteList(nil, netlink.FAMILY_V4)
 	if err != nil {
 		return nil, fmt.Errorf("read the machine's routes: %w", err)
@@ -73,7 +73,7 @@ func foreignRoutes(
 	droverLinks := map[int]bool{} // caches link lookups, because the overlay has a route for each node
 	for _, r := range routes {
 		dst := destination(r)
-		exempt := droverLinks[r.LinkIndex] || isBlockRoute(r) || slices.Contains(except, dst)
+		exempt := droverLinks[r.LinkIndex] || isBlockRoute(r)
 		if exempt || !conflicts(dst, pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
 			continue
 		}

@@ -136,38 +136,34 @@ func TestRunningPodsKeepTheirNetworkDespiteAConflict(t *testing.T) {
 	}
 }
 
-func TestRangeOverridesAWiderRouteOfTheJoin(t *testing.T) {
+func TestRangeOverridesAWiderRoute(t *testing.T) {
 	m := lan(t, 1500, 1500)[0]
 	m.shell(t, "ip route add 10.0.0.0/8 dev lo")
-	admits := func() (admitted bool) {
-		m.in(t, func() (err error) {
-			m.cfg.JoinRoutes, err = ForeignRoutes(false, 100)
-			m.inspect(t.Context())
-			admitted = m.Condition().Fault == ""
-			return err
-		})
-		return admitted
+	healthy := func() bool {
+		m.inspections(t, 1)
+		return m.Condition().Fault == ""
 	}
 
-	for _, use := range []string{"addr %s 10.70.0.2/32 dev lo", "route %s 10.70.0.0/24 dev lo"} {
+	for _, use := range []string{"addr %s 10.70.0.2/32 dev lo", "route %s 10.70.0.0/24 dev lo",
+		"route %s 192.0.2.0/24 via 10.70.0.1 dev eth0 onlink"} {
 		m.shell(t, "ip "+fmt.Sprintf(use, "add"))
-		if admits() {
+		if healthy() {
 			t.Errorf("no conflict after ip "+use, "add")
 		}
 		m.shell(t, "ip "+fmt.Sprintf(use, "del"))
 	}
-	if !admits() {
+	if !healthy() {
 		t.Errorf("the wider route is a conflict: %+v", m.Condition())
 	}
 
 	m.in(t, func() (err error) {
-		cfg, later := m.cfg, m.cfg
-		later.JoinRoutes = nil
+		cfg, keeping := m.cfg, m.cfg
+		keeping.KeepWiderRoutes = true
 		if err := m.Close(); err != nil {
 			return err
 		}
-		if _, err := Open(later); !errors.Is(err, ErrOverlap) {
-			return errors.Join(errors.New("a route that was added after the join is no conflict"), err)
+		if _, err := Open(keeping); !errors.Is(err, ErrOverlap) {
+			return errors.Join(errors.New("a wider route that must be kept is no conflict"), err)
 		}
 		m.Network, err = Open(cfg)
 		return err

@@ -51,7 +51,9 @@ type Config struct {
 	// OwnsForwarding reports whether IP forwarding is on only for the pod network, and returns what ForeignLinks
 	// returned when it was turned on. The node then forwards no other connections from these links. It may be nil.
 	OwnsForwarding func() (links []string, owns bool)
-	// JoinRoutes is what ForeignRoutes returned when the machine joined.
+	// KeepWiderRoutes makes a route that contains the range a conflict. Otherwise the range takes precedence over it.
+	KeepWiderRoutes bool
+	// JoinRoutes has no effect.
 	JoinRoutes []site.Route
 
 	policy            policy
@@ -144,12 +146,8 @@ func (n *Network) open() (err error) {
 	if err := n.removeStaleTransport(); err != nil {
 		return fmt.Errorf("clean up the node's previous transport: %w", err)
 	}
-	wider := n.cfg.overriddenRoutes()
-	if len(wider) > 0 {
-		n.cfg.Log.Info("the pod range takes precedence over wider routes", "range", n.cfg.Range, "routes", wider)
-	}
 	// Allocations that are already running keep their network, and Run reports the conflict.
-	if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed, wider...); err != nil && len(n.pods) == 0 {
+	if err := n.cfg.checkOverlap(n.host); err != nil && len(n.pods) == 0 {
 		return err
 	}
 	if err := n.cfg.startForwarding(); err != nil {

@@ -61,7 +61,7 @@ func observe(cfg Config, routes int) (*observed, error) {
 		kind := attribute(attribute(m[unix.SizeofIfInfomsg:], unix.IFLA_LINKINFO), unix.IFLA_INFO_KIND)
 		o.kinds[l.index] = string(bytes.TrimRight(kind, "\x00"))
 	}, nl.NewIfInfomsg(unix.AF_UNSPEC), nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStats)))
-	expected := append(cfg.rejectPrefixes(), cfg.overriddenRoutes()...)
+	expected := cfg.rejectPrefixes()
 	ipv4 := &nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET}} // all three headers start with the family
 	err = errors.Join(err,
 		dump(unix.RTM_GETROUTE, func(m []byte) { o.addRoute(cfg, expected, droverLinks, m) }, ipv4),

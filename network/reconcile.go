@@ -36,6 +36,9 @@ type reconciler struct {
 	failures       int    // consecutive inspections that left something broken
 	lastEvent      time.Time
 	guardedFor     *observed // see updateForwardGuard
+
+	routesCheckedFor *observed // see routeCondition
+	routesChecked    Condition
 }
 
 // inspect compares the kernel's state with the desired state, repairs the differences and reports those that remain. It
@@ -71,14 +74,28 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	} else if n.failures < failuresToReport || ctx.Err() != nil {
 		return next
 	}
-	if c.Fault == "" && o.overlaps {
-		if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed, n.cfg.overriddenRoutes()...); err != nil {
-			c.Fault = err.Error()
-		}
+	if c.Fault == "" {
+		c = n.routeCondition(o)
 	}
 	c.Fault = cmp.Or(c.Fault, n.ruleset.ownedTableFault(), n.loopbackFault())
 	n.publishCondition(c)
 	return next
+}
+
+// routeCondition returns the condition that other programs' routes cause. It is computed once for each observation.
+func (n *Network) routeCondition(o *observed) Condition {
+	if o == n.routesCheckedFor {
+		return n.routesChecked
+	}
+
+	var c Condition
+	if o.overlaps {
+		if err := n.cfg.checkOverlap(n.host); err != nil {
+			c.Fault = err.Error()
+		}
+	}
+	n.routesCheckedFor, n.routesChecked = o, c
+	return c
 }
 
 // repairDrifts repairs the differences, and returns the condition caused by those that cannot be repaired.

@@ -2,6 +2,7 @@ package network
 
 import (
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,29 +13,35 @@ import (
 )
 
 // Providers and VPNs route all of 10.0.0.0/8, and use little of it. The pod network's routes are more specific, so both
-// work unless the machine needs an address inside the range. Only a join checks that: on a member, tasks may already
-// depend on such addresses.
+// work unless the machine needs an address inside the range. Only a join counts open connections as such a need: on a
+// member, they may lead to pods.
 
 // maxWiderBits is the longest prefix that can be wider than a pod range.
 const maxWiderBits = 14
 
-// overriddenRoutes returns the destinations of the wider routes over which the range takes precedence.
-func (c Config) overriddenRoutes() (wider []netip.Prefix) {
-	for _, r := range c.JoinRoutes {
-		if !r.Conflicts(c.Range) {
-			continue
-		}
-		if r.To.Bits() > c.Range.Bits() { // a leader of an earlier release admits such a machine
-			return nil
-		}
-		wider = append(wider, r.To)
+// checkOverlap returns an error that wraps ErrOverlap if the range would cut the machine off from another network.
+func (c Config) checkOverlap(host *netlink.Handle) error {
+	found, err := foreignRoutes(host, c.Range, c.Routed, math.MaxInt)
+	if err != nil {
+		return err
 	}
-	return wider
+	used, err := usedAddresses(found, false)
+	if err != nil {
+		return err
+	}
+
+	for _, r := range slices.Concat(found, used) {
+		overridden := r.To.Bits() < c.Range.Bits() && !c.KeepWiderRoutes
+		if r.Conflicts(c.Range) && !overridden {
+			return overlapError(c.Range, r)
+		}
+	}
+	return nil
 }
 
-// usedAddresses returns a host route for each address in a wide route that the machine has, uses as a gateway or is
-// connected to.
-func usedAddresses(foreign []site.Route) (used []site.Route, err error) {
+// usedAddresses returns a host route for each address in a wide route that the machine has or uses as a gateway, and
+// optionally for those that it is connected to.
+func usedAddresses(foreign []site.Route, connections bool) (used []site.Route, err error) {
 	wide := slices.DeleteFunc(slices.Clone(foreign), func(r site.Route) bool { return r.To.Bits() > maxWiderBits })
 	if len(wide) == 0 {
 		return nil, nil
@@ -65,6 +72,10 @@ func usedAddresses(foreign []site.Route) (used []site.Route, err error) {
 	}
 	for _, r := range routes {
 		add(r.Gw, "a gateway")
+	}
+
+	if !connections {
+		return used, nil
 	}
 
 	for _, family := range []uint8{netlink.FAMILY_V4, netlink.FAMILY_V6} {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -30,7 +28,7 @@ func (c *Client) openPods() *netsync.Pods {
 		HostIP:           c.cfg.HostIP,
 		Routed:           c.cfg.Network.Transport == config.TransportRouted,
 		AgentPorts:       c.agentPorts(),
-		JoinRoutes:       c.joinRoutes(),
+		KeepWiderRoutes:  c.cfg.Network.AllowOverlap,
 		Table:            c.table.Now(),
 		Runner:           c.runner,
 		Secured:          c.cfg.Secured,
@@ -125,7 +123,7 @@ func RoutesToAvoid(cfg config.Network) ([]site.Route, error) {
 // joinRoutesFile holds the result of RoutesToAvoid with which the machine has joined.
 const joinRoutesFile = "join-routes.json"
 
-// SaveJoinRoutes lets the pod network take precedence over those of the routes that are wider than its range.
+// SaveJoinRoutes records the routes for the release 0.6.0, which after a rollback accepts only those wider routes.
 func SaveJoinRoutes(dataDir string, routes []site.Route) error {
 	if len(routes) == 0 {
 		return nil
@@ -136,21 +134,4 @@ func SaveJoinRoutes(dataDir string, routes []site.Route) error {
 		return err
 	}
 	return atomicfile.Write(filepath.Join(dataDir, joinRoutesFile), data, atomicfile.Options{Sync: true})
-}
-
-// joinRoutes returns the saved routes. Without them, the node reports every overlap.
-func (c *Client) joinRoutes() (routes []site.Route) {
-	if c.cfg.Network.AllowOverlap {
-		return nil
-	}
-
-	data, err := os.ReadFile(filepath.Join(c.cfg.DataDir, joinRoutesFile))
-	if err == nil {
-		err = json.Unmarshal(data, &routes)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.log.Warn("cannot read the routes with which the node joined", "error", err)
-		return nil
-	}
-	return routes
 }

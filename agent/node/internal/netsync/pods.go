@@ -17,7 +17,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
@@ -76,13 +75,13 @@ type PodsConfig struct {
 	HostIP     string
 	Routed     bool // the underlying network routes pod addresses
 	AgentPorts []int
-	JoinRoutes []site.Route    // see network.Config
 	Table      *state.NetTable // initial table; may be nil
 	Runner     *runtime.Runner
 	Secured    func() bool // reports whether traffic between nodes must be encrypted
 	Changed    func()      // triggers a new fingerprint
 	Logger     hclog.Logger
 
+	KeepWiderRoutes  bool                               // see network.Config
 	RecordForwarding func() error                       // see network.Config
 	OwnsForwarding   func() (links []string, owns bool) // see network.Config
 
@@ -104,13 +103,13 @@ func OpenPods(cfg PodsConfig) *Pods {
 		table:    cfg.Table,
 	}
 	p.cfg = network.Config{
-		Routed:     cfg.Routed,
-		Dir:        filepath.Join(PodsDir, cfg.NodeID),
-		Log:        p.log,
-		Event:      p.emitEvent,
-		AgentPorts: cfg.AgentPorts,
-		JoinRoutes: cfg.JoinRoutes,
-		Busy:       cfg.Changed,
+		Routed:          cfg.Routed,
+		Dir:             filepath.Join(PodsDir, cfg.NodeID),
+		Log:             p.log,
+		Event:           p.emitEvent,
+		AgentPorts:      cfg.AgentPorts,
+		KeepWiderRoutes: cfg.KeepWiderRoutes,
+		Busy:            cfg.Changed,
 
 		LoopbackPorts:    p.allLoopbackPorts,
 		RecordForwarding: cfg.RecordForwarding,
