@@ -22,6 +22,8 @@ type observed struct {
 	uplink    int                         // the link that has the node's address; 0 if there is none
 	overlaps  bool                        // a route in the range may belong to another network
 
+	policyTargets []netip.Addr // the first address of each route inside the range that is in another table
+
 	// These are indexed by link.
 	kinds         map[int]string // such as "bridge"; "" for a network card
 	addressed     map[int]bool   // the link has an IPv4 address
@@ -106,13 +108,20 @@ func parseLink(m []byte) (name string, l linkState) {
 
 func (o *observed) addRoute(cfg Config, expected []netip.Prefix, droverLinks map[int]bool, m []byte) {
 	head, attrs := nl.DeserializeRtMsg(m), m[unix.SizeofRtMsg:]
-	if head.Table != unix.RT_TABLE_MAIN || head.Flags&unix.RTM_F_CLONED != 0 {
+	if head.Table == unix.RT_TABLE_LOCAL || head.Flags&unix.RTM_F_CLONED != 0 {
 		return
 	}
+	dst := netip.PrefixFrom(addrOf(attribute(attrs, unix.RTA_DST)), int(head.Dst_len))
+	if head.Table != unix.RT_TABLE_MAIN {
+		if cfg.Range.Contains(dst.Addr()) {
+			o.policyTargets = append(o.policyTargets, dst.Addr())
+		}
+		return
+	}
+
 	if head.Dst_len == 0 {
 		o.defaultRoutes[int(uint32Of(attribute(attrs, unix.RTA_OIF)))] = true
 	}
-	dst := netip.PrefixFrom(addrOf(attribute(attrs, unix.RTA_DST)), int(head.Dst_len))
 	if !dst.Overlaps(cfg.Range) {
 		return
 	}

@@ -94,6 +94,9 @@ func (n *Network) routeCondition(o *observed) Condition {
 			c.Fault = err.Error()
 		}
 	}
+	if c.Fault == "" {
+		c = n.policyRouteCondition(o)
+	}
 	n.routesCheckedFor, n.routesChecked = o, c
 	return c
 }
