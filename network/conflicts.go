@@ -24,17 +24,6 @@ func lockMachine() (net.Listener, error) {
 	return l, err
 }
 
-// FreeRange returns an address range for a new cluster that does not overlap any network this machine has a route to.
-// It prefers the default range, and also returns it if no range is free, so that the nodes report the conflict.
-func FreeRange(routed bool) string {
-	for _, pods := range []string{state.DefaultPodRange, "10.192.0.0/10", "172.20.0.0/14", "198.18.0.0/15"} {
-		if checkRange(&netlink.Handle{}, netip.MustParsePrefix(pods), routed) == nil {
-			return pods
-		}
-	}
-	return state.DefaultPodRange
-}
-
 // ErrOverlap is wrapped by the error of Open if the machine routes a part of the range elsewhere.
 var ErrOverlap = errors.New("overlaps another network")
 
