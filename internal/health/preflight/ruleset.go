@@ -48,6 +48,15 @@ type rule struct {
 	target  string // chain name for jump and goto
 }
 
+// test reports whether all matches of the rule apply to p.
+func (x rule) test(p packet) truth {
+	matched := yes
+	for _, m := range x.matches {
+		matched = min(matched, m(p))
+	}
+	return matched
+}
+
 type chain struct {
 	rules []rule
 	drops bool // whether the chain's policy is drop
@@ -98,10 +107,7 @@ func (r *ruleset) walk(name string, p packet, seen map[string]outcome) outcome {
 	seen[name] = outcome{} // the kernel rejects loops
 	o, reachesEnd := outcome{}, true
 	for _, x := range c.rules {
-		matched := yes
-		for _, m := range x.matches {
-			matched = min(matched, m(p))
-		}
+		matched := x.test(p)
 		if matched == no {
 			continue
 		}
