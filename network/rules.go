@@ -120,21 +120,8 @@ func (c Config) chains() []chainSpec {
 			}, reject)},
 		{nft.Chain{Name: "guard", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -160},
 			slices.Concat(failures, c.networkPolicyRules())},
-		{nft.Chain{Name: "pass", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -150}, append(reject,
-			// A pod must not impersonate a node.
-			nft.Join(nft.In(nft.Source, c.Range), overlay, nft.Drop),
-			nft.Join(nft.In(nft.Source, c.Range), nft.Clamp),
-			nft.Join(nft.In(nft.Destination, c.Range), nft.Clamp),
-			nft.Join(nft.In(nft.Source, c.Range), nft.Mark(passMark)),
-			nft.Join(nft.In(nft.Destination, c.Range), nft.Mark(passMark)),
-			nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Destination), nft.Mark(passMark)),
-			nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Source), nft.Mark(passMark)),
-			nft.Join(nft.Marked(passMark), nft.Reply, nft.Mark(internalMark)),
-			// An outside client of a published port may forge the address of a pod.
-			nft.Join(nft.Led, nft.NotInByPrefix(c.podLinkPrefix()), nft.NotInBy(overlayLink),
-				nft.NotInBy(c.wireguardName()), nft.Return),
-			nft.Join(nft.In(nft.Source, c.Range), nft.In(nft.Destination, c.Range), nft.Mark(internalMark)),
-		)},
+		{nft.Chain{Name: "pass", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -150},
+			slices.Concat(reject, c.passRules())},
 		{nft.Chain{Name: forwardGuardChain, Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -140}, nil},
 		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150}, []nft.Rule{
 			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),
@@ -149,6 +136,27 @@ func (c Config) chains() []chainSpec {
 		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.snatRules()},
 		{nft.Chain{Name: "confine", Kind: "filter", Hook: unix.NF_INET_POST_ROUTING, Priority: 200},
 			c.confineOutgoing()},
+	}
+}
+
+// passRules returns the rules that mark forwarded packets for the chains of other programs.
+func (c Config) passRules() []nft.Rule {
+	tcp := nft.Protocol(unix.IPPROTO_TCP)
+	overlay := nft.Join(nft.Protocol(unix.IPPROTO_UDP), nft.To(overlayPort))
+	return []nft.Rule{
+		// A pod must not impersonate a node.
+		nft.Join(nft.In(nft.Source, c.Range), overlay, nft.Drop),
+		nft.Join(nft.In(nft.Source, c.Range), nft.Clamp),
+		nft.Join(nft.In(nft.Destination, c.Range), nft.Clamp),
+		nft.Join(nft.In(nft.Source, c.Range), nft.Mark(passMark)),
+		nft.Join(nft.In(nft.Destination, c.Range), nft.Mark(passMark)),
+		nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Destination), nft.Mark(passMark)),
+		nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Source), nft.Mark(passMark)),
+		nft.Join(nft.Marked(passMark), nft.Reply, nft.Mark(internalMark)),
+		// An outside client of a published port may forge the address of a pod.
+		nft.Join(nft.Led, nft.NotInByPrefix(c.podLinkPrefix()), nft.NotInBy(overlayLink),
+			nft.NotInBy(c.wireguardName()), nft.Return),
+		nft.Join(nft.In(nft.Source, c.Range), nft.In(nft.Destination, c.Range), nft.Mark(internalMark)),
 	}
 }
 

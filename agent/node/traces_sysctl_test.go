@@ -19,7 +19,8 @@ func TestOwnsForwarding(t *testing.T) {
 		{filepath.Join(dir, forwardingMarker), readValue(bootIDFile) + " 1\n", true},
 		{filepath.Join(root, "etc/sysctl.d/99-vpn.conf"), "net.ipv4.ip_forward = 1\n", false},
 	} {
-		err := errors.Join(os.MkdirAll(filepath.Dir(step.file), 0o700), os.WriteFile(step.file, []byte(step.text), 0o600))
+		err := errors.Join(os.MkdirAll(filepath.Dir(step.file), 0o700),
+			os.WriteFile(step.file, []byte(step.text), 0o600))
 		if err != nil {
 			t.Fatal(err)
 		}
