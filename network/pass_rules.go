@@ -13,6 +13,10 @@ import (
 // dockerUserChain is where Docker tells administrators to restrict published ports. All of its rules are explicit.
 const dockerUserChain = "DOCKER-USER"
 
+// firewalldZoneChains starts the names of the chains in which firewalld applies its zones. Since version 2, they repeat
+// the default policy for each pair of interfaces.
+const firewalldZoneChains = "filter_FORWARD_"
+
 // passRule is a pass rule at a position in another program's table.
 type passRule struct {
 	comment string
@@ -179,6 +183,10 @@ func (f foreignChains) isDefaultPolicy(w *nft.Written) bool {
 	case nft.ActionRefuse:
 		return w.Scope != nft.ScopeSpecific
 	case nft.ActionJump, nft.ActionGoto:
+		if w.Scope == nft.ScopeAll && strings.HasPrefix(w.Target, firewalldZoneChains) {
+			return true
+		}
+
 		hasExplicit := slices.ContainsFunc(f[w.Target], func(w *nft.Written) bool { return !f.isDefaultPolicy(w) })
 		return w.Scope != nft.ScopeSpecific && w.Target != dockerUserChain && !hasExplicit
 	}

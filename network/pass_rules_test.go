@@ -110,6 +110,9 @@ func TestExplicitRulesApplyToPublishedPorts(t *testing.T) {
 		{name: "a verdict map", portClosed: true,
 			script: own + rule + "f iifname vmap { eth0 : drop }\n" + rule + "f drop"},
 		{name: "a zone", script: zone + rule + "f jump zone\n" + rule + "f reject"},
+		{name: "firewalld 2", script: own + "nft add chain inet own filter_FORWARD_POLICIES; " +
+			rule + "filter_FORWARD_POLICIES oifname eth0 reject; " + rule + "filter_FORWARD_POLICIES reject\n" +
+			rule + "f ct status dnat accept; " + rule + "f jump filter_FORWARD_POLICIES; " + rule + "f reject"},
 		{name: "a rule in a zone", portClosed: true,
 			script: zone + rule + "f goto zone\nnft insert rule inet own zone ct status dnat drop"},
 	} {
