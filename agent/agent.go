@@ -191,6 +191,7 @@ func (a *Agent) open(ctx context.Context) error {
 	if err := a.openIdentity(ctx); err != nil {
 		return err
 	}
+	a.exitIfReplaced()
 	if err := a.openMembership(ctx); err != nil {
 		return err
 	}

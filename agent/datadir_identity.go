@@ -69,10 +69,9 @@ func (d *DataDir) readIdentity() (Identity, error) {
 			// The Raft log belongs to the old ID. The cluster would not recognize this server under a new one.
 			return Identity{},
 				fmt.Errorf("%s is corrupt or missing, so the node ID that owns the Raft log in %s is unknown: write "+
-					"the ID (shown by `drover server members` on another server) to %s, or move %s away to join as a "+
-					"new server",
-					d.Path(datadir.NodeFile), d.Path(datadir.LogDir), d.Path(datadir.NodeIDFile),
-					d.Path(datadir.LogDir))
+					"the ID to %s; it is the NodeID in trust.json, and `drover server members` shows it on another "+
+					"server",
+					d.Path(datadir.NodeFile), d.Path(datadir.LogDir), d.Path(datadir.NodeIDFile))
 		}
 		fresh.NodeID, fresh.IDUnknown = uuid.NewString(), true
 	}
@@ -145,6 +144,10 @@ func (d *DataDir) writeIdentity(id Identity) error {
 	if err != nil {
 		return err
 	}
+	if err := d.checkInPlace(); err != nil {
+		return err
+	}
+
 	old, err := d.readNodeID()
 	if err == nil && old != id.NodeID {
 		// The ID is changing. Remove the old node file first, so that a crash leaves a recoverable directory instead of

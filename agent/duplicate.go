@@ -234,9 +234,10 @@ func (a *Agent) reportDuplicate(ctx context.Context, reason string) error {
 		a.log.Warn("cannot report this copy to the cluster", "error", err)
 	}
 
-	return fmt.Errorf("%s is a copy of the data directory of node %s: %s. To add this machine as a new node, empty "+
-		"the directory and join again. To replace the node and use this copy of its volumes, stop the other machine "+
-		"and run `drover node adopt %s`", a.cfg.DataDir, a.NodeID(), reason, suggest.Quote(a.cfg.DataDir))
+	return fmt.Errorf("%s is a copy of the data directory of node %s: %s. To add this machine as a new node, make "+
+		"sure that the other machine still has its data, then empty the directory and join again. To replace the "+
+		"node and use this copy of its volumes, stop the other machine and run `drover node adopt %s`",
+		a.cfg.DataDir, a.NodeID(), reason, suggest.Quote(a.cfg.DataDir))
 }
 
 // savedServers returns the likely peer addresses of other servers, without the help of gossip.

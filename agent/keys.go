@@ -218,6 +218,9 @@ func applyKeys(m *trust.Member, got *api.MemberKeys) {
 func (a *Agent) writeKeys(m *trust.Member) error {
 	data, err := m.Encode()
 	if err == nil {
+		err = a.self.dir.checkInPlace()
+	}
+	if err == nil {
 		err = atomicfile.Write(a.self.dir.Path(trust.File), data, atomicfile.Options{Sync: true})
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -63,9 +64,11 @@ func (a *Agent) openTrust(ctx context.Context) error {
 		return err
 	}
 	if m.NodeID != a.self.id.NodeID {
-		return fmt.Errorf("%s contains the keys of node %s, but this is node %s: move the file away and join the "+
-			"cluster again",
-			a.self.dir.Path(trust.File), m.NodeID, a.self.id.NodeID)
+		return fmt.Errorf("%[1]s contains the keys of node %[2]s, but this is node %[3]s. Keep that file: it may be "+
+			"the only copy. If this is the directory of node %[2]s, write that ID to %[4]s and delete %[5]s. "+
+			"Otherwise, join the cluster with another --data-dir",
+			a.self.dir.Path(trust.File), m.NodeID, a.self.id.NodeID, a.self.dir.Path(datadir.NodeIDFile),
+			a.self.dir.Path(datadir.NodeFile))
 	}
 	a.peerTLS = newPeerTLS(m)
 	return a.applyRoles(m, membership)
@@ -146,8 +149,9 @@ func (a *Agent) neverHadPeers() bool {
 func (a *Agent) createOrJoin(ctx context.Context, membership *Membership) (*trust.Member, error) {
 	if membership.Token == "" {
 		if a.self.ClusterID() != "" || a.self.dir.hasLog() {
-			return nil, fmt.Errorf("%s belongs to an open cluster: start its agent with `drover agent --insecure`, "+
-				"then run `drover operator secure` to secure the cluster", a.cfg.DataDir)
+			return nil, fmt.Errorf("%s has no keys: if its cluster is secure, put %s back. If it belongs to an open "+
+				"cluster, start its agent with `drover agent --insecure`, then run `drover operator secure` to "+
+				"secure the cluster", a.cfg.DataDir, trust.File)
 		}
 		return trust.Founder(a.self.id.NodeID)
 	}

@@ -46,7 +46,7 @@ cd "$1"
 mkdir -p bin backups home /run/systemd/system
 if [ ! -d etc ]; then
   cp -a /etc/. etc
-  rm -rf etc/drover.d etc/systemd/system/drover*
+  rm -rf etc/drover.d etc/drover-nodes etc/systemd/system/drover*
 fi
 mount --bind etc /etc
 mount --bind bin /usr/local/bin

@@ -125,7 +125,10 @@ func (d *Daemon) Ensure(ctx context.Context) (waited bool, err error) {
 	if pid != 0 && pid == d.readyPID {
 		return false, nil
 	}
-	if pid != 0 && isListening(d.Address()) {
+	if err := d.killDisplaced(ctx); err != nil {
+		return true, fmt.Errorf("stop the built-in containerd of a replaced directory: %w", err)
+	}
+	if d.PID() != 0 && isListening(d.Address()) {
 		if err := d.killDuplicates(ctx); err != nil {
 			d.cfg.Logger.Warn("cannot stop a second built-in containerd", "error", err) // it is idle
 		}
@@ -176,9 +179,7 @@ func (d *Daemon) startOnce(ctx context.Context) error {
 func (d *Daemon) processes() []processID {
 	var found []processID
 	for _, pid := range proctree.All() {
-		cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty if it has exited
-		if !strings.Contains(string(cmdline), "\x00containerd\x00--config\x00") ||
-			!sameFile(fmt.Sprintf("/proc/%d/cwd", pid), d.cfg.Dir) {
+		if !isDaemonCommand(pid) || !sameFile(fmt.Sprintf("/proc/%d/cwd", pid), d.cfg.Dir) {
 			continue
 		}
 
@@ -188,6 +189,12 @@ func (d *Daemon) processes() []processID {
 		}
 	}
 	return found
+}
+
+// isDaemonCommand reports whether a process has the command line of a built-in daemon.
+func isDaemonCommand(pid int) bool {
+	cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty if it has exited
+	return strings.Contains(string(cmdline), "\x00containerd\x00--config\x00")
 }
 
 // killDuplicates kills the daemons that older agents started in addition to the one that listens.

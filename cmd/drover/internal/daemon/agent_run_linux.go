@@ -27,6 +27,10 @@ const leaveTimeout = 30 * time.Second
 
 func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *agent.Membership) error {
 	reloads := holdReloads(a)
+	if !awaitDataDir(ctx, a, src, membership) {
+		return nil
+	}
+
 	cfg, err := loadConfig(a, src, membership != nil)
 	if err != nil {
 		return err
@@ -100,6 +104,7 @@ func serve(
 	if err != nil {
 		return errors.Join(err, discard()) // no task has used the directory yet
 	}
+	saveEnrollment(a, cfg, false)
 	if ag.Secured() {
 		defer a.LinkSocket(ag.Socket())()
 	}
@@ -147,6 +152,10 @@ const vacateTimeout = 10 * time.Second
 // development mode, and has no tasks, finish also stops the runtime's helper processes. It removes a temporary data
 // directory unless a job remains that would run again.
 func (s *supervisor) finish(cfg config.Config, discard func() error) error {
+	if s.agent.Left() {
+		saveEnrollment(s.app, cfg, true)
+	}
+
 	vacant, unused := false, false
 	if cfg.Dev || s.agent.Left() {
 		ctx, cancel := context.WithTimeout(context.Background(), vacateTimeout)

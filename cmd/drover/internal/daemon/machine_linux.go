@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"strings"
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
@@ -42,12 +43,25 @@ func configureService(m host.Machine, flags []config.Flag) (written []string, er
 
 // enroll makes the machine a cluster member unless it already is one, and reports whether it bootstraps a new
 // cluster.
-func enroll(ctx context.Context, m host.Machine, membership *agent.Membership) (bootstraps bool, err error) {
-	cfg, err := serviceConfig(m, "")
-	if err != nil || membership.Token+membership.Restore == "" && trust.Has(cfg.DataDir) {
+func enroll(ctx context.Context, a *cli.App, membership *agent.Membership) (bootstraps bool, err error) {
+	cfg, err := serviceConfig(a.Machine, "")
+	if err != nil {
 		return false, err
 	}
-	return membership.Token+membership.Restore == "", agent.Enrol(ctx, cfg, agent.Options{Membership: membership})
+	if missing := missingData(a, cfg, membership); missing != nil {
+		return false, missing
+	}
+
+	bootstraps = membership.Token+membership.Restore == ""
+	if bootstraps && trust.Has(cfg.DataDir) {
+		return false, nil
+	}
+	if err := agent.Enrol(ctx, cfg, agent.Options{Membership: membership}); err != nil {
+		return false, err
+	}
+
+	saveEnrollment(a, cfg, false)
+	return bootstraps, nil
 }
 
 // serviceConfig loads the configuration of the service.
@@ -66,10 +80,15 @@ func serviceConfig(m host.Machine, dataDir string) (config.Config, error) {
 
 // StartHint returns instructions for starting the agent, or "" if the machine has not joined a cluster.
 func StartHint(m host.Machine) string {
+	cfg, _ := serviceConfig(m, "") // the data directory is set even if a file is invalid
+	if missing := systemEnrollment(m, cfg.DataDir).Check(true); missing != nil {
+		return missing.Reason + ". " + strings.TrimSuffix(missing.Advice, ".")
+	}
+
 	if _, err := os.Lstat(m.Path(host.EnabledUnit)); err == nil {
 		return "start it with `systemctl start drover`; `journalctl -u drover` shows why it stopped"
 	}
-	if cfg, _ := serviceConfig(m, ""); trust.Has(cfg.DataDir) { // the data directory is set even if a file is invalid
+	if trust.Has(cfg.DataDir) {
 		return "start it with `drover up`"
 	}
 	return ""

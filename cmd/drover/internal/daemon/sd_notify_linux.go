@@ -21,6 +21,10 @@ func newNotifier(getenv func(string) string, log hclog.Logger) *notifier {
 // ready reports that the API is serving, or that a reload has finished.
 func (n *notifier) ready() { n.notify("READY=1\nSTATUS=serving") }
 
+// waiting reports that the agent is waiting for its data. It counts as started, because the boot would otherwise wait
+// for the agent, and so would a later unit that mounts the disk.
+func (n *notifier) waiting(reason string) { n.notify("READY=1\nSTATUS=waiting: " + reason) }
+
 // reloading reports the start of a reload. The caller must call ready afterwards, even if the reload fails.
 func (n *notifier) reloading() {
 	var now unix.Timespec

@@ -36,7 +36,7 @@ func installService(a *cli.App, cmd *cobra.Command, files []string, flags []conf
 	if err := CheckService(ctx, a, membership); err != nil {
 		return err
 	}
-	bootstraps, err := enroll(ctx, m, membership)
+	bootstraps, err := enroll(ctx, a, membership)
 	if err != nil {
 		return err
 	}

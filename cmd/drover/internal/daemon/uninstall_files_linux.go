@@ -25,6 +25,10 @@ func (u *uninstallOptions) filesToRemove(a *cli.App, inv inventory, dataDir stri
 	if target, err := os.Readlink(m.Path(a.SocketLink)); err == nil && filepath.Dir(target) == dataDir {
 		add(a.SocketLink, func() error { return os.RemoveAll(m.Path(a.SocketLink)) })
 	}
+	record := systemEnrollment(m, dataDir)
+	if _, err := os.Lstat(record.Path); err == nil && !u.keepData {
+		add(record.Path, record.Remove)
+	}
 	if inv.foreignService {
 		return files
 	}

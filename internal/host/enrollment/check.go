@@ -1,0 +1,80 @@
+package enrollment
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Files in a data directory.
+const (
+	nodeIDFile = "node-id"
+	nodeFile   = "node.json"
+	keysFile   = "trust.json"
+)
+
+// contents describes the node in a data directory.
+type contents struct {
+	nodeID      string // "" if it cannot be read
+	hasIdentity bool
+	hasKeys     bool
+}
+
+// readContents counts a file that cannot be accessed as present, so that the agent starts and reports the error.
+func readContents(dataDir string) contents {
+	has := func(name string) bool {
+		_, err := os.Stat(filepath.Join(dataDir, name))
+		return !isAbsent(err)
+	}
+
+	id, _ := os.ReadFile(filepath.Join(dataDir, nodeIDFile)) // the agent recovers a missing ID
+	return contents{
+		nodeID: strings.TrimSpace(string(id)), hasIdentity: has(nodeIDFile) || has(nodeFile), hasKeys: has(keysFile),
+	}
+}
+
+// Missing describes what an agent lacks to start as the recorded node.
+type Missing struct {
+	Reason string // one clause
+	Advice string // complete sentences
+}
+
+// Error returns the reason, and the advice on a second line.
+func (m *Missing) Error() string { return m.Reason + "\n  " + m.Advice }
+
+// Check returns nil if an agent may start with the data directory. mayBootstrap specifies whether that agent could
+// create a cluster if the directory were empty.
+func (f File) Check(mayBootstrap bool) *Missing {
+	r := f.load()
+	if r == nil {
+		return nil
+	}
+
+	found := readContents(f.dataDir) // first, because it triggers an automount
+	mounts, err := readMounts()
+	reason := r.whyWait(found, err == nil && r.Mount.isMissingFrom(mounts), mayBootstrap)
+	if reason == "" {
+		return nil
+	}
+	return &Missing{Reason: reason, Advice: "Mount the node's disk, or put its files back. If they are lost, run " +
+		"`drover join` with a new invitation, or `drover up --restore`. To start as a new machine, delete " +
+		f.Path + "."}
+}
+
+// whyWait returns why an agent must not start, or "".
+func (r *Record) whyWait(found contents, unmounted, mayBootstrap bool) string {
+	usable := found.hasKeys || (found.hasIdentity && !r.Secure)
+	switch {
+	case usable && found.nodeID == r.NodeID: // it may have moved to another disk
+		return ""
+	case unmounted: // what is below the mount point is not this node, even if it has keys
+		return fmt.Sprintf("the data directory %s of node %s was on a disk at %s, which is not mounted", r.DataDir,
+			r.NodeID, r.Mount.Point)
+	case usable || r.Left || !mayBootstrap: // an operator has replaced or emptied the directory
+		return ""
+	case found.hasIdentity:
+		return fmt.Sprintf("the data directory %s of node %s lacks the node's keys, %s", r.DataDir, r.NodeID, keysFile)
+	}
+	return fmt.Sprintf("the data directory %s of node %s is empty or missing", r.DataDir, r.NodeID)
+}
