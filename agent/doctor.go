@@ -31,6 +31,7 @@ func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis 
 	defer cancel()
 	targets := d.probeTargets()
 	out := &api.Diagnosis{NodeID: d.NodeID(), Findings: d.inspect(ctx, targets)}
+	out.Findings = append(out.Findings, d.checkHostContainerd()...)
 	if !outboundOnly {
 		out.Findings = append(out.Findings, d.checkLeader())
 	}

@@ -110,6 +110,7 @@ func TestUninstallLeavesNothing(t *testing.T) {
 	}{
 		"built-in containerd":    {},
 		"host's containerd":      {hostDaemon: true},
+		"host's containerd gone": {hostDaemon: true, killDaemon: true},
 		"killed containerd":      {killDaemon: true},
 		"deleted data directory": {deleteData: true},
 	} {
@@ -122,7 +123,10 @@ func TestUninstallLeavesNothing(t *testing.T) {
 			}
 			m := useMachine(t, daemon)
 			must(t, m.KillAgent(t.Context()))
-			if c.killDaemon {
+			if c.killDaemon && c.hostDaemon {
+				must(t, m.KillContainerd(t.Context()))
+				must(t, os.Remove(m.Path(testbed.ContainerdSocket)))
+			} else if c.killDaemon {
 				(&containerScenario{}).killDaemon(t, m.Node)
 			}
 			if c.deleteData { // this also deletes the record that forwarding was off

@@ -111,7 +111,7 @@ func (s *inventory) addContainers(ctx context.Context, inv *containerd.Inventory
 		s.own = append(containers, s.own...)
 	}
 	for _, item := range inv.Items {
-		t := Trace{Kind: item.Kind, Name: item.Name, Runs: item.Runs, Remove: item.Remove}
+		t := Trace{Kind: item.Kind, Name: item.Name, Runs: item.Runs, Remove: item.Remove, Kept: item.Kept}
 		if item.Shared {
 			s.shared = append(s.shared, t)
 		} else {

@@ -25,6 +25,19 @@ func (n *Node) role() string {
 // dataDir returns the agent's data directory, as seen from inside the machine.
 func (n *Node) dataDir() string { return filepath.Join(n.Dir, "data") }
 
+// adoptContainerd records that a node uses the machine's containerd, unless it has recorded a daemon.
+func (n *Node) adoptContainerd() error {
+	file := n.Path(filepath.Join(n.dataDir(), "containerd", "daemon"))
+	if _, err := os.Stat(file); err == nil {
+		return nil
+	}
+
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(ContainerdSocket+"\n"), 0o600)
+}
+
 // command returns the subcommand that starts the agent. A machine without keys, new or wiped, joins its cluster.
 func (n *Node) command() []string {
 	if n.firstCommand != nil {

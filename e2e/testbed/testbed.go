@@ -39,8 +39,8 @@ type Options struct {
 	// HostContainerd is the socket of the host's containerd. If it is set, all machines share that daemon and have only
 	// a network namespace. Otherwise each machine has its own daemon.
 	HostContainerd string
-	// Containerd is the path of a containerd binary to start on each machine before its agent. If it is empty, the
-	// agent uses its embedded containerd.
+	// Containerd is the path of a containerd binary to start on each machine before its agent, which uses it as
+	// the nodes of earlier releases do. If it is empty, the agent uses its embedded containerd.
 	Containerd string
 	// OwnDisks puts each data directory on a separate file system, which a test can break. It needs root and machines
 	// with their own mounts. Use Machine.Path to reach the files.
@@ -230,7 +230,7 @@ func (n *Node) StartAgent() error {
 	}
 	if n.bed.Containerd != "" {
 		if alive, _, err := n.Status(n.containerdPID); err != nil || n.containerdPID == 0 || !alive {
-			if err := n.StartContainerd(); err != nil {
+			if err := errors.Join(n.StartContainerd(), n.adoptContainerd()); err != nil {
 				return err
 			}
 		}

@@ -155,20 +155,21 @@ func (c *connection) choose(ctx context.Context) (address string, embedded bool,
 	if c.cfg.Address != "" {
 		return c.cfg.Address, false, nil
 	}
-	switch saved := c.savedChoice(); {
-	case saved == embeddedName:
-	case saved != "":
-		if !isListening(saved) {
-			return "", false, fmt.Errorf("connect to containerd at %s, which this node used before; start it, or "+
-				"stop the agent and remove %s to select a daemon again: %w",
-				saved, c.choiceFile(), runtime.ErrUnavailable)
-		}
-		return saved, false, nil
-	case isListening(HostAddress):
-		return HostAddress, false, nil
+
+	choice := c.savedChoice()
+	if choice == "" && c.daemon == nil {
+		choice = firstChoice(ctx, c.cfg, HostAddress)
 	}
+	if choice != "" && choice != embeddedName {
+		if !isListening(choice) {
+			return "", false, fmt.Errorf("connect to the host's containerd at %s, which has this node's images; start "+
+				"it, or see `drover agent move-containerd --help`: %w", choice, runtime.ErrUnavailable)
+		}
+		return choice, false, nil
+	}
+
 	if c.cfg.SelfExe == "" || c.cfg.DataDir == "" {
-		return "", false, fmt.Errorf("find containerd: nothing is listening at %s: %w", HostAddress,
+		return "", false, fmt.Errorf("find containerd: no address is configured, and the built-in one is disabled: %w",
 			runtime.ErrUnavailable)
 	}
 	if c.daemon == nil {

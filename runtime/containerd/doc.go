@@ -1,8 +1,8 @@
 // Package containerd is the task driver that runs containers. Job files may also call it docker or podman.
 //
-// It uses the host's containerd (1.6 or later) if there is one, and otherwise a built-in daemon (see Daemon) that
-// outlives the agent. The choice is made once and recorded in the data directory, because a node that switched daemons
-// would lose track of its containers.
+// It uses a built-in daemon (see Daemon) that outlives the agent, unless the address of the host's containerd (1.6 or
+// later) is configured. The choice is recorded in the data directory, because a node that switched daemons would lose
+// track of its containers and images. A node that has recorded the host's daemon keeps it until MoveToBuiltIn.
 //
 // The driver holds no state that a restart could lose. Each container is labeled with its cluster, node, allocation and
 // task, and its ID is derived from the allocation and task. The shim appends output to plain files. Exits are detected

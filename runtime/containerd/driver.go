@@ -36,7 +36,7 @@ const HostAddress = "/run/containerd/containerd.sock"
 
 // Config selects the daemon and identifies the node that owns the containers.
 type Config struct {
-	Address   string        // the daemon's Unix socket; "" means the host's if it is running, else the built-in one
+	Address   string        // the daemon's Unix socket; "" means the one used before, or else the built-in one
 	Namespace string        // containerd's namespace; "" means "drover"
 	NodeID    string        // the driver sees only containers with this node label
 	ClusterID func() string // returns the cluster ID, or "" while it is unknown; may be nil

@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -24,6 +23,7 @@ type Leftover struct {
 	Runs       bool // it has a running container
 	Shared     bool // all agents on the machine use it
 	Remove     func(context.Context) error
+	Kept       string // why it cannot be removed; Remove then does nothing
 }
 
 // Inventory lists the resources that the driver of one data directory has on a machine, outside that directory.
@@ -51,8 +51,11 @@ func Inspect(ctx context.Context, cfg Config) (*Inventory, error) {
 		address = cmp.Or(address, HostAddress)
 		err = inv.inspectHost(ctx, cfg, address)
 	}
+
+	cfg.NodeID = inv.NodeID
+	host := cmp.Or(cfg.Address, AdoptedAddress(cfg), HostAddress)
 	if err == nil {
-		err = inv.inspectShims(cfg.Namespace, builtIn.Address(), address)
+		err = inv.inspectShims(cfg, builtIn.Address(), address, host)
 	}
 	if err != nil {
 		if inv.Driver != nil {
@@ -60,7 +63,12 @@ func Inspect(ctx context.Context, cfg Config) (*Inventory, error) {
 		}
 		return nil, err
 	}
+
 	inv.inspectFiles(cfg.Namespace, builtIn.state)
+	if !isListening(host) {
+		inv.inspectStoppedHost(cfg, host)
+	}
+
 	profiles := hostAppArmor()
 	if loaded, _ := profiles.loaded(defaultProfile); loaded { // false without AppArmor
 		inv.Items = append(inv.Items, Leftover{Kind: "AppArmor profile", Name: defaultProfile, Shared: true,
@@ -106,10 +114,8 @@ func (inv *Inventory) inspectBuiltIn(ctx context.Context, cfg Config, builtIn *D
 func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address string) error {
 	item := Leftover{Kind: "daemon", Name: "images of the host's containerd", Shared: true}
 	if !isListening(address) {
-		item.Remove = func(context.Context) error {
-			return fmt.Errorf("nothing is listening at %s: start containerd; if it is uninstalled, delete %s and "+
-				"drivers.containerd.address", address, (&connection{cfg: cfg}).choiceFile())
-		}
+		item.Kind, item.Remove = "", func(context.Context) error { return nil }
+		item.Kept = "nothing is listening at " + address + "; they are removed with that containerd's data"
 		inv.Items = append(inv.Items, item)
 		return nil
 	}
@@ -135,16 +141,19 @@ func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address strin
 	return err
 }
 
-// inspectShims finds the built-in daemon's shims that removing the containers would not stop, and other agents' shims.
-func (inv *Inventory) inspectShims(namespace, builtIn, used string) error {
+// inspectShims finds the node's shims whose daemon is not running, and other agents' shims.
+func (inv *Inventory) inspectShims(cfg Config, builtIn, used, host string) error {
+	allocs, hostStopped := ownAllocs(cfg), !isListening(host)
 	shims, err := listShims()
 	for _, s := range shims {
+		ofStoppedBuiltIn := s.address == builtIn && inv.Driver == nil
+		ofStoppedHost := s.address == host && hostStopped
 		switch {
-		case s.namespace != namespace || !sameFile(fmt.Sprintf("/proc/%d/root/run", s.pid), "/run"):
-		case s.address == builtIn && inv.Driver == nil:
+		case s.namespace != cfg.Namespace || !sameFile(fmt.Sprintf("/proc/%d/root/run", s.pid), "/run"):
+		case ofStoppedBuiltIn, ofStoppedHost && (allocs[allocOf(s.container)] || !s.hasChildren):
 			inv.Items = append(inv.Items, Leftover{Kind: "shim", Name: s.container, Runs: s.hasChildren,
 				Remove: s.kill})
-		case s.address != builtIn && s.address != used:
+		case ofStoppedHost, s.address != builtIn && s.address != used:
 			inv.Others = true
 		}
 	}
@@ -167,12 +176,7 @@ func (inv *Inventory) inspectFiles(namespace, state string) {
 		if pin := filepath.Join(netNSDir, slug(inv.NodeID, 64)); sameFile(pin, pin) {
 			inv.Paths = append(inv.Paths, pin)
 		}
-		files, _ := filepath.Glob(filepath.Join(root, "*", "state.json"))
-		for _, file := range files {
-			if text, err := os.ReadFile(file); err == nil && bytes.Contains(text, []byte(group+"/")) {
-				inv.Paths = append(inv.Paths, filepath.Dir(file))
-			}
-		}
+		inv.Paths = append(inv.Paths, runcStates(namespace, inv.NodeID)...)
 	}
 	if isDir(root) {
 		inv.Items = append(inv.Items, Leftover{Kind: "directory", Name: root, Shared: true,

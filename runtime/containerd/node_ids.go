@@ -21,14 +21,12 @@ func NodeIDs(ctx context.Context, cfg Config) ([]string, error) {
 	if cfg.Namespace == "" {
 		cfg.Namespace = "drover"
 	}
-	address := cfg.Address
-	if address == "" && isListening(HostAddress) {
-		address = HostAddress
+	if cfg.Address != "" {
+		return nodeIDsAt(ctx, cfg, cfg.Address)
 	}
-	if address != "" {
-		return nodeIDsAt(ctx, cfg, address)
-	}
-	return killOrphanedDaemon(ctx, cfg)
+
+	ids, err := killOrphanedDaemon(ctx, cfg)
+	return append(ids, idsOnHost(ctx, cfg, HostAddress)...), err
 }
 
 // nodeIDsAt reads the node IDs from the daemon at address.

@@ -47,7 +47,7 @@ To check a configuration without starting an agent, use "drover config validate"
 	fs := cmd.Flags()
 	fs.BoolVar(&f.dev, "dev", false, "run a single-node cluster with its data in a temporary directory")
 	addConfigFlags(fs, &f.configs, func(config.Key) bool { return true })
-	cmd.AddCommand(newAgentLeave(a), newAgentShutdown(a))
+	cmd.AddCommand(newAgentLeave(a), newAgentMoveContainerd(a), newAgentShutdown(a))
 	return cmd
 }
 

@@ -32,6 +32,10 @@ func runJoin(_ *cli.App, cmd *cobra.Command, _ []string, _ joinFlags) error {
 
 func runShutdown(_ *cli.App, cmd *cobra.Command, _ string) error { return cli.NeedsLinux(cmd) }
 
+func runMoveContainerd(_ *cli.App, cmd *cobra.Command, _ []string, _ bool) error {
+	return cli.NeedsLinux(cmd)
+}
+
 func (*uninstallOptions) run(_ context.Context, a *cli.App) error { return cli.NeedsLinux(a.Cmd) }
 
 func runConfigValidate(_ *cli.App, cmd *cobra.Command, _ []string, _ bool) error {
