@@ -90,7 +90,6 @@ func awaitDataDir(ctx context.Context, a *cli.App, src config.Sources, membershi
 	log := hclog.New(&hclog.LoggerOptions{Name: "drover", JSONFormat: cfg.LogJSON, Output: a.Err})
 	manager := newNotifier(a.Getenv, log)
 
-	var reason string
 	var noticed time.Time
 	for {
 		missing := missingData(a, cfg, membership)
@@ -98,10 +97,10 @@ func awaitDataDir(ctx context.Context, a *cli.App, src config.Sources, membershi
 			return true
 		}
 
-		if missing.Reason != reason || time.Since(noticed) >= dataDirNotice {
-			reason, noticed = missing.Reason, time.Now()
-			log.Error("waiting for the node's data: " + reason + ". " + missing.Advice)
-			manager.waiting(reason)
+		if time.Since(noticed) >= dataDirNotice {
+			noticed = time.Now()
+			log.Error("waiting for the node's data: " + missing.Reason + ". " + missing.Advice)
+			manager.waiting(missing.Reason)
 		}
 		if pause.For(ctx, dataDirPoll) != nil {
 			return false
