@@ -20,7 +20,8 @@ func TestMoveContainerd(t *testing.T) {
 	before, _ := n.Drover(t.Context(), "doctor") // other checks may fail on a test machine
 	wantOutput(t, before, "drover agent move-containerd")
 
-	out, err := n.Run(t.Context(), env.drover, "agent", "move-containerd", "--config", filepath.Join(n.Dir, "agent.hcl"))
+	config := filepath.Join(n.Dir, "agent.hcl")
+	out, err := n.Run(t.Context(), env.drover, "agent", "move-containerd", "--config", config)
 	wantOutput(t, out, "Copied 1 image.", "now uses the built-in containerd")
 	must(t, err)
 	if tasks := testbed.Tasks(n); len(tasks) > 0 {
