@@ -59,6 +59,12 @@ func OpenAllocGroups(mount string) *AllocGroups {
 // finished, which lowers the protection of its ancestors. Weigh returns fs.ErrNotExist if the cgroup does not exist.
 func (g *AllocGroups) Weigh(path string, shares int64) error { return g.groups.Weigh(path, shares) }
 
+// LimitNodeMemory limits the memory of all tasks in a node's cgroup ("/drover/<node>") to a number of bytes. It returns
+// an error instead of killing a task, and fs.ErrNotExist if the cgroup does not exist.
+func LimitNodeMemory(mount, path string, limit int64) error {
+	return cgroup.LimitNode(mount, path, limit)
+}
+
 // CgroupUsage returns the current and cumulative resource usage of a cgroup. at returns the cgroup's directory for a
 // controller; cgroup v2 has a single directory, for the controller "". Values that cannot be read are 0.
 func CgroupUsage(v2 bool, at func(controller string) string) Usage {

@@ -124,7 +124,15 @@ func (t *task) describeMemoryLimit(x Exit) string {
 	if !x.OOM || spec == nil || spec.Resources.MemoryMB == 0 || rec.needsResize(t.name) {
 		return ""
 	}
-	return fmt.Sprintf(" of %d MiB", t.a.limits(rec, spec).MemoryMB)
+
+	limit := t.a.limits(rec, spec).MemoryMB
+	switch hard, _ := spec.Config["memory_hard_limit"].(float64); {
+	case hard < 0:
+		return ", the memory that the node has for all tasks"
+	case hard > 0:
+		limit = int64(hard)
+	}
+	return fmt.Sprintf(" of %d MiB", limit)
 }
 
 // exitMessage returns a short description of an exit. Scripts match its prefix "exit code ".

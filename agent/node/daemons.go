@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/drover-io/drover/internal/health/condition"
@@ -30,7 +31,7 @@ func (c *Client) replaceContainerdEarly(ctx context.Context) {
 }
 
 // daemonLoop makes containerd and the watchdog run the agent's binary, and tracks the processes that cannot be
-// replaced. The edge has its own supervisor.
+// replaced. The edge has its own supervisor. It also keeps the tasks from taking the memory that these daemons need.
 func (c *Client) daemonLoop(ctx context.Context) error {
 	ctr, _ := c.drivers["containerd"].(*containerd.Driver)
 	leases, checkWatchdog := c.watchdog.(*watchdog.Watchdog)
@@ -44,6 +45,10 @@ func (c *Client) daemonLoop(ctx context.Context) error {
 			err := leases.Replace(ctx)
 			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "update the watchdog of singletons", err)
 			checkWatchdog = err != nil
+		}
+		if os.Geteuid() == 0 && c.cfg.Simulated == nil {
+			err := c.limitTaskMemory()
+			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "limit the tasks' memory", err)
 		}
 		if ctr != nil {
 			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "update containerd", ctr.Maintain(ctx))

@@ -62,7 +62,7 @@ func (c *Client) runnerConfig() runtime.Config {
 		if c.cfg.Simulated == nil {
 			cfg.HoldSecrets = true
 			cfg.Cgroups = cgroupMount
-			cfg.Weigh = runtime.OpenAllocGroups(cgroupMount).Weigh
+			cfg.Weigh = c.weighAndLimit()
 		}
 	}
 	return cfg

@@ -91,7 +91,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 			return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
 		}
 		exit := exitOf(code, at)
-		exit.OOM = d.wasOOMKilled(ctx, task)
+		exit.OOM = s.notedOOM(name) || d.wasOOMKilled(ctx, task)
 		d.output.checkTask(ctx, s, name)
 		return exit, nil
 	}
@@ -142,6 +142,13 @@ func exitOf(code uint32, at time.Time) runtime.Exit {
 		e.Signal = int(code - 128)
 	}
 	return e
+}
+
+// notedOOM reports whether the built-in shim has recorded an OOM kill, which it does before it reports the exit. Unlike
+// wasOOMKilled, it needs no response from a daemon that has just run short of memory.
+func (s *session) notedOOM(container string) bool {
+	note, _, _ := exitnote.Read(exitsDir(s.address), container) // without a note, the caller asks the daemon
+	return s.embedded && note.OOM
 }
 
 // wasOOMKilled reports whether the kernel OOM-killed a process of the task. It reads the cgroup, which exists until the
