@@ -21,9 +21,6 @@ import (
 
 // runMoveContainerd runs `drover agent move-containerd`.
 func runMoveContainerd(a *cli.App, cmd *cobra.Command, files []string, discardImages bool) error {
-	if a.Machine.UID != 0 {
-		return errors.New("only root can move a node's containers: sudo drover agent move-containerd")
-	}
 	cfg, err := doctorConfig(a, files, changedConfigFlags(cmd.Flags()))
 	if err != nil {
 		return err
@@ -58,9 +55,13 @@ func runMoveContainerd(a *cli.App, cmd *cobra.Command, files []string, discardIm
 // driverConfig returns the configuration of the containerd driver of an existing node.
 func driverConfig(cfg config.Config, log hclog.Logger) (driver containerd.Config, err error) {
 	id, err := os.ReadFile(filepath.Join(cfg.DataDir, "node-id"))
-	if err != nil {
+	switch {
+	case errors.Is(err, os.ErrPermission):
+		return driver, fmt.Errorf("%w\n  Run it as root: sudo drover agent move-containerd", err)
+	case err != nil:
 		return driver, fmt.Errorf("%w\n  Specify the agent's data directory with --data-dir", err)
 	}
+
 	dir, err := filepath.EvalSymlinks(cfg.DataDir) // the agent names the daemon's socket after the real path
 	if err != nil {
 		return driver, err
