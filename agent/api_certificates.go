@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
@@ -119,6 +120,10 @@ func (a *Agent) serveChallenges(ctx context.Context) error {
 // listenForChallenges starts the challenge server and returns a function that stops it, or nil if the port cannot be
 // opened.
 func (a *Agent) listenForChallenges(ctx context.Context, pending *atomic.Pointer[proxy.Ordered]) (stop func()) {
+	if a.client != nil && a.client.LeavesPort(entrypoint.HTTPPort) {
+		return nil
+	}
+
 	host, _, _ := net.SplitHostPort(a.cfg.BindAddrs().HTTP) // valid, because the agent listens on it
 	l, err := a.network.Listen(ctx, net.JoinHostPort(host, challengePort))
 	if err != nil {

@@ -36,6 +36,8 @@ type JobProblems struct {
 	Uncertified []string `json:",omitempty"`
 	// Certified lists the hosts that have a valid certificate. A host in neither list could not be checked.
 	Certified []string `json:",omitempty"`
+	// ForeignPorts lists the ports of the job's routes and allocations at which another program gets the traffic.
+	ForeignPorts []ForeignPort `json:",omitempty"`
 }
 
 // JobProblems returns the problems that affect a job.

@@ -182,6 +182,7 @@ func Routes() []Route {
 		logRoutes(),
 		serviceRoutes(),
 		ingressRoutes(),
+		ingressPortRoutes(),
 		certificateRoutes(),
 		nodeRoutes(),
 		nodeMetadataRoutes(),

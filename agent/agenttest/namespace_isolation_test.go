@@ -168,7 +168,7 @@ func (n *neighbors) bodies() map[string][]any {
 		"csi.snapshot.create": {api.CSISnapshotList{Snapshots: []api.CSISnapshot{{SourceVolumeID: "data"}}}},
 
 		"job.parse": nil, "job.convert": nil, "job.generate": nil, "registry.login": nil,
-		"image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil,
+		"image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil, "ingress.take-ports": nil,
 	}
 }
 

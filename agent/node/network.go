@@ -49,6 +49,7 @@ func (c *Client) openEdge() *netsync.Edge {
 	}
 	return netsync.OpenEdge(c.pods, netsync.EdgeConfig{
 		NodeID:            c.cfg.NodeID,
+		NodeName:          c.cfg.Name,
 		DataDir:           c.cfg.DataDir,
 		HostIP:            c.cfg.HostIP,
 		Ingress:           func() config.Ingress { return c.agent.Config().Ingress },

@@ -56,6 +56,7 @@ func admissions() map[admission]string {
 			backup.configure backup.disable backup.resume backup.create backup.verify backup.compare backup.cancel
 			backup.lost-nodes
 			ingress.config.put ingress.config.delete ingress.entrypoint.set ingress.entrypoint.delete
+			ingress.take-ports
 			ingress.prefix.set ingress.prefix.delete namespace.put namespace.delete quota.put quota.delete
 			node-pool.put node-pool.delete client.metadata.apply node.eligibility node.drain node.lost node.remove
 			node.relay operator.certificate.add operator.certificate.remove operator.network.set operator.scheduler.set

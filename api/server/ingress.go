@@ -31,6 +31,8 @@ func ingressHandlers() handlers {
 		"ingress.logs":      readIngressLogs,
 		"ingress.test":      read(testIngress, nil),
 
+		"ingress.take-ports": withBody(takePorts),
+
 		"ingress.entrypoint.list": read(listEntryPoints, nil),
 		"ingress.entrypoint.set": withBody(func(c *call, e *state.EntryPoint) (*api.WriteResponse, error) {
 			return c.configureIngress(state.ConfigureIngress{EntryPoint: e})

@@ -43,6 +43,7 @@ func readJobProblems(c *call, snap *state.Snapshot) (*api.JobProblems, error) {
 		Problems: append([]state.Problem{}, shown.Problems...), Warnings: shown.Warnings,
 		More:        len(problems) - len(shown.Problems),
 		Uncertified: found.hostsOf(j.ID, false), Certified: found.hostsOf(j.ID, true),
+		ForeignPorts: foreignPorts(snap, j),
 	}, nil
 }
 

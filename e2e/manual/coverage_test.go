@@ -33,6 +33,8 @@ var notRun = map[string]string{
 	"drover agent move-containerd": "needs a host's containerd; TestMoveContainerd of e2e runs it",
 
 	"drover operator logs set-config --otlp-endpoint": "needs a receiver on the internet; make test-otlp has its own",
+
+	"systemctl disable --now nginx": "needs systemd and nginx; the tests of network/edge stop another program",
 }
 
 var (

@@ -18,6 +18,7 @@ import (
 
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/logs/daemonlog"
+	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
@@ -42,8 +43,9 @@ type Config struct {
 	Access     string         // the path of the access log; "" for none
 	ResolvConf string         // the path of the machine's resolv.conf
 	User       uint32         // the UID to run as; 0 for the agent's own
+	NodeName   string         // for the commands that problems suggest
 	Log        hclog.Logger
-	Changed    func() // called when the result of Problem or WebProblem changes; may be nil
+	Changed    func() // called when the result of Problem, WebProblem or Reservations changes; may be nil
 }
 
 // Process is the agent's handle on the edge process, which outlives the agent. The next agent reconnects to the edge.
@@ -52,6 +54,7 @@ type Process struct {
 	cfg      Config
 	wakeup   chan struct{} // signals that an update is due; capacity 1
 	warnings limit.Log
+	reserved *hostports.Registry
 
 	mu          sync.Mutex
 	view        *View
@@ -64,12 +67,15 @@ type Process struct {
 	dir            *os.File
 	sockets        socketSet // open as long as the agent runs, so that traffic queues while no edge is running
 	listenFailures map[listenAddr]listenFailure
+	observedAt     time.Time // when other programs' sockets were last read
+	observeErr     error
 }
 
 // New returns a Process. It does not start the edge.
 func New(cfg Config) *Process {
 	return &Process{cfg: cfg, wakeup: make(chan struct{}, 1), sockets: socketSet{},
 		listenFailures: map[listenAddr]listenFailure{},
+		reserved:       hostports.NewRegistry(filepath.Join(cfg.Dir, reservationsDir), cfg.Web),
 		status:         status{initialized: make(chan struct{}), changed: make(chan struct{})}}
 }
 

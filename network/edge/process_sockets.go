@@ -6,13 +6,12 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drover-io/drover/network/proxy"
 )
 
-// listenRetryInterval is how long to wait before retrying a port that another program was using.
+// listenRetryInterval is how long to wait before retrying a port that was in use, but is not reserved.
 const listenRetryInterval = 5 * time.Second
 
 // listenFailure records why a socket could not be opened.
@@ -67,21 +66,26 @@ func (c *Config) desiredSockets(v View, open socketSet) (wanted []listenAddr, ta
 
 // syncSockets opens and closes sockets to match the latest View.
 func (p *Process) syncSockets() {
-	wanted, taken := p.cfg.desiredSockets(p.currentView(), p.sockets)
+	view := p.currentView()
+	wanted, taken := p.cfg.desiredSockets(view, p.sockets)
 	for addr, f := range p.sockets {
 		if !slices.Contains(wanted, addr) {
 			_ = f.Close()
 			delete(p.sockets, addr)
 		}
 	}
+
+	now := time.Now()
+	p.observePorts(view, wanted, now)
 	for addr := range p.listenFailures {
-		if !slices.Contains(wanted, addr) {
+		reserved := p.cfg.isIngress(addr) && !p.reserved.Allows(addr.port())
+		if reserved || !slices.Contains(wanted, addr) {
 			delete(p.listenFailures, addr)
 		}
 	}
-	now := time.Now()
+
 	for _, addr := range wanted {
-		if p.sockets[addr] != nil || now.Before(p.listenFailures[addr].retryAt) {
+		if !p.mayOpen(addr, now) {
 			continue
 		}
 		stillHeld := p.childHolds(addr) // checked first, because the edge may release it while the attempt fails
@@ -106,13 +110,19 @@ func (p *Process) publishSockets(wanted []listenAddr, taken []int) {
 		addrErr = addLoopbackAddr(p.cfg.Addr.Addr())
 	}
 	gatewayErr, failoverErr := p.regionSocketProblem(p.cfg.gatewayAddr()), p.regionSocketProblem(p.cfg.failoverAddr())
+	reserved := p.reservationsInForce()
 	p.updateStatus(func(s *status) {
+		s.reserved = reserved
 		s.gatewayErr, s.failoverErr = gatewayErr, failoverErr
 		s.open = nil
 		s.dnsErr = ""
 		s.ingressErr = ""
 		if len(taken) > 0 {
 			s.ingressErr = fmt.Sprintf("an allocation is using port %d of an entry point: stop it", taken[0])
+		}
+		s.addIngressErr(p.cfg.describeReservations(reserved, wanted))
+		if p.observeErr != nil {
+			s.addIngressErr(p.observeErr.Error())
 		}
 		s.otherAgent = false
 		if addrErr != nil {
@@ -126,7 +136,7 @@ func (p *Process) publishSockets(wanted []listenAddr, taken []int) {
 				s.dnsErr = err.Error()
 				s.otherAgent = errors.Is(err, errOtherAgent)
 			} else if err != nil && addr.network != regionNetwork {
-				s.ingressErr = strings.TrimPrefix(s.ingressErr+"; "+err.Error(), "; ")
+				s.addIngressErr(err.Error())
 			}
 		}
 	})

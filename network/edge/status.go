@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/network/proxy"
 )
@@ -25,10 +26,20 @@ type status struct {
 
 	gatewayErr, failoverErr string // why a socket for traffic between regions is not open
 
+	reserved []hostports.Reservation // replaced, never modified
+
 	listening   bool          // DNS queries reach an edge, now or after its restart
 	initialized chan struct{} // closed once listening is valid
 	changed     chan struct{} // closed and replaced on every change
 	counted     time.Time     // when child.Counts was reported
+}
+
+// addIngressErr adds a reason, which may be empty, to ingressErr.
+func (s *status) addIngressErr(reason string) {
+	if s.ingressErr != "" && reason != "" {
+		s.ingressErr += "; "
+	}
+	s.ingressErr += reason
 }
 
 // dnsProblem returns why names do not resolve, or "".
@@ -47,6 +58,7 @@ func (p *Process) updateStatus(change func(*status)) {
 	p.mu.Lock()
 	s, hasRoutes := &p.status, p.view.hasRoutes()
 	oldDNS, oldIngress := s.dnsProblem(), s.ingressProblem(hasRoutes)
+	oldReserved := s.reserved
 	change(s)
 	s.listening = !slices.ContainsFunc(p.cfg.dnsAddrs(), func(addr listenAddr) bool {
 		return !slices.Contains(s.open, addr.String())
@@ -61,8 +73,9 @@ func (p *Process) updateStatus(change func(*status)) {
 	close(s.changed)
 	s.changed = make(chan struct{})
 	newDNS, newIngress := s.dnsProblem(), s.ingressProblem(hasRoutes)
+	changed := newDNS != oldDNS || newIngress != oldIngress || !slices.Equal(s.reserved, oldReserved)
 	p.mu.Unlock()
-	if (newDNS != oldDNS || newIngress != oldIngress) && p.cfg.Changed != nil {
+	if changed && p.cfg.Changed != nil {
 		p.cfg.Changed()
 	}
 	if newDNS != oldDNS && newDNS != "" {

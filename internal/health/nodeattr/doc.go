@@ -24,6 +24,9 @@ const MaxKillTimeout = "drover.max_kill_timeout"
 // ShortID of each, separated by commas.
 const OutdatedAllocs = "unique.drover.outdated_allocs"
 
+// ForeignPorts lists the ports that the ingress leaves to other programs, such as "80/tcp,443/tcp".
+const ForeignPorts = "unique.network.ingress.foreign_ports"
+
 // MissingHostVolume returns the attribute that is set while the directory of a declared host_volume does not exist.
 func MissingHostVolume(key string) string { return "unique.drover.missing_host_volume." + key }
 

@@ -15,6 +15,7 @@ const (
 	NamePool         = "storage-pool"
 	NameRestic       = "restic"
 	NamePorts        = "ports"
+	NameIngress      = "ingress"
 	NameClock        = "clock"
 	NameFirewall     = "firewall"
 	NameAgent        = "agent"

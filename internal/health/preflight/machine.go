@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/volumes/pool"
@@ -70,6 +71,7 @@ type Facts struct {
 	Pool     Pool
 	Restic   Restic
 	Ports    []BusyPort
+	WebPorts []hostports.Listener // the other programs on ports 80 and 443
 	Clock    Clock
 	Firewall Firewall
 }
@@ -79,6 +81,7 @@ func Gather(ctx context.Context, s Spec) Facts {
 	return Facts{
 		Runc: findRunc(s.RuncPath), Cgroups: readCgroups("/sys/fs/cgroup"), Ports: BusyPorts(s), Clock: readClock(),
 		Firewall: readFirewall(ctx, s.Addr), Pool: readPool(s), Restic: findRestic(),
+		WebPorts: readWebPorts(s),
 	}
 }
 
@@ -97,6 +100,7 @@ func Check(s Spec, f Facts) []api.Finding {
 	if f.Restic != (Restic{}) {
 		out = append(out, checkRestic(f.Restic))
 	}
+	out = append(out, checkWebPorts(f.WebPorts)...)
 	return slices.Concat(out, checkPorts(s, f.Ports), []api.Finding{checkClock(f.Clock)}, checkFirewall(s, f.Firewall))
 }
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/peers"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/internal/ingress/certnames"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/values"
@@ -60,6 +62,7 @@ type Edge struct {
 // EdgeConfig configures an Edge.
 type EdgeConfig struct {
 	NodeID            string
+	NodeName          string
 	DataDir           string
 	HostIP            string
 	Ingress           func() config.Ingress // returns the current ingress configuration
@@ -79,6 +82,7 @@ func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 		ResolvConf: resolvConf,
 		User:       edge.User,
 		Access:     filepath.Join(cfg.DataDir, AccessLog),
+		NodeName:   cfg.NodeName,
 		Log:        cfg.Logger,
 		Addr:       netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53),
 		Changed:    cfg.Changed,
@@ -99,6 +103,7 @@ func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 		maxConns:       cfg.MaxConnsPerClient,
 		freed:          map[string]bool{},
 	}
+	e.observePorts()
 	e.certs.reload()
 	e.acme = openACMECerts(filepath.Join(cfg.DataDir, "client", "certificates.json"), cfg.Peers, cfg.Logger)
 	e.gateway = openGatewayCerts(filepath.Join(cfg.DataDir, "client", "gateway.json"), cfg.NodeID,
@@ -113,8 +118,30 @@ func (e *Edge) SetCertIndex(index uint64) { e.acme.setIndex(index) }
 // CertProblem describes the configured certificates that failed to load. It returns "" if there are none.
 func (e *Edge) CertProblem() string { return e.certs.problem() }
 
-// Describe adds the host names of the certificate files to a fingerprint.
+// observePorts notices the machine's web server before the node has joined its cluster.
+func (e *Edge) observePorts() {
+	var taken []int
+	for _, a := range e.pods.runner.Assigned() {
+		for _, p := range a.Ports {
+			taken = append(taken, p.HostPort)
+		}
+	}
+
+	if err := e.ObservePorts(taken); err != nil { // Run tries again, and reports the error as a problem
+		e.log.Warn("cannot reserve the ports of other programs", "error", err)
+	}
+}
+
+// Describe adds the host names of the certificate files, and the ports of other programs, to a fingerprint.
 func (e *Edge) Describe(n *state.Node) {
+	var reserved []string
+	for _, r := range e.Reservations() {
+		reserved = append(reserved, r.Port.String())
+	}
+	if len(reserved) > 0 {
+		n.Attributes[nodeattr.ForeignPorts] = strings.Join(reserved, ",")
+	}
+
 	if names := e.certs.names(); len(names) > 0 {
 		n.Attributes[certnames.Attribute] = names.Encode()
 	}

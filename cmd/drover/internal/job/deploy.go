@@ -265,6 +265,7 @@ func (o *deployOptions) register(
 	for _, w := range resp.Warnings {
 		fmt.Fprintln(a.Err, "Warning:", w)
 	}
+	warnOfForeignPorts(ctx, a, c, result.Job)
 	resp.Pins = pins
 	WriteRegistration(a.Out, resp)
 	if o.build != nil && !o.build.Pushes() {

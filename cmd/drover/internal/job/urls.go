@@ -29,7 +29,10 @@ func jobURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job, a
 	if err != nil && !cli.IsNotFound(err) { // agents at feature level 2 have no services
 		fmt.Fprintln(r.App.Err, "Warning: cannot read the job's URLs:", err)
 	}
-	return urls
+	if len(urls) == 0 {
+		return urls
+	}
+	return withoutForeignPorts(urls, readForeignPorts(ctx, r, c, job))
 }
 
 // readURLs returns the URLs of a job's ingress routes or, if it has none, of its published HTTP ports.

@@ -29,6 +29,7 @@ func NewIngressCommand(a *cli.App) *cobra.Command {
 		newPrefixCommand(a),
 		newIngressConfig(a),
 		newIngressLogs(a),
+		newIngressTakePort(a),
 		newIngressTest(a),
 	), "ingresses", "routes", "ing")
 }
