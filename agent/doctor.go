@@ -32,6 +32,9 @@ func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis 
 	targets := d.probeTargets()
 	out := &api.Diagnosis{NodeID: d.NodeID(), Findings: d.inspect(ctx, targets)}
 	out.Findings = append(out.Findings, d.checkHostContainerd()...)
+	if d.opts.Drivers == nil { // otherwise the machine is simulated
+		out.Findings = append(out.Findings, d.checkNode()...)
+	}
 	if !outboundOnly {
 		out.Findings = append(out.Findings, d.checkLeader())
 	}
