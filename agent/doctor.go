@@ -34,6 +34,7 @@ func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis 
 	out.Findings = append(out.Findings, d.checkHostContainerd()...)
 	if d.opts.Drivers == nil { // otherwise the machine is simulated
 		out.Findings = append(out.Findings, d.checkNode()...)
+		out.Findings = append(out.Findings, d.listExposure()...)
 	}
 	if !outboundOnly {
 		out.Findings = append(out.Findings, d.checkLeader())

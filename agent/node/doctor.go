@@ -1,6 +1,61 @@
 package node
 
-import "github.com/drover-io/drover/state"
+import (
+	"net/netip"
+
+	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/state"
+)
 
 // LatestFingerprint returns what the node last found out about itself. The caller must not modify it.
 func (c *Client) LatestFingerprint() *state.Node { return c.current() }
+
+// Exposure is a port at which the machine accepts traffic.
+type Exposure struct {
+	Addr  netip.Addr
+	Port  hostports.Port
+	Owner string // what gets the traffic, such as a program's name; "" if unknown
+}
+
+// RedirectedPorts returns the ports that the node forwards to allocations without a socket: published ports, and those
+// of TCP routes.
+func (c *Client) RedirectedPorts() (all []Exposure) {
+	for _, a := range c.runner.Assigned() {
+		for _, p := range a.Ports {
+			addr, err := netip.ParseAddr(p.HostIP)
+			if err != nil || p.HostPort == 0 || p.AllocIP == "" { // a task on the host network has its own socket
+				continue
+			}
+
+			for _, protocol := range []string{"tcp", "udp"} {
+				if p.Protocol == "" || p.Protocol == protocol {
+					port := hostports.Port{Number: p.HostPort, Protocol: protocol}
+					all = append(all, Exposure{Addr: addr, Port: port, Owner: "published port"})
+				}
+			}
+		}
+	}
+	return append(all, c.tcpRoutePorts()...)
+}
+
+func (c *Client) tcpRoutePorts() (all []Exposure) {
+	table := c.NetTable()
+	if table == nil {
+		return nil
+	}
+
+	for _, text := range []string{c.cfg.HostIP, c.HeldFloatingIP()} {
+		addr, err := netip.ParseAddr(text)
+		if err != nil { // the node holds no floating IP
+			continue
+		}
+
+		for i := range table.Services {
+			for _, p := range table.Services[i].TCP {
+				port := hostports.Port{Number: p.Port, Protocol: "tcp"}
+				all = append(all, Exposure{Addr: addr, Port: port, Owner: "TCP route"})
+			}
+		}
+	}
+	return all
+}

@@ -21,6 +21,7 @@ const (
 	NameDriver       = "driver"
 	NamePodNetwork   = "pod-network"
 	NameDNS          = "dns"
+	NameExposure     = "exposure"
 	NameAgent        = "agent"
 	NameLeader       = "leader"
 	NameReachability = "reachability"
