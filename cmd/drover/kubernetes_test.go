@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -106,6 +107,16 @@ func (h *storyCluster) wantJobs(want string) {
 // returns an error, that is the response.
 func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
 	proxy := h.proxy()
+
+	// The proxy flushes a response of unknown length from a timer, under a mutex. If a large write holds that mutex
+	// while it waits for the network, virtual time stops.
+	proxy.ModifyResponse = func(res *http.Response) error {
+		defer res.Body.Close()
+		body, err := io.ReadAll(res.Body)
+		res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		return err
+	}
+
 	return serveHTTP(h.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var refusal *api.Error
 		if r.URL.Path == path {
