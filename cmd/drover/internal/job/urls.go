@@ -70,7 +70,7 @@ func readURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job,
 			return nil, err
 		}
 	}
-	if urls := routeURLs(routes, entryPoints); len(urls) > 0 {
+	if urls := routeURLs(withoutLocalRoutes(routes, entryPoints), entryPoints); len(urls) > 0 {
 		return urls, nil
 	}
 	return portURLs(allocs), nil

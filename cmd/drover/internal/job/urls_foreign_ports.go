@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,5 +53,25 @@ func withoutForeignPorts(urls []string, foreign []api.ForeignPort) []string {
 			samePort := strconv.Itoa(p.Port) == port && (p.Protocol == "udp") == (scheme == state.EntryUDP)
 			return samePort && (p.AllNodes || (p.HostIP != "" && p.HostIP == host))
 		})
+	})
+}
+
+// withoutLocalRoutes removes the routes that only programs on a node can use, such as a web server in front of the
+// ingress. Their public URLs depend on that program.
+func withoutLocalRoutes(routes []state.IngressRoute, entryPoints []state.EntryPoint) []state.IngressRoute {
+	return slices.DeleteFunc(routes, func(r state.IngressRoute) bool {
+		name, _ := r.Route.EntryPoint()
+		return slices.ContainsFunc(entryPoints, func(e state.EntryPoint) bool {
+			return e.Name == name && (onlyLoopback(e.Allow) || onlyLoopback(e.Addresses))
+		})
+	})
+}
+
+// onlyLoopback reports whether a list of addresses and networks matches nothing but loopback addresses.
+func onlyLoopback(networks []string) bool {
+	return len(networks) > 0 && !slices.ContainsFunc(networks, func(network string) bool {
+		text, _, _ := strings.Cut(network, "/")
+		addr, err := netip.ParseAddr(text)
+		return err != nil || !addr.IsLoopback()
 	})
 }

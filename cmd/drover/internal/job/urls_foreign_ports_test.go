@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 func TestURLsOfForeignPortsAreOmitted(t *testing.T) {
@@ -26,6 +27,22 @@ func TestURLsOfForeignPortsAreOmitted(t *testing.T) {
 	} {
 		if got := len(withoutForeignPorts([]string{url}, foreign)) == 1; got != want {
 			t.Errorf("%s is offered: %t, want %t", url, got, want)
+		}
+	}
+}
+
+func TestRoutesBehindAWebServerHaveNoURL(t *testing.T) {
+	entryPoints := []state.EntryPoint{
+		{Name: "web", Allow: []string{"127.0.0.1", "::1"}},
+		{Name: "local", Addresses: []string{"127.0.0.0/8"}},
+		{Name: "internal", Allow: []string{"127.0.0.1", "private"}},
+		{Name: "public"},
+	}
+
+	for name, want := range map[string]int{"web": 0, "local": 0, "internal": 1, "public": 1} {
+		routes := []state.IngressRoute{{Route: state.Route{Entry: name + "/http"}}}
+		if got := len(withoutLocalRoutes(routes, entryPoints)); got != want {
+			t.Errorf("entry point %s: %d routes, want %d", name, got, want)
 		}
 	}
 }
