@@ -87,7 +87,8 @@ func TestPortStaysReservedUntilItIsReleased(t *testing.T) {
 				t.Fatalf("released %v: %v", got, err)
 			}
 			r = NewRegistry(dir, netip.Addr{})
-			if observe(t, r, port); !r.Allows(port) {
+			observe(t, r, port)
+			if !r.Allows(port) {
 				t.Error("a restart has restored the reservation")
 			}
 		})
