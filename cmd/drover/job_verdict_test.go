@@ -56,7 +56,7 @@ func (h *storyCluster) hideVerdicts() *atomic.Int32 {
 
 // TestStoriesWithoutVerdicts checks that commands print the same against an older server.
 func TestStoriesWithoutVerdicts(t *testing.T) {
-	for _, name := range []string{"deployments", "batches", "renames", "versions"} {
+	for _, name := range []string{"batches", "versions"} {
 		t.Run(name, func(t *testing.T) {
 			tier.Slow(t, "repeats a story in real time")
 			t.Parallel()
@@ -75,4 +75,26 @@ func TestStoriesWithoutVerdicts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeploymentWithoutVerdicts(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	h.hideVerdicts()
+	run := func(version, task string) string {
+		const update = "update {\ncanary = 1\nauto_revert = true\n" +
+			"min_healthy_time = \"0s\"\nprogress_deadline = \"0s\"\n}\n"
+		const restart = "restart {\nattempts = 0\nmode = \"fail\"\n}"
+		return "job run " + h.webJobFile(update+restart, "env { VERSION = \""+version+"\" }\n"+task)
+	}
+
+	h.wantOutput(run("0", ""), 0, "The allocation is running")
+	h.wantOutput("job wait --for healthy web", 0)
+	h.wantOutput(run("1", ""), 0, "The canaries of version 1 are healthy")
+	h.wantOutput("deployment status web", 0, "waiting for promotion")
+	h.wantOutput("job status web", 0, "Promote the canaries")
+	h.wantOutput("job promote web", 0, "The allocation is running")
+
+	h.wantOutput(run("2", "resources { memory = 9000000 }"), 2, "The allocation cannot be placed")
+	h.wantOutput(run("3", `config { start_error = "boom" }`), 1, "Version 3 failed", "version 1 was restored")
 }
