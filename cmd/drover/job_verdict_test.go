@@ -5,9 +5,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,13 +14,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // hideVerdicts makes later commands use a proxy that responds like a server without verdicts. It returns the number of
 // requests for a verdict so far.
 func (h *storyCluster) hideVerdicts() *atomic.Int32 {
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
+	proxy := h.proxy()
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	proxy.ModifyResponse = func(resp *http.Response) error {
 		if !strings.Contains(resp.Request.URL.Path, "/deployment") {
@@ -37,7 +33,7 @@ func (h *storyCluster) hideVerdicts() *atomic.Int32 {
 	}
 
 	var requests atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	address := serveHTTP(h.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasSuffix(r.URL.Path, "/verdict") {
 			r.Header.Del("Accept-Encoding")
 			proxy.ServeHTTP(w, r)
@@ -49,8 +45,7 @@ func (h *storyCluster) hideVerdicts() *atomic.Int32 {
 		w.WriteHeader(http.StatusBadRequest)
 		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeInvalid, "", `GET /v1/job/{id} has no parameter "goal"`))
 	}))
-	h.t.Cleanup(server.Close)
-	h.addr = server.Listener.Addr().String()
+	h.addr = strings.TrimPrefix(address, "http://")
 	return &requests
 }
 
@@ -58,43 +53,44 @@ func (h *storyCluster) hideVerdicts() *atomic.Int32 {
 func TestStoriesWithoutVerdicts(t *testing.T) {
 	for _, name := range []string{"batches", "versions"} {
 		t.Run(name, func(t *testing.T) {
-			tier.Slow(t, "repeats a story in real time")
-			t.Parallel()
-			text, err := os.ReadFile(filepath.Join("testdata", name+".txt"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			inVirtualTime(t, func(t *testing.T) {
+				text, err := os.ReadFile(filepath.Join("testdata", name+".txt"))
+				if err != nil {
+					t.Fatal(err)
+				}
 
-			h := newStoryCluster(t).ready()
-			requests := h.hideVerdicts()
-			if diff := cmp.Diff(string(text), h.runStory(string(text))); diff != "" {
-				t.Errorf("output differs (-want +got):\n%s", diff)
-			}
-			if requests.Load() == 0 {
-				t.Error("no command asked for a verdict")
-			}
+				h := newStoryCluster(t).ready()
+				requests := h.hideVerdicts()
+				if diff := cmp.Diff(string(text), h.runStory(string(text))); diff != "" {
+					t.Errorf("output differs (-want +got):\n%s", diff)
+				}
+				if requests.Load() == 0 {
+					t.Error("no command asked for a verdict")
+				}
+			})
 		})
 	}
 }
 
 func TestDeploymentWithoutVerdicts(t *testing.T) {
-	t.Parallel()
-	h := newStoryCluster(t).ready()
-	h.hideVerdicts()
-	run := func(version, task string) string {
-		const update = "update {\ncanary = 1\nauto_revert = true\n" +
-			"min_healthy_time = \"0s\"\nprogress_deadline = \"0s\"\n}\n"
-		const restart = "restart {\nattempts = 0\nmode = \"fail\"\n}"
-		return "job run " + h.webJobFile(update+restart, "env { VERSION = \""+version+"\" }\n"+task)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.hideVerdicts()
+		run := func(version, task string) string {
+			const update = "update {\ncanary = 1\nauto_revert = true\n" +
+				"min_healthy_time = \"0s\"\nprogress_deadline = \"0s\"\n}\n"
+			const restart = "restart {\nattempts = 0\nmode = \"fail\"\n}"
+			return "job run " + h.webJobFile(update+restart, "env { VERSION = \""+version+"\" }\n"+task)
+		}
 
-	h.wantOutput(run("0", ""), 0, "The allocation is running")
-	h.wantOutput("job wait --for healthy web", 0)
-	h.wantOutput(run("1", ""), 0, "The canaries of version 1 are healthy")
-	h.wantOutput("deployment status web", 0, "waiting for promotion")
-	h.wantOutput("job status web", 0, "Promote the canaries")
-	h.wantOutput("job promote web", 0, "The allocation is running")
+		h.wantOutput(run("0", ""), 0, "The allocation is running")
+		h.wantOutput("job wait --for healthy web", 0)
+		h.wantOutput(run("1", ""), 0, "The canaries of version 1 are healthy")
+		h.wantOutput("deployment status web", 0, "waiting for promotion")
+		h.wantOutput("job status web", 0, "Promote the canaries")
+		h.wantOutput("job promote web", 0, "The allocation is running")
 
-	h.wantOutput(run("2", "resources { memory = 9000000 }"), 2, "The allocation cannot be placed")
-	h.wantOutput(run("3", `config { start_error = "boom" }`), 1, "Version 3 failed", "version 1 was restored")
+		h.wantOutput(run("2", "resources { memory = 9000000 }"), 2, "The allocation cannot be placed")
+		h.wantOutput(run("3", `config { start_error = "boom" }`), 1, "Version 3 failed", "version 1 was restored")
+	})
 }
