@@ -143,8 +143,8 @@ func (c *Client) JobDeployment(ctx context.Context, job string, q QueryOptions) 
 	return readInto[*DeploymentView](ctx, c, "job.deployment", job, q, nil)
 }
 
-// JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". failFast applies the
-// rules of update.fail_fast even if the job does not set it. An older server responds with ErrInvalid.
+// JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". With failFast, even a
+// new job must be healthy, as with update.fail_fast. An older server responds with ErrInvalid.
 func (c *Client) JobVerdict(
 	ctx context.Context, job, goal string, failFast bool, q QueryOptions,
 ) (*state.Verdict, QueryMeta, error) {

@@ -1,6 +1,8 @@
 package verdict
 
 import (
+	"slices"
+
 	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
@@ -38,10 +40,11 @@ func (g Goal) followsChange() bool { return g == Deployed || g == Verified }
 // Query says what a verdict is about.
 type Query struct {
 	Goal     Goal
-	FailFast bool // apply the rules of update.fail_fast even if the job does not set it
+	FailFast bool // even a new job must be healthy, as with update.fail_fast
 }
 
-// Explainer is the type of sched.Explain. Only the scheduler knows the target nodes of a system or sysbatch job.
+// Explainer is the type of sched.Explain. Only the scheduler knows the target nodes of a system or sysbatch job, and
+// what fits.
 type Explainer func(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation
 
 // Of returns the verdict on the current version of a job at the cluster time now.
@@ -75,7 +78,24 @@ func Of(snap *state.Snapshot, j *state.Job, now int64, explain Explainer, q Quer
 		}
 		in.Allocs = append(in.Allocs, x)
 	}
-	return in.Verdict(q)
+
+	// A batch allocation that finishes makes room for the next one, but Job.Blocked says so only after the next pass.
+	v := in.Verdict(q)
+	if v.Code == state.VerdictUnplaced && state.RunsToEnd(j.Type) {
+		if e := explain(snap, j.Namespace, j.ID, now); placesMore(j, e) {
+			v.Code, v.Reason = state.VerdictInProgress, Summary(j, v.Total)
+		}
+	}
+	return v
+}
+
+// placesMore reports whether the scheduler would now place an allocation that a blocked job counts as unplaced.
+func placesMore(j *state.Job, e *state.Explanation) bool {
+	return slices.ContainsFunc(e.Groups, func(g state.GroupExplanation) bool {
+		// A singleton can also be blocked by an allocation that may still run, which is not a lack of capacity.
+		group := j.Group(g.TaskGroup)
+		return group != nil && !group.Singleton && g.Unplaced < j.Blocked.Groups[g.TaskGroup]
+	})
 }
 
 // Input is everything that a verdict depends on. Of reads it from a snapshot, and the CLI from the responses of a

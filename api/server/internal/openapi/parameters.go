@@ -58,7 +58,7 @@ func commonParameters() map[string]queryParameter {
 		"volume":        {text, "a VolumeDataRequest as JSON"},
 		"variable":      {text, "also report whether the caller may write the variable with this path"},
 		"reason":        {text, "why the deployment failed; stored from feature level 5 on"},
-		"fail_fast":     {flag, "apply the rules of update.fail_fast even if the job does not set it"},
+		"fail_fast":     {flag, "require even a new job to be healthy, as update.fail_fast does"},
 		"goal":          {text, "deployed (the default), verified, running, complete, healthy, dead or stopped"},
 		"tag":           {text, "name of a tag"},
 		"version":       {number, "version of the job; defaults to the current version"},

@@ -64,7 +64,7 @@ func newDeploymentList(a *cli.App) *cobra.Command {
 	})
 }
 
-// judgedDeployment is a deployment with its verdict. The verdict is not part of the commands' JSON output.
+// judgedDeployment is a deployment with its verdict. The deployment commands omit it from their JSON output.
 type judgedDeployment struct {
 	api.DeploymentView
 	verdict state.DeploymentVerdict

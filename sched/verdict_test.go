@@ -1,0 +1,32 @@
+package sched
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/internal/health/verdict"
+	"github.com/drover-io/drover/state"
+)
+
+func TestVerdictOnBatchJobThatFitsOneAtATime(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("a", func(n *state.Node) { n.Resources.MemoryMB = 300 })
+	w.register(job("work", func(j *state.Job) { j.Type, j.TaskGroups[0].Count = state.JobTypeBatch, 3 }))
+	want := func(code state.VerdictCode) {
+		t.Helper()
+		j := w.snap().Job("default", "work")
+		v := verdict.Of(w.snap(), j, w.now, Explain, verdict.Query{Goal: verdict.Deployed})
+		if v.Code != code {
+			t.Fatalf("got %s (%s), want %s", v.Code, v.Reason, code)
+		}
+	}
+
+	// The job is still recorded as blocked when its first allocation completes.
+	w.converge()
+	w.report(w.latest("work.work[0]"), state.ClientComplete)
+	want(state.VerdictInProgress)
+
+	w.converge()
+	w.must(state.SetEligibility{NodeID: "a", Eligibility: state.NodeIneligible, Time: w.now})
+	w.report(w.latest("work.work[1]"), state.ClientComplete)
+	want(state.VerdictUnplaced)
+}
