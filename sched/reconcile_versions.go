@@ -43,13 +43,19 @@ func (g *groupDiff) findOlderVersions(d *jobDiff) olderVersions {
 
 	// A service that has never been stable may still serve, and its update may be impossible to prepare.
 	if row := g.unprepared(d); row != nil && d.job.Type == state.JobTypeService && !g.isPodWithData() {
-		a := d.snap.Alloc(row.Replaces)
-		isOwn := a != nil && a.JobID == d.job.ID && a.TaskGroup == name && a.CreateIndex >= d.job.CreateIndex
-		if isOwn && !d.runsVersion(a, d.job) && d.versionOf(a) != nil {
-			v.previous = versionSpec(d.snap, d.job, d.versionOf(a), name)
-		}
+		v.previous = d.replacedSpec(row)
 	}
 	return v
+}
+
+// replacedSpec returns the older version of the same group that a preparation is meant to replace, or nil.
+func (d *jobDiff) replacedSpec(row *state.Preparation) *groupSpec {
+	a := d.snap.Alloc(row.Replaces)
+	isOwn := a != nil && a.JobID == d.job.ID && a.TaskGroup == row.TaskGroup && a.CreateIndex >= d.job.CreateIndex
+	if !isOwn || d.runsVersion(a, d.job) || d.versionOf(a) == nil {
+		return nil
+	}
+	return versionSpec(d.snap, d.job, d.versionOf(a), a.TaskGroup)
 }
 
 // olderSpec returns the version other than the desired one that the group may place, or nil.

@@ -308,7 +308,8 @@ func (b *restartBudget) othersProvideServices(own *replica, a *state.Alloc, n ne
 		return true
 	}
 	stays := func(o *state.Alloc) bool {
-		unsettled := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.isUnsettled(o)
+		hasChanged := n == needsChange && b.needs[o] != needsChange
+		unsettled := hasChanged && o.Health == state.HealthStarting && b.isUnsettled(o)
 		return !b.granted[o] && !unsettled && ProvidesServices(b.snap, o, services)
 	}
 	for _, r := range b.replicas {
