@@ -8,9 +8,22 @@ import (
 )
 
 func TestVerdictOnBatchJobThatFitsOneAtATime(t *testing.T) {
+	for name, change := range map[string]func(*state.TaskGroup){
+		"plain":        func(*state.TaskGroup) {},
+		"max_parallel": func(g *state.TaskGroup) { g.MaxParallel = 2 },
+		"singleton":    func(g *state.TaskGroup) { g.Singleton = true },
+	} {
+		t.Run(name, func(t *testing.T) { checkBatchVerdicts(t, change) })
+	}
+}
+
+func checkBatchVerdicts(t *testing.T, change func(*state.TaskGroup)) {
 	w := newWorld(t, Options{})
 	w.node("a", func(n *state.Node) { n.Resources.MemoryMB = 300 })
-	w.register(job("work", func(j *state.Job) { j.Type, j.TaskGroups[0].Count = state.JobTypeBatch, 3 }))
+	w.register(job("work", func(j *state.Job) {
+		j.Type, j.TaskGroups[0].Count = state.JobTypeBatch, 4
+		change(&j.TaskGroups[0])
+	}))
 	want := func(code state.VerdictCode) {
 		t.Helper()
 		j := w.snap().Job("default", "work")

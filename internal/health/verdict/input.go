@@ -82,20 +82,18 @@ func Of(snap *state.Snapshot, j *state.Job, now int64, explain Explainer, q Quer
 	// A batch allocation that finishes makes room for the next one, but Job.Blocked says so only after the next pass.
 	v := in.Verdict(q)
 	if v.Code == state.VerdictUnplaced && state.RunsToEnd(j.Type) {
-		if e := explain(snap, j.Namespace, j.ID, now); placesMore(j, e) {
+		if slices.ContainsFunc(explain(snap, j.Namespace, j.ID, now).Groups, placesMore) {
 			v.Code, v.Reason = state.VerdictInProgress, Summary(j, v.Total)
 		}
 	}
 	return v
 }
 
-// placesMore reports whether the scheduler would now place an allocation that a blocked job counts as unplaced.
-func placesMore(j *state.Job, e *state.Explanation) bool {
-	return slices.ContainsFunc(e.Groups, func(g state.GroupExplanation) bool {
-		// A singleton can also be blocked by an allocation that may still run, which is not a lack of capacity.
-		group := j.Group(g.TaskGroup)
-		return group != nil && !group.Singleton && g.Unplaced < j.Blocked.Groups[g.TaskGroup]
-	})
+// placesMore reports whether the scheduler would now place an allocation of a group.
+func placesMore(g state.GroupExplanation) bool {
+	empty := g.Wanted - g.Placed - g.Complete - g.GivenUp
+	onlyQueueWaits := len(g.Waits) <= min(g.Queued, 1) // a queue is one of the waits
+	return onlyQueueWaits && empty > g.Unplaced+g.Queued+g.Delayed
 }
 
 // Input is everything that a verdict depends on. Of reads it from a snapshot, and the CLI from the responses of a
