@@ -13,6 +13,8 @@ func TestAgentFilterCoversEveryLevel(t *testing.T) {
 	groups := map[int]*state.TaskGroup{
 		feature.Pods:   {FailOnTimeout: true},
 		feature.Docker: {Tasks: []state.Task{{Config: map[string]any{"docker_defaults": true}}}},
+
+		feature.KeepLost: nil,
 	}
 
 	for level := feature.Pods; level <= state.MaxLevel; level++ {

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Deployment is a job version together with its rollout. Users refer to it by its ID.
@@ -325,10 +327,13 @@ func (t *tx) deploysAfterSleep(old *Job, group string) bool {
 	return woken && t.next.meta.Level >= 5 && old.Rollout.succeeded()
 }
 
-// ChangesPlacement reports whether a group of a service job may use other nodes in one version than in another. A
-// deployment then moves its allocations, even if their tasks are unchanged. From level 5 on.
+// ChangesPlacement reports whether a group may use other nodes in one version than in another. A deployment then moves
+// its allocations, even if their tasks are unchanged. It applies to service jobs from level 5 on, and to system jobs
+// from level 7 on.
 func (s *Snapshot) ChangesPlacement(a, b *Job, group string) bool {
-	if s.meta.Level < 5 || b.Type != JobTypeService || a.Group(group) == nil || b.Group(group) == nil {
+	isService := b.Type == JobTypeService && s.meta.Level >= 5
+	isSystem := b.Type == JobTypeSystem && s.meta.Level >= feature.SystemPlacement
+	if !(isService || isSystem) || a.Group(group) == nil || b.Group(group) == nil {
 		return false
 	}
 

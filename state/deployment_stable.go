@@ -232,13 +232,23 @@ func (t *tx) planCanaries(old, j *Job, g *TaskGroup, next *GroupRollout) {
 		}
 	}
 	switch {
-	case from == nil || SameWork(from, j, g.Name):
-	case t.next.meta.Level >= 4 && Resizable(from, j, g.Name):
+	case from == nil || t.keepsAllocs(from, j, g.Name):
 	case OnEveryNode(j.Type):
 		next.Canaries = t.canaryNodes(j, g)
 	default:
 		next.Canaries = min(g.Update.Canary, next.Count)
 	}
+}
+
+// keepsAllocs reports whether a group's allocations can change from one version to another without being replaced.
+func (t *tx) keepsAllocs(from, to *Job, group string) bool {
+	level := t.next.meta.Level
+	if SameWork(from, to, group) {
+		return level < feature.CheckCanaries || !addsChecks(from, to, group)
+	}
+
+	resizable := level >= 4 && Resizable(from, to, group)
+	return resizable && (level < feature.CheckCanaries || SameChecks(from, to, group))
 }
 
 // runningVersion returns the newest version that the group's allocations run and that j would replace, or nil. Canaries

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // maxRescheduleEvents limits the length of Alloc.RescheduleEvents.
@@ -290,7 +292,8 @@ func (v *planVerifier) fit(at *planNode, index int, g assignment, evict *evictio
 
 // checkSlot rejects a second live allocation in a slot, unless the record's Beside column names the first. Canaries
 // have separate slots. Lost allocations do not block the slot, but would run again if their node returned, so they are
-// returned as superseded and must be stopped. old is the new allocation's predecessor, if any.
+// returned as superseded and must be stopped. From level 7 on, Beside can name one of them too. old is the new
+// allocation's predecessor, if any.
 func (v *planVerifier) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) (superseded []*Alloc, old *Alloc,
 	reason string) {
 	beside := ""
@@ -305,6 +308,8 @@ func (v *planVerifier) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) 
 			if a.ID == beside {
 				old = a
 			}
+		case a.ID == beside && v.tx.next.Level() >= feature.KeepLost:
+			old = a
 		case !v.tx.next.Live(a):
 			superseded = append(superseded, a)
 		case a.ID == beside:

@@ -111,3 +111,10 @@ const (
 	NoHostVolume   = 6 // state.VolumeRequest.NoHostVolume
 	ShortNames     = 6 // an operator decides whether a namespace's short DNS names resolve outside it
 )
+
+// Level 7 adds the fields and behavior marked "from level 7 on".
+const (
+	CheckCanaries   = 7 // a new or changed check gets canaries, like a changed task
+	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
+	SystemPlacement = 7 // a system job is deployed when only its constraints change
+)
