@@ -167,23 +167,21 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	}
 	if gp.Replace > 0 || g.rollout.Canarying() {
 		gp.Rollout = g.describeStrategy()
-	} else if inPlace > 0 && g.resized() == 0 {
-		gp.Rollout = fmt.Sprintf("Updates health checks in place, %d at a time. No task is restarted.",
-			g.spec.group.Update.MaxParallel)
 	}
 	gp.Resizing = g.describeResizing(out.diff)
-	for _, r := range later {
+	gp.Stop += g.waits.count(stopsLater)
+	for _, r := range append(later, g.waits.requests(waitForSuccessor)...) {
 		view.Later = append(view.Later, p.stopped(r.replaced(), r.description.text))
 	}
 	return gp
 }
 
 // deferredSteps sorts out the requests that wait for their turn. It returns the allocations that they replace, and how
-// many are for empty slots. inPlace is the number of updates in place, now or later.
+// many are for empty slots. inPlace is the number of resizes in place, now or later.
 func (g *groupOutcome) deferredSteps() (replacements []request, placements, inPlace int) {
 	updated := map[*state.Alloc]bool{}
 	for _, rep := range g.replacements {
-		if rep.inPlace || rep.resizes {
+		if rep.resizes {
 			updated[rep.old] = true
 		}
 	}

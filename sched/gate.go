@@ -19,6 +19,8 @@ func gates() []gate {
 		{diff: gateBeforeDeploy},
 		{diff: gateMovedServices},
 		{diff: gateOrderedStops}, // ordered starts depend on each placement, see placeInOrder
+		{stops: gateSuccessor},
+		{requests: gateVolumeMove},
 		{requests: gatePreparation},
 		{requests: gateRecreate},
 		{requests: gateSingleton},

@@ -2,9 +2,7 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/feature"
@@ -17,7 +15,10 @@ import (
 // The old allocation keeps running until a node has prepared its replacement: fetched its images and read its secrets
 // (state.Preparation). The replacement is then placed on that node, if it still fits there.
 //
-// The gate covers requests that stop an allocation in the same step. Other code that stops one first calls preparedOn.
+// The gate covers requests that stop an allocation in the same step. Other code that stops one first calls stopFor.
+
+// alreadyPrepared is the position that stopFor takes for a request that has passed this gate.
+const alreadyPrepared = -1
 
 // maxPreparations limits the preparations of a group that replaces all its allocations at the same time.
 const maxPreparations = 500
@@ -86,26 +87,22 @@ func (g *groupDiff) restartsPrevious(d *jobDiff, s *slot) bool {
 
 // needsPreparation reports whether old may stop for a request only once that is prepared.
 func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
-	// A dry run shows the steps that follow the preparation, and an allocation that a user has stopped never waits.
-	if p.snap.Level() < feature.PrepareFirst || p.builder.unlimited || old.MustMigrate() || d.unreachable[old] {
+	return !p.builder.unlimited && d.mustPrepare(r, old) // a dry run shows the steps that follow the preparation
+}
+
+// mustPrepare is like needsPreparation, also in a dry run.
+func (d *jobDiff) mustPrepare(r *request, old *state.Alloc) bool {
+	// An allocation that a user has stopped never waits.
+	if d.snap.Level() < feature.PrepareFirst || old.MustMigrate() || d.unreachable[old] {
 		return false
 	}
 
 	// An allocation that does not work waits only if its group is already preparing: it may just be restarting. A
 	// renamed one also waits for a successor without a node, which has no preparation.
-	renamed := d.isRenamed(old)
 	isPreparing := slices.ContainsFunc(d.preparations, func(row *state.Preparation) bool {
 		return row.TaskGroup == r.spec.group.Name && row.JobVersion == r.spec.job.Version
 	})
-	worthKeeping := d.readinessOf(old) > notReady || isPreparing || (renamed && old.HasStarted())
-
-	updates := old.PrepareFirst || r.description.cause.Code == cause.Replaced || !d.runsVersion(old, r.spec.job)
-	return worthKeeping && updates && (renamed || slices.ContainsFunc(r.spec.group.Tasks, hasInputs))
-}
-
-// hasInputs reports whether a task has an image, templates or expressions, which a node may be unable to provide.
-func hasInputs(t state.Task) bool {
-	return t.Config["image"] != nil || len(t.Templates) > 0 || strings.Contains(fmt.Sprint(t.Config, t.User), "${")
+	return d.readinessOf(old) > notReady || isPreparing || (d.isRenamed(old) && old.HasStarted())
 }
 
 // preparedOn reports whether the node at pos has prepared a request, and otherwise asks it to. There is nothing to wait
@@ -251,7 +248,16 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 	// The replacement is not placed yet. If the old allocation has stopped, it still has to find the prepared node.
 	old := d.snap.Alloc(row.Replaces)
 	vacated := len(g.slots[i].live) == 0 && (old == nil || !d.snap.Live(old))
-	return vacated || !row.Status.Ready
+
+	// A move that was canceled has nothing left to explain.
+	staysAsItIs := old != nil && d.snap.Live(old) && !g.isReplacing(old) && g.runsPrepared(d, old, row)
+	return vacated || (!row.Status.Ready && !staysAsItIs)
+}
+
+// runsPrepared reports whether an allocation has the version of a preparation, and no reason to move.
+func (g *groupDiff) runsPrepared(d *jobDiff, a *state.Alloc, row *state.Preparation) bool {
+	v := d.snap.JobVersion(row.Namespace, row.JobID, row.JobVersion)
+	return v != nil && a.JobID == row.JobID && d.runsVersion(a, v) && !d.moveReason(a, g.spec).stops()
 }
 
 // setPreparation adds a preparation, or its deletion. If the plan is full, a later pass adds it.
@@ -289,29 +295,6 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot, fallback *groupSpec) b
 		return !own.Status.Ready
 	}
 	return row.Status.Error != ""
-}
-
-// delaysMove reports whether the move of a volume must not stop an allocation yet, because the version that would
-// follow it is not prepared.
-func (g *groupDiff) delaysMove(d *jobDiff, a *state.Alloc) bool {
-	row := g.unprepared(d)
-	if row == nil || !g.rolling() || d.runsVersion(a, d.job) {
-		return false
-	}
-
-	// Once the preparation has failed, the slot is healed with the fallback, so that version may move.
-	return row.Status.Error == "" || !g.hasNewVersion() || !d.runsVersion(a, g.fallback.job)
-}
-
-// moveTarget returns the position of the node to which a pool volume of a request is moving, or -1.
-func (p *pass) moveTarget(r *request) int {
-	for _, wanted := range r.spec.volumes {
-		v := p.snap.Volume(p.snap.VolumeKey(r.spec.job.Namespace, wanted.SourceOf(r.index), wanted.Named()))
-		if v != nil && v.Pool != nil && v.Pool.Move != nil && wanted.At == "" {
-			return p.capacity.fleet.position(v.Pool.Move.To)
-		}
-	}
-	return -1
 }
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".

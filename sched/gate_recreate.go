@@ -3,7 +3,7 @@ package sched
 import "slices"
 
 // A user sets update.recreate, because two versions of the application must never run at the same time. All old
-// allocations stop together, and the new ones start once those have exited.
+// allocations stop together, if the new ones then fit, and those start once the old ones have exited.
 
 // gateRecreate stops the outdated allocations of such a group, and delays its requests until they have exited. It does
 // not wait for unreachable nodes.
@@ -17,14 +17,51 @@ func gateRecreate(p *pass, out *outcome, g *groupOutcome) {
 		return
 	}
 
+	if unfit, found := p.unfitAfterRecreate(out.diff, g); found {
+		g.delayRequests(waitForCapacity, "", unfit)
+		g.delayRequests(waitForTurn, "", func(request) bool { return true })
+		return
+	}
+
 	for _, r := range g.requests {
 		if r.kind == requestOutdated {
-			p.stopFor(out, g, r)
+			p.stopFor(out, g, r, alreadyPrepared)
 		} else {
 			g.waits.delay(waitForStop, "", r)
 		}
 	}
 	g.requests = nil
+}
+
+// unfitAfterRecreate looks for a working allocation whose replacement would fit nowhere even after all old allocations
+// have stopped. It returns a function that selects the requests to which that applies.
+func (p *pass) unfitAfterRecreate(d *jobDiff, g *groupOutcome) (unfit func(request) bool, found bool) {
+	var olds []displaceable
+	for a := range d.allocs() {
+		if d.runsOnReachableNode(a) && d.isStopping(a) {
+			olds = append(olds, displaceable{alloc: a})
+		}
+	}
+	for _, r := range g.requests {
+		if r.kind == requestOutdated {
+			olds = append(olds, displaceable{alloc: r.stop, group: g.groupDiff})
+		}
+	}
+
+	for _, r := range g.requests {
+		if r.kind != requestOutdated || !d.needsBudget(r.stop) || !d.mayKeepRunning(r.stop) {
+			continue
+		}
+
+		alike := !g.searchFor(r.spec).perSlot() // one request stands for all
+		if p.nodeInPlaceOf(g, &request{index: r.index, spec: r.spec}, r.stop, olds) < 0 {
+			return func(other request) bool { return alike || other.index == r.index }, true
+		}
+		if alike {
+			break
+		}
+	}
+	return nil, false
 }
 
 // stopsOtherVersion reports whether an allocation with other tasks than those of a group's version is being stopped.

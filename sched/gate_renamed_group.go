@@ -37,7 +37,7 @@ func gateRenamedGroup(p *pass, out *outcome, g *groupOutcome) {
 	}
 	g.requests = slices.DeleteFunc(g.requests, delay)
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return !m.inPlace && !m.resizes && !m.to.exclusive && delay(m.request)
+		return !m.resizes && !m.to.exclusive && delay(m.request)
 	})
 }
 

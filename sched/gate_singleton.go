@@ -23,7 +23,7 @@ func gateSingleton(p *pass, out *outcome, g *groupOutcome) {
 			g.fitsInPlaceOf(r.spec, a) // sets its resources aside
 			g.waits.delay(waitForStop, "", r)
 		case replacesNow && p.stopHelps(g, r.replacement(), true):
-			p.stopFor(out, g, r)
+			p.stopFor(out, g, r, alreadyPrepared)
 		case replacesNow:
 			// The replacement would fit nowhere, so the old allocation keeps running.
 			g.waits.delay(waitForCapacity, "", r)

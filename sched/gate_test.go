@@ -63,6 +63,7 @@ func TestConsequencesFollowFromTheKind(t *testing.T) {
 		waitForPreparation:  "unconverged pending",
 		waitForAlloc:        "unconverged rolling explained",
 		waitForDisplacement: "unconverged pending rolling explained",
+		waitForSuccessor:    "unconverged rolling explained",
 	} {
 		w := newPreparingWorld(t, withoutSurge)
 		p := newDryPass(w.snap(), w.now, BinPack)

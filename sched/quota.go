@@ -271,12 +271,8 @@ func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool
 	}
 	g.disrupt(out.diff, s, old)
 	r.alongside = old
-	if !p.preparedOn(g, &r, old, node) {
-		g.waits.delay(waitForTurn, "", r)
-		return true
-	}
 	r.description = because("stopped to fit a canary into quota %q", q.quota.Name)
-	p.stopFor(out, g, r)
+	p.stopFor(out, g, r, node)
 	return true
 }
 

@@ -21,15 +21,16 @@ import (
 //     job is stopped, the group is removed, the count is lowered, or they are duplicates. A removed group that has
 //     successors (state.Predecessor) runs until the deployment succeeds.
 //   - An allocation is outdated if its tasks have changed (state.SameWork), or if its node does not satisfy the new
-//     version's constraints. If only its health checks have changed, it is updated in place within the same disruption
-//     budget. Any other change leaves it alone.
+//     version's constraints. A new or retargeted health check counts as a changed task. Any other change leaves it
+//     alone.
 //   - An allocation whose tasks need only other amounts of CPU and memory (state.Resizable) is resized in place if its
 //     node and its quota have the capacity, and replaced otherwise. Only lowering a memory limit uses the budget.
 //   - An outdated allocation stops once its replacement is healthy. If the two do not fit at the same time or share
 //     data, the old allocation stops first, provided that the budget allows it. No voluntary stop (for a rollout, a
 //     drain or a node that lost capacity) makes more slots unavailable than the group's strategy allows. An allocation
 //     that receives no traffic may always be stopped.
-//   - An update stops a working allocation first only once a node has prepared its replacement (state.Preparation).
+//   - A working allocation stops first only once a node has prepared its replacement (state.Preparation). One that has
+//     no replacement stops once enough others are ready (gate_successor.go).
 //   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
 //     are replaced with the fallback (state.FallbackVersion). A failed rollout does not stop rescheduling.
 //   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
@@ -228,6 +229,10 @@ func (g *groupDiff) batchOf(r *request) int {
 	switch {
 	case r.canary:
 		return 1
+	case r.stranded && r.spec == g.spec: // it must not take the node that another slot has vacated for its update
+		return 4
+	case r.stranded:
+		return 5
 	case r.spec != g.spec:
 		return 2
 	case r.kind == requestOutdated:
@@ -350,9 +355,10 @@ func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 		case missing && r.stopping != nil && g.canWaitFor(r.spec, r.stopping, p.salt):
 			g.waits.delay(waitForStop, "", r)
 		case r.canary && p.freeQuotaForCanary(out, g, r):
+		case missing && !r.canary && p.replaceSpare(out, g, r):
 		case outdated && p.stopHelps(g, r.replacement(), r.spec.exclusive):
 			// A full node cannot run both, but the replacement fits once the old allocation has stopped.
-			p.stopFor(out, g, r)
+			p.stopFor(out, g, r, alreadyPrepared)
 		case outdated && p.awaitsSurplus(out, g, r, r.stop):
 			g.waits.delay(waitForTurn, "", r)
 		case missing && p.awaitsSurplus(out, g, r, r.stopping):
@@ -361,12 +367,6 @@ func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 			g.waits.delay(waitForCapacity, "", r)
 		}
 	}
-}
-
-// stopFor stops the allocation that a request replaces. A later pass places the request.
-func (p *pass) stopFor(out *outcome, g *groupOutcome, r request) {
-	g.waits.delay(waitForStopFirst, "", r)
-	p.builder.stopOne(out.diff.job, r.replaced(), r.description)
 }
 
 // replaced returns the allocation that a request takes the place of.

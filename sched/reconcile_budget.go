@@ -12,6 +12,7 @@ type budget struct {
 	empty       int  // slots without an allocation
 	unavailable int  // slots without an available allocation
 	unready     int  // slots without a ready allocation; set only if replacements are needed
+	stranded    int  // unavailable slots that an update does not wait for, see isStranded
 	surge       int  // allocations beyond one per slot, excluding canaries
 	inFlight    int  // slots in which the desired version is not healthy yet
 	stopping    bool // an allocation is stopping and still holds its resources
@@ -113,7 +114,7 @@ func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUn
 		if maxUnavailable == 0 { // all allocations are replaced at the same time
 			maxUnavailable = len(g.slots)
 		}
-		return surge, strictSurge, maxUnavailable
+		return surge, strictSurge, maxUnavailable + g.stranded
 	}
 
 	// A move, as in a drain, follows the migrate block instead of the update block.

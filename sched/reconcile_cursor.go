@@ -89,6 +89,7 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 	c.requeue.eachWaitingForQuota(snap, c.index, markDirty)
 	if snap.VolumesIndex() > c.index {
 		c.requeue.eachWaitingFor(volumesKey(), markDirty)
+		eachMovingJob(snap, markDirty)
 	}
 	for _, n := range gained { // allocations that had to leave may fit again
 		c.fleet.eachOverflowJob(snap, n.node.ID, markDirty)

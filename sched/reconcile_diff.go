@@ -55,6 +55,7 @@ type stop struct {
 	alloc       *state.Alloc
 	description stopReason
 	surplus     bool // it belongs to no desired slot
+	forced      bool // see forceStop
 }
 
 // groupDiff is the part of a jobDiff for one group.
@@ -92,6 +93,7 @@ type request struct {
 	spec        *groupSpec
 	canary      bool
 	first       bool // the slot has never had an allocation
+	stranded    bool // see isStranded
 	kind        requestKind
 	stop        *state.Alloc // stopped in the same step; may be nil
 	alongside   *state.Alloc // runs until the new allocation is healthy; may be nil
@@ -113,7 +115,7 @@ const (
 // reschedules reports whether a request replaces a failed allocation.
 func (r *request) reschedules() bool { return r.event != (state.RescheduleEvent{}) }
 
-// replacement describes an allocation that must be replaced or updated in place.
+// replacement describes an allocation that must be replaced or resized.
 type replacement struct {
 	*slot
 	old       *state.Alloc
@@ -121,7 +123,6 @@ type replacement struct {
 	reason    stopReason
 	outdated  bool // its tasks or checks have changed
 	migrates  bool // it must leave its node
-	inPlace   bool // only its checks have changed, so it is updated in place
 	resizable bool // its tasks need only another size, which they get in place if their node has the capacity
 	resizes   bool // it is resized in place, now or later
 	advances  bool // it advances the rollout to another slot
@@ -142,6 +143,10 @@ type slot struct {
 	canary, terminalCanary *state.Alloc
 
 	exclusive []*state.Alloc // may be running, in a group that is or was a singleton
+
+	lost      []*state.Alloc // on down nodes, and not told to stop
+	returning *state.Alloc   // the one of them that keepsLost
+	stranded  bool           // see isStranded
 
 	disconnected []*state.Alloc // on unreachable nodes and expected back, per the disconnect block
 	awaited      *state.Alloc   // the disconnected allocation that gets a temporary replacement
@@ -164,11 +169,13 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 	}
 	for _, g := range d.groups {
 		g.excludeFullNodes(d)
+		g.noteUnmatched(d)
 		g.enforceDrainDeadlines(d)
 		g.expireDisconnected(d)
 		g.noteWaking(d)
 		g.loadPreparations(d)
 		g.countBudget(d)
+		g.markStranded(d)
 	}
 
 	for _, gate := range gates() {
@@ -200,6 +207,11 @@ func (d *jobDiff) allocs() iter.Seq[*state.Alloc] {
 // addStop stops an allocation without a replacement in the same step.
 func (d *jobDiff) addStop(a *state.Alloc, why stopReason) {
 	d.stops = append(d.stops, stop{alloc: a, description: why})
+}
+
+// forceStop is like addStop, but the allocation stops even if no other can take its traffic. See gateSuccessor.
+func (d *jobDiff) forceStop(a *state.Alloc, why stopReason) {
+	d.stops = append(d.stops, stop{alloc: a, description: why, forced: true})
 }
 
 // hasPassed reports whether a time has been reached, and otherwise schedules an evaluation for then.
@@ -328,8 +340,18 @@ func (s *slot) add(d *jobDiff, a *state.Alloc) {
 		}
 	case live:
 		s.live = append(s.live, a)
-	case s.terminal == nil || newer(a, s.terminal):
+	default:
+		s.addTerminal(a)
+	}
+}
+
+// addTerminal adds an allocation that has exited or was lost while it was desired to run.
+func (s *slot) addTerminal(a *state.Alloc) {
+	if s.terminal == nil || newer(a, s.terminal) {
 		s.terminal = a
+	}
+	if !a.TerminalClient() {
+		s.lost = append(s.lost, a)
 	}
 }
 

@@ -53,7 +53,7 @@ func (d *jobDiff) keepsUnreachable(a *state.Alloc, n *state.Node, rule *state.Di
 	mayReturn := !a.Fenced && !a.MustMigrate() && !d.hasPassed(d.expectedUntil(n))
 	stopsItself := rule != nil && rule.StopOnClientAfter > 0
 	mayStillRun := stopsItself && !d.hasLasted(n.StatusUpdatedAt, rule.StopOnClientAfter+cutOffGrace)
-	return keep || mayReturn || mayStillRun
+	return keep || mayReturn || mayStillRun || d.awaitsRun(a, n)
 }
 
 // expectedUntil returns until when a down node is expected to return with its site, or 0. Otherwise the first node to

@@ -52,7 +52,7 @@ func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
 	switch {
 	case result != nil && result.ClientStatus == state.ClientComplete:
 		for _, a := range s.live {
-			d.addStop(a, because("its replacement has completed"))
+			d.forceStop(a, because("its replacement has completed"))
 		}
 		g.finished++
 		return true

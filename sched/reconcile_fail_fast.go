@@ -47,7 +47,7 @@ func (g *groupDiff) lastingFault(d *jobDiff) (reason string) {
 	}
 
 	b := d.job.Blocked
-	if reason != "" || mayProgress || b == nil || b.Groups[g.spec.group.Name] == 0 {
+	if reason != "" || mayProgress || b == nil || b.Groups[g.spec.group.Name] <= g.stranded {
 		return reason
 	}
 	if f := failfast.Unplaced(b); d.hasLasted(max(changedAt, b.Since), f.After) {

@@ -21,8 +21,9 @@ type groupOutcome struct {
 	search      *search
 	olderSearch *search // see searchFor
 	placed      []placement
-	updated     int            // number of in-place updates
+	updated     int            // number of resizes in place
 	displaced   bool           // an allocation of a retained group stops to make room for this one
+	spare       []*state.Alloc // beyond the count, but kept by gateSuccessor
 	renamed     []displaceable // see renamedAllocs
 }
 

@@ -82,7 +82,7 @@ func (g *groupDiff) withdraw(d *jobDiff) {
 				d.live = append(d.live, a)
 				g.keep++
 			} else {
-				d.addStop(a, because("its deployment failed"))
+				d.forceStop(a, because("its deployment failed")) // its predecessors may need its resources
 			}
 		}
 		if a := s.terminal; a != nil && !a.TerminalClient() {
@@ -157,7 +157,7 @@ func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
 // Replacing them would add to the disruption that the successors cause.
 func (g *groupDiff) keepHealthy(d *jobDiff) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return !m.migrates && !m.inPlace && !m.resizes && d.healthy(m.old)
+		return !m.migrates && !m.resizes && d.healthy(m.old)
 	})
 }
 

@@ -10,12 +10,8 @@ import (
 // the changes fit into the plan.
 func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	g.creditPredecessors()
-	for _, r := range g.unplaced() {
-		if r.first && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
-			g.unavailable--
-			g.unready--
-		}
-	}
+	g.recountEmptySlots()
+
 	full := map[*groupSpec]bool{} // versions for which no node has capacity
 	for i := range g.replacements {
 		rep := &g.replacements[i]
@@ -30,10 +26,6 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 			return false
 		}
 		surge, strictSurge, maxUnavailable := g.limits(rep)
-		if rep.inPlace {
-			p.updateInPlace(out, g, rep, maxUnavailable)
-			continue
-		}
 
 		// The new allocation starts first if the strategy allows that and a node has the capacity.
 		if g.surge < surge && !full[rep.to] {
@@ -51,24 +43,31 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	return true
 }
 
+// recountEmptySlots corrects the budget by the result of placing the empty slots.
+func (g *groupOutcome) recountEmptySlots() {
+	for _, r := range g.unplaced() {
+		if r.first && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
+			g.unavailable--
+			g.unready--
+		}
+	}
+
+	for _, r := range g.placed {
+		if !r.stranded {
+			continue
+		}
+		g.stranded--
+		if r.spec == g.spec {
+			g.inFlight++
+		}
+	}
+}
+
 // markInFlight records that the rollout has advanced to a replacement's slot.
 func (g *groupOutcome) markInFlight(rep *replacement) {
 	if rep.advances {
 		g.inFlight++
 	}
-}
-
-// updateInPlace gives an allocation the checks of another version, if the budget allows: a new check takes it out of
-// service until the check passes.
-func (p *pass) updateInPlace(out *outcome, g *groupOutcome, rep *replacement, limit int) {
-	if !g.mayStop(out.diff, rep.slot, rep.old, limit) {
-		g.waits.delay(waitForTurn, "", rep.request)
-		return
-	}
-	g.disrupt(out.diff, rep.slot, rep.old)
-	g.markInFlight(rep)
-	g.updated++
-	p.builder.update(rep.old, rep.to.job, false)
 }
 
 // placeSurge places a replacement alongside the old allocation, which stops once the replacement is healthy. It reports
@@ -147,12 +146,7 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stop
 	if !mustSurge && p.stopHelps(g, rep, t.surge == 0) {
 		g.disrupt(d, rep.slot, rep.old)
 		g.markInFlight(rep)
-		if p.preparedOn(g, &rep.request, rep.old, node) {
-			g.waits.delay(waitForStopFirst, "", rep.request)
-			p.builder.stopOne(d.job, rep.old, rep.reason)
-		} else {
-			g.waits.delay(waitForTurn, "", rep.request)
-		}
+		p.stopFor(out, g, rep.request, node)
 		return
 	}
 

@@ -200,7 +200,7 @@ type groupProgress struct {
 }
 
 func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
-	progress.done = true
+	progress.done = g.system == nil || len(g.system.unmatched) == 0
 	for i := range g.slots {
 		sl := &g.slots[i]
 		if progress.observeResult(g.result(d, sl)) {
@@ -220,7 +220,7 @@ func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
 		} else if !tried && d.failedWith(sl, d.job) {
 			progress.failed, progress.nonCanaryFailed = sl.terminal, true
 		}
-		progress.done = progress.done && healthy && len(sl.live) == 1
+		progress.done = progress.done && (sl.stranded || (healthy && len(sl.live) == 1))
 		progress.observeCanary(d, g, sl)
 	}
 	if g.system != nil && g.rollout.Canarying() {

@@ -22,6 +22,7 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
+		g.retireLost(d, s)
 		if g.settleOneOff(d, s) || g.healBesideSuccessor(d, s) || g.settle(d, s) {
 			continue
 		}
@@ -61,16 +62,15 @@ func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *gr
 		rep.reason = replacedBy(to.job)
 	}
 
-	// A change of only checks or resources needs no new allocation, unless the group has just woken.
+	// A change of only resources needs no new allocation, unless the group has just woken.
 	if to != g.spec || !g.startedAsFallback(d, old) {
-		rep.inPlace = rep.outdated && !rep.migrates && d.sameTasks(old, to.job)
-		rep.resizable = !rep.inPlace && !d.failedWith(s, to.job) && d.resizable(old, to)
+		rep.resizable = !d.failedWith(s, to.job) && d.resizable(old, to)
 	}
 	rep.advances = g.rollingIn(s) && rep.outdated && !g.isInFlight(d, s)
 	rep.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: rep.reason}
 
 	// If an earlier replacement in this slot has failed, the next one is subject to the reschedule policy.
-	if rep.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &rep.request, s.terminal) {
+	if !d.failedWith(s, to.job) || g.reschedule(d, &rep.request, s.terminal) {
 		g.replacements = append(g.replacements, rep)
 	}
 }
@@ -100,7 +100,7 @@ func (g *groupDiff) sortReplacements(d *jobDiff) {
 // batch jobs and to groups that replace all allocations at the same time.
 func (g *groupDiff) replaceImmediately(d *jobDiff) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		immediate := !m.inPlace && !m.resizable && g.isImmediate(d, &m)
+		immediate := !m.resizable && g.isImmediate(d, &m)
 		if immediate {
 			g.requests = append(g.requests, m.immediateRequest())
 		}
@@ -253,13 +253,15 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	// is not known to be unable to start.
 	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
 		switch {
+		case s.stranded && g.mayFallBack(d, s): // the new version may be the only reason why it does not fit
+			to = g.fallback
 		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.fallback):
-			g.inFlight++
+			g.takeTurn(s)
 		case g.mayFallBack(d, s):
 			to = g.fallback
 		case g.spec.group.Pod != nil && !g.waits.has(waitToAdvance):
 			// A deployment of pods may never end, so the slot cannot wait for it.
-			g.inFlight++
+			g.takeTurn(s)
 		default:
 			g.leave(d, s)
 			return
@@ -269,8 +271,18 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		to = g.previous
 	}
 	first := !s.hadStop && s.awaited == nil
-	r := request{index: s.index, spec: to, first: first, stopping: s.stopping, alongside: s.awaited}
+	r := request{
+		index: s.index, spec: to, first: first, stranded: s.stranded, stopping: s.stopping,
+		alongside: cmp.Or(s.awaited, s.returning),
+	}
 	g.addRequest(d, r, s.terminal)
+}
+
+// takeTurn records that the deployment advances to an empty slot. A stranded slot counts only once it is placed.
+func (g *groupDiff) takeTurn(s *slot) {
+	if !s.stranded {
+		g.inFlight++
+	}
 }
 
 // addRequest requests a placement for a slot whose last allocation, if any, has exited or was lost with its node.
@@ -290,6 +302,9 @@ func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 		r.description = because("run again with job version %d", d.job.Version)
 	case !last.TerminalClient():
 		r.description = because("its node was lost")
+		if last == r.alongside { // see keepsLost
+			r.stop = nil
+		}
 	case !same: // another version gets no reschedule delay
 		r.description = replacedBy(r.spec.job)
 	case !g.reschedule(d, &r, last):

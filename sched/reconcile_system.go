@@ -21,6 +21,7 @@ type systemSlots struct {
 	positions  map[int]int    // fleet position, by allocation index
 	full       []slot         // empty slots on full nodes; they do not block the rollout
 	slotless   []*state.Alloc // allocations that stay on nodes without a slot
+	unmatched  []*state.Alloc // live allocations on working nodes that the desired version cannot use
 	unplacedOn map[int]bool   // positions of the nodes that explanations cover
 	past       bool           // see isPastRun
 }
@@ -139,9 +140,19 @@ func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 	if a.TerminalDesired() {
 		return
 	}
-	if reason := g.slotlessStopReason(d, a); reason.stops() {
+
+	n := d.snap.Node(a.NodeID)
+	usable := n != nil && n.TakesWork()
+	if usable && d.snap.Live(a) && (!d.runsVersion(a, g.spec.job) || d.misplaced(a, g.spec)) {
+		g.system.unmatched = append(g.system.unmatched, a)
+	}
+
+	switch reason := g.slotlessStopReason(d, a); {
+	case reason.stops() && n != nil && n.Drain != nil: // no other node takes over its work
+		d.forceStop(a, reason)
+	case reason.stops():
 		d.addStop(a, reason)
-	} else {
+	default:
 		g.system.slotless = append(g.system.slotless, a)
 		if !a.TerminalClient() {
 			d.live = append(d.live, a)
@@ -284,6 +295,25 @@ func (g *groupDiff) excludeFullNodes(d *jobDiff) {
 		}
 	}
 	g.slots = withCapacity
+}
+
+// noteUnmatched handles an update that matches no node. The nodes of the old allocations count as full, so that the job
+// is blocked and explanations show why.
+func (g *groupDiff) noteUnmatched(d *jobDiff) {
+	if g.system == nil {
+		return
+	}
+	if state.RunsToEnd(d.job.Type) || g.spec.group.Count == 0 || g.retained || len(g.slots) > 0 {
+		g.system.unmatched = nil
+	}
+	if len(g.system.full) > 0 {
+		return
+	}
+
+	for _, a := range g.system.unmatched {
+		g.system.positions[a.Index] = d.evacuations.fleet.position(a.NodeID)
+		g.system.full = append(g.system.full, slot{index: a.Index, onlySpec: g.spec})
+	}
 }
 
 // requestOnFullNodes requests placements on the full nodes as well, so that explanations show what they lack.

@@ -78,7 +78,7 @@ func (g *groupDiff) versionsOverlap() bool {
 }
 
 // startedAsFallback reports whether startFallback has placed an allocation. It is replaced even if the new version
-// changes only checks or resources, because a broken update in place would leave the group with nothing that serves.
+// changes only resources, because a failed resize would leave the group with nothing that serves.
 func (g *groupDiff) startedAsFallback(d *jobDiff, a *state.Alloc) bool {
 	return g.fallback != nil && g.fallback.group.Scaling.ScalesToZero() && a.CreateIndex > d.job.JobModifyIndex &&
 		!d.runsVersion(a, d.job) && g.versionsOverlap()

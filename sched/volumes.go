@@ -117,7 +117,7 @@ func (p *volumePlacer) MayStop(u storage.User) bool {
 			}
 		}
 		_, _, limit := g.limits(&replacement{slot: &g.slots[u.Index], old: u.Alloc, to: g.spec, migrates: true})
-		return !g.delaysMove(d, u.Alloc) && g.mayStop(d, &g.slots[u.Index], u.Alloc, limit)
+		return !p.dryPass().delaysMove(d, g, &g.slots[u.Index], u.Alloc) && g.mayStop(d, &g.slots[u.Index], u.Alloc, limit)
 	}
 	return true
 }

@@ -42,6 +42,7 @@ const (
 	waitForAlloc        // another allocation must stop, lose its lease or become healthy first
 	waitForDisplacement // allocations of a renamed group must make room for it
 	waitForDeployment   // it belongs to a new group that is limited to its canaries or first allocations
+	waitForSuccessor    // an allocation that is no longer wanted stays until others take its traffic
 
 	numWaitKinds
 )
@@ -58,6 +59,7 @@ const (
 	blocks                                // every such wait is blocked
 	imminent                              // its resources are set aside, so it counts as starting
 	placedLater                           // explanations give its reason, and a dry run counts it as placed later
+	stopsLater                            // explanations give its reason, and a dry run counts it as stopped later
 )
 
 // waitTraits lists the consequences of each kind of wait.
@@ -78,6 +80,7 @@ var waitTraits = [numWaitKinds]waitTrait{
 	waitForAlloc:        ofRequest | retryOnReport | placedLater,
 	waitForDisplacement: ofRequest | retryAlways | retryOnReport | placedLater,
 	waitForDeployment:   ofRequest | retryOnReport | placedLater,
+	waitForSuccessor:    ofRequest | retryOnReport | stopsLater,
 }
 
 // waitSet holds the waits of one group, by kind.
@@ -157,9 +160,9 @@ func (s *waitSet) failure() (reason string) {
 // maxRequestReasons limits the number of waiting slots that an explanation covers.
 const maxRequestReasons = 3
 
-// requestReasons returns why requests are placed later.
+// requestReasons returns why allocations are placed or stopped later.
 func (s *waitSet) requestReasons() (reasons []string) {
-	for w := range s.with(placedLater) {
+	for w := range s.with(placedLater | stopsLater) {
 		if w.reason != "" && len(reasons) < maxRequestReasons {
 			reasons = append(reasons, w.String())
 		}

@@ -2,11 +2,13 @@ package pools_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -126,6 +128,39 @@ func TestDrainMovesVolumesTogether(t *testing.T) {
 	})
 	w.settle()
 	w.want("pg:b+c wal:b+c db0@b")
+}
+
+func TestMoveWaitsUntilItsTargetIsPrepared(t *testing.T) {
+	for name, start := range map[string]func(*world){
+		"drain": func(w *world) { w.drain("a") },
+		"move":  func(w *world) { w.must(w.move(slices.Collect(w.snap().Volumes())[0].Key(), "b")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, "a")
+			w.run("db", plain)
+			w.join("b", func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" })
+			w.settle()
+			respond := func(status state.PreparationStatus) {
+				rows := slices.Collect(w.snap().PreparationsOn("b"))
+				if len(rows) != 1 {
+					t.Fatalf("node b has %d preparations, want 1: %s", len(rows), w.describe())
+				}
+				w.must(state.ReportPreparations{
+					NodeID: "b", Status: map[string]state.PreparationStatus{rows[0].ID: status}, Time: w.now,
+				})
+				w.settle()
+			}
+
+			start(w)
+			w.settle()
+			respond(state.PreparationStatus{Error: "no such variable", Failed: true})
+			w.contains(w.describe(), "db0@a")
+			w.contains(fmt.Sprint(sched.Explain(w.snap(), "default", "db", w.now).Groups[0].Waits), "no such variable")
+
+			respond(state.PreparationStatus{Ready: true})
+			w.contains(w.describe(), "db0@b")
+		})
+	}
 }
 
 func TestDrainKeepsAReplicaThatHasNowhereToGo(t *testing.T) {

@@ -174,7 +174,8 @@ func nextBatch(plan *state.RebalancePlan, allowed map[groupKey]int, limit int) (
 // moveBatch starts the moves and waits for them. It returns the number of allocations that changed nodes.
 func (r *rebalancer) moveBatch(ctx context.Context, batch []state.RebalanceMove) (moved int, err error) {
 	for _, m := range batch {
-		if _, err := r.client.StopAllocation(ctx, m.AllocID, api.WriteOptions{Namespace: m.Namespace}); err != nil {
+		_, err := r.client.RescheduleAllocation(ctx, m.AllocID, api.WriteOptions{Namespace: m.Namespace})
+		if err != nil {
 			return 0, fmt.Errorf("move %s: %w", m.Name, err)
 		}
 	}
@@ -218,6 +219,10 @@ func (r *rebalancer) checkMove(ctx context.Context, m *state.RebalanceMove) (*ap
 	}
 	if g := j.Group(m.TaskGroup); j.Stop || g == nil || m.Index >= j.CountInForce(g) {
 		return nil, "", nil
+	}
+	if p := j.JobSummary.Condition.Preparation; p != nil && p.Status.Failed {
+		return nil, "", fmt.Errorf("the allocation keeps running until its replacement can start: %s",
+			cli.OneLine(p.Status.Error))
 	}
 	return nil, pending, nil
 }

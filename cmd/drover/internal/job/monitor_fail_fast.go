@@ -97,7 +97,7 @@ func (m *versionMonitor) lastingFault(now time.Time, code state.VerdictCode, t s
 // isUnplaced reports whether only a lack of suitable nodes keeps the version from progressing.
 func (m *versionMonitor) isUnplaced(code state.VerdictCode, t state.VerdictCounts) bool {
 	mayFreeResources := t.Stopping > 0 || len(m.pruned) > 0 || (state.RunsToEnd(m.job.Type) && t.Running > 0)
-	stalled := t.Unplaced > 0 && t.Starting+t.Stabilizing == 0 && !mayFreeResources
+	stalled := t.Unplaced > 0 && t.Starting+t.Stabilizing == 0 && m.preparation == nil && !mayFreeResources
 	return m.job.Blocked != nil && (code == state.VerdictUnplaced || stalled)
 }
 
@@ -131,6 +131,8 @@ func (m *versionMonitor) applyFailFast(ctx context.Context, code state.VerdictCo
 		return state.VerdictFailed, m.giveUp(ctx, alloc.SimplifyCheckNames(r.Description))
 	case r.Failed() && !r.Fresh, code == state.VerdictSucceeded, code == state.VerdictAwaitingPromotion, m.finished:
 		return code, nil
+	case code == state.VerdictUnplaced && m.deployedAroundLostNode():
+		return code, nil
 	}
 
 	m.noteUnplaced(ctx, code, t)
@@ -148,6 +150,14 @@ func (m *versionMonitor) applyFailFast(ctx context.Context, code state.VerdictCo
 		return state.VerdictFailed, m.printf("The rollback cannot finish: %s\n", reason)
 	}
 	return state.VerdictInProgress, m.giveUp(ctx, reason)
+}
+
+// deployedAroundLostNode reports whether the update of a service has succeeded although the job is blocked. The leader
+// allows that only for slots that have lost their node.
+func (m *versionMonitor) deployedAroundLostNode() bool {
+	r := m.job.Rollout
+	succeeded := r != nil && r.Status == state.RolloutSuccessful && r.ModifyIndex > m.changeIndex
+	return succeeded && !r.Fresh && m.job.Type == state.JobTypeService
 }
 
 // giveUp fails the version's deployment, if it has one. It returns nil if monitoring must continue with the rollback.

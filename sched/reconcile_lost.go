@@ -1,0 +1,106 @@
+package sched
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state"
+)
+
+// A node that is marked as down may only be cut off for a few seconds, and may as well never return. This file has what
+// applies to its allocations without a disconnect block.
+
+// rerunGrace is how long a down node may take to return before a batch allocation that should run only once is
+// replaced.
+const rerunGrace = 5 * time.Minute
+
+// mayReturn reports whether an allocation on a down node may continue when the node returns. It does not after an
+// operator has declared the node lost, or has asked the allocation to leave.
+func (d *jobDiff) mayReturn(a *state.Alloc) bool {
+	n := d.snap.Node(a.NodeID)
+	return n != nil && n.StatusCause == cause.Other && n.Drain == nil && !a.Fenced && !a.Migrate
+}
+
+// awaitsRun reports whether a batch allocation on the down node n is not replaced yet, because its job forbids retries
+// or overlapping runs.
+func (d *jobDiff) awaitsRun(a *state.Alloc, n *state.Node) bool {
+	group := d.job.Group(a.TaskGroup)
+	if !state.RunsToEnd(d.job.Type) || group == nil || group.Disconnect != nil || n.Status != state.NodeStatusDown {
+		return false
+	}
+
+	parent := d.snap.Job(d.job.Namespace, d.job.ParentID)
+	runsAlone := parent != nil && parent.Periodic != nil && parent.Periodic.ProhibitOverlap
+	runsOnce := runsAlone || group.ReschedulePolicy.Never()
+	return runsOnce && d.mayReturn(a) && !d.hasLasted(n.StatusUpdatedAt, rerunGrace)
+}
+
+// keepsLost reports whether a lost allocation stays alongside its replacement until that is ready. It serves again if
+// its node returns before then.
+func (g *groupDiff) keepsLost(d *jobDiff, a *state.Alloc) bool {
+	group := g.spec.group
+	isPlainService := d.job.Type == state.JobTypeService && !group.MayComplete() && !g.retained && !g.added
+	mayOverlap := !g.spec.exclusive && !a.Singleton && group.Disconnect == nil
+	return isPlainService && mayOverlap && d.snap.Level() >= feature.KeepLost && a.HasStarted() && d.mayReturn(a)
+}
+
+// retireLost stops the lost allocations of a slot that has a replacement, except for one that keepsLost until that is
+// ready. In an empty slot, the next placement stops them.
+func (g *groupDiff) retireLost(d *jobDiff, s *slot) {
+	for _, a := range s.lost {
+		if g.keepsLost(d, a) && (s.returning == nil || newer(s.returning, a)) {
+			s.returning = a
+		}
+	}
+	if len(s.live) == 0 {
+		return
+	}
+
+	if slices.ContainsFunc(s.live, d.available) {
+		s.returning = nil
+	}
+	for _, a := range s.lost {
+		if why := because("its node was lost"); a == s.returning {
+			g.awaitSuccessor(a, why, "its replacement is ready")
+		} else if !d.isStopping(a) {
+			d.addStop(a, why)
+		}
+	}
+}
+
+// isStranded reports whether a slot was not emptied by the current version, and the last pass found no node for it. It
+// says nothing about that version, so a deployment continues without it. An ordered group keeps a quorum, and waits.
+func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
+	b := d.job.Blocked
+	if b == nil || len(s.live) > 0 || g.system != nil || g.spec.group.Ordered || b.Groups[g.spec.group.Name] == 0 {
+		return false
+	}
+
+	last := s.incumbent()
+	if last == nil || s.stopping != nil || s.hasExited(d) {
+		return false
+	}
+	n := d.snap.Node(last.NodeID)
+	endedEarlier := max(last.DesiredTime, last.ClientModifyTime) <= d.job.SubmitTime
+	return n == nil || !n.TakesWork() || endedEarlier
+}
+
+// markStranded marks the slots that are stranded, unless all are, or some of them only wait to be rescheduled.
+func (g *groupDiff) markStranded(d *jobDiff) {
+	var stranded []*slot
+	for i := range g.slots {
+		if g.isStranded(d, &g.slots[i]) {
+			stranded = append(stranded, &g.slots[i])
+		}
+	}
+	if n := len(stranded); n == 0 || n == len(g.slots) || n > d.job.Blocked.Groups[g.spec.group.Name] {
+		return
+	}
+
+	g.stranded = len(stranded)
+	for _, s := range stranded {
+		s.stranded = true
+	}
+}
