@@ -45,6 +45,14 @@ func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis 
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentProbes)
+	g.Go(func() error {
+		defer d.panics.Recover(panics.API)
+		findings := d.checkTasks(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		out.Findings = append(out.Findings, findings...)
+		return nil
+	})
 	for _, t := range targets {
 		g.Go(func() error {
 			defer d.panics.Recover(panics.API)

@@ -36,7 +36,7 @@ func (n *Network) policyRouteCondition(o *observed) (c Condition) {
 		}
 	}
 	for _, addr := range o.policyTargets {
-		// With the routed transport, any table may lead to the pods of other nodes.
+		// With the routed transport, any table may route to the pods of other nodes.
 		ownsRoute := slices.ContainsFunc(n.cfg.rejectPrefixes(), func(p netip.Prefix) bool { return p.Contains(addr) })
 		if ownsRoute && isDiverted(addr) {
 			break

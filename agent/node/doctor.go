@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/internal/network/podprobe"
+	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/state"
 )
 
@@ -58,4 +60,30 @@ func (c *Client) tcpRoutePorts() (all []Exposure) {
 		}
 	}
 	return all
+}
+
+// RunningPods returns the allocations that have their own IP address and a running task, sorted by ID.
+func (c *Client) RunningPods() (pods []podprobe.Pod) {
+	if c.pods == nil {
+		return nil
+	}
+
+	hasAddress := map[string]bool{}
+	for _, a := range c.runner.Assigned() {
+		hasAddress[a.ID] = a.Slot > 0
+	}
+	for _, id := range c.runner.Running() {
+		if hasAddress[id] {
+			pods = append(pods, podprobe.Pod{AllocID: id, NetNS: c.pods.NetNS(id)})
+		}
+	}
+	return pods
+}
+
+// DNSDomain returns the domain for which the node's DNS server answers, or "" if the node has none.
+func (c *Client) DNSDomain() string {
+	if !c.hasDNS() {
+		return ""
+	}
+	return edge.Domain
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // killDisplaced kills a daemon that listens at this daemon's address, but was started in a directory that has since
-// been replaced, for example by a mount. Its database does not describe the files that its paths now lead to, so its
+// been replaced, for example by a mount. Its database does not describe the files that are now at its paths, so its
 // garbage collector would delete them. Its containers keep running.
 func (d *Daemon) killDisplaced(ctx context.Context) error {
 	pid, err := peerPID(d.Address())

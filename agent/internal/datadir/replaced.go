@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrReplaced means that the path of a data directory no longer leads to the directory that the agent has locked.
+// ErrReplaced means that the path of a data directory no longer resolves to the directory that the agent has locked.
 var ErrReplaced = errors.New("the directory was replaced, unmounted or deleted while the agent was running")
 
 // recheckInterval limits how long AwaitReplaced takes to notice a change of which the kernel does not notify it.
 const recheckInterval = time.Second
 
-// Replaced reports whether the path of an open lock file now leads to another file, or to none. A disk that returns
+// Replaced reports whether the path of an open lock file now resolves to another file, or to none. A disk that returns
 // errors does not count.
 func Replaced(lock *os.File) bool {
 	held, err := lock.Stat()

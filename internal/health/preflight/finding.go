@@ -21,6 +21,8 @@ const (
 	NameDriver       = "driver"
 	NamePodNetwork   = "pod-network"
 	NameDNS          = "dns"
+	NameTaskDNS      = "task-dns"
+	NameTaskTraffic  = "task-traffic"
 	NameExposure     = "exposure"
 	NameAgent        = "agent"
 	NameLeader       = "leader"

@@ -37,8 +37,9 @@ func NewDoctorCommand(a *cli.App) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the machines and the connections between nodes",
 		Long: `Check each node's machine (runc, cgroups, ports, clock, firewall), every port
-between the nodes in both directions, and clock skew. Each problem is printed with
-its fix. The exit code is 1 if any check fails.
+between the nodes in both directions, and clock skew. On each node that runs an
+allocation, check that a task can use DNS and reach the other nodes. Each problem is
+printed with its fix. The exit code is 1 if any check fails.
 
 The command works without a leader. If no agent responds, it checks only this
 machine, as "drover up" and "drover join" do. In that case, --config and --data-dir

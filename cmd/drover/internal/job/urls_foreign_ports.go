@@ -41,7 +41,7 @@ func warnOfForeignPorts(ctx context.Context, a *cli.App, c *api.Client, job *sta
 	}
 }
 
-// withoutForeignPorts removes the URLs that lead only to other programs.
+// withoutForeignPorts removes the URLs that reach only other programs.
 func withoutForeignPorts(urls []string, foreign []api.ForeignPort) []string {
 	return slices.DeleteFunc(urls, func(url string) bool {
 		scheme, rest, _ := strings.Cut(url, "://")
