@@ -28,6 +28,24 @@ func (r *ruleset) quotedTable() string {
 
 func (r *ruleset) legacy() bool { return strings.HasSuffix(r.tool, "-legacy") }
 
+func (r *ruleset) isUfw() bool {
+	return r.chains["ufw-user-input"] != nil || r.chains["ufw6-user-input"] != nil
+}
+
+// command returns the name by which administrators call the table's tool.
+func (r *ruleset) command() string { return strings.TrimSuffix(r.tool, "-nft") }
+
+// describe names the firewall that has a base chain.
+func (r *ruleset) describe(chain string) string {
+	switch {
+	case r.isUfw():
+		return "ufw"
+	case r.tool == "nft":
+		return fmt.Sprintf("nftables (table %s, chain %s)", r.table, chain)
+	}
+	return r.command()
+}
+
 // readOnly reports whether the agent cannot add its rules to the table.
 func (r *ruleset) readOnly() bool { return r.legacy() || r.owned }
 
@@ -57,6 +75,7 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	ports := s.inboundPorts()
 	var out []api.Finding
 	var uncertain, closed []Port
+	var toOpen []string // the commands that open the closed ports to a future node
 	for _, r := range f.rulesets {
 		for _, input := range r.inputs {
 			res := r.evaluate(input, ports, s, f.iface)
@@ -66,14 +85,14 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 				out = append(out, res.finding(len(s.Peers)))
 			default: // no node is known to need the ports
 				closed = append(closed, res.blocked...)
+				_, _, commands := res.fixCommands([]string{"ADDRESS"}, s.Addr.Is6())
+				toOpen = append(toOpen, commands...)
 			}
 			for _, p := range res.uncertain {
 				uncertain = appendUnique(uncertain, p)
 			}
 		}
-		if s.Tasks && r.readOnly() && !s.Addr.Is6() {
-			out = append(out, r.checkPodTraffic(f)...)
-		}
+		out = slices.Concat(out, r.checkForwarding(s, f), r.checkOutput(s, f))
 	}
 	switch {
 	case len(out) > 0:
@@ -86,7 +105,7 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 		reason := strings.ReplaceAll(f.err.Error(), "\n", "; ")
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "%s", reason))
 	case len(closed) > 0:
-		out = append(out, s.closedPortsFinding(closed))
+		out = append(out, s.closedPortsFinding(closed, toOpen))
 	case len(uncertain) > 0:
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "whether the rules accept %s depends on the "+
 			"sender, or on matches that cannot be evaluated", List(uncertain)))
@@ -96,15 +115,30 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	return out
 }
 
+// checkForwarding checks what a table does to the packets that allocations send.
+func (r *ruleset) checkForwarding(s Spec, f Firewall) []api.Finding {
+	switch {
+	case !s.Tasks || s.Addr.Is6():
+		return nil
+	case r.readOnly():
+		return r.checkPodTraffic(f)
+	case s.Agent == AgentServing && f.pod.IsValid(): // otherwise the table may still lack the agent's rules
+		return r.checkEgress(f)
+	}
+	return nil
+}
+
 // closedPortsFinding returns the finding for blocked ports of a node that knows no other node in its site.
-func (s Spec) closedPortsFinding(closed []Port) api.Finding {
+func (s Spec) closedPortsFinding(closed []Port, toOpen []string) api.Finding {
 	ports := slices.DeleteFunc(s.inboundPorts(), func(p Port) bool { return !slices.Contains(closed, p) })
 	needed := slices.DeleteFunc(slices.Clone(ports), func(p Port) bool { return p.Purpose == api.PurposeAPI })
 	if s.location.Public() && len(needed) > 0 {
 		return withFix(finding(NameFirewall, api.FindingWarning, "the firewall blocks %s", List(needed)),
 			"If the cluster has other sites, open these ports to their public addresses.")
 	}
-	return finding(NameFirewall, api.FindingOK, "the firewall blocks %s, which no other node needs yet", List(ports))
+
+	f := finding(NameFirewall, api.FindingOK, "the firewall blocks %s, which no other node needs yet", List(ports))
+	return withFix(f, "Before you add a machine, open them to its ADDRESS:", toOpen...)
 }
 
 // needsManualRule reports whether the operator must open p, because the rule that the agent adds does not cover it.
@@ -136,7 +170,12 @@ func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) cha
 }
 
 func (res chainResult) finding(peers int) api.Finding {
-	name, fix, commands := res.fixCommands()
+	var from []string
+	for _, peer := range res.from {
+		from = append(from, peer.String())
+	}
+
+	name, fix, commands := res.fixCommands(from, res.from[0].Is6())
 	f := finding(NameFirewall, api.FindingWarning, "%s blocks %s", name, List(res.blocked))
 	if len(res.from) < peers {
 		f.Message += " from " + List(res.from)
@@ -150,44 +189,44 @@ func (res chainResult) finding(peers int) api.Finding {
 	return withFix(f, fix, commands...)
 }
 
-// fixCommands returns the name of the firewall, and the instruction and commands that open the blocked ports to the
-// blocked peers.
-func (res chainResult) fixCommands() (name, fix string, commands []string) {
+// fixCommands returns the name of the firewall, and the instruction and commands that open the blocked ports to
+// the given peers.
+func (res chainResult) fixCommands(peers []string, ipv6 bool) (name, fix string, commands []string) {
 	const (
 		open    = "Open the ports to every other node:"
-		persist = "Open the ports to every other node, and add the same rules to the firewall's saved configuration:"
+		persist = "Open the ports to every other node, " + saveRules
 	)
-	tool := strings.TrimSuffix(res.tool, "-nft")
+	tool := res.command()
 	family, ruleFamily := "ip", "ipv4"
-	if res.from[0].Is6() {
+	if ipv6 {
 		family, ruleFamily = "ip6", "ipv6"
 	}
 
 	switch {
-	case res.chains["ufw-user-input"] != nil || res.chains["ufw6-user-input"] != nil:
+	case res.isUfw():
 		allow := "ufw allow"
 		if slices.ContainsFunc(res.droppedIn, func(c string) bool { return strings.HasSuffix(c, "-user-input") }) {
 			allow = "ufw prepend allow" // ahead of the rule that denies them
 		}
-		return "ufw", open, res.perPeer(allow + " from %[1]s to any port %[3]s proto %[2]s")
+		return "ufw", open, res.perPeer(peers, allow+" from %[1]s to any port %[3]s proto %[2]s")
 	case res.table == firewalldTable:
-		return "firewalld", open, res.firewalldCommands(ruleFamily)
+		return "firewalld", open, res.firewalldCommands(peers, ruleFamily)
 	case res.tool == "nft":
 		chainSpec := strings.ReplaceAll(res.quotedTable()+" "+suggest.Quote(res.input), "%", "%%")
-		return fmt.Sprintf("nftables (table %s, chain %s)", res.table, res.input), persist,
-			res.perPeer("nft insert rule " + chainSpec + " " + family + " saddr %s %s dport '{ %s }' accept")
+		return res.describe(res.input), persist,
+			res.perPeer(peers, "nft insert rule "+chainSpec+" "+family+" saddr %s %s dport '{ %s }' accept")
 	}
-	return tool, persist, res.perPeer(tool + " -I INPUT -s %s -p %s -m multiport --dports %s -j ACCEPT")
+	return tool, persist, res.perPeer(peers, tool+" -I INPUT -s %s -p %s -m multiport --dports %s -j ACCEPT")
 }
 
-func (res chainResult) firewalldCommands(family string) (commands []string) {
+func (res chainResult) firewalldCommands(peers []string, family string) (commands []string) {
 	command := "firewall-cmd --permanent"
 	if zone, ok := strings.CutPrefix(res.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
 		command += " --zone=" + suggest.Quote(zone)
 	}
 
 	const richRule = "%s --add-rich-rule='rule family=%s source address=%s port port=%d protocol=%s accept'"
-	for _, peer := range res.from {
+	for _, peer := range peers {
 		for _, p := range res.blocked {
 			commands = append(commands, fmt.Sprintf(richRule, command, family, peer, p.Addr.Port(), p.Protocol))
 		}
@@ -195,15 +234,15 @@ func (res chainResult) firewalldCommands(family string) (commands []string) {
 	return append(commands, "firewall-cmd --reload")
 }
 
-// perPeer returns one command for each blocked peer and protocol, by applying format to the peer, the protocol and its
+// perPeer returns one command for each peer and protocol, by applying format to the peer, the protocol and its
 // blocked ports.
-func (res chainResult) perPeer(format string) (commands []string) {
+func (res chainResult) perPeer(peers []string, format string) (commands []string) {
 	numbers := map[string][]string{}
 	for _, p := range res.blocked {
 		numbers[p.Protocol] = append(numbers[p.Protocol], strconv.Itoa(int(p.Addr.Port())))
 	}
 
-	for _, peer := range res.from {
+	for _, peer := range peers {
 		for _, protocol := range slices.Sorted(maps.Keys(numbers)) {
 			commands = append(commands, fmt.Sprintf(format, peer, protocol, strings.Join(numbers[protocol], ",")))
 		}

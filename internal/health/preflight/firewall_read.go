@@ -30,7 +30,7 @@ type Firewall struct {
 
 func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 	f := Firewall{iface: interfaceOf(addr), pod: podAddress()}
-	tables, err := inputTables(addr.Is6())
+	tables, err := filterTables(addr.Is6())
 	if errors.Is(err, os.ErrPermission) {
 		return Firewall{err: errors.New("only root can read the rules")}
 	}
@@ -67,16 +67,16 @@ func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 	return f
 }
 
-// inputTable is an nftables table that has an input chain, or a forward chain that the agent cannot change.
-type inputTable struct {
+// filterTable is an nftables table that has an input, forward or output chain.
+type filterTable struct {
 	family, name string
 	isIptables   bool // the table and the chain have the names that iptables gives them
 	owned        bool
 }
 
-// inputTables queries the kernel for the tables that filter incoming packets. Most machines have none, so neither nft
+// filterTables queries the kernel for the tables that filter packets. Most machines have none, so neither nft
 // nor iptables needs to be installed.
-func inputTables(ipv6 bool) (tables []inputTable, err error) {
+func filterTables(ipv6 bool) (tables []filterTable, err error) {
 	conn, err := nft.Open()
 	if err != nil {
 		return nil, err
@@ -85,17 +85,19 @@ func inputTables(ipv6 bool) (tables []inputTable, err error) {
 	if ipv6 {
 		families = map[int]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV6: "ip6"}
 	}
+	hooks := map[int]string{
+		unix.NF_INET_LOCAL_IN: "INPUT", unix.NF_INET_FORWARD: "FORWARD", unix.NF_INET_LOCAL_OUT: "OUTPUT",
+	}
 	owned, ownedErr := conn.OwnedTables()
 	chains, err := conn.Chains()
 	for _, p := range chains {
 		family := families[int(p.Table.Family)]
 		name := p.Table.Name
 		c := p.Chain
-		isOwned := slices.Contains(owned, p.Table)
-		checked := c.Hook == unix.NF_INET_LOCAL_IN || (isOwned && c.Hook == unix.NF_INET_FORWARD)
+		builtIn, checked := hooks[int(c.Hook)]
 		if family != "" && name != "drover" && c.Kind == "filter" && checked {
-			tables = appendUnique(tables, inputTable{family, name, family != "inet" &&
-				name+" "+c.Name == "filter INPUT", isOwned})
+			isIptables := family != "inet" && name == "filter" && c.Name == builtIn
+			tables = appendUnique(tables, filterTable{family, name, isIptables, slices.Contains(owned, p.Table)})
 		}
 	}
 	return tables, errors.Join(ownedErr, err, conn.Close())

@@ -58,7 +58,8 @@ func TestUfw(t *testing.T) {
 			"\nufw allow" + from + "4646,4647,4648 proto tcp\nufw allow" + from + "4648,4790,4791 proto udp"},
 		"the only server": {rules: []string{"-s 192.0.2.1/32 -p tcp -m tcp --dport 4646 -j ACCEPT"},
 			want: "ok: the firewall blocks 4647/tcp, 4648/tcp, 4648/udp, 4790/udp and 4791/udp, which no other node " +
-				"needs yet"},
+				"needs yet\nufw allow from ADDRESS to any port 4647,4648 proto tcp" +
+				"\nufw allow from ADDRESS to any port 4648,4790,4791 proto udp"},
 		"the agent opens the pod network's ports": {rules: []string{tcp, udp}, want: allOpen},
 		"only TCP": {rules: []string{tcp}, peers: []string{"10.0.0.2", "10.0.0.3"},
 			want: "failed: ufw blocks 4648/udp, 4790/udp and 4791/udp\nufw allow" + from + "4648,4790,4791 proto udp" +

@@ -11,7 +11,8 @@ import (
 
 // parseIptables parses the output of `iptables -S`.
 func parseIptables(tool, text string) *ruleset {
-	r := &ruleset{tool: tool, chains: map[string]*chain{}, inputs: []string{"INPUT"}, forwards: []string{"FORWARD"}}
+	r := &ruleset{tool: tool, chains: map[string]*chain{}, inputs: []string{"INPUT"}, forwards: []string{"FORWARD"},
+		outputs: []string{"OUTPUT"}}
 	word := regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
 	for line := range strings.Lines(text) {
 		switch f := word.FindAllString(line, -1); {

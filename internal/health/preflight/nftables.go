@@ -53,6 +53,9 @@ func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
 			if x.Chain.Type == "filter" && x.Chain.Hook == "forward" {
 				r.forwards = append(r.forwards, x.Chain.Name)
 			}
+			if x.Chain.Type == "filter" && x.Chain.Hook == "output" {
+				r.outputs = append(r.outputs, x.Chain.Name)
+			}
 		}
 	}
 	for _, x := range doc.Nftables {

@@ -70,6 +70,7 @@ type ruleset struct {
 	inputs []string
 
 	forwards []string // the base chains for forwarded packets
+	outputs  []string // the base chains for the machine's own packets
 	owned    bool     // only the process that has created the table may change it
 }
 
