@@ -87,6 +87,7 @@ func pendingChallenges(snap *state.Snapshot) *proxy.Ordered {
 // proxy holds that port, the proxy serves the challenges instead.
 func (a *Agent) serveChallenges(ctx context.Context) error {
 	var pending atomic.Pointer[proxy.Ordered]
+	leavesPort := func(port int) bool { return a.client != nil && a.client.LeavesPort(port) }
 	var stop func() // nil while the port is closed
 	defer func() {
 		if stop != nil {
@@ -100,7 +101,7 @@ func (a *Agent) serveChallenges(ctx context.Context) error {
 		case current != nil:
 			pending.Store(current)
 			if stop == nil {
-				stop = a.listenForChallenges(ctx, &pending)
+				stop = a.listenForChallenges(ctx, &pending, leavesPort)
 			}
 			retry = time.After(challengeRetry)
 		case stop != nil:
@@ -118,9 +119,11 @@ func (a *Agent) serveChallenges(ctx context.Context) error {
 }
 
 // listenForChallenges starts the challenge server and returns a function that stops it, or nil if the port cannot be
-// opened.
-func (a *Agent) listenForChallenges(ctx context.Context, pending *atomic.Pointer[proxy.Ordered]) (stop func()) {
-	if a.client != nil && a.client.LeavesPort(entrypoint.HTTPPort) {
+// opened, or if leavesPort reports that it belongs to another program.
+func (a *Agent) listenForChallenges(
+	ctx context.Context, pending *atomic.Pointer[proxy.Ordered], leavesPort func(int) bool,
+) (stop func()) {
+	if leavesPort(entrypoint.HTTPPort) {
 		return nil
 	}
 
