@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/load"
 	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/internal/backup/imagebackup"
 	"github.com/drover-io/drover/internal/imageprune"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
@@ -150,6 +151,7 @@ func (s *Server) overview(
 		out.Warnings = append(out.Warnings, t.images.Warnings(visible)...)
 	}
 	out.Warnings = append(out.Warnings, imageprune.Warnings(snap)...)
+	out.Warnings = append(out.Warnings, imagebackup.LostWarnings(snap)...)
 	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible)...)
 	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)
 	return out

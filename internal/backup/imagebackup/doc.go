@@ -1,2 +1,3 @@
-// Package imagebackup finds imported images in off-site backups, and writes the archives that backups contain.
+// Package imagebackup finds imported images in off-site backups, reports those that have no copy left, and writes the
+// archives that backups contain.
 package imagebackup
