@@ -105,6 +105,8 @@ type Kernel interface {
 	KillShims(node int) error
 	// FlushFirewall deletes a machine's nftables rules.
 	FlushFirewall(node int) error
+	// LoadFirewall replaces them with rules that refuse the pod network's traffic by default.
+	LoadFirewall(node int) error
 	// DamageNetwork removes a random part of the links, routes, addresses and sysctls that the agent has configured.
 	DamageNetwork(node int, r *rand.Rand) error
 	// LosePackets drops a part of the packets between a machine and the others, in both directions.

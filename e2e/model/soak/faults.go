@@ -18,7 +18,7 @@ type fault func(ctx context.Context, m *model, n *node, r *rand.Rand) (heal func
 func faults() []fault {
 	return []fault{
 		killAgent, freezeAgent, killContainerd, killEdge, rebootNode, rebootNode, rebootAll, isolateNode, splitCluster,
-		flushFirewall, restartNetworkManager, shutDownNode, killShims,
+		changeFirewall, restartNetworkManager, shutDownNode, killShims,
 	}
 }
 
