@@ -1,4 +1,4 @@
-# A service that scales to zero and has a route. No node matches its constraint.
+# A service that scales to zero and has a route. No node matches its constraint, so its image need not exist.
 variable "group" {
   default = "wiki"
 }
@@ -36,7 +36,7 @@ job "wiki" {
         driver = "docker"
 
         config {
-          image = "wiki:1"
+          image = "file:///srv/wiki.tar"
         }
       }
     }
