@@ -38,6 +38,16 @@ describe("the job page", () => {
     await summary.getByText("check alive fails on 1 allocation").waitFor();
   });
 
+  test("a URL that reaches another program is not a link", async () => {
+    const isProblems = (url) => url.pathname.endsWith("/blog/problems");
+    const ForeignPorts = [{ Port: 80, Protocol: "tcp", AllNodes: true }];
+    await page.route(isProblems, (r) => r.fulfill({ json: { Problems: [], ForeignPorts } }));
+    await open("jobs/blog@default");
+    await region("Summary").getByText("http://blog.example.com/news reaches another program").waitFor();
+    assert.equal(await region("Summary").locator('a[href^="http://blog.example.com"]').count(), 0);
+    await page.unroute(isProblems);
+  });
+
   test("an image is shown with its tag", async () => {
     const Config = { image: `registry.example.com:5000/shop/web:2.4.1@sha256:${"ab".repeat(32)}` };
     const TaskGroups = [{ Name: "g", Count: 0, Tasks: [{ Name: "t", Driver: "fake", Config }] }];

@@ -6,16 +6,19 @@ import { Status } from "../components/icons";
 import { isLive } from "../components/jobactions";
 import { isAutomatic } from "../components/scale";
 import { checkDisplayName, formatCount, formatDate, pluralize } from "../format";
+import { isForeign } from "../ingress/foreign";
 import { certificateState, type KnownHosts } from "../ingress/uncertified";
 import { HealthyCount } from "../pages/services";
 import { serviceURL, variableURL } from "../router";
-import type { AllocListItem, JobView, ServiceCheck, ServiceListItem, Task, TaskGroup } from "../types";
+import type { AllocListItem, JobProblems, JobView, ServiceCheck, ServiceListItem, Task, TaskGroup } from "../types";
 import { useCanUseVariables } from "../variables/common";
 import { type RouteTarget, routeTargets, useJobServices } from "./urls";
 
 const maxItems = 4;
 
-export function JobSummary(p: { job: JobView; allocs: AllocListItem[]; hosts: KnownHosts }) {
+type Reachability = KnownHosts & Pick<JobProblems, "ForeignPorts">;
+
+export function JobSummary(p: { job: JobView; allocs: AllocListItem[]; hosts: Reachability }) {
   const { job, allocs } = p;
   const { services, routes } = useJobServices(job);
   const linkVariables = useCanUseVariables(job.Namespace);
@@ -50,7 +53,7 @@ export function JobSummary(p: { job: JobView; allocs: AllocListItem[]; hosts: Kn
             </>
           ))}
         />
-        <Fact name="Port" items={targets.length > 0 ? [] : portItems(live)} />
+        <Fact name="Port" items={targets.length > 0 ? [] : portItems(live, p.hosts)} />
         <Fact
           name="Service"
           items={services.map((s) => (
@@ -106,7 +109,12 @@ const ExternalLink = ({ href, children }: { href: string; children: ComponentChi
   </a>
 );
 
-function Address({ target: t, hosts }: { target: RouteTarget; hosts: KnownHosts }) {
+const ForeignAddress = ({ label }: { label: string }) => (
+  <Status state="blocked">{label} reaches another program</Status>
+);
+
+function Address({ target: t, hosts }: { target: RouteTarget; hosts: Reachability }) {
+  if (isForeign(t.label, hosts.ForeignPorts)) return <ForeignAddress label={t.label} />;
   const certificate = certificateState(t.label, hosts);
   if (certificate === "missing") return <Status state="blocked">{t.label} has no certificate</Status>;
   return (
@@ -152,7 +160,7 @@ function Command({ task, named }: { task: Task; named: boolean }) {
 }
 
 /** Lists the addresses of the ports that allocations publish on their nodes. */
-function portItems(allocs: AllocListItem[]): ComponentChildren[] {
+function portItems(allocs: AllocListItem[], known: Reachability): ComponentChildren[] {
   return allocs.flatMap((a) =>
     (a.Ports ?? [])
       .filter((p) => p.HostPort > 0)
@@ -161,7 +169,9 @@ function portItems(allocs: AllocListItem[]): ComponentChildren[] {
         const scheme = /^(https|http|web|www|ui)\b/.exec(p.Label)?.[1];
         return (
           <>
-            {scheme ? (
+            {isForeign(`http://${address}`, known.ForeignPorts) ? (
+              <ForeignAddress label={address} />
+            ) : scheme ? (
               <ExternalLink href={`${scheme === "https" ? scheme : "http"}://${address}`}>{address}</ExternalLink>
             ) : (
               <span>{address}</span>
