@@ -14,7 +14,7 @@ import (
 
 // Providers and VPNs route all of 10.0.0.0/8, and use little of it. The pod network's routes are more specific, so both
 // work unless the machine needs an address inside the range. Only a join counts open connections as such a need: on a
-// member, they may lead to pods.
+// member, they may route to pods.
 
 // maxWiderBits is the longest prefix that can be wider than a pod range.
 const maxWiderBits = 14
