@@ -21,9 +21,46 @@ import (
 const (
 	passComment     = "drover: pods"     // accepts passMark
 	internalComment = "drover: internal" // accepts internalMark
+	jumpComment     = "drover: user"     // sends passMark to dockerUserChain
 )
 
-func isPassRule(w nft.Written) bool { return w.Comment == passComment || w.Comment == internalComment }
+func isPassRule(w nft.Written) bool {
+	return w.Comment == passComment || w.Comment == internalComment || w.Comment == jumpComment
+}
+
+// passRuleBody returns the rule that has one of those comments.
+func passRuleBody(comment string) nft.Rule {
+	switch comment {
+	case internalComment:
+		return nft.Join(nft.Marked(internalMark), nft.Accept)
+	case jumpComment:
+		return nft.Join(nft.Marked(passMark), nft.Jump(dockerUserChain))
+	}
+	return nft.Join(nft.Marked(passMark), nft.Accept)
+}
+
+// iptablesForward is the forward chain of iptables, which creates it only when it first gets a rule or a policy.
+var iptablesForward = nft.Chain{Name: "FORWARD", Kind: "filter", Hook: unix.NF_INET_FORWARD}
+
+// baseChains returns the chains of other programs that see pod traffic, by table. It includes iptablesForward if that
+// is missing from the table that has dockerUserChain.
+func baseChains(all []nft.Place) map[nft.Table][]nft.Chain {
+	bases := map[nft.Table][]nft.Chain{}
+	for _, p := range all {
+		if filtersPodTraffic(p) {
+			bases[p.Table] = append(bases[p.Table], p.Chain)
+		}
+	}
+
+	filter := nft.Table{Family: unix.NFPROTO_IPV4, Name: "filter"}
+	has := func(chain string) bool {
+		return slices.ContainsFunc(all, func(p nft.Place) bool { return p.Table == filter && p.Chain.Name == chain })
+	}
+	if has(dockerUserChain) && !has(iptablesForward.Name) {
+		bases[filter] = append(bases[filter], iptablesForward)
+	}
+	return bases
+}
 
 // insertPassRules puts the pass rules in their places, in the given tables or in all if tables is nil. It returns the
 // chains that had none before.
@@ -37,12 +74,7 @@ func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) 
 		return nil, err
 	}
 
-	bases := map[nft.Table][]nft.Chain{}
-	for _, p := range allChains {
-		if filtersPodTraffic(p) {
-			bases[p.Table] = append(bases[p.Table], p.Chain)
-		}
-	}
+	bases := baseChains(allChains)
 	maps.DeleteFunc(r.blockedBy, func(t nft.Table, _ bool) bool {
 		return bases[t] == nil || !slices.Contains(owned, t)
 	})
@@ -77,20 +109,17 @@ func (r *ruleset) updatePassRules(t nft.Table, bases []nft.Chain, owned bool) (a
 
 	plan := planPassRules(bases, rules)
 	var changes []nft.Change
+	if slices.Contains(bases, iptablesForward) && slices.Contains(plan.opened, iptablesForward.Name) {
+		changes = append(changes, t.AddChain(iptablesForward)) // keeps an existing chain and its policy
+	}
 	for _, w := range plan.remove {
 		changes = append(changes, t.DeleteRule(w))
 	}
 	for _, p := range plan.insert {
-		mark := uint32(passMark)
-		if p.comment == internalComment {
-			mark = internalMark
-		}
-
-		accept := nft.Join(nft.Marked(mark), nft.Accept)
 		if p.after == nil {
-			changes = append(changes, t.InsertRule(p.chain, p.comment, accept))
+			changes = append(changes, t.InsertRule(p.chain, p.comment, passRuleBody(p.comment)))
 		} else {
-			changes = append(changes, t.InsertRuleAfter(*p.after, p.comment, accept))
+			changes = append(changes, t.InsertRuleAfter(*p.after, p.comment, passRuleBody(p.comment)))
 		}
 	}
 	return plan.opened, r.conn.Commit(changes...)

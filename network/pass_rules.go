@@ -36,6 +36,8 @@ type passPlan struct {
 // An input chain starts with the rule for passMark, which there covers the tunnels and DNS. A forward chain starts with
 // the rule for internalMark, and has the rule for passMark between its explicit rules and its default policy. Explicit
 // rules therefore apply to published ports and to the connections that tasks open to other networks.
+//
+// Only a running Docker calls dockerUserChain. Without it, a rule after the one for internalMark does so.
 func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
 	chains, existing := splitRules(rules)
 	refuses := slices.ContainsFunc(rules, func(w nft.Written) bool { return w.Refuses })
@@ -55,6 +57,9 @@ func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
 			if p, found := chains.beforeDefaultPolicy(base.Name, base.Drops); found && !slices.Contains(wanted, p) {
 				wanted = append(wanted, p)
 			}
+			if base.Name == iptablesForward.Name && chains.ignoresDockerUser() {
+				wanted = append(wanted, passRule{comment: jumpComment, chain: base.Name})
+			}
 			wanted = append(wanted, passRule{comment: internalComment, chain: base.Name})
 		case first < 0:
 			wanted = append(wanted, passRule{comment: passComment, chain: base.Name})
@@ -63,15 +68,34 @@ func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
 		}
 	}
 
+	if inPlace(existing, wanted) {
+		return plan
+	}
+
+	// All rules are replaced, because the order of insertion decides among those at the start of a chain.
 	for _, e := range existing {
-		if i := slices.Index(wanted, e.passRule); i >= 0 {
-			wanted = slices.Delete(wanted, i, i+1)
-		} else {
-			plan.remove = append(plan.remove, e.written)
-		}
+		plan.remove = append(plan.remove, e.written)
 	}
 	plan.insert = wanted
 	return plan
+}
+
+// inPlace reports whether a table has exactly the wanted rules, which are distinct.
+func inPlace(existing []existingRule, wanted []passRule) bool {
+	missing := func(p passRule) bool {
+		return !slices.ContainsFunc(existing, func(e existingRule) bool { return e.passRule == p })
+	}
+	return len(existing) == len(wanted) && !slices.ContainsFunc(wanted, missing)
+}
+
+// ignoresDockerUser reports whether dockerUserChain may refuse packets, but no rule calls it.
+func (f foreignChains) ignoresDockerUser() bool {
+	for _, rules := range f {
+		if slices.ContainsFunc(rules, func(w *nft.Written) bool { return w.Target == dockerUserChain }) {
+			return false
+		}
+	}
+	return slices.ContainsFunc(f[dockerUserChain], f.mayRefuse)
 }
 
 // blocksPods reports whether a table that has no pass rules refuses forwarded packets by default, and has no rule for

@@ -68,6 +68,7 @@ func TestExplicitRulesApplyToPublishedPorts(t *testing.T) {
 
 	const (
 		docker = "iptables -P FORWARD DROP; iptables -N DOCKER-USER; iptables -I FORWARD -j DOCKER-USER\n"
+		saved  = "iptables -N DOCKER-USER; iptables -A DOCKER-USER -i eth0 -j DROP\n"
 		ufw    = "iptables -P FORWARD DROP; for c in user logging reject track; do iptables -N $c; " +
 			"iptables -A FORWARD -j $c; done; iptables -A logging -m limit --limit 3/min -j LOG\n"
 		own       = "nft 'add table inet own; add chain inet own f { type filter hook forward priority 0; }'\n"
@@ -81,6 +82,15 @@ func TestExplicitRulesApplyToPublishedPorts(t *testing.T) {
 	}{
 		{name: "Docker's policy", script: docker},
 		{name: "DOCKER-USER", script: docker + "iptables -A DOCKER-USER -i eth0 -j DROP", portClosed: true},
+		{name: "DOCKER-USER without Docker", script: saved, portClosed: true},
+		{name: "DOCKER-USER without Docker, then a policy", portClosed: true,
+			script: saved + "iptables -P FORWARD DROP\niptables-save -t filter | iptables-restore"},
+		{name: "DOCKER-USER without Docker, ahead of ufw", portClosed: true,
+			script: ufw + "iptables -A user -j ACCEPT -p tcp\n" + saved},
+		{name: "all in DOCKER-USER without Docker", portClosed: true, noRoute: true,
+			script: saved + "iptables -A DOCKER-USER -j DROP"},
+		{name: "Docker starts late", portClosed: true,
+			script: saved + "iptables -I FORWARD -j DOCKER-USER\n! iptables -S | grep 'drover: user'"},
 		{name: "all in DOCKER-USER", portClosed: true, noRoute: true,
 			script: docker + "iptables -A DOCKER-USER -j DROP"},
 		{name: "outgoing", script: docker + "iptables -A DOCKER-USER -d 172.31.0.100 -j DROP", noRoute: true},
@@ -196,6 +206,7 @@ func TestUninstallRemovesOnlyPassRules(t *testing.T) {
 	need.Program(t, "iptables")
 	m := lan(t, 1500)[0]
 	m.changeFirewall(t, `iptables -P FORWARD DROP; iptables -A FORWARD -i eth0 -j DROP
+		iptables -N DOCKER-USER; iptables -A DOCKER-USER -j DROP
 		iptables-save -t filter | iptables-restore
 		nft 'add table ip own; add chain ip own f { type filter hook forward priority 0; }; add rule ip own f drop'`)
 

@@ -252,6 +252,14 @@ func Mark(m uint32) Rule {
 		expression("meta", uint32Attr(unix.NFTA_META_SREG, reg0), uint32Attr(unix.NFTA_META_KEY, unix.NFT_META_MARK)))
 }
 
+// Jump evaluates another chain of the table, and then continues with the next rule.
+func Jump(chain string) Rule {
+	code := int32(unix.NFT_JUMP)
+	return expression("immediate", uint32Attr(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT),
+		nest(unix.NFTA_IMMEDIATE_DATA, nest(unix.NFTA_DATA_VERDICT, uint32Attr(unix.NFTA_VERDICT_CODE, uint32(code)),
+			stringAttr(unix.NFTA_VERDICT_CHAIN, chain))))
+}
+
 // Marked matches if all bits of m are set in a packet's mark.
 func Marked(m uint32) Rule {
 	return Join(meta(unix.NFT_META_MARK), bitwise(native(m), native(0)), compare(unix.NFT_CMP_EQ, native(m)))
