@@ -71,7 +71,7 @@ func describeTaskDNS(r podprobe.Result) api.Finding {
 	return api.Finding{
 		Check: preflight.NameTaskDNS, Status: api.FindingFailed,
 		Message:  fmt.Sprintf("allocation %.8s cannot resolve names at %s: %s", r.From.AllocID, r.To, r.Err),
-		Fix:      fmt.Sprintf("Allow port 53 of %s from the links dr* in the node's firewall. To list its rules:", r.To),
+		Fix:      fmt.Sprintf("Allow port 53 of %s from the links dr* in the firewall. To list its rules:", r.To),
 		Commands: []string{"nft list ruleset"},
 	}
 }
@@ -81,10 +81,11 @@ func describeTaskTraffic(results []podprobe.Result) (findings []api.Finding) {
 		return []api.Finding{skipped(preflight.NameTaskTraffic, "no other connected node has a pod network")}
 	}
 
-	var causes []string
+	var reached, causes []string
 	unreached := map[string][]string{} // by cause
 	for _, r := range results {
 		if r.Err == nil {
+			reached = append(reached, r.Node)
 			continue
 		}
 		cause := r.Err.Error()
@@ -95,7 +96,7 @@ func describeTaskTraffic(results []podprobe.Result) (findings []api.Finding) {
 	}
 	if len(causes) == 0 {
 		return []api.Finding{{Check: preflight.NameTaskTraffic, Status: api.FindingOK,
-			Message: fmt.Sprintf("a task reaches each of the other nodes that were probed (%d)", len(results))}}
+			Message: "a task reaches " + preflight.List(reached)}}
 	}
 
 	for _, cause := range causes {

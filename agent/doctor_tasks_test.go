@@ -51,7 +51,7 @@ func TestProbeFromTasks(t *testing.T) {
 			"ok task-dns: a task resolves the cluster's domain",
 		}},
 		"no DNS server": {fakeTaskNode{pods: pods, nodes: peers}, nil, []string{
-			"ok task-traffic: a task reaches each of the other nodes that were probed (2)",
+			"ok task-traffic: a task reaches m2 and m3",
 			"skipped task-dns: the node runs no DNS server for its tasks",
 		}},
 		"firewall": {fakeTaskNode{pods: pods, domain: "d", nodes: peers}, dropped, []string{

@@ -65,7 +65,8 @@ func TestPrintedCommandsAllowOutgoingTraffic(t *testing.T) {
 			"failed: nftables (table inet own, chain c)" + toAllocations + " and other nodes"},
 		{docker + pass + "iptables -A DOCKER-USER -i docker0 -j RETURN; iptables -A DOCKER-USER -j DROP",
 			"warning: a rule in chain DOCKER-USER" + egress},
-		{own + "forward priority 0; }; add rule inet own c meta l4proto tcp drop'", "warning: a rule in chain c" + egress},
+		{own + "forward priority 0; }; add rule inet own c meta l4proto tcp drop'",
+			"warning: a rule in chain c" + egress},
 	} {
 		sh("nft flush ruleset; " + c.rules)
 		found := check(AgentServing)

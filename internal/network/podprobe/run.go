@@ -12,7 +12,7 @@ import (
 const (
 	// maxPeers limits the nodes that are probed. Each holds a thread while its probe is unanswered.
 	maxPeers = 50
-	// maxAttempts limits the allocations that are tried at each end. One alone may be stopping, or have its own firewall.
+	// maxAttempts limits the allocations tried at each end. One alone may be stopping, or have its own firewall.
 	maxAttempts = 3
 	// unusedSlot never has a pod. Its node resets connections to it.
 	unusedSlot = state.MaxSlot + 1

@@ -12,8 +12,10 @@ import (
 
 func TestPeers(t *testing.T) {
 	table := &state.NetTable{
-		Range:    netip.MustParsePrefix("10.64.0.0/10"),
-		Impaired: map[int]state.Impairment{4: state.ImpairedDown, 5: state.ImpairedDisconnected, 6: state.ImpairedIsolated},
+		Range: netip.MustParsePrefix("10.64.0.0/10"),
+		Impaired: map[int]state.Impairment{
+			4: state.ImpairedDown, 5: state.ImpairedDisconnected, 6: state.ImpairedIsolated,
+		},
 		Services: []state.NetService{{Endpoints: []state.Endpoint{{Node: 2, Slot: 1}, {Node: 2, Slot: 2}, {Node: 3}}}},
 	}
 	for number := 1; number <= 7; number++ {
