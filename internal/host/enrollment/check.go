@@ -19,7 +19,15 @@ type contents struct {
 	nodeID      string // "" if it cannot be read
 	hasIdentity bool
 	hasKeys     bool
+	mount       Mount // the one that contains the directory
 }
+
+func (r *Record) canStartFrom(found contents) bool {
+	return found.hasKeys || (found.hasIdentity && !r.Secure)
+}
+
+// isIn reports whether a directory has the recorded node, or a copy of it.
+func (r *Record) isIn(found contents) bool { return r.canStartFrom(found) && found.nodeID == r.NodeID }
 
 // readContents counts a file that cannot be accessed as present, so that the agent starts and reports the error.
 func readContents(dataDir string) contents {
@@ -53,9 +61,18 @@ func (f File) Check(mayBootstrap bool) *Missing {
 
 	found := readContents(f.dataDir) // first, because it triggers an automount
 	mounts, err := readMounts()
-	reason := r.whyWait(found, err == nil && r.Mount.isMissingFrom(mounts), mayBootstrap)
+	unmounted := err == nil && r.Mount.isMissingFrom(mounts)
+	if current, err := mountOf(f.dataDir); err == nil {
+		found.mount = current
+	}
+
+	reason := r.whyWait(found, unmounted, mayBootstrap)
 	if reason == "" {
 		return nil
+	}
+	if r.isIn(found) {
+		return &Missing{Reason: reason, Advice: "Mount the node's disk. The copy below the mount point may be out of " +
+			"date. If you have moved the current data there, delete " + f.Path + "."}
 	}
 	return &Missing{Reason: reason, Advice: "Mount the node's disk, or put its files back. If they are lost, run " +
 		"`drover join` with a new invitation, or `drover up --restore`. To start as a new machine, delete " +
@@ -64,14 +81,15 @@ func (f File) Check(mayBootstrap bool) *Missing {
 
 // whyWait returns why an agent must not start, or "".
 func (r *Record) whyWait(found contents, unmounted, mayBootstrap bool) string {
-	usable := found.hasKeys || (found.hasIdentity && !r.Secure)
+	// Moving a directory to a new disk often leaves a copy below the mount point.
+	uncovered := unmounted && strings.HasPrefix(r.Mount.Point, found.mount.Point+"/")
 	switch {
-	case usable && found.nodeID == r.NodeID: // it may have moved to another disk
+	case r.isIn(found) && !uncovered: // it may have moved to another disk
 		return ""
 	case unmounted: // what is below the mount point is not this node, even if it has keys
 		return fmt.Sprintf("the data directory %s of node %s was on a disk at %s, which is not mounted", r.DataDir,
 			r.NodeID, r.Mount.Point)
-	case usable || r.Left || !mayBootstrap: // an operator has replaced or emptied the directory
+	case r.canStartFrom(found) || r.Left || !mayBootstrap: // an operator has replaced or emptied the directory
 		return ""
 	case found.hasIdentity:
 		return fmt.Sprintf("the data directory %s of node %s lacks the node's keys, %s", r.DataDir, r.NodeID, keysFile)

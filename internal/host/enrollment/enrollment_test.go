@@ -15,6 +15,9 @@ func TestWhyWait(t *testing.T) {
 	other := contents{nodeID: "b", hasIdentity: true, hasKeys: true}
 	keyless := contents{nodeID: "a", hasIdentity: true}
 
+	moved := own
+	moved.mount = Mount{Point: "/mnt2"}
+
 	for name, c := range map[string]struct {
 		record           Record
 		found            contents
@@ -22,7 +25,8 @@ func TestWhyWait(t *testing.T) {
 		want             string
 	}{
 		"in place":                     {record: secure, found: own},
-		"moved to another disk":        {record: secure, found: own, unmounted: true},
+		"moved to another disk":        {record: secure, found: moved, unmounted: true},
+		"a copy below the mount":       {record: secure, found: own, unmounted: true, want: "not mounted"},
 		"open cluster":                 {record: open, found: keyless},
 		"lost ID file":                 {record: secure, found: contents{hasIdentity: true, hasKeys: true}},
 		"another node's directory":     {record: secure, found: other},
