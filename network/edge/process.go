@@ -158,6 +158,7 @@ func (p *Process) supervise(ctx context.Context) error {
 		ctl = nil
 	}
 	if ctl == nil && err == nil {
+		p.killDisplaced(ctx)
 		ctl, err = p.start(ctx)
 	}
 	if err != nil {
