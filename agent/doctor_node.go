@@ -18,7 +18,21 @@ func (d doctor) checkNode() []api.Finding {
 	}
 
 	n := d.client.LatestFingerprint()
-	return slices.Concat(checkDrivers(n), checkPodNetwork(n), checkIngress(n, d.client.ForeignPorts()))
+	return slices.Concat(checkDrivers(n), checkPodNetwork(n), checkIngress(n, d.client.ForeignPorts()),
+		describeForwarding(d.client.RestrictsForwarding()))
+}
+
+func describeForwarding(restricted bool) []api.Finding {
+	if !restricted {
+		return nil
+	}
+
+	return []api.Finding{{
+		Check: preflight.NameForwarding, Status: api.FindingOK,
+		Message:  "the node does not route for other machines, because only Drover has turned on IP forwarding",
+		Fix:      "To use the node as a router or NAT gateway:",
+		Commands: []string{"echo 'net.ipv4.ip_forward = 1' > /etc/sysctl.d/90-forwarding.conf"},
+	}}
 }
 
 func checkDrivers(n *state.Node) (out []api.Finding) {

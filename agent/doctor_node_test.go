@@ -36,3 +36,12 @@ func TestDoctorFailsWhenTasksCannotRun(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorNamesRestrictedForwarding(t *testing.T) {
+	if got := describeForwarding(true); len(got) != 1 || len(got[0].Commands) != 1 {
+		t.Errorf("got %+v, want a finding with its command", got)
+	}
+	if got := describeForwarding(false); len(got) != 0 {
+		t.Errorf("got %+v for a node that routes", got)
+	}
+}

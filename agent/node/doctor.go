@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/netip"
+	"path/filepath"
 
 	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/network/podprobe"
@@ -78,6 +79,12 @@ func (c *Client) RunningPods() (pods []podprobe.Pod) {
 		}
 	}
 	return pods
+}
+
+// RestrictsForwarding reports whether the pod network keeps other machines from using this one as a router.
+func (c *Client) RestrictsForwarding() bool {
+	_, owns := ownsForwarding(filepath.Join(c.cfg.DataDir, "client"), "/")
+	return owns
 }
 
 // DNSDomain returns the domain for which the node's DNS server answers, or "" if the node has none.

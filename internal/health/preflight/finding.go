@@ -20,6 +20,7 @@ const (
 	NameFirewall     = "firewall"
 	NameDriver       = "driver"
 	NamePodNetwork   = "pod-network"
+	NameForwarding   = "forwarding"
 	NameDNS          = "dns"
 	NameTaskDNS      = "task-dns"
 	NameTaskTraffic  = "task-traffic"
