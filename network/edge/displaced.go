@@ -32,7 +32,7 @@ func (p *Process) killDisplaced(ctx context.Context) {
 		if slices.ContainsFunc(l.Processes, func(x hostports.Process) bool { return !p.isDisplaced(x) }) {
 			continue // it belongs to another program, or to another agent
 		}
-		for _, x := range l.Processes {
+		for _, x := range slices.Compact(l.Processes) {
 			p.cfg.Log.Warn("replacing drover edge: its directory was replaced", "process", x.PID)
 			killed = syscall.Kill(x.PID, syscall.SIGKILL) == nil || killed
 		}

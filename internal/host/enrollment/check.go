@@ -82,7 +82,7 @@ func (f File) Check(mayBootstrap bool) *Missing {
 // whyWait returns why an agent must not start, or "".
 func (r *Record) whyWait(found contents, unmounted, mayBootstrap bool) string {
 	// Moving a directory to a new disk often leaves a copy below the mount point.
-	uncovered := unmounted && strings.HasPrefix(r.Mount.Point, found.mount.Point+"/")
+	uncovered := unmounted && strings.HasPrefix(r.Mount.Point+"/", found.mount.Point+"/")
 	switch {
 	case r.isIn(found) && !uncovered: // it may have moved to another disk
 		return ""

@@ -17,6 +17,8 @@ func TestWhyWait(t *testing.T) {
 
 	moved := own
 	moved.mount = Mount{Point: "/mnt2"}
+	stacked := own
+	stacked.mount = Mount{Point: "/mnt", Root: "/old"}
 
 	for name, c := range map[string]struct {
 		record           Record
@@ -27,6 +29,7 @@ func TestWhyWait(t *testing.T) {
 		"in place":                     {record: secure, found: own},
 		"moved to another disk":        {record: secure, found: moved, unmounted: true},
 		"a copy below the mount":       {record: secure, found: own, unmounted: true, want: "not mounted"},
+		"a copy on the covered mount":  {record: secure, found: stacked, unmounted: true, want: "not mounted"},
 		"open cluster":                 {record: open, found: keyless},
 		"lost ID file":                 {record: secure, found: contents{hasIdentity: true, hasKeys: true}},
 		"another node's directory":     {record: secure, found: other},
