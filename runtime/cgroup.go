@@ -59,9 +59,11 @@ func OpenAllocGroups(mount string) *AllocGroups {
 // finished, which lowers the protection of its ancestors. Weigh returns fs.ErrNotExist if the cgroup does not exist.
 func (g *AllocGroups) Weigh(path string, shares int64) error { return g.groups.Weigh(path, shares) }
 
-// LimitNodeMemory limits the memory of all tasks in a node's cgroup ("/drover/<node>") to a number of bytes. It returns
-// an error instead of killing a task, and fs.ErrNotExist if the cgroup does not exist.
-func LimitNodeMemory(mount, path string, limit int64) error {
+// LimitNodeMemory limits the memory of all tasks in a node's cgroup ("/drover/<node>") to a number of bytes, or to less
+// if that would not leave a margin beside the machine's other programs. It returns an error instead of killing a task,
+// and fs.ErrNotExist if the cgroup does not exist.
+func LimitNodeMemory(mount, path string, limit, margin int64) error {
+	limit = min(limit, cgroup.NodeLimit(mount, path, cgroup.ReadFile("/proc/meminfo"), margin))
 	return cgroup.LimitNode(mount, path, limit)
 }
 

@@ -7,16 +7,16 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// systemMemoryMB is about what the kernel, sshd, the agent and its helpers need on a small machine.
+// systemMemoryMB is about what the kernel and the code of running programs need on a small machine.
 const systemMemoryMB = 256
 
 // taskMemoryLimit returns how many MiB all tasks may use together, given what the node offers and what its
-// configuration reserves. Without that limit, a leaking task makes the kernel evict the code of every other program
-// long before it kills the task.
-func taskMemoryLimit(offeredMB, reservedMB int) int {
+// configuration reserves, and the margin that they must leave beside the data of other programs. Without those, a
+// leaking task makes the kernel evict the code of every other program long before it kills the task.
+func taskMemoryLimit(offeredMB, reservedMB int) (limitMB, marginMB int) {
 	total := offeredMB + reservedMB
-	forSystem := min(systemMemoryMB+total/100, total/4)
-	return total - max(reservedMB, forSystem)
+	marginMB = min(systemMemoryMB+total/100, total/5)
+	return total - max(reservedMB, marginMB), marginMB
 }
 
 // limitTaskMemory applies taskMemoryLimit to the node's cgroup, which exists only while the node has tasks.
@@ -26,8 +26,8 @@ func (c *Client) limitTaskMemory() error {
 		return nil
 	}
 
-	limit := int64(taskMemoryLimit(offered, c.cfg.Client.Reserved.MemoryMB)) << 20
-	err := runtime.LimitNodeMemory(cgroupMount, "/drover/"+c.cfg.NodeID, limit)
+	limit, margin := taskMemoryLimit(offered, c.cfg.Client.Reserved.MemoryMB)
+	err := runtime.LimitNodeMemory(cgroupMount, "/drover/"+c.cfg.NodeID, int64(limit)<<20, int64(margin)<<20)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
