@@ -9,4 +9,6 @@
 //	probe fill FILE MIB     writes and syncs a file of that size
 //	probe ledger FILE       appends numbers to a file forever, and prints each once it is synced
 //	probe eat               uses 256 MiB of memory
+//	probe leak              uses memory until it is killed
+//	probe serve ADDR        serves HTTP on another address
 package main

@@ -22,10 +22,16 @@ func run(args []string) error {
 	switch {
 	case len(args) == 0:
 		return newServer().ListenAndServe()
+	case args[0] == "serve" && len(args) == 2:
+		srv := newServer()
+		srv.Addr = args[1]
+		return srv.ListenAndServe()
 	case args[0] == "save" && len(args) == 2:
 		return save(args[1])
 	case args[0] == "eat":
 		return eat()
+	case args[0] == "leak":
+		return leak()
 	case args[0] == "ledger" && len(args) == 2:
 		return ledger(args[1])
 	case args[0] == "fill" && len(args) == 3:
@@ -54,6 +60,15 @@ func eat() error {
 	data := bytes.Repeat([]byte{1}, 256<<20)
 	_, err := fmt.Println("used", len(data), "bytes")
 	return err
+}
+
+// leak allocates memory until it is killed. It gives up at 4 GiB.
+func leak() error {
+	var chunks [][]byte
+	for range 4096 {
+		chunks = append(chunks, bytes.Repeat([]byte{1}, 1<<20))
+	}
+	return fmt.Errorf("still running with %d MiB", len(chunks))
 }
 
 // echo responds without a Content-Type, and with a body from which one could be guessed.

@@ -7,14 +7,14 @@ suite=${SUITE:-bookworm}
 packages="linux-image-cloud-amd64 systemd-sysv systemd-resolved udev dbus kmod procps apparmor iproute2 nftables ufw
   wireguard-tools tcpdump openssh-server ca-certificates curl jq runc containerd nfs-kernel-server samba xfsprogs
   e2fsprogs conntrack"
-base=$cache/$suite-$(sha256sum <<<"$packages" | cut -c-8) # another list of packages needs another image
 netns=drover-vm-$$
 
 address() { echo "192.168.79.$((10 + ${1#m}))"; }
 
-# build_image creates the disk that all machines start from, unless it exists. containerd and the file servers are
-# installed but disabled.
+# build_image sets $base to the image that machines start from, and creates it unless it exists. containerd and the file
+# servers are installed but disabled. A section that adds to $packages gets a separate image.
 build_image() {
+  base=$cache/$suite-$(sha256sum <<<"$packages" | cut -c-8)
   [ ! -e "$base/disk" ] || return 0
   local root=$base/root name
   echo "building a Debian $suite image in $base"
@@ -45,6 +45,7 @@ build_image() {
 # start_machines NAME... boots new machines and waits until they accept connections.
 start_machines() {
   local name
+  build_image
   ip netns add "$netns"
   ip -n "$netns" link add br0 up type bridge
   ip -n "$netns" address add 192.168.79.1/24 dev br0

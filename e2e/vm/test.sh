@@ -46,7 +46,6 @@ if [ "$(id -u)" != 0 ]; then
 fi
 rm -rf "$work"
 mkdir -p "$work"
-build_image
 bash "$here/image.sh" amd64 "$work/probe.tar"
 cp "$package" "$work/current.deb"
 exec 3>&1 4>&2
