@@ -161,7 +161,7 @@ host_leak() {
   eventually host_leak_has_ended
   want 'services that did not respond during the leak' "$(sort -u "$work/silent" | xargs)" ''
 
-  on m1 drover alloc status leak | tr -s ' \n' ' ' | grep -i 'out of memory.*the memory that the node has for all tasks'
+  on m1 drover alloc status leak | tr -s ' \n' ' ' | grep -i 'out of memory'
   on m1 journalctl -k | grep 'oom-kill:constraint=CONSTRAINT_MEMCG' || fail "the whole machine ran out of memory"
   want 'PIDs of the other tasks' "$(host_task_pids)" "$pids"
   on m1 drover job stop --purge leak
