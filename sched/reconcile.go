@@ -191,7 +191,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	}
 
 	if g.spec.group.Ordered {
-		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
+		return p.placeInOrder(out, g) && p.placeRest(out, g)
 	}
 	byBatch := func(a, b request) int { return cmp.Compare(g.batchOf(&a), g.batchOf(&b)) }
 	if !slices.IsSortedFunc(g.requests, byBatch) { // usually all requests are in one batch
@@ -213,7 +213,12 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 		reqs = reqs[len(batch):]
 	}
 	g.queueUnplaced()
-	return p.preempt(out, g) && p.replace(out, g)
+	return p.placeRest(out, g)
+}
+
+// placeRest follows the placement of a group's requests, and reports whether its changes fit into the plan.
+func (p *pass) placeRest(out *outcome, g *groupOutcome) bool {
+	return p.preempt(out, g) && p.placeFallbacks(out, g) && p.replace(out, g)
 }
 
 // leadingBatch returns the prefix of the sorted requests that belongs to a batch.

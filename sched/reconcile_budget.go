@@ -48,8 +48,8 @@ func (g *groupDiff) othersProvideServices(d *jobDiff, own *slot, a *state.Alloc,
 	}
 	for i := 0; i < len(g.slots) && limit > 0; i++ {
 		s := &g.slots[i]
-		if placed := s.hadStop || s.terminal != nil || len(s.live) > 0; placed && s != own &&
-			!slices.ContainsFunc(s.live, stays) {
+		counts := !s.unused() || s.stranded // the limit includes stranded slots
+		if counts && s != own && !slices.ContainsFunc(s.live, stays) {
 			limit--
 		}
 	}

@@ -94,6 +94,7 @@ type request struct {
 	canary      bool
 	first       bool // the slot has never had an allocation
 	stranded    bool // see isStranded
+	mayFallBack bool // its slot gets the fallback if it fits nowhere
 	kind        requestKind
 	stop        *state.Alloc // stopped in the same step; may be nil
 	alongside   *state.Alloc // runs until the new allocation is healthy; may be nil

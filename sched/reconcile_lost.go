@@ -20,7 +20,10 @@ const rerunGrace = 5 * time.Minute
 // operator has declared the node lost, or has asked the allocation to leave.
 func (d *jobDiff) mayReturn(a *state.Alloc) bool {
 	n := d.snap.Node(a.NodeID)
-	return n != nil && n.StatusCause == cause.Other && n.Drain == nil && !a.Fenced && !a.Migrate
+	if n == nil || n.Removed() || n.StatusCause != cause.Other {
+		return false
+	}
+	return !a.Fenced && !a.Migrate && !d.isOverdue(n.Drain)
 }
 
 // awaitsRun reports whether a batch allocation on the down node n is not replaced yet, because its job forbids retries
@@ -42,8 +45,14 @@ func (d *jobDiff) awaitsRun(a *state.Alloc, n *state.Node) bool {
 func (g *groupDiff) keepsLost(d *jobDiff, a *state.Alloc) bool {
 	group := g.spec.group
 	isPlainService := d.job.Type == state.JobTypeService && !group.MayComplete() && !g.retained && !g.added
-	mayOverlap := !g.spec.exclusive && !a.Singleton && group.Disconnect == nil
-	return isPlainService && mayOverlap && d.snap.Level() >= feature.KeepLost && a.HasStarted() && d.mayReturn(a)
+	if !isPlainService || group.Disconnect != nil || d.snap.Level() < feature.KeepLost {
+		return false
+	}
+
+	// The replacement may have written newer data, or have taken over an identity.
+	hasState := group.KeepsData() || group.Singleton || group.Ordered || a.Singleton
+	mixesVersions := g.spec.exclusive && !d.runsVersion(a, g.spec.job)
+	return !hasState && !mixesVersions && a.HasStarted() && d.mayReturn(a)
 }
 
 // retireLost stops the lost allocations of a slot that has a replacement, except for one that keepsLost until that is
@@ -79,9 +88,13 @@ func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
 	}
 
 	last := s.incumbent()
-	if last == nil || s.stopping != nil || s.hasExited(d) {
+	switch {
+	case last == nil:
+		return s.index < g.rollout.Count // it was already wanted
+	case s.stopping != nil, s.hasExited(d):
 		return false
 	}
+
 	n := d.snap.Node(last.NodeID)
 	endedEarlier := max(last.DesiredTime, last.ClientModifyTime) <= d.job.SubmitTime
 	return n == nil || !n.TakesWork() || endedEarlier

@@ -76,10 +76,10 @@ func (o *outcome) blockedGroups() (out []blockedGroup) {
 	return out
 }
 
-// awaitsCapacityFor reports whether capacity for a version would end a wait. A waking group may start either version.
+// awaitsCapacityFor reports whether capacity for a version would end a wait. Some may start either version.
 func (g *groupDiff) awaitsCapacityFor(spec *groupSpec) bool {
 	for w := range g.waits.with(retryOnCapacity) {
-		if w.spec == spec || g.waking {
+		if w.spec == spec || w.mayFallBack || g.waking {
 			return true
 		}
 	}

@@ -43,10 +43,33 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	return true
 }
 
+// placeFallbacks heals the empty slots whose new version fits nowhere with the fallback. It reports whether they fit
+// into the plan. A dry run shows why the new version does not fit instead.
+func (p *pass) placeFallbacks(out *outcome, g *groupOutcome) bool {
+	for i := 0; i < len(g.unplaced()) && !p.builder.unlimited; i++ {
+		r := g.unplaced()[i].request
+		r.spec, r.event = g.fallback, state.RescheduleEvent{}
+		if !r.mayFallBack || r.stopping != nil || g.excludedBy(out.diff, &r) != nil {
+			continue
+		}
+
+		if p.builder.admit(r.spec, []request{r}) == 0 {
+			return false
+		}
+		if placed, _ := g.searchFor(r.spec).place([]request{r}, p.salt); len(placed) > 0 {
+			p.builder.place(p.capacity.fleet, out.diff.job, r.spec, placed, false)
+			g.placed = append(g.placed, placed...)
+			g.waits[waitForCapacity] = slices.Delete(g.unplaced(), i, i+1)
+			i--
+		}
+	}
+	return true
+}
+
 // recountEmptySlots corrects the budget by the result of placing the empty slots.
 func (g *groupOutcome) recountEmptySlots() {
 	for _, r := range g.unplaced() {
-		if r.first && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
+		if r.first && !r.stranded && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
 			g.unavailable--
 			g.unready--
 		}

@@ -253,8 +253,6 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	// is not known to be unable to start.
 	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
 		switch {
-		case s.stranded && g.mayFallBack(d, s): // the new version may be the only reason why it does not fit
-			to = g.fallback
 		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.fallback):
 			g.takeTurn(s)
 		case g.mayFallBack(d, s):
@@ -275,6 +273,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		index: s.index, spec: to, first: first, stranded: s.stranded, stopping: s.stopping,
 		alongside: cmp.Or(s.awaited, s.returning),
 	}
+	r.mayFallBack = to == g.spec && g.hasNewVersion() && s.onlySpec == nil && !first && g.mayFallBack(d, s)
 	g.addRequest(d, r, s.terminal)
 }
 

@@ -80,8 +80,10 @@ func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
 		return g.spec
 	}
 
-	// The new version stays where it runs alone. After a failure it must also be healthy.
-	fallsBack := func(a *state.Alloc) bool { return !isNew(a) || (g.status == state.RolloutFailed && !d.healthy(a)) }
+	// The new version stays where it runs alone. After a failure it must also be healthy, and on a node that it allows.
+	fallsBack := func(a *state.Alloc) bool {
+		return !isNew(a) || (g.status == state.RolloutFailed && (!d.healthy(a) || d.misplaced(a, g.spec)))
+	}
 	if len(s.live) == 0 || slices.ContainsFunc(s.live, fallsBack) {
 		return g.fallback
 	}
