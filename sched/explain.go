@@ -251,7 +251,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 		NodesEvaluated: len(results.candidates), NodesFeasible: results.feasible, Reasons: results.view(a),
 		Wishes:  s.preferences(),
 		Delayed: g.delayed, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: g.waits.count(imminent),
-		Complete: g.finished - g.givenUp,
+		Complete: g.finished - g.givenUp, RetryCommand: g.retryCommand(out.diff),
 	}
 	for w := range g.waits.with(ofGroup) {
 		if w.reason != "" {

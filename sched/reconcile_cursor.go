@@ -91,6 +91,9 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 		c.requeue.eachWaitingFor(volumesKey(), markDirty)
 		eachMovingJob(snap, markDirty)
 	}
+	if snap.VariablesIndex() > c.index {
+		c.requeue.eachWaitingFor(variablesKey(), markDirty)
+	}
 	for _, n := range gained { // allocations that had to leave may fit again
 		c.fleet.eachOverflowJob(snap, n.node.ID, markDirty)
 	}

@@ -320,7 +320,7 @@ func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool
 		g.givenUp++
 		return false
 	}
-	if due := failed.ClientModifyTime + int64(delay); !d.hasPassed(due) {
+	if due := d.rescheduleTime(failed, delay); !d.hasPassed(due) {
 		g.due = earlier(g.due, due)
 		g.delayed++
 		return false

@@ -199,6 +199,9 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 	}
 	t.scaleMessage, t.jobSource = c.ScaleMessage, c.Submission
 	res := c.register(t, old)
+	if old != nil && !c.Scales {
+		t.retryFailed(res.Namespace, res.JobID)
+	}
 	t.putSubmission(res, c.Submission)
 	return res, nil
 }
@@ -456,7 +459,8 @@ func (c StopAlloc) apply(t *tx) (any, error) {
 	switch {
 	case old == nil:
 		return nil, fmt.Errorf("stop allocation %q: %w", c.AllocID, ErrNotFound)
-	case c.PrepareFirst && !old.TerminalDesired() && t.next.tasksExited(old): // a request to reschedule it
+	case t.next.Retryable(old),
+		c.PrepareFirst && !old.TerminalDesired() && t.next.tasksExited(old): // a request to reschedule it
 		t.release(*old)
 		return Done{Index: t.index}, nil
 	case old.TerminalClient():

@@ -32,6 +32,8 @@ type GroupExplanation struct {
 	Awaiting int   `json:",omitempty"` // waiting for another allocation to stop
 	Complete int   `json:",omitempty"` // finished successfully
 
+	// RetryCommand is the command that replaces the failed allocations now, if there is one.
+	RetryCommand string `json:",omitempty"`
 	// Left lists the allocations of a system job that remain on nodes that get no new ones. Wanted does not count them.
 	Left []string `json:",omitempty"`
 	// Waits lists what holds allocations back, such as unmet dependencies, as sentences.

@@ -116,5 +116,6 @@ const (
 const (
 	CheckCanaries   = 7 // a new or changed check gets canaries, like a changed task
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
+	RetryNow        = 7 // a user can replace the failed allocations of a service or system job at once
 	SystemPlacement = 7 // a system job is deployed when only its constraints change
 )

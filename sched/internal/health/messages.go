@@ -49,6 +49,10 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 	if !o.lost[counts.worst.NodeID] {
 		p.Suggestions = suggestInspection(counts.worst)
 	}
+	if slices.ContainsFunc(counts.affected, o.snap.Retryable) {
+		retry := state.Suggested{Text: "Once the cause is fixed, retry now", Command: jobCommand("restart", j)}
+		p.Suggestions = append(p.Suggestions, retry)
+	}
 	return p
 }
 

@@ -76,6 +76,9 @@ func writeWaiting(w io.Writer, g state.GroupExplanation) {
 		fmt.Fprintf(w, "  %s failed, and the reschedule policy allows no more attempts\n",
 			humanize.Plural(g.GivenUp, "allocation"))
 	}
+	if g.RetryCommand != "" {
+		fmt.Fprintf(w, "  to retry now, run `%s`\n", g.RetryCommand)
+	}
 	if g.Awaiting > 0 {
 		fmt.Fprintf(w, "  %s will be placed after the previous allocation has stopped\n", humanize.Plural(g.Awaiting,
 			"allocation"))

@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
 )
 
 func newAllocRestart(a *cli.App) *cobra.Command {
@@ -20,7 +21,7 @@ func newAllocRestart(a *cli.App) *cobra.Command {
 		Long: `Restart the tasks of an allocation in place, without waiting for the group's
 disruption budget. Each task is removed from its services, receives its kill
 signal after its shutdown_delay, and restarts with the current values of its
-variables.`,
+variables. A failed allocation of a service or system job is replaced instead.`,
 		Example: `  drover alloc restart 8f3c
   drover alloc restart 8f3c web`,
 		Args: cli.RangeArgs(1, 2),
@@ -33,6 +34,11 @@ variables.`,
 				task = args[1]
 			}
 			w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: noDelay}
+			failed := x.ClientStatus == state.ClientFailed && x.DesiredStatus == state.DesiredRun
+			if failed && !state.RunsToEnd(x.JobType) {
+				return replaceFailed(ctx, a, c, x, verbose)
+			}
+
 			if _, err := c.RestartAllocation(ctx, x.ID, task, w); err != nil {
 				return err
 			}
@@ -48,4 +54,15 @@ variables.`,
 		"ignore shutdown_delay and send the kill signals immediately")
 	cli.AddIgnoredFlags(cmd.Flags(), "all-tasks")
 	return cmd
+}
+
+// replaceFailed has a failed allocation replaced without waiting for its reschedule delay.
+func replaceFailed(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem, verbose bool) error {
+	if _, err := c.StopAllocation(ctx, x.ID, api.WriteOptions{Namespace: x.Namespace}); err != nil {
+		return err
+	}
+
+	fmt.Fprintf(a.Out, "Allocation %s (%s) has failed; a replacement will be scheduled now.\n",
+		humanize.ShortID(x.ID, verbose), x.Name)
+	return nil
 }

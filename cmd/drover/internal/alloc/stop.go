@@ -24,6 +24,10 @@ func newAllocStop(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if x.ClientStatus == state.ClientFailed && x.DesiredStatus == state.DesiredRun {
+				return replaceFailed(ctx, a, c, x, verbose)
+			}
+
 			w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: noShutdownDelay}
 			if _, err := c.StopAllocation(ctx, x.ID, w); err != nil {
 				return err

@@ -50,8 +50,9 @@ disruption budget (update.max_parallel), regardless of the batch size.
 With --reschedule, the allocations are replaced instead of restarted. The job
 specification does not change.
 
-Groups restart after their ordered dependencies. A group with restart.on_failure
-that has failed starts again; one that has completed does so only with --group.`,
+Failed allocations of a service or system job are replaced first, regardless of
+the reschedule policy. Groups restart after their ordered dependencies. A group
+with restart.on_failure that has completed starts again only with --group.`,
 		Example: `  drover job restart hello
   drover job restart --batch-size 25% --batch-wait 30s hello
   drover job restart --group web --task server hello`,
@@ -129,7 +130,8 @@ type Restarter struct {
 	spec    *state.Job // nil until allocations are selected
 	started time.Time
 
-	selected []api.AllocListItem
+	selected      []api.AllocListItem
+	retriesFailed bool // see canRetry
 }
 
 func (r *Restarter) logf(format string, args ...any) {
@@ -295,6 +297,9 @@ func (r *Restarter) PendingReplacement(ctx context.Context, x api.AllocListItem)
 		}
 		if done, err := r.hasStarted(candidate); done {
 			return "", err
+		}
+		if hasFailed(x) && hasFailed(candidate) { // the cause of the failure remains
+			return "", fmt.Errorf("the replacement failed: %s", candidate.ClientDescription)
 		}
 		reason = "the replacement allocation is not ready: " + whyNotReady(candidate)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
@@ -21,6 +23,9 @@ func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, erro
 		return nil, err
 	}
 	r.spec = view.Job
+	if r.retriesFailed, err = r.canRetry(ctx, all); err != nil {
+		return nil, err
+	}
 
 	depth := map[string]int{}
 	for _, g := range r.spec.TaskGroups {
@@ -34,14 +39,44 @@ func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, erro
 	out := slices.DeleteFunc(all, func(x api.AllocListItem) bool {
 		running := x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning
 		selected := len(r.groups) == 0 || slices.Contains(r.groups, x.TaskGroup)
-		return !selected || !running && !(holdsSlot[x.ID] && r.startsAgain(x))
+
+		// A canary or a replacement that has failed is retried too, although another allocation fills its slot.
+		awaited := holdsSlot[x.ID] || (r.retriesFailed && hasFailed(x) && x.JobVersion == r.spec.Version)
+		return !selected || (!running && !(awaited && r.startsAgain(x)))
 	})
 	out = r.withNamedTasks(out)
+
+	// Failed allocations come first, because they use up the disruption budget that the others need.
+	turn := func(x api.AllocListItem) int {
+		if hasFailed(x) {
+			return 0
+		}
+		return 1
+	}
 	slices.SortFunc(out, func(a, b api.AllocListItem) int {
-		return cmp.Or(depth[a.TaskGroup]-depth[b.TaskGroup], cmp.Compare(a.TaskGroup, b.TaskGroup), a.Index-b.Index)
+		return cmp.Or(depth[a.TaskGroup]-depth[b.TaskGroup], turn(a)-turn(b), cmp.Compare(a.TaskGroup, b.TaskGroup),
+			a.Index-b.Index)
 	})
 	r.selected = out
 	return out, nil
+}
+
+// hasFailed reports whether an allocation has failed and has not been replaced.
+func hasFailed(x api.AllocListItem) bool {
+	return x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientFailed
+}
+
+// canRetry reports whether the job has failed allocations that the cluster replaces on request.
+func (r *Restarter) canRetry(ctx context.Context, all []api.AllocListItem) (bool, error) {
+	if state.RunsToEnd(r.spec.Type) || !slices.ContainsFunc(all, hasFailed) {
+		return false, nil
+	}
+
+	info, err := r.Client.AccessInfo(ctx)
+	if cli.IsNotFound(err) { // an older server
+		return false, nil
+	}
+	return err == nil && info.Level >= feature.RetryNow, err
 }
 
 // withNamedTasks omits the allocations that have none of the named tasks. If none has one, it returns them all, so that
@@ -76,8 +111,8 @@ func (r *Restarter) mayHaveTask(x api.AllocListItem, name string) bool {
 	return g == nil || g.Task(name) != nil
 }
 
-// startsAgain reports whether an allocation is replaced because tasks with restart.on_failure have exited. Completed
-// work is repeated only if its group was named.
+// startsAgain reports whether an allocation is replaced because it has failed, or because tasks with
+// restart.on_failure have exited. Completed work is repeated only if its group was named.
 func (r *Restarter) startsAgain(x api.AllocListItem) bool {
 	switch {
 	case len(r.tasks) > 0:
@@ -87,5 +122,5 @@ func (r *Restarter) startsAgain(x api.AllocListItem) bool {
 	case x.ClientStatus == state.ClientComplete:
 		return hasExited(r.spec, x) && len(r.groups) > 0
 	}
-	return x.ClientStatus == state.ClientFailed && hasExited(r.spec, x)
+	return x.ClientStatus == state.ClientFailed && (r.retriesFailed || hasExited(r.spec, x))
 }
