@@ -264,7 +264,7 @@ func jobWriteRoutes() []Route {
 			Capability: CapSubmitJob, Scope: ScopeNamespace,
 			Where: AtLeader, Write: true, Retry: true, Query: []string{"force"},
 			Response: reflect.TypeFor[JobRegisterResponse](),
-			Doc:      "start a stopped job as it was registered; ?force also reruns a finished job",
+			Doc:      "start a stopped job as it last served; ?force also reruns a finished job",
 		},
 		{
 			Name: "job.scale", Method: put, Path: "/v1/job/{id}/scale",

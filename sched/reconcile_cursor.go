@@ -19,6 +19,7 @@ type Cursor struct {
 	cluster    string
 	generation uint64
 	term       uint64
+	level      int
 	index      uint64
 	passes     uint64 // gives passes over the same snapshot different seeds
 	now        int64
@@ -42,7 +43,7 @@ func NewCursor(opts Options) Cursor { return Cursor{opts: opts} }
 // validFor reports whether the cursor describes an earlier point in the history of snap.
 func (c Cursor) validFor(snap *state.Snapshot) bool {
 	return c.fleet != nil && c.cluster == snap.ClusterID() && c.generation == snap.Generation() &&
-		c.term == snap.LeadTerm() && c.preemption == snap.Preemption() &&
+		c.term == snap.LeadTerm() && c.preemption == snap.Preemption() && c.level == snap.Level() &&
 		c.index <= snap.Index() && c.index >= snap.DirtyFloor()
 }
 
@@ -62,7 +63,7 @@ func (c Cursor) planApplied(snap *state.Snapshot) bool {
 func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*state.Job) {
 	next = Cursor{
 		opts: c.opts, cluster: snap.ClusterID(), generation: snap.Generation(), term: snap.LeadTerm(),
-		index: snap.Index(), passes: c.passes + 1, now: now, preemption: snap.Preemption(),
+		index: snap.Index(), passes: c.passes + 1, now: now, preemption: snap.Preemption(), level: snap.Level(),
 	}
 	dirty := map[state.JobKey]bool{}
 	markDirty := func(k state.JobKey) { dirty[k] = true }

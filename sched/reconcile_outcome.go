@@ -131,7 +131,7 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	for _, g := range d.groups {
 		replaces := g.surge+len(g.replacements) > 0 || g.hasNewVersion() || g.rollout.Canarying()
 		failsAtOnce := g.spec.group.Update.ProgressDeadline == 0 // at the first unhealthy allocation
-		if replaces || (g.inRollout && (failsAtOnce || (active && g.needsEveryReport(d)))) {
+		if replaces || g.awaitsServing(d) || (g.inRollout && (failsAtOnce || (active && g.needsEveryReport(d)))) {
 			return true, 0
 		}
 		if g.inRollout {

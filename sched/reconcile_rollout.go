@@ -20,6 +20,8 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 	switch {
 	case current == nil || d.job.Stop:
 		return false
+	case d.recordServed(): // it may change the version to revert to
+		return true
 	case current.Status == state.RolloutFailed && d.shouldRevert():
 		d.rollout = d.rolloutChange(*current)
 		d.rollout.Revert = true
@@ -38,6 +40,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 	done := allDone(groups) && !current.AwaitsBefore()
 	for i := range groups {
 		w := &groups[i]
+		w.rollout.Served = !done && w.serves(d)
 		if reason := w.advance(d, &w.groupProgress, done); reason != "" && next.Status == state.RolloutRunning {
 			next.Status, next.Overdue = state.RolloutFailed, d.outlastsDeadline()
 			next.Description = fmt.Sprintf("group %q: %s", w.spec.group.Name, reason)

@@ -10,7 +10,7 @@ import (
 // olderVersions is the part of a groupDiff that names the versions before the desired one. Any of them may be nil.
 // stable and older are looked up only while the job has an unfinished or failed deployment, or may have hooks.
 type olderVersions struct {
-	stable *state.Job // the newest version that became healthy, see state.Snapshot.StableVersion
+	stable *state.Job // the newest version that has served, see state.Snapshot.StableVersion
 	older  *state.Job // the version that the deployment starts from, see state.Snapshot.FallbackVersion
 
 	// fallback is older, if an unfinished or failed deployment changes the group. Slots that the deployment has not

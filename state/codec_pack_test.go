@@ -297,8 +297,8 @@ ScalingMetric: Name PortLabel Path Labels MilliTarget
 Pod: TemplateHash Checksum FSGroup FSGroupChange RestartPolicy TerminationLogs Volumes Labels Ports DNSName Hooks
 PodVolume: Name Type SizeMB
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before
-GroupRollout: Since Best Count Canaries Promoted Ready Baseline
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted
+GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served
 Predecessor: Group Version Count Successors Removed
 BeforeRun: JobID Done Waiting
 VersionTag: Name Description TaggedTime

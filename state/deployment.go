@@ -116,11 +116,12 @@ type Rollout struct {
 	Status      string
 	Description string                  `json:",omitempty"`
 	Groups      map[string]GroupRollout // groups that are updated incrementally
-	// Fresh is set if the job was not running when the version was registered, so there is no version to revert to.
+	// Fresh is set if the job was not running when the version was registered, so that it replaces no other version.
+	// Unless Restarted is set too, there is no version to revert to.
 	Fresh       bool   `json:",omitempty"`
 	ModifyIndex uint64 // Raft index of its last change
 	// Worked is set if the version was running without failures when a newer one superseded it, before it could become
-	// stable.
+	// stable. From level 7 on, stopping the job sets it too.
 	Worked bool `json:",omitempty"`
 	// Proven is set when all allocations of the version were healthy although the deployment did not succeed: after its
 	// deadline, or just before a newer version was registered. The version is then stable. From level 4 on.
@@ -134,6 +135,9 @@ type Rollout struct {
 	Overdue bool `json:",omitempty"`
 	// Before is set if the deployment runs a BeforeDeploy command. From level 6 on.
 	Before *BeforeRun `json:",omitempty"`
+	// Restarted is set with Fresh if the job was stopped and not purged. If the deployment fails, the versions that
+	// served before the stop are its fallback. From level 7 on.
+	Restarted bool `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.
@@ -147,6 +151,9 @@ type GroupRollout struct {
 	Ready    bool `json:",omitempty"` // all canaries are healthy and await manual promotion
 	// Baseline is the version that runs alongside the canaries if no version is stable. From level 4 on.
 	Baseline uint64 `json:",omitempty"`
+	// Served is set if the group has served with this version although the deployment has not succeeded: all its slots
+	// were healthy or, if it had no stable version, one was. From level 7 on.
+	Served bool `json:",omitempty"`
 }
 
 // Ended reports whether the rollout has a terminal status.
@@ -198,9 +205,11 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 		return
 	}
 	r := &Rollout{Status: RolloutRunning, Groups: map[string]GroupRollout{}, ModifyIndex: t.index}
-	if old == nil || old.Stop {
-		r.Fresh = true
-	} else if old.Rollout == nil {
+	if t.startsFresh(old, j, r) {
+		j.Rollout = r
+		return
+	}
+	if old.Rollout == nil {
 		old = t.assumeStable(old)
 	}
 	carried := 0
@@ -210,7 +219,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 			continue
 		}
 		next, continues := GroupRollout{Since: t.now}, false
-		if !r.Fresh && old.Group(g.Name) != nil {
+		if old.Group(g.Name) != nil {
 			next, continues = t.nextRollout(old, j, g, scales)
 		}
 		if continues {
@@ -221,7 +230,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 	if carried == len(r.Groups) {
 		r.Status = old.Rollout.Status
 		r.Description = old.Rollout.Description
-		r.Fresh = old.Rollout.Fresh
+		r.Fresh, r.Restarted = old.Rollout.Fresh, old.Rollout.Restarted
 		r.Overdue = old.Rollout.Overdue && old.Rollout.Failed()
 		if old.Rollout.Proven && r.Ended() {
 			r.Status, r.Description = RolloutSuccessful, ""
@@ -230,11 +239,32 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 	j.Rollout = r
 }
 
+// startsFresh reports whether the new version j replaces no other version, and then completes its rollout r.
+func (t *tx) startsFresh(old, j *Job, r *Rollout) bool {
+	if old != nil && (!old.Stop || t.repeatsCanaries(old, j)) {
+		return false
+	}
+
+	remembers := t.next.meta.Level >= feature.ServedVersions
+	r.Fresh, r.Restarted = true, remembers && old != nil && !old.Purge && old.Rollout != nil
+	for i := range j.TaskGroups {
+		g, next := &j.TaskGroups[i], GroupRollout{Since: t.now}
+		if remembers {
+			next.Count = g.Count // for a revert
+		}
+		if g.RollsOut() {
+			r.Groups[g.Name] = next
+		}
+	}
+	return true
+}
+
 // nextRollout returns the rollout of a group that also exists in the previous version, and whether it continues that
 // version's rollout.
 func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, continues bool) {
 	before := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
+	next.Served = false // the new version may have other constraints
 	moves := old.Rollout.succeeded() && t.next.ChangesPlacement(old, j, g.Name)
 	continues = t.next.Equivalent(old, j, g.Name) && !t.deploysAfterSleep(old, g.Name) && !moves &&
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.canContinue(next))

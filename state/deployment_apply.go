@@ -184,6 +184,9 @@ type RolloutChange struct {
 	Revert bool `json:",omitempty"`
 	// StartBefore starts the BeforeDeploy command. From level 6 on.
 	StartBefore bool `json:",omitempty"`
+	// Served names, by group, a version that is serving; see GroupRollout.Served. If it is set, nothing else changes.
+	// From level 7 on.
+	Served map[string]uint64 `json:",omitempty"`
 }
 
 // needsLevel4 reports whether the change uses a field that requires feature level 4.
@@ -203,16 +206,30 @@ func (c RolloutChange) needsLevel6() bool {
 	return c.StartBefore || c.Rollout != nil && (c.Rollout.Overdue || c.Rollout.Before != nil)
 }
 
+func (c RolloutChange) needsLevel7() bool {
+	return len(c.Served) > 0 || (c.Rollout != nil && (c.Rollout.Restarted || c.Rollout.anyServed()))
+}
+
+// appliesTo reports whether a job, which may be nil, is as it was when the plan was computed.
+func (c *RolloutChange) appliesTo(j *Job) bool {
+	if j == nil || j.Stop || j.Rollout == nil || c.Rollout == nil {
+		return false
+	}
+	return j.JobModifyIndex == c.JobModifyIndex && j.Rollout.ModifyIndex == c.ModifyIndex
+}
+
 // setRollout applies a change and reports whether it did. It rejects the change if the job or its rollout was modified
 // after the plan was computed.
 func (t *tx) setRollout(c *RolloutChange) bool {
 	old := t.next.Job(c.Namespace, c.JobID)
-	if old == nil || old.JobModifyIndex != c.JobModifyIndex || old.Rollout == nil || c.Rollout == nil ||
-		old.Rollout.ModifyIndex != c.ModifyIndex || old.Stop {
+	switch {
+	case !c.appliesTo(old):
 		return false
-	}
-	if c.Revert {
+	case c.Revert:
 		return t.revert(old)
+	case len(c.Served) > 0:
+		t.setServed(old, c.Served)
+		return true
 	}
 	if recovers := old.Rollout.Failed() && c.Rollout.Proven; old.Rollout.Ended() && !recovers {
 		return false
@@ -220,7 +237,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	j := *old
 	j.Rollout = c.Rollout.clone()
 	j.Rollout.Description = truncate(c.Rollout.Description, maxTextBytes)
-	j.Rollout.Fresh = old.Rollout.Fresh
+	j.Rollout.Fresh, j.Rollout.Restarted = old.Rollout.Fresh, old.Rollout.Restarted
 	j.Rollout.Predecessors, j.Rollout.Added = old.Rollout.Predecessors, old.Rollout.Added
 	j.Rollout.ModifyIndex = t.index
 	for i := range j.TaskGroups {

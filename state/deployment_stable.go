@@ -1,39 +1,50 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
 )
 
-// StableVersion returns the newest version of a job whose allocations were all healthy at some time and that had
-// allocations of the group ("" means any). The scheduler places it while a newer version is unproven, and a failed
-// version is reverted to it. If no version qualifies, it returns the newest one that was superseded while running
+// StableVersion returns the newest version of a job with which a group has served. The scheduler places it while a
+// newer version is unproven. If no version qualifies, it returns the newest one that was superseded while running
 // without failures, or else nil.
+//
+// For the group "", it returns the version that a failed one is reverted to: the newest whose allocations were all
+// healthy at some time or, failing that, the newest that has the stable version of every group that has one.
 func (s *Snapshot) StableVersion(j *Job, group string) *Job {
-	var worked *Job
+	var partial, worked *Job
+	pastStop := false
 	for _, v := range s.JobVersions(j.Namespace, j.ID) {
 		if v.CreateIndex != j.CreateIndex {
 			break // older versions belong to a purged job
 		}
-		r := v.Rollout
-		if v.Version == j.Version {
+		r, isCurrent := v.Rollout, v.Version == j.Version
+		if isCurrent {
 			r = j.Rollout
 		}
 		if r == nil {
 			continue
 		}
-		if r.succeeded() && r.proves(group) {
+
+		// A deployment in progress may yet fail because of a group that is serving now.
+		undecided := isCurrent && !r.Ended() && !r.Proven
+		if r.hasServed(group) && !undecided {
 			return v
 		}
-		if worked == nil && r.Worked && v.Version != j.Version && r.covers(group) {
+		if group == "" && partial == nil && !undecided && s.isPartlyStable(j, v, r) {
+			partial = v
+		}
+		if worked == nil && r.Worked && !isCurrent && r.covers(group) {
 			worked = v
 		}
-		if r.Fresh {
+		if r.Fresh && !r.looksPastStop(undecided, worked != nil && !pastStop) {
 			break
 		}
+		pastStop = pastStop || r.Fresh
 	}
-	return worked
+	return cmp.Or(partial, worked)
 }
 
 // FallbackVersion returns the version that a group runs wherever the job's current version may not run yet: the stable
@@ -73,6 +84,14 @@ func (s *Snapshot) stableVersions(j *Job) (out []uint64) {
 		if v := s.FallbackVersion(j, name); v != nil {
 			out = append(out, v.Version)
 		}
+	}
+
+	// The versions from before the stop are needed only once the deployment has ended.
+	if j.Rollout.Restarted && !j.Rollout.Ended() {
+		ended := *j
+		ended.Rollout = j.Rollout.clone()
+		ended.Rollout.Status = RolloutCancelled
+		out = append(out, s.stableVersions(&ended)...)
 	}
 	return out
 }
@@ -141,6 +160,9 @@ func (t *tx) recordProgress(old *Job) *Job {
 	}
 	if old.Rollout.succeeded() {
 		return t.proveScaledGroups(old)
+	}
+	if old.Rollout.anyServed() { // the new version's canaries depend on it
+		t.saveRollout(old)
 	}
 	if t.next.meta.Level >= 4 {
 		if old.Rollout.canarying() { // only promotion can make it a fallback version
@@ -232,7 +254,7 @@ func (t *tx) planCanaries(old, j *Job, g *TaskGroup, next *GroupRollout) {
 		}
 	}
 	switch {
-	case from == nil || t.keepsAllocs(from, j, g.Name):
+	case from == nil || t.keepsAllocs(from, j, g.Name) || t.isRollback(j, from, g.Name):
 	case OnEveryNode(j.Type):
 		next.Canaries = t.canaryNodes(j, g)
 	default:

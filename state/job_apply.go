@@ -449,6 +449,7 @@ func (c StopJob) apply(t *tx) (any, error) {
 	if j.Runs != nil {
 		j.Runs = &Runs{Until: j.Runs.Until, Stopped: t.now, History: j.Runs.History}
 	}
+	t.recordWorking(&j)
 	t.endRollout(&j, RolloutCancelled, "the job was stopped")
 	t.putJob(&j)
 	return Done{Index: t.index}, nil

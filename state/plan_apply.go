@@ -37,6 +37,7 @@ func (c ApplyPlan) info() commandInfo {
 		needs(4, len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4)),
 		needs(5, slices.ContainsFunc(c.Records, needsLevel5)),
 		needs(6, len(c.Preparations) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel6)),
+		needs(7, slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel7)),
 	)
 	return commandInfo{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }

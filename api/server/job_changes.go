@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
+	"github.com/drover-io/drover/api/server/internal/served"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/suggest"
@@ -158,6 +159,11 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 
 	var warnings []string
 	out, err := c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
+		if j, warning := served.Spec(snap, old); j != nil {
+			warnings = slices.Concat([]string{warning}, snap.DuplicateMounts(j), podlife.Keep(snap, j))
+			return j, nil
+		}
+
 		warnings = snap.DuplicateMounts(old)
 		if len(warnings) > 0 && old.NeverStarted() && !force { // an imported job expects its data
 			return nil, api.NewError(api.CodeConflict, "to start it on the created volume, add --force",

@@ -117,5 +117,6 @@ const (
 	CheckCanaries   = 7 // a new or changed check gets canaries, like a changed task
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
 	RetryNow        = 7 // a user can replace the failed allocations of a service or system job at once
+	ServedVersions  = 7 // each group remembers the last version that served, also across a stop
 	SystemPlacement = 7 // a system job is deployed when only its constraints change
 )

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,8 +27,9 @@ a new version with the old specification. Use "drover job history" to list the
 versions.
 
 The default is the last stable version: the newest one that became healthy and that
-differs from the current version in more than its counts. For a job without
-deployments, such as a batch job, it is the newest that is not known to have failed.`,
+differs from the current version in more than its counts. If there is none, it is
+the newest with which a group served. For a job without deployments, such as a
+batch job, it is the newest that is not known to have failed.`,
 		Example: "  drover job revert hello\n  drover job revert hello 3\n" +
 			"  drover job revert hello stable    # by tag",
 		SuggestFor: []string{"rollback", "undo"},
@@ -90,6 +92,8 @@ func chooseStableVersion(ctx context.Context, a *cli.App, c *api.Client, job api
 	current, kind := resp.Versions[0], "stable version"
 	if to.Rollout == nil {
 		kind = "version without a known failure"
+	} else if !becameHealthy(to.Rollout) {
+		kind = "partly healthy version"
 	}
 	fmt.Fprintf(a.Out, "Version %d is the last %s that differs from version %d.\n", to.Version, kind, current.Version)
 	for _, g := range to.TaskGroups {
@@ -101,7 +105,8 @@ func chooseStableVersion(ctx context.Context, a *cli.App, c *api.Client, job api
 }
 
 // lastStableVersion returns the newest version that became healthy and differs from the first of versions in more than
-// its counts, or nil. If the job has no deployments, a version is stable unless it is among the failed ones.
+// its counts, or else lastServedVersion. If the job has no deployments, a version is stable unless it is among the
+// failed ones.
 func lastStableVersion(versions []*state.Job, failed map[uint64]bool) *state.Job {
 	for _, v := range versions {
 		current := versions[0]
@@ -110,6 +115,24 @@ func lastStableVersion(versions []*state.Job, failed map[uint64]bool) *state.Job
 		stable := becameHealthy(v.Rollout) || unmonitored && !failed[v.Version]
 		if !purged && stable && !withoutCounts(v).SpecEqual(withoutCounts(current)) {
 			return v
+		}
+	}
+	return lastServedVersion(versions)
+}
+
+// lastServedVersion returns the newest version with which a group served that the first of versions has changed, or
+// nil.
+func lastServedVersion(versions []*state.Job) *state.Job {
+	for _, v := range versions {
+		current := versions[0]
+		if v.CreateIndex != current.CreateIndex || v.Rollout == nil {
+			continue
+		}
+
+		for name, g := range v.Rollout.Groups {
+			if g.Served && !verdict.UpToDate(v, current, name) {
+				return v
+			}
 		}
 	}
 	return nil

@@ -18,6 +18,10 @@ func TestLastStableVersion(t *testing.T) {
 		j.TaskGroups[0].Volumes = map[string]state.VolumeRequest{"v": {Source: "data", NoHostVolume: confined}}
 		return j
 	}
+	served := func(j *state.Job) *state.Job {
+		j.Rollout.Groups["g"] = state.GroupRollout{Served: true}
+		return j
+	}
 
 	for name, tc := range map[string]struct {
 		newestFirst []*state.Job
@@ -28,6 +32,8 @@ func TestLastStableVersion(t *testing.T) {
 		"scaled before the update": {[]*state.Job{v("b", 3, ok), v("a", 3, ok), v("a", 1, ok)}, 1},
 		"never ran":                {[]*state.Job{v("c", 1, ok), v("b", 0, ok), v("a", 1, ok)}, 2},
 		"already rolled back":      {[]*state.Job{v("a", 1, ok), v("b", 1, failed), v("a", 1, ok)}, 0},
+		"only a group served":      {[]*state.Job{v("c", 1, failed), v("b", 1, failed), served(v("a", 1, failed))}, 2},
+		"the group is unchanged":   {[]*state.Job{v("a", 2, failed), served(v("a", 1, failed))}, 0},
 
 		"scaled by a ci token": {
 			[]*state.Job{mount(v("b", 3, ok), true), mount(v("b", 1, ok), false), v("a", 1, ok)}, 2,

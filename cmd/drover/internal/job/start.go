@@ -19,8 +19,9 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start <job>",
 		Short: "Start a stopped job",
-		Long: "Start a stopped job with its registered specification. Use --force to rerun a job\nthat has " +
-			"already finished.",
+		Long: `Start a stopped job with its registered specification. If its last deployment did
+not succeed, each group starts with the version that last served instead. Use
+--force to rerun a job that has already finished.`,
 		Example:    "  drover job start hello\n  drover job start --force backup   # run a batch job again",
 		SuggestFor: []string{"resume"},
 		Args:       cli.RangeArgs(1, 1),
