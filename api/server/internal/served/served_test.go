@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
@@ -20,7 +21,7 @@ type history struct {
 
 func newHistory(t *testing.T) *history {
 	h := &history{t: t, store: state.NewStore(), count: 2}
-	h.update = state.UpdateStrategy{MaxParallel: 1, HealthCheck: state.HealthChecks}
+	h.update = state.UpdateStrategy{MaxParallel: 1, HealthCheck: state.HealthChecks, HealthyDeadline: time.Minute}
 	h.apply(state.Lead{NodeID: "leader"})
 	h.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel})
 	return h
@@ -42,12 +43,22 @@ func (h *history) job() *state.Job { return h.store.Snapshot().Job("default", "s
 
 // run registers groups that are written as "name=image".
 func (h *history) run(groups ...string) {
-	j := &state.Job{Namespace: "default", ID: "shop", Type: state.JobTypeService}
+	j := &state.Job{
+		Namespace: "default", ID: "shop", Name: "shop", Type: state.JobTypeService, NodePool: "default",
+		Datacenters: []string{"*"}, Priority: 50,
+	}
+	restart := state.RestartPolicy{Mode: "fail", Interval: time.Minute}
 	for _, group := range groups {
 		name, image, _ := strings.Cut(group, "=")
-		task := state.Task{Name: name, Driver: "docker", Config: map[string]any{"image": image}}
-		j.TaskGroups = append(j.TaskGroups,
-			state.TaskGroup{Name: name, Count: h.count, Update: h.update, Tasks: []state.Task{task}})
+		task := state.Task{
+			Name: name, Driver: "docker", Config: map[string]any{"image": image}, RestartPolicy: restart,
+			Resources: state.Resources{CPU: 100, MemoryMB: 100},
+			LogConfig: state.LogConfig{MaxFiles: 1, MaxFileSizeMB: 1},
+		}
+		j.TaskGroups = append(j.TaskGroups, state.TaskGroup{
+			Name: name, Count: h.count, Update: h.update, RestartPolicy: restart, Tasks: []state.Task{task},
+			EphemeralDisk: state.EphemeralDisk{SizeMB: 100},
+		})
 	}
 	h.apply(state.RegisterJob{Job: j})
 }
