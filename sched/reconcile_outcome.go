@@ -131,7 +131,7 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	for _, g := range d.groups {
 		replaces := g.surge+len(g.replacements) > 0 || g.hasNewVersion() || g.rollout.Canarying()
 		failsAtOnce := g.spec.group.Update.ProgressDeadline == 0 // at the first unhealthy allocation
-		if replaces || g.awaitsServing(d) || (g.inRollout && (failsAtOnce || (active && g.needsEveryReport(d)))) {
+		if replaces || (g.inRollout && (failsAtOnce || (active && g.needsEveryReport(d)))) {
 			return true, 0
 		}
 		if g.inRollout {
@@ -148,7 +148,7 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 
 // needsEveryReport reports whether a deployment reacts to more than the number of the group's healthy allocations.
 func (g *groupDiff) needsEveryReport(d *jobDiff) bool {
-	return g.failsFast(d) || g.mustComplete || g.precedesWhenHealthy(d) || g.hasDockerCheck()
+	return g.failsFast(d) || g.mustComplete || g.precedesWhenHealthy(d) || g.hasDockerCheck() || g.awaitsServing(d)
 }
 
 // updateBlocked records on the job why and since when allocations cannot be placed.

@@ -34,7 +34,11 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 	case current.Status != state.RolloutRunning:
 		return false
 	}
+	return d.advanceRunning(current)
+}
 
+// advanceRunning is advanceRollout for a rollout that is running.
+func (d *jobDiff) advanceRunning(current *state.Rollout) (deferred bool) {
 	// Every group records its progress. The first one that fails gives the deployment its description.
 	next, groups := *current, d.rolloutGroups()
 	done := allDone(groups) && !current.AwaitsBefore()

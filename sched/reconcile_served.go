@@ -29,7 +29,7 @@ func (w *rolloutGroup) serves(d *jobDiff) bool {
 
 // awaitsServing reports whether any report may change whether a group has served.
 func (g *groupDiff) awaitsServing(d *jobDiff) bool {
-	return g.inRollout && d.recordsServed() && (len(d.groups) > 1 || d.job.Rollout.Failed())
+	return d.recordsServed() && (len(d.groups) > 1 || d.job.Rollout.Failed())
 }
 
 // recordServed records the versions that are serving without the help of a running deployment: the current one after

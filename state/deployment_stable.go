@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
@@ -16,35 +17,49 @@ import (
 func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 	var partial, worked *Job
 	pastStop := false
-	for _, v := range s.JobVersions(j.Namespace, j.ID) {
-		if v.CreateIndex != j.CreateIndex {
-			break // older versions belong to a purged job
-		}
-		r, isCurrent := v.Rollout, v.Version == j.Version
-		if isCurrent {
-			r = j.Rollout
-		}
-		if r == nil {
-			continue
-		}
-
+	for v, r := range s.rolloutsOf(j) {
 		// A deployment in progress may yet fail because of a group that is serving now.
+		isCurrent := v.Version == j.Version
 		undecided := isCurrent && !r.Ended() && !r.Proven
-		if r.hasServed(group) && !undecided {
+		switch {
+		case undecided:
+		case r.hasServed(group):
 			return v
-		}
-		if group == "" && partial == nil && !undecided && s.isPartlyStable(j, v, r) {
+		case group == "" && partial == nil && s.isPartlyStable(j, v, r):
 			partial = v
 		}
-		if worked == nil && r.Worked && !isCurrent && r.covers(group) {
-			worked = v
+		if r.Worked && !isCurrent && r.covers(group) {
+			worked = cmp.Or(worked, v)
 		}
-		if r.Fresh && !r.looksPastStop(undecided, worked != nil && !pastStop) {
+
+		if !r.Fresh {
+			continue
+		}
+		if !r.looksPastStop(undecided, worked != nil && !pastStop) {
 			break
 		}
-		pastStop = pastStop || r.Fresh
+		pastStop = true
 	}
 	return cmp.Or(partial, worked)
+}
+
+// rolloutsOf yields the versions of a job that have a rollout, newest first, with its latest state.
+func (s *Snapshot) rolloutsOf(j *Job) iter.Seq2[*Job, *Rollout] {
+	return func(yield func(*Job, *Rollout) bool) {
+		for _, v := range s.JobVersions(j.Namespace, j.ID) {
+			if v.CreateIndex != j.CreateIndex {
+				return // older versions belong to a purged job
+			}
+
+			r := v.Rollout
+			if v.Version == j.Version {
+				r = j.Rollout
+			}
+			if r != nil && !yield(v, r) {
+				return
+			}
+		}
+	}
 }
 
 // FallbackVersion returns the version that a group runs wherever the job's current version may not run yet: the stable
