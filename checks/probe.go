@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -47,6 +48,8 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 type Result struct {
 	Status string // state.CheckPassing, CheckWarning or CheckCritical
 	Output string
+	// Slow is set if an HTTP check has timed out although its connection was accepted.
+	Slow bool
 }
 
 // Probe runs a check once, within its timeout, as soon as Enter allows. It needs only Dial, Exec and Enter. It returns
@@ -136,15 +139,24 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 		}
 		req.Header[http.CanonicalHeaderKey(name)] = values
 	}
+
+	var connected atomic.Bool
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		connected.Store(false) // a redirect needs another connection
+		conn, err := h.Dial(ctx, c.Addr)
+		connected.Store(err == nil)
+		return conn, err
+	}
 	transport := &http.Transport{
-		DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return h.Dial(ctx, c.Addr) },
-		TLSClientConfig: c.tls(), DisableKeepAlives: true, MaxResponseHeaderBytes: maxResponseBytes,
+		DialContext: dial, TLSClientConfig: c.tls(), DisableKeepAlives: true, MaxResponseHeaderBytes: maxResponseBytes,
 	}
 	defer transport.CloseIdleConnections() // also ends a dial or a TLS handshake, which outlive a canceled request
 	client := &http.Client{Transport: transport, CheckRedirect: c.checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
-		return failed(ctx, c, err)
+		r := failed(ctx, c, err)
+		r.Slow = connected.Load() && errors.Is(ctx.Err(), context.DeadlineExceeded)
+		return r
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, MaxOutput)) // only the status decides the result

@@ -192,3 +192,25 @@ func TestOversizedHeaders(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestOnlyAnAcceptedConnectionIsSlow(t *testing.T) {
+	for _, accepts := range []bool{false, true} {
+		simtime.Test(t, func(t *testing.T) {
+			h := &Host{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+				if !accepts {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				conn, _ := net.Pipe() // nothing responds
+				return conn, nil
+			}}
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			got := h.probe(ctx, &Check{ServiceCheck: state.ServiceCheck{Type: state.CheckHTTP}, Addr: "app:80"})
+			if got.Status != state.CheckCritical || got.Slow != accepts {
+				t.Errorf("accepts is %t: got %v, and Slow is %t", accepts, got, got.Slow)
+			}
+		})
+	}
+}

@@ -46,6 +46,8 @@ type StepInput struct {
 	// Refused is set for Config.Probe. A probe calls it if its connection is refused, so that the Runner adds to its
 	// output where the tasks listen.
 	Refused func(netip.AddrPort)
+	// Slow is set for Config.Probe. An HTTP probe calls it if it times out although its connection was accepted.
+	Slow func()
 }
 
 // stepInput returns the StepInput for a record.

@@ -38,6 +38,7 @@ type diagnosingProbe struct {
 	task    string // as in state.GroupCheck
 	probe   Probe
 	refused atomic.Pointer[netip.AddrPort] // set by the probe
+	slow    atomic.Bool                    // likewise
 
 	refusedSince time.Time // zero unless the last probe was refused
 	listedAt     time.Time
@@ -48,6 +49,7 @@ func (a *alloc) newProbe(rec *record, def state.GroupCheck) *diagnosingProbe {
 	p := &diagnosingProbe{a: a, task: def.Task}
 	in := a.stepInput(rec)
 	in.Refused = func(addr netip.AddrPort) { p.refused.Store(&addr) }
+	in.Slow = func() { p.slow.Store(true) }
 	if def.Probe != nil {
 		in.Expand = a.expandWithSecrets
 	}
@@ -175,7 +177,7 @@ func (a *alloc) addFailures(rec *record, states map[string][]state.CheckState) {
 		run, running := rec.currentRun(a.r.cfg.BootID, c.Task)
 		last := a.probeOutputs[c.ID]
 		if s := c.StateIn(states[c.Home]); s != nil && running && last.run == run {
-			s.Output, s.Cause = cmp.Or(s.Output, last.failure.output), last.failure.cause
+			s.Output, s.Cause = cmp.Or(s.Output, last.failure.output), cmp.Or(s.Cause, last.failure.cause)
 		}
 	}
 }

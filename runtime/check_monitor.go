@@ -64,6 +64,7 @@ type probeResult struct {
 	check          *activeCheck
 	started        time.Time
 	status, output string
+	slow           bool // see StepInput.Slow
 	diagnosis      diagnosis
 	image          *ImageCheck // set instead of a status
 }
@@ -132,6 +133,7 @@ func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
 	c.probe = m.a.newProbe(rec, def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
 		c.tracker.Restore(result.Status, result.Output)
+		c.tracker.RestoreCause(result.Cause)
 		c.next = c.startedAt.Add(resumeDelay(def.ServiceCheck, result.Status))
 	} else if def.Probe != nil {
 		c.startedAt = c.startedAt.Add(rec.remainingInitialDelay(&def))
@@ -185,6 +187,7 @@ func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
 		}
 		if result.image == nil {
 			result.status, result.output, result.diagnosis = probe.run(ctx)
+			result.slow = probe.slow.Swap(false)
 		}
 		if ctx.Err() != nil {
 			return
@@ -215,7 +218,7 @@ func (m *checkMonitor) observe(r probeResult) {
 
 	r.output = m.a.secrets.hide(r.output)
 	held := c.tracker.Held()
-	restart := c.tracker.Observe(m.countedStatus(c, r), r.output, time.Since(c.startedAt))
+	restart := m.count(c, r)
 	c.last, c.next = r, time.Now().Add(c.tracker.Next())
 	if due := r.started.Add(c.Interval); c.Probe != nil && due.Before(c.next) {
 		c.next = due // the interval of a probe includes the time that it takes
@@ -227,9 +230,12 @@ func (m *checkMonitor) observe(r probeResult) {
 
 	before, known := m.a.record().resultOf(m.a.r.cfg.BootID, &c.GroupCheck)
 	statusChanged := !known || before.Status != c.tracker.Status() || c.tracker.Held() && !held
-	if c.tracker.Decided() && (statusChanged || c.failure.diagnosis != diagnosed) {
+	switch {
+	case c.tracker.Decided() && (statusChanged || c.failure.diagnosis != diagnosed):
 		m.record(c, before, known)
-	} else if failureChanged {
+	case before.Cause != c.tracker.Cause():
+		m.recordCause(c, before)
+	case failureChanged:
 		m.a.markDirty()
 	}
 
@@ -240,10 +246,26 @@ func (m *checkMonitor) observe(r probeResult) {
 	}
 }
 
+// count passes a result to the check's tracker, and reports whether check_restart calls for a restart.
+func (m *checkMonitor) count(c *activeCheck, r probeResult) (restart bool) {
+	status, age := m.countedStatus(c, r), time.Since(c.startedAt)
+	if r.slow && status == state.CheckCritical {
+		return c.tracker.ObserveTimeout(r.output, age)
+	}
+	return c.tracker.Observe(status, r.output, age)
+}
+
+// recordCause updates the result of a check that stays critical. It adds no event, because the check may be flapping.
+func (m *checkMonitor) recordCause(c *activeCheck, result checkResult) {
+	result.Cause = c.tracker.Cause()
+	result.Output = state.PlainText(c.tracker.Output(), state.MaxCheckOutput)
+	m.a.saveBestEffort(func(rec *record) { rec.setResult(c.ID, result) })
+}
+
 // record writes a check's new status or diagnosis, with an event unless it passes at the first attempt.
 func (m *checkMonitor) record(c *activeCheck, previous checkResult, known bool) {
 	result := checkResult{Run: c.run, Status: c.tracker.Status(), Since: time.Now().UnixNano()}
-	result.Restarts = c.restarts
+	result.Restarts, result.Cause = c.restarts, c.tracker.Cause()
 	if known && previous.Status == result.Status {
 		result.Since = previous.Since
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/checkstatus"
 	"github.com/drover-io/drover/state"
 )
@@ -24,6 +25,8 @@ type checkResult struct {
 
 	Restarts   int  `json:",omitempty"` // voluntary restarts of the checked tasks before that run
 	Restarting bool `json:",omitempty"` // see state.CheckState
+
+	Cause cause.Code `json:",omitempty"` // see checkstatus.Tracker.Cause
 }
 
 // voluntaryRestarts returns the number of voluntary restarts of a task, or of all tasks if name is empty.
@@ -118,7 +121,7 @@ func (r *record) checkStates(boot string) map[string][]state.CheckState {
 		result, _ := r.resultOf(boot, &c)
 		out[c.Home] = append(out[c.Home], state.CheckState{
 			ID: c.ID, Name: c.Name, Status: result.Status, Output: result.Output, Since: result.Since,
-			Restarting: r.restarting(boot, &c),
+			Restarting: r.restarting(boot, &c), Cause: result.Cause,
 		})
 	}
 	return out

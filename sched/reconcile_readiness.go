@@ -11,7 +11,7 @@ type readiness uint8
 const (
 	notReady      readiness = iota // it takes no traffic, or its node is unreachable
 	restarting                     // it takes no traffic only because it is being restarted or gets new variables
-	partlyReady                    // it takes traffic for some of its services
+	partlyReady                    // it takes traffic for some of its services, or would as their last endpoint
 	readyUpdating                  // it takes traffic, but is about to be restarted
 	fullyReady                     // it takes traffic and is expected to continue
 	fullyHealthy                   // it has done so for long enough to count as progress of a deployment
@@ -71,8 +71,10 @@ func (d *jobDiff) keepRank(a *state.Alloc) int {
 	case d.unreachable[a]:
 		return 0
 	case r == fullyHealthy:
-		return 4
+		return 5
 	case r >= readyUpdating:
+		return 4
+	case r == partlyReady:
 		return 3
 	case a.ClientStatus == state.ClientRunning:
 		return 2

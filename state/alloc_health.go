@@ -162,10 +162,11 @@ func (s *Snapshot) NotReady(a *Alloc) string {
 }
 
 // ReadyServices returns the names of the services for which an allocation is ready. It may be ready for some although
-// it is not Ready, and disrupting it then still takes an endpoint away from them.
+// it is not Ready, and disrupting it then still takes an endpoint away from them. That includes the services that
+// would keep it as one of their last endpoints, see Offers.
 func (s *Snapshot) ReadyServices(a *Alloc) (names []string) {
 	for o := range s.OffersOf(a) {
-		if o.Why == "" {
+		if o.rank != rankUnusable {
 			names = append(names, o.Service.Name)
 		}
 	}

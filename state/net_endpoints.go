@@ -19,6 +19,7 @@ type Offer struct {
 
 	written string     // the service's name before interpolation
 	cause   cause.Code // the code for Why
+	rank    trafficRank
 
 	usesExposedPort bool // see Job.usesExposedPort
 }
@@ -35,7 +36,8 @@ func (s *Snapshot) Endpoints(namespace, name string) []Endpoint {
 }
 
 // Offers returns the instances of a service, including starting and stopping ones, ordered by job, allocation name and
-// age.
+// age. From level 7 on, a service keeps its last endpoints if their checks only time out or are damped. Their Why is
+// then empty, although the allocations are not Ready.
 func (s *Snapshot) Offers(namespace, name string) []Offer {
 	row := s.ServiceName(namespace, name)
 	if row == nil {
@@ -45,6 +47,7 @@ func (s *Snapshot) Offers(namespace, name string) []Offer {
 	for _, job := range row.Jobs {
 		out = append(out, s.offersOf(namespace, job, name)...)
 	}
+	keepLastEndpoints(out)
 	return out
 }
 
@@ -77,7 +80,8 @@ func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 	return out
 }
 
-// OffersOf yields an allocation's Offer for each service of its group.
+// OffersOf yields an allocation's Offer for each service of its group. Unlike Offers, it disregards the services'
+// other instances.
 func (s *Snapshot) OffersOf(a *Alloc) iter.Seq[Offer] {
 	return slices.Values(s.offers(a, s.offeredServices(a)))
 }
@@ -119,6 +123,7 @@ func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
 		if o.Why, o.cause = s.notRunning(a); o.Why == "" {
 			o.Why, o.cause = serviceNotReady(a, defs.group, o.Service, defs.checks)
 		}
+		o.rank = s.trafficRankOf(&o, defs.checks)
 		out = append(out, o)
 	}
 	return out

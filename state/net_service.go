@@ -125,7 +125,8 @@ type CheckState struct {
 	ID string `json:",omitempty"`
 	// Restarting is set if the check passed before a voluntary restart and has not passed since. From level 4 on.
 	Restarting bool `json:",omitempty"`
-	// Cause is the code for Output, if the connection is refused. From level 5 on.
+	// Cause is the code for Output, if the connection is refused. From level 5 on. From level 7 on, it also marks a
+	// critical check that only times out or is damped.
 	Cause cause.Code `json:",omitempty"`
 }
 

@@ -151,32 +151,30 @@ func TestEndpointsReachEveryNode(t *testing.T) {
 	})
 }
 
-// TestFlappingCheck checks that an allocation with a flapping health check stays out of its service until the check has
-// passed for a while, and that few of the changes are stored.
+// TestFlappingCheck checks that an allocation with a flapping health check stays out of a service that has another
+// endpoint, until the check has passed for a while.
 func TestFlappingCheck(t *testing.T) {
-	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
-		n := c.Nodes[0]
+	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+		n, steady := c.Nodes[0], c.Nodes[1]
+		defer serve(t, steady, "8080").Close()
 		ln := serve(t, n, "8080")
-		if err := c.Run(n, serviceJob("web", 1)); err != nil {
+		if err := c.Run(n, serviceJob("web", 2)); err != nil {
 			t.Fatal(err)
 		}
 		c.waitEndpoints("web", c.Nodes, time.Minute, n)
 		time.Sleep(time.Minute) // until the deployment has finished
-		stored := map[uint64]bool{c.waitCheck("web", state.CheckPassing, time.Second).ModifyIndex: true}
-		for range 150 {
+		for i := range 50 {
 			ln.Close()
 			time.Sleep(time.Second)
-			stored[c.WaitRunning(n, "web", 1, time.Second)[0].ModifyIndex] = true
 			ln = serve(t, n, "8080")
 			time.Sleep(time.Second)
-			stored[c.WaitRunning(n, "web", 1, time.Second)[0].ModifyIndex] = true
+			if got := endpointNodes(n, "web"); i > 2 && len(got) != 1 {
+				t.Fatalf("after %d failures, the endpoints are %v", i, got)
+			}
 		}
 		defer ln.Close()
-		if len(stored)-1 > 4 {
-			t.Errorf("a check that changed 300 times was stored %d times", len(stored)-1)
-		}
 		all, _, err := n.API.Service(t.Context(), "web", true, api.QueryOptions{})
-		if err != nil || len(all) != 1 || !strings.Contains(all[0].Why, "3 changes within 1m") {
+		if err != nil || !strings.Contains(fmt.Sprint(all), "3 changes within 1m") {
 			t.Errorf("%v, %+v", err, all)
 		}
 		if took := c.waitEndpoints("web", c.Nodes, time.Minute, n); took < 27*time.Second || took > 32*time.Second {

@@ -68,6 +68,9 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 		if isNodeFault(def, execErr) {
 			return state.CheckPending, result.Output
 		}
+		if result.Slow {
+			in.Slow()
+		}
 		return result.Status, result.Output
 	}
 }

@@ -76,6 +76,12 @@ const (
 	ListensElsewhere Code = "listens_elsewhere"
 )
 
+// Why the check of a service is critical although its task may be able to serve requests.
+const (
+	CheckTimedOut Code = "check_timed_out" // it has passed, and has since failed only by slow HTTP responses
+	CheckDamped   Code = "check_damped"    // it passes, but flap damping keeps its status
+)
+
 // Why a host has no certificate.
 const (
 	OverLimit     Code = "over_limit"

@@ -118,5 +118,6 @@ const (
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
 	RetryNow        = 7 // a user can replace the failed allocations of a service or system job at once
 	ServedVersions  = 7 // each group remembers the last version that served, also across a stop
+	LastEndpoints   = 7 // a service keeps its last endpoints if their checks only time out or are damped
 	SystemPlacement = 7 // a system job is deployed when only its constraints change
 )

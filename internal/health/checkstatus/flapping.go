@@ -9,7 +9,8 @@ import (
 
 // A check that changes status holdChanges times within holdWithin is flapping. It keeps its worse status until it has
 // been better for holdFor. Without this damping, every change would be sent to every node, and clients would see the
-// service appear and disappear.
+// endpoint appear and disappear. Tracker.Cause still follows the results, so that a service without other endpoints
+// can use this one while it passes.
 const (
 	holdChanges = 3
 	holdWithin  = time.Minute

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -29,6 +30,7 @@ type Tracker struct {
 	decided     bool          // the status comes from results, not from initial_status
 	responded   bool          // a probe has succeeded in this run
 	passed      bool          // the check has passed in this run
+	broken      bool          // since it last passed, a probe has failed other than by a slow response
 	lastFailure time.Duration // time of the latest counted failure
 
 	eager bool
@@ -53,6 +55,13 @@ func (t *Tracker) Restore(status, output string) {
 	t.passed = status == state.CheckPassing || status == state.CheckWarning
 }
 
+// RestoreCause completes Restore with the Cause that was recorded with the status.
+func (t *Tracker) RestoreCause(c cause.Code) {
+	if c != "" {
+		t.passed = true
+	}
+}
+
 // Configure applies new timings and thresholds, and keeps the status.
 func (t *Tracker) Configure(c *state.ServiceCheck) { t.check = c }
 
@@ -68,8 +77,32 @@ func (t *Tracker) Decided() bool { return t.decided }
 // Held reports whether flap damping is in effect.
 func (t *Tracker) Held() bool { return t.held }
 
+// Cause returns cause.CheckDamped or cause.CheckTimedOut if the check is critical although its task may be able to
+// serve requests, and otherwise "". A probe has neither, because it follows the rules of Kubernetes or Docker.
+func (t *Tracker) Cause() cause.Code {
+	switch {
+	case t.status != state.CheckCritical, !t.passed, t.probe != nil:
+		return ""
+	case t.rawStatus != state.CheckCritical:
+		return cause.CheckDamped
+	case !t.broken:
+		return cause.CheckTimedOut
+	}
+	return ""
+}
+
 // Observe records a probe result and reports whether check_restart calls for a restart of the task.
 func (t *Tracker) Observe(status, output string, age time.Duration) (restart bool) {
+	t.broken = t.broken || status == state.CheckCritical
+	return t.observe(status, output, age)
+}
+
+// ObserveTimeout is like Observe for an HTTP probe that has timed out although its connection was accepted.
+func (t *Tracker) ObserveTimeout(output string, age time.Duration) (restart bool) {
+	return t.observe(state.CheckCritical, output, age)
+}
+
+func (t *Tracker) observe(status, output string, age time.Duration) (restart bool) {
 	t.output, t.age = output, age
 	if t.probe != nil {
 		t.observeProbe(status, age)
@@ -102,7 +135,7 @@ func (t *Tracker) succeed(status string) {
 	t.responded = true
 	if t.successes >= t.check.SuccessBeforePassing {
 		t.rawStatus = status
-		t.decided, t.passed = true, true
+		t.decided, t.passed, t.broken = true, true, false
 	}
 }
 

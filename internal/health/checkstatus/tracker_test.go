@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -184,6 +185,58 @@ func TestAttemptThatDidNotRunChangesNothing(t *testing.T) {
 
 		if restart := tracker.Observe(state.CheckPending, "", time.Hour); restart || tracker.Status() != status {
 			t.Errorf("a %s check became %s, restart = %t", status, tracker.Status(), restart)
+		}
+	}
+}
+
+// TestCause feeds a Tracker one result every 10s: p(assing), c(ritical) or t(imed out). It compares the final cause.
+func TestCause(t *testing.T) {
+	for results, want := range map[string]cause.Code{
+		"pt": cause.CheckTimedOut, "ptttttttttt": cause.CheckTimedOut, "pcpt": cause.CheckTimedOut,
+		"pcpcp": cause.CheckDamped, "ptptp": cause.CheckDamped, "ptptpt": cause.CheckTimedOut,
+		"tt": "", "ptp": "", "ptc": "", "pct": "", "ptptpc": "",
+	} {
+		for _, probe := range []*state.Probe{nil, {Interval: time.Second, SuccessThreshold: 1, FailureThreshold: 1}} {
+			tr := New(&state.ServiceCheck{Interval: time.Second})
+			tr.SetProbe(probe)
+			for i, r := range results {
+				switch age := time.Duration(i+1) * 10 * time.Second; r {
+				case 't':
+					tr.ObserveTimeout("", age)
+				case 'p':
+					tr.Observe(state.CheckPassing, "", age)
+				default:
+					tr.Observe(state.CheckCritical, "", age)
+				}
+			}
+
+			if probe != nil {
+				want = ""
+			}
+			if got := tr.Cause(); got != want {
+				t.Errorf("after %s, with the probe %v: got %q, want %q", results, probe, got, want)
+			}
+		}
+	}
+}
+
+func TestTimeoutsCountTowardsCheckRestart(t *testing.T) {
+	c := withRestart(2, 0, false)
+	tr := New(&c)
+	tr.Observe(state.CheckPassing, "", 0)
+	if tr.ObserveTimeout("", time.Second) || !tr.ObserveTimeout("", 2*time.Second) {
+		t.Error("the second timeout does not restart the task")
+	}
+}
+
+func TestRestoreCause(t *testing.T) {
+	for _, recorded := range []cause.Code{"", cause.CheckTimedOut} {
+		tr := New(&state.ServiceCheck{Interval: time.Second})
+		tr.Restore(state.CheckCritical, "")
+		tr.RestoreCause(recorded)
+		tr.ObserveTimeout("", 0)
+		if got := tr.Cause(); got != recorded {
+			t.Errorf("got %q, want %q", got, recorded)
 		}
 	}
 }

@@ -219,7 +219,7 @@ func (s *survey) countGroup(g *state.TaskGroup) {
 	}
 
 	s.ready += ready
-	if ready == 0 && faulty && !takesOver {
+	if ready == 0 && faulty && !takesOver && !s.keepsTraffic(g) {
 		s.down = append(s.down, g.Name)
 	}
 }

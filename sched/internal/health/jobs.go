@@ -28,6 +28,7 @@ type jobCounts struct {
 
 	affected []*state.Alloc     // allocations with a problem
 	slow     []*state.Alloc     // replacements that are past their grace period, but may still become ready
+	busy     []*state.Alloc     // allocations that are not ready, but are the last endpoints of their services
 	stuck    []*state.Alloc     // allocations that cannot stop
 	down     []*state.TaskGroup // groups without a ready allocation, other than during their first start
 }
@@ -82,6 +83,7 @@ func (o *overview) checkJob(j *state.Job) {
 		o.add(o.failingProblem(j, &counts))
 	}
 	o.warnOfSlowUpdate(j, counts.slow)
+	o.warnOfLastEndpoints(j, &counts)
 	if !state.RunsToEnd(j.Type) {
 		o.checkServices(j, &counts)
 	}
@@ -330,7 +332,7 @@ func (o *overview) withoutAbandoned(j *state.Job, slot slotAllocs) slotAllocs {
 // countSlot adds one slot to counts. While an allocation is being replaced, the slot is ready if the old one is.
 func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 	a := slot.newest
-	c := o.condition(a, o.status(a))
+	c := o.servingCondition(a, counts)
 	if c == condComplete {
 		return
 	}
@@ -339,7 +341,7 @@ func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 	}
 	ready := c == condReady || c == condCrashing && o.ready(a)
 	if !ready && slot.older != nil {
-		switch old := o.condition(slot.older, o.status(slot.older)); {
+		switch old := o.servingCondition(slot.older, counts); {
 		case old == condReady:
 			ready = true
 			if c == condNotReady && o.mayBeSlow(a) {

@@ -47,7 +47,9 @@ type overview struct {
 	sites          *sitestatus.Status
 	sitePathCauses map[[2]string]string // the ID of the problem of each faulty path, by the names of its sites
 
-	slowUpdates, rollbacks int // number of warnings
+	slowUpdates, rollbacks, busyJobs int // number of warnings
+
+	keepsTraffic func(*state.Alloc) bool // see jobcondition.KeepsTraffic
 
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
 
@@ -62,6 +64,7 @@ func newOverview(in Input) *overview {
 		unreachable: map[state.JobKey]bool{}, lost: map[string]bool{},
 		reported: map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
 		affected: map[state.Subject][]*state.Alloc{}, sleeping: map[int]string{},
+		keepsTraffic: jobcondition.KeepsTraffic(snap),
 	}
 	o.routes = sync.OnceValue(func() []state.IngressRoute {
 		return snap.Routing(o.sharedMiddlewares(), o.visible).List()
