@@ -21,7 +21,7 @@ type VariablesRequest struct {
 // VariablesResponse holds the variables as of the allocation's read index. Variables that do not exist are omitted.
 type VariablesResponse struct {
 	Variables []Variable
-	// Awaited lists, by path, the missing items without which the task must not replace a running one.
+	// Awaited lists, by path, the missing items without which the task must not start.
 	Awaited map[string][]string `json:",omitempty"`
 }
 

@@ -293,3 +293,30 @@ func TestTokenRestartWaitsForImageUntilExpiry(t *testing.T) {
 		h.wantRunning(0)
 	})
 }
+
+func TestTaskWaitsForRemovedItemAfterReboot(t *testing.T) {
+	withStartInputs(t, func(t *testing.T, h *harness, s *startInputs) {
+		as := withSecretBlock(plainSecretEnv, nil)
+		h.run(as)
+		h.wantRunning(1)
+
+		h.kill()
+		h.machine.Reboot()
+		files, _ := filepath.Glob(filepath.Join(h.dir, "allocs", allocID, "a", "secrets", "*s.env"))
+		for _, file := range files {
+			if err := os.Remove(file); err != nil {
+				t.Fatal(err)
+			}
+		}
+		h.boot = "boot-2"
+		s.variable.Store(&templates.Variable{Path: "app", Index: 2, Awaited: []string{"key"}})
+		h.open()
+		h.run(as)
+		h.sleep(time.Minute)
+		h.wantRunning(0)
+
+		s.variable.Store(&templates.Variable{Path: "app", Index: 3, Items: map[string]string{"key": "second"}})
+		h.sleep(2 * time.Minute)
+		h.wantRunning(1)
+	})
+}

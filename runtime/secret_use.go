@@ -163,14 +163,11 @@ func (r *renderer) checkEnv(i int, text []byte) error {
 	}
 
 	missing := use.missingItems(text, file)
-	if r.rec.Tasks[r.task.Name].State.StartedAt == 0 {
+	old, err := r.files[i].read() // fails after a reboot, which deletes the secrets
+	if r.rec.Tasks[r.task.Name].State.StartedAt == 0 || err != nil {
 		return requireItems(missing, r.t.variables.awaits)
 	}
 
-	old, err := r.files[i].read()
-	if err != nil {
-		return nil
-	}
 	accepted := use.missingItems(old, file)
 	removed := func(item varref.Item) bool { return !slices.Contains(accepted, item) }
 	if err := requireItems(missing, removed); err != nil {

@@ -12,119 +12,98 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// awaitedItems returns the items that the secret blocks of an allocation name in env and that a variable lacks, if the
-// allocation is to replace one that ran. It omits those that the old one lacks too, because a job may rely on a
-// missing item being an empty string.
-func (s *Server) awaitedItems(snap *state.Snapshot, a *state.Alloc, v *api.Variable) []string {
-	if snap.Level() < feature.PrepareFirst || v.Namespace != a.Namespace {
+// awaitedItems returns the items that a task's secret blocks name in env and that a variable lacks, if the job has had
+// them or the allocation updates one that ran. A job may rely on a missing item being an empty string, so it omits
+// those without which a task has already started.
+func (s *Server) awaitedItems(snap *state.Snapshot, a *state.Alloc, task string, v *api.Variable) (awaited []string) {
+	g, j := snap.JobGroupOf(a).Group, snap.Job(a.Namespace, a.JobID)
+	if snap.Level() < feature.PrepareFirst || v.Namespace != a.Namespace || g == nil || j == nil {
 		return nil
 	}
-	missing := itemsMissingIn(v, envItemsOf(snap, a, v.Path))
-	if len(missing) == 0 {
-		return nil
-	}
-	old := cmp.Or(runningPredecessor(snap, a), endedPredecessor(snap, a))
-	if old == nil {
-		return nil
-	}
+	owner := cmp.Or(snap.Job(j.Namespace, j.ParentID), j) // a run gets what its parent has had
 
-	accepted := s.itemsNeverReceived(snap, old, v.Path)
-	return slices.DeleteFunc(missing, func(item string) bool { return slices.Contains(accepted, item) })
-}
-
-// itemsNeverReceived returns the env items of an allocation that a variable has lacked since the allocation was placed.
-func (s *Server) itemsNeverReceived(snap *state.Snapshot, a *state.Alloc, path string) []string {
-	items := envItemsOf(snap, a, path)
-	for version := range snap.VariableVersions(a.Namespace, path) {
-		v, err := s.decryptVariable(snap, version)
-		if err != nil {
-			break // like a version that is no longer stored
+	for _, item := range envItemsOf(g.Task(task)) {
+		if _, exists := v.Items[item.Name]; exists || item.Path != v.Path {
+			continue
 		}
-		items = itemsMissingIn(v, items)
-		if version.ModifyIndex <= a.CreateIndex {
-			return items
+
+		removed := s.removalIndex(snap, owner, item)
+		required := removed > owner.CreateIndex || updatesAllocThatRan(snap, j, a)
+		if required && !startedAfter(snap, owner, item, removed) {
+			awaited = append(awaited, item.Name)
 		}
 	}
-
-	if a.RestartError() != "" { // it may be keeping a value of a version that is no longer stored
-		return nil
-	}
-	return items
+	return awaited
 }
 
-func itemsMissingIn(v *api.Variable, items []string) []string {
-	return slices.DeleteFunc(items, func(item string) bool {
-		_, exists := v.Items[item]
-		return exists
-	})
-}
-
-// envItemsOf returns the varref.EnvItems of an allocation's tasks that belong to a variable.
-func envItemsOf(snap *state.Snapshot, a *state.Alloc, path string) (names []string) {
-	g := snap.JobGroupOf(a).Group
-	if g == nil {
-		return nil
+// removalIndex returns the Raft index by which a missing item was removed, or 0 if it is not known to have existed.
+func (s *Server) removalIndex(snap *state.Snapshot, j *state.Job, item varref.Item) uint64 {
+	oldest := snap.Variable(j.Namespace, item.Path) // of the latest versions that lack the item
+	for version := range snap.VariableVersions(j.Namespace, item.Path) {
+		if v, err := s.decryptVariable(snap, version); err == nil {
+			if _, exists := v.Items[item.Name]; exists {
+				return oldest.ModifyIndex
+			}
+		}
+		oldest = version
 	}
 
-	for _, t := range g.Tasks {
-		for _, tpl := range t.Templates {
-			for _, item := range varref.EnvItems(tpl.EmbeddedTmpl) {
-				if item.Path == path {
-					names = append(names, item.Name)
-				}
+	// A version that is no longer stored may have had it, if an allocation keeps its old values or already waits.
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		waits := a.WaitsForVariable() && oldest.Version > 1
+		if a.CreateIndex < oldest.ModifyIndex && (waits || a.RestartError() != "") {
+			return oldest.ModifyIndex
+		}
+	}
+
+	// So may a purged variable, if the job ran before this one was created.
+	for _, version := range snap.JobVersions(j.Namespace, j.ID) {
+		r := version.Rollout
+		ran := r != nil && r.Status == state.RolloutSuccessful && r.ModifyIndex < oldest.CreateIndex
+		if ran && version.CreateIndex == j.CreateIndex && namesItem(version, item) {
+			return oldest.CreateIndex
+		}
+	}
+	return 0
+}
+
+// startedAfter reports whether a task that names an item has started in an allocation that was placed after an index.
+func startedAfter(snap *state.Snapshot, j *state.Job, item varref.Item, index uint64) bool {
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		g := snap.JobGroupOf(a).Group
+		if g == nil || a.CreateIndex < index {
+			continue
+		}
+		for name, t := range a.TaskStates.Map() {
+			if t.StartedAt != 0 && slices.Contains(envItemsOf(g.Task(name)), item) {
+				return true
 			}
 		}
 	}
-	return names
+	return false
 }
 
-// runningPredecessor returns the allocation that runs until a can replace it, or nil.
-func runningPredecessor(snap *state.Snapshot, a *state.Alloc) *state.Alloc {
-	waits := func(old *state.Alloc) bool {
-		status := snap.ClientStatus(old)
-		restarting := status == state.ClientPending && old.HasStarted()
-		return snap.Live(old) && !old.MustMigrate() && (status == state.ClientRunning || restarting)
-	}
-
-	// A preparation must not succeed only because the old version is on its way to another node.
-	prepares := snap.Alloc(a.ID) == nil
-	if old := snap.Alloc(a.PreviousAllocation); old != nil && (waits(old) || prepares && !old.MustMigrate()) {
-		return old
-	}
-
-	// A canary, and an allocation of a renamed group, do not refer to the one that they replace.
-	j := snap.Job(a.Namespace, a.JobID)
-	for old := range snap.AllocsByJob(a.Namespace, a.JobID) {
-		related := old.TaskGroup == a.TaskGroup || j != nil && j.Predecessor(old.TaskGroup) != nil
-		if related && old.Index == a.Index && old.JobVersion < a.JobVersion && waits(old) {
-			return old
-		}
-	}
-	return nil
-}
-
-// endedPredecessor returns the allocation that last ran in the slot of a, if a updates it and no user has stopped it.
-// A failover, a drain or a move may have ended it before the update was prepared.
-func endedPredecessor(snap *state.Snapshot, a *state.Alloc) *state.Alloc {
-	j := snap.Job(a.Namespace, a.JobID)
-	if j == nil || state.RunsToEnd(j.Type) {
-		return nil
-	}
-
+// updatesAllocThatRan reports whether an allocation of an older version runs in the slot of a, or ran there last and
+// was not stopped on request. A failover, a drain or a move may have ended it before the update was prepared.
+func updatesAllocThatRan(snap *state.Snapshot, j *state.Job, a *state.Alloc) bool {
 	var last *state.Alloc
 	for old := range snap.AllocsByJob(a.Namespace, a.JobID) {
 		related := old.TaskGroup == a.TaskGroup || j.Predecessor(old.TaskGroup) != nil
-		if !related || old.Index != a.Index || last != nil && old.CreateIndex < last.CreateIndex {
+		if !related || old.Index != a.Index || old.ID == a.ID {
 			continue
 		}
-		if wasDismissed(j, old) || jobcondition.MainStarted(snap, old) {
+
+		// A preparation must not succeed only because the old version is on its way to another node.
+		awaitsPreparation := old.ID == a.PreviousAllocation && snap.Alloc(a.ID) == nil
+		ran := old.JobVersion < a.JobVersion && (awaitsPreparation || jobcondition.MainStarted(snap, old))
+		if ran && snap.Live(old) && !old.MustMigrate() {
+			return true
+		}
+		if (ran || wasDismissed(j, old)) && (last == nil || old.CreateIndex > last.CreateIndex) {
 			last = old
 		}
 	}
-	if last == nil || wasDismissed(j, last) || !isUpdateOf(snap, a, last) {
-		return nil
-	}
-	return last
+	return last != nil && !wasDismissed(j, last) && !state.RunsToEnd(j.Type)
 }
 
 // wasDismissed reports whether an allocation or its job was stopped on request, so that the next start is a first one.
@@ -133,9 +112,21 @@ func wasDismissed(j *state.Job, a *state.Alloc) bool {
 	return a.MustMigrate() || why == cause.JobStopped || why == cause.CountLowered || a.CreateIndex < j.CreateIndex
 }
 
-// isUpdateOf reports whether a has a later version than old, with other tasks.
-func isUpdateOf(snap *state.Snapshot, a, old *state.Alloc) bool {
-	from := snap.JobVersion(a.Namespace, a.JobID, old.JobVersion)
-	to := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	return from != nil && to != nil && from.Version < to.Version && !state.SameWork(from, to, a.TaskGroup)
+func namesItem(j *state.Job, item varref.Item) bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return slices.Contains(envItemsOf(&t), item) })
+	})
+}
+
+// envItemsOf returns the varref.EnvItems of a task, which may be nil. A poststop task has none, because an allocation
+// could not stop while it waited for one.
+func envItemsOf(t *state.Task) (items []varref.Item) {
+	if t == nil || t.Hook() == state.HookPoststop {
+		return nil
+	}
+
+	for _, tpl := range t.Templates {
+		items = append(items, varref.EnvItems(tpl.EmbeddedTmpl)...)
+	}
+	return items
 }

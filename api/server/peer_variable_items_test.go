@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
@@ -42,7 +43,7 @@ func TestReplacementAwaitsMissingItems(t *testing.T) {
 		put(map[string]string{"kept": "", "removed": "x"})
 		old := h.placeJob(jobWithItems("kept", "removed", "never"), "c1")
 		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 1,
-			Allocs: []state.AllocReport{{ID: old.ID, Status: state.ClientRunning}}}}})
+			Allocs: []state.AllocReport{startedReport(old.ID)}}}})
 		wantAwaited("c1", old.ID)
 
 		put(map[string]string{"kept": ""})
@@ -68,10 +69,10 @@ func TestReplacementAwaitsMissingItems(t *testing.T) {
 			Tasks: map[string]state.TaskState{"server": {State: state.TaskPending}}}
 		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 3,
 			Allocs: []state.AllocReport{unstarted}}}})
-		wantAwaited("n1", id, "removed", "typo")
+		wantAwaited("n1", id, "removed", "never", "typo") // no task is known to have started without them
 
 		h.must(state.StopAlloc{AllocID: old.ID})
-		wantAwaited("n1", id)
+		wantAwaited("n1", id, "removed")
 	})
 }
 
@@ -102,7 +103,7 @@ func TestUpdateAwaitsItemsAfterItsPredecessorHasStopped(t *testing.T) {
 
 			old := h.placeJob(jobWithItems("kept", "never"), "c1")
 			h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 1,
-				Allocs: []state.AllocReport{{ID: old.ID, Status: state.ClientRunning}}}}})
+				Allocs: []state.AllocReport{startedReport(old.ID)}}}})
 			if tt.forced {
 				h.must(state.StopAlloc{AllocID: old.ID})
 			}
@@ -123,4 +124,66 @@ func TestUpdateAwaitsItemsAfterItsPredecessorHasStopped(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTaskAwaitsAnItemThatItsJobHasHad(t *testing.T) {
+	for name, tt := range map[string]struct {
+		writes       int // without the item
+		stop, purged bool
+	}{
+		"removed":              {writes: 1},
+		"beyond the history":   {writes: state.MaxVariableVersions + 1},
+		"stopped by a user":    {writes: 1, stop: true},
+		"purged and recreated": {writes: 1, purged: true},
+	} {
+		runCluster(t, func(t *testing.T, h *testCluster) {
+			h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+			put := func(items map[string]string) {
+				h.check(errOf(h.client("s1").PutVariable(t.Context(), "app", items, nil, api.WriteOptions{})))
+			}
+
+			put(map[string]string{"password": "x"})
+			old := h.placeJob(jobWithItems("password", "never"), "c1")
+			report := startedReport(old.ID)
+			if tt.purged {
+				h.must(state.DeleteVariable{Namespace: "default", Path: "app"})
+			}
+			withoutHistory := tt.purged || tt.writes > state.MaxVariableVersions
+			if withoutHistory {
+				report.Tasks["server"] = state.TaskState{State: state.TaskRunning, StartedAt: 1, RestartError: "x"}
+			}
+			h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 1,
+				Allocs: []state.AllocReport{report}}}})
+			for i := range tt.writes {
+				put(map[string]string{"other": fmt.Sprint(i)})
+			}
+			if tt.stop {
+				h.must(state.StopAlloc{AllocID: old.ID})
+			}
+
+			h.must(state.RegisterNode{Node: testNode("n1")})
+			h.must(state.ApplyPlan{Term: testTerm, Preparations: []state.Preparation{
+				{Namespace: "default", JobID: "web", TaskGroup: "web", NodeID: "n1", Replaces: old.ID},
+			}})
+			snap := h.current()
+			want := []string{"password"}
+			if withoutHistory {
+				want = append(want, "never") // it is unknown which items the variable had
+			}
+			prepared := snap.Preparations(snap.Job("default", "web"))[0]
+			for node, id := range map[string]string{"c1": old.ID, "n1": prepared.ID} {
+				got, err := h.peerClient("s1", node).NodeVariables(t.Context(), &api.VariablesRequest{
+					NodeID: node, AllocID: id, Task: "server", Path: "app", Index: math.MaxUint64,
+				})
+				if err != nil || !slices.Equal(got.Awaited["app"], want) {
+					t.Errorf("%s, on %s: got %+v, %v, want %q", name, node, got, err, want)
+				}
+			}
+		})
+	}
+}
+
+func startedReport(id string) state.AllocReport {
+	return state.AllocReport{ID: id, Status: state.ClientRunning,
+		Tasks: map[string]state.TaskState{"server": {State: state.TaskRunning, StartedAt: 1}}}
 }

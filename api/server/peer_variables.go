@@ -51,7 +51,7 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		decrypted.ModifyIndex = v.ModifyIndex // tasks depend on the items, not on the lock
 		resp.Variables = append(resp.Variables, *decrypted)
 
-		if items := c.s.awaitedItems(snap, a, decrypted); len(items) > 0 {
+		if items := c.s.awaitedItems(snap, a, req.Task, decrypted); len(items) > 0 {
 			resp.Awaited[v.Path] = items
 		}
 	}

@@ -24,7 +24,7 @@ type Variable struct {
 	Version, CreateIndex   uint64
 	CreateTime, ModifyTime int64 // in Unix nanoseconds
 
-	Awaited []string `json:"-"` // missing items for which the first start of the task waits
+	Awaited []string `json:"-"` // missing items for which a task without an earlier value waits
 }
 
 // versionSeparator cannot occur in the path of a variable.
