@@ -17,6 +17,8 @@ func (statusFilter) terms(*groupSpec) []string { return nil }
 
 func (statusFilter) rejects(_ *groupSpec, n *candidateNode) []reason {
 	switch {
+	case n.node.Removed():
+		return []reason{removedNode{}}
 	case n.node.Status != state.NodeStatusReady:
 		return []reason{badStatus{n.node.Status}}
 	case n.node.HasCondition(state.ConditionDiskFailing):
@@ -31,6 +33,14 @@ func (failingDisk) filter() string         { return filterStatus }
 func (failingDisk) text(*groupSpec) string { return "node cannot write to its disk" }
 func (failingDisk) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "repair the disks of nodes", len(nodes)
+}
+
+type removedNode struct{}
+
+func (removedNode) filter() string         { return filterStatus }
+func (removedNode) text(*groupSpec) string { return "node was removed" }
+func (removedNode) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return "add nodes in place of those that were removed", len(nodes)
 }
 
 type badStatus struct{ status string }

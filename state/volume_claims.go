@@ -261,6 +261,9 @@ func (r *VolumeRequest) accessMode(v *Volume) string {
 	return r.AccessMode
 }
 
+// rejoinRemedy says how to get the data of a volume whose node was removed.
+func (s *Snapshot) rejoinRemedy(v *Volume) string { return "rejoin node " + s.nodeName(v.NodeID) }
+
 // volumeElsewhere explains that a volume is on another node or has not been created yet.
 func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 	if v.NodeID == "" {
@@ -269,6 +272,9 @@ func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 	}
 	text := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID))
 	remedy := "free up capacity on that node"
+	if s.WasRemoved(v.NodeID) {
+		return &VolumeTrouble{text + ", which was removed", s.rejoinRemedy(v) + s.orRecover(v)}
+	}
 	if n := s.Node(v.NodeID); n != nil && n.Status != NodeStatusReady {
 		return &VolumeTrouble{text + ", which is " + n.Status, "bring node " + n.Name + " back online" + s.orRecover(v)}
 	} else if n != nil && n.Eligibility != NodeEligible {

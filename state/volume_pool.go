@@ -237,6 +237,9 @@ func (s *Snapshot) PrimaryRemedy(v *Volume) string {
 		return "continue with the newest data: " + failover + " --to " + s.nodeName(m.NodeID)
 	}
 	remedy := "recover node " + s.nodeName(v.NodeID)
+	if s.WasRemoved(v.NodeID) {
+		remedy = s.rejoinRemedy(v)
+	}
 	if slices.ContainsFunc(v.Pool.Replicas(), (*PoolMember).HasData) {
 		remedy += ", or give up the writes that are not replicated yet: " + failover
 	}
