@@ -127,6 +127,9 @@ func (p *Planner) moveToFit(u *unit) *state.ChangePoolVolumes {
 	if !blocked || !idle || len(p.misfit(u, p.snap.Node(u.nodeID()))) == 0 {
 		return nil
 	}
+	if !slices.ContainsFunc(u.users, func(user User) bool { return !p.startedSince(user, f) }) {
+		return nil // the jobs have fitted, and are blocked for another reason, such as a reboot
+	}
 	if last != nil && last.Started > f.Time && !p.reachedDate(last.Ended+int64(retryDelay)) {
 		return nil
 	}
@@ -137,6 +140,17 @@ func (p *Planner) moveToFit(u *unit) *state.ChangePoolVolumes {
 	}
 	p.used[target.ID] += needs(target.ID, u.volumes...)
 	return p.command(state.PoolStartMove, target.ID, state.MoveToFit, u.volumes...)
+}
+
+// startedSince reports whether a user has started on the node that its volumes have failed over to.
+func (p *Planner) startedSince(user User, f *state.PoolFailover) bool {
+	for a := range p.snap.AllocsByJob(user.Job.Namespace, user.Job.ID) {
+		same := a.TaskGroup == user.Group.Name && a.Index == user.Index
+		if same && a.NodeID == f.To && p.snap.Date(a.CreateTime) >= f.Time && a.HasStarted() {
+			return true
+		}
+	}
+	return false
 }
 
 // replicaNodes returns the ready nodes with verified replicas of all volumes of a unit: first those that have them at

@@ -271,9 +271,16 @@ func TestDrainWaitsForVolumes(t *testing.T) {
 func TestUnitMovesToWhereItsJobFits(t *testing.T) {
 	blocked := func(c *st.Cluster) {
 		c.Volume.Pool.LastFailover, c.Job.Blocked = &state.PoolFailover{To: "a", Time: c.Now}, &state.Blocked{}
+		c.Alloc.CreateTime--
 	}
+	startedOn := func(id string) st.Change {
+		return func(c *st.Cluster) { c.Alloc.NodeID, c.Alloc.CreateTime = id, c.Now }
+	}
+
 	st.Check(t, st.All(blocked, full("a"), st.Exited), decision, st.Cases[string]{
-		"start-move b": {"blocked": nil},
-		"":             {"split": split, "in use": st.Running, "unconfirmed": unconfirmed("a")},
+		"start-move b": {"blocked": nil, "started elsewhere": startedOn("c")},
+		"": {
+			"split": split, "in use": st.Running, "unconfirmed": unconfirmed("a"), "has started there": startedOn("a"),
+		},
 	})
 }
