@@ -280,9 +280,10 @@ func (o *overview) nodeIDsByName() map[string]map[string]bool {
 
 // effectOfNoLeader describes what the lack of a leader means for the workloads.
 func (o *overview) effectOfNoLeader() string {
+	const others = "keep running, but no changes can be made, and a node that reboots starts no tasks."
 	for range o.snap.LeasedAllocs() {
-		return fmt.Sprintf("Singletons are stopped within %s, and start again once there is a leader. Other workloads "+
-			"keep running, but no changes can be made.", state.LeaseKillAfter)
+		return fmt.Sprintf("Singletons are stopped within %s, and start again once there is a leader. "+
+			"Other workloads %s", state.LeaseKillAfter, others)
 	}
-	return "Running workloads are not affected, but no changes can be made."
+	return "Workloads " + others
 }
