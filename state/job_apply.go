@@ -213,6 +213,7 @@ func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 			old = t.runAgain(old)
 		}
 		t.retryFailedExits(old)
+		old = t.acceptRollback(old, c.Job)
 	}
 
 	switch same := c.repeats(old); {

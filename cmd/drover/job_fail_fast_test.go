@@ -53,6 +53,7 @@ func testFailFast(t *testing.T, flag string, setting bool) {
 		{`resources { memory = 9000000 }`, "cannot place", "cannot be placed"},
 		{`template {; destination = "x"; data = "{{ nomadVar \"nomad/jobs/web\" }}"; }`, "Missing", "does not exist"},
 	} {
+		h.must("job", "run", flag, failFastJob(h, setting, "")) // accepts the previous rollback
 		h.must("job", "wait", "--for", "healthy", "web")
 		x := h.run("job", "run", flag, failFastJob(h, setting, c.task))
 		restored := strings.Contains(x.out, "was restored") && strings.Contains(x.out, "2 healthy allocations")

@@ -114,6 +114,7 @@ const (
 
 // Level 7 adds the fields and behavior marked "from level 7 on".
 const (
+	AcceptRollback  = 7 // submitting the version that a rollback has restored ends the report of that rollback
 	CheckCanaries   = 7 // a new or changed check gets canaries, like a changed task
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
 	RetryNow        = 7 // a user can replace the failed allocations of a service or system job at once

@@ -61,7 +61,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		}
 		m.followRenewal()
 		m.printBefore(ctx)
-		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) {
+		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) && !m.followScaling(ctx) {
 			return m.finishSuperseded()
 		}
 		if err := m.loadVersions(ctx, allocs); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
@@ -41,7 +42,8 @@ func newJobWait(a *cli.App) *cobra.Command {
 
 With --for healthy, the command keeps waiting while health checks fail. If the
 timeout expires, it prints why allocations are not ready and exits with code 1.
-It also exits with 1 if the job is rolled back automatically while it waits.
+It also exits with 1 if the job's last change was rolled back automatically.
+Running the restored job file again accepts the rollback.
 
 Exit codes:
   0  the job reached the state
@@ -67,6 +69,10 @@ Exit codes:
 			watcher.goal, watcher.deadline = verdict.Goal(goal), watcher.started.Add(timeout)
 			monitor := versionMonitor{jobWatcher: watcher, versions: map[uint64]*state.Job{}}
 			w := &waiter{versionMonitor: monitor}
+			if goal == "healthy" {
+				level, _ := clusterLevel(ctx, c) // an unknown level counts as an old one
+				w.mayBeAccepted = level < feature.AcceptRollback
+			}
 			return w.wait(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
@@ -80,7 +86,9 @@ Exit codes:
 // waiter waits until a job reaches a state.
 type waiter struct {
 	versionMonitor
-	sawSubmitted bool // it has waited for a version other than an automatic rollback
+	// mayBeAccepted is set while the job has a rollback from before the command, in a cluster that does not record
+	// whether a user has submitted the restored version since.
+	mayBeAccepted bool
 }
 
 func (w *waiter) wait(ctx context.Context) error {
@@ -94,7 +102,7 @@ func (w *waiter) wait(ctx context.Context) error {
 			return w.fail(ctx, err)
 		}
 		w.version = w.job.Version
-		w.sawSubmitted = w.sawSubmitted || !w.job.AutoReverted()
+		w.mayBeAccepted = w.mayBeAccepted && w.job.AutoReverted()
 		if err := w.loadVersions(ctx, allocs); err != nil {
 			return w.fail(ctx, err)
 		}
@@ -173,8 +181,8 @@ func (w *waiter) unattainable(v state.Verdict) string {
 		return "the job is stopped; start it with " + w.command("start")
 	case v.Code == state.VerdictFailed:
 		return "it has " + cli.OneLine(v.Reason) + "; see " + w.command("status")
-	case w.goal == "healthy" && w.sawSubmitted && w.job.AutoReverted():
-		return "its deployment failed and is being rolled back; see " + w.command("status")
+	case w.goal == "healthy" && !w.mayBeAccepted && w.job.AutoReverted():
+		return "its last deployment failed and was rolled back; see " + w.command("status")
 	}
 	return ""
 }

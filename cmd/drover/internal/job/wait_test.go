@@ -9,17 +9,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestWaitForHealthyFailsOnlyAtItsOwnRollback(t *testing.T) {
+func TestWaitForHealthyFailsAfterARollback(t *testing.T) {
 	job := &state.Job{Type: state.JobTypeService, Cause: cause.AutoReverted}
 	app := &cli.App{Getenv: func(string) string { return "" }}
 	w := waiter{versionMonitor: versionMonitor{jobWatcher: &jobWatcher{app: app, job: job, goal: verdict.Healthy}}}
 	healthy := state.Verdict{Code: state.VerdictSucceeded}
-	if w.unattainable(healthy) != "" {
-		t.Error("the job is not healthy after an earlier rollback")
-	}
-
-	w.sawSubmitted = true
 	if w.unattainable(healthy) == "" {
 		t.Error("the rollback of the awaited version counts as success")
+	}
+
+	w.mayBeAccepted = true
+	if w.unattainable(healthy) != "" {
+		t.Error("in an older cluster, the job is not healthy after an earlier rollback")
 	}
 }
