@@ -24,6 +24,7 @@
 //	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
 //	succession   keeps renamed groups until replaced      reconcile_predecessors.go, reconcile_displace.go
 //	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
+//	reservation  keeps a slot's capacity for it           reserve*.go
 //	search       finds the best node for an allocation    search.go, filter*.go, score*.go
 //	preemptor    evicts allocations of lower priority     preempt*.go
 //	jobQuota     enforces the namespace's quota           quota.go

@@ -32,6 +32,7 @@ func (s *search) runFilters() *filterResults {
 			}
 		}
 
+		n = *n.unreserved(s.spec)
 		rs := s.spec.rejections(&n)
 		t.candidates = append(t.candidates, &n)
 		if e := s.layout.system[s.spec.group.Name]; e != nil && !e.unplacedOn[pos] { // the node needs no allocation
@@ -204,13 +205,21 @@ func (g *groupOutcome) searchToExplain() *search {
 }
 
 // Explain reports for each group of a job why its allocations can or cannot be placed now. It returns nil if the job
-// does not exist.
+// does not exist. It names no jobs of other namespaces.
 func Explain(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation {
+	return ExplainTo(snap, namespace, jobID, nil, now)
+}
+
+// ExplainTo is like Explain, but also names the jobs in the namespaces for which visible returns true.
+func ExplainTo(
+	snap *state.Snapshot, namespace, jobID string, visible func(namespace string) bool, now int64,
+) *state.Explanation {
 	job := snap.Job(namespace, jobID)
 	if job == nil {
 		return nil
 	}
 	p := newDryPass(snap, now, BinPack)
+	p.visible = visible
 	out := p.planJob(job)
 	return p.explanation(&out)
 }
@@ -278,7 +287,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 	}
 	if closest := results.closestFit(a); closest >= 0 {
 		n := results.candidates[closest].node
-		e.NearestMiss = &state.Miss{NodeID: n.ID, NodeName: n.Name, Failed: results.describeNode(a, closest)}
+		e.NearestMiss = &state.Miss{NodeID: n.ID, NodeName: n.Name, Failed: p.describeMiss(s, results, closest)}
 	}
 	e.Suggestions = results.suggest(a)
 	if !p.brief {

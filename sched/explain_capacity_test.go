@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -41,6 +42,11 @@ func TestRoomMatchesExplain(t *testing.T) {
 		if explained.Placed != min(query.Count, capacity.Fit) {
 			t.Fatalf("placed %d of %d, but the query reported capacity for %d", explained.Placed, query.Count,
 				capacity.Fit)
+		}
+		if miss := explained.NearestMiss; miss != nil {
+			for i := range miss.Failed { // a query belongs to no namespace, so it names no jobs
+				miss.Failed[i], _, _ = strings.Cut(miss.Failed[i], " (job ")
+			}
 		}
 		if diff := cmp.Diff(explained.NearestMiss, capacity.NearestMiss); diff != "" {
 			t.Fatal(diff)

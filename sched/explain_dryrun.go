@@ -73,7 +73,10 @@ func afterExit(snap *state.Snapshot, stopped []state.JobAt, now int64) *state.Sn
 
 // view plans the job row, which replaced old after the index since, and describes the result.
 func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
+	from := p.builder.mark()
 	out := p.planJob(afterBefore(row))
+	defer p.settleReservations(&out, from)
+
 	view := &state.PlanView{Diff: state.DiffJobs(old, row)}
 	if old != nil {
 		view.JobModifyIndex = old.JobModifyIndex

@@ -36,7 +36,7 @@ func ExplainNode(snap *state.Snapshot, id string, now int64) *state.NodeExplanat
 	f := newFleet(snap)
 	pos := f.position(id)
 	ne := &nodeExplainer{
-		snap: snap, fleet: f, node: candidateNode{freeNode: f.nodeAt(pos), pos: pos},
+		snap: snap, fleet: f, node: *f.candidateAt(pos).unreserved(nil),
 		liveAllocs: map[jobGroup]int{},
 	}
 	for a := range snap.AllocsByNode(id) {

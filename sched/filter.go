@@ -66,6 +66,9 @@ type candidateNode struct {
 
 	stopped  []*state.Alloc // allocations that are assumed to have stopped
 	replaces *state.Alloc   // the member of stopped whose quota share is reused
+
+	reserved []*slotReservation // not subtracted from the free resources, see unreserved
+	vacated  []*state.Alloc     // members of stopped whose resources were added to the free ones
 }
 
 // reason explains why a filter rejects a node. Nodes with equal reasons are counted together.
@@ -96,6 +99,7 @@ func (spec *groupSpec) matchesClass(n *candidateNode) bool {
 
 // fits reports whether the node filters accept a node.
 func (spec *groupSpec) fits(n *candidateNode) bool {
+	n = n.unreserved(spec)
 	for _, f := range nodeFilters {
 		if f.rejects(spec, n) != nil {
 			return false
@@ -106,6 +110,8 @@ func (spec *groupSpec) fits(n *candidateNode) bool {
 
 // rejections returns all reasons why a node cannot take another allocation.
 func (spec *groupSpec) rejections(n *candidateNode) []reason {
+	n = n.unreserved(spec)
+
 	var out []reason
 	for _, f := range classFilters {
 		out = append(out, f.rejects(spec, n)...)
@@ -119,7 +125,7 @@ func (spec *groupSpec) rejections(n *candidateNode) []reason {
 // describeReason explains why a specific node is rejected.
 func describeReason(r reason, spec *groupSpec, n *candidateNode) string {
 	if local, ok := r.(nodeReason); ok {
-		return local.textOn(spec, n)
+		return local.textOn(spec, n.unreserved(spec))
 	}
 	return withFilterName(r, spec)
 }

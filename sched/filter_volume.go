@@ -311,7 +311,10 @@ func (jl *jobLayout) pinToData(snap *state.Snapshot, job *state.Job) {
 }
 
 // perSlot reports whether the feasible nodes may differ between the group's slots.
-func (s *search) perSlot() bool {
+func (s *search) perSlot() bool { return s.reserves || s.pinsSlots() }
+
+// pinsSlots is like perSlot, but ignores reservations.
+func (s *search) pinsSlots() bool {
 	group := s.spec.group.Name
 	return len(s.layout.data[group]) > 0 || len(s.layout.disks[group]) > 0 || s.layout.system[group] != nil ||
 		s.inheritsDisk || slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })

@@ -24,6 +24,8 @@ type fleet struct {
 	flapping  []int          // positions of flapping nodes, even if the penalty has expired
 	shrunk    []int          // positions of nodes whose allocations no longer fit
 
+	reserved fleetReservations
+
 	hasIsolated bool
 	lacksLogins bool // some agent is too old for registry logins
 }
@@ -58,7 +60,7 @@ type freeNode struct {
 
 // newFleet builds the fleet of a snapshot.
 func newFleet(snap *state.Snapshot) *fleet {
-	f := &fleet{classes: map[string]int{}}
+	f := &fleet{classes: map[string]int{}, reserved: newFleetReservations(snap)}
 	all := make([]freeNode, 0, snap.NodeCount())
 	for n := range snap.Nodes() {
 		all = append(all, f.computeNode(snap, n, nil))
@@ -66,13 +68,14 @@ func newFleet(snap *state.Snapshot) *fleet {
 	return f.withNodes(all)
 }
 
-// withNodes returns a fleet of the given nodes, which must be in ID order. It shares its classes with f.
+// withNodes returns a fleet of the given nodes, which must be in ID order. It shares the rest with f.
 func (f *fleet) withNodes(all []freeNode) *fleet {
 	next := &fleet{
 		nodes:     make([]*fleetNode, len(all)),
 		free:      make([]freeResources, len(all)),
 		positions: make(map[string]int, len(all)),
 		classes:   f.classes,
+		reserved:  f.reserved,
 	}
 	for pos, v := range all {
 		next.nodes[pos] = v.fleetNode
@@ -108,6 +111,11 @@ func (f *fleet) indexSpecialNodes() {
 
 // nodeAt returns the node at a position.
 func (f *fleet) nodeAt(pos int) freeNode { return freeNode{f.nodes[pos], f.free[pos]} }
+
+// candidateAt returns the node at a position with its reservations.
+func (f *fleet) candidateAt(pos int) *candidateNode {
+	return &candidateNode{freeNode: f.nodeAt(pos), pos: pos, reserved: f.reserved.byNode[f.nodes[pos].node.ID]}
+}
 
 // advance updates f, the fleet of an earlier snapshot, to snap. changed lists the nodes that have changed since, and
 // may contain duplicates. advance also returns the nodes that gained capacity.

@@ -12,9 +12,12 @@ type capacity struct {
 	fleet    *fleet
 	free     []freeResources // by node position
 	now      int64
-	reserves []reserve
 	assigned map[int][]assignment // ports, cores and devices assigned in this pass, by position
 	spare    [][]scoredNode       // reusable buffers for searches
+
+	reserved     reservationSet
+	ownsReserved bool              // reserved is no longer the fleet's
+	tentative    map[int][]slotKey // by position, see search.reserve
 
 	ingress func() []state.Port // returns the ingress ports of all nodes; may be nil
 }
@@ -25,22 +28,17 @@ type assignment struct {
 	static []int
 }
 
-// reservedOn returns the ports, cores and devices that the pass has assigned or set aside on a node.
+// reservedOn returns the ports, cores and devices that the pass has assigned on a node.
 func (c *capacity) reservedOn(pos int) (out reservations) {
 	for _, g := range c.assigned[pos] {
 		out.add(*g.reservations)
 		out.ports = append(out.ports, g.static...)
 	}
-	for _, k := range c.reserves {
-		if k.pos == pos {
-			out.add(reservations{k.ports, k.hardware})
-		}
-	}
 	return out
 }
 
 func newCapacity(f *fleet, now int64) *capacity {
-	return &capacity{fleet: f, free: slices.Clone(f.free), now: now}
+	return &capacity{fleet: f, free: slices.Clone(f.free), now: now, reserved: f.reserved.reservationSet}
 }
 
 // candidateAt returns the current state of a node. The result is valid until the next call.
@@ -48,6 +46,9 @@ func (s *search) candidateAt(pos int) *candidateNode {
 	s.current = candidateNode{freeNode: freeNode{s.fleet.nodes[pos], s.free[pos]}, pos: pos,
 		layout: s.layout,
 		slot:   s.slot, stopped: s.stopped, replaces: s.replaces}
+	if len(s.reserved.byNode) > 0 {
+		s.current.reserved = s.reserved.byNode[s.current.node.ID]
+	}
 	return &s.current
 }
 
@@ -56,11 +57,6 @@ func (c *capacity) addFree(pos int, r resources) {
 	f := &c.free[pos]
 	f.available = plus(f.available, r)
 	f.powers = powersOf(f.available, &c.fleet.nodes[pos].node.Resources)
-}
-
-// allocate reserves an allocation's resources on a node and returns the ports, cores and devices assigned to it.
-func (c *capacity) allocate(spec *groupSpec, pos int, salt uint64) *reservations {
-	return c.allocateAvoiding(spec, pos, c.free[pos].ports, c.free[pos].claims, salt)
 }
 
 // pickPorts picks dynamic ports, and avoids ingress ports as long as there are others.
@@ -74,8 +70,8 @@ func (c *capacity) pickPorts(taken *state.PortSet, lo, hi int, spec *groupSpec, 
 	return taken.Pick(lo, hi, spec.dynamicPorts, salt, static)
 }
 
-// allocateAvoiding is like allocate, but treats the given ports, cores and devices as taken instead of the current
-// ones.
+// allocateAvoiding takes an allocation's resources on a node, and returns the ports, cores and devices assigned to it.
+// It treats the given ones as taken.
 func (c *capacity) allocateAvoiding(spec *groupSpec, pos int, ports *state.PortSet, taken *claims,
 	salt uint64) *reservations {
 	n, f := c.fleet.nodes[pos].node, &c.free[pos]
@@ -99,7 +95,7 @@ func (c *capacity) allocateAvoiding(spec *groupSpec, pos int, ports *state.PortS
 	return got
 }
 
-// deallocate undoes allocate.
+// deallocate undoes allocateAvoiding.
 func (c *capacity) deallocate(spec *groupSpec, pos int, had *reservations) {
 	f := &c.free[pos]
 	c.addFree(pos, spec.resourcesOn(c.fleet.nodes[pos].node))
@@ -136,54 +132,9 @@ func (n *candidateNode) without(old *state.Alloc) *candidateNode {
 	after.addrs += addressesOf(old)
 	after.slot = old.Index + 1
 	after.stopped = append(slices.Clip(n.stopped), old)
+	after.vacated = append(slices.Clip(n.vacated), old)
 	after.replaces = old
 	return &after
-}
-
-// reserveForReplacement sets aside the resources of a stopping allocation for its replacement on the same node, so that
-// no other allocation of the job relies on them. Other jobs see what is actually free, see releaseReserves.
-func (s *search) reserveForReplacement(pos int, old *state.Alloc) {
-	f := &s.free[pos]
-	spec := s.spec
-	n := s.fleet.nodes[pos].node
-	k := reserve{
-		pos: pos, addrs: max(0, spec.addresses()-addressesOf(old)),
-		ports:     slices.DeleteFunc(slices.Clone(spec.staticPorts), f.ports.Has),
-		resources: deficit(spec.resourcesOn(n), allocResources(&old.Resources)),
-	}
-	next, _ := chooseCoresAndDevices(spec, n, f.claims.without(coresAndDevicesOf(&old.Resources)))
-	k.hardware.cores = slices.DeleteFunc(next.cores, f.claims.hasCore)
-	k.hardware.devices = slices.DeleteFunc(next.devices, f.claims.hasDevice)
-	s.addFree(pos, minus(resources{}, k.resources))
-	f.ports, f.claims = f.ports.With(k.ports...), f.claims.with(&n.Resources, k.hardware)
-	f.addrs -= k.addrs
-	s.reserves = append(s.reserves, k)
-	s.layout.quota.reserve(spec, n, old)
-}
-
-// hasReserve reports whether resources on a node are set aside for a replacement.
-func (c *capacity) hasReserve(pos int) bool {
-	return slices.ContainsFunc(c.reserves, func(k reserve) bool { return k.pos == pos })
-}
-
-// reserve is what a replacement needs in addition to the resources of its predecessor.
-type reserve struct {
-	pos       int
-	resources resources
-	ports     []int
-	hardware  coresAndDevices
-	addrs     int32
-}
-
-// releaseReserves undoes all calls of reserveForReplacement.
-func (c *capacity) releaseReserves() {
-	for _, k := range c.reserves {
-		f := &c.free[k.pos]
-		c.addFree(k.pos, k.resources)
-		f.ports, f.claims = f.ports.Without(k.ports...), f.claims.without(k.hardware)
-		f.addrs += k.addrs
-	}
-	c.reserves = nil
 }
 
 func portsOf(a *state.Alloc) []int {

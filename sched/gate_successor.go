@@ -141,6 +141,7 @@ func (p *pass) stopFor(out *outcome, g *groupOutcome, r request, pos int) {
 	}
 
 	g.waits.delay(waitForStopFirst, "", r)
+	g.reservePrepared(&r)
 	p.builder.stopOne(out.diff.job, r.replaced(), r.description)
 }
 

@@ -201,7 +201,7 @@ func (p *pass) growOnNode(out *outcome, g *groupOutcome, rep *replacement) bool 
 	// Reconcile leaves the allocation alone until its node is available again. It must fit then.
 	s := g.searchFor(rep.to)
 	pos := s.fleet.position(a.NodeID)
-	n := s.candidateAt(pos).without(a)
+	n := s.candidateAt(pos).without(a).unreserved(rep.to)
 	for _, f := range []filter{cpuFilter{}, memoryFilter{}, quotaFilter{}} {
 		if f.rejects(rep.to, n) != nil {
 			return false

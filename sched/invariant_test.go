@@ -34,6 +34,7 @@ func TestInvariants(t *testing.T) {
 			h.event()
 			h.w.checkCapacity()
 			h.checkSlots()
+			checkCachedReservations(h.w)
 		}
 		h.checkConverges(opts)
 		h.checkEveryNode()
@@ -271,6 +272,7 @@ func (h *history) randomGroup(g *state.TaskGroup) {
 	if h.batch && !h.allAtOnce {
 		g.MaxParallel = rapid.IntRange(0, 2).Draw(t, "at once")
 	}
+	g.EphemeralDisk.Sticky = rapid.IntRange(0, 3).Draw(t, "sticky") == 3
 	task := &g.Tasks[0]
 	task.Resources.CPU = rapid.SampledFrom([]int{50, 200, 500}).Draw(t, "cpu")
 	task.Resources.MemoryMB = rapid.SampledFrom([]int{50, 300, 900}).Draw(t, "memory")

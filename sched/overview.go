@@ -49,8 +49,9 @@ type healthScheduler struct {
 	dryPass func() *pass
 }
 
-func (s *healthScheduler) Explain(j *state.Job) []state.GroupExplanation {
+func (s *healthScheduler) Explain(j *state.Job, visible func(namespace string) bool) []state.GroupExplanation {
 	p := newDryPassOn(s.fleet(), s.snap, s.now, BinPack)
+	p.visible = visible
 	p.brief = true // omit the suggestions that require reading every allocation
 	out := p.planJob(j)
 	return p.explanation(&out).Groups

@@ -13,7 +13,7 @@ import (
 // node. Among all sufficient sets of victims, the scheduler picks the one with the lowest maximum priority, then the
 // fewest allocations, then the lowest sum of priorities, then the least excess resources. Resources of allocations that
 // are already stopping are used first. The new allocation is placed immediately, and starts once all stopping
-// allocations on its node have stopped.
+// allocations on its node have stopped. It may also use the reservations of slots whose allocations it could evict.
 
 // victims is a set of allocations on one node that must be evicted to place an allocation.
 type victims struct {
@@ -127,6 +127,7 @@ func (p *pass) preemptAtomic(out *outcome, g *groupOutcome, reqs []request) (pla
 		return placed, true
 	}
 	for _, r := range placed {
+		s.restoreReservations(r)
 		s.layout.add(s.spec.group.Name, r.pos, -1)
 		s.layout.quota.add(s.spec, s.fleet.nodes[r.pos].node, -1)
 		if r.reserved != nil {
@@ -161,14 +162,14 @@ func (p *pass) couldPreempt(s *search, rep *replacement) bool {
 // allocate places a request using the resources of its victims.
 func (pr *preemptor) allocate(s *search, r *request, got *victims, salt uint64) placement {
 	s.slot = r.index + 1
-	node := pr.afterEviction(s, got.pos, got.allocs)
+	node := pr.afterEviction(s, got.pos, got.allocs).unreserved(s.spec)
 	names := s.allocateAvoiding(s.spec, got.pos, node.ports, node.claims, salt+uint64(got.pos))
 	s.layout.add(s.spec.group.Name, got.pos, 1)
 	s.layout.quota.add(s.spec, s.fleet.nodes[got.pos].node, 1)
 	for _, a := range got.allocs {
 		pr.markStopped(a)
 	}
-	return placement{request: r, pos: got.pos, reserved: names, preempts: true, evicts: got.allocs}
+	return s.fill(placement{request: r, pos: got.pos, reserved: names, preempts: true, evicts: got.allocs})
 }
 
 // preemptor indexes the allocations on each node for preemption. It is created when the first job that may preempt
@@ -337,18 +338,23 @@ func (pr *preemptor) preemptible(spec *groupSpec, pos int) []nodeAlloc {
 		return nil
 	}
 
-	limit, known := pr.maxPriority[spec.job]
-	if !known { // use the job's current priority, even for an older version
-		limit = cmp.Or(pr.snap.Job(spec.job.Namespace, spec.job.ID), spec.job).Priority - state.PreemptionLead
-		pr.maxPriority[spec.job] = limit
-	}
-	live := pr.allocsOn(pos).live
+	limit, live := pr.priorityLimit(spec), pr.allocsOn(pos).live
 	for i, o := range live {
 		if o.priority > limit {
 			return live[:i]
 		}
 	}
 	return live
+}
+
+// priorityLimit returns the highest priority that a group may preempt.
+func (pr *preemptor) priorityLimit(spec *groupSpec) int {
+	limit, known := pr.maxPriority[spec.job]
+	if !known { // use the job's current priority, even for an older version
+		limit = cmp.Or(pr.snap.Job(spec.job.Namespace, spec.job.ID), spec.job).Priority - state.PreemptionLead
+		pr.maxPriority[spec.job] = limit
+	}
+	return limit
 }
 
 // afterEviction returns a node as it will be once its stopping allocations and the evicted ones have stopped.
@@ -366,6 +372,10 @@ func (pr *preemptor) simulateEviction(after candidateNode, spec *groupSpec, evic
 		after.available = plus(after.available, allocResources(&o.Resources))
 	}
 	after.stopped = slices.Concat(allocs.stopping, evicted)
+	after.vacated = after.stopped
+	after.reserved = slices.DeleteFunc(slices.Clone(after.reserved), func(r *slotReservation) bool {
+		return r.priority <= pr.priorityLimit(spec)
+	})
 	if named := len(spec.staticPorts) + spec.dynamicPorts + spec.cores + len(spec.devices); named == 0 ||
 		len(after.stopped) == 0 {
 		return &after

@@ -70,7 +70,7 @@ func (pr *preemptor) lowerBounds(s *search, r *request) (out []lowerBound) {
 
 // lowerBoundOn computes a node's bound from its resources and static ports. It reports false if they rule the node out.
 func (pr *preemptor) lowerBoundOn(s *search, pos int) (l lowerBound, possible bool) {
-	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || s.hasReserve(pos) {
+	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || len(s.tentative[pos]) > 0 {
 		return l, false
 	}
 	allocs := pr.allocsOn(pos)

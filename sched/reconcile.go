@@ -61,7 +61,7 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 	plan.Term = snap.LeadTerm()
 	plan.Seed = seed
 	plan.Time = now
-	next.plan = &expectedState{seed: seed, free: p.capacity.free, converged: p.converged}
+	next.plan = &expectedState{seed: seed, free: p.capacity.free, converged: p.converged, jobs: p.planned}
 	return []state.Command{plan}, next, wake
 }
 
@@ -74,6 +74,7 @@ type pass struct {
 	capacity    *capacity
 	builder     *planBuilder
 	converged   []state.JobKey // jobs that need nothing more once the whole plan is applied
+	planned     []state.JobKey // jobs that the plan changes
 	algorithm   Algorithm      // used if neither the pool nor the cluster sets one
 	preemptor   *preemptor     // nil until a job preempts
 	brief       bool           // omit the expensive parts of explanations
@@ -82,6 +83,8 @@ type pass struct {
 	pools  poolLedger
 
 	keepsPruned map[state.JobKey]bool // cache of isUnprepared
+
+	visible func(namespace string) bool // the other namespaces whose jobs an explanation names; may be nil
 }
 
 // run plans the jobs in order until the plan is full, and records in requeue which jobs to evaluate again. It reports
@@ -100,14 +103,17 @@ func (p *pass) run(jobs []*state.Job, requeue requeueSet) (truncated bool) {
 			requeue.setPending(keyOf(job))
 			continue
 		}
-		before := p.builder.bytes
+		before, from := p.builder.bytes, p.builder.mark()
 		out := p.planJob(job)
 		key, changed := keyOf(job), p.builder.bytes != before
+		if changed {
+			p.planned = append(p.planned, key)
+		}
 		if changed && out.converges() {
 			p.converged, changed = append(p.converged, key), false
 		}
 		truncated = !out.complete
-		p.capacity.releaseReserves()
+		p.settleReservations(&out, from)
 		entry := out.requeueEntry(changed)
 		entry.preempts = p.mayPreempt(job)
 		if len(entry.unplaced) > 0 {
@@ -342,6 +348,7 @@ func (g *groupOutcome) findNode(spec *groupSpec, index int, salt uint64) int {
 func (g *groupOutcome) undo(r placement) {
 	s, name := g.searchFor(r.spec), g.spec.group.Name
 	s.deallocate(r.spec, r.pos, r.reserved)
+	s.restoreReservations(r)
 	s.layout.add(name, r.pos, -1)
 	s.layout.quota.add(r.spec, s.fleet.nodes[r.pos].node, -1)
 	s.layout.countVolumes(r.spec, r.index, s.fleet.nodes[r.pos].node.ID, -1)

@@ -35,6 +35,7 @@ type expectedState struct {
 	seed      [16]byte
 	free      []freeResources
 	converged []state.JobKey // jobs that then need nothing more
+	jobs      []state.JobKey // all jobs that the plan changes
 }
 
 // NewCursor returns a cursor with the given options for which every job is dirty.
@@ -79,6 +80,10 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 	}
 	applied := c.planApplied(snap)
 	fleet, gained := c.advanceFleet(snap, applied)
+	fleet, released := c.advanceReservations(snap, applied, fleet)
+	for _, pos := range released {
+		gained = append(gained, fleet.nodeAt(pos))
+	}
 	next.fleet, next.requeue = fleet, c.requeue.clone()
 	c.requeue.pending.Scan(func(k state.JobKey) bool { dirty[k] = true; return true })
 	c.eachDirtyJob(snap, applied, markDirty)
@@ -102,6 +107,9 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 	next.requeue.eachReady(gained, nodesChanged, now, markDirty)
 	if next.requeue.preempting.Len() > 0 {
 		touched := c.changedNodes(snap, applied, fleet)
+		for _, pos := range released {
+			touched[pos] = true
+		}
 		next.requeue.eachPreempting(newPreemptor(snap, fleet, &planBuilder{}), touched, markDirty)
 	}
 	return next, sortedJobs(snap, dirty)
@@ -118,6 +126,34 @@ func (c Cursor) advanceFleet(snap *state.Snapshot, applied bool) (*fleet, []free
 		f, clone.free = &clone, c.plan.free
 	}
 	return f.advance(snap, snap.NodesNewsSince(c.index))
+}
+
+// advanceReservations updates the reservations of a fleet, and returns the positions of the nodes on which less may be
+// reserved now.
+func (c Cursor) advanceReservations(snap *state.Snapshot, applied bool, f *fleet) (next *fleet, released []int) {
+	jobs, changed := snap.JobsDirtySince(c.index), map[state.JobKey]bool{}
+	if applied {
+		jobs = snap.JobsNewsSince(c.index)
+	}
+	for k := range jobs {
+		changed[k] = true
+	}
+	if c.plan != nil {
+		for _, k := range c.plan.jobs {
+			changed[k] = true
+		}
+	}
+
+	reserved, nodes := c.fleet.reserved.advance(snap, c.index, changed)
+	for id := range nodes {
+		if pos := f.position(id); pos >= 0 {
+			released = append(released, pos)
+		}
+	}
+
+	next = new(*f)
+	next.reserved = reserved
+	return next, released
 }
 
 // eachDirtyJob calls yield with each changed job. If the plan was applied completely, it yields only jobs with other

@@ -167,6 +167,8 @@ type placement struct {
 	pos      int
 	reserved *reservations // nil if the allocation needs no ports, cores or devices
 
+	used []*slotReservation // the reservations of its slot that it has ended
+
 	preempts bool           // it starts after the stopping allocations on its node have stopped
 	evicts   []*state.Alloc // allocations that it preempts
 }

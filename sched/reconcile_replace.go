@@ -271,7 +271,8 @@ func (p *pass) resize(out *outcome, g *groupOutcome, rep *replacement) bool {
 	if r == nil || pos < 0 {
 		return false
 	}
-	more, free := minus(allocResources(&r.Resources), allocResources(&a.Resources)), p.capacity.free[pos].available
+	more := minus(allocResources(&r.Resources), allocResources(&a.Resources))
+	free := g.searchFor(rep.to).availableTo(a.Index, pos)
 	if more.CPU > max(0, free.CPU) || more.MemoryMB > max(0, free.MemoryMB) || !out.layout.quota.allowsResize(a, r) {
 		return false
 	}

@@ -76,7 +76,7 @@ func (d *jobDiff) nodeMatcher(spec *groupSpec) func(pos int) bool {
 }
 
 func (d *jobDiff) candidateAt(pos int) *candidateNode {
-	return &candidateNode{freeNode: d.evacuations.fleet.nodeAt(pos), pos: pos}
+	return d.evacuations.fleet.candidateAt(pos)
 }
 
 // providedBy reports whether a node has the volumes, devices and unique attributes that the group requires.

@@ -79,7 +79,7 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, spec *groupSpec) {
 		}
 	}
 	f := h.w.cur.fleet
-	at := &candidateNode{freeNode: f.nodeAt(f.position(n.ID)), pos: f.position(n.ID)}
+	at := f.candidateAt(f.position(n.ID))
 	stable := s.FallbackVersion(spec.job, spec.group.Name) // may be in effect instead, with other constraints
 	_, overQuota := quotaAfterReplacements(s, spec.job).shortage(spec, n, nil)
 	switch {

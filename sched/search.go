@@ -35,6 +35,7 @@ type search struct {
 	prepared map[int]*state.Preparation // by allocation index
 
 	inheritsDisk bool // a node has disk space only for the slots that ran on it before
+	reserves     bool // a slot of the group has a reservation
 }
 
 // classResult caches the results for one node class. Large fleets have few classes, so constraints are rarely
@@ -73,6 +74,7 @@ func (c *capacity) newSearch(spec *groupSpec, layout *jobLayout, algorithm Algor
 	s := &search{
 		capacity: c, spec: spec, layout: layout, algorithm: algorithm, collocated: layout.nodes[spec.group.Name],
 		classes: make([]classResult, len(c.fleet.classes)), byValue: map[string]*peers{},
+		reserves: c.fleet.reserved.reservesFor(spec),
 	}
 	if spec.jobDistinctHosts { // rank the nodes that distinct_hosts excludes last
 		s.collocated = layout.nodes[""]
@@ -280,7 +282,8 @@ func (s *search) find(r *request) int {
 	if e := s.layout.system[s.spec.group.Name]; e != nil {
 		return e.find(s, r)
 	}
-	if s.full || s.layout.quota.exhausted(s.spec, s.replaces) {
+	reserves := s.hasReservation(r.index)
+	if (s.full && !reserves) || s.layout.quota.exhausted(s.spec, s.replaces) {
 		return -1
 	}
 	group := s.spec.group.Name
@@ -295,7 +298,7 @@ func (s *search) find(r *request) int {
 		s.scanned = false
 		return pos
 	}
-	special := home >= 0 || len(avoid) > 0 || s.perSlot() // scores are specific to this request
+	special := home >= 0 || len(avoid) > 0 || reserves || s.pinsSlots() // scores are specific to this request
 	if special || !s.scanned {
 		s.avoid = avoid
 		s.scan()
@@ -304,14 +307,15 @@ func (s *search) find(r *request) int {
 	pos := s.best()
 	if pos < 0 {
 		s.layout.add(group, home, 1)
-		s.full = len(s.spec.limits) == 0 && !s.perSlot()
+		s.full = len(s.spec.limits) == 0 && !s.pinsSlots()
 	}
 	return pos
 }
 
 // allocate reserves an allocation's resources on the node that find returned, and returns its ports, cores and devices.
 func (s *search) allocate(pos int, salt uint64) *reservations {
-	got := s.capacity.allocate(s.spec, pos, salt+uint64(pos))
+	n := s.candidateAt(pos).unreserved(s.spec)
+	got := s.allocateAvoiding(s.spec, pos, n.ports, n.claims, salt+uint64(pos))
 	s.layout.add(s.spec.group.Name, pos, 1)
 	s.layout.quota.add(s.spec, s.fleet.nodes[pos].node, 1)
 	s.layout.countVolumes(s.spec, max(0, s.slot-1), s.fleet.nodes[pos].node.ID, 1)
@@ -348,7 +352,7 @@ func (s *search) place(reqs []request, salt uint64) (placed []placement, left []
 	for i := range reqs {
 		if pos := s.find(&reqs[i]); pos >= 0 {
 			s.scanned = s.scanned && i < len(reqs)-1 // no need to rescore after the last request
-			placed = append(placed, placement{request: &reqs[i], pos: pos, reserved: s.allocate(pos, salt)})
+			placed = append(placed, s.fill(placement{request: &reqs[i], pos: pos, reserved: s.allocate(pos, salt)}))
 		} else {
 			left = append(left, reqs[i])
 		}

@@ -62,10 +62,13 @@ func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string)
 			s.layout.add(u.Group.Name, from, 1)
 			break
 		}
-		reserved := s.capacity.allocate(s.spec, pos, 0)
+		n = n.unreserved(s.spec)
+		reserved := s.allocateAvoiding(s.spec, pos, n.ports, n.claims, 0)
+		placed := s.fill(placement{request: &request{index: u.Index}, pos: pos, reserved: reserved})
 		s.layout.add(u.Group.Name, pos, 1)
 		steps = append(steps, func() {
 			s.deallocate(s.spec, pos, reserved)
+			s.restoreReservations(placed)
 			s.layout.add(u.Group.Name, pos, -1)
 			s.layout.add(u.Group.Name, from, 1)
 		})

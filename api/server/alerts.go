@@ -73,16 +73,19 @@ func visibleAlerts(all []state.Alert, own *state.Overview, visible func(namespac
 	}
 
 	for _, a := range all {
-		if a.Subject.Namespace == "" {
-			i := slices.IndexFunc(problems, func(p state.Problem) bool {
-				return p.Subject == a.Subject && condition.AlertName(&p) == a.Name
-			})
-			if i < 0 {
-				continue
-			}
+		i := slices.IndexFunc(problems, func(p state.Problem) bool {
+			return p.Subject == a.Subject && condition.AlertName(&p) == a.Name
+		})
+		switch {
+		case a.Subject.Namespace == "" && i >= 0:
 			a.Summary, a.Description = summary(problems[i]), problems[i].Why
-		} else if !visible(a.Subject.Namespace) {
+		case a.Subject.Namespace == "" || !visible(a.Subject.Namespace):
 			continue
+		case a.Name == state.ProblemUnplaced: // it may name the jobs of other namespaces that have the capacity
+			a.Description = ""
+			if i >= 0 {
+				a.Description = problems[i].Why
+			}
 		}
 
 		a.Consequences = slices.DeleteFunc(slices.Clone(a.Consequences), hidden)

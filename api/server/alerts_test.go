@@ -92,6 +92,23 @@ func TestAlertsNameNoOtherNamespace(t *testing.T) {
 	}
 }
 
+func TestAlertsDoNotNameHiddenJobs(t *testing.T) {
+	alert := func(job string) state.Alert {
+		subject := state.Subject{Type: "job", Namespace: "shop", ID: job}
+		return state.Alert{Name: state.ProblemUnplaced, Subject: subject, Description: "job secret uses 1 MiB"}
+	}
+	all := []state.Alert{alert("blocked"), alert("resolved")}
+	const redacted = "jobs in other namespaces use 1 MiB"
+	own := &state.Overview{Problems: []state.Problem{
+		{Kind: state.ProblemUnplaced, Subject: all[0].Subject, Why: redacted},
+	}}
+
+	got := visibleAlerts(all, own, func(namespace string) bool { return namespace == "shop" })
+	if len(got) != 2 || got[0].Description != redacted || got[1].Description != "" {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestAlertURLProblem(t *testing.T) {
 	for url, want := range map[string]string{
 		"https://user:pw@[::1]:8443/a?b=c": "",

@@ -298,6 +298,9 @@ type Decider struct {
 	Suits func(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) func(*state.Node) bool
 	// Explain returns why a job's allocations can or cannot be placed, or nil if the job does not exist.
 	Explain func(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation
+	// ExplainTo is like Explain, but may name jobs in the namespaces for which visible returns true. Optional.
+	ExplainTo func(snap *state.Snapshot, namespace, jobID string, visible func(namespace string) bool,
+		now int64) *state.Explanation
 	// ExplainAlloc returns why an allocation was placed on its node, or nil if the allocation does not exist.
 	ExplainAlloc func(snap *state.Snapshot, allocID string, now int64) *state.AllocExplanation
 	// ExplainNode returns what still fits on a node, or nil if the node does not exist.

@@ -274,7 +274,13 @@ func explainJob(c *call, snap *state.Snapshot) (*state.Explanation, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := c.s.b.Decider.Explain(snap, c.opts.namespace, c.id(), c.clusterNow(snap))
+
+	var e *state.Explanation
+	if decider := &c.s.b.Decider; decider.ExplainTo != nil {
+		e = decider.ExplainTo(snap, c.opts.namespace, c.id(), c.canSeeJobs, c.clusterNow(snap))
+	} else {
+		e = decider.Explain(snap, c.opts.namespace, c.id(), c.clusterNow(snap))
+	}
 	if e == nil {
 		return nil, errJobNotFound(c.opts.namespace, c.id())
 	}

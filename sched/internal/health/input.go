@@ -14,8 +14,8 @@ type Input struct {
 
 // Scheduler provides the scheduler's decisions for the same snapshot and time.
 type Scheduler interface {
-	// Explain returns why the groups of a job cannot be placed. It evaluates every node.
-	Explain(j *state.Job) []state.GroupExplanation
+	// Explain returns why the groups of a job cannot be placed. It evaluates every node, and names only visible jobs.
+	Explain(j *state.Job, visible func(namespace string) bool) []state.GroupExplanation
 	// Admits returns a test of whether a node satisfies a group's constraints, regardless of its status and load.
 	Admits(j *state.Job, g *state.TaskGroup) func(*state.Node) bool
 	// UpToDate returns a test of whether an allocation runs the job's version or an equivalent one.

@@ -361,7 +361,7 @@ func (o *overview) explainUnplaced() {
 		}
 		explained++
 		job := o.snap.Job(p.Subject.Namespace, p.Subject.ID)
-		for _, g := range o.scheduler.Explain(job) {
+		for _, g := range o.scheduler.Explain(job, o.visible) {
 			o.explainGroup(p, &g)
 		}
 	}
