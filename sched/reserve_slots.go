@@ -2,6 +2,7 @@ package sched
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -26,6 +27,8 @@ type reserver struct {
 	planned *plannedStops // nil for the snapshot as it is
 	rows    map[order.Slot]*state.Preparation
 	out     jobReservations
+	covered map[*state.AllocGroup]bool // cache of covers
+	nodeUp  map[string]bool            // cache of isLive, by node ID
 }
 
 // reservedGroup holds the versions that a group reserves capacity for.
@@ -59,7 +62,10 @@ func reservationsOf(snap *state.Snapshot, job *state.Job, planned *plannedStops)
 		return jobReservations{}
 	}
 
-	rs := &reserver{jobDiff: &jobDiff{snap: snap, job: job, comparisons: map[comparison]bool{}}, planned: planned}
+	rs := &reserver{
+		jobDiff: &jobDiff{snap: snap, job: job, comparisons: map[comparison]bool{}}, planned: planned,
+		covered: map[*state.AllocGroup]bool{}, nodeUp: map[string]bool{},
+	}
 	rs.loadRows(rows)
 	groups := snap.WithRetainedGroups(job).TaskGroups
 	for i := range groups {
@@ -102,7 +108,19 @@ func (rs *reserver) stopsNow(a *state.Alloc) bool {
 	return rs.planned != nil && rs.planned.allocs[a.ID]
 }
 
-func (rs *reserver) isLive(a *state.Alloc) bool { return rs.snap.Live(a) && !rs.stopsNow(a) }
+// isLive is like Snapshot.Live once the plan is applied.
+func (rs *reserver) isLive(a *state.Alloc) bool {
+	if a.TerminalDesired() || a.TerminalClient() || rs.stopsNow(a) {
+		return false
+	}
+
+	up, known := rs.nodeUp[a.NodeID]
+	if !known {
+		up = rs.snap.Holds(a)
+		rs.nodeUp[a.NodeID] = up
+	}
+	return up
+}
 
 // endTime returns when an allocation that is not live was stopped or exited, whichever came first.
 func (rs *reserver) endTime(a *state.Alloc) int64 {
@@ -120,35 +138,66 @@ func (rs *reserver) endTime(a *state.Alloc) int64 {
 	return at
 }
 
-// slotsOf returns the allocations of a group, by index.
-func (rs *reserver) slotsOf(group *state.TaskGroup) []slotAllocs {
-	var slots []slotAllocs
-	everywhere := state.OnEveryNode(rs.job.Type)
-	if !everywhere {
-		slots = make([]slotAllocs, max(0, rs.countOf(group)))
+// openSlots returns the slots of a group that may need a reservation, by index. fallback may be nil. Even in a
+// deployment these are few, and the others cost little.
+func (rs *reserver) openSlots(group *state.TaskGroup, fallback *groupSpec) map[int]*slotAllocs {
+	count, slots := rs.countOf(group), map[int]*slotAllocs{}
+	for slot := range rs.rows {
+		if slot.Group == group.Name && slot.Index < count {
+			slots[slot.Index] = &slotAllocs{}
+		}
 	}
 
+	var settled []bool // by index
+	var rest []*state.Alloc
 	for a := range rs.allocs() {
-		if a.TaskGroup != group.Name || a.Canary {
+		switch {
+		case a.TaskGroup != group.Name || a.Canary || a.Index >= count:
+		case rs.isLive(a) && rs.covers(a, fallback) && slots[a.Index] == nil:
+			settled = append(settled, make([]bool, max(0, a.Index+1-len(settled)))...)
+			settled[a.Index] = true
+		default:
+			rest = append(rest, a)
+		}
+	}
+
+	for _, a := range rest {
+		if a.Index < len(settled) && settled[a.Index] {
 			continue
 		}
-		if missing := a.Index + 1 - len(slots); everywhere && missing > 0 && group.Count > 0 {
-			slots = append(slots, make([]slotAllocs, missing)...)
-		}
 
-		switch {
-		case a.Index >= len(slots):
-		case rs.isLive(a):
-			slots[a.Index].live = append(slots[a.Index].live, a)
-		case a.CreateIndex >= rs.job.CreateIndex: // not of a purged job with the same name
-			slots[a.Index].ended = append(slots[a.Index].ended, a)
+		s := cmp.Or(slots[a.Index], &slotAllocs{})
+		slots[a.Index] = s
+		if rs.isLive(a) {
+			s.live = append(s.live, a)
+		} else if a.CreateIndex >= rs.job.CreateIndex { // not of a purged job with the same name
+			s.ended = append(s.ended, a)
 		}
 	}
 	return slots
 }
 
+// covers reports whether an allocation has all that a version, which may be nil, needs on its node.
+func (rs *reserver) covers(a *state.Alloc, spec *groupSpec) bool {
+	if spec == nil {
+		return true
+	}
+
+	covers, known := rs.covered[a.AllocGroup]
+	if !known || spec.cpuPerNode {
+		more, _ := footprintOf(a).lacks(spec, rs.snap.Node(a.NodeID), nil)
+		covers = more.empty()
+		rs.covered[a.AllocGroup] = covers
+	}
+	return covers
+}
+
+// countOf returns the number of a group's slots, or an upper bound.
 func (rs *reserver) countOf(group *state.TaskGroup) int {
-	if rs.job.Group(group.Name) == nil { // it is retained
+	switch {
+	case state.OnEveryNode(rs.job.Type) && group.Count > 0:
+		return math.MaxInt
+	case rs.job.Group(group.Name) == nil: // it is retained
 		return group.Count
 	}
 	return rs.job.CountInForce(group)
@@ -177,23 +226,16 @@ func (rs *reserver) versionsOf(group *state.TaskGroup) *reservedGroup {
 
 // addGroup adds the reservations of a group's slots.
 func (rs *reserver) addGroup(group *state.TaskGroup) {
-	var g *reservedGroup
-	for index, s := range rs.slotsOf(group) {
-		row := rs.rows[order.Slot{Group: group.Name, Index: index}]
-		settled := len(s.live) > 0 && !mayRollBack(rs.job)
-		if row == nil && (settled || len(s.live)+len(s.ended) == 0) {
-			continue
-		}
-
-		if g == nil {
-			g = rs.versionsOf(group)
-		}
+	g := rs.versionsOf(group)
+	slots := rs.openSlots(group, g.fallback)
+	for _, index := range slices.Sorted(maps.Keys(slots)) {
+		s, row := slots[index], rs.rows[order.Slot{Group: group.Name, Index: index}]
 		first := len(rs.out.all)
-		prepared := row != nil && rs.addPrepared(g, &s, row)
+		prepared := row != nil && rs.addPrepared(g, s, row)
 		if len(s.live) > 0 {
-			rs.addFallback(g, &s)
+			rs.addFallback(g, s)
 		} else if len(s.ended) > 0 {
-			rs.addEmpty(g, &s, prepared)
+			rs.addEmpty(g, s, prepared)
 		}
 
 		// The first reservation on a node covers the others.
@@ -368,11 +410,7 @@ func (g *reservedGroup) keepsFallback(s *slotAllocs, a *state.Alloc) bool {
 // addFallback reserves what a rollback needs in addition to a slot's live allocation.
 func (rs *reserver) addFallback(g *reservedGroup, s *slotAllocs) {
 	a := s.live[0]
-	if len(s.live) > 1 || !g.keepsFallback(s, a) || rs.mayRun(g.fallback, a.NodeID, a) == nil {
-		return
-	}
-
-	if more, _ := footprintOf(a).lacks(g.fallback, rs.snap.Node(a.NodeID), nil); more.empty() {
+	if len(s.live) > 1 || rs.covers(a, g.fallback) || !g.keepsFallback(s, a) || rs.mayRun(g.fallback, a.NodeID, a) == nil {
 		return
 	}
 
