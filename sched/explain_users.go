@@ -23,7 +23,16 @@ type nodeUser struct {
 func (p *pass) describeMiss(s *search, results *filterResults, pos int) []string {
 	users := p.usersOf(s, pos)
 	failed := results.describeNode(s.spec, pos)
+
+	// Other jobs do not matter if the node would be too small without them.
+	empty := *results.candidates[pos]
+	empty.available, empty.claims = nodeResources(&empty.node.Resources), nil
+	tooSmall := s.spec.rejections(&empty)
+
 	for i, r := range results.reasons[pos] {
+		if _, isPort := r.(portInUse); !isPort && slices.Contains(tooSmall, r) {
+			continue
+		}
 		if names := describeUsers(users, r, s.spec.job); names != "" {
 			failed[i] += " (" + names + ")"
 		}
@@ -34,16 +43,15 @@ func (p *pass) describeMiss(s *search, results *filterResults, pos int) []string
 // usersOf returns what each job uses and reserves on a node.
 func (p *pass) usersOf(s *search, pos int) map[nodeUser]footprint {
 	n := s.candidateAt(pos)
-	_, _, hasDevices := findDevices(s.spec.devices, &n.node.Resources, nil)
 	taken := n.unreserved(s.spec).claims
-	irrelevant := func(device string) bool { return !hasDevices || !taken.hasDevice(device) }
+	isShared := func(device string) bool { return !taken.hasDevice(device) }
 
 	users := map[nodeUser]footprint{}
 	add := func(u nodeUser, f footprint) {
 		if u.job.Namespace != s.spec.job.Namespace && (p.visible == nil || !p.visible(u.job.Namespace)) {
 			u.job = state.JobKey{}
 		}
-		f.hardware.devices = slices.DeleteFunc(slices.Clone(f.hardware.devices), irrelevant)
+		f.hardware.devices = slices.DeleteFunc(slices.Clone(f.hardware.devices), isShared)
 		users[u] = users[u].plus(f)
 	}
 

@@ -145,7 +145,8 @@ func (f fleetReservations) set(key state.JobKey, own jobReservations) {
 		f.add(r)
 	}
 
-	if f.byJob[key] = own; own.empty() {
+	f.byJob[key] = own
+	if own.empty() {
 		delete(f.byJob, key)
 	}
 }

@@ -98,7 +98,9 @@ func (rs *reserver) loadRows(stored []*state.Preparation) {
 	for _, row := range stored {
 		slot, old := order.Slot{Group: row.TaskGroup, Index: row.Index}, rs.snap.Alloc(row.Replaces)
 		rs.out.readsOtherJob = rs.out.readsOtherJob || (old != nil && jobOf(old) != keyOf(rs.job))
-		if rs.rows[slot] = row; row.NodeID == "" || (old != nil && rs.isLive(old)) {
+
+		rs.rows[slot] = row
+		if row.NodeID == "" || (old != nil && rs.isLive(old)) {
 			delete(rs.rows, slot)
 		}
 	}
@@ -410,7 +412,8 @@ func (g *reservedGroup) keepsFallback(s *slotAllocs, a *state.Alloc) bool {
 // addFallback reserves what a rollback needs in addition to a slot's live allocation.
 func (rs *reserver) addFallback(g *reservedGroup, s *slotAllocs) {
 	a := s.live[0]
-	if len(s.live) > 1 || rs.covers(a, g.fallback) || !g.keepsFallback(s, a) || rs.mayRun(g.fallback, a.NodeID, a) == nil {
+	needsMore := len(s.live) == 1 && !rs.covers(a, g.fallback)
+	if !needsMore || !g.keepsFallback(s, a) || rs.mayRun(g.fallback, a.NodeID, a) == nil {
 		return
 	}
 

@@ -80,7 +80,8 @@ func (w *world) wantLive(want ...string) {
 			got = append(got, a.JobID+"@"+a.NodeID)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		w.t.Fatalf("live allocations are %v, want %v", got, want)
 	}
 	checkCachedReservations(w)
