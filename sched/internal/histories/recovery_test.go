@@ -1,0 +1,149 @@
+package histories
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// The second property: a job returns to service.
+
+// maxPause is the longest that a repaired job may stand still. It is shorter than any deadline or reschedule delay.
+const maxPause = 8 * time.Second
+
+// checkRecovery repairs every fault and submits a good version, which must then run everywhere without a delay. If the
+// last file was good, the user submits it again.
+func (w world) checkRecovery() {
+	w.logf("repair the faults, and submit a good version")
+	w.revoked, w.repairing = false, true
+	if w.downNode() != nil {
+		w.restoreNode()
+	}
+	if n := w.drainedNode(); n != nil {
+		w.decide(state.SetDrain{NodeID: n.ID, Time: w.now})
+	}
+	if w.hasRival() {
+		w.scaleRival(0)
+	}
+
+	f := w.submitted
+	if !f.works() {
+		f = w.good
+		f.revision = w.nextRevision()
+	}
+	if f.side != "" {
+		f.side = imageGood
+	}
+	f.count = min(f.count, w.count)
+	w.submit(f)
+
+	w.run(maxPause, nil)
+	if w.awaitsPromotion() {
+		w.promote()
+		w.run(maxPause, nil)
+	}
+	if w.periodic {
+		w.checkNextRun()
+		return
+	}
+
+	canaryCannotFit := w.isFull && w.app().Rollout != nil && w.app().Rollout.Groups[mainGroup].Canarying()
+	switch {
+	case w.runsExactly(w.job(f)):
+		w.checkConvergedReports()
+	case !canaryCannotFit:
+		w.violate("recovery/converges", "the job has %d of %d ready, and does not converge without a delay",
+			len(w.readySlots(subject, mainGroup)), w.wanted(mainGroup))
+	}
+}
+
+// runsExactly reports whether every slot has one allocation, which is ready and runs the given version.
+func (w *world) runsExactly(j *state.Job) bool {
+	perGroup := map[string]int{}
+	for _, a := range w.allocs() {
+		if a.TerminalClient() || !isUp(w.snap, a.NodeID) {
+			continue
+		}
+		if !isReady(w.snap, a) || a.Canary || w.programOf(a) != programOf(j.Group(a.TaskGroup)) {
+			return false
+		}
+		perGroup[a.TaskGroup]++
+	}
+
+	for _, g := range j.TaskGroups {
+		wanted := g.Count
+		if w.system {
+			wanted = w.wanted(g.Name)
+		}
+		if perGroup[g.Name] != wanted || len(w.readySlots(subject, g.Name)) != wanted {
+			return false
+		}
+	}
+	return true
+}
+
+// checkNextRun lets the current runs of a periodic job finish, and checks that the next one starts.
+func (w *world) checkNextRun() {
+	for w.target() != nil {
+		w.exit(w.target(), state.ClientComplete)
+		w.run(maxPause, nil)
+	}
+
+	w.launch()
+	w.run(maxPause, nil)
+	if w.target() == nil {
+		w.violate("recovery/next-run", "the next run does not start")
+	}
+}
+
+// recordServing notes whether the main group has had all its allocations healthy.
+func (w *world) recordServing() {
+	if !w.hasServed && !w.periodic {
+		a := w.target()
+		w.hasServed = a != nil && a.Health == state.HealthHealthy
+	}
+}
+
+// hasFault reports whether something other than the job file may keep the job from running.
+func (w *world) hasFault() bool {
+	return w.revoked || w.hasRival() || w.downNode() != nil || w.drainedNode() != nil
+}
+
+// checkFallback checks that a bad version does not leave a settled job out of service: a rollback, and a start after a
+// stop, use the version that has served.
+func (w *world) checkFallback() {
+	j := w.app()
+	if !w.hasServed || j.Stop || j.Rollout == nil || w.hasFault() || len(w.readySlots(subject, mainGroup)) > 0 {
+		return
+	}
+
+	awaitsReschedule := slices.ContainsFunc(w.allocs(), func(a *state.Alloc) bool {
+		hasFailed := a.ClientStatus == state.ClientFailed && !a.TerminalDesired() && a.NextAllocation == ""
+		return hasFailed && a.TaskGroup == mainGroup && w.programOf(a).works()
+	})
+	if !awaitsReschedule {
+		w.violate("recovery/fallback", "no allocation is ready, although an earlier version has served")
+	}
+}
+
+// expectsUpdate reports whether a file that was just submitted must reach all ready replicas, even if a node is down.
+func (w *world) expectsUpdate() bool {
+	needsCanary := w.app().Group(mainGroup).Update.Canary > 0
+	hindered := w.revoked || w.hasRival() || w.drainedNode() != nil
+	return w.submitted.works() && !w.periodic && !needsCanary && !hindered && w.target() != nil
+}
+
+// isUpdated reports whether the main group has ready allocations, and all run the submitted file.
+func (w *world) isUpdated() (updated bool) {
+	want := programOf(w.job(w.submitted).Group(mainGroup))
+	for _, a := range w.allocs() {
+		if a.TaskGroup == mainGroup && isReady(w.snap, a) {
+			if w.programOf(a) != want {
+				return false
+			}
+			updated = true
+		}
+	}
+	return updated
+}
