@@ -209,6 +209,7 @@ func (m *moment) check() {
 	if m.settled {
 		m.checkOverlap()
 		m.checkFallback()
+		m.checkRollback()
 		m.checkSettledReports()
 	} else {
 		m.checkSuccess(m.verdict())

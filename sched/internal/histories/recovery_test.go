@@ -127,6 +127,16 @@ func (w *world) checkFallback() {
 	}
 }
 
+// checkRollback checks that auto_revert does not leave a settled job at a version whose main group cannot work.
+func (w *world) checkRollback() {
+	j := w.app()
+	g := j.Group(mainGroup)
+	isBad := !programOf(g).works() || len(j.Constraints) > 0
+	if w.hasServed && !j.Stop && g.Update.AutoRevert && isBad && !w.hasFault() {
+		w.violate("recovery/rollback", "v%d cannot work, and is not rolled back", j.Version)
+	}
+}
+
 // expectsUpdate reports whether a file that was just submitted must reach all ready replicas, even if a node is down.
 func (w *world) expectsUpdate() bool {
 	needsCanary := w.app().Group(mainGroup).Update.Canary > 0
