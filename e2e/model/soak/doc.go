@@ -32,7 +32,7 @@
 //
 // At all times:
 //
-//	I8  voluntary disruptions never take a group below its budget
+//	I8  voluntary disruptions never take a group below its budget; I45: the last replica stops only for a successor
 //	I9  a single-writer volume never has two writers, and acknowledged data is never lost
 //	I10 the second namespace never runs more allocations than its quota allows
 //	I22 the CSI volume never has two writers

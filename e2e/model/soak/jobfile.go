@@ -118,7 +118,7 @@ type spec struct {
 	Broken  string // value of the workload's BROKEN variable
 	Canary  bool
 	Tag     int // service tag; updated in place
-	Check   int // part of the check's path; updated in place
+	Check   int // part of the check's path; a change replaces the allocations
 	Size    int // 0 to 2; selects CPU and memory, which are resized in place
 }
 

@@ -20,7 +20,7 @@ type monitor func(ctx context.Context, m *model) error
 
 func monitors() []monitor {
 	return []monitor{withinBudget, singleWriter, singleHolder, withinQuota, noPlaintext, sleeperResponds, withinBounds,
-		loadSucceeds, ledgerHasOneWriter, oneJournalWriter}
+		loadSucceeds, ledgerHasOneWriter, oneJournalWriter, newStopWatcher().check}
 }
 
 // budget is the disruption budget of a service: the number of allocations that must be available during a round.

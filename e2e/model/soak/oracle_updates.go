@@ -69,6 +69,25 @@ func sameAllocations(a, b *jobgen.Group) bool {
 	return reflect.DeepEqual(parts(a), parts(b))
 }
 
+// addsCheck reports whether a group gets a new or changed check, which replaces its allocations.
+func addsCheck(from, to *jobgen.Group) bool {
+	had := checksOf(from)
+	return slices.ContainsFunc(checksOf(to), func(c string) bool { return !slices.Contains(had, c) })
+}
+
+// checksOf describes what each check of a group probes.
+func checksOf(g *jobgen.Group) (checks []string) {
+	for _, s := range g.Services {
+		for _, kind := range s.Checks {
+			if kind == "http" {
+				kind = fmt.Sprint(kind, s.CheckID)
+			}
+			checks = append(checks, fmt.Sprintln(s.Name, s.Port, s.InTask, kind))
+		}
+	}
+	return checks
+}
+
 // oldTasksSurvive checks that no task is stopped for a change that applies in place, for a broken version, or before
 // the canaries are promoted.
 func oldTasksSurvive(_ context.Context, t *trial) error {
@@ -76,7 +95,7 @@ func oldTasksSurvive(_ context.Context, t *trial) error {
 	for _, u := range t.updates() {
 		awaitsPromotion := action == jobgen.Run && u.new.Update == jobgen.Canary && !t.promoted
 		isHeldBack := u.startsFirst && (action == jobgen.Break || awaitsPromotion)
-		mustSurvive := isHeldBack || sameAllocations(u.old, u.new)
+		mustSurvive := isHeldBack || (sameAllocations(u.old, u.new) && !addsCheck(u.old, u.new))
 		if !mustSurvive || u.maySleep() {
 			continue
 		}

@@ -58,6 +58,7 @@ type model struct {
 	load        load
 	backups     backups
 	region      region
+	stops       stopCounts
 	counter     int
 	baseline    map[string]int         // see usageWithinLimit
 	orphaned    map[Resource]time.Time // when nothingLeaked first found each resource without its allocation
@@ -145,6 +146,8 @@ func (m *model) finish(ctx context.Context) error {
 
 	m.log("SUMMARY %d of %d partial faults failed requests or writes for %s, and health named their nodes",
 		m.counts.reportedFaults, m.counts.partialFaults, reportWithin)
+	m.log("SUMMARY %d working allocations were stopped while others were ready, and %d for a successor that was placed",
+		m.stops.covered.Load(), m.stops.first.Load())
 	if m.Webhook != nil {
 		fired, _ := m.Webhook.alerts()
 		m.log("SUMMARY %d alerts fired, and none is open; %d rounds without faults or broken jobs raised none",

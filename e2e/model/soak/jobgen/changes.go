@@ -71,6 +71,7 @@ func changesUnderFaults() []change {
 		{"failover", 1, 1, func(e *editor) { s := e.service(); s.Failover = !s.Failover }},
 		{"export", 1, 1, func(e *editor) { s := e.service(); s.Export = !s.Export }},
 		{"add-check", 6, 2, addCheck},
+		{"change-check", 0, 5, changeCheck},
 		{"remove-check", 0, 3, func(e *editor) { remove(e, &some(e, e.group.Services).Checks) }},
 		{"add-route", 8, 2, addRoute},
 		{"remove-route", 0, 3, func(e *editor) { remove(e, &some(e, e.group.Services).Routes) }},
@@ -247,6 +248,12 @@ func addCheck(e *editor) {
 		kind = "tcp"
 	}
 	s.Checks = slices.Compact(append(s.Checks, kind))
+}
+
+func changeCheck(e *editor) {
+	if s := some(e, e.group.Services); slices.Contains(s.Checks, "http") {
+		s.CheckID = e.job.newID()
+	}
 }
 
 func addRoute(e *editor) {

@@ -167,6 +167,7 @@ type Service struct {
 	Port      string // label; "" for none
 	InTask    bool   // the block is in the task that listens on the port
 	Checks    []string
+	CheckID   int // part of the path of its HTTP check, unless it is 0
 	Routes    []*Route
 	Connect   bool
 	Upstreams []*Upstream

@@ -176,7 +176,8 @@ func (f *file) service(g *Group, s *Service) {
 
 	for _, kind := range s.Checks {
 		f.line("check {\ntype = %q", kind)
-		f.lineIf(kind == "http", `path = "/health"`)
+		f.lineIf(kind == "http" && s.CheckID == 0, `path = "/health"`)
+		f.lineIf(kind == "http" && s.CheckID != 0, `path = "/health?%d"`, s.CheckID)
 		f.line("interval = \"10s\"\ntimeout = \"10s\"\n}")
 	}
 
