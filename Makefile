@@ -118,8 +118,9 @@ race-build:
 race-core: deps-test build $(BIN)/hello ## run all tests of the most concurrent packages, with the race detector where they allow it
 	@$(TESTRUN) race $(RACE_CORE)
 
-properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200), simulate YEARS (default 10) and run JOBS (default 2000) generated jobs in virtual time
+properties: ## check the scheduler's invariants on CASES (default 10000) random histories each and on all of LENGTH (default 4) events, kill leaders 50 times, soak SEEDS (default 200), simulate YEARS (default 10) and run JOBS (default 2000) generated jobs in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
+	$(GO) test -timeout 120m -v ./sched/internal/histories -run TestHistories -length $(or $(LENGTH),4)
 	$(GO) test -timeout 60m ./agent/server/internal/pools -run TestHistories -histories $(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)

@@ -124,7 +124,8 @@ func explore(s *scenario, length int) *exploration {
 		var next []moment
 		for _, from := range frontier {
 			for i := range all {
-				found := x.follow(&from, &all[i])
+				// Most of the time goes into the last event. Only short histories also repair the job in its middle.
+				found := x.follow(&from, &all[i], depth < max(length, 3))
 				if depth < length {
 					next = append(next, found...)
 				}
@@ -135,14 +136,18 @@ func explore(s *scenario, length int) *exploration {
 	return x
 }
 
-// follow applies an event, and returns the resulting moments that are new.
-func (x *exploration) follow(from *moment, e *event) (found []moment) {
+// follow applies an event, and returns the resulting moments that are new. Unless interrupts is set, it considers only
+// the settled one.
+func (x *exploration) follow(from *moment, e *event, interrupts bool) (found []moment) {
 	if !e.applies(&from.world) {
 		return nil
 	}
 
 	moments := from.after(e, *everyStep)
 	x.collect(moments[len(moments)-1].history)
+	if !interrupts {
+		moments = moments[len(moments)-1:]
+	}
 	x.simulated += len(moments)
 
 	for _, m := range moments {
