@@ -82,7 +82,7 @@ func (fr *filterResults) describeNode(spec *groupSpec, pos int) []string {
 }
 
 // closestFit returns the position of the rejected node with the fewest reasons, breaking ties by the smallest
-// shortfall. It returns -1 if no node is rejected.
+// shortfall. It prefers an occupied node to an unsuitable one, and returns -1 if no node is rejected.
 func (fr *filterResults) closestFit(spec *groupSpec) int {
 	best := -1
 	for pos, rs := range fr.reasons {
@@ -92,6 +92,9 @@ func (fr *filterResults) closestFit(spec *groupSpec) int {
 			if !hopeless(rs...) {
 				best = pos
 			}
+		case best >= 0 && fr.isOccupied(spec, best) && fr.isUnsuitable(spec, pos):
+		case best >= 0 && fr.isOccupied(spec, pos) && fr.isUnsuitable(spec, best):
+			best = pos
 		case best < 0 || len(rs) < len(fr.reasons[best]):
 			best = pos
 		case len(rs) == len(fr.reasons[best]) &&
@@ -100,6 +103,25 @@ func (fr *filterResults) closestFit(spec *groupSpec) int {
 		}
 	}
 	return best
+}
+
+// isUnsuitable reports whether a node works, and would be rejected even if it were empty.
+func (fr *filterResults) isUnsuitable(spec *groupSpec, pos int) bool {
+	return fr.candidates[pos].ready() && !fr.isOccupied(spec, pos)
+}
+
+// isOccupied reports whether a node is rejected only for CPU, memory or ports that other allocations have.
+func (fr *filterResults) isOccupied(spec *groupSpec, pos int) bool {
+	for _, r := range fr.reasons[pos] {
+		switch r.(type) {
+		case insufficientCPU, insufficientMemory, portInUse:
+		default:
+			return false
+		}
+	}
+
+	n := fr.candidates[pos].node
+	return fitsIn(spec.resourcesOn(n), nodeResources(&n.Resources))
 }
 
 // shortfall returns the fraction of the required resources that a node lacks, summed over all resources.

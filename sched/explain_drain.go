@@ -97,11 +97,15 @@ func (d *drainPlanner) move(a *state.Alloc, out *state.DrainStep) {
 // searchFor returns the search for an allocation's group and version, or nil if that version no longer exists.
 func (d *drainPlanner) searchFor(a *state.Alloc) *search {
 	k := drainedGroup{jobOf(a), a.JobVersion, a.TaskGroup}
+	if j := d.snap.Job(a.Namespace, a.JobID); j != nil && j.Rollout == nil && j.Group(a.TaskGroup) != nil {
+		k.version = j.Version // without deployments, no older version is placed
+	}
+
 	s, known := d.searches[k]
 	if known {
 		return s
 	}
-	if job := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil && job.Group(a.TaskGroup) != nil {
+	if job := d.snap.JobVersion(a.Namespace, a.JobID, k.version); job != nil && job.Group(a.TaskGroup) != nil {
 		s = d.searchForGroup(job, a.TaskGroup, "")
 		s.layout.ledger().predicts = true
 	}

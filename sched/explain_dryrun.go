@@ -74,7 +74,7 @@ func afterExit(snap *state.Snapshot, stopped []state.JobAt, now int64) *state.Sn
 // view plans the job row, which replaced old after the index since, and describes the result.
 func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	from := p.builder.mark()
-	out := p.planJob(afterBefore(row))
+	out := p.planJob(stillBlocked(afterBefore(row), old))
 	defer p.settleReservations(&out, from)
 
 	view := &state.PlanView{Diff: state.DiffJobs(old, row)}
@@ -114,6 +114,18 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 		view.Groups = slices.DeleteFunc(view.Groups, func(g state.GroupPlan) bool { return g.Unplaced == 0 })
 	}
 	return view
+}
+
+// stillBlocked returns a job as its second pass sees it if the previous version, which may be nil, lacks nodes. Only
+// that pass updates around the slots that are stranded.
+func stillBlocked(job, old *state.Job) *state.Job {
+	if old == nil || old.Blocked == nil || job.Blocked != nil || job.Rollout == nil {
+		return job
+	}
+
+	blocked := *job
+	blocked.Blocked = old.Blocked
+	return &blocked
 }
 
 // planGroup counts the changes to one group and adds its allocations to the view.

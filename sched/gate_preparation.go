@@ -178,6 +178,15 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	return p.moveTarget(r)
 }
 
+// homeIfUnprepared returns the position of the node that a request replaces an allocation on, if gatePreparation has
+// found no node for the request, and otherwise alreadyPrepared.
+func (p *pass) homeIfUnprepared(d *jobDiff, g *groupOutcome, r *request) int {
+	if g.needed[r.index] || g.mustMove(r) || !p.needsPreparation(d, r, r.stop) {
+		return alreadyPrepared
+	}
+	return p.capacity.fleet.position(r.stop.NodeID)
+}
+
 // prepareAll prepares requests of kind requestOutdated, and returns the indexes of those that are not ready. It places
 // them temporarily, so that they do not all choose the same node.
 func (p *pass) prepareAll(d *jobDiff, g *groupOutcome, updates []request) (unready map[int]bool) {
@@ -230,13 +239,16 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 	if row.TaskGroup == g.spec.group.Name && g.needed[row.Index] {
 		return true
 	}
-	if g.stored[row.Index] != row {
+
+	i := slices.IndexFunc(g.slots, func(s slot) bool { return s.index == row.Index })
+	if row.TaskGroup != g.spec.group.Name || i < 0 {
 		return false
 	}
 
-	i := slices.IndexFunc(g.slots, func(s slot) bool { return s.index == row.Index })
-	if i < 0 {
-		return false
+	// The preparation of a superseded version still records the node on which an empty slot has its reservation.
+	if g.stored[row.Index] != row {
+		fills := func(p placement) bool { return p.index == row.Index }
+		return row.Status.Ready && len(g.slots[i].live) == 0 && !slices.ContainsFunc(g.placed, fills)
 	}
 
 	places := func(p placement) bool { return p.index == row.Index && p.spec.job.Version == row.JobVersion }

@@ -17,8 +17,16 @@ func gateRecreate(p *pass, out *outcome, g *groupOutcome) {
 		return
 	}
 
-	if unfit, found := p.unfitAfterRecreate(out.diff, g); found {
-		g.delayRequests(waitForCapacity, "", unfit)
+	// Another node can prepare a replacement only once that fits there, which may take the resources of the surplus.
+	moves := func(r request) bool { return out.diff.stopsWorking(&r) && g.mustMove(&r) }
+	if g.isShrinking() && !p.builder.unlimited && slices.ContainsFunc(g.requests, moves) {
+		g.delayRequests(waitForTurn, "", func(request) bool { return true })
+		return
+	}
+
+	unfit := p.unfitAfterRecreate(out.diff, g)
+	g.delayRequests(waitForCapacity, "", func(r request) bool { return unfit[r.index] })
+	if slices.ContainsFunc(g.unplaced(), func(w wait) bool { return out.diff.stopsWorking(&w.request) }) {
 		g.delayRequests(waitForTurn, "", func(request) bool { return true })
 		return
 	}
@@ -33,35 +41,81 @@ func gateRecreate(p *pass, out *outcome, g *groupOutcome) {
 	g.requests = nil
 }
 
-// unfitAfterRecreate looks for a working allocation whose replacement would fit nowhere even after all old allocations
-// have stopped. It returns a function that selects the requests to which that applies.
-func (p *pass) unfitAfterRecreate(d *jobDiff, g *groupOutcome) (unfit func(request) bool, found bool) {
+// stopsWorking reports whether a request stops an allocation that takes traffic and could continue to.
+func (d *jobDiff) stopsWorking(r *request) bool {
+	return r.kind == requestOutdated && d.needsBudget(r.stop) && d.mayKeepRunning(r.stop)
+}
+
+// mustMove reports whether a request cannot use the node of the allocation that it stops.
+func (g *groupOutcome) mustMove(r *request) bool {
+	s := g.searchFor(r.spec)
+	home := s.fleet.position(r.stop.NodeID)
+	return home < 0 || !s.eligible(home)
+}
+
+// unfitAfterRecreate returns the indexes of the requests that would fit nowhere even after all old allocations have
+// stopped. It considers the replacements of working allocations, and in a dry run then the empty slots.
+func (p *pass) unfitAfterRecreate(d *jobDiff, g *groupOutcome) (unfit map[int]bool) {
 	var olds []displaceable
 	for a := range d.allocs() {
 		if d.runsOnReachableNode(a) && d.isStopping(a) {
 			olds = append(olds, displaceable{alloc: a})
 		}
 	}
+
+	var working, added []request
 	for _, r := range g.requests {
 		if r.kind == requestOutdated {
 			olds = append(olds, displaceable{alloc: r.stop, group: g.groupDiff})
 		}
+		if d.stopsWorking(&r) {
+			working = append(working, r)
+		} else if r.kind == requestMissing && p.builder.unlimited {
+			added = append(added, r)
+		}
 	}
 
-	for _, r := range g.requests {
-		if r.kind != requestOutdated || !d.needsBudget(r.stop) || !d.mayKeepRunning(r.stop) {
+	byNode := map[string][]displaceable{}
+	for _, v := range olds {
+		byNode[v.alloc.NodeID] = append(byNode[v.alloc.NodeID], v)
+	}
+
+	unfit = map[int]bool{}
+	for _, r := range slices.Concat(working, added) {
+		pos := -1
+		if len(unfit) == 0 || g.searchFor(r.spec).perSlot() { // otherwise it fails like the one before
+			pos = p.nodeAfterRecreate(g, r, olds, byNode)
+		}
+		if pos < 0 {
+			unfit[r.index] = true
 			continue
 		}
 
-		alike := !g.searchFor(r.spec).perSlot() // one request stands for all
-		if p.nodeInPlaceOf(g, &request{index: r.index, spec: r.spec}, r.stop, olds) < 0 {
-			return func(other request) bool { return alike || other.index == r.index }, true
-		}
-		if alike {
-			break
-		}
+		taken := r.spec.resourcesOn(p.capacity.fleet.nodes[pos].node)
+		p.capacity.addFree(pos, minus(resources{}, taken))
+		defer p.capacity.addFree(pos, taken)
 	}
-	return nil, false
+	return unfit
+}
+
+// nodeAfterRecreate returns the position of a node for a request once olds have stopped, or -1. byNode indexes them.
+func (p *pass) nodeAfterRecreate(g *groupOutcome, r request, olds []displaceable,
+	byNode map[string][]displaceable) int {
+	next := &request{index: r.index, spec: r.spec}
+	if r.kind == requestMissing {
+		return g.nodeWithout(next, olds)
+	}
+
+	// An allocation that must leave its node cannot count on the ports that the others free, because they need them.
+	home, mustMove := p.capacity.fleet.position(r.stop.NodeID), g.mustMove(&r)
+	if mustMove && len(r.spec.staticPorts) > 0 {
+		olds = byNode[r.stop.NodeID]
+	}
+
+	if !mustMove && g.nodeWithout(next, byNode[r.stop.NodeID], home) == home { // the usual case, which is cheap
+		return home
+	}
+	return p.nodeInPlaceOf(g, next, r.stop, olds)
 }
 
 // stopsOtherVersion reports whether an allocation with other tasks than those of a group's version is being stopped.

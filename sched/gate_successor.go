@@ -113,6 +113,9 @@ func (g *groupDiff) neededSurplus(d *jobDiff, surplus []*state.Alloc) []*state.A
 	return surplus
 }
 
+// isShrinking reports whether an allocation beyond the count is about to free its resources.
+func (g *groupOutcome) isShrinking() bool { return g.surplus > len(g.spare) }
+
 // keepRunning records that a stop waits until something has happened.
 func (g *groupOutcome) keepRunning(out *outcome, s stop, until string) {
 	a := s.alloc
@@ -148,7 +151,18 @@ func (p *pass) stopFor(out *outcome, g *groupOutcome, r request, pos int) {
 // replaceSpare gives an empty slot the place of an allocation beyond the count, if it fits nowhere else. It reports
 // whether it found one.
 func (p *pass) replaceSpare(out *outcome, g *groupOutcome, r request) bool {
+	uncovered := g.unavailable - len(g.spare)
+	onlyHeals := r.spec != g.spec && g.rolling() // the slot gets the new version later, which would stop it again
+	if uncovered >= max(1, g.spec.group.Update.MaxParallel) || onlyHeals {
+		return false
+	}
+
 	for i, old := range g.spare {
+		// The slot's own allocation may return, and another index is no reason to restart what works.
+		if r.alongside != nil && out.diff.runsVersion(old, r.spec.job) {
+			continue
+		}
+
 		pos := g.nodeWithout(&r, []displaceable{{alloc: old, group: g.groupDiff}})
 		if pos < 0 {
 			continue

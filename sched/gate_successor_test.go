@@ -53,7 +53,7 @@ func TestSurplusStopsOnlyForPreparedSlot(t *testing.T) {
 	w.settle()
 
 	count = 2
-	w.deploy("v1")
+	w.deploy("v2")
 	if !w.latest("web.web[2]").Serves() {
 		t.Fatal("index 2 stopped before index 0 was prepared")
 	}

@@ -370,7 +370,7 @@ func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 		case missing && !r.canary && p.replaceSpare(out, g, r):
 		case outdated && p.stopHelps(g, r.replacement(), r.spec.exclusive):
 			// A full node cannot run both, but the replacement fits once the old allocation has stopped.
-			p.stopFor(out, g, r, alreadyPrepared)
+			p.stopFor(out, g, r, p.homeIfUnprepared(out.diff, g, &r))
 		case outdated && p.awaitsSurplus(out, g, r, r.stop):
 			g.waits.delay(waitForTurn, "", r)
 		case missing && p.awaitsSurplus(out, g, r, r.stopping):

@@ -15,6 +15,7 @@ type budget struct {
 	stranded    int  // unavailable slots that an update does not wait for, see isStranded
 	surge       int  // allocations beyond one per slot, excluding canaries
 	inFlight    int  // slots in which the desired version is not healthy yet
+	surplus     int  // allocations beyond the count that still hold their resources
 	stopping    bool // an allocation is stopping and still holds its resources
 
 	disrupted map[*state.Alloc]bool // allocations disrupted in this pass

@@ -289,6 +289,9 @@ func (d *jobDiff) addAlloc(a *state.Alloc) {
 	case g.system != nil:
 		g.handleSlotless(d, a)
 	default:
+		if d.runsOnReachableNode(a) {
+			g.surplus++
+		}
 		d.stopSurplus(a)
 	}
 }

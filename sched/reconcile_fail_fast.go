@@ -69,6 +69,9 @@ func (g *groupDiff) faultOf(d *jobDiff, a *state.Alloc) string {
 	}
 	if live && g.spec.group.Update.HealthCheck == state.HealthChecks {
 		faults = append(faults, failfast.OfChecks(g.spec.group, tasks)...)
+		if g.isDownForCheck(d) {
+			faults = append(faults, failfast.OfChangedChecks(g.spec.group, tasks)...)
+		}
 	}
 
 	for _, f := range faults {
@@ -80,6 +83,13 @@ func (g *groupDiff) faultOf(d *jobDiff, a *state.Alloc) string {
 		return describeFailure(a)
 	}
 	return ""
+}
+
+// isDownForCheck reports whether a deployment that changes only checks has left the group without an available
+// allocation, because it cannot run two.
+func (g *groupDiff) isDownForCheck(d *jobDiff) bool {
+	onlyChecks := g.hasNewVersion() && d.related(relationSameTasks, g.fallback.job.Version, d.job, g.spec.group.Name)
+	return onlyChecks && g.unavailable == len(g.slots)
 }
 
 // awaitsImageCheck reports whether the HEALTHCHECK of an image still gives an allocation time to start.

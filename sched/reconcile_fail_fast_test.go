@@ -177,3 +177,31 @@ func (w *world) wantPromotionRefused(reason string) {
 		w.t.Errorf("got %v, want a refusal with %q", result, reason)
 	}
 }
+
+func TestWrongCheckFailsFastIfNothingServes(t *testing.T) {
+	for code, want := range map[cause.Code]string{
+		cause.Other: state.RolloutFailed, cause.NotListening: state.RolloutRunning,
+	} {
+		stopsFirst := func(j *state.Job) {
+			g := &j.TaskGroups[0]
+			g.EphemeralDisk.Sticky, g.Update.FailFast = true, true
+			g.Update.HealthyDeadline, g.Update.ProgressDeadline = 5*time.Minute, 10*time.Minute
+		}
+		w := newHealthWorld(t, 1, stopsFirst)
+		w.allHealthy()
+		w.converge()
+
+		w.register(checkedJob(1, stopsFirst, func(j *state.Job) {
+			j.TaskGroups[0].Services = []state.Service{checkedAt("/typo")}
+		}))
+		w.converge()
+		w.report(w.latest("web.web[0]"), state.ClientComplete)
+		w.converge()
+
+		task := checked(state.CheckCritical)
+		task.Checks[0].Cause = code
+		w.task(w.latest("web.web[0]"), state.HealthStarting, task)
+		w.wantRolloutAfter(19*time.Second, state.RolloutRunning, "")
+		w.wantRolloutAfter(time.Second, want, "")
+	}
+}

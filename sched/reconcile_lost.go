@@ -79,8 +79,32 @@ func (g *groupDiff) retireLost(d *jobDiff, s *slot) {
 	}
 }
 
+// retireFailedReplacement stops a failed allocation that was to replace one that stays after all, as when its node has
+// returned or a drain was canceled. It would otherwise count as a problem that no retry can end.
+func (g *groupDiff) retireFailedReplacement(d *jobDiff, s *slot, current *state.Alloc) {
+	a := s.terminal
+	if a == nil || !a.TerminalClient() || !newer(a, current) || !d.available(current) || d.isStopping(a) {
+		return
+	}
+
+	if v := d.versionOf(a); v != nil && d.runsVersion(current, v) {
+		d.addStop(a, because("duplicate of %s", current.ID))
+	}
+}
+
+// mayOvertake reports whether a starting replacement stays beside an original, which may be nil, that has returned but
+// is not ready. After a reboot the original starts from the beginning, or not at all.
+func (g *groupDiff) mayOvertake(d *jobDiff, a, original *state.Alloc) bool {
+	if original == nil || a.PreviousAllocation != original.ID || !g.keepsLost(d, original) {
+		return false
+	}
+
+	isStarting := a.Health == state.HealthStarting && d.runsOnReachableNode(a) && !d.moveReason(a, g.spec).stops()
+	return isStarting && !d.available(original) && d.versionOf(a) != nil && d.runsVersion(original, d.versionOf(a))
+}
+
 // isStranded reports whether a slot was not emptied by the current version, and the last pass found no node for it. It
-// says nothing about that version, so a deployment continues without it. An ordered group keeps a quorum, and waits.
+// says nothing about that version, so an update continues without it. An ordered group keeps a quorum, and waits.
 func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
 	b := d.job.Blocked
 	if b == nil || len(s.live) > 0 || g.system != nil || g.spec.group.Ordered || b.Groups[g.spec.group.Name] == 0 {
@@ -90,7 +114,7 @@ func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
 	last := s.incumbent()
 	switch {
 	case last == nil:
-		return s.index < g.rollout.Count // it was already wanted
+		return s.index < g.rollout.Count && !d.job.Rollout.Fresh // the previous version wanted it too
 	case s.stopping != nil, s.hasExited(d):
 		return false
 	}

@@ -1,9 +1,14 @@
 package sched
 
 import (
+	"time"
+
 	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
 )
+
+// reportGrace is how long a node that has returned may take to report what has changed.
+const reportGrace = 5 * time.Second
 
 // readiness is how well an allocation works. A higher value is a stronger reason to keep it.
 type readiness uint8
@@ -12,7 +17,7 @@ const (
 	notReady      readiness = iota // it takes no traffic, or its node is unreachable
 	restarting                     // it takes no traffic only because it is being restarted or gets new variables
 	partlyReady                    // it takes traffic for some of its services, or would as their last endpoint
-	readyUpdating                  // it takes traffic, but is about to be restarted
+	readyUpdating                  // it takes traffic, but is about to be restarted or awaitsReport
 	fullyReady                     // it takes traffic and is expected to continue
 	fullyHealthy                   // it has done so for long enough to count as progress of a deployment
 )
@@ -38,8 +43,25 @@ func (d *jobDiff) readinessOf(a *state.Alloc) readiness {
 		r = restarting
 	}
 
+	if r > readyUpdating && d.awaitsReport(a) {
+		r = readyUpdating
+	}
 	d.readiness[a] = r
 	return r
+}
+
+// awaitsReport reports whether all that is known of a service's allocation dates from before its node has returned. The
+// node may have rebooted. It reports only changes, so after reportGrace there are none. A disconnect block has its own
+// rules for a return.
+func (d *jobDiff) awaitsReport(a *state.Alloc) bool {
+	n := d.snap.Node(a.NodeID)
+	isStale := n != nil && a.ClientStatus == state.ClientRunning && a.ClientModifyTime < n.StatusUpdatedAt
+	if !isStale || d.job.Type != state.JobTypeService {
+		return false
+	}
+
+	g := d.byName[a.TaskGroup]
+	return g != nil && g.spec.group.Disconnect == nil && !d.hasLasted(n.StatusUpdatedAt, reportGrace)
 }
 
 func (d *jobDiff) healthy(a *state.Alloc) bool   { return d.readinessOf(a) == fullyHealthy }

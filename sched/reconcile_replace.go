@@ -48,7 +48,7 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 func (p *pass) placeFallbacks(out *outcome, g *groupOutcome) bool {
 	for i := 0; i < len(g.unplaced()) && !p.builder.unlimited; i++ {
 		r := g.unplaced()[i].request
-		r.spec, r.event = g.fallback, state.RescheduleEvent{}
+		r.spec, r.event = g.olderSpec(), state.RescheduleEvent{}
 		if !r.mayFallBack || r.stopping != nil || g.excludedBy(out.diff, &r) != nil {
 			continue
 		}
@@ -157,7 +157,7 @@ type stopTerms struct {
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stopTerms) {
 	d := out.diff
 	hasTraffic := d.needsBudget(rep.old) || g.awaitedByRequests(d, rep.old)
-	freesSoon := hasTraffic && t.surge > 0 && g.stopping // then the replacement can run alongside it
+	freesSoon := hasTraffic && t.surge > 0 && (g.stopping || g.isShrinking()) // then the replacement can run alongside it
 	if freesSoon || !g.mayStop(d, rep.slot, rep.old, t.maxUnavailable) {
 		g.waits.delay(waitForTurn, "", rep.request)
 		return

@@ -257,6 +257,8 @@ func (p *groupProgress) observe(d *jobDiff, a *state.Alloc) bool {
 	case d.healthy(a):
 		p.since = max(p.since, a.ClientModifyTime)
 		return true
+	case d.awaitsReport(a):
+		p.unreachable++
 	case a.ResizeError() != "":
 		p.unresized = a
 	case a.Health == state.HealthUnhealthy:
@@ -405,7 +407,8 @@ func describePromotion(job *state.Job) string {
 func (g *groupDiff) describeStrategy() string {
 	u, count := &g.spec.group.Update, len(g.slots)
 	surge, strictSurge := g.spec.group.Surge()
-	minAvailable := max(0, count-u.MaxParallel)
+	placeable := count - g.stranded
+	minAvailable := max(0, placeable-u.MaxParallel)
 	switch {
 	case g.system != nil:
 		return g.describeSystemStrategy()
@@ -417,10 +420,10 @@ func (g *groupDiff) describeStrategy() string {
 		return fmt.Sprintf("Starts %d new alongside %d old as canaries, then %s.", g.rollout.Canaries, count,
 			describePromotion(g.spec.job))
 	case surge > 0 && strictSurge:
-		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d.", u.MaxParallel, count)
+		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d.", u.MaxParallel, placeable)
 	case surge > 0:
 		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d (%d if the cluster is full).",
-			u.MaxParallel, count, minAvailable)
+			u.MaxParallel, placeable, minAvailable)
 	case g.spec.group.Ordered:
 		return fmt.Sprintf("Replaces 1 at a time from the highest index, old before new. Minimum available: %d.",
 			minAvailable)

@@ -40,7 +40,10 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 		switch {
 		case len(s.live) == 0:
 			g.fillSlot(d, s, to)
-		case current != nil, g.awaitsPromotion(d, s, other, to):
+		case current != nil:
+			g.keep++
+			g.retireFailedReplacement(d, s, current)
+		case g.awaitsPromotion(d, s, other, to):
 			g.keep++
 		case d.unreachable[other]: // it may still be running, so it stays until its node returns or is down
 			g.keep++
@@ -196,6 +199,9 @@ func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, othe
 		return current, other
 	}
 	stays := func(a *state.Alloc) bool {
+		if g.mayOvertake(d, a, current) || g.mayOvertake(d, a, other) {
+			return true
+		}
 		if current == nil || a == current {
 			return a == cmp.Or(current, other)
 		}
@@ -273,7 +279,8 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		index: s.index, spec: to, first: first, stranded: s.stranded, stopping: s.stopping,
 		alongside: cmp.Or(s.awaited, s.returning),
 	}
-	r.mayFallBack = to == g.spec && g.hasNewVersion() && s.onlySpec == nil && !first && g.mayFallBack(d, s)
+	hasOlder := (g.hasNewVersion() && g.mayFallBack(d, s)) || (g.previous != nil && !g.forbidsFallback())
+	r.mayFallBack = to == g.spec && hasOlder && s.onlySpec == nil && !first
 	g.addRequest(d, r, s.terminal)
 }
 

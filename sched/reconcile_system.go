@@ -21,7 +21,7 @@ type systemSlots struct {
 	positions  map[int]int    // fleet position, by allocation index
 	full       []slot         // empty slots on full nodes; they do not block the rollout
 	slotless   []*state.Alloc // allocations that stay on nodes without a slot
-	unmatched  []*state.Alloc // live allocations on working nodes that the desired version cannot use
+	unmatched  []string       // IDs of the working nodes that an older version uses, and the desired one cannot
 	unplacedOn map[int]bool   // positions of the nodes that explanations cover
 	past       bool           // see isPastRun
 }
@@ -144,7 +144,7 @@ func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 	n := d.snap.Node(a.NodeID)
 	usable := n != nil && n.TakesWork()
 	if usable && d.snap.Live(a) && (!d.runsVersion(a, g.spec.job) || d.misplaced(a, g.spec)) {
-		g.system.unmatched = append(g.system.unmatched, a)
+		g.system.unmatched = append(g.system.unmatched, a.NodeID)
 	}
 
 	switch reason := g.slotlessStopReason(d, a); {
@@ -305,14 +305,27 @@ func (g *groupDiff) noteUnmatched(d *jobDiff) {
 	}
 	if state.RunsToEnd(d.job.Type) || g.spec.group.Count == 0 || g.retained || len(g.slots) > 0 {
 		g.system.unmatched = nil
+		return
+	}
+
+	// The older version may be between two allocations on each of its nodes.
+	if len(g.system.unmatched) == 0 && g.older != nil && g.status == state.RolloutRunning {
+		matches := d.nodeMatcher(versionSpec(d.snap, d.job, g.older, g.spec.group.Name))
+		for pos, n := range d.evacuations.fleet.nodes {
+			if matches(pos) && !g.spec.admits(n.node) {
+				g.system.unmatched = append(g.system.unmatched, n.node.ID)
+			}
+		}
 	}
 	if len(g.system.full) > 0 {
 		return
 	}
 
-	for _, a := range g.system.unmatched {
-		g.system.positions[a.Index] = d.evacuations.fleet.position(a.NodeID)
-		g.system.full = append(g.system.full, slot{index: a.Index, onlySpec: g.spec})
+	indexOf := d.indexAssigner(g.spec.group.Name)
+	for _, nodeID := range g.system.unmatched {
+		index := indexOf(nodeID)
+		g.system.positions[index] = d.evacuations.fleet.position(nodeID)
+		g.system.full = append(g.system.full, slot{index: index, onlySpec: g.spec})
 	}
 }
 

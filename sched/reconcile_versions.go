@@ -16,7 +16,8 @@ type olderVersions struct {
 	// fallback is older, if an unfinished or failed deployment changes the group. Slots that the deployment has not
 	// reached are healed with it.
 	fallback *groupSpec
-	// previous is set only without a fallback: the version that keeps running while its update is being prepared.
+	// previous is set only without a fallback: the version that keeps running while its update is being prepared, or
+	// that differs only in its constraints. It heals a slot in which the desired version cannot start.
 	previous *groupSpec
 }
 
@@ -34,9 +35,13 @@ func (g *groupDiff) findOlderVersions(d *jobDiff) olderVersions {
 
 	if v.older != nil && g.inRollout && g.status != state.RolloutSuccessful {
 		// With the same tasks, the older version is needed only if the new constraints have failed to match a node.
-		failedToMove := g.status == state.RolloutFailed && d.snap.ChangesPlacement(v.older, d.job, name)
-		if failedToMove || !d.equivalent(v.older, d.job, name) {
+		moves := d.snap.ChangesPlacement(v.older, d.job, name)
+		if (moves && g.status == state.RolloutFailed) || !d.equivalent(v.older, d.job, name) {
 			v.fallback = versionSpec(d.snap, d.job, v.older, name)
+			return v
+		}
+		if moves && !g.forbidsFallback() && !state.OnEveryNode(d.job.Type) {
+			v.previous = versionSpec(d.snap, d.job, v.older, name)
 			return v
 		}
 	}

@@ -57,8 +57,13 @@ func (r *slotReservation) isFor(spec *groupSpec, index int) bool {
 	}
 
 	j := spec.job
-	if j.OneOff != nil && j.OneOff.Kind == state.OneOffBefore { // the slot may be waiting for this command
-		return r.slot.job == state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
+	if j.OneOff != nil {
+		// The slot may be waiting for a before_deploy command, or for a user to repair the data that it has failed on.
+		hasFailed := r.tied && r.since == notPromised
+		isOwn := r.slot.job == state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
+		if isOwn && (j.OneOff.Kind == state.OneOffBefore || hasFailed) {
+			return true
+		}
 	}
 
 	switch {

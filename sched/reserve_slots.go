@@ -275,8 +275,9 @@ func (rs *reserver) addPrepared(g *reservedGroup, s *slotAllocs, row *state.Prep
 			next = g.fallback
 		case isCanary && !g.retained:
 			next = versionSpec(rs.snap, job, job, row.TaskGroup)
-		default:
+		case len(s.live) > 0 || !row.Status.Ready:
 			return false
+		default: // the version has changed since the stop, as by scaling, and the slot keeps the node
 		}
 	}
 

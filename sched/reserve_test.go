@@ -227,3 +227,16 @@ func TestExplanationsNameOnlyVisibleJobs(t *testing.T) {
 		t.Errorf("Explain names a job of another namespace: %s", why)
 	}
 }
+
+func TestOneOffUsesReservationOfFailedSlot(t *testing.T) {
+	slot := slotKey{jobGroup{state.JobKey{Namespace: "default", ID: "db"}, "db"}, 0}
+	shell := job("db/exec", func(j *state.Job) { j.ParentID, j.OneOff = "db", &state.OneOff{} })
+	spec := newGroupSpec(shell, &shell.TaskGroups[0])
+
+	if r := (slotReservation{slot: slot, tied: true, since: notPromised}); !r.isFor(spec, 0) {
+		t.Error("a user cannot repair the data of a failed allocation")
+	}
+	if r := (slotReservation{slot: slot, tied: true, since: 1}); r.isFor(spec, 0) {
+		t.Error("a one-off command takes the capacity of a slot that is being updated")
+	}
+}

@@ -40,18 +40,18 @@ func (t *tx) retryFailed(namespace, id string) {
 	}
 }
 
-// HasNewerVariables reports whether a replacement of an allocation would get a newer value of a variable. Tasks that
-// have exited report no reads, so it considers every path that their templates may read.
+// HasNewerVariables reports whether a variable has changed since an allocation was placed. Tasks that have exited
+// report no reads, so it considers every path that their templates may read.
 func (s *Snapshot) HasNewerVariables(a *Alloc) (found bool) {
 	at := s.JobGroupOf(a)
-	if at.Group == nil || s.VariablesIndex() <= a.ReadsAt() {
+	if at.Group == nil || s.VariablesIndex() <= a.CreateIndex {
 		return false
 	}
 
 	visit := func(v *Variable) {
 		// A pod gets its new values with a new version of the job.
 		path := varref.Join(v.Namespace, v.Path, a.Namespace)
-		found = found || (v.ModifyIndex > a.ReadsAt() && at.Job.PodVariable(a.TaskGroup, path) == nil)
+		found = found || (v.ModifyIndex > a.CreateIndex && at.Job.PodVariable(a.TaskGroup, path) == nil)
 	}
 	return slices.ContainsFunc(at.Group.Tasks, func(t Task) bool {
 		s.eachVariable(a.Namespace, at.Job.templateVariables(at.Group, &t), visit)

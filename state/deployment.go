@@ -135,8 +135,8 @@ type Rollout struct {
 	Overdue bool `json:",omitempty"`
 	// Before is set if the deployment runs a BeforeDeploy command. From level 6 on.
 	Before *BeforeRun `json:",omitempty"`
-	// Restarted is set with Fresh if the job was stopped and not purged. If the deployment fails, the versions that
-	// served before the stop are its fallback. From level 7 on.
+	// Restarted is set with Fresh if the job was stopped and not purged. If the deployment fails, auto_revert and the
+	// next start use the versions that served before the stop. From level 7 on.
 	Restarted bool `json:",omitempty"`
 }
 
@@ -264,7 +264,7 @@ func (t *tx) startsFresh(old, j *Job, r *Rollout) bool {
 func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, continues bool) {
 	before := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
-	next.Served = false // the new version may have other constraints
+	next.Served = next.Served && !t.next.ChangesPlacement(old, j, g.Name)
 	moves := old.Rollout.succeeded() && t.next.ChangesPlacement(old, j, g.Name)
 	continues = t.next.Equivalent(old, j, g.Name) && !t.deploysAfterSleep(old, g.Name) && !moves &&
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.canContinue(next))

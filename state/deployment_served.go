@@ -24,10 +24,12 @@ func (r *Rollout) anyServed() bool {
 	return false
 }
 
-// looksPastStop reports whether the search for a stable version continues before a Fresh rollout. Users may stop a job
-// to migrate its data, so the older versions return only if the new one has ended without working.
-func (r *Rollout) looksPastStop(undecided, worked bool) bool {
-	return r.Restarted && !undecided && !worked
+// looksPastStop reports whether the search for a stable version of j continues before its version v, whose rollout r is
+// Fresh. Users may stop a job to migrate its data. The older versions therefore return only if v has ended without
+// working, and only through auto_revert or a start, which both say so.
+func looksPastStop(j, v *Job, r *Rollout, undecided, worked bool) bool {
+	reverts := slices.ContainsFunc(v.TaskGroups, func(g TaskGroup) bool { return g.Update.AutoRevert })
+	return r.Restarted && !undecided && !worked && (reverts || j.Stop)
 }
 
 // isPartlyStable reports whether a group has served with version v, whose rollout is r, and v has the stable version of

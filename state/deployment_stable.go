@@ -35,7 +35,7 @@ func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 		if !r.Fresh {
 			continue
 		}
-		if !r.looksPastStop(undecided, worked != nil && !pastStop) {
+		if !looksPastStop(j, v, r, undecided, worked != nil && !pastStop) {
 			break
 		}
 		pastStop = true
@@ -101,12 +101,14 @@ func (s *Snapshot) stableVersions(j *Job) (out []uint64) {
 		}
 	}
 
-	// The versions from before the stop are needed only once the deployment has ended.
-	if j.Rollout.Restarted && !j.Rollout.Ended() {
-		ended := *j
-		ended.Rollout = j.Rollout.clone()
-		ended.Rollout.Status = RolloutCancelled
-		out = append(out, s.stableVersions(&ended)...)
+	// The versions from before an earlier stop may be needed once the deployment has failed, or after the next stop.
+	if s.Level() >= feature.ServedVersions && !j.Stop && !j.Rollout.succeeded() {
+		stopped := *j
+		stopped.Stop, stopped.Rollout = true, j.Rollout.clone()
+		if !j.Rollout.Ended() {
+			stopped.Rollout.Status = RolloutCancelled
+		}
+		out = append(out, s.stableVersions(&stopped)...)
 	}
 	return out
 }

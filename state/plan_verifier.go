@@ -318,6 +318,12 @@ func (v *planVerifier) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) 
 			return nil, nil, fmt.Sprintf("slot %s[%d] has a live allocation, %s", k.group, k.index, a.ID)
 		}
 	}
+
+	// The slot's lost allocations were replaced before, and the leader has chosen which of them stay.
+	replacesLive := (old != nil && v.tx.next.Live(old)) || (victim != nil && v.tx.next.Live(victim))
+	if replacesLive && v.group.Disconnect == nil && v.tx.next.Level() >= feature.KeepLost {
+		return nil, old, ""
+	}
 	if old == nil && len(superseded) > 0 {
 		old = superseded[0]
 	}

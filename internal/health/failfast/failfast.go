@@ -101,6 +101,22 @@ func OfChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fa
 	return faults
 }
 
+// OfChangedChecks is like OfChecks for tasks that have passed other checks. One that responds, but not as its check
+// expects, is unlikely to be still starting.
+func OfChangedChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fault) {
+	for _, c := range g.Checks() {
+		s := c.StateIn(tasks[c.Home].Checks)
+		if s == nil || c.OnUpdate == state.OnUpdateIgnore || isStarting(&c, tasks[c.Home]) {
+			continue
+		}
+
+		if responds := s.Cause == cause.Other && c.Type == "http"; responds && s.Status == state.CheckCritical {
+			faults = append(faults, Fault{c.ID, DescribeCheck(*s), WrongListenerTime})
+		}
+	}
+	return faults
+}
+
 // RestartsByPolicy reports whether an event announces a restart after a failure.
 func RestartsByPolicy(e state.TaskEvent) bool {
 	return e.Type == state.TaskEventRestarting && cause.OfRestart(e.Cause, e.Message) == cause.Other

@@ -84,7 +84,13 @@ func deploymentFails(j *state.Job, goal Goal) bool {
 	if !r.Failed() {
 		return false
 	}
-	return ReplacesOlderVersion(j) || r.Overdue || r.AwaitsBefore() || awaitsFirstDeployment(j, goal)
+	return ReplacesOlderVersion(j) || MayRevertPastStop(j) || r.Overdue || r.AwaitsBefore() || awaitsFirstDeployment(j, goal)
+}
+
+// MayRevertPastStop reports whether a failure of the job's deployment brings back a version from before its last stop.
+func MayRevertPastStop(j *state.Job) bool {
+	reverts := slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Update.AutoRevert })
+	return j.Rollout != nil && j.Rollout.Restarted && reverts
 }
 
 // awaitsFirstDeployment reports whether the deployment decides the verdict even for a new job. Only the leader knows

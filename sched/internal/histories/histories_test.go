@@ -177,7 +177,7 @@ func (x *exploration) discover(m *moment) bool {
 func (x *exploration) collect(history []string) {
 	counted := map[string]bool{}
 	for _, v := range x.violations {
-		if counted[v.rule] || isKnown(v.rule, history) {
+		if counted[v.rule] {
 			continue
 		}
 		counted[v.rule] = true
@@ -189,8 +189,6 @@ func (x *exploration) collect(history []string) {
 	}
 	x.violations = nil
 }
-
-func isKnown(rule string, history []string) bool { return false }
 
 // countHistories returns the number of paths with one to length events.
 func (x *exploration) countHistories(length int) (total int64) {

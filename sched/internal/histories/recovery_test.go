@@ -110,16 +110,20 @@ func (w *world) hasFault() bool {
 	return w.revoked || w.hasRival() || w.downNode() != nil || w.drainedNode() != nil
 }
 
-// checkFallback checks that a bad version does not leave a settled job out of service: a rollback, and a start after a
-// stop, use the version that has served.
+// mayFallBack reports whether a version has served that may return by itself. After a stop that takes auto_revert.
+func (w *world) mayFallBack() bool {
+	return w.hasServed && (w.stoppedAt == 0 || w.app().Group(mainGroup).Update.AutoRevert)
+}
+
+// checkFallback checks that a bad version does not leave a settled job out of service.
 func (w *world) checkFallback() {
 	j := w.app()
-	if !w.hasServed || j.Stop || j.Rollout == nil || w.hasFault() || len(w.readySlots(subject, mainGroup)) > 0 {
+	if !w.mayFallBack() || j.Stop || j.Rollout == nil || w.hasFault() || len(w.readySlots(subject, mainGroup)) > 0 {
 		return
 	}
 
 	awaitsReschedule := slices.ContainsFunc(w.allocs(), func(a *state.Alloc) bool {
-		hasFailed := a.ClientStatus == state.ClientFailed && !a.TerminalDesired() && a.NextAllocation == ""
+		hasFailed := a.ClientStatus == state.ClientFailed && !a.TerminalDesired()
 		return hasFailed && a.TaskGroup == mainGroup && w.programOf(a).works()
 	})
 	if !awaitsReschedule {

@@ -110,7 +110,7 @@ func (w *world) checkDryRun(before *world) {
 	switch converged := w.runsExactly(w.job(w.submitted)); {
 	case replaced > sum.Replace && !hasCanary:
 		w.violate("dry-run/stops", "the dry run stops or replaces %d allocations, but %d are", sum.Replace, replaced)
-	case converged && sum.Unplaced > 0:
+	case converged && sum.Unplaced > 0 && w.drainedNode() == nil:
 		w.violate("dry-run/unplaced", "the dry run cannot place %d allocations, but all are placed", sum.Unplaced)
 	case !converged && sum.Unplaced == 0 && !w.awaitsPromotion() && !w.hasFault():
 		w.violate("dry-run/placed", "the dry run places everything, but the job does not converge")

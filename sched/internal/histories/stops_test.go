@@ -2,6 +2,7 @@ package histories
 
 import (
 	"slices"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
@@ -21,8 +22,10 @@ type ledger struct {
 
 // promise records that an allocation was stopped for a successor that a node had prepared.
 type promise struct {
-	stopped *state.Alloc
-	nodeID  string
+	stopped   *state.Alloc
+	stoppedAt uint64
+	index     int // of the successor
+	nodeID    string
 }
 
 // isLive reports whether an allocation should run, and does or will on a reachable node.
@@ -65,7 +68,7 @@ func (w *world) checkStops(before *state.Snapshot) {
 
 		if isUp(w.snap, a.NodeID) {
 			w.checkStopFirst(before, a)
-		} else if !w.singleton {
+		} else if !w.singleton && !w.hasOutlastedGrace(a) && !w.isSurplus(a) {
 			w.abandoned = append(slices.Clip(w.abandoned), a.ID)
 		}
 	}
@@ -74,10 +77,23 @@ func (w *world) checkStops(before *state.Snapshot) {
 // isExempt reports whether a user has ordered a stop, or it is one of the rule's exceptions.
 func (w *world) isExempt(a *state.Alloc) bool {
 	j := w.snap.Job(namespace, a.JobID)
-	canaryIsOver := a.Canary && (j.Rollout.Ended() || w.programOf(a) != programOf(j.Group(a.TaskGroup)))
+	g := j.Group(a.TaskGroup)
+	isOutdated := w.programOf(a) != programOf(g)
+
+	canaryIsOver := a.Canary && (j.Rollout.Ended() || isOutdated)
 	isDrained := w.snap.Node(a.NodeID).Eligibility != state.NodeEligible
-	return j.Stop || canaryIsOver || (w.system && isDrained)
+	checkIsChanged := g.Update.MaxParallel == 0 && !a.TerminalDesired()
+	mustNotMix := g.Update.Recreate && w.isSurplus(a) && isOutdated
+	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged || mustNotMix
 }
+
+// hasOutlastedGrace reports whether the node of a periodic job's allocation has been down for long enough to give it up.
+func (w *world) hasOutlastedGrace(a *state.Alloc) bool {
+	return w.periodic && w.now-w.snap.Node(a.NodeID).StatusUpdatedAt >= int64(5*time.Minute)
+}
+
+// isSurplus reports whether the count was lowered to the index of an allocation, or below.
+func (w *world) isSurplus(a *state.Alloc) bool { return !w.system && a.Index >= w.wanted(a.TaskGroup) }
 
 // isCovered reports whether the successor of an allocation is ready, or enough other replicas are.
 func (w *world) isCovered(a *state.Alloc) bool {
@@ -86,8 +102,8 @@ func (w *world) isCovered(a *state.Alloc) bool {
 		return true
 	}
 
-	if wanted := w.wanted(a.TaskGroup); !w.system && a.Index >= wanted { // the count was lowered
-		return len(ready) >= wanted
+	if w.isSurplus(a) {
+		return len(ready) >= w.wanted(a.TaskGroup)
 	}
 	return len(ready) >= max(1, w.minReady(a))
 }
@@ -128,8 +144,8 @@ func (w *world) minReady(a *state.Alloc) int {
 	placed := map[int]bool{}
 	for _, b := range w.allocs() {
 		if sameGroup(a, b) && (w.system || b.Index < w.wanted(a.TaskGroup)) {
-			keepsNode := isUp(w.snap, b.NodeID) && !w.wasGivenUp(b)
-			placed[b.Index] = keepsNode || (placed[b.Index] && w.hasLive(b))
+			keepsNode := isOpen(w.snap.Node(b.NodeID)) && !w.wasGivenUp(b)
+			placed[b.Index] = keepsNode || sameSlot(a, b) || w.hasLive(b)
 		}
 	}
 
@@ -142,11 +158,12 @@ func (w *world) minReady(a *state.Alloc) int {
 	return min(n, w.wanted(a.TaskGroup)) - update.MaxParallel
 }
 
-// wasGivenUp reports whether an allocation was stopped for another reason than to make way for a successor, so that its
+// wasGivenUp reports whether an allocation has ended for another reason than to make way for a successor, so that its
 // slot may fit nowhere through no fault of the scheduler.
 func (w *world) wasGivenUp(a *state.Alloc) bool {
 	promised := slices.ContainsFunc(w.promises, func(p promise) bool { return p.stopped.ID == a.ID })
-	return a.TerminalDesired() && a.TerminalClient() && !promised
+	lostCapacity := w.app().Blocked != nil && a.ClientStatus == state.ClientFailed
+	return (a.TerminalDesired() && a.TerminalClient() && !promised) || lostCapacity
 }
 
 // hasLive reports whether the slot of an allocation has a live one.
@@ -160,7 +177,7 @@ func (w *world) checkStopFirst(before *state.Snapshot, a *state.Alloc) {
 	switch p := preparationFor(before, a); {
 	case !a.TerminalDesired():
 		w.violate("stop/in-place", "the check of %s is changed in place, which leaves %d ready", label(a), ready)
-	case !w.system && a.Index >= w.wanted(a.TaskGroup):
+	case p == nil && w.isSurplus(a):
 		w.violate("stop/surplus", "the surplus %s is stopped, which leaves %d ready", label(a), ready)
 	case p == nil:
 		w.violate("stop/unprepared", "%s is stopped without a prepared successor, which leaves %d ready (%s)",
@@ -170,14 +187,15 @@ func (w *world) checkStopFirst(before *state.Snapshot, a *state.Alloc) {
 	case w.couldRunTogether(before, a) && w.couldRunTogether(w.snap, a):
 		w.violate("stop/needless", "%s is stopped first, although its successor fits beside it", label(a))
 	default:
-		w.promises = append(slices.Clip(w.promises), promise{a, p.NodeID})
+		w.promises = append(slices.Clip(w.promises), promise{a, w.snap.Index(), p.Index, p.NodeID})
 	}
 }
 
-// preparationFor returns the finished preparation for the slot of an allocation, or nil.
+// preparationFor returns the finished preparation for the successor of an allocation, or nil.
 func preparationFor(snap *state.Snapshot, a *state.Alloc) *state.Preparation {
 	for _, p := range snap.Preparations(snap.Job(namespace, a.JobID)) {
-		if p.TaskGroup == a.TaskGroup && p.Index == a.Index && p.Status.Ready && isOpen(snap.Node(p.NodeID)) {
+		succeeds := p.Replaces == a.ID || (p.TaskGroup == a.TaskGroup && p.Index == a.Index)
+		if succeeds && p.Status.Ready && isOpen(snap.Node(p.NodeID)) {
 			return p
 		}
 	}
@@ -221,20 +239,30 @@ func (w *world) checkSuccessors() {
 	var open []promise
 	for _, p := range w.promises {
 		a := p.stopped
-		isWanted := !w.app().Stop && (w.system || a.Index < w.wanted(a.TaskGroup))
+		isWanted := !w.app().Stop && (w.system || p.index < w.wanted(a.TaskGroup))
 		nodesWork := isOpen(w.snap.Node(p.nodeID)) && isUp(w.snap, a.NodeID)
 		switch {
-		case w.hasLive(a), !isWanted, !nodesWork:
+		case w.isKept(p), !isWanted, !nodesWork:
 		case stillStopping:
 			open = append(open, p)
-		case w.submitted.tooLarge && w.app().Rollout == nil && w.app().JobModifyIndex > a.ModifyIndex:
+		case (w.submitted.tooLarge || w.submitted.excluded) && w.app().Rollout == nil:
 			// The user has replaced the prepared version, and the job has none to fall back to.
+		case w.submitted.excluded && w.system:
+			// The user has excluded the node. It gets the stable version once the deployment has failed.
 		default:
 			w.violate("stop/no-successor", "%s was stopped for a successor on %s, which is not placed", label(a),
 				p.nodeID)
 		}
 	}
 	w.promises = open
+}
+
+// isKept reports whether a successor was placed. Another replica may take its place on the prepared node.
+func (w *world) isKept(p promise) bool {
+	return slices.ContainsFunc(w.allocs(), func(a *state.Alloc) bool {
+		takesPlace := a.NodeID == p.nodeID && a.CreateIndex > p.stoppedAt
+		return sameGroup(a, p.stopped) && isLive(w.snap, a) && (a.Index == p.index || takesPlace)
+	})
 }
 
 // checkReturn checks that a node that returns does not stop a working allocation that is still needed.
@@ -261,7 +289,7 @@ func (w *world) checkKeptCapacity() {
 
 	freeMB := w.snap.Node(volumeNode).Resources.MemoryMB
 	for a := range w.snap.AllocsByNode(volumeNode) {
-		if !a.TerminalClient() {
+		if a.JobID == rival && !a.TerminalClient() {
 			freeMB -= a.Resources.MemoryMB
 		}
 	}

@@ -170,7 +170,7 @@ func (m *versionMonitor) giveUp(ctx context.Context, reason string) error {
 			return nil
 		case err != nil:
 			return fmt.Errorf("%s; cannot fail the deployment, which continues: %w", reason, err)
-		case !r.Fresh:
+		case !r.Fresh, verdict.MayRevertPastStop(m.job):
 			m.failReason = reason
 			return nil
 		}
