@@ -143,9 +143,9 @@ func (r *ruleset) ownedTableFault() string {
 
 // filtersPodTraffic reports whether a chain belongs to another program and sees pod traffic.
 func filtersPodTraffic(p nft.Place) bool {
-	return p.Table != table && p.Chain.Kind == "filter" &&
-		(p.Table.Family == unix.NFPROTO_IPV4 || p.Table.Family == unix.NFPROTO_INET) &&
-		(p.Chain.Hook == unix.NF_INET_FORWARD || p.Chain.Hook == unix.NF_INET_LOCAL_IN)
+	hooks := []uint32{unix.NF_INET_LOCAL_IN, unix.NF_INET_FORWARD, unix.NF_INET_LOCAL_OUT}
+	seesIPv4 := p.Table.Family == unix.NFPROTO_IPV4 || p.Table.Family == unix.NFPROTO_INET
+	return p.Table != table && p.Chain.Kind == "filter" && seesIPv4 && slices.Contains(hooks, p.Chain.Hook)
 }
 
 // watchRules repairs the rules after each transaction of another program, and reports which program it was.

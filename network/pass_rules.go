@@ -35,7 +35,8 @@ type passPlan struct {
 //
 // An input chain starts with the rule for passMark, which there covers the tunnels and DNS. A forward chain starts with
 // the rule for internalMark, and has the rule for passMark between its explicit rules and its default policy. Explicit
-// rules therefore apply to published ports and to the connections that tasks open to other networks.
+// rules therefore apply to published ports and to the connections that tasks open to other networks. An output
+// chain has only that last rule, which there covers the node's own packets to pods.
 //
 // Only a running Docker calls dockerUserChain. Without it, a rule after the one for internalMark does so.
 func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
@@ -47,24 +48,15 @@ func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
 		if !base.Drops && !refuses {
 			continue
 		}
-		first := slices.IndexFunc(existing, func(e existingRule) bool { return e.chain == base.Name })
-		if first < 0 {
+
+		needed := chains.passRulesFor(base, existing)
+		if len(needed) > 0 && firstIn(existing, needed[len(needed)-1].chain) < 0 {
 			plan.opened = append(plan.opened, base.Name)
 		}
-
-		switch {
-		case base.Hook == unix.NF_INET_FORWARD:
-			if p, found := chains.beforeDefaultPolicy(base.Name, base.Drops); found && !slices.Contains(wanted, p) {
+		for _, p := range needed {
+			if !slices.Contains(wanted, p) { // several base chains may continue in the same chain
 				wanted = append(wanted, p)
 			}
-			if base.Name == iptablesForward.Name && chains.ignoresDockerUser() {
-				wanted = append(wanted, passRule{comment: jumpComment, chain: base.Name})
-			}
-			wanted = append(wanted, passRule{comment: internalComment, chain: base.Name})
-		case first < 0:
-			wanted = append(wanted, passRule{comment: passComment, chain: base.Name})
-		default: // an administrator may have inserted rules ahead of it
-			wanted = append(wanted, existing[first].passRule)
 		}
 	}
 
@@ -78,6 +70,33 @@ func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
 	}
 	plan.insert = wanted
 	return plan
+}
+
+// passRulesFor returns the rules that a base chain needs. The last one is the first that a packet meets.
+func (f foreignChains) passRulesFor(base nft.Chain, existing []existingRule) (needed []passRule) {
+	if base.Hook == unix.NF_INET_LOCAL_IN {
+		if first := firstIn(existing, base.Name); first >= 0 { // an administrator may have inserted rules ahead of it
+			return []passRule{existing[first].passRule}
+		}
+		return []passRule{{comment: passComment, chain: base.Name}}
+	}
+
+	if p, refuses := f.beforeDefaultPolicy(base.Name, base.Drops); refuses {
+		needed = append(needed, p)
+	}
+	if base.Hook == unix.NF_INET_LOCAL_OUT {
+		return needed
+	}
+
+	if base.Name == iptablesForward.Name && f.ignoresDockerUser() {
+		needed = append(needed, passRule{comment: jumpComment, chain: base.Name})
+	}
+	return append(needed, passRule{comment: internalComment, chain: base.Name})
+}
+
+// firstIn returns the index of the first pass rule of a chain, or -1.
+func firstIn(existing []existingRule, chain string) int {
+	return slices.IndexFunc(existing, func(e existingRule) bool { return e.chain == chain })
 }
 
 // inPlace reports whether a table has exactly the wanted rules, which are distinct.

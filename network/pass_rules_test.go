@@ -151,6 +151,54 @@ func TestExplicitRulesApplyToPublishedPorts(t *testing.T) {
 	}
 }
 
+func TestOutputPolicyDoesNotBlockPods(t *testing.T) {
+	need.Program(t, "iptables")
+	nodes := lan(t, 1500, 1500)
+	m, peer := nodes[0], nodes[1]
+	m.serve(t, Pod{AllocID: "local", Slot: 5})
+	peer.serve(t, Pod{AllocID: "remote", Slot: 5, Callers: &state.Callers{}}) // only nodes may call it
+	local := netip.AddrPortFrom(m.cfg.podAddr(5), 80).String()
+	remote := netip.AddrPortFrom(peer.cfg.podAddr(5), 80).String()
+	outside := acceptIn(t, ownNamespace, "172.31.0.100:0")
+
+	const (
+		ufw = "iptables -P OUTPUT DROP; for c in user reject track; do iptables -N $c; iptables -A OUTPUT -j $c; " +
+			"done; iptables -A user -d 172.31.0.2 -j ACCEPT\n"
+		own  = "nft 'add table inet own; add chain inet own o { type filter hook output priority 0; }'\n"
+		rule = "nft add rule inet own "
+	)
+	for _, c := range []struct {
+		name, script  string
+		pods, outside bool
+	}{
+		{name: "ufw denies by default", script: ufw, pods: true},
+		{name: "ufw rejects by default", script: ufw + "iptables -A reject -j REJECT", pods: true},
+		{name: "saved and restored", script: ufw + "iptables-save -t filter | iptables-restore", pods: true},
+		{name: "ufw deny out", script: ufw + "iptables -A user -d 10.0.0.0/8 -j DROP"},
+		{name: "an appended rule", script: ufw + "iptables -A OUTPUT -p tcp --dport 80 -j DROP"},
+		{name: "a final drop in another chain", pods: true, script: own + "nft add chain inet own zone; " +
+			rule + "zone ip daddr 172.31.0.2 accept; " + rule + "zone drop; " + rule + "o jump zone"},
+		{name: "no rule without such a policy", pods: true, outside: true,
+			script: ufw + "iptables -A user -d 192.0.2.1 -j DROP; iptables -P OUTPUT ACCEPT\n" +
+				"! iptables -S OUTPUT | grep drover"},
+	} {
+		m.changeFirewall(t, "nft flush ruleset\n"+c.script)
+		for to, want := range map[string]bool{local: c.pods, remote: c.pods, outside: c.outside} {
+			if got := connects(t, m.ns, to, want); got != want {
+				t.Errorf("%s: connected to %s: %t, want %t", c.name, to, got, want)
+			}
+		}
+
+		m.in(t, func() error {
+			opened, err := m.ruleset.insertPassRules(nil)
+			if len(opened) > 0 {
+				t.Errorf("%s: reported a second time: %v", c.name, opened)
+			}
+			return err
+		})
+	}
+}
+
 func TestForgedPodAddressIsNotInternal(t *testing.T) {
 	m := lan(t, 1500)[0]
 	m.serve(t, Pod{AllocID: "db", Slot: 5, Ports: []state.AllocPort{{HostPort: 5432, To: 80}}})

@@ -26,6 +26,9 @@ const (
 	dnsPort     = 53
 )
 
+// lastPriority is the priority of a chain that follows the chains of other programs.
+const lastPriority = 1 << 20
+
 // chainSpec is a chain with its rules.
 type chainSpec struct {
 	nft.Chain
@@ -71,6 +74,7 @@ func (c Config) chains() []chainSpec {
 	resolver := netip.PrefixFrom(netip.MustParseAddr(state.ResolverAddr), 32)
 	dnsQuery := nft.In(nft.Destination, resolver)
 	dnsResponse := nft.In(nft.Source, resolver)
+	toPods := nft.In(nft.Destination, c.Range)
 
 	// Unassigned addresses of the range, such as services without endpoints and deleted pods, are routed to lo. They
 	// are rejected there so that clients fail immediately.
@@ -112,6 +116,11 @@ func (c Config) chains() []chainSpec {
 			append([]nft.Rule{nft.Join(ping, nft.In(nft.Destination, netip.PrefixFrom(self, 32)), nft.Lead(c.HostIP))},
 				dnat...)},
 		{nft.Chain{Name: "lead-own", Kind: "nat", Hook: unix.NF_INET_LOCAL_OUT, Priority: -100}, dnat},
+		{nft.Chain{Name: "pass-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -90},
+			[]nft.Rule{nft.Join(toPods, nft.Mark(passMark))}},
+		// After the output hook, the mark would make the node an external client, and exempt it from input rules.
+		{nft.Chain{Name: "unmark-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: lastPriority},
+			[]nft.Rule{nft.Join(toPods, nft.Unmark(passMark))}},
 		{nft.Chain{Name: "refuse-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: 0},
 			// After DNAT, the output link is still the one for the original destination.
 			slices.Concat(failures, []nft.Rule{

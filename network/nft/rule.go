@@ -247,8 +247,13 @@ var (
 )
 
 // Mark sets bits in a packet's mark.
-func Mark(m uint32) Rule {
-	return Join(meta(unix.NFT_META_MARK), bitwise(native(^m), native(m)),
+func Mark(m uint32) Rule { return changeMark(m, m) }
+
+// Unmark clears bits in a packet's mark.
+func Unmark(m uint32) Rule { return changeMark(m, 0) }
+
+func changeMark(mask, value uint32) Rule {
+	return Join(meta(unix.NFT_META_MARK), bitwise(native(^mask), native(value)),
 		expression("meta", uint32Attr(unix.NFTA_META_SREG, reg0), uint32Attr(unix.NFTA_META_KEY, unix.NFT_META_MARK)))
 }
 

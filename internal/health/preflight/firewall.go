@@ -122,11 +122,14 @@ func (r *ruleset) checkForwarding(s Spec, f Firewall) []api.Finding {
 		return nil
 	case r.readOnly():
 		return r.checkPodTraffic(f)
-	case s.Agent == AgentServing && f.pod.IsValid(): // otherwise the table may still lack the agent's rules
+	case s.hasAgentRules(f):
 		return r.checkEgress(f)
 	}
 	return nil
 }
+
+// hasAgentRules reports whether the agent has added its rules to the tables that it can change.
+func (s Spec) hasAgentRules(f Firewall) bool { return s.Agent == AgentServing && f.pod.IsValid() }
 
 // closedPortsFinding returns the finding for blocked ports of a node that knows no other node in its site.
 func (s Spec) closedPortsFinding(closed []Port, toOpen []string) api.Finding {

@@ -15,14 +15,15 @@ import (
 
 const saveRules = "and add the same rules to the firewall's saved configuration:"
 
-// checkOutput reports the output chains that keep the node from reaching its allocations or its peers. The agent adds
-// no rules to output chains.
+// checkOutput reports the output chains that keep the node from reaching its allocations or its peers.
 func (r *ruleset) checkOutput(s Spec, f Firewall) (out []api.Finding) {
 	const highPort = 49152
+	resolver := netip.MustParseAddr(state.ResolverAddr)
 	toPods := []packet{
-		{protocol: "tcp", port: highPort, src: s.Addr, dst: f.pod, out: "dr1-1"},
-		{protocol: "udp", port: highPort, src: netip.MustParseAddr(state.ResolverAddr), dst: f.pod, out: "dr1-1"},
+		{protocol: "tcp", port: highPort, src: s.Addr, dst: f.pod, out: "dr1-1", mark: podMark},
+		{protocol: "udp", port: highPort, src: resolver, dst: f.pod, out: "dr1-1", mark: podMark},
 	}
+	checksPods := s.Tasks && !s.Addr.Is6() && (r.readOnly() || s.hasAgentRules(f))
 
 	for _, chain := range r.outputs {
 		drops := func(p packet) bool {
@@ -31,7 +32,7 @@ func (r *ruleset) checkOutput(s Spec, f Firewall) (out []api.Finding) {
 		}
 
 		var blocked, commands []string
-		if s.Tasks && !s.Addr.Is6() && slices.ContainsFunc(toPods, drops) {
+		if checksPods && slices.ContainsFunc(toPods, drops) {
 			blocked = append(blocked, "allocations (health checks, the ingress and DNS)")
 			commands = append(commands, r.allowOutputCommand(chain, netip.Addr{}))
 		}

@@ -18,16 +18,33 @@ func TestUfwDeniesOutgoing(t *testing.T) {
 	denied := fixture(t, "ufw.txt") + "-A ufw-user-input -j ACCEPT\n"
 	denied = strings.NewReplacer("-P OUTPUT ACCEPT", "-P OUTPUT DROP", "-A OUTPUT -j ufw-track-output\n", "").
 		Replace(denied)
-	for rules, want := range map[string]string{
-		"": "failed: ufw" + toAllocations + " and other nodes\nufw prepend allow out on dr+\n" +
-			"ufw prepend allow out to 10.0.0.2",
-		"-A OUTPUT -d 10.0.0.0/24 -j ACCEPT\n": "failed: ufw" + toAllocations + "\nufw prepend allow out on dr+",
-		"-A OUTPUT -d 10.0.0.0/8 -j ACCEPT\n":  allOpen,
+	const (
+		forwarding = "-A FORWARD -j ACCEPT\n"
+		peers      = "-A OUTPUT -d 10.0.0.0/24 -j ACCEPT\n"
+		pass       = "-A OUTPUT -m mark --mark 0x1000/0x1000 -j ACCEPT\n"
+		explicit   = "-A OUTPUT -d 10.0.0.0/8 -j DROP\n"
+		toNodes    = "\nufw prepend allow out to 10.0.0.2"
+		toPods     = "\nufw prepend allow out on dr+"
+	)
+	for _, c := range []struct {
+		tool        string
+		agent       AgentState
+		rules, want string
+	}{
+		{"iptables-nft", 0, "", "failed: ufw blocks outgoing traffic to other nodes" + toNodes},
+		{"iptables-nft", 0, peers, allOpen},
+		{"iptables-nft", AgentServing, peers + pass, allOpen},
+		{"iptables-nft", AgentServing, peers + explicit + pass, "failed: ufw" + toAllocations + toPods},
+		{"iptables-nft", AgentServing, "", "failed: ufw" + toAllocations + " and other nodes" + toPods + toNodes},
+		{"iptables-legacy", 0, peers, "failed: ufw" + toAllocations + toPods},
+		{"iptables-legacy", 0, "-A OUTPUT -d 10.0.0.0/8 -j ACCEPT\n", allOpen},
 	} {
-		f := Firewall{rulesets: []*ruleset{parseIptables("iptables-nft", denied+rules)},
+		s := nodeSpec("10.0.0.2")
+		s.Agent = c.agent
+		f := Firewall{rulesets: []*ruleset{parseIptables(c.tool, denied+forwarding+c.rules)},
 			pod: netip.MustParseAddr("10.64.0.1")}
-		if got := render(checkFirewall(nodeSpec("10.0.0.2"), f)...); got != want {
-			t.Errorf("%s\n%s\nwant\n%s", rules, got, want)
+		if got := render(checkFirewall(s, f)...); got != c.want {
+			t.Errorf("%s %s\n%s\nwant\n%s", c.tool, c.rules, got, c.want)
 		}
 	}
 }
