@@ -65,6 +65,15 @@ func baseChains(all []nft.Place) map[nft.Table][]nft.Chain {
 // insertPassRules puts the pass rules in their places, in the given tables or in all if tables is nil. It returns the
 // chains that had none before.
 func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) {
+	err = r.retryIfOvertaken(func() error {
+		opened, err := r.tryPassRules(tables)
+		chains = append(chains, opened...)
+		return err
+	})
+	return chains, err
+}
+
+func (r *ruleset) tryPassRules(tables []string) (chains []string, err error) {
 	allChains, err := r.conn.Chains()
 	if err != nil {
 		return nil, err
@@ -151,8 +160,11 @@ func filtersPodTraffic(p nft.Place) bool {
 // watchRules repairs the rules after each transaction of another program, and reports which program it was.
 func (n *Network) watchRules(commits iter.Seq[nft.Foreign]) {
 	check := func(commit nft.Foreign) {
-		if err := n.handleForeignCommit(commit); err != nil {
-			// The next inspection retries, and reports a failure as PodNetworkFailing.
+		// After an error, the next inspection retries, and reports a lasting failure as PodNetworkFailing.
+		switch err := n.handleForeignCommit(commit); {
+		case errors.Is(err, errOvertaken):
+			n.cfg.Log.Debug("postponed restoring the pod network's nftables rules", "changed by", commit, "error", err)
+		case err != nil:
 			n.cfg.Log.Error("cannot restore the pod network's nftables rules", "changed by", commit, "error", err)
 		}
 	}

@@ -1,14 +1,20 @@
 package network
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
+
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/network/nft"
 )
 
 // After another program changes the rules, the service works again and an event names the program.
@@ -69,5 +75,62 @@ func TestRulesAreRestoredAfterForeignChanges(t *testing.T) {
 	out, err := exec.Command("iptables", "-S", "FORWARD").CombinedOutput()
 	if want := `--mark 0x1000/0x1000 -m comment --comment "drover: pods" -j ACCEPT`; !strings.Contains(string(out), want) {
 		t.Errorf("iptables does not list the pass rule: %s, %v", out, err)
+	}
+}
+
+// A firewall that is reloaded commits many transactions in a row, which interrupt listings and replace rules.
+func TestConcurrentForeignCommitsAreNoError(t *testing.T) {
+	need.Program(t, "iptables")
+	m := lan(t, 1500)[0]
+	var logged bytes.Buffer
+	m.cfg.Log = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: &logged})
+	m.shell(t, `(echo '*filter'; seq 1000 | sed 's/.*/-A FORWARD -p tcp --dport & -j DROP/'; echo COMMIT) |
+		iptables-restore`) // a listing of many parts
+
+	reloads := exec.Command("sh", "-ec",
+		`rules=$(iptables-save -t filter); for i in $(seq 20); do echo "$rules" | iptables-restore; done`)
+	m.in(t, reloads.Start)
+	done := make(chan error, 1)
+	go func() { done <- reloads.Wait() }()
+	m.in(t, func() error {
+		m.watchRules(func(yield func(nft.Foreign) bool) {
+			for len(done) == 0 && yield(nft.Foreign{Program: "iptables-restore", Tables: []string{"filter"}}) {
+			}
+		})
+		return <-done
+	})
+
+	if logged.Len() > 0 {
+		t.Errorf("the log has errors:\n%s", &logged)
+	}
+}
+
+func TestOnlyOvertakenUpdatesAreRetried(t *testing.T) {
+	m := lan(t, 1500)[0]
+	for _, c := range []struct {
+		name                string
+		failures, overtaken int // how many attempts fail, and how many of these are overtaken
+		want                error
+	}{
+		{"overtaken twice", 2, 2, nil},
+		{"a real failure", 1, 0, unix.ENOENT},
+		{"a real failure after a race", 2, 1, unix.ENOENT},
+		{"always overtaken", 99, 99, errOvertaken},
+	} {
+		attempts := 0
+		err := m.ruleset.retryIfOvertaken(func() error {
+			attempts++
+			if attempts <= c.overtaken {
+				m.shell(t, "nft 'add table ip other; delete table ip other'")
+			}
+			if attempts <= c.failures {
+				return unix.ENOENT
+			}
+			return nil
+		})
+
+		if !errors.Is(err, c.want) || errors.Is(err, errOvertaken) != errors.Is(c.want, errOvertaken) {
+			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
+		}
 	}
 }

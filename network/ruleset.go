@@ -73,14 +73,20 @@ func (r *ruleset) apply(desired desiredState) error {
 		r.regions, r.current = desired.regions, nil
 	}
 
-	cached := r.current != nil
-	changed, err := r.write(desired)
-	if err != nil && cached { // another program may have changed the table, and the notification has not arrived yet
-		r.current = nil
-		changed, err = r.write(desired)
+	var changed map[hostPort]bool
+	write := func() (err error) {
+		if changed, err = r.write(desired); err != nil {
+			r.current = nil
+		}
+		return err
+	}
+
+	// The cached state is outdated if another program has changed the table, and the notification has not arrived yet.
+	var err error
+	if r.current == nil || write() != nil {
+		err = r.retryIfOvertaken(write)
 	}
 	if err != nil {
-		r.current = nil
 		return fmt.Errorf("write the pod network's rules: %w", err)
 	}
 	if len(changed) == 0 {
@@ -91,6 +97,29 @@ func (r *ruleset) apply(desired desiredState) error {
 		return fmt.Errorf("move UDP clients to new endpoints: %w", err)
 	}
 	return nil
+}
+
+// errOvertaken means that every attempt to update the rules has failed during a transaction of another program.
+var errOvertaken = errors.New("another program keeps changing nftables")
+
+// retryIfOvertaken calls update, which reads rules and then changes them, and calls it again if it has failed during a
+// transaction of another program. Such a transaction interrupts a listing, or deletes the rules that a change refers
+// to. ufw and Docker commit dozens in a row when they start.
+func (r *ruleset) retryIfOvertaken(update func() error) (err error) {
+	const attempts = 5
+
+	for range attempts {
+		before, beforeErr := r.conn.ForeignCommits()
+		if err = update(); err == nil {
+			return nil
+		}
+
+		after, afterErr := r.conn.ForeignCommits()
+		if beforeErr != nil || afterErr != nil || after == before {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %w", errOvertaken, err)
 }
 
 // write commits the differences between the table and desired, and returns the addresses whose flows may be stale.
