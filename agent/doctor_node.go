@@ -82,5 +82,5 @@ func checkIngress(n *state.Node, foreign []hostports.Reservation) []api.Finding 
 		return nil
 	}
 	return []api.Finding{{Check: preflight.NameIngress, Status: api.FindingOK,
-		Message: "the ingress leaves " + preflight.List(left)}}
+		Message: "the node leaves " + preflight.List(left)}}
 }

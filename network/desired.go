@@ -152,11 +152,7 @@ func nearestBackends(
 // network.
 func (d *desiredState) publish(cfg Config, p Pod) {
 	for _, port := range p.Ports {
-		ip, err := netip.ParseAddr(port.HostIP)
-		if err != nil || !ip.Unmap().Is4() {
-			ip = cfg.HostIP
-		}
-
+		ip := cfg.publishedAt(port)
 		to := newHostPort(cfg.podAddr(p.Slot), port.To)
 		for _, a := range d.claimPort(cfg, ip, port.HostPort) {
 			d.forward(port.Protocol, newHostPort(a, port.HostPort), to)
@@ -165,6 +161,15 @@ func (d *desiredState) publish(cfg Config, p Pod) {
 			d.forward(port.Protocol, newHostPort(cfg.podAddr(0), port.HostPort), to)
 		}
 	}
+}
+
+// publishedAt returns the node's address at which a port is published.
+func (c Config) publishedAt(port state.AllocPort) netip.Addr {
+	ip, err := netip.ParseAddr(port.HostIP)
+	if err != nil || !ip.Unmap().Is4() {
+		return c.HostIP
+	}
+	return ip
 }
 
 // redirect forwards a port of the node to the given backends.

@@ -55,6 +55,29 @@ func (d *desiredState) exemptHostPorts(cfg Config, listeners []listener) (busy [
 	return slices.Sorted(maps.Keys(found))
 }
 
+// absentListeners returns a listener for each published port that belongs to another program, so that the program's
+// clients do not reach a pod while it is stopped. n.mu must be held.
+func (n *Network) absentListeners() (all []listener) {
+	if n.cfg.Reserved == nil {
+		return nil
+	}
+
+	for _, p := range n.pods {
+		for _, port := range p.Ports {
+			addr := netip.AddrPortFrom(n.cfg.publishedAt(port), uint16(port.HostPort))
+			for _, protocol := range []string{"tcp", "udp"} {
+				if n.cfg.Reserved(protocol, addr) {
+					all = append(all, listener{protocol, netip.AddrPortFrom(netip.IPv4Unspecified(), addr.Port())})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// ReservationsChanged makes Run apply the current results of Config.Reserved.
+func (n *Network) ReservationsChanged() { n.requestSync() }
+
 // hostListeners returns the listeners on the given ports in the node's network namespace, in a stable order.
 func hostListeners(ports map[uint16][]netip.Addr) (all []listener, err error) {
 	if len(ports) == 0 {
@@ -198,7 +221,7 @@ func (n *Network) listenersChanged() bool {
 }
 
 // BusyPorts returns the ingress ports and published ports that are not redirected because a host process listens on
-// them, such as "22/tcp".
+// them or has reserved them, such as "22/tcp".
 func (n *Network) BusyPorts() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

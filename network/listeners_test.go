@@ -109,6 +109,34 @@ func TestHostListenersAreNotRedirected(t *testing.T) {
 	}
 }
 
+func TestReservedPortIsNotPublished(t *testing.T) {
+	cfg, reserved := testConfig(t), true
+	cfg.Reserved = func(protocol string, addr netip.AddrPort) bool {
+		return reserved && protocol == "tcp" && addr == netip.AddrPortFrom(cfg.HostIP, 8080)
+	}
+	n := open(t, cfg)
+	ports := []state.AllocPort{{HostPort: 8080, To: 80}, {HostPort: 81, To: 80}}
+	serve(t, n, Pod{AllocID: "pod", Slot: 5, Ports: ports})
+	expect := func(busy string, served map[string]bool) {
+		t.Helper()
+		if got := strings.Join(n.BusyPorts(), " "); got != busy {
+			t.Errorf("busy ports are %q, want %q", got, busy)
+		}
+		for addr, want := range served {
+			if got, err := fetch(addr); strings.HasPrefix(got, "pod") != want {
+				t.Errorf("%s responded %q (%v), want the pod: %t", addr, got, err, want)
+			}
+		}
+	}
+	expect("8080/tcp", map[string]bool{"172.30.0.3:8080": false, "127.0.0.1:8080": false, "172.30.0.3:81": true})
+
+	reserved = false
+	if err := n.sync(); err != nil {
+		t.Fatal(err)
+	}
+	expect("", map[string]bool{"172.30.0.3:8080": true, "127.0.0.1:8080": true})
+}
+
 func TestDiagListenersMatchProc(t *testing.T) {
 	lan(t, 1500)[0].in(t, func() error {
 		for i := range 300 { // a response of several parts

@@ -46,6 +46,9 @@ type Config struct {
 	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
 	// LoopbackPorts returns the current Pod.Loopback of all pods by allocation ID. It may be nil.
 	LoopbackPorts func() map[string][]LoopbackPort
+	// Reserved reports whether a port belongs to another program, even while that does not listen. Such a port is not
+	// published. ReservationsChanged must be called when the result changes. It may be nil.
+	Reserved func(protocol string, addr netip.AddrPort) bool
 	// RecordForwarding is called before IP forwarding is turned on. It may be nil.
 	RecordForwarding func() error
 	// OwnsForwarding reports whether IP forwarding is on only for the pod network, and returns what ForeignLinks
@@ -335,7 +338,7 @@ func (n *Network) sync() (err error) {
 		return err
 	}
 	desired.requireEdge(listeners)
-	busy := desired.exemptHostPorts(n.cfg, listeners)
+	busy := desired.exemptHostPorts(n.cfg, slices.Concat(listeners, n.absentListeners()))
 	if err := n.ruleset.apply(desired); err != nil {
 		return err
 	}

@@ -35,6 +35,8 @@ type StepInput struct {
 	Job   *state.Job // contains only the allocation's group
 	Group *state.TaskGroup
 	Dir   string // the allocation's directory
+	// Started is set once any task of the allocation has run.
+	Started bool
 	// Spec returns the specification that a task will start with, before Config.Complete is applied.
 	Spec func(task string) (TaskSpec, error)
 	// Expand interpolates all strings in a JSON value, as in the task's config block.
@@ -52,8 +54,13 @@ type StepInput struct {
 
 // stepInput returns the StepInput for a record.
 func (a *alloc) stepInput(rec *record) StepInput {
+	started := false
+	for _, t := range rec.Tasks {
+		started = started || t.State.StartedAt != 0
+	}
+
 	return StepInput{
-		Alloc: rec.Alloc, Job: rec.Job, Group: rec.group(), Dir: a.dir,
+		Alloc: rec.Alloc, Job: rec.Job, Group: rec.group(), Dir: a.dir, Started: started,
 		Spec: func(task string) (TaskSpec, error) { return a.baseSpec(rec, task) },
 		Expand: func(task string, value any) (any, error) {
 			spec, err := a.baseSpec(rec, task)

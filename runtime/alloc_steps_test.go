@@ -1,9 +1,12 @@
 package runtime_test
 
 import (
+	"context"
 	"encoding/base64"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -33,6 +36,33 @@ func TestPayload(t *testing.T) {
 		h.sleep(time.Minute)
 		if got := h.file("a/local/in/picture"); got != "pixels\x00" {
 			t.Errorf("after a restart the payload is %q", got)
+		}
+	})
+}
+
+// A failed setup is no start, and the next agent knows of a start.
+func TestStepsKnowWhetherATaskHasRun(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		var got []bool
+		h.configure = func(cfg *runtime.Config) {
+			cfg.Steps = func(in runtime.StepInput) []runtime.Step {
+				return []runtime.Step{{Ensure: func(context.Context) error {
+					got = append(got, in.Started)
+					if len(got) == 1 {
+						return errors.New("the port is reserved")
+					}
+					return nil
+				}}}
+			}
+		}
+		h.reopen()
+		h.run(service(task("t", map[string]any{"run_for": "2m", "exit_code": 1})))
+		h.sleep(time.Minute)
+		h.reopen()
+		h.sleep(2 * time.Minute)
+
+		if want := []bool{false, false, true}; !slices.Equal(got, want) {
+			t.Errorf("Started was %v, want %v", got, want)
 		}
 	})
 }

@@ -92,6 +92,7 @@ func (c *Client) localFiles() *runtime.LocalFiles {
 func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	steps := append(c.volumes.steps(in), c.catalogSteps(in.Alloc)...)
 	if c.pods != nil {
+		steps = append(steps, c.pods.StaticPortSteps(in, c.cfg.Name)...)
 		steps = append(steps, c.pods.Steps(in)...)
 	} else if c.cfg.Simulated != nil && in.Alloc.Slot > 0 {
 		steps = append(steps, c.simulatedPodStep(in.Alloc))

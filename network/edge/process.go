@@ -46,6 +46,8 @@ type Config struct {
 	NodeName   string         // for the commands that problems suggest
 	Log        hclog.Logger
 	Changed    func() // called when the result of Problem, WebProblem or Reservations changes; may be nil
+
+	Reserved *hostports.Registry // shared with the node's allocations; nil for the result of NewRegistry
 }
 
 // Process is the agent's handle on the edge process, which outlives the agent. The next agent reconnects to the edge.
@@ -73,9 +75,12 @@ type Process struct {
 
 // New returns a Process. It does not start the edge.
 func New(cfg Config) *Process {
+	if cfg.Reserved == nil {
+		cfg.Reserved = NewRegistry(cfg.Dir, cfg.Web)
+	}
 	return &Process{cfg: cfg, wakeup: make(chan struct{}, 1), sockets: socketSet{},
 		listenFailures: map[listenAddr]listenFailure{},
-		reserved:       hostports.NewRegistry(filepath.Join(cfg.Dir, reservationsDir), cfg.Web),
+		reserved:       cfg.Reserved,
 		status:         status{initialized: make(chan struct{}), changed: make(chan struct{})}}
 }
 

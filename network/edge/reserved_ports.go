@@ -2,6 +2,8 @@ package edge
 
 import (
 	"fmt"
+	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +18,11 @@ const (
 	// observeInterval limits how often the machine's sockets are read. Run wakes up at least every statusInterval.
 	observeInterval = statusInterval / 2
 )
+
+// NewRegistry returns the reservations of a machine, given Config.Dir and Config.Web.
+func NewRegistry(dir string, web netip.Addr) *hostports.Registry {
+	return hostports.NewRegistry(filepath.Join(dir, reservationsDir), web)
+}
 
 func (a listenAddr) port() hostports.Port {
 	return hostports.Port{Number: int(a.addr.Port()), Protocol: a.network}

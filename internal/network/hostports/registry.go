@@ -31,8 +31,8 @@ type Reservation struct {
 	Program string
 }
 
-// Registry holds the reservations of a machine. Each is a file such as 80.tcp that contains the program's name, so a
-// damaged file still reserves its port.
+// Registry holds the reservations of a machine. Each is a file such as 80.tcp that contains the program's name and
+// then its addresses, one on each line. A damaged file still reserves its port, on all addresses.
 type Registry struct {
 	dir  string
 	addr netip.Addr
@@ -40,7 +40,9 @@ type Registry struct {
 	mu       sync.Mutex
 	loaded   bool
 	programs map[Port]string
+	addrs    map[Port][]netip.Addr // where each program has listened
 	unsaved  map[Port]bool
+	observed []Port               // the ports of the last call of Observe
 	own      map[string]bool      // the inodes of Drover's sockets, which need not be identified again
 	unowned  map[string]time.Time // since when each socket has had no visible process, by inode
 }
@@ -48,7 +50,8 @@ type Registry struct {
 // NewRegistry returns a Registry that is stored in dir. It ignores programs that do not block addr, the address of the
 // ingress, which is invalid for all addresses.
 func NewRegistry(dir string, addr netip.Addr) *Registry {
-	return &Registry{dir: dir, addr: addr, programs: map[Port]string{}, unsaved: map[Port]bool{}}
+	return &Registry{dir: dir, addr: addr, programs: map[Port]string{}, addrs: map[Port][]netip.Addr{},
+		unsaved: map[Port]bool{}}
 }
 
 // Observe reserves those of the ports on which another program is listening. A reservation that cannot be saved
@@ -60,6 +63,7 @@ func (r *Registry) Observe(ports []Port, now time.Time) error {
 		return err
 	}
 
+	r.observed = ports
 	unreserved := slices.DeleteFunc(slices.Clone(ports), func(p Port) bool { return r.programs[p] != "" })
 	sockets, err := Blocking(unreserved, r.addr)
 	if err != nil {
@@ -92,10 +96,51 @@ func (r *Registry) reserve(listeners []Listener, now time.Time) {
 		case len(l.Processes) == 0 && now.Sub(since) < exitGrace:
 			unowned[l.Inode] = since
 		default:
-			r.programs[l.Port], r.unsaved[l.Port] = cmp.Or(l.Program(), UnknownProgram), true
+			r.record(l)
 		}
 	}
 	r.unowned = unowned
+}
+
+func (r *Registry) record(l Listener) {
+	if !slices.Contains(r.addrs[l.Port], l.Addr) {
+		r.programs[l.Port], r.unsaved[l.Port] = cmp.Or(l.Program(), UnknownProgram), true
+		r.addrs[l.Port] = append(r.addrs[l.Port], l.Addr)
+	}
+}
+
+// ObserveOnce is like Observe for the ports that an allocation is about to use at addr. It ignores a socket without a
+// visible process, which may be that of a task that is exiting.
+func (r *Registry) ObserveOnce(ports []Port, addr netip.Addr) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.load(); err != nil {
+		return err
+	}
+
+	sockets, err := Blocking(ports, addr)
+	if err != nil {
+		return err
+	}
+	for _, l := range Identify(sockets) {
+		if len(l.Processes) > 0 && !l.IsDrover() {
+			r.record(l)
+		}
+	}
+	return r.save()
+}
+
+// Owner returns the program to which a port belongs at addr, or "" if there is none or the files cannot be read.
+func (r *Registry) Owner(p Port, addr netip.Addr) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_ = r.load() // Observe and ObserveOnce report the error
+
+	blocks := func(at netip.Addr) bool { return Socket{Addr: at}.Blocks(addr) }
+	if known := r.addrs[p]; len(known) > 0 && !slices.ContainsFunc(known, blocks) {
+		return ""
+	}
+	return r.programs[p]
 }
 
 // Allows reports whether a port is known to have no reservation. Nothing is known until Observe has read the files.
@@ -134,7 +179,7 @@ func (r *Registry) Release(numbers []int) (released []Reservation, err error) {
 		return nil, err
 	}
 	for _, l := range Identify(sockets) {
-		if !l.IsDrover() {
+		if !l.IsDrover() && r.obstructs(l.Socket) {
 			return nil, fmt.Errorf("%s %w %s", l.Program(), ErrInUse, l.Port)
 		}
 	}
@@ -145,12 +190,19 @@ func (r *Registry) Release(numbers []int) (released []Reservation, err error) {
 		}
 		released = append(released, Reservation{p, r.programs[p]})
 		delete(r.programs, p)
+		delete(r.addrs, p)
 		delete(r.unsaved, p)
 	}
 	if len(released) == 0 {
 		return nil, nil
 	}
 	return released, atomicfile.SyncDir(r.dir)
+}
+
+// obstructs reports whether a socket would get its port reserved again. One at an unrelated address, such as that of
+// systemd-resolved, is in the way only of the ingress.
+func (r *Registry) obstructs(s Socket) bool {
+	return s.Addr.IsUnspecified() || slices.Contains(r.addrs[s.Port], s.Addr) || slices.Contains(r.observed, s.Port)
 }
 
 func (r *Registry) ports() []Port {
@@ -179,8 +231,14 @@ func (r *Registry) load() error {
 			continue // an unfinished write
 		}
 
-		name, _ := os.ReadFile(filepath.Join(r.dir, f.Name())) // only messages use the name
-		r.programs[Port{number, protocol}] = cmp.Or(strings.TrimSpace(string(name)), UnknownProgram)
+		p := Port{number, protocol}
+		content, _ := os.ReadFile(filepath.Join(r.dir, f.Name())) // the file's name alone reserves the port
+		name, addrs, _ := strings.Cut(string(content), "\n")
+		r.programs[p] = cmp.Or(strings.TrimSpace(name), UnknownProgram)
+		for line := range strings.FieldsSeq(addrs) {
+			addr, _ := netip.ParseAddr(line)
+			r.addrs[p] = append(r.addrs[p], cmp.Or(addr, netip.IPv4Unspecified()))
+		}
 	}
 
 	r.loaded = true
@@ -189,9 +247,14 @@ func (r *Registry) load() error {
 
 func (r *Registry) save() error {
 	for p := range r.unsaved {
+		content := r.programs[p] + "\n"
+		for _, addr := range r.addrs[p] {
+			content += addr.String() + "\n"
+		}
+
 		err := os.MkdirAll(r.dir, 0o700)
 		if err == nil {
-			err = atomicfile.Write(r.path(p), []byte(r.programs[p]+"\n"), atomicfile.Options{Sync: true})
+			err = atomicfile.Write(r.path(p), []byte(content), atomicfile.Options{Sync: true})
 		}
 		if err != nil {
 			return fmt.Errorf("record that port %s belongs to %s: %w", p, r.programs[p], err)

@@ -134,3 +134,48 @@ func TestSocketOfAnExitingProcessReservesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestReservationAppliesToTheProgramsAddresses(t *testing.T) {
+	dir, node, other := t.TempDir(), netip.MustParseAddr("127.0.0.2"), netip.MustParseAddr("127.0.0.3")
+	l, port := listen(t, "tcp4", "127.0.0.53:0")
+	giveAway(t, l)
+	r := NewRegistry(dir, netip.Addr{})
+	if err := r.ObserveOnce([]Port{port}, node); err != nil || len(r.Reservations()) > 0 {
+		t.Fatalf("a listener at another address has reserved %v: %v", r.Reservations(), err)
+	}
+
+	l, _ = listen(t, "tcp4", netip.AddrPortFrom(node, uint16(port.Number)).String())
+	stop := giveAway(t, l)
+	if err := r.ObserveOnce([]Port{port}, node); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Release([]int{port.Number}); !errors.Is(err, ErrInUse) {
+		t.Errorf("releasing a port that is in use: %v", err)
+	}
+
+	stop()
+	r = NewRegistry(dir, netip.Addr{})
+	if at, elsewhere := r.Owner(port, node), r.Owner(port, other); at != "cat" || elsewhere != "" {
+		t.Errorf("after a restart, the owners are %q and %q, want only the first", at, elsewhere)
+	}
+	if _, err := r.Release([]int{port.Number}); err != nil || r.Owner(port, node) != "" {
+		t.Errorf("the listener at another address prevents the release: %v", err)
+	}
+
+	observe(t, r, port) // as the ingress does, which needs all addresses
+	if got := r.Owner(port, node); r.Allows(port) || got != "" {
+		t.Errorf("the ingress may use the port: %t; at the node's address, it belongs to %q", r.Allows(port), got)
+	}
+}
+
+func TestDamagedFileReservesAllAddresses(t *testing.T) {
+	for _, content := range []string{"", "nginx\n", "nginx\n127.0\n"} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "80.tcp"), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if NewRegistry(dir, netip.Addr{}).Owner(Port{80, "tcp"}, netip.MustParseAddr("192.0.2.1")) == "" {
+			t.Errorf("%q reserves nothing", content)
+		}
+	}
+}

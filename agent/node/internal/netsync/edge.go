@@ -30,6 +30,7 @@ import (
 
 const (
 	resolvConf = "/etc/resolv.conf"
+	edgeDir    = "edge" // in the data directory
 	// AccessLog is the path of the ingress access log, relative to the data directory.
 	AccessLog = "edge/access.log"
 	// resolverTimeout limits how long a starting allocation waits for the DNS resolver.
@@ -78,7 +79,7 @@ type EdgeConfig struct {
 func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 	process := edge.Config{
 		Exe:        "/proc/self/exe",
-		Dir:        filepath.Join(cfg.DataDir, "edge"),
+		Dir:        filepath.Join(cfg.DataDir, edgeDir),
 		ResolvConf: resolvConf,
 		User:       edge.User,
 		Access:     filepath.Join(cfg.DataDir, AccessLog),
@@ -86,9 +87,8 @@ func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 		Log:        cfg.Logger,
 		Addr:       netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53),
 		Changed:    cfg.Changed,
-	}
-	if ip, err := netip.ParseAddr(cfg.HostIP); err == nil && ip.IsLoopback() {
-		process.Web = ip // the rest of the agent listens only on loopback too
+		Web:        ingressAddr(cfg.HostIP),
+		Reserved:   pods.reserved,
 	}
 	certFiles := func() []config.Certificate { return cfg.Ingress().Certificates }
 	e := &Edge{
@@ -110,6 +110,14 @@ func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 		requestFrom(cfg.Peers), cfg.Logger)
 	pods.subscribe(e.update)
 	return e
+}
+
+// ingressAddr returns the address of the ingress, which is invalid for all addresses.
+func ingressAddr(hostIP string) netip.Addr {
+	if ip, err := netip.ParseAddr(hostIP); err == nil && ip.IsLoopback() {
+		return ip // the rest of the agent listens only on loopback too
+	}
+	return netip.Addr{}
 }
 
 // SetCertIndex records the index at which the cluster's ACME certificates last changed. It does not block.

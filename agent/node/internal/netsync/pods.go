@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
@@ -49,6 +50,7 @@ type Pods struct {
 	reopenCh chan struct{} // signaled when the cluster becomes secure or changes its settings
 	secured  func() bool
 	disabled bool // the network is unavailable until the agent restarts
+	reserved *hostports.Registry
 
 	misaddressed []string // the allocations that lacked their own address when the agent started
 
@@ -101,6 +103,7 @@ func OpenPods(cfg PodsConfig) *Pods {
 		secured:  cfg.Secured,
 		problem:  "the cluster has not assigned this node a pod subnet yet",
 		table:    cfg.Table,
+		reserved: edge.NewRegistry(filepath.Join(cfg.DataDir, edgeDir), ingressAddr(cfg.HostIP)),
 	}
 	p.cfg = network.Config{
 		Routed:          cfg.Routed,
@@ -112,6 +115,7 @@ func OpenPods(cfg PodsConfig) *Pods {
 		Busy:            cfg.Changed,
 
 		LoopbackPorts:    p.allLoopbackPorts,
+		Reserved:         p.isReserved,
 		RecordForwarding: cfg.RecordForwarding,
 		OwnsForwarding:   cfg.OwnsForwarding,
 	}

@@ -18,10 +18,11 @@ func newIngressTakePort(a *cli.App) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "take-port <port>...",
-		Short: "Hand another program's ports over to the ingress of a node",
-		Long: `Once another program has listened on a port, the node's ingress leaves the port to
-that program, even while it is stopped and after a reboot. This command hands the
-port over. The ingress opens it immediately if a route needs it.
+		Short: "Hand another program's ports over to the ingress and the jobs of a node",
+		Long: `Once another program has listened on a port, the node leaves the port to that
+program, even while it is stopped and after a reboot. This command hands the port
+over. A route or a published port gets it immediately, and a task on the host
+network gets it at its next start.
 
 Stop and disable the program first. The command fails while it is listening.`,
 		Example: "  drover ingress take-port 80 443\n  drover ingress take-port 80 --node n2",
@@ -66,7 +67,7 @@ func parsePortNumbers(args []string) (ports []int, err error) {
 
 func writeTakenPorts(w io.Writer, requested []int, taken []api.TakenPort) {
 	for _, p := range taken {
-		fmt.Fprintf(w, "Handed port %d/%s over from %s to the ingress.\n", p.Port, p.Protocol, cli.OneLine(p.Program))
+		fmt.Fprintf(w, "Handed port %d/%s over from %s to Drover.\n", p.Port, p.Protocol, cli.OneLine(p.Program))
 	}
 
 	for _, port := range requested {

@@ -1,0 +1,94 @@
+package netsync
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// otherProgram makes cat listen on a port of 127.0.0.1 until stop is called.
+func otherProgram(t *testing.T) (addr netip.AddrPort, stop func()) {
+	t.Helper()
+	l, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := l.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	cmd := exec.Command("cat")
+	cmd.ExtraFiles = []*os.File{file}
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start(), file.Close(), l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	stop = sync.OnceFunc(func() { _, _ = in.Close(), cmd.Wait() })
+	t.Cleanup(stop)
+
+	_, writeErr := in.Write([]byte{0})
+	if _, err := out.Read([]byte{0}); err != nil || writeErr != nil { // the process has its name once it runs
+		t.Fatal(err, writeErr)
+	}
+	return netip.MustParseAddrPort(l.Addr().String()), stop
+}
+
+func TestStaticPortOfAnotherProgramNeedsAHandover(t *testing.T) {
+	for name, c := range map[string]struct {
+		port             state.AllocPort
+		started          bool
+		reserves, refuse bool
+	}{
+		"host network":    {port: state.AllocPort{Label: "static"}, reserves: true, refuse: true},
+		"published":       {port: state.AllocPort{Label: "static", AllocIP: "10.64.0.1"}, reserves: true},
+		"already started": {port: state.AllocPort{Label: "static"}, started: true},
+		"dynamic":         {port: state.AllocPort{Label: "dynamic"}},
+		"other protocol":  {port: state.AllocPort{Label: "static", Protocol: state.PortUDP}},
+		"other address":   {port: state.AllocPort{Label: "static", HostIP: "192.0.2.1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			addr, stop := otherProgram(t)
+			c.port.HostPort = int(addr.Port())
+			p := &Pods{log: hclog.NewNullLogger(), reserved: hostports.NewRegistry(t.TempDir(), netip.Addr{})}
+			in := runtime.StepInput{Alloc: &state.Alloc{Ports: []state.AllocPort{c.port}}, Started: c.started,
+				Group: &state.TaskGroup{Networks: []state.Network{{ReservedPorts: []state.Port{{Label: "static"}}}}}}
+
+			command := fmt.Sprintf("`drover ingress take-port %d --node n1`", addr.Port())
+			expect := func(when string, reserved, refused bool) {
+				t.Helper()
+				var err error
+				for _, s := range p.StaticPortSteps(in, "n1") {
+					err = errors.Join(err, s.Ensure(t.Context()))
+				}
+				if (err != nil) != refused || (refused && !strings.Contains(err.Error(), command)) {
+					t.Errorf("%s: got %v, want a refusal: %t", when, err, refused)
+				}
+				if got := p.isReserved("tcp", addr); got != reserved {
+					t.Errorf("%s: reserved: %t, want %t", when, got, reserved)
+				}
+			}
+
+			expect("while the program listens", c.reserves, c.refuse)
+			stop()
+			expect("while it is stopped", c.reserves, c.refuse)
+			if _, err := p.TakePorts(nil, []int{c.port.HostPort}); err != nil {
+				t.Fatal(err)
+			}
+			expect("after the handover", false, false)
+		})
+	}
+}
