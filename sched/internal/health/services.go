@@ -122,9 +122,9 @@ func (o *overview) checkPublishedPorts(busy map[string][]*state.Node) {
 				o.add(state.Problem{
 					Kind: state.ProblemService, AllocID: a.ID, What: "a published port is not being served",
 					Subject: state.Subject{Type: "job", ID: a.JobID, Name: a.JobID, Namespace: a.Namespace},
-					Why: fmt.Sprintf("A host process is listening on port %s on %s. Stop the process, or publish a "+
-						"different port.",
-						port, n.Name),
+					Why: fmt.Sprintf("Port %s belongs to another program on %s. Publish a different port, or "+
+						"disable that program and run %s.", port, n.Name,
+						suggest.Inline("ingress take-port "+number+" --node", "", n.Name)),
 				})
 			}
 		}
