@@ -247,8 +247,7 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 
 	// The preparation of a superseded version still records the node on which an empty slot has its reservation.
 	if g.stored[row.Index] != row {
-		fills := func(p placement) bool { return p.index == row.Index }
-		return row.Status.Ready && len(g.slots[i].live) == 0 && !slices.ContainsFunc(g.placed, fills)
+		return row.Status.Ready && g.staysEmpty(&g.slots[i])
 	}
 
 	places := func(p placement) bool { return p.index == row.Index && p.spec.job.Version == row.JobVersion }
@@ -264,6 +263,11 @@ func (g *groupOutcome) keepsPreparation(d *jobDiff, row *state.Preparation) bool
 	// A move that was canceled has nothing left to explain.
 	staysAsItIs := old != nil && d.snap.Live(old) && !g.isReplacing(old) && g.runsPrepared(d, old, row)
 	return vacated || (!row.Status.Ready && !staysAsItIs)
+}
+
+// staysEmpty reports whether a slot has no live allocation, and gets none in this pass.
+func (g *groupOutcome) staysEmpty(s *slot) bool {
+	return len(s.live) == 0 && !slices.ContainsFunc(g.placed, func(p placement) bool { return p.index == s.index })
 }
 
 // runsPrepared reports whether an allocation has the version of a preparation, and no reason to move.

@@ -106,9 +106,9 @@ func (p *pass) nodeAfterRecreate(g *groupOutcome, r request, olds []displaceable
 		return g.nodeWithout(next, olds)
 	}
 
-	// An allocation that must leave its node cannot count on the ports that the others free, because they need them.
+	// An allocation that must leave its node cannot count on what the others free, because no node would prepare it.
 	home, mustMove := p.capacity.fleet.position(r.stop.NodeID), g.mustMove(&r)
-	if mustMove && len(r.spec.staticPorts) > 0 {
+	if mustMove {
 		olds = byNode[r.stop.NodeID]
 	}
 

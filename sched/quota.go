@@ -11,12 +11,14 @@ import (
 
 // A quota is never exceeded, not even during a deployment. The scheduler treats a full quota like a full cluster: a
 // replacement that cannot start alongside its predecessor starts after the predecessor has stopped. Until then the
-// freed amount is reserved, so that a blocked job in the same namespace cannot take it.
+// freed amount is reserved, so that a blocked job in the same namespace cannot take it. So is the quota for every
+// reservation on a node (reserve.go).
 
 // quotaLedger tracks the usage of a quota, including the placements of the current pass.
 type quotaLedger struct {
 	usage    *state.QuotaUsage
 	reserved map[jobGroup]state.QuotaAmount // for replacements of stopped allocations
+	owners   map[state.JobKey]bool          // jobs whose slots have a share of total
 	total    state.QuotaAmount              // all that is reserved
 }
 
@@ -26,12 +28,18 @@ type jobGroup struct {
 	name string
 }
 
-func newQuotaLedger(snap *state.Snapshot, q *state.Quota) *quotaLedger {
-	l := &quotaLedger{usage: snap.QuotaUsage(q), reserved: map[jobGroup]state.QuotaAmount{}}
+func newQuotaLedger(snap *state.Snapshot, q *state.Quota, onNodes fleetReservations) *quotaLedger {
+	l := &quotaLedger{
+		usage: snap.QuotaUsage(q), reserved: map[jobGroup]state.QuotaAmount{}, owners: map[state.JobKey]bool{},
+	}
+	bySlot := map[slotKey]state.QuotaAmount{}
+	var slots []*slotReservation
 	for key := range snap.QuotaJobs(q) {
+		slots = append(slots, onNodes.byJob[key].all...)
 		for _, a := range awaitingReplacement(snap, key) {
 			group := jobGroup{key, a.TaskGroup}
 			amount := l.usage.AmountOf(&a.Resources)
+			bySlot[slotKey{group, a.Index}] = slices.Clone(amount)
 			l.reserved[group] = addAmount(l.reserved[group], amount)
 			l.total = addAmount(l.total, amount)
 			if job := snap.Job(key.Namespace, key.ID); job.Group(a.TaskGroup) == nil {
@@ -43,7 +51,50 @@ func newQuotaLedger(snap *state.Snapshot, q *state.Quota) *quotaLedger {
 			}
 		}
 	}
+
+	slices.SortFunc(slots, compareReservations)
+	for _, r := range slots {
+		bySlot[r.slot] = l.reserveSlot(snap, r, bySlot[r.slot])
+	}
 	return l
+}
+
+// reserveSlot extends what a slot has reserved, which may be nil, to each of its versions that the quota allows. It
+// returns the result.
+func (l *quotaLedger) reserveSlot(snap *state.Snapshot, r *slotReservation, has state.QuotaAmount) state.QuotaAmount {
+	n := snap.Node(r.nodeID)
+	if n == nil {
+		return has
+	}
+
+	var held state.QuotaAmount
+	for _, h := range r.holders {
+		held = addAmount(held, l.usage.AmountOf(&h.alloc.Resources))
+	}
+
+	for _, spec := range r.versionsAgainst(nil) {
+		more := l.usage.AmountOn(spec.group, &n.Resources, snap.MemoryOversubscription(state.PoolOf(spec.job.NodePool)))
+		fits := true
+		for i, line := range l.usage.Lines {
+			more[i] = max(0, more[i]-amountAt(held, i)-amountAt(has, i))
+			line.Used += amountAt(l.total, i)
+			fits = fits && line.Allows(more[i])
+		}
+		if fits && slices.ContainsFunc(more, func(n int) bool { return n > 0 }) {
+			has, l.total, l.owners[r.slot.job] = addAmount(has, more), addAmount(l.total, more), true
+		}
+	}
+	return has
+}
+
+// withheldFrom returns the reserved amount that a job may not use, or nil. A job with a reservation ignores those of
+// other jobs, which prevents deadlock. So do its one-off commands, which it may be waiting for.
+func (l *quotaLedger) withheldFrom(j *state.Job) state.QuotaAmount {
+	isOwn := j.OneOff != nil && l.owners[state.JobKey{Namespace: j.Namespace, ID: j.ParentID}]
+	if isOwn || l.owners[keyOf(j)] {
+		return nil
+	}
+	return l.total
 }
 
 // addAmount adds b to a, which may be nil, and returns the result.
@@ -113,7 +164,12 @@ func (q *jobQuota) usage() *state.QuotaUsage {
 		if p.quotas == nil {
 			p.quotas = map[string]*quotaLedger{}
 		}
-		q.ledger = newQuotaLedger(p.snap, q.quota)
+
+		var onNodes fleetReservations
+		if p.capacity != nil { // warnings need only the limits
+			onNodes = p.capacity.fleet.reserved
+		}
+		q.ledger = newQuotaLedger(p.snap, q.quota, onNodes)
 		p.quotas[q.quota.Name] = q.ledger
 	}
 	return q.ledger.usage
@@ -141,7 +197,7 @@ func (q *jobQuota) shortage(spec *groupSpec, n *state.Node, replaced *state.Allo
 	}
 	// Groups with a reservation ignore the reservations of other groups, which prevents deadlock.
 	if freed == nil && q.ledger.reserved[jobGroup{keyOf(q.job), spec.group.Name}] == nil {
-		reserved = q.ledger.total
+		reserved = q.ledger.withheldFrom(q.job)
 	}
 	for i, needs := range q.amount(spec, n) {
 		line := u.Lines[i]
@@ -191,7 +247,7 @@ func (q *jobQuota) allowsResize(a *state.Alloc, r *state.Resize) bool {
 	u := q.usage()
 	for i, more := range u.Growth(a, r) {
 		line := u.Lines[i]
-		line.Used += amountAt(q.extra, i) + amountAt(q.ledger.total, i)
+		line.Used += amountAt(q.extra, i) + amountAt(q.ledger.withheldFrom(q.job), i)
 		if !line.Allows(more) {
 			return false
 		}

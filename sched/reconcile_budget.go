@@ -115,7 +115,7 @@ func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUn
 		if maxUnavailable == 0 { // all allocations are replaced at the same time
 			maxUnavailable = len(g.slots)
 		}
-		return surge, strictSurge, maxUnavailable + g.stranded
+		return surge, strictSurge, g.withStranded(maxUnavailable)
 	}
 
 	// A move, as in a drain, follows the migrate block instead of the update block.
@@ -124,6 +124,15 @@ func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUn
 		maxUnavailable = max(1, group.Migrate.MaxParallel)
 	}
 	return min(surge, 1) * maxUnavailable, strictSurge, maxUnavailable
+}
+
+// withStranded adds the stranded slots to the number of slots that an update may make unavailable. That never lets the
+// remaining slots stop all at once, unless the limit already does.
+func (g *groupDiff) withStranded(limit int) int {
+	if limit >= len(g.slots) {
+		return limit
+	}
+	return max(g.stranded+1, min(limit+g.stranded, len(g.slots)-1))
 }
 
 // mayAdvance reports whether the deployment may move another slot to the desired version. serves is set if the slot's

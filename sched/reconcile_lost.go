@@ -43,6 +43,11 @@ func (d *jobDiff) awaitsRun(a *state.Alloc, n *state.Node) bool {
 // keepsLost reports whether a lost allocation stays alongside its replacement until that is ready. It serves again if
 // its node returns before then.
 func (g *groupDiff) keepsLost(d *jobDiff, a *state.Alloc) bool {
+	return g.mayOverlap(d, a) && a.HasStarted() && d.mayReturn(a)
+}
+
+// mayOverlap reports whether an allocation may run beside the replacement that it got while its node was down.
+func (g *groupDiff) mayOverlap(d *jobDiff, a *state.Alloc) bool {
 	group := g.spec.group
 	isPlainService := d.job.Type == state.JobTypeService && !group.MayComplete() && !g.retained && !g.added
 	if !isPlainService || group.Disconnect != nil || d.snap.Level() < feature.KeepLost {
@@ -52,7 +57,7 @@ func (g *groupDiff) keepsLost(d *jobDiff, a *state.Alloc) bool {
 	// The replacement may have written newer data, or have taken over an identity.
 	hasState := group.KeepsData() || group.Singleton || group.Ordered || a.Singleton
 	mixesVersions := g.spec.exclusive && !d.runsVersion(a, g.spec.job)
-	return !hasState && !mixesVersions && a.HasStarted() && d.mayReturn(a)
+	return !hasState && !mixesVersions
 }
 
 // retireLost stops the lost allocations of a slot that has a replacement, except for one that keepsLost until that is
@@ -70,8 +75,10 @@ func (g *groupDiff) retireLost(d *jobDiff, s *slot) {
 	if slices.ContainsFunc(s.live, d.available) {
 		s.returning = nil
 	}
+
+	why := because("its node was lost")
 	for _, a := range s.lost {
-		if why := because("its node was lost"); a == s.returning {
+		if a == s.returning {
 			g.awaitSuccessor(a, why, "its replacement is ready")
 		} else if !d.isStopping(a) {
 			d.addStop(a, why)
@@ -95,7 +102,7 @@ func (g *groupDiff) retireFailedReplacement(d *jobDiff, s *slot, current *state.
 // mayOvertake reports whether a starting replacement stays beside an original, which may be nil, that has returned but
 // is not ready. After a reboot the original starts from the beginning, or not at all.
 func (g *groupDiff) mayOvertake(d *jobDiff, a, original *state.Alloc) bool {
-	if original == nil || a.PreviousAllocation != original.ID || !g.keepsLost(d, original) {
+	if original == nil || a.PreviousAllocation != original.ID || !g.mayOverlap(d, original) {
 		return false
 	}
 

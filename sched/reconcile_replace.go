@@ -157,7 +157,7 @@ type stopTerms struct {
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stopTerms) {
 	d := out.diff
 	hasTraffic := d.needsBudget(rep.old) || g.awaitedByRequests(d, rep.old)
-	freesSoon := hasTraffic && t.surge > 0 && (g.stopping || g.isShrinking()) // then the replacement can run alongside it
+	freesSoon := hasTraffic && t.surge > 0 && (g.stopping || g.isShrinking()) // then both can run
 	if freesSoon || !g.mayStop(d, rep.slot, rep.old, t.maxUnavailable) {
 		g.waits.delay(waitForTurn, "", rep.request)
 		return

@@ -408,7 +408,7 @@ func (g *groupDiff) describeStrategy() string {
 	u, count := &g.spec.group.Update, len(g.slots)
 	surge, strictSurge := g.spec.group.Surge()
 	placeable := count - g.stranded
-	minAvailable := max(0, placeable-u.MaxParallel)
+	minAvailable := max(0, count-g.withStranded(u.MaxParallel))
 	switch {
 	case g.system != nil:
 		return g.describeSystemStrategy()

@@ -279,8 +279,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		index: s.index, spec: to, first: first, stranded: s.stranded, stopping: s.stopping,
 		alongside: cmp.Or(s.awaited, s.returning),
 	}
-	hasOlder := (g.hasNewVersion() && g.mayFallBack(d, s)) || (g.previous != nil && !g.forbidsFallback())
-	r.mayFallBack = to == g.spec && hasOlder && s.onlySpec == nil && !first
+	r.mayFallBack = to == g.spec && !first && g.mayRunOlder(d, s)
 	g.addRequest(d, r, s.terminal)
 }
 

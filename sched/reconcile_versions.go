@@ -161,6 +161,14 @@ func (g *groupDiff) mayFallBack(d *jobDiff, s *slot) bool {
 	return g.anyLive(isFallback)
 }
 
+// mayRunOlder reports whether a slot may run olderSpec.
+func (g *groupDiff) mayRunOlder(d *jobDiff, s *slot) bool {
+	if g.hasNewVersion() {
+		return s.onlySpec == nil && g.mayFallBack(d, s)
+	}
+	return g.previous != nil && !g.forbidsFallback()
+}
+
 // incumbentSpec returns the version that heals or moves a slot whose update waits, even if it never became stable. It
 // returns nil if the slot was not serving.
 func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {

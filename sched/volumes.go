@@ -120,7 +120,8 @@ func (p *volumePlacer) MayStop(u storage.User) bool {
 			}
 		}
 		_, _, limit := g.limits(&replacement{slot: &g.slots[u.Index], old: u.Alloc, to: g.spec, migrates: true})
-		return !p.dryPass().delaysMove(d, g, &g.slots[u.Index], u.Alloc) && g.mayStop(d, &g.slots[u.Index], u.Alloc, limit)
+		own := &g.slots[u.Index]
+		return !p.dryPass().delaysMove(d, g, own, u.Alloc) && g.mayStop(d, own, u.Alloc, limit)
 	}
 	return true
 }

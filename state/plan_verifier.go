@@ -319,15 +319,20 @@ func (v *planVerifier) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) 
 		}
 	}
 
-	// The slot's lost allocations were replaced before, and the leader has chosen which of them stay.
-	replacesLive := (old != nil && v.tx.next.Live(old)) || (victim != nil && v.tx.next.Live(victim))
-	if replacesLive && v.group.Disconnect == nil && v.tx.next.Level() >= feature.KeepLost {
+	if v.leavesLost(old) || v.leavesLost(victim) {
 		return nil, old, ""
 	}
 	if old == nil && len(superseded) > 0 {
 		old = superseded[0]
 	}
 	return superseded, old, ""
+}
+
+// leavesLost reports whether the replacement of an allocation, which may be nil, stops no lost one. If it is live, it
+// has replaced those already, and the leader has chosen which of them stay.
+func (v *planVerifier) leavesLost(replaced *Alloc) bool {
+	isLive := replaced != nil && v.tx.next.Live(replaced)
+	return isLive && v.group.Disconnect == nil && v.tx.next.Level() >= feature.KeepLost
 }
 
 // planNode caches the lookup of a node. A plan never changes nodes.

@@ -19,9 +19,11 @@ func main() {
 }
 
 func run(args []string) error {
-	switch {
-	case len(args) == 0:
+	if len(args) == 0 {
 		return newServer().ListenAndServe()
+	}
+
+	switch {
 	case args[0] == "serve" && len(args) == 2:
 		srv := newServer()
 		srv.Addr = args[1]
@@ -36,6 +38,13 @@ func run(args []string) error {
 		return ledger(args[1])
 	case args[0] == "fill" && len(args) == 3:
 		return fill(args[1], args[2])
+	}
+	return runTransfer(args)
+}
+
+// runTransfer runs a command that reads or writes one value.
+func runTransfer(args []string) error {
+	switch {
 	case args[0] == "write" && len(args) == 3:
 		return os.WriteFile(args[1], []byte(args[2]), 0o644)
 	case args[0] == "read" && len(args) == 2:

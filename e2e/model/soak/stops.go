@@ -176,7 +176,9 @@ func (w *stopWatcher) checkSuccessors(m *model, j *job, now stopSample) error {
 			continue
 		}
 
-		isStopping := slices.ContainsFunc(now.allocs, func(b api.AllocListItem) bool { return b.ID == a.ID && active(b) })
+		isStopping := slices.ContainsFunc(now.allocs, func(b api.AllocListItem) bool {
+			return b.ID == a.ID && active(b)
+		})
 		if v.exited.IsZero() && !isStopping {
 			v.exited = now.at
 		}

@@ -110,7 +110,7 @@ func OfChangedChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faul
 			continue
 		}
 
-		if responds := s.Cause == cause.Other && c.Type == "http"; responds && s.Status == state.CheckCritical {
+		if responds := s.Cause == "" && c.Type == "http"; responds && s.Status == state.CheckCritical {
 			faults = append(faults, Fault{c.ID, DescribeCheck(*s), WrongListenerTime})
 		}
 	}

@@ -84,7 +84,9 @@ func deploymentFails(j *state.Job, goal Goal) bool {
 	if !r.Failed() {
 		return false
 	}
-	return ReplacesOlderVersion(j) || MayRevertPastStop(j) || r.Overdue || r.AwaitsBefore() || awaitsFirstDeployment(j, goal)
+
+	hasOlderVersion := ReplacesOlderVersion(j) || MayRevertPastStop(j)
+	return hasOlderVersion || r.Overdue || r.AwaitsBefore() || awaitsFirstDeployment(j, goal)
 }
 
 // MayRevertPastStop reports whether a failure of the job's deployment brings back a version from before its last stop.

@@ -23,7 +23,8 @@ func (w *world) key() string {
 	}
 	if r := j.Rollout; r != nil {
 		g := r.Groups[mainGroup]
-		fmt.Fprintln(&k, r.Status, r.Failed(), j.AutoReverted() && !r.Ended(), g.Canarying(), g.Ready, w.wanted(mainGroup))
+		rollsBack := j.AutoReverted() && !r.Ended()
+		fmt.Fprintln(&k, r.Status, r.Failed(), rollsBack, g.Canarying(), g.Ready, w.wanted(mainGroup))
 	}
 	for _, p := range w.snap.Preparations(j) {
 		fmt.Fprintln(&k, p.TaskGroup, p.Index, p.NodeID, p.Status)

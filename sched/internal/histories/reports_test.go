@@ -37,7 +37,14 @@ func (w *world) checkSuccess(v state.Verdict) {
 
 	j := w.app()
 	if len(j.Constraints) > 0 {
-		w.violate("verdict/success", "v%d has succeeded, although it matches no node", j.Version)
+		// Without a working node, a system job has nothing to deploy. Without deployments, allocations that were
+		// updated in place count as current even on excluded nodes.
+		updatedInPlace := j.Rollout == nil && !slices.ContainsFunc(w.allocs(), func(a *state.Alloc) bool {
+			return isLive(w.snap, a) && a.JobVersion != j.Version
+		})
+		if w.wanted(mainGroup) > 0 && !updatedInPlace {
+			w.violate("verdict/success", "v%d has succeeded, although it matches no node", j.Version)
+		}
 		return
 	}
 	for i := range j.TaskGroups {

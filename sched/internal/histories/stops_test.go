@@ -87,7 +87,7 @@ func (w *world) isExempt(a *state.Alloc) bool {
 	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged || mustNotMix
 }
 
-// hasOutlastedGrace reports whether the node of a periodic job's allocation has been down for long enough to give it up.
+// hasOutlastedGrace reports whether the node of a periodic run has been down for long enough to give it up.
 func (w *world) hasOutlastedGrace(a *state.Alloc) bool {
 	return w.periodic && w.now-w.snap.Node(a.NodeID).StatusUpdatedAt >= int64(5*time.Minute)
 }
