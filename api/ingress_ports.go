@@ -36,7 +36,7 @@ func ingressPortRoutes() []Route {
 			Name: "ingress.take-ports", Method: put, Path: "/v1/client/ingress/take-ports",
 			Capability: CapNodeWrite, Where: AtAgent, Retry: true,
 			Request: reflect.TypeFor[TakePortsRequest](), Response: reflect.TypeFor[TakePortsResponse](),
-			Doc: "hand ports that belong to other programs over to the ingress of a node",
+			Doc: "hand ports that belong to other programs over to the ingress and the jobs of a node",
 		},
 	}
 }
