@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -112,44 +114,62 @@ func (t *task) exitEvent(x Exit) state.TaskEvent {
 		at = time.Now()
 	}
 	return state.TaskEvent{
-		Type: EventTerminated, Time: at.UnixNano(), Message: exitMessage(x, t.describeMemoryLimit(x)),
+		Type: EventTerminated, Time: at.UnixNano(), Message: exitMessage(x, t.explainOOMKill(x)),
 		ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM, Unknown: x.Unknown,
 	}
 }
 
-// describeMemoryLimit returns a suffix such as " of 64 MiB" after an OOM kill. The limit is unknown during a resize.
-func (t *task) describeMemoryLimit(x Exit) string {
+// explainOOMKill returns why the kernel has killed a process of the task, such as "at its memory limit of 64 MiB". It
+// reads the task's cgroup, which exists until the run is removed. If that is gone, it assumes the task's own limit.
+func (t *task) explainOOMKill(x Exit) string {
 	rec := t.a.record()
 	spec := rec.task(t.name)
-	if !x.OOM || spec == nil || spec.Resources.MemoryMB == 0 || rec.needsResize(t.name) {
+	if !x.OOM || spec == nil {
 		return ""
 	}
 
-	limit := t.a.limits(rec, spec).MemoryMB
-	switch hard, _ := spec.Config["memory_hard_limit"].(float64); {
-	case hard < 0:
-		return ", the memory that the node has for all tasks"
-	case hard > 0:
-		limit = int64(hard)
+	limitMB := t.a.hardMemoryLimit(rec, spec)
+	own := t.a.memoryPeak(t.name)
+	switch {
+	case own == cgroup.BelowLimit && t.a.memoryPeak("") == cgroup.AtLimit:
+		return "at the memory limit of its pod"
+	case own == cgroup.BelowLimit || limitMB < 0:
+		return "because the node had no memory left for tasks"
 	}
-	return fmt.Sprintf(" of %d MiB", limit)
+
+	reason := "at its memory limit"
+	if !x.OutOfMemory() {
+		reason = "at the memory limit"
+	}
+	if limitMB > 0 && !rec.needsResize(t.name) {
+		reason += fmt.Sprintf(" of %d MiB", limitMB)
+	}
+	return reason
+}
+
+// memoryPeak reports whether a task has reached its memory limit, or the allocation as a whole if task is "".
+func (a *alloc) memoryPeak(task string) cgroup.Peak {
+	if a.r.cfg.Cgroups == "" || a.r.cfg.Cgroup == "" {
+		return cgroup.UnknownPeak
+	}
+	return cgroup.MemoryPeak(a.r.cfg.Cgroups, filepath.Join(a.r.cfg.Cgroup, a.id, task))
 }
 
 // exitMessage returns a short description of an exit. Scripts match its prefix "exit code ".
-func exitMessage(x Exit, limit string) string {
+func exitMessage(x Exit, oomReason string) string {
 	code := fmt.Sprintf("exit code %d", x.Code)
 	switch {
 	case x.Unknown && x.OOM:
-		return "exit code unknown: out of memory, killed at its memory limit" + limit
+		return "exit code unknown: out of memory, killed " + oomReason
 	case x.Unknown:
 		return "exit code unknown: the task exited while the agent was not watching it"
 	case x.OutOfMemory():
-		return code + ": out of memory, killed at its memory limit" + limit
+		return code + ": out of memory, killed " + oomReason
 	case x.Signal != 0:
 		code += ", signal " + signalName(syscall.Signal(x.Signal))
 	}
 	if x.OOM {
-		code += "; another process of the task was killed at the memory limit" + limit
+		code += "; another process of the task was killed " + oomReason
 	}
 	return code
 }

@@ -76,10 +76,8 @@ func (a *alloc) limitPodMemory(rec *record) {
 
 	totalMB := int64(pod.ShmMB) // so that a full /dev/shm cannot prevent a restart
 	for _, t := range rec.group().Tasks {
-		hard := t.Config["memory_hard_limit"] // other options may be invalid until they are interpolated
-		o, err := taskconfig.Decode(map[string]any{"image": "any", "memory_hard_limit": hard})
-		limit := cmp.Or(o.MemoryHardMiB, a.limits(rec, &t).MemoryMB)
-		if err != nil || limit <= 0 || limit > math.MaxInt32 || taskconfig.HasExpression(hard) {
+		limit := a.hardMemoryLimit(rec, &t)
+		if limit <= 0 || limit > math.MaxInt32 {
 			return
 		}
 		totalMB += limit
@@ -89,6 +87,16 @@ func (a *alloc) limitPodMemory(rec *record) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.emitEvent("", state.TaskEventWarning, "cannot limit the memory of the pod as a whole: "+err.Error())
 	}
+}
+
+// hardMemoryLimit returns the MiB at which a task is killed, -1 for no limit, or 0 if an expression sets it.
+func (a *alloc) hardMemoryLimit(rec *record, t *state.Task) int64 {
+	hard := t.Config["memory_hard_limit"] // other options may be invalid until they are interpolated
+	o, err := taskconfig.Decode(map[string]any{"image": "any", "memory_hard_limit": hard})
+	if err != nil || taskconfig.HasExpression(hard) {
+		return 0
+	}
+	return cmp.Or(o.MemoryHardMiB, a.limits(rec, t).MemoryMB)
 }
 
 // podOutlives reports whether the other main tasks continue although t has failed. They do not if t never started for a

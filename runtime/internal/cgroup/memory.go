@@ -1,12 +1,48 @@
 package cgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strconv"
 )
+
+// Peak is how a cgroup's highest memory usage compares with its own limit.
+type Peak int
+
+// The results of MemoryPeak.
+const (
+	UnknownPeak Peak = iota // the cgroup does not exist
+	BelowLimit              // an OOM kill in it was caused by the limit of an ancestor, or by a full machine
+	AtLimit
+)
+
+// MemoryPeak reports whether a cgroup has ever run out of memory at its own limit. The count of OOM kills does not show
+// that, because the kernel adds a kill to the victim's cgroup whichever limit was reached.
+func MemoryPeak(mount, path string) Peak {
+	const slack = 1 << 20 // the charge that fails is not part of the peak
+
+	var known, reached bool
+	if dir, v2 := memoryDir(mount, path); v2 {
+		// Since Linux 5.2, memory.events includes the cgroup's descendants.
+		events := cmp.Or(ReadFile(dir+"/memory.events.local"), ReadFile(dir+"/memory.events"))
+		known, reached = events != "", pairs("\n"+events).get("oom") > 0
+	} else {
+		// cgroup v1 has no such counter. Its peak includes the page cache, so only BelowLimit is certain.
+		peak := max(readNumber(dir, "memory.max_usage_in_bytes"), readNumber(dir, "memory.memsw.max_usage_in_bytes"))
+		known, reached = peak > 0, peak+slack >= readNumber(dir, "memory.limit_in_bytes")
+	}
+
+	switch {
+	case !known:
+		return UnknownPeak
+	case reached:
+		return AtLimit
+	}
+	return BelowLimit
+}
 
 // Reclaim prepares a cgroup v2 for a memory limit in bytes. It makes the kernel evict page cache down to the limit, and
 // returns an error if that is not enough: lowering memory.max would then invoke the OOM killer.

@@ -25,3 +25,27 @@ func TestSetMemoryV2(t *testing.T) {
 		}
 	}
 }
+
+func TestMemoryPeak(t *testing.T) {
+	const limit = "67108864"
+	for name, c := range map[string]struct {
+		files map[string]string
+		want  Peak
+	}{
+		"v2, gone": {map[string]string{"cgroup.controllers": ""}, UnknownPeak},
+		"v2, a child at its limit": {map[string]string{"cgroup.controllers": "", "a/memory.events": "oom 1\n",
+			"a/memory.events.local": "oom 0\noom_kill 1\n"}, BelowLimit},
+		"v2, an old kernel": {map[string]string{"cgroup.controllers": "", "a/memory.events": "oom 1\n"}, AtLimit},
+		"v1, gone":          {nil, UnknownPeak},
+		"v1, below": {map[string]string{"memory/a/memory.limit_in_bytes": limit,
+			"memory/a/memory.max_usage_in_bytes": "33554432"}, BelowLimit},
+		"v1, a page below": {map[string]string{"memory/a/memory.limit_in_bytes": limit,
+			"memory/a/memory.max_usage_in_bytes": "67104768"}, AtLimit},
+		"v1, partly swapped": {map[string]string{"memory/a/memory.limit_in_bytes": limit,
+			"memory/a/memory.max_usage_in_bytes": "4096", "memory/a/memory.memsw.max_usage_in_bytes": limit}, AtLimit},
+	} {
+		if got := MemoryPeak(mountWith(t, c.files), "/a"); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
