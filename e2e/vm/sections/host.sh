@@ -161,7 +161,10 @@ host_leak() {
   eventually host_leak_has_ended
   want 'services that did not respond during the leak' "$(sort -u "$work/silent" | xargs)" ''
 
-  on m1 drover alloc status leak | tr -s ' \n' ' ' | grep -i 'out of memory'
+  on m1 drover alloc status leak | tr -s ' \n' ' ' | tee "$work/leak.log"
+  grep -q 'out of memory, killed because the node had no memory left for tasks' "$work/leak.log" ||
+    fail "the kill is not reported with its cause"
+  if grep -q 'memory limit' "$work/leak.log"; then fail "the task is told of a limit that it does not have"; fi
   on m1 journalctl -k | grep 'oom-kill:constraint=CONSTRAINT_MEMCG' || fail "the whole machine ran out of memory"
   want 'PIDs of the other tasks' "$(host_task_pids)" "$pids"
   on m1 drover job stop --purge leak
