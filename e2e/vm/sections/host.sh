@@ -51,10 +51,13 @@ host_try_closed_ports() {
 # host_watch_closed_ports tries the closed ports until the machine is deleted, so also during steps and boots.
 host_watch_closed_ports() {
   while [ -e "$work/m1.qcow2" ]; do
-    host_try_closed_ports
+    { flock 9 && host_try_closed_ports; } 9>"$work/watch.lock"
     sleep 0.2
   done
 }
+
+# host_reload_ufw pauses the watch, because ufw disables itself to reload, which opens its ports even without Drover.
+host_reload_ufw() { { flock 9 && on m1 ufw reload; } 9>"$work/watch.lock"; }
 
 # The checks also request each closed port on the machine itself, to show that a program is behind it. They return
 # explicitly, because `eventually` disables `set -e`.
@@ -150,7 +153,8 @@ host_publish() {
   host_has+=' published'
   host_await_programs
 
-  on m1 'ufw reload && systemctl restart docker'
+  host_reload_ufw
+  on m1 systemctl restart docker
   host_await_programs
 }
 
