@@ -170,6 +170,20 @@ func TestPackageScripts(t *testing.T) {
 	}
 }
 
+// TestRemovalWarnsOnlyOfData checks that the empty mount point that uninstall leaves is not reported as data.
+func TestRemovalWarnsOnlyOfData(t *testing.T) {
+	for dir, want := range map[string]bool{"other": false, "drover/lost+found": false, "drover/raft": true} {
+		h := &host{t: t, root: t.TempDir()}
+		h.env = []string{"PATH=" + os.Getenv("PATH"), "DPKG_ROOT=" + h.root}
+		h.run("mkdir", "-p", h.path("var/lib/"+dir))
+
+		out := h.run("sh", "-c", "sh package/prerm remove 2>&1")
+		if got := strings.Contains(out, "their data remains"); got != want {
+			t.Errorf("with %s: got %q", dir, out)
+		}
+	}
+}
+
 // verifyUnit checks the units with systemd-analyze, if it is installed.
 func (h *host) verifyUnit() {
 	h.t.Helper()
