@@ -19,6 +19,7 @@ section_host() {
   host_step "nginx forwards that host name to the ingress" host_proxy
   host_step "a route rule closes a published port, also after ufw and Docker restart" host_publish
   host_step "a leaking task without a limit is killed, while the API and sshd respond" host_leak
+  host_step "a task that exceeds its own limit is told of that limit" host_greedy
   host_step "everything returns after a reboot" host_reboot
   host_step "removing Docker restarts no task" host_remove_docker
   host_step "the next boot has no data disk: the agent waits for it, and creates no cluster" host_boot_without_disk
@@ -86,7 +87,9 @@ host_await_programs() {
 }
 
 host_task_pids() { on m1 'grep -l :/drover/ $(pgrep -x probe | sed "s|.*|/proc/&/cgroup|")' | cut -d/ -f3 | xargs; }
-host_identity() { on m1 'cat /var/lib/drover/node-id; jq -r .ClusterID /var/lib/drover/node.json' | xargs; }
+
+# host_identity prints the IDs of the node and the cluster. The second line of the file is a checksum.
+host_identity() { on m1 'head -n 1 /var/lib/drover/node.json | jq -er ".NodeID, .ClusterID"' | xargs; }
 
 host_boot() {
   start_machines m1
@@ -184,6 +187,13 @@ host_leak_has_ended() {
   on m1 drover job status leak | grep failed
 }
 
+host_greedy() {
+  on m1 drover job run --detach jobs/greedy.nomad.hcl
+  eventually on m1 'drover job status greedy | grep failed'
+  on m1 drover alloc status greedy | tr -s ' \n' ' ' | grep 'out of memory, killed at its memory limit of 64 MiB'
+  on m1 drover job stop --purge greedy
+}
+
 host_reboot() {
   reboot_machine m1
   host_await_programs
@@ -230,11 +240,12 @@ host_uninstall() {
   local rules
   rules=$(on m1 'iptables -S | grep -v drover:')
   on m1 drover uninstall --yes --force
-  on m1 dpkg --purge drover
+  on m1 dpkg --purge drover 2>&1 | tee "$work/purge.log"
+  if grep 'keep running' "$work/purge.log"; then fail "the package warns of tasks that are gone"; fi
   host_has=nginx
 
   want 'rules of the firewall' "$(on m1 iptables -S)" "$rules"
   want 'files on the disk' "$(on m1 ls -A /var/lib/drover | grep -v lost+found)" ''
-  on m1 'umount /var/lib/drover && rmdir /var/lib/drover'
+  on m1 'umount /var/lib/drover && rmdir /var/lib/drover && sed -i /drover/d /etc/fstab && systemctl daemon-reload'
   want 'traces of Drover' "$(inventory m1 | grep -iE 'drover|probe|shim|forward')" 'net.ipv4.ip_forward = 0'
 }
