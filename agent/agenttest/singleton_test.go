@@ -247,7 +247,7 @@ func TestBecomingSingletonWaitsForLostAlloc(t *testing.T) {
 		id := home.ID()
 		home.Crash()
 		c.submit(via, singletonJob(1, "2"))
-		time.Sleep(5 * time.Minute)
+		time.Sleep(6 * time.Minute) // until the node is down
 		advice := "drover node lost " + home.Name
 		why, _, err := via.API.ExplainJob(t.Context(), "db", api.QueryOptions{})
 		if err != nil || !strings.Contains(fmt.Sprint(why.Groups[0].Waits), advice) {

@@ -237,6 +237,7 @@ func TestJobChangedWhileFollowing(t *testing.T) {
 		slow := `start_block_for = "1h"`
 		x := h.startCommand("job", "run", h.file("a.hcl", jobSpec("web", "service", 1, slow)))
 		x.waitOutput("placed on n1")
+		slow = `start_block_for = "2h"`
 		h.must("job", "run", "--detach", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
 		if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "The job was replaced by version 1") {
 			t.Errorf("exit %d:\n%s", code, x.out.String())

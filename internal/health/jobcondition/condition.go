@@ -90,7 +90,7 @@ func (s *survey) deployment() (state.JobConditionCode, string) {
 	active := r != nil && !r.Ended()
 	reached := s.runsCurrentVersion() && !r.AwaitsBefore()
 	switch {
-	case r.Failed() && !reached:
+	case r.Failed() && (!reached || s.changesPlacement()):
 		return state.JobDeploymentFailed, fmt.Sprintf("v%d failed", j.Version)
 	case active && r.Status == state.RolloutPaused:
 		return state.JobIsPaused, fmt.Sprintf("v%d paused", j.Version)
@@ -112,6 +112,15 @@ func (s *survey) deployment() (state.JobConditionCode, string) {
 func (s *survey) runsCurrentVersion() bool {
 	return s.ready == s.wanted && s.unplaced == 0 && !s.degraded && !s.stuck && !s.outdated &&
 		len(s.job.Predecessors()) == 0
+}
+
+// changesPlacement reports whether a group has other constraints than its stable version. Its allocations may then be
+// on excluded nodes although they have the current tasks, which only the scheduler knows.
+func (s *survey) changesPlacement() bool {
+	return slices.ContainsFunc(s.job.TaskGroups, func(g state.TaskGroup) bool {
+		stable := s.snap.StableVersion(s.job, g.Name)
+		return stable != nil && s.snap.ChangesPlacement(stable, s.job, g.Name)
+	})
 }
 
 func needsPromotion(r *state.Rollout) bool {

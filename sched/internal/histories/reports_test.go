@@ -75,6 +75,11 @@ func (w *world) checkSettledReports() {
 		w.violate("verdict/ends", "nothing will happen any more, but the verdict is in progress: %s", v.Reason)
 	}
 
+	isBad := !programOf(j.Group(mainGroup)).works() || len(j.Constraints) > 0
+	if isBad && !w.hasFault() && len(w.problems()) == 0 {
+		w.violate("health/bad-version", "v%d cannot work, but the job has no problem", j.Version)
+	}
+
 	for _, g := range j.TaskGroups {
 		ready, wanted := len(w.readySlots(subject, g.Name)), w.wanted(g.Name)
 		if ready < wanted && len(w.problems()) == 0 {
