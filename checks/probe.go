@@ -50,6 +50,8 @@ type Result struct {
 	Output string
 	// Slow is set if an HTTP check has timed out although its connection was accepted.
 	Slow bool
+	// ClientError is set if an HTTP check has failed with a status of 400 to 499.
+	ClientError bool
 }
 
 // Probe runs a check once, within its timeout, as soon as Enter allows. It needs only Dial, Exec and Enter. It returns
@@ -166,6 +168,8 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 		r.Status = state.CheckPassing
 	case resp.StatusCode == http.StatusTooManyRequests && !c.Strict:
 		r.Status = state.CheckWarning
+	default:
+		r.ClientError = resp.StatusCode >= 400 && resp.StatusCode < 500
 	}
 	return r
 }

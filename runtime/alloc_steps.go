@@ -50,6 +50,8 @@ type StepInput struct {
 	Refused func(netip.AddrPort)
 	// Slow is set for Config.Probe. An HTTP probe calls it if it times out although its connection was accepted.
 	Slow func()
+	// ClientError is like Slow, for an HTTP probe that fails with a status of 400 to 499.
+	ClientError func()
 }
 
 // stepInput returns the StepInput for a record.

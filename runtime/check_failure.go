@@ -26,7 +26,7 @@ func diagnosisInterval(failingFor time.Duration) time.Duration {
 	return min(max(failingFor/10, 500*time.Millisecond), 30*time.Second)
 }
 
-// diagnosis says why the connection of a check was refused. It is zero for other results.
+// diagnosis says why the connection or the request of a check was refused. It is zero for other results.
 type diagnosis struct {
 	cause cause.Code
 	text  string
@@ -34,11 +34,12 @@ type diagnosis struct {
 
 // diagnosingProbe adds to a refused connection where the tasks listen. It runs one probe at a time.
 type diagnosingProbe struct {
-	a       *alloc
-	task    string // as in state.GroupCheck
-	probe   Probe
-	refused atomic.Pointer[netip.AddrPort] // set by the probe
-	slow    atomic.Bool                    // likewise
+	a           *alloc
+	task        string // as in state.GroupCheck
+	probe       Probe
+	refused     atomic.Pointer[netip.AddrPort] // set by the probe
+	slow        atomic.Bool                    // likewise
+	clientError atomic.Bool                    // likewise
 
 	refusedSince time.Time // zero unless the last probe was refused
 	listedAt     time.Time
@@ -50,6 +51,7 @@ func (a *alloc) newProbe(rec *record, def state.GroupCheck) *diagnosingProbe {
 	in := a.stepInput(rec)
 	in.Refused = func(addr netip.AddrPort) { p.refused.Store(&addr) }
 	in.Slow = func() { p.slow.Store(true) }
+	in.ClientError = func() { p.clientError.Store(true) }
 	if def.Probe != nil {
 		in.Expand = a.expandWithSecrets
 	}
@@ -75,6 +77,9 @@ func (p *diagnosingProbe) run(ctx context.Context) (status, output string, d dia
 
 	if d.cause != "" {
 		output += "; " + d.text
+	}
+	if p.clientError.Swap(false) {
+		d.cause = cause.CheckClientError
 	}
 	return status, output, d
 }

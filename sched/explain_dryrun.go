@@ -74,7 +74,7 @@ func afterExit(snap *state.Snapshot, stopped []state.JobAt, now int64) *state.Sn
 // view plans the job row, which replaced old after the index since, and describes the result.
 func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	from := p.builder.mark()
-	out := p.planJob(stillBlocked(afterBefore(row), old))
+	out := p.planJob(p.stillBlocked(afterBefore(row), old))
 	defer p.settleReservations(&out, from)
 
 	view := &state.PlanView{Diff: state.DiffJobs(old, row)}
@@ -116,10 +116,15 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	return view
 }
 
-// stillBlocked returns a job as its second pass sees it if the previous version, which may be nil, lacks nodes. Only
-// that pass updates around the slots that are stranded.
-func stillBlocked(job, old *state.Job) *state.Job {
+// stillBlocked returns a job as its second pass sees it if the previous version, which may be nil, is blocked and has
+// lost a node. Only that pass updates around the slots that are stranded.
+func (p *pass) stillBlocked(job, old *state.Job) *state.Job {
 	if old == nil || old.Blocked == nil || job.Blocked != nil || job.Rollout == nil {
+		return job
+	}
+
+	isLost := func(a *state.Alloc) bool { return p.snap.ClientStatus(a) == state.ClientLost }
+	if !slices.ContainsFunc(slices.Collect(p.snap.AllocsByJob(job.Namespace, job.ID)), isLost) {
 		return job
 	}
 

@@ -13,7 +13,7 @@ func (quotaFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	if n.layout == nil {
 		return nil
 	}
-	if short, found := n.layout.quota.shortage(spec, n.node, n.replaces); found {
+	if short, found := n.layout.quota.shortage(spec, n.slot-1, n.node, n.replaces); found {
 		return []reason{short}
 	}
 	return nil

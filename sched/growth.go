@@ -128,9 +128,9 @@ func (p *pass) reserveGrowth(key autoscale.Key) (fit groupFit) {
 	existing, missing := g.allocsToSize(d)
 	fit.fitting = len(existing) + len(missing)
 
-	noNode := func(spec *groupSpec, n *state.Node, old *state.Alloc) {
+	noNode := func(spec *groupSpec, index int, n *state.Node, old *state.Alloc) {
 		fit.fitting--
-		if _, short := out.layout.quota.shortage(spec, n, old); short && !fit.stuck {
+		if _, short := out.layout.quota.shortage(spec, index, n, old); short && !fit.stuck {
 			fit.obstacle = growthLacksQuota
 		}
 	}
@@ -141,7 +141,7 @@ func (p *pass) reserveGrowth(key autoscale.Key) (fit groupFit) {
 		case p.growOnNode(&out, g, rep), p.growByReplacing(g, rep):
 			fit.reserved = true
 		default:
-			noNode(rep.to, n, rep.old)
+			noNode(rep.to, rep.index, n, rep.old)
 			fit.stuck = true
 		}
 	}
@@ -149,7 +149,7 @@ func (p *pass) reserveGrowth(key autoscale.Key) (fit groupFit) {
 		if placed, _ := g.searchFor(r.spec).place([]request{r}, p.salt); len(placed) > 0 {
 			fit.reserved = true
 		} else {
-			noNode(r.spec, nil, nil)
+			noNode(r.spec, r.index, nil, nil)
 		}
 	}
 

@@ -22,7 +22,7 @@ type lowerBound struct{ pos, maxPriority, count int }
 
 // find returns the least costly victims for a request on any node, or nil if preemption cannot place it.
 func (pr *preemptor) find(s *search, r *request) (best *victims) {
-	if s.layout.quota.exhausted(s.spec, s.replaces) {
+	if s.layout.quota.exhausted(s.spec, r.index, s.replaces) {
 		return nil
 	}
 	s.slot = r.index + 1

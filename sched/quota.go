@@ -12,14 +12,14 @@ import (
 // A quota is never exceeded, not even during a deployment. The scheduler treats a full quota like a full cluster: a
 // replacement that cannot start alongside its predecessor starts after the predecessor has stopped. Until then the
 // freed amount is reserved, so that a blocked job in the same namespace cannot take it. So is the quota for every
-// reservation on a node (reserve.go).
+// reservation on a node (reserve_quota.go).
 
 // quotaLedger tracks the usage of a quota, including the placements of the current pass.
 type quotaLedger struct {
 	usage    *state.QuotaUsage
 	reserved map[jobGroup]state.QuotaAmount // for replacements of stopped allocations
-	owners   map[state.JobKey]bool          // jobs whose slots have a share of total
-	total    state.QuotaAmount              // all that is reserved
+	total    state.QuotaAmount              // the sum of reserved
+	grants   []quotaGrant                   // in addition, see reserve_quota.go
 }
 
 // jobGroup identifies a group of a job.
@@ -29,9 +29,7 @@ type jobGroup struct {
 }
 
 func newQuotaLedger(snap *state.Snapshot, q *state.Quota, onNodes fleetReservations) *quotaLedger {
-	l := &quotaLedger{
-		usage: snap.QuotaUsage(q), reserved: map[jobGroup]state.QuotaAmount{}, owners: map[state.JobKey]bool{},
-	}
+	l := &quotaLedger{usage: snap.QuotaUsage(q), reserved: map[jobGroup]state.QuotaAmount{}}
 	bySlot := map[slotKey]state.QuotaAmount{}
 	var slots []*slotReservation
 	for key := range snap.QuotaJobs(q) {
@@ -52,49 +50,8 @@ func newQuotaLedger(snap *state.Snapshot, q *state.Quota, onNodes fleetReservati
 		}
 	}
 
-	slices.SortFunc(slots, compareReservations)
-	for _, r := range slots {
-		bySlot[r.slot] = l.reserveSlot(snap, r, bySlot[r.slot])
-	}
+	l.grant(snap, slots, bySlot)
 	return l
-}
-
-// reserveSlot extends what a slot has reserved, which may be nil, to each of its versions that the quota allows. It
-// returns the result.
-func (l *quotaLedger) reserveSlot(snap *state.Snapshot, r *slotReservation, has state.QuotaAmount) state.QuotaAmount {
-	n := snap.Node(r.nodeID)
-	if n == nil {
-		return has
-	}
-
-	var held state.QuotaAmount
-	for _, h := range r.holders {
-		held = addAmount(held, l.usage.AmountOf(&h.alloc.Resources))
-	}
-
-	for _, spec := range r.versionsAgainst(nil) {
-		more := l.usage.AmountOn(spec.group, &n.Resources, snap.MemoryOversubscription(state.PoolOf(spec.job.NodePool)))
-		fits := true
-		for i, line := range l.usage.Lines {
-			more[i] = max(0, more[i]-amountAt(held, i)-amountAt(has, i))
-			line.Used += amountAt(l.total, i)
-			fits = fits && line.Allows(more[i])
-		}
-		if fits && slices.ContainsFunc(more, func(n int) bool { return n > 0 }) {
-			has, l.total, l.owners[r.slot.job] = addAmount(has, more), addAmount(l.total, more), true
-		}
-	}
-	return has
-}
-
-// withheldFrom returns the reserved amount that a job may not use, or nil. A job with a reservation ignores those of
-// other jobs, which prevents deadlock. So do its one-off commands, which it may be waiting for.
-func (l *quotaLedger) withheldFrom(j *state.Job) state.QuotaAmount {
-	isOwn := j.OneOff != nil && l.owners[state.JobKey{Namespace: j.Namespace, ID: j.ParentID}]
-	if isOwn || l.owners[keyOf(j)] {
-		return nil
-	}
-	return l.total
 }
 
 // addAmount adds b to a, which may be nil, and returns the result.
@@ -184,9 +141,10 @@ func (q *jobQuota) amount(spec *groupSpec, n *state.Node) state.QuotaAmount {
 	return q.usage().AmountOn(spec.group, has, q.oversubscribed)
 }
 
-// shortage returns the first limit that an allocation on a node would exceed after replaced has stopped. Both n and
-// replaced may be nil.
-func (q *jobQuota) shortage(spec *groupSpec, n *state.Node, replaced *state.Alloc) (short quotaShortage, found bool) {
+// shortage returns the first limit that the allocation of an index on a node would exceed after replaced has stopped.
+// Both n and replaced may be nil.
+func (q *jobQuota) shortage(spec *groupSpec, index int, n *state.Node,
+	replaced *state.Alloc) (short quotaShortage, found bool) {
 	if q == nil {
 		return short, false
 	}
@@ -197,8 +155,10 @@ func (q *jobQuota) shortage(spec *groupSpec, n *state.Node, replaced *state.Allo
 	}
 	// Groups with a reservation ignore the reservations of other groups, which prevents deadlock.
 	if freed == nil && q.ledger.reserved[jobGroup{keyOf(q.job), spec.group.Name}] == nil {
-		reserved = q.ledger.withheldFrom(q.job)
+		reserved = slices.Clone(q.ledger.total)
 	}
+	reserved = q.addWithheld(reserved, spec, index)
+
 	for i, needs := range q.amount(spec, n) {
 		line := u.Lines[i]
 		line.Used += amountAt(q.extra, i) + amountAt(reserved, i) - amountAt(freed, i)
@@ -217,9 +177,9 @@ func amountAt(amount state.QuotaAmount, line int) int {
 	return amount[line]
 }
 
-// exhausted reports whether the quota allows no further allocation of a group on any node.
-func (q *jobQuota) exhausted(spec *groupSpec, replaced *state.Alloc) bool {
-	_, short := q.shortage(spec, nil, replaced)
+// exhausted reports whether the quota allows no further allocation for an index of a group on any node.
+func (q *jobQuota) exhausted(spec *groupSpec, index int, replaced *state.Alloc) bool {
+	_, short := q.shortage(spec, index, nil, replaced)
 	return short
 }
 
@@ -228,7 +188,7 @@ func (q *jobQuota) blocks(spec *groupSpec, existing *state.Alloc) bool {
 	if q == nil {
 		return false
 	}
-	_, short := q.shortage(spec, q.pass.snap.Node(existing.NodeID), nil)
+	_, short := q.shortage(spec, existing.Index, q.pass.snap.Node(existing.NodeID), nil)
 	return short
 }
 
@@ -239,15 +199,16 @@ func (q *jobQuota) add(spec *groupSpec, n *state.Node, delta int) {
 	}
 }
 
-// allowsResize reports whether the quota allows the growth of an allocation.
-func (q *jobQuota) allowsResize(a *state.Alloc, r *state.Resize) bool {
+// allowsResize reports whether the quota allows the growth of an allocation to a version.
+func (q *jobQuota) allowsResize(a *state.Alloc, to *groupSpec, r *state.Resize) bool {
 	if q == nil {
 		return true
 	}
 	u := q.usage()
+	reserved := q.addWithheld(slices.Clone(q.ledger.total), to, a.Index)
 	for i, more := range u.Growth(a, r) {
 		line := u.Lines[i]
-		line.Used += amountAt(q.extra, i) + amountAt(q.ledger.withheldFrom(q.job), i)
+		line.Used += amountAt(q.extra, i) + amountAt(reserved, i)
 		if !line.Allows(more) {
 			return false
 		}
@@ -356,8 +317,9 @@ func (g *groupOutcome) waitsForQuota(spec *groupSpec) bool {
 	replaces := func(r wait) bool {
 		return r.kind != requestMissing || r.canary || cmp.Or(r.stopping, r.alongside) != nil
 	}
-	return !g.waits.has(waitForStop) && g.search.layout.quota.exhausted(spec, nil) &&
-		!slices.ContainsFunc(g.unplaced(), replaces)
+	hasReservation := func(r wait) bool { return g.search.hasReservation(r.index) }
+	return !g.waits.has(waitForStop) && g.search.layout.quota.exhausted(spec, -1, nil) &&
+		!slices.ContainsFunc(g.unplaced(), replaces) && !slices.ContainsFunc(g.unplaced(), hasReservation)
 }
 
 // surplus returns the allocations of a job that count against its quota, are stopping, and will not be replaced.
@@ -385,7 +347,7 @@ func (p *pass) awaitsSurplus(out *outcome, g *groupOutcome, r request, old *stat
 	if q == nil || g.system != nil || len(p.surplus(out.diff)) == 0 {
 		return false
 	}
-	if _, short := q.shortage(r.spec, nil, old); !short {
+	if _, short := q.shortage(r.spec, r.index, nil, old); !short {
 		return false
 	}
 	u := q.usage()

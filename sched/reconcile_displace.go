@@ -198,7 +198,7 @@ func (g *groupOutcome) victimsOf(d *jobDiff, r *request) []displaceable {
 	var victims, others []displaceable
 	conflicts := g.conflicts(d, r)
 	_, strictSurge := r.spec.group.Surge()
-	mayStopFirst := !strictSurge && !r.canary || g.search.layout.quota.exhausted(r.spec, nil)
+	mayStopFirst := !strictSurge && !r.canary || g.search.layout.quota.exhausted(r.spec, r.index, nil)
 	for _, v := range d.displaceables(g.groupDiff) {
 		if slices.Contains(conflicts, v.alloc) {
 			victims = append(victims, v)

@@ -180,7 +180,7 @@ func (w *world) wantPromotionRefused(reason string) {
 
 func TestWrongCheckFailsFastIfNothingServes(t *testing.T) {
 	for code, want := range map[cause.Code]string{
-		"": state.RolloutFailed, cause.NotListening: state.RolloutRunning,
+		cause.CheckClientError: state.RolloutFailed, "": state.RolloutRunning, cause.NotListening: state.RolloutRunning,
 	} {
 		stopsFirst := func(j *state.Job) {
 			g := &j.TaskGroups[0]

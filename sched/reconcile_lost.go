@@ -90,7 +90,7 @@ func (g *groupDiff) retireLost(d *jobDiff, s *slot) {
 // returned or a drain was canceled. It would otherwise count as a problem that no retry can end.
 func (g *groupDiff) retireFailedReplacement(d *jobDiff, s *slot, current *state.Alloc) {
 	a := s.terminal
-	if a == nil || !a.TerminalClient() || !newer(a, current) || !d.available(current) || d.isStopping(a) {
+	if a == nil || !a.TerminalClient() || !newer(a, current) || d.unreachable[current] || d.isStopping(a) {
 		return
 	}
 
@@ -99,15 +99,16 @@ func (g *groupDiff) retireFailedReplacement(d *jobDiff, s *slot, current *state.
 	}
 }
 
-// mayOvertake reports whether a starting replacement stays beside an original, which may be nil, that has returned but
-// is not ready. After a reboot the original starts from the beginning, or not at all.
-func (g *groupDiff) mayOvertake(d *jobDiff, a, original *state.Alloc) bool {
-	if original == nil || a.PreviousAllocation != original.ID || !g.mayOverlap(d, original) {
+// mayOvertake reports whether an allocation stays beside a duplicate that is better but not ready, and may be nil. A
+// node that returns after a reboot starts the original from the beginning, or not at all.
+func (g *groupDiff) mayOvertake(d *jobDiff, a, better *state.Alloc) bool {
+	if better == nil || better == a || d.available(better) || !g.mayOverlap(d, a) {
 		return false
 	}
 
-	isStarting := a.Health == state.HealthStarting && d.runsOnReachableNode(a) && !d.moveReason(a, g.spec).stops()
-	return isStarting && !d.available(original) && d.versionOf(a) != nil && d.runsVersion(original, d.versionOf(a))
+	v := d.versionOf(a)
+	mayWork := a.Health != state.HealthUnhealthy && d.runsOnReachableNode(a) && !d.moveReason(a, g.spec).stops()
+	return mayWork && v != nil && d.runsVersion(better, v)
 }
 
 // isStranded reports whether a slot was not emptied by the current version, and the last pass found no node for it. It
@@ -118,10 +119,13 @@ func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
 		return false
 	}
 
+	wasWanted := g.inRollout && s.index < g.rollout.Count && !d.job.Rollout.Fresh && !g.added
 	last := s.incumbent()
 	switch {
 	case last == nil:
-		return s.index < g.rollout.Count && !d.job.Rollout.Fresh // the previous version wanted it too
+		return wasWanted
+	case g.inRollout && !wasWanted: // its allocations are from before a stop, a rename or a lower count
+		return false
 	case s.stopping != nil, s.hasExited(d):
 		return false
 	}

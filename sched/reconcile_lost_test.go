@@ -41,6 +41,9 @@ func TestRebootedOriginalDoesNotDisplaceItsReplacement(t *testing.T) {
 	w.rejoin(original.NodeID)
 	w.wantToRun("before the node reports", map[*state.Alloc]bool{original: true, replacement: true})
 
+	w.task(original, state.HealthStarting, state.TaskState{State: state.TaskPending})
+	w.wantToRun("while the original is pending", map[*state.Alloc]bool{original: true, replacement: true})
+
 	w.task(original, state.HealthStarting, checked(state.CheckPending))
 	w.wait(2 * reportGrace)
 	w.wantToRun("while both start", map[*state.Alloc]bool{original: true, replacement: true})
@@ -63,7 +66,7 @@ func TestFailedReplacementIsRetiredIfOriginalStays(t *testing.T) {
 	w, original, replacement := replacedAfterLoss(t)
 	w.report(replacement, state.ClientFailed)
 	w.rejoin(original.NodeID)
-	w.wait(reportGrace)
+	w.task(original, state.HealthStarting, checked(state.CheckPending))
 	w.wantToRun("after the return", map[*state.Alloc]bool{original: true, replacement: false})
 }
 

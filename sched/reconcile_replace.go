@@ -273,7 +273,8 @@ func (p *pass) resize(out *outcome, g *groupOutcome, rep *replacement) bool {
 	}
 	more := minus(allocResources(&r.Resources), allocResources(&a.Resources))
 	free := g.searchFor(rep.to).availableTo(a.Index, pos)
-	if more.CPU > max(0, free.CPU) || more.MemoryMB > max(0, free.MemoryMB) || !out.layout.quota.allowsResize(a, r) {
+	fits := more.CPU <= max(0, free.CPU) && more.MemoryMB <= max(0, free.MemoryMB)
+	if !fits || !out.layout.quota.allowsResize(a, rep.to, r) {
 		return false
 	}
 	if r.Disruptive && !g.isImmediate(d, rep) {

@@ -30,6 +30,7 @@ func forced(reason string) bool {
 // slotCounts counts a job's allocations in the slots that are in effect.
 type slotCounts struct {
 	slots, filled   int // filled counts slots that have had an allocation
+	occupied        int // slots with a live allocation
 	healthy, ready  int // slots with a healthy allocation, and with a ready one
 	extra, canaries int
 	maxPerSlot      int // largest number of allocations in one slot
@@ -69,7 +70,7 @@ func (r *rolloutHistory) countSlotsBelow(s *state.Snapshot, limit int) (c slotCo
 			c.healthy++
 		}
 	}
-	c.filled, c.ready = len(filled), len(ready)
+	c.filled, c.occupied, c.ready = len(filled), len(live), len(ready)
 	return c
 }
 
@@ -129,6 +130,9 @@ func (r *rolloutHistory) checkBudget(before *state.Snapshot, plan state.ApplyPla
 	// A promotion puts a lower count into force, which is exempt like any other.
 	next := r.countSlots(afterPlan)
 	prev := r.countSlotsBelow(afterForced, next.slots)
+	if before.Job("default", "web").Blocked != nil { // an update does not wait for slots that have no node
+		next.filled = min(next.filled, prev.occupied)
+	}
 	if next.ready < min(prev.ready, next.filled-down) {
 		r.t.Fatalf("budget: %d of %d slots were ready, now %d, %d may be down", prev.ready, next.filled, next.ready,
 			down)

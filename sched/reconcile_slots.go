@@ -34,7 +34,7 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 
 		current, other := g.pruneSlot(d, s, to)
 		d.live = append(d.live, s.live...)
-		if len(s.live) > 1 {
+		if len(s.live) > 1 && other != nil {
 			g.leaving = append(g.leaving, other)
 		}
 		switch {
@@ -185,8 +185,8 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 	}
 }
 
-// pruneSlot leaves at most two allocations in a slot, or one if the up-to-date allocation is healthy. It returns the
-// best allocation that may stay and the best of the others.
+// pruneSlot leaves two allocations in a slot, apart from mayOvertake, or one if the up-to-date allocation is
+// healthy. It returns the best allocation that may stay and the best of the others.
 func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, other *state.Alloc) {
 	for _, a := range s.live {
 		if d.runsVersion(a, to.job) && !d.migrationReason(a, to).stops() {

@@ -81,7 +81,7 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, spec *groupSpec) {
 	f := h.w.cur.fleet
 	at := f.candidateAt(f.position(n.ID))
 	stable := s.FallbackVersion(spec.job, spec.group.Name) // may be in effect instead, with other constraints
-	_, overQuota := quotaAfterReplacements(s, spec.job).shortage(spec, n, nil)
+	_, overQuota := quotaAfterReplacements(s, spec.job).shortage(spec, -1, n, nil)
 	switch {
 	case live > 1:
 		h.t.Fatalf("node %s has %d allocations of %s.%s", n.ID, live, spec.job.ID, spec.group.Name)
@@ -93,7 +93,7 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, spec *groupSpec) {
 // quotaAfterReplacements returns the quota of a system job, less what the replacements of its stopping allocations will
 // need in addition. A replacement that exceeds the quota reserves nothing.
 func quotaAfterReplacements(s *state.Snapshot, j *state.Job) *jobQuota {
-	q := (&pass{snap: s}).quotaOf(j)
+	q := newDryPass(s, 0, DefaultOptions().Algorithm).quotaOf(j)
 	for a := range s.AllocsByJob(j.Namespace, j.ID) {
 		g := j.Group(a.TaskGroup)
 		if g == nil || g.Count == 0 || !a.TerminalDesired() || !s.Holds(a) {
@@ -101,7 +101,7 @@ func quotaAfterReplacements(s *state.Snapshot, j *state.Job) *jobQuota {
 		}
 
 		spec, n := newGroupSpec(j, g), s.Node(a.NodeID)
-		if _, short := q.shortage(spec, n, a); !short && n != nil && spec.admits(n) {
+		if _, short := q.shortage(spec, a.Index, n, a); !short && n != nil && spec.admits(n) {
 			q.reserve(spec, n, a)
 		}
 	}

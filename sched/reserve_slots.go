@@ -58,7 +58,7 @@ func reservationsOf(snap *state.Snapshot, job *state.Job, planned *plannedStops)
 	// Most jobs are spared the scan of their allocations.
 	rows := snap.Preparations(job)
 	hasEnded := snap.AllocsOver(keyOf(job)) > 0 && (!state.RunsToEnd(job.Type) || batchMayReserve(job))
-	if !hasEnded && !mayRollBack(job) && len(rows) == 0 && planned == nil {
+	if !hasEnded && !mayLoseQuota(snap, job) && !mayRollBack(job) && len(rows) == 0 && planned == nil {
 		return jobReservations{}
 	}
 
@@ -80,6 +80,13 @@ func reservationsOf(snap *state.Snapshot, job *state.Job, planned *plannedStops)
 // batchMayReserve reports whether a batch job has been updated or has data.
 func batchMayReserve(job *state.Job) bool {
 	return job.Version > 0 || slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool { return g.KeepsData() })
+}
+
+// mayLoseQuota reports whether a service has data and a quota. An allocation on a down node does not count as ended,
+// but frees its quota.
+func mayLoseQuota(snap *state.Snapshot, job *state.Job) bool {
+	hasData := slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool { return g.KeepsData() })
+	return hasData && job.Type == state.JobTypeService && snap.QuotaOf(job.Namespace) != nil
 }
 
 func mayRollBack(job *state.Job) bool {

@@ -283,7 +283,7 @@ func (s *search) find(r *request) int {
 		return e.find(s, r)
 	}
 	reserves := s.hasReservation(r.index)
-	if (s.full && !reserves) || s.layout.quota.exhausted(s.spec, s.replaces) {
+	if (s.full && !reserves) || s.layout.quota.exhausted(s.spec, r.index, s.replaces) {
 		return -1
 	}
 	group := s.spec.group.Name

@@ -71,6 +71,9 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 		if result.Slow {
 			in.Slow()
 		}
+		if result.ClientError {
+			in.ClientError()
+		}
 		return result.Status, result.Output
 	}
 }

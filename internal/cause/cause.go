@@ -76,6 +76,9 @@ const (
 	ListensElsewhere Code = "listens_elsewhere"
 )
 
+// CheckClientError marks an HTTP check whose response has a status of 400 to 499, as for a mistyped path.
+const CheckClientError Code = "check_client_error"
+
 // Why the check of a service is critical although its task may be able to serve requests.
 const (
 	CheckTimedOut Code = "check_timed_out" // it has passed, and has since failed only by slow HTTP responses

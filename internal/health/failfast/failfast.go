@@ -101,8 +101,8 @@ func OfChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fa
 	return faults
 }
 
-// OfChangedChecks is like OfChecks for tasks that have passed other checks. One that responds, but not as its check
-// expects, is unlikely to be still starting.
+// OfChangedChecks is like OfChecks for tasks that have passed other checks. One that rejects the request of a check
+// is unlikely to be still starting.
 func OfChangedChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fault) {
 	for _, c := range g.Checks() {
 		s := c.StateIn(tasks[c.Home].Checks)
@@ -110,7 +110,7 @@ func OfChangedChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faul
 			continue
 		}
 
-		if responds := s.Cause == "" && c.Type == "http"; responds && s.Status == state.CheckCritical {
+		if s.Cause == cause.CheckClientError {
 			faults = append(faults, Fault{c.ID, DescribeCheck(*s), WrongListenerTime})
 		}
 	}
