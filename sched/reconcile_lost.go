@@ -119,7 +119,7 @@ func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
 		return false
 	}
 
-	wasWanted := g.inRollout && s.index < g.rollout.Count && !d.job.Rollout.Fresh && !g.added
+	wasWanted := g.inRollout && s.index < g.rollout.Count && !d.job.Rollout.Fresh && len(g.predecessors) == 0
 	last := s.incumbent()
 	switch {
 	case last == nil:
