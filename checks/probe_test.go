@@ -214,3 +214,16 @@ func TestOnlyAnAcceptedConnectionIsSlow(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyARejectedRequestIsAClientError(t *testing.T) {
+	for status, want := range map[int]bool{200: false, 401: true, 404: true, 429: false, 503: false} {
+		respond := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }
+		s := httptest.NewServer(http.HandlerFunc(respond))
+		defer s.Close()
+
+		c := Check{Addr: s.Listener.Addr().String(), ServiceCheck: state.ServiceCheck{Type: state.CheckHTTP}}
+		if got := loopbackHost(t).probe(t.Context(), &c); got.ClientError != want {
+			t.Errorf("status %d: ClientError is %t, want %t", status, got.ClientError, want)
+		}
+	}
+}
