@@ -98,8 +98,8 @@ func misbehavingTasks(t *testing.T, n *testbed.Node) {
 		command(t, n, 0, "job", "run", "--detach", file) // the task may run briefly
 		a := waitAllocStatus(t, n, "port", state.ClientFailed)
 		logs := command(t, n, 0, "alloc", "logs", "--stderr", a.ID)
-		if output := events(a) + logs; !strings.Contains(output, "9999") || !strings.Contains(output, "in use") {
-			t.Errorf("neither the events nor the log report that port 9999 is in use:\n%s", output)
+		if output := events(a) + logs; !strings.Contains(output, "port 9999/tcp belongs to hello") {
+			t.Errorf("neither the events nor the log report who has port 9999:\n%s", output)
 		}
 	})
 	t.Run("stopped jobs leave no process", func(t *testing.T) {

@@ -160,7 +160,15 @@ func (v *planVerifier) markOrderedVolumes(a *Alloc) {
 // have been garbage collected: it was part of a stable version, or its volume has been used.
 func (s *Snapshot) StartedBefore(j *Job, g *TaskGroup, index int) bool {
 	if v := s.StableVersion(j, g.Name); v != nil && v.Group(g.Name) != nil && index < v.Group(g.Name).Count {
-		return true
+		r := v.Rollout
+		if v.Version == j.Version {
+			r = j.Rollout
+		}
+
+		// A first version counts as stable once any of its allocations has served.
+		if r.succeeded() || !r.Groups[g.Name].Served {
+			return true
+		}
 	}
 	return slices.ContainsFunc(s.VolumeRequests(j, g), func(r VolumeRequest) bool {
 		v := s.Volume(s.VolumeKey(j.Namespace, r.SourceOf(index), r.Named()))

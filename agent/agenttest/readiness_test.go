@@ -55,8 +55,8 @@ func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
 	})
 }
 
-// TestChangedCheckRollsOut checks that a changed health check is applied to one allocation at a time, that a failing
-// check is reverted, and that no task restarts.
+// TestChangedCheckRollsOut checks that a changed health check replaces one allocation at a time, that a failing check
+// is reverted, and that neither takes an endpoint out of service.
 func TestChangedCheckRollsOut(t *testing.T) {
 	tier.Slow(t, "takes more than 5 seconds on a busy machine")
 	withSite(t, func(t *testing.T, s *website, via *Node) {
@@ -74,7 +74,7 @@ func TestChangedCheckRollsOut(t *testing.T) {
 			version uint64
 		}{{"/missing", 2}, {"/other", 3}} {
 			s.register(version(step.path))
-			s.Always(3*time.Minute, s.endpoints("web", 2, 3))
+			s.Always(3*time.Minute, s.endpoints("web", 3, 4))
 			d := s.waitDeployment(via, "web", time.Second)
 			if d.Status != state.RolloutSuccessful || d.JobVersion != step.version {
 				t.Fatalf("after %s: %+v", step.path, d)
@@ -86,7 +86,7 @@ func TestChangedCheckRollsOut(t *testing.T) {
 				t.Errorf("%s has version %d, want 3", a.Name, a.JobVersion)
 			}
 		}
-		s.wantCounts("web", 3, 3)
+		s.wantCounts("web", 3, 3+1+3)
 	})
 }
 
