@@ -24,7 +24,8 @@ func (l *quotaLedger) grant(snap *state.Snapshot, all []*slotReservation, has ma
 		more := l.lacks(snap, r, spec, has[r.slot])
 		for i, n := range more {
 			line := l.usage.Lines[i]
-			if line.Used += amountAt(taken, i); !line.Allows(n) {
+			line.Used += amountAt(taken, i)
+			if !line.Allows(n) {
 				return nil
 			}
 		}

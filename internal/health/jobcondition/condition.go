@@ -90,7 +90,7 @@ func (s *survey) deployment() (state.JobConditionCode, string) {
 	active := r != nil && !r.Ended()
 	reached := s.runsCurrentVersion() && !r.AwaitsBefore()
 	switch {
-	case r.Failed() && (!reached || s.changesPlacement()):
+	case s.failureShows(reached):
 		return state.JobDeploymentFailed, fmt.Sprintf("v%d failed", j.Version)
 	case active && r.Status == state.RolloutPaused:
 		return state.JobIsPaused, fmt.Sprintf("v%d paused", j.Version)
@@ -114,13 +114,14 @@ func (s *survey) runsCurrentVersion() bool {
 		len(s.job.Predecessors()) == 0
 }
 
-// changesPlacement reports whether a group has other constraints than its stable version. Its allocations may then be
-// on excluded nodes although they have the current tasks, which only the scheduler knows.
-func (s *survey) changesPlacement() bool {
-	return slices.ContainsFunc(s.job.TaskGroups, func(g state.TaskGroup) bool {
+// failureShows reports whether the deployment has failed, and that still matters. reached is set if all replicas work
+// with the current tasks. They may yet be on nodes that new constraints exclude, which only the scheduler knows.
+func (s *survey) failureShows(reached bool) bool {
+	changesPlacement := func(g state.TaskGroup) bool {
 		stable := s.snap.StableVersion(s.job, g.Name)
 		return stable != nil && s.snap.ChangesPlacement(stable, s.job, g.Name)
-	})
+	}
+	return s.job.Rollout.Failed() && (!reached || slices.ContainsFunc(s.job.TaskGroups, changesPlacement))
 }
 
 func needsPromotion(r *state.Rollout) bool {
