@@ -98,6 +98,7 @@ func (a *alloc) steps(rec *record) []Step {
 	if rec.Job != nil {
 		steps = append(steps, payloadSteps(a.dir, rec.Job, rec.group().Tasks)...)
 		steps = append(steps, a.fenceTokenSteps(rec)...)
+		steps = append(steps, a.imageVolumeSteps(rec)...)
 	}
 	if a.r.cfg.Steps != nil && rec.Job != nil {
 		steps = append(steps, a.r.cfg.Steps(a.stepInput(rec))...)
@@ -162,6 +163,10 @@ func (a *alloc) dirStep(rec *record) Step {
 			return err
 		},
 		Remove: func(context.Context) error {
+			if rec.followsDocker() { // its image volumes remain for a successor
+				return removeSecrets(a.dir, rec.group().Tasks)
+			}
+
 			volumes := filepath.Join(a.dir, volumesName)
 			return errors.Join(removeSecrets(a.dir, rec.group().Tasks), safefs.RemoveTree(volumes))
 		},

@@ -243,7 +243,7 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 // only removed on the leader's order.
 func (a *alloc) hasStickyDisk(rec *record) bool {
 	if !rec.group().EphemeralDisk.Sticky {
-		return false
+		return a.hasImageVolumes(rec)
 	}
 	_, err := os.Lstat(filepath.Join(a.dir, sharedName, "data"))
 	return err == nil

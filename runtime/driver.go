@@ -245,6 +245,7 @@ type TaskSpec struct {
 	ImageDefaults bool   // see state.Job.UsesImageDefaults
 	NodeAddress   string // if set, the host name of a container in the node's network resolves to it
 	ImageVolumes  string // with ImageDefaults, the driver keeps the image's VOLUME directories below this path
+	PassesVolumes bool   // the next allocation on the node inherits those directories
 
 	Pod *state.Pod `json:",omitempty"` // set if the task is a container of a Kubernetes pod
 }

@@ -117,6 +117,42 @@ func TestImageVolumesLastAsLongAsTheAllocation(t *testing.T) {
 	})
 }
 
+func TestComposeServiceInheritsImageVolumes(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(runtime.Assigned)
+		want   int
+	}{
+		"update":          {func(runtime.Assigned) {}, 2},
+		"another replica": {func(as runtime.Assigned) { as.Alloc.Index = 1 }, 1},
+		"deleted job":     {func(as runtime.Assigned) { as.Job.CreateIndex = 10 }, 1},
+		"starts first":    {func(as runtime.Assigned) { as.Job.TaskGroups[1].Update.MaxSurge = new(1) }, 1},
+	} {
+		withHarness(t, func(t *testing.T, h *harness) {
+			compose := func() runtime.Assigned {
+				config := conf{"docker_defaults": true, "kill_after": "3s"}
+				as := service(state.Task{Name: "t", Driver: "docker", Config: config})
+				as.Job.TaskGroups[1].Update.MaxSurge = new(0)
+				return as
+			}
+			h.useImages(t.TempDir(), "created")
+			h.run(compose())
+			h.sleep(time.Minute)
+
+			next := compose()
+			next.Alloc.ID, next.Alloc.CreateIndex = "f"+allocID[1:], 11
+			c.change(next)
+			h.stop(allocID)
+			h.run(next) // while the old task is still stopping
+			h.sleep(time.Minute)
+
+			runs, _ := filepath.Glob(filepath.Join(h.dir, "*", next.Alloc.ID, ".volumes/t/*"))
+			if len(runs) != c.want {
+				t.Errorf("%s: the volume has the files of %d runs, want %d", name, len(runs), c.want)
+			}
+		})
+	}
+}
+
 func TestSecretsOfAContainerThatStartsAsRoot(t *testing.T) {
 	need.Root(t)
 	for _, c := range []struct {

@@ -83,6 +83,7 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 	}
 	if rec.Job.UsesImageDefaults(t) {
 		s.ImageDefaults, s.ImageVolumes = true, filepath.Join(a.dir, volumesName, name)
+		s.PassesVolumes = rec.inheritsImageVolumes()
 	}
 	if a.r.cfg.Cgroup != "" {
 		s.Cgroup = filepath.Join(a.r.cfg.Cgroup, a.id, name)

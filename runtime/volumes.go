@@ -215,7 +215,7 @@ func (r *record) startAttempted() bool {
 
 // mayWaitForWriters reports whether the allocation has not started yet and has data that another one may be writing.
 func (r *record) mayWaitForWriters() bool {
-	return !r.startAttempted() && (r.group().KeepsData() || r.group().Alone())
+	return !r.startAttempted() && (r.group().KeepsData() || r.group().Alone() || r.inheritsImageVolumes())
 }
 
 // mustWaitFor reports whether the allocation must not start before another one on the node has stopped. The servers
@@ -223,7 +223,7 @@ func (r *record) mayWaitForWriters() bool {
 // its node was declared lost.
 func (r *record) mustWaitFor(other *record, forgotten bool) bool {
 	job := func(a *state.Alloc) state.JobKey { return state.JobKey{Namespace: a.Namespace, ID: a.JobID} }
-	if forgotten && job(r.Alloc) == job(other.Alloc) {
+	if (forgotten && job(r.Alloc) == job(other.Alloc)) || r.awaitsImageVolumes(other) {
 		return true
 	}
 	first := other.startAttempted() || other.Alloc.CreateIndex < r.Alloc.CreateIndex

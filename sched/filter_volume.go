@@ -3,6 +3,7 @@ package sched
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -280,7 +281,11 @@ func (r dataElsewhere) obstacle() (clause, action string) {
 
 func (r dataElsewhere) text(spec *groupSpec) string {
 	clause, _ := r.obstacle()
-	return fmt.Sprintf("volume %q with the data of %s[%d] is on node %s%s", r.volume, spec.group.Name, r.slot-1,
+	kind := "volume"
+	if path.IsAbs(r.volume) {
+		kind = "path"
+	}
+	return fmt.Sprintf("%s %q with the data of %s[%d] is on node %s%s", kind, r.volume, spec.group.Name, r.slot-1,
 		r.node.Name, clause)
 }
 
@@ -301,6 +306,7 @@ func (jl *jobLayout) pinToData(snap *state.Snapshot, job *state.Job) {
 	jl.snap = snap
 	for i := range job.TaskGroups {
 		jl.pinStickyDisks(snap, job, &job.TaskGroups[i])
+		jl.project.addHomes(snap, job, &job.TaskGroups[i])
 		if locations := locality.Volumes(snap, job, &job.TaskGroups[i]); locations != nil {
 			if jl.data == nil {
 				jl.data = map[string]map[int]locality.Location{}
@@ -317,5 +323,6 @@ func (s *search) perSlot() bool { return s.reserves || s.pinsSlots() }
 func (s *search) pinsSlots() bool {
 	group := s.spec.group.Name
 	return len(s.layout.data[group]) > 0 || len(s.layout.disks[group]) > 0 || s.layout.system[group] != nil ||
-		s.inheritsDisk || slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
+		len(s.layout.project.homes[group]) > 0 || s.inheritsDisk ||
+		slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
 }

@@ -24,6 +24,8 @@ type jobLayout struct {
 	sets   []*volumeSet                         // see volumeSets
 	quota  *jobQuota                            // nil if the job has no quota
 
+	project project
+
 	writers map[string][]state.VolumeWriter // cache of the writers of shared volumes, by name
 	claims  map[string][]state.VolumeClaim  // cache of the claims on remote volumes, by key
 }
@@ -38,7 +40,7 @@ type valueKey struct {
 func newJobLayout(f *fleet, specs []*groupSpec) *jobLayout {
 	p := &jobLayout{
 		fleet: f, nodes: map[string]map[int]int{"": {}}, values: map[valueKey]map[string]int{},
-		keys: map[string][]valueKey{}, sets: volumeSets(specs),
+		keys: map[string][]valueKey{}, sets: volumeSets(specs), project: newProject(specs),
 	}
 	for _, spec := range specs {
 		group := spec.group.Name

@@ -76,6 +76,7 @@ func (g *groupDiff) whyNotRebalanced(d *jobDiff) string {
 
 // rebalance adds the moves of one group to a plan. It reports false if the plan is full.
 func (s *search) rebalance(plan *state.RebalancePlan, g *groupDiff, salt uint64) bool {
+	s.layout.project = project{} // the user asks for moves, so no node is preferred for having run an allocation
 	byNode := map[int][]*state.Alloc{}
 	for i := range g.slots {
 		a := g.slots[i].live[0]

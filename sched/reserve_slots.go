@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
@@ -396,7 +397,8 @@ func (rs *reserver) dataNode(spec *groupSpec, index int, last *state.Alloc) stri
 		return ""
 	}
 	unmanaged := func(name string) bool { return snap.Volume(snap.VolumeKey(namespace, name, true)) == nil }
-	if spec.group.EphemeralDisk.Sticky || slices.ContainsFunc(spec.group.KeptOn(n, index), unmanaged) {
+	inDirectory := spec.group.EphemeralDisk.Sticky || len(locality.NodePaths(spec.job, spec.group)) > 0
+	if inDirectory || slices.ContainsFunc(spec.group.KeptOn(n, index), unmanaged) {
 		return cmp.Or(snap.RestoredNode(last), n).ID
 	}
 	return ""

@@ -149,6 +149,8 @@ func (s *story) setGroup(g *state.TaskGroup, k, v string) bool {
 		task.Config = map[string]any{"image": v}
 	case "update":
 		s.updateOf(g, v)
+	case "compose": // follows image
+		task.Driver, task.Config["docker_defaults"] = "docker", true
 	case "mount":
 		task.Config["volumes"] = []any{v}
 	case "depends_on":

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // resumeTime is how long a task must run after an interruption before its failure is attributed to the task itself.
@@ -124,7 +126,7 @@ func (s *Snapshot) failedToResume(a *Alloc) bool {
 	}
 
 	moved := false
-	if prev := s.Alloc(a.PreviousAllocation); prev != nil && prev.CreateIndex > j.StartIndex {
+	if prev := s.predecessor(a); prev != nil && prev.CreateIndex > j.StartIndex {
 		rescheduled := slices.ContainsFunc(a.RescheduleEvents, func(e RescheduleEvent) bool {
 			return e.PrevAllocID == prev.ID
 		})
@@ -138,6 +140,21 @@ func (s *Snapshot) failedToResume(a *Alloc) bool {
 		}
 	}
 	return false
+}
+
+// predecessor returns the allocation that a replaces, or nil. One that stopped before a was placed is not linked to it.
+func (s *Snapshot) predecessor(a *Alloc) (prev *Alloc) {
+	if a.PreviousAllocation != "" || s.meta.Level < feature.ResumeAfterStop || OnEveryNode(a.JobType) {
+		return s.Alloc(a.PreviousAllocation)
+	}
+
+	for b := range s.AllocsByJob(a.Namespace, a.JobID) {
+		earlier := b.TaskGroup == a.TaskGroup && b.Index == a.Index && b.CreateIndex < a.CreateIndex
+		if earlier && (prev == nil || b.CreateIndex > prev.CreateIndex) {
+			prev = b
+		}
+	}
+	return prev
 }
 
 // retryFailedExits replaces the allocations whose tasks have exited with a failure, so that submitting a job tries them

@@ -86,7 +86,7 @@ func TestComposeUpdateWaitsForIndirectDependency(t *testing.T) {
 		p.apply(checkedShop, 0, 1)
 		p.exit("migrate", 0)
 		p.apply(checkedShop+"\n  more: {image: more, depends_on: [migrate]}", 1, 2)
-		p.want("db0 db1 web1", state.RolloutRunning, true)
+		p.want("db1 web1", state.RolloutRunning, true)
 	})
 }
 
@@ -196,8 +196,8 @@ func TestComposeRetryWaitsForItsDependency(t *testing.T) {
 		p.apply(checkedShop, 0, 1)
 		p.exit("migrate", 1)
 		p.apply(checkedShop, 1, 1)
-		if got := p.running(); got != "db0 db1" {
-			p.t.Errorf("got %q, want only the databases", got)
+		if got := p.running(); got != "db1" {
+			p.t.Errorf("got %q, want only the database", got)
 		}
 	})
 }

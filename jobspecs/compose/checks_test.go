@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -47,7 +48,24 @@ func TestStartFirstKeepsOneWriter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(string(r.Job), "max_surge") || !strings.Contains(notesText(r), "update_config.order") {
+	surges := regexp.MustCompile(`max_surge *= [^0]`).Match(r.Job)
+	if surges || !strings.Contains(notesText(r), "update_config.order") {
 		t.Errorf("want a note and no surge:\n%s%s", r.Job, notesText(r))
+	}
+}
+
+func TestServicesStopFirstByDefault(t *testing.T) {
+	for keys, want := range map[string]string{
+		"ports: ['80:80']": "0",
+		"deploy: {update_config: {order: start-first}}": "1",
+	} {
+		r, err := convertKeys(t, t.TempDir(), keys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := regexp.MustCompile(`(?s)group "a".*?max_surge *= (.).*group "b"`).FindSubmatch(r.Job); got == nil ||
+			string(got[1]) != want {
+			t.Errorf("%s: want max_surge = %s:\n%s", keys, want, r.Job)
+		}
 	}
 }

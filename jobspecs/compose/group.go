@@ -107,14 +107,15 @@ func (c *converter) update(g *group, b *body) {
 	}
 	c.failureAction(g, u.FailureAction, b)
 
+	// As in Compose, the new container takes the place of the old one, with its node, ports and anonymous volumes.
 	switch {
 	case g.global():
-	case u.Order == "stop-first", c.isOneShot(g):
+	case u.Order != "start-first", c.isOneShot(g):
 		b.Set("max_surge", 0)
-	case u.Order == "start-first" && slices.ContainsFunc(g.services, (*service).writesAlone):
+	case slices.ContainsFunc(g.services, (*service).writesAlone):
 		c.note(g.name+".deploy.update_config.order", "is ignored, as by `docker compose`: the old and the new "+
 			"container would write to the same volume")
-	case u.Order == "start-first":
+	default:
 		b.Set("max_surge", 1)
 	}
 }

@@ -70,7 +70,7 @@ func (d *Driver) withImageVolumes(session *session, spec runtime.TaskSpec, names
 		}
 
 		if len(free) > 0 {
-			warn(describeUnmounted(free, spec.ImageDefaults))
+			warn(describeUnmounted(free, spec))
 		}
 		s.Mounts = append(own, s.Mounts...)
 		return d.createCovered(session, covered)
@@ -111,14 +111,17 @@ func keepVolumes(ctx context.Context, root, dir string, volumes []imageVolume) (
 }
 
 // describeUnmounted returns the warning about volumes for which the job has no mount.
-func describeUnmounted(volumes []imageVolume, kept bool) string {
+func describeUnmounted(volumes []imageVolume, spec runtime.TaskSpec) string {
 	var paths []string
 	for _, v := range volumes {
 		paths = append(paths, strconv.Quote(v.path))
 	}
 
 	fate := "is deleted at each restart"
-	if kept {
+	switch {
+	case spec.PassesVolumes:
+		fate = "survives updates, but is not backed up, and is lost when the service moves to another node"
+	case spec.ImageDefaults:
 		fate = "survives restarts, but is deleted when the allocation is stopped, updated, moved or replaced"
 	}
 	return fmt.Sprintf("data in the image's VOLUME %.500s %s; to keep it, mount a volume there",

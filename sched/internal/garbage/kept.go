@@ -130,11 +130,14 @@ func (c *collector) keptFailures() map[*state.Job]bool {
 	return c.failures
 }
 
-// withDisk returns the allocations of a job whose directories hold sticky disk data.
+// withDisk returns the allocations of a job whose directories hold sticky disk data or image volumes.
 func (c *collector) withDisk(j *state.Job) map[*state.Alloc]bool {
 	out := map[*state.Alloc]bool{}
 	for i := range j.TaskGroups {
 		for _, a := range locality.DiskHolders(c.snap, j, &j.TaskGroups[i]) {
+			out[a] = true
+		}
+		for _, a := range locality.ImageVolumeHolders(c.snap, j, &j.TaskGroups[i]) {
 			out[a] = true
 		}
 	}

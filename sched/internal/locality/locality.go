@@ -13,13 +13,13 @@ import (
 type Location struct {
 	Node   *state.Node
 	Alloc  *state.Alloc // last writer
-	Volume string
+	Volume string       // or a path on the node, see NodePaths
 }
 
 // Volumes returns the locations of a group's data, by index. It ignores allocations of a purged job with the same
 // name.
 func Volumes(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]Location {
-	if !g.MountsVolumes() {
+	if !g.MountsVolumes() && len(NodePaths(job, g)) == 0 {
 		return nil
 	}
 	renamed := func(a *state.Alloc) bool {
@@ -89,14 +89,19 @@ func writtenVolume(snap *state.Snapshot, a *state.Alloc, g *state.TaskGroup) (*s
 	current := slices.DeleteFunc(g.KeptOn(n, a.Index), func(name string) bool {
 		return snap.Volume(snap.VolumeKey(a.Namespace, name, true)) != nil
 	})
-	if len(current) == 0 || !a.HasStarted() {
+	old := snap.JobGroupOf(a)
+	if old.Group == nil || !a.HasStarted() {
 		return nil, ""
 	}
-	if oldGroup := snap.JobGroupOf(a).Group; oldGroup != nil {
-		for _, name := range oldGroup.KeptOn(n, a.Index) {
-			if slices.Contains(current, name) {
-				return n, name
-			}
+
+	for _, name := range old.Group.KeptOn(n, a.Index) {
+		if slices.Contains(current, name) {
+			return n, name
+		}
+	}
+	for _, dir := range NodePaths(old.Job, old.Group) {
+		if slices.ContainsFunc(NodePaths(old.Job, g), func(other string) bool { return overlap(dir, other) }) {
+			return n, dir
 		}
 	}
 	return nil, ""
@@ -108,6 +113,11 @@ func DiskHolders(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[i
 	if !g.EphemeralDisk.Sticky {
 		return nil
 	}
+	return lastStarted(snap, job, g)
+}
+
+// lastStarted returns the newest allocation that has started at each index of a group, other than canaries.
+func lastStarted(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]*state.Alloc {
 	holders := map[int]*state.Alloc{}
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
 		if a.TaskGroup != g.Name || a.CreateIndex < job.CreateIndex || !a.HasStarted() || a.Canary {
