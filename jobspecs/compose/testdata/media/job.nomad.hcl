@@ -4,6 +4,7 @@ job "media" {
   group "jellyfin" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -87,6 +88,7 @@ job "media" {
   group "vpn" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -4,6 +4,7 @@ job "monitoring" {
   group "prometheus" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -81,6 +82,7 @@ job "monitoring" {
   group "grafana" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {

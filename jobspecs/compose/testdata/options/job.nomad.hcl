@@ -19,6 +19,7 @@ job "options" {
 
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -229,6 +230,7 @@ EOT
   group "talker" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -4,6 +4,7 @@ job "thumbnails" {
   group "broker" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -154,6 +155,7 @@ job "thumbnails" {
 
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     reschedule {
@@ -231,6 +233,7 @@ job "thumbnails" {
 
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     reschedule {

@@ -88,6 +88,7 @@ job "shop" {
   group "db" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -170,6 +171,7 @@ job "shop" {
   group "cache" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -10,6 +10,7 @@ job "wiki" {
 
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -99,6 +100,7 @@ job "wiki" {
   group "database" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -168,6 +170,7 @@ job "wiki" {
   group "backup" {
     update {
       no_fallback = true
+      max_surge   = 0
     }
 
     network {
