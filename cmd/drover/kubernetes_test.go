@@ -103,9 +103,8 @@ func (h *storyCluster) wantJobs(want string) {
 	}
 }
 
-// intercept returns the URL of a proxy to the agent, which lets handle see the requests for a path first. If handle
-// returns an error, that is the response.
-func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
+// bufferingProxy returns a reverse proxy to the agent that works in virtual time.
+func (h *storyCluster) bufferingProxy() http.Handler {
 	proxy := h.proxy()
 
 	// The proxy flushes a response of unknown length from a timer, under a mutex. If a large write holds that mutex
@@ -116,7 +115,13 @@ func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
 		res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 		return err
 	}
+	return proxy
+}
 
+// intercept returns the URL of a proxy to the agent, which lets handle see the requests for a path first. If handle
+// returns an error, that is the response.
+func (h *storyCluster) intercept(path string, handle func() *api.Error) string {
+	proxy := h.bufferingProxy()
 	return serveHTTP(h.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var refusal *api.Error
 		if r.URL.Path == path {

@@ -37,6 +37,9 @@ type applyOptions struct {
 	project    *compose.Result // nil if the input has no Compose files
 	projectJob *state.Job
 	orphans    []string // services of the stored job that the project lacks
+
+	storedProject *state.Job // nil if the project is new
+	pull          bool
 }
 
 // converts reports whether the input has manifests or a Compose project.
@@ -64,6 +67,7 @@ and compose.override.yml are read. Secrets, and passwords from env files, are
 stored as variables below compose/PROJECT, and follow the files. Removing a
 service requires --prune, which stops no other job unless --stack is given.
 Services with "build" are built and then imported or pushed, as by "drover deploy".
+Other services keep their image until its name changes or you add --pull.
 
 With --dry-run, the command checks every file, shows the plan, and ends with a
 checklist of what the jobs need and the cluster lacks: variables, volumes,
@@ -109,6 +113,7 @@ Exit codes:
 	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
+	fs.BoolVar(&o.pull, "pull", false, "update Compose services to the current builds of their image tags")
 	o.build.addFlags(cmd)
 	addSkipFlag(cmd, &o.skip)
 	o.compose.addFlags(cmd)
@@ -144,6 +149,9 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	if err := o.planConverted(ctx, c, s); err != nil {
+		return err
+	}
+	if err := o.checkFit(ctx, c, s); err != nil {
 		return err
 	}
 

@@ -109,7 +109,10 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 		}
 		list.addUnplaced(plan.Jobs[i].Explanation)
 	}
-	return s.checkRotation(plan)
+	if err := s.checkRotation(plan); err != nil {
+		return err
+	}
+	return o.checkFit(ctx, c, s)
 }
 
 // checkRequest returns the request that checks the valid files. It includes the jobs to prune, unless one of them may

@@ -25,6 +25,7 @@ type jobSet struct {
 
 	// Only for manifests and Compose projects.
 	orphans   []string // Compose services to stop
+	images    []imageChange
 	secrets   secretChanges
 	checklist checklist
 	stored    map[string]*state.Job // see readStored; only with an older leader
@@ -50,13 +51,20 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	for _, f := range files {
 		req.Jobs = append(req.Jobs, f.job)
 	}
-	s.Pin = o.pin.Mode()
+	if s.Pin = o.pin.Mode(); s.Pin == api.PinOff {
+		o.keepImagesUnresolved()
+	}
 	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil {
 		return nil, err
 	}
 
 	for i, j := range req.Jobs {
-		s.pins[i] = append(s.pins[i], o.pin.Unresolved(j)...)
+		unresolved := o.pin.Unresolved(j)
+		if j == o.projectJob {
+			s.pins[i] = o.keepImages(s, s.pins[i])
+			s.images = append(s.images, o.replacedImages()...)
+		}
+		s.pins[i] = append(s.pins[i], unresolved...)
 	}
 	return s, o.checkRepeats(ctx, c, s)
 }
@@ -167,6 +175,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 			}
 		}
 	}
+	s.printImages(a.Out)
 	s.printPruned(a.Out)
 	if s.stopped() != "" {
 		fmt.Fprintf(a.Out, "%s would be stopped.\n", s.stopped())
@@ -231,6 +240,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
+	s.printImages(a.Out)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

@@ -117,6 +117,7 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 	}
 
 	if err == nil {
+		o.storedProject = stored.Job
 		warnOfDroppedVolumes(a.Err, stored.Job, j)
 	}
 
