@@ -106,6 +106,7 @@ func (in Input) Overview(
 	o.checkPoolVolumes()
 	o.checkVolumeNames()
 	o.checkRoutes()
+	o.checkSharedRoutes()
 	o.checkCertificates()
 	o.checkNamespaceNetworks()
 	o.checkCatalog()
