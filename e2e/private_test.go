@@ -134,7 +134,7 @@ const composeFile = `name: %[1]s
 services:
   db:
     image: %[2]s
-    container_name: shop_db
+    container_name: %[1]s_db
     environment: { HELLO_ADDR: ":5432" }
     expose: ["5433"]
     networks: { default: { aliases: [postgres.local] } }
@@ -143,7 +143,10 @@ services:
     image: %[2]s
     environment: { HELLO_ADDR: ":80" }
     ports: ["%[3]s:80"]
+    networks: { default: {}, proxy: { aliases: [%[1]s-site] } }
     deploy: { update_config: { delay: 1s } }
+networks:
+  proxy: { external: true }
 `
 
 func (s *networkScenario) composeProjects(t *testing.T) {
@@ -153,9 +156,9 @@ func (s *networkScenario) composeProjects(t *testing.T) {
 		command(t, s.via, 0, "convert", jobFile(t, fmt.Sprintf(composeFile, name, s.image, published)), "-o", converted)
 		projects[name] = s.deploy(t, name, converted)
 	}
-	for _, pods := range projects {
+	for project, pods := range projects {
 		web, db := pods["web"], pods["db"]
-		for _, name := range []string{"db", "shop_db", "postgres.local"} {
+		for _, name := range []string{"db", project + "_db", "postgres.local"} {
 			eventually(t, 10*time.Second, name+" resolves", resolvesTo(db.NetNS, name, db.Address, 2*time.Second))
 			addrs, err := testbed.Resolve(t.Context(), web.NetNS, name+".", 10*time.Second)
 			if err != nil || len(addrs) != 1 || addrs[0] == db.Address {
@@ -171,6 +174,12 @@ func (s *networkScenario) composeProjects(t *testing.T) {
 	}
 	public := projects["public"]["web"]
 	local := projects["local"]["web"]
+	addrs, err := testbed.Resolve(t.Context(), local.NetNS, "public-site.", 10*time.Second)
+	if err != nil || len(addrs) != 1 {
+		t.Fatalf("the alias on the shared network resolves to %v (%v), want one address", addrs, err)
+	}
+	wantReply(t, local.NetNS, addrs[0]+":80", public)
+
 	wantReply(t, outside, s.atNode(public, 8088), public)
 	wantReply(t, s.bed.Node(local.NodeName).NetNS(), "127.0.0.1:8089", local)
 	wantRefused(t, s.atNode(local, 8089))

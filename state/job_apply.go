@@ -339,7 +339,7 @@ func (t *tx) checkChange(j *Job, scalesDown bool) error {
 	if !scalesDown {
 		namespaceErr = t.next.CheckNamespace(j)
 	}
-	if err := errors.Join(namespaceErr, t.checkDependencies(j), t.checkServices(j),
+	if err := errors.Join(namespaceErr, t.checkDependencies(j), t.checkServices(j), t.next.checkProjectNames(j),
 		t.next.checkIngress(j, t.incoming, t.routes), t.next.CheckCSIPlugins(j)); err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ type NetAliases struct {
 	Unready []NetPod `json:",omitempty"` // placed and not stopping, but not ready
 	// Replicas is set with Network.DockerDNS. Level 5 agents ignore it, so it is part of NetCatalog.Digest.
 	Replicas []NetReplica `json:",omitempty"`
+	// Scope is set for a service of a Compose project. Level 6 agents ignore it, so it is part of NetCatalog.Digest.
+	Scope *NetScope `json:",omitempty"`
 }
 
 // aliasSyntax matches the container names that Docker accepts.
@@ -48,11 +50,12 @@ func (j *Job) hasAliases() bool {
 // netAliases returns the aliases of a service, given its offers. Aliases without allocations are listed too, so that
 // they do not resolve to another job's service of the same name.
 func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliases) {
-	entry := func(job string, g *TaskGroup, names []string) *NetAliases {
+	entry := func(job string, g *TaskGroup, def *Service) *NetAliases {
+		names := def.Aliases
 		i := slices.IndexFunc(out, func(a NetAliases) bool { return a.Job == job && slices.Equal(a.Names, names) })
 		if i < 0 {
 			i = len(out)
-			out = append(out, NetAliases{Job: job, Names: names})
+			out = append(out, NetAliases{Job: job, Names: names, Scope: s.netScope(row.Namespace, job, def)})
 		}
 		if g.UsesDockerDNS() && out[i].Replicas == nil {
 			out[i].Replicas = s.netReplicas(row, job, offers)
@@ -61,7 +64,7 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 	}
 	for _, id := range row.Jobs {
 		j := s.servingJob(row.Namespace, id)
-		j.eachAliases(row.Name, func(g *TaskGroup, names []string) { entry(id, g, names) })
+		j.eachAliases(row.Name, func(g *TaskGroup, def *Service) { entry(id, g, def) })
 	}
 	for i := range offers {
 		o := &offers[i]
@@ -70,12 +73,12 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 		}
 		if o.TerminalDesired() {
 			if o.Group.UsesDockerDNS() {
-				entry(o.JobID, o.Group, o.Service.Aliases)
+				entry(o.JobID, o.Group, o.Service)
 			}
 			continue
 		}
 
-		a := entry(o.JobID, o.Group, o.Service.Aliases)
+		a := entry(o.JobID, o.Group, o.Service)
 		pod := NetPod{s.Node(o.NodeID).Number, int(o.Slot)}
 		if o.Why == "" {
 			a.Ready = append(a.Ready, pod)
@@ -92,9 +95,9 @@ func (s *Snapshot) hasAliasedPod(o *Offer) bool {
 		o.Group.ListensInside(o.Service.TaskName)
 }
 
-// eachAliases visits the aliases of each service block that has the name. With Network.DockerDNS, that includes a
+// eachAliases visits each service block that has the name and aliases. With Network.DockerDNS, that includes a
 // stopped job, whose last tasks must not reach another job's service.
-func (j *Job) eachAliases(service string, visit func(g *TaskGroup, names []string)) {
+func (j *Job) eachAliases(service string, visit func(g *TaskGroup, def *Service)) {
 	if !j.hasAliases() {
 		return
 	}
@@ -105,7 +108,7 @@ func (j *Job) eachAliases(service string, visit func(g *TaskGroup, names []strin
 		}
 		for _, s := range g.sharedServices() {
 			if s.Name == service && len(s.Aliases) > 0 {
-				visit(g, s.Aliases)
+				visit(g, &s)
 			}
 		}
 	}

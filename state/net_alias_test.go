@@ -29,12 +29,12 @@ func TestAliasesFollowAllocations(t *testing.T) {
 			t.Error("the digest that agents of level 3 compute covers aliases")
 		}
 	}
-	want("[{shop [my_db] [] [] []}]")
+	want("[{shop [my_db] [] [] [] <nil>}]")
 	first := h.place(j, 0, "n1", 20001)
 	h.place(j, 1, "n1", 20002)
-	want("[{shop [my_db] [] [{1 1} {1 2}] []}]")
+	want("[{shop [my_db] [] [{1 1} {1 2}] [] <nil>}]")
 	h.reportCheck(first, 1, TaskRunning, CheckPassing)
-	want("[{shop [my_db] [{1 1}] [{1 2}] []}]")
+	want("[{shop [my_db] [{1 1}] [{1 2}] [] <nil>}]")
 }
 
 // TestServiceAtUnpublishedPort checks that a numeric port is advertised at the address of the task's network.

@@ -92,9 +92,10 @@ func (b *catalogBuilder) addStopping(offers []Offer) {
 	}
 }
 
-// addReplicas adds NetAliases.Replicas to the digest.
+// addReplicas adds NetAliases.Replicas and Scope to the digest.
 func (b *catalogBuilder) addReplicas(all []NetAliases) {
 	for _, a := range all {
+		b.addScope(a.Job, a.Scope)
 		for _, r := range a.Replicas {
 			b.start()
 			b.sum.numbers(r.Index, r.Number, len(r.Pods))

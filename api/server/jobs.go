@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
+	"github.com/drover-io/drover/api/server/internal/projectnames"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
@@ -160,6 +161,8 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, err
 	}
 	snap := c.s.b.State.Snapshot()
+	job, renamed := projectnames.Assign(c.jobSnapshot(), job)
+	warnings = append(warnings, renamed...)
 	keepConfinement(snap, job)
 	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job))
 }

@@ -173,6 +173,11 @@ delay 7s
 monitor 7s
 order start-first
 failure_action <pause|rollback>
+[networks] networks: [net]; networks: {net: {%s}}
+name x
+external true
+[networks.external] networks: [net]; networks: {net: {external: {%s}}}
+name <x|y>
 [volumes] volumes: ["data:/x"]; volumes: {data: {%s}}
 name x
 external true + name: x

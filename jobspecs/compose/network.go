@@ -110,10 +110,6 @@ func (c *converter) noteAddresses(g *group, s *service) {
 		c.note("networks", "a service's connections come from another address than its name resolves to: allow "+
 			"clients by address range, not by host name")
 	}
-	if s.mode == state.NetworkBridge {
-		c.note("networks", "other jobs can reach the services, and a name that the project lacks may resolve to their "+
-			"service: to prevent both, use an isolated namespace")
-	}
 
 	onAllAddresses := func(p port) bool { return p.published && p.hostNetwork == "" }
 	if s.mode == state.NetworkBridge && slices.ContainsFunc(s.ports, onAllAddresses) {

@@ -73,7 +73,6 @@ func TestAddressNotes(t *testing.T) {
 	const host = "network_mode: host, "
 	for _, c := range []struct{ note, with, without string }{
 		{"come from another address", "", host},
-		{"a name that the project lacks", "", host},
 		{"main address", `ports: ["80:80"]`, `ports: ["127.0.0.1:80:80"]`},
 		{"expects on its host", host, ""},
 		{"expects on its host", `extra_hosts: ["h:host-gateway"]`, `extra_hosts: ["h:192.0.2.1"]`},

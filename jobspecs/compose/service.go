@@ -3,6 +3,7 @@ package compose
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 
@@ -13,9 +14,12 @@ import (
 func (c *converter) service(g *group, s *service, b *body) {
 	tags, meta := labels(s)
 	names := c.hostNames(s)
-	if s.hook == prestart || len(names) == 0 && len(s.ports) == 0 && len(tags) == 0 && len(meta) == 0 {
+	nameless := len(names) == 0 && s.ContainerName == ""
+	if s.hook == prestart || (nameless && len(s.ports)+len(tags)+len(meta) == 0) {
 		return
 	}
+	maps.Copy(meta, c.scope(s))
+
 	v := b.Block("service")
 	v.Set("name", c.serviceName(s))
 	v.SetNonEmpty("port", c.servicePort(g, s, tags))

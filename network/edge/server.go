@@ -137,7 +137,7 @@ func (s *server) respond(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		if a, found := snap.zone.answerAlias(q, from, snap.pods[from], snap.jobs[from]); found {
 			return ownAddressFirst(reply(r, a), from)
 		}
-		if a, authoritative := snap.zone.Answer(q, snap.pods[from]); authoritative {
+		if a, authoritative := snap.zone.answerScoped(q, from, snap.pods[from], snap.jobs[from]); authoritative {
 			return reply(r, a)
 		}
 	}

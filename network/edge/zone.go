@@ -53,13 +53,14 @@ type Zone struct {
 	services   map[string]int      // indexes into table.Services, by lower-case name, a slash and the namespace
 	namespaces map[string][]string // the namespaces that have services, by lower-case name
 	aliases    map[aliasKey][]*state.NetAliases
+	projects   projectIndex
 }
 
 // NewZone returns the zone of a table. direct means that this node has no pod network. Names then resolve to the
 // addresses of the nodes on which allocations use the host network.
 func NewZone(table *state.NetTable, direct bool) *Zone {
 	z := &Zone{table: table, direct: direct, services: make(map[string]int, len(table.Services)),
-		namespaces: map[string][]string{}, aliases: indexAliases(table)}
+		namespaces: map[string][]string{}, aliases: indexAliases(table), projects: indexProjects(table)}
 	for i := range table.Services {
 		s := &table.Services[i]
 		z.services[strings.ToLower(s.Name)+"/"+s.Namespace] = i
@@ -87,7 +88,7 @@ func (z *Zone) with(table *state.NetTable, direct bool) *Zone {
 		sameAliases = sameAliases && netdiff.SameSlice(before.Aliases, after.Aliases)
 	}
 	if !sameAliases {
-		next.aliases = indexAliases(table)
+		next.aliases, next.projects = indexAliases(table), indexProjects(table)
 	}
 	return &next
 }
