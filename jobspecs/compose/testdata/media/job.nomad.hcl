@@ -116,12 +116,18 @@ job "media" {
       port    = "vpn"
       task    = "vpn"
       aliases = ["vpn"]
+      meta = {
+        "drover.network.media_default" = "vpn"
+      }
     }
 
     service {
       name    = "transmission"
       task    = "transmission"
       aliases = ["transmission"]
+      meta = {
+        "drover.network.bridge" = ""
+      }
     }
 
     task "vpn" {

@@ -26,6 +26,9 @@ job "monitoring" {
       name    = "prometheus"
       port    = "prometheus"
       aliases = ["prometheus"]
+      meta = {
+        "drover.network.monitoring_default" = "prometheus"
+      }
     }
 
     task "prometheus" {
@@ -114,9 +117,9 @@ job "monitoring" {
         "traefik.enable=true",
         "traefik.http.routers.grafana.rule=Host(`grafana.example.com`)",
       ]
-
-      meta {
-        team = "operations"
+      meta = {
+        "drover.network.monitoring_default" = "grafana"
+        team                                = "operations"
       }
     }
 

@@ -71,6 +71,9 @@ job "options" {
       name    = "main"
       port    = "dns"
       aliases = ["main"]
+      meta = {
+        "drover.network.options_default" = "main"
+      }
     }
 
     task "main" {
@@ -241,6 +244,9 @@ EOT
     service {
       name    = "talker"
       aliases = ["talker"]
+      meta = {
+        "drover.network.options_default" = "talker"
+      }
     }
 
     task "talker" {

@@ -21,6 +21,9 @@ job "thumbnails" {
       name    = "broker"
       port    = "5672"
       aliases = ["broker"]
+      meta = {
+        "drover.network.thumbnails_default" = "broker"
+      }
     }
 
     task "broker" {
@@ -91,6 +94,9 @@ job "thumbnails" {
     service {
       name    = "migrate"
       aliases = ["migrate"]
+      meta = {
+        "drover.network.thumbnails_default" = "migrate"
+      }
     }
 
     task "migrate" {
@@ -171,6 +177,9 @@ job "thumbnails" {
     service {
       name    = "resize"
       aliases = ["resize"]
+      meta = {
+        "drover.network.thumbnails_default" = "resize"
+      }
     }
 
     task "resize" {
@@ -249,6 +258,9 @@ job "thumbnails" {
     service {
       name    = "publish"
       aliases = ["publish"]
+      meta = {
+        "drover.network.thumbnails_default" = "publish"
+      }
     }
 
     task "publish" {

@@ -42,6 +42,9 @@ job "shop" {
       name    = "web"
       port    = "http"
       aliases = ["web"]
+      meta = {
+        "drover.network.shop_default" = "web"
+      }
     }
 
     task "web" {
@@ -105,6 +108,9 @@ job "shop" {
       name    = "db"
       port    = "5432"
       aliases = ["db"]
+      meta = {
+        "drover.network.shop_default" = "db"
+      }
     }
 
     task "db" {
@@ -182,6 +188,9 @@ job "shop" {
     service {
       name    = "cache"
       aliases = ["cache"]
+      meta = {
+        "drover.network.shop_default" = "cache"
+      }
     }
 
     task "cache" {

@@ -33,6 +33,9 @@ job "shop" {
       port    = "http"
       task    = "web"
       aliases = ["web"]
+      meta = {
+        "drover.network.shop_default" = "web"
+      }
     }
 
     service {
@@ -40,12 +43,18 @@ job "shop" {
       port    = "5432"
       task    = "db"
       aliases = ["db"]
+      meta = {
+        "drover.network.shop_default" = "db"
+      }
     }
 
     service {
       name    = "cache"
       task    = "cache"
       aliases = ["cache"]
+      meta = {
+        "drover.network.shop_default" = "cache"
+      }
     }
 
     task "web" {

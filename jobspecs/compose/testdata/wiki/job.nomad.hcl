@@ -40,6 +40,11 @@ job "wiki" {
       name    = "wiki"
       port    = "http"
       aliases = ["wiki"]
+      meta = {
+        "drover.container_name"     = "wiki"
+        "drover.network.wiki_back"  = "wiki"
+        "drover.network.wiki_front" = "wiki"
+      }
     }
 
     task "wiki" {
@@ -117,6 +122,9 @@ job "wiki" {
     service {
       name    = "database"
       aliases = ["database"]
+      meta = {
+        "drover.network.wiki_back" = "database"
+      }
     }
 
     task "database" {
@@ -186,6 +194,9 @@ job "wiki" {
     service {
       name    = "backup"
       aliases = ["backup"]
+      meta = {
+        "drover.network.wiki_back" = "backup"
+      }
     }
 
     task "backup" {
