@@ -210,7 +210,8 @@ func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	if fill.Path != "." && !c.isFile(root) {
 		c.note(at, root.path+" is named like a file, so its files are in the directory "+fill.Path+" of "+name)
 	}
-	if m.copyFrom != "" && p.path == root.path {
+	isPartial := func(f embeddedFile) bool { return f.dest == m.copyFrom && f.partial }
+	if m.copyFrom != "" && p.path == root.path && !slices.ContainsFunc(c.files[s.Name], isPartial) {
 		fill.InJob = true
 		return
 	}

@@ -37,6 +37,10 @@ type Input struct {
 	// the user to.
 	Apply bool
 
+	// Running lists services that a release deployed which stored only recognizable passwords, and copied each
+	// directory once. They are converted in that way, so that they need not restart.
+	Running []string
+
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 }
 
@@ -54,6 +58,14 @@ type Result struct {
 
 	// Secrets holds the items of the cluster variables that the job reads, by path. Only Input.Apply produces them.
 	Secrets map[string]map[string]string
+
+	// Unset maps the variables that lack all or part of their value to the unset variable that is the cause. Incomplete
+	// does the same for the environment of each service.
+	Unset      map[string]string
+	Incomplete map[string]map[string]string
+
+	// Postponed tells what the services of Input.Running go without.
+	Postponed []Note
 }
 
 // Fill is the initial content of a volume.
@@ -109,13 +121,14 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	top := c.header()
 	c.job(top.Block("job", p.Name))
 	c.noteProject()
+	c.noteVisible(top)
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
 
 	r := &Result{
 		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
-		Builds: c.builds,
+		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
 	}
 	if !in.Apply {
 		r.Vars = v.secrets
@@ -154,6 +167,7 @@ type converter struct {
 	secrets   map[string]map[string]string // see Result
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
+	postponed hclgen.Notes
 	prereqs   *hclgen.Prerequisites
 }
 

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -51,7 +50,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 	})
 	if err == nil {
-		p, err = v.resolveEnvironment(p)
+		err = v.resolveEnvironment(p)
 	}
 	if err != nil && len(v.unset) > 0 {
 		return nil, fmt.Errorf("%w\n  These variables are not set, so they are empty: %s", in.explain(err),
@@ -77,9 +76,9 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
 	env := types.NewMapping(in.Environ)
-	fromFiles, err := dotenv.GetEnvFromFile(env, in.envFiles())
+	fromFiles, err := v.readProjectEnv(env, in.envFiles())
 	if err != nil {
-		return nil, withoutEnvLine(err)
+		return nil, err
 	}
 	if !in.Apply {
 		return env.Merge(fromFiles), nil
@@ -92,8 +91,8 @@ func (in Input) environment(v *variables) (types.Mapping, error) {
 			env[name] = v.hide(name, all[name])
 		}
 	}
-	if fromFiles, err = dotenv.GetEnvFromFile(env, in.envFiles()); err != nil {
-		return nil, withoutEnvLine(err)
+	if fromFiles, err = v.readProjectEnv(env, in.envFiles()); err != nil {
+		return nil, err
 	}
 	return env.Merge(fromFiles), nil
 }

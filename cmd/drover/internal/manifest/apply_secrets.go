@@ -65,7 +65,7 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
 	}
-	return all, nil
+	return all, o.checkUnset(all)
 }
 
 // plan reads the stored variable, and decides which of its items stay.

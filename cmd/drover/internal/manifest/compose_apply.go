@@ -53,7 +53,7 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 	if err != nil {
 		return err
 	}
-	o.projectJob = f.job
+	o.projectJob, o.projectInput = f.job, project
 	files.add(f)
 	return nil
 }
@@ -118,7 +118,6 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 
 	if err == nil {
 		o.storedProject = stored.Job
-		warnOfDroppedVolumes(a.Err, stored.Job, j)
 	}
 
 	stack := j.ID
