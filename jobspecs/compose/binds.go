@@ -141,6 +141,7 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 	case stored:
 		m.volume, m.source, m.copyFrom = c.pathVolume(root), c.subPath(root, p), c.copySource(p, v.Target)
 		m.fromImage = v.Volume != nil && !v.Volume.NoCopy
+		m.volume = c.following(s, root, m)
 		ms.volumes = append(ms.volumes, m)
 		c.fill(s, root, p, m)
 	case p.embedded != "":
@@ -221,6 +222,7 @@ func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	switch entries, err := os.ReadDir(source); {
 	case err == nil && len(entries) == 0:
 		fill.InJob = true
+	case strings.HasPrefix(name, CopyPrefix(c.project.Name)):
 	case c.in.Apply:
 		c.note(at, root.path+" is copied only into a new volume "+name+": later edits here do not reach it")
 	case fill.Path != ".":

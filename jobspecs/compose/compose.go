@@ -101,7 +101,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
-		secrets: map[string]map[string]string{},
+		secrets: map[string]map[string]string{}, copies: map[string]string{},
 	}
 	names := in.order(p)
 	if len(names) == 0 {
@@ -168,6 +168,7 @@ type converter struct {
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
 	postponed hclgen.Notes
+	copies    map[string]string // the results of copyName, by path
 	prereqs   *hclgen.Prerequisites
 }
 

@@ -127,7 +127,8 @@ func restarts(plan *api.JobPlanResponse, group string) bool {
 // sameInputs reports whether a stored group already has the environments, files and project directories of next.
 func sameInputs(stored, next *state.TaskGroup) bool {
 	for name, v := range next.Volumes {
-		if _, has := stored.Volumes[name]; v.Origin != "" && !has {
+		ofProject := v.Origin != "" || isCopy(v.Source)
+		if _, has := stored.Volumes[name]; ofProject && !has {
 			return false
 		}
 	}
