@@ -66,6 +66,8 @@ type Result struct {
 
 	// Postponed tells what the services of Input.Running go without.
 	Postponed []Note
+
+	knowsTraefik bool // see converter
 }
 
 // Fill is the initial content of a volume.
@@ -113,6 +115,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 		c.files[name] = c.embeddedFiles(p.Services[name])
 	}
 	c.findLinks(names)
+	c.findGuards()
 	if in.Apply {
 		c.storePasswords(names)
 	}
@@ -129,6 +132,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	r := &Result{
 		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
 		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
+		knowsTraefik: c.knowsTraefik,
 	}
 	if !in.Apply {
 		r.Vars = v.secrets
@@ -170,6 +174,9 @@ type converter struct {
 	postponed hclgen.Notes
 	copies    map[string]string // the results of copyName, by path
 	prereqs   *hclgen.Prerequisites
+
+	guards       []guard
+	knowsTraefik bool // the project has a Traefik service, and its configuration was read
 }
 
 // note adds a note. Identical notes for several keys are merged.

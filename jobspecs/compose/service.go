@@ -27,7 +27,7 @@ func (c *converter) service(g *group, s *service, b *body) {
 		v.Set("task", s.Name)
 	}
 	v.SetNonEmpty("aliases", names)
-	v.SetNonEmpty("tags", tags)
+	v.SetNonEmpty("tags", c.closeGuarded(s, tags))
 	v.SetMap("meta", meta)
 }
 

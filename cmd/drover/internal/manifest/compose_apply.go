@@ -118,6 +118,9 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 
 	if err == nil {
 		o.storedProject = stored.Job
+		if err := o.project.CheckGuards(stored.Job, j); err != nil {
+			return fmt.Errorf("nothing was applied because %w", err)
+		}
 	}
 
 	stack := j.ID
