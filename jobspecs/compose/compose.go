@@ -104,6 +104,8 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
 		secrets: map[string]map[string]string{}, copies: map[string]string{},
+
+		linkAliases: linkAliases(p.Services), publishers: publishers(p.Services),
 	}
 	names := in.order(p)
 	if len(names) == 0 {
@@ -174,6 +176,9 @@ type converter struct {
 	postponed hclgen.Notes
 	copies    map[string]string // the results of copyName, by path
 	prereqs   *hclgen.Prerequisites
+
+	linkAliases map[string][]string // by service
+	publishers  map[string][]string // services, by the port that they publish
 
 	guards       []guard
 	knowsTraefik bool // the project has a Traefik service, and its configuration was read

@@ -16,6 +16,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/drover-io/drover/internal/errs"
 )
 
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
@@ -35,8 +37,15 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		if err := f.check(); err != nil {
 			return nil, err
 		}
+		if err := f.checkLimits(); err != nil {
+			return nil, err
+		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Text})
 	}
+	if err := in.checkPortRanges(); err != nil {
+		return nil, err
+	}
+
 	p, err := loadProject(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
 		o.SkipResolveEnvironment = true
 		o.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {
@@ -50,6 +59,9 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 	})
 	if err == nil {
+		if err := errs.First(in.checkSize(p), checkEnvFiles(p)); err != nil {
+			return nil, err
+		}
 		err = v.resolveEnvironment(p)
 	}
 	if err != nil && len(v.unset) > 0 {
@@ -75,6 +87,10 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // environment returns the values for interpolation. The process environment takes precedence over .env or the given env
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
+	if err := checkExpansion(in.envFiles()); err != nil {
+		return nil, err
+	}
+
 	env := types.NewMapping(in.Environ)
 	fromFiles, err := v.readProjectEnv(env, in.envFiles())
 	if err != nil {

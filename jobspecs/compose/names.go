@@ -26,14 +26,16 @@ var hostKey = regexp.MustCompile(`(?i)(^|[_.-])(h|hosts?|hostname|addr|address|s
 
 // findLinks searches each service's environment, command and files for the names of other services.
 func (c *converter) findLinks(names []string) {
+	index := c.indexNames(names)
 	for _, from := range names {
 		s := c.project.Services[from]
 		scan := func(at, key, text string) {
-			for _, to := range names {
+			for _, i := range index.candidates(text) {
+				to := names[i]
 				if to == from {
 					continue
 				}
-				for _, alias := range c.aliases(c.project.Services[to]) {
+				for _, alias := range index.aliases[i] {
 					if port, found := mentions(alias, key, text); found {
 						c.links = append(c.links, link{from: from, to: to, name: alias, key: at, port: port})
 						break
@@ -71,11 +73,16 @@ func (c *converter) aliases(s types.ServiceConfig) []string {
 			names = append(append(names, n.Aliases...), n.Ipv4Address)
 		}
 	}
-	for _, other := range sorted(c.project.Services) {
-		for _, l := range c.project.Services[other].Links {
-			if to, alias, _ := strings.Cut(l, ":"); to == s.Name {
-				names = append(names, alias)
-			}
+	return append(names, c.linkAliases[s.Name]...)
+}
+
+// linkAliases returns the names that the key "links" gives to each service.
+func linkAliases(services types.Services) map[string][]string {
+	names := map[string][]string{}
+	for _, from := range sorted(services) {
+		for _, l := range services[from].Links {
+			to, alias, _ := strings.Cut(l, ":")
+			names[to] = append(names[to], alias)
 		}
 	}
 	return names

@@ -90,15 +90,23 @@ func (c *converter) addPort(g *group, s *service, p port) {
 		}
 	}
 
-	sameNumber := func(o types.ServicePortConfig) bool { return p.number > 0 && o.Published == strconv.Itoa(p.number) }
-	for _, other := range sorted(c.project.Services) {
-		inOtherGroup := g.service(other) == nil
-		if other < s.Name && inOtherGroup && slices.ContainsFunc(c.project.Services[other].Ports, sameNumber) {
+	for _, other := range c.publishers[strconv.Itoa(p.number)] {
+		if p.number > 0 && other < s.Name && !g.has(other) {
 			c.note(s.Name+".ports", fmt.Sprintf("%s also publishes port %d, and a node reserves a port for all "+
 				"protocols and addresses: the two services need different nodes", other, p.number))
 		}
 	}
 	s.ports = append(s.ports, p)
+}
+
+func publishers(services types.Services) map[string][]string {
+	byPort := map[string][]string{}
+	for _, name := range sorted(services) {
+		for _, p := range services[name].Ports {
+			byPort[p.Published] = append(byPort[p.Published], name)
+		}
+	}
+	return byPort
 }
 
 // publishable returns the ports of a service, or nil if the service is not in the group's network.

@@ -59,8 +59,10 @@ func labels(s *service) (tags []string, meta map[string]string) {
 	return tags, meta
 }
 
+var notInDNSName = regexp.MustCompile(`[^A-Za-z0-9]+`)
+
 // dnsName converts a name to a DNS label, as service names require.
 func dnsName(name string) string {
-	clean := regexp.MustCompile(`[^A-Za-z0-9]+`).ReplaceAllString(name, "-")
+	clean := notInDNSName.ReplaceAllString(name, "-")
 	return strings.Trim(clean[:min(len(clean), 63)], "-")
 }
