@@ -28,7 +28,7 @@ type project struct {
 func (p project) String() string { return p.name }
 
 func projects() []project {
-	const netRaw = "the default capabilities lack NET_RAW"
+	const netRaw = "The default capabilities lack `NET_RAW`"
 	return []project{
 		{name: "defaults", services: 2, differences: map[string]difference{
 			"plain/capabilities": {"00000000a80405fb", netRaw},
@@ -36,7 +36,7 @@ func projects() []project {
 		}},
 		{name: "options", services: 3},
 		{name: "lifecycle", services: 8, linger: 45 * time.Second, differences: map[string]difference{
-			"restarted/keeps-files": {"no", "a restart resets a container's filesystem"},
+			"restarted/keeps-files": {"no", "A restart resets a container's filesystem"},
 		}},
 		{name: "network", services: 2},
 		{name: "storage", services: 3, twice: true},
@@ -55,6 +55,11 @@ type platform struct {
 
 func TestDocker(t *testing.T) {
 	all := selected(t, "docker", projects())
+	manual, err := os.ReadFile("../../docs/migrate/compose-differences.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	c := newCluster(t, 0)
 	e := startEngine(t, c)
 
@@ -76,7 +81,7 @@ func TestDocker(t *testing.T) {
 				t.Fatalf("%v\n%s%s", err, drover.output, c.describe(t.Context(), p.name))
 			}
 
-			for _, fault := range compare(docker.seen, drover.seen, drover.output, p.differences) {
+			for _, fault := range compare(docker.seen, drover.seen, drover.output+string(manual), p.differences) {
 				t.Error(fault)
 			}
 			if t.Failed() {

@@ -106,17 +106,6 @@ func (c *converter) noteNetworks() {
 
 // noteAddresses reports how the names and addresses of a service differ from those on one Docker host.
 func (c *converter) noteAddresses(g *group, s *service) {
-	if s.mode == state.NetworkBridge && len(c.project.Services) > 1 {
-		c.note("networks", "a service's connections come from another address than its name resolves to: allow "+
-			"clients by address range, not by host name")
-	}
-
-	onAllAddresses := func(p port) bool { return p.published && p.hostNetwork == "" }
-	if s.mode == state.NetworkBridge && slices.ContainsFunc(s.ports, onAllAddresses) {
-		c.note(s.Name+".ports", "are open only at 127.0.0.1 and the main address of the service's node: for another "+
-			"address, write it before the port")
-	}
-
 	usesHost := s.mode == state.NetworkHost || strings.Contains(fmt.Sprint(s.ExtraHosts), "host-gateway")
 	if usesHost && len(c.groups) > 1 {
 		c.note(s.Name, "may run on another node than the services that it expects on its host: to keep them "+

@@ -72,8 +72,6 @@ func TestRoutePort(t *testing.T) {
 func TestAddressNotes(t *testing.T) {
 	const host = "network_mode: host, "
 	for _, c := range []struct{ note, with, without string }{
-		{"come from another address", "", host},
-		{"main address", `ports: ["80:80"]`, `ports: ["127.0.0.1:80:80"]`},
 		{"expects on its host", host, ""},
 		{"expects on its host", `extra_hosts: ["h:host-gateway"]`, `extra_hosts: ["h:192.0.2.1"]`},
 		{"is not the node's", host + "volumes: [/data]", host},
@@ -83,5 +81,12 @@ func TestAddressNotes(t *testing.T) {
 				t.Errorf("%s: got %s, want %q: %t", keys, notes, c.note, want)
 			}
 		}
+	}
+}
+
+// TestOrdinaryProjectHasNoNotes checks that what holds for every project is left to the manual.
+func TestOrdinaryProjectHasNoNotes(t *testing.T) {
+	if _, notes := webGroup(t, `ports: ["80:80"], mem_limit: 1g`, "restart: always"); notes != "[]" {
+		t.Errorf("got %s", notes)
 	}
 }

@@ -43,12 +43,6 @@ func (c *converter) capabilities(s *service, b *body) {
 	}
 }
 
-// losesRawSockets reports whether a service has NET_RAW only by Docker's default.
-func (s *service) losesRawSockets() bool {
-	named := capabilityNames(slices.Concat(s.CapAdd, s.CapDrop))
-	return !s.Privileged && !slices.Contains(named, "net_raw") && !slices.Contains(named, "all")
-}
-
 func capabilityNames(names []string) (out []string) {
 	for _, n := range names {
 		out = append(out, strings.TrimPrefix(strings.ToLower(n), "cap_"))

@@ -44,10 +44,7 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 	if o.project, err = compose.Convert(ctx, project); err != nil {
 		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
 	}
-	if len(o.project.Notes)+len(o.project.Agent) > 0 {
-		explainConversion(a, o.project)
-		fmt.Fprintln(a.Err)
-	}
+	o.explainProject(ctx, a)
 
 	f, err := parseProject(a, project, o.project)
 	if err != nil {
@@ -89,7 +86,7 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 	}
 
 	job.Namespace = selectedNamespace(a)
-	source := &state.Submission{Source: string(r.Job), Format: state.FormatHCL}
+	source := &state.Submission{Source: string(r.Job) + recordOfNotes(r), Format: state.FormatHCL}
 	return jobFile{path: name, job: job, submission: source}, nil
 }
 
