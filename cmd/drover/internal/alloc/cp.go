@@ -26,17 +26,22 @@ import (
 // NewCpCommand returns the `alloc cp` command.
 func NewCpCommand(a *cli.App) *cobra.Command {
 	var task string
+	var container bool
 	cmd := &cobra.Command{
 		Use:   "cp <allocation|job>:<path> <local> | <local> <allocation|job>:<path>",
 		Short: "Copy files to or from an allocation",
 		Long: "Copy a file or directory between an allocation and the local file system.\n\n" + pathsHelp + `
 
 The writable locations are alloc/data and each task's local and tmp directories.
-Copied files are owned by the owner of the destination directory. To access other
-paths in a container's image, use "drover alloc exec".`,
+Copied files are owned by the owner of the destination directory.
+
+With --container, the path is any path in a running task's container, including
+its volumes. The destination must be an existing directory, and the image must
+have tar. Files are read and written as the task's user.`,
 		Example: `  drover alloc cp hello:alloc/data/report.txt .
   drover alloc cp ./conf 8f3c:/local/conf
-  drover alloc cp 8f3c:web/local/cache /tmp/cache`,
+  drover alloc cp 8f3c:web/local/cache /tmp/cache
+  drover alloc cp --container --task web shop:/etc/nginx .`,
 		SuggestFor: []string{"copy", "scp"},
 		Args:       cli.RangeArgs(2, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -49,7 +54,7 @@ paths in a container's image, use "drover alloc exec".`,
 					"first")
 			}
 			resolve := a.ResolveAlloc
-			if to.ref != "" {
+			if to.ref != "" || container {
 				resolve = a.ResolveAllocForWrite
 			}
 			x, err := resolve(ctx, c, from.ref+to.ref, false)
@@ -57,13 +62,20 @@ paths in a container's image, use "drover alloc exec".`,
 				return err
 			}
 			cp := copier{app: a, client: c, base: api.FileRequest{AllocID: x.ID, Task: task}}
-			if from.ref != "" {
-				return cp.download(ctx, from.path, to.path)
+			download, upload := cp.download, cp.upload
+			if container {
+				a.ReportChoice(ctx, c, from.ref+to.ref, x)
+				download, upload = cp.downloadFromContainer, cp.uploadToContainer
 			}
-			return cp.upload(ctx, from.path, to.path)
+
+			if from.ref != "" {
+				return download(ctx, from.path, to.path)
+			}
+			return upload(ctx, from.path, to.path)
 		}),
 	}
 	cmd.Flags().StringVar(&task, "task", "", "`task` whose /local and /tmp to use, if the allocation has several tasks")
+	cmd.Flags().BoolVar(&container, "container", false, "use a path in the task's container")
 	return cmd
 }
 

@@ -26,6 +26,9 @@ type execOptions struct {
 
 	fresh bool // --new
 	group string
+
+	env     []string
+	workDir string
 }
 
 // NewExecCommand returns the `alloc exec` command.
@@ -44,6 +47,7 @@ secrets, which receives no traffic and is deleted afterwards. That also works wh
 the job is crashing or stopped.
 
 If no command is given, a shell is started: bash if available, otherwise sh.
+--env and --workdir need the programs env and sh in the task.
 
 On a terminal, type ~. at the start of a line to disconnect, or ~~ to send a ~.
 
@@ -69,6 +73,9 @@ Exit codes:
 			if o.group != "" && !o.fresh {
 				return errors.New("--group requires --new; select a running task with --task")
 			}
+			if err := o.checkEnv(); err != nil {
+				return err
+			}
 
 			o.defaultTTY(cmd, a)
 			return exec(cmd.Context(), a, o, args[0], command)
@@ -82,6 +89,9 @@ Exit codes:
 	fs.BoolVar(&o.job, "job", false, cli.JobFlagUsage)
 	fs.BoolVar(&o.fresh, "new", false, "run the command in a new container like the job's")
 	fs.StringVar(&o.group, "group", "", "with --new, the `group` of the task")
+	fs.StringArrayVar(&o.env, "env", nil, "set a variable, as `NAME=value`; -e does the same (repeatable)")
+	fs.StringVarP(&o.workDir, "workdir", "w", "", "`directory` to run the command in")
+	fs.Lookup("escape").Value = escapeOrEnv{fs.Lookup("escape").Value, &o.env}
 	return cmd
 }
 
@@ -118,6 +128,7 @@ func exec(ctx context.Context, a *cli.App, o execOptions, ref string, command []
 				return err
 			}
 		}
+		req.Command = o.wrap(req.Command)
 		return attach(ctx, a, c, req, o.stdin, escape)
 	}
 
@@ -126,6 +137,7 @@ func exec(ctx context.Context, a *cli.App, o execOptions, ref string, command []
 		if err != nil {
 			return err
 		}
+		a.ReportChoice(ctx, c, ref, x)
 		return explainNotRunning(run(x.ID, o.task), x.ID)
 	}
 

@@ -98,7 +98,11 @@ func resolveAlloc(
 			return api.AllocListItem{}, err
 		}
 		if !shadowed {
-			if x, err := c.FindAllocation(ctx, word, q); !IsNotFound(err) {
+			x, err := c.FindAllocation(ctx, word, q)
+			if err == nil {
+				return x, rejectGroupName(ctx, c, word, x, q)
+			}
+			if !IsNotFound(err) {
 				return x, err
 			}
 		}

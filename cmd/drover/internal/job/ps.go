@@ -42,6 +42,9 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 			}
 			l := alloc.NewList(allocs, verbose, len(args) == 0)
 			l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: "Ready", Cell: formatReady})
+			if slices.ContainsFunc(allocs, hasPorts) {
+				l.Columns[slices.IndexFunc(l.Columns, isPorts)].Wide = false
+			}
 			l.Empty = "No running allocations. Use `drover ps --all` to include stopped allocations."
 			if err := cli.PrintList(a.Out, s, l); err != nil || s.MachineReadable() {
 				return err
@@ -56,6 +59,10 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
 	return cmd
 }
+
+func hasPorts(x api.AllocListItem) bool { return len(x.Ports) > 0 }
+
+func isPorts(c cli.Column[api.AllocListItem]) bool { return c.Header == "Ports" }
 
 func formatReady(x api.AllocListItem) string {
 	switch {

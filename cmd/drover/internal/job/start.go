@@ -16,6 +16,7 @@ import (
 func NewStartCommand(a *cli.App) *cobra.Command {
 	var f MonitorOptions
 	var force bool
+	var group string
 	cmd := &cobra.Command{
 		Use:   "start <job>",
 		Short: "Start a stopped job",
@@ -31,6 +32,10 @@ not succeed, each group starts with the version that last served instead. Use
 			if err != nil {
 				return err
 			}
+			if group != "" {
+				return f.startGroup(ctx, a, c, job, group)
+			}
+
 			if known := job.Status != ""; known && !job.Stop && job.Status != state.JobStatusDead {
 				_, err := fmt.Fprintf(a.Out, "Job %q is not stopped.\n", job.ID)
 				return err
@@ -57,6 +62,8 @@ not succeed, each group starts with the version that last served instead. Use
 	}
 	f.AddFlags(cmd)
 	cmd.Flags().BoolVar(&force, "force", false, "start the job even if it has finished, or has a duplicate volume name")
+	cmd.Flags().StringVar(&group, "group", "", "start only this `group`, with the count that it last had")
+	cmd.MarkFlagsMutuallyExclusive("group", "force")
 	cli.AddIgnoredFlags(cmd.Flags(), "consul-token", "vault-token")
 	return cmd
 }

@@ -19,10 +19,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// stopOptions holds the flags of `job stop`.
+type stopOptions struct {
+	purge, volumes, yes              bool
+	detach, verbose, noShutdownDelay bool
+
+	group   string
+	timeout time.Duration
+}
+
 // NewStopCommand returns the `job stop` command.
 func NewStopCommand(a *cli.App) *cobra.Command {
-	var purge, detach, yes, verbose, noShutdownDelay bool
-	var timeout time.Duration
+	var o stopOptions
 	cmd := &cobra.Command{
 		Use:   "stop <job>",
 		Short: "Stop a job",
@@ -37,65 +45,103 @@ it. Other batch jobs are deleted after their keep_for, 4 hours by default.
 
 An allocation on an unreachable node may still be running. The command lists such
 nodes and does not wait for them. The allocation keeps its volume claims, even
-after --purge, until its node confirms the stop or you run "drover node lost".`,
+after --purge, until its node confirms the stop or you run "drover node lost".
+
+--volumes lists the job's volumes and prompts before it deletes them. It keeps
+those that are external, hold a mounted directory, or are used by another job.`,
 		Example: `  drover job stop hello
-  drover job stop --purge hello   # also delete the job`,
+  drover job stop --purge hello   # also delete the job
+  drover job stop --group db shop
+  drover job delete --volumes shop`,
 		SuggestFor: []string{"kill"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			purge = purge || a.Cmd.CalledAs() != a.Cmd.Name()
-			job, err := a.ResolveJobForWrite(ctx, c, args[0])
-			if err != nil {
-				return err
-			}
-			watcher := newJobWatcher(a, c, job.Namespace, job.ID)
-			if purge && !detach { // read the allocations now, because the purge may delete them
-				if err := watcher.read(ctx); err != nil && !errors.Is(err, api.ErrForbidden) {
-					return err
-				}
-			}
-			stored, _, readErr := c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
-			w := api.WriteOptions{Namespace: job.Namespace, NoShutdownDelay: noShutdownDelay}
-			resp, err := c.StopJob(ctx, job.ID, purge, w)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(a.Out, "Stopping job %q.\n", job.ID)
-			if !purge {
-				fmt.Fprintln(a.Out, describeRetention(&job))
-			}
-			if readErr == nil { // a token may stop a job that it cannot read
-				for _, line := range append(remainingCopies(ctx, a, stored.Job), remainingEnv(stored.Job, purge)...) {
-					fmt.Fprintln(a.Out, line)
-				}
-			}
-			if startsRuns(&job) {
-				runs, _, err := c.RunsOf(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
-				if err != nil {
-					return err
-				}
-				return printActiveRuns(a, runs)
-			}
-			if detach {
-				return nil
-			}
-			watcher.started, watcher.lastIndex = time.Now(), 0
-			watcher.changeIndex = resp.Index
-			watcher.deadline = watcher.started.Add(timeout)
-			watcher.verbose = verbose
-			return watcher.waitForStop(ctx)
+			o.purge = o.purge || a.Cmd.CalledAs() != a.Cmd.Name()
+			return o.run(ctx, a, c, args[0])
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
-	cmd.Flags().BoolVar(&purge, "purge", false, "delete the job after its allocations have stopped")
-	cmd.Flags().BoolVar(&detach, "detach", false, "exit without waiting for the allocations to stop")
-	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
-	cmd.Flags().BoolVar(&noShutdownDelay, "no-shutdown-delay", false,
+	cmd.Flags().BoolVar(&o.purge, "purge", false, "delete the job after its allocations have stopped")
+	cmd.Flags().BoolVar(&o.detach, "detach", false, "exit without waiting for the allocations to stop")
+	cmd.Flags().BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs")
+	cmd.Flags().BoolVar(&o.noShutdownDelay, "no-shutdown-delay", false,
 		"ignore shutdown_delay and send the kill signals immediately")
 	cli.AddIgnoredFlags(cmd.Flags(), "eval-priority", "global")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "accepted for compatibility; the full job name is still required")
-	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "maximum time to wait for the allocations to stop")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not prompt before deleting volumes")
+	cmd.Flags().DurationVar(&o.timeout, "timeout", 2*time.Minute, "maximum time to wait for the allocations to stop")
+	cmd.Flags().StringVar(&o.group, "group", "", "stop only this `group`, by setting its count to 0")
+	cmd.Flags().BoolVar(&o.volumes, "volumes", false, "with --purge, also delete the volumes that the job has created")
+	cmd.MarkFlagsMutuallyExclusive("volumes", "detach")
+	cmd.MarkFlagsMutuallyExclusive("group", "no-shutdown-delay")
 	return cmd
+}
+
+func (o *stopOptions) run(ctx context.Context, a *cli.App, c *api.Client, ref string) error {
+	switch {
+	case o.group != "" && o.purge:
+		return errors.New("a group cannot be deleted by itself; remove it from the job's file")
+	case o.volumes && !o.purge:
+		return errors.New("--volumes requires --purge")
+	}
+	job, err := a.ResolveJobForWrite(ctx, c, ref)
+	if err != nil {
+		return err
+	}
+
+	if o.group != "" {
+		f := MonitorOptions{detach: o.detach, verbose: o.verbose, Timeout: o.timeout}
+		return f.stopGroup(ctx, a, c, job, o.group)
+	}
+
+	var volumes []string
+	if o.volumes {
+		if volumes, err = planVolumeDeletion(ctx, a, c, job, o.yes); err != nil {
+			return err
+		}
+	}
+	if err := o.stop(ctx, a, c, job); err != nil {
+		return err
+	}
+	return deleteVolumes(ctx, a, c, job.Namespace, volumes)
+}
+
+func (o *stopOptions) stop(ctx context.Context, a *cli.App, c *api.Client, job api.JobListItem) error {
+	watcher := newJobWatcher(a, c, job.Namespace, job.ID)
+	if o.purge && !o.detach { // read the allocations now, because the purge may delete them
+		if err := watcher.read(ctx); err != nil && !errors.Is(err, api.ErrForbidden) {
+			return err
+		}
+	}
+	stored, _, readErr := c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
+	w := api.WriteOptions{Namespace: job.Namespace, NoShutdownDelay: o.noShutdownDelay}
+	resp, err := c.StopJob(ctx, job.ID, o.purge, w)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(a.Out, "Stopping job %q.\n", job.ID)
+	if !o.purge {
+		fmt.Fprintln(a.Out, describeRetention(&job))
+	}
+	if readErr == nil { // a token may stop a job that it cannot read
+		for _, line := range append(remainingCopies(ctx, a, stored.Job), remainingEnv(stored.Job, o.purge)...) {
+			fmt.Fprintln(a.Out, line)
+		}
+	}
+	if startsRuns(&job) {
+		runs, _, err := c.RunsOf(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
+		if err != nil {
+			return err
+		}
+		return printActiveRuns(a, runs)
+	}
+	if o.detach {
+		return nil
+	}
+	watcher.started, watcher.lastIndex = time.Now(), 0
+	watcher.changeIndex = resp.Index
+	watcher.deadline = watcher.started.Add(o.timeout)
+	watcher.verbose = o.verbose
+	return watcher.waitForStop(ctx)
 }
 
 // remainingEnv names the env files that outlast a purge. They may have the only password to the job's volumes.

@@ -168,5 +168,8 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 			return fmt.Errorf("%w; nothing was applied", err)
 		}
 	}
-	return o.commit(ctx, a, c, s)
+	if err := o.commit(ctx, a, c, s); err != nil {
+		return err
+	}
+	return o.checkPublished(ctx, c)
 }
