@@ -68,7 +68,8 @@ func (c *checker) checkProxy(job *state.Job) {
 			if m := proxyImage.FindStringSubmatch(image); m != nil && needsNodePorts(&g, &t) {
 				c.add(job, state.Prerequisite{Kind: kindProxy, Summary: fmt.Sprintf("The job runs %s, which can "+
 					"take ports from the built-in ingress, so that routes are not served on its nodes. The ingress "+
-					"reads the same service tags. Remove the job's file, unless you need both.", m[1])})
+					"reads the same service tags, but not the proxy's own configuration, such as middlewares on entry "+
+					"points. Remove the job's file or the Compose service, unless you need both.", m[1])})
 			}
 		}
 	}
