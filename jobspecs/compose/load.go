@@ -17,7 +17,6 @@ import (
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/errs"
 )
 
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
@@ -59,7 +58,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 	})
 	if err == nil {
-		if err := errs.First(in.checkSize(p), checkEnvFiles(p)); err != nil {
+		if err := in.checkSize(p); err != nil {
 			return nil, err
 		}
 		err = v.resolveEnvironment(p)
@@ -87,10 +86,6 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // environment returns the values for interpolation. The process environment takes precedence over .env or the given env
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
-	if err := checkExpansion(in.envFiles()); err != nil {
-		return nil, err
-	}
-
 	env := types.NewMapping(in.Environ)
 	fromFiles, err := v.readProjectEnv(env, in.envFiles())
 	if err != nil {
