@@ -57,13 +57,13 @@ func commonNode(j *state.Job, volume string, allocs []api.AllocListItem) (nodeID
 // pruneCopies deletes the copies of the project's files that no stored version of its job mounts. It leaves them to a
 // later apply if the token may not, or if they are in use.
 func (o *applyOptions) pruneCopies(ctx context.Context, a *cli.App, c *api.Client) {
-	if o.deployed == nil {
+	if o.storedProject == nil {
 		return
 	}
 
 	unused, err := o.unusedCopies(ctx, c)
 	for _, name := range unused {
-		_, failed := c.DeleteVolume(ctx, name, false, api.WriteOptions{Namespace: o.deployed.Namespace})
+		_, failed := c.DeleteVolume(ctx, name, false, api.WriteOptions{Namespace: o.storedProject.Namespace})
 		if !errors.Is(failed, api.ErrConflict) && !cli.IsNotFound(failed) {
 			err = errors.Join(err, failed)
 		}
@@ -74,7 +74,7 @@ func (o *applyOptions) pruneCopies(ctx context.Context, a *cli.App, c *api.Clien
 }
 
 func (o *applyOptions) unusedCopies(ctx context.Context, c *api.Client) (names []string, err error) {
-	j, prefix := o.deployed, compose.CopyPrefix(o.deployed.ID)
+	j, prefix := o.storedProject, compose.CopyPrefix(o.storedProject.ID)
 	volumes, _, err := api.All(ctx, c.Volumes, api.QueryOptions{Namespace: j.Namespace, Prefix: prefix})
 	if err != nil || len(volumes) == 0 {
 		return nil, err
