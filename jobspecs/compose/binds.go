@@ -141,7 +141,6 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 	case stored:
 		m.volume, m.source, m.copyFrom = c.pathVolume(root), c.subPath(root, p), c.copySource(p, v.Target)
 		m.fromImage = v.Volume != nil && !v.Volume.NoCopy
-		m.volume = c.following(s, root, m)
 		ms.volumes = append(ms.volumes, m)
 		c.fill(s, root, p, m)
 	case p.embedded != "":
@@ -211,8 +210,7 @@ func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	if fill.Path != "." && !c.isFile(root) {
 		c.note(at, root.path+" is named like a file, so its files are in the directory "+fill.Path+" of "+name)
 	}
-	isPartial := func(f embeddedFile) bool { return f.dest == m.copyFrom && f.partial }
-	if m.copyFrom != "" && p.path == root.path && !slices.ContainsFunc(c.files[s.Name], isPartial) {
+	if m.copyFrom != "" && p.path == root.path {
 		fill.InJob = true
 		return
 	}
@@ -222,7 +220,6 @@ func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	switch entries, err := os.ReadDir(source); {
 	case err == nil && len(entries) == 0:
 		fill.InJob = true
-	case strings.HasPrefix(name, CopyPrefix(c.project.Name)):
 	case c.in.Apply:
 		c.note(at, root.path+" is copied only into a new volume "+name+": later edits here do not reach it")
 	case fill.Path != ".":

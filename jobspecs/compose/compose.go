@@ -37,10 +37,6 @@ type Input struct {
 	// the user to.
 	Apply bool
 
-	// Running lists services that a release deployed which stored only recognizable passwords, and copied each
-	// directory once. They are converted in that way, so that they need not restart.
-	Running []string
-
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 }
 
@@ -58,14 +54,6 @@ type Result struct {
 
 	// Secrets holds the items of the cluster variables that the job reads, by path. Only Input.Apply produces them.
 	Secrets map[string]map[string]string
-
-	// Unset maps the variables that lack all or part of their value to the unset variable that is the cause. Incomplete
-	// does the same for the environment of each service.
-	Unset      map[string]string
-	Incomplete map[string]map[string]string
-
-	// Postponed tells what the services of Input.Running go without.
-	Postponed []Note
 
 	knowsTraefik bool // see converter
 }
@@ -103,7 +91,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
-		secrets: map[string]map[string]string{}, copies: map[string]string{},
+		secrets: map[string]map[string]string{},
 
 		linkAliases: linkAliases(p.Services), publishers: publishers(p.Services),
 	}
@@ -126,15 +114,13 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	top := c.header()
 	c.job(top.Block("job", p.Name))
 	c.noteProject()
-	c.noteVisible(top)
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
 
 	r := &Result{
 		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
-		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
-		knowsTraefik: c.knowsTraefik,
+		Builds: c.builds, knowsTraefik: c.knowsTraefik,
 	}
 	if !in.Apply {
 		r.Vars = v.secrets
@@ -173,8 +159,6 @@ type converter struct {
 	secrets   map[string]map[string]string // see Result
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
-	postponed hclgen.Notes
-	copies    map[string]string // the results of copyName, by path
 	prereqs   *hclgen.Prerequisites
 
 	linkAliases map[string][]string // by service

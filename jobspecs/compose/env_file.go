@@ -2,13 +2,9 @@ package compose
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
@@ -29,7 +25,7 @@ func ReadEnv(files []Source, environ []string) (env map[string]string, warnings 
 	env = map[string]string{}
 	for _, f := range files {
 		log.Reset()
-		if err := f.readEnv("", env, types.NewMapping(environ).Resolve); err != nil {
+		if err := f.readEnv(env, types.NewMapping(environ)); err != nil {
 			return nil, nil, err
 		}
 		if log.Len() > 0 {
@@ -40,50 +36,27 @@ func ReadEnv(files []Source, environ []string) (env map[string]string, warnings 
 	return env, warnings, nil
 }
 
-// maxInsertedBytes limits the text that the references of an env file insert, which can double with each line.
-const maxInsertedBytes = 16 << 20
-
-// readEnv adds the values of an env file to env. References are resolved by lookup, and then in env.
-func (s Source) readEnv(format string, env map[string]string, lookup dotenv.LookupFn) error {
+func (s Source) readEnv(env map[string]string, environ types.Mapping) error {
 	text := hcltext.ToUTF8(s.Text)
-	if !bytes.Contains(bytes.TrimRight(text, "\r\n"), []byte("\n")) {
-		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
-	}
-
-	inserted := 0
-	limited := func(name string) (string, bool) {
-		value, found := lookup(name)
-		if inserted += len(cmp.Or(value, env[name])); inserted > maxInsertedBytes {
-			return "", true
-		}
-		return value, found
+	if bytes.Contains(text, []byte("\r")) && !bytes.Contains(text, []byte("\n")) { // it would be a single value
+		return fmt.Errorf("%s: its lines end with CR; save it with LF or CRLF", s.Name)
 	}
 
 	// The library omits a last line that has neither a value nor a line break.
-	if last := text[bytes.LastIndexByte(text, '\n')+1:]; len(last) > 0 && !bytes.Contains(last, []byte("=")) {
-		text = append(slices.Clip(text), '\n')
-	}
-	err := dotenv.ParseWithFormat(bytes.NewReader(text), s.Name, env, limited, format)
-	if inserted > maxInsertedBytes {
-		return fmt.Errorf("%s: its references insert more than %d MiB", s.Name, maxInsertedBytes>>20)
-	}
+	lines := io.MultiReader(bytes.NewReader(text), bytes.NewReader([]byte("\n")))
+	err := dotenv.ParseWithFormat(lines, s.Name, env, environ.Resolve, dotenv.DotEnv)
 	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 		return fmt.Errorf("%s: the required variable %s is not set", s.Name, missing.Variable)
 	}
 	if err != nil {
 		return withoutEnvLine(err)
 	}
-	return s.checkEnv(env, utf8.Valid(text))
-}
 
-// checkEnv rejects what no service could receive as it was meant.
-func (s Source) checkEnv(env map[string]string, isUTF8 bool) error {
 	for _, name := range sorted(env) {
-		replaced := !isUTF8 && strings.ContainsRune(env[name], utf8.RuneError) // by the library
 		switch {
 		case name == "":
 			return fmt.Errorf("%s: a line has no name; write NAME=value", s.Name)
-		case replaced || !varitem.IsText([]byte(env[name])):
+		case !varitem.IsText([]byte(env[name])):
 			return fmt.Errorf("%s: the value of %s is not text; save the file in UTF-8", s.Name, name)
 		}
 	}

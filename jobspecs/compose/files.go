@@ -37,9 +37,6 @@ type embeddedFile struct {
 	perms    string
 	uid, gid string
 	readOnly bool
-	running  bool // its service is in Input.Running
-	partial  bool // the directory has more files than these
-	withKey  bool // its service mounts a private key
 }
 
 // embeddedFiles returns the project files that a service mounts.
@@ -56,7 +53,7 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 		out = append(out, f)
 	}
 	for _, v := range s.Volumes {
-		if f := (embeddedFile{key: "volumes", target: v.Target, running: c.isRunning(s.Name),
+		if f := (embeddedFile{key: "volumes", target: v.Target,
 			readOnly: v.ReadOnly}); v.Type == types.VolumeTypeBind &&
 			c.read(v.Source, &f) {
 			add(f, "local")
@@ -74,16 +71,13 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 			add(f, "secrets")
 		}
 	}
-	c.findPrivateKeys(s.Name, out)
 	return out
 }
 
 // fileObject converts a config or a secret to an embedded file.
 func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig,
 	o types.FileObjectConfig) (embeddedFile, bool) {
-	f := embeddedFile{
-		key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true, running: c.isRunning(service),
-	}
+	f := embeddedFile{key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true}
 	switch {
 	case f.target == "" && kind == "secrets":
 		f.target = r.Source
@@ -131,31 +125,12 @@ func (c *converter) read(source string, f *embeddedFile) bool {
 	if f.dir = info.IsDir(); f.dir && !f.readOnly && !isConfigPath(f.target) {
 		return false
 	}
-
-	size, err := c.readTexts(source, f)
-	f.path = relative(c.in.JobDir, source)
-	if private := info.Mode().Perm() == 0o600; !f.dir && !f.readOnly && (private || info.Mode()&0o002 != 0) {
-		f.perms = fmt.Sprintf("%04o", info.Mode().Perm()) // programs insist on the former, and need the latter
-	}
-	return err == nil && len(f.texts) > 0 && (size > 0 || !f.dir)
-}
-
-// readTexts adds the files in source to f, and returns their total size.
-func (c *converter) readTexts(source string, f *embeddedFile) (size int, err error) {
+	size := 0
 	err = filepath.WalkDir(source, func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-
 		text, perms, err := readText(name)
-		if !f.running && c.belongsInVolume(name, text) {
-			if f.readOnly { // it gets a volume only if none of it is embedded
-				return fs.ErrInvalid
-			}
-			f.partial = true
-			return nil
-		}
-
 		if size += len(text); size > maxEmbeddedBytes || len(f.texts) == maxEmbeddedFiles {
 			return fs.ErrInvalid
 		}
@@ -163,7 +138,11 @@ func (c *converter) readTexts(source string, f *embeddedFile) (size int, err err
 		f.perms = max(f.perms, perms)
 		return err
 	})
-	return size, err
+	f.path = relative(c.in.JobDir, source)
+	if private := info.Mode().Perm() == 0o600; !f.dir && !f.readOnly && (private || info.Mode()&0o002 != 0) {
+		f.perms = fmt.Sprintf("%04o", info.Mode().Perm()) // programs insist on the former, and need the latter
+	}
+	return err == nil && (size > 0 || !f.dir)
 }
 
 // readText returns the content of a text file, and its permissions if it is executable.

@@ -11,12 +11,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/drover-io/drover/internal/errs"
 )
 
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
@@ -58,10 +60,10 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 	})
 	if err == nil {
-		if err := in.checkSize(p); err != nil {
+		if err := errs.First(in.checkSize(p), checkEnvFiles(p)); err != nil {
 			return nil, err
 		}
-		err = v.resolveEnvironment(p)
+		p, err = v.resolveEnvironment(p)
 	}
 	if err != nil && len(v.unset) > 0 {
 		return nil, fmt.Errorf("%w\n  These variables are not set, so they are empty: %s", in.explain(err),
@@ -86,10 +88,14 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // environment returns the values for interpolation. The process environment takes precedence over .env or the given env
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
-	env := types.NewMapping(in.Environ)
-	fromFiles, err := v.readProjectEnv(env, in.envFiles())
-	if err != nil {
+	if err := checkExpansion(in.envFiles()); err != nil {
 		return nil, err
+	}
+
+	env := types.NewMapping(in.Environ)
+	fromFiles, err := dotenv.GetEnvFromFile(env, in.envFiles())
+	if err != nil {
+		return nil, withoutEnvLine(err)
 	}
 	if !in.Apply {
 		return env.Merge(fromFiles), nil
@@ -102,8 +108,8 @@ func (in Input) environment(v *variables) (types.Mapping, error) {
 			env[name] = v.hide(name, all[name])
 		}
 	}
-	if fromFiles, err = v.readProjectEnv(env, in.envFiles()); err != nil {
-		return nil, err
+	if fromFiles, err = dotenv.GetEnvFromFile(env, in.envFiles()); err != nil {
+		return nil, withoutEnvLine(err)
 	}
 	return env.Merge(fromFiles), nil
 }

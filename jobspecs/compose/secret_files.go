@@ -101,8 +101,7 @@ func (c *converter) isSecretFile(name string) bool {
 // hasSecrets reports whether a part of a file or directory must be read from a variable.
 func (c *converter) hasSecrets(f embeddedFile) bool {
 	inline := f.path == "" && slices.ContainsFunc(f.texts, secretMarker.MatchString)
-	return c.in.Apply && (inline || slices.ContainsFunc(f.sources, c.isSecretFile) ||
-		slices.ContainsFunc(f.texts, f.isKeyMaterial))
+	return c.in.Apply && (inline || slices.ContainsFunc(f.sources, c.isSecretFile))
 }
 
 // keepInMemory moves a service's files that have secrets to its secrets directory, unless they are copied to a volume.
@@ -127,7 +126,7 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 	encodes := f.path != "" && slices.ContainsFunc(f.texts, isChangedByHCL)
 
 	switch {
-	case !c.hasSecrets(f) && !f.partial && !(encodes && c.in.Apply):
+	case !c.hasSecrets(f) && !(encodes && c.in.Apply):
 		f.template(task)
 	case f.path == "":
 		f.data = c.inlineTemplate(s, f.texts[0])
@@ -137,7 +136,7 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 			one := f
 			one.dir, one.path, one.texts = false, relative(c.in.JobDir, source), f.texts[i:i+1]
 			one.dest = path.Join(f.dest, relative(filepath.Join(c.in.JobDir, f.path), source))
-			if c.isSecretFile(source) || f.isKeyMaterial(f.texts[i]) {
+			if c.isSecretFile(source) {
 				variable := c.variablePath("files", identifier(one.path))
 				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, f.texts[i]), nil
 			} else if isChangedByHCL(f.texts[i]) {

@@ -59,7 +59,6 @@ func (c *converter) storePasswords(services []string) {
 
 func (c *converter) storeService(name string) {
 	s := c.project.Services[name]
-	fromFiles := c.envFileValues(s)
 	c.storeEnvironment(&s)
 
 	s.Entrypoint, s.Command = c.variables.splitAgain(s.Entrypoint), c.variables.splitAgain(s.Command)
@@ -75,7 +74,6 @@ func (c *converter) storeService(name string) {
 		}
 	}
 
-	c.storeEnvFiles(s, fromFiles)
 	c.omitSecretLabels(&s)
 	c.refuseVisibleSecrets(s)
 }
@@ -115,37 +113,6 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 			value = c.storeMarked(s.Name, value)
 		}
 		s.Environment[name] = &value
-	}
-}
-
-// envFileValues returns the values that a service gets from its env_file entries, except empty ones.
-func (c *converter) envFileValues(s types.ServiceConfig) map[string]string {
-	values := map[string]string{}
-	for name, value := range s.Environment {
-		if c.variables.fromFile[[2]string{s.Name, name}] && *value != "" {
-			values[name] = c.variables.reveal(*value)
-		}
-	}
-	return values
-}
-
-// storeEnvFiles stores the values of env files that are not stored yet. It comes last, so that it takes no item's name
-// from a password that a running task reads.
-func (c *converter) storeEnvFiles(s types.ServiceConfig, values map[string]string) {
-	var visible []string
-	for _, name := range sorted(values) {
-		switch {
-		case isPlaceholder(*s.Environment[name]):
-		case c.isRunning(s.Name):
-			visible = append(visible, name)
-		default:
-			item := c.store(s.Name, c.variablePath(s.Name), identifier(name), values[name])
-			s.Environment[name] = new(placeholder(item))
-		}
-	}
-
-	if len(visible) > 0 {
-		c.postpone(s.Name, "the values of "+strings.Join(visible, ", ")+" stay visible in the job")
 	}
 }
 

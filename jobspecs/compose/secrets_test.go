@@ -80,9 +80,9 @@ func TestPasswordsAreStored(t *testing.T) {
 		task.Env[name] = value
 	}
 	for name, want := range map[string]string{
-		"LOGIN": "bob/</sesame $1>", "URL": "pg://bob:<sesame@2>@db/shop", "PGPASSWORD": "<sesame3>", "MODE": "<a>",
+		"LOGIN": "bob/</sesame $1>", "URL": "pg://bob:<sesame@2>@db/shop", "PGPASSWORD": "<sesame3>", "MODE": "a",
 		"SECRET_KEY_BASE": "<sesame4>", "DB_PASSWORD": "<sesame6>", "smtp.password": "<sesame7>",
-		"COPY": "<x/sesame $1>", "B": "<sesame8!>",
+		"COPY": "x</sesame $1>", "B": "<sesame8!>",
 	} {
 		if got := task.Env[name]; got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)

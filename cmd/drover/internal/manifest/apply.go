@@ -40,7 +40,6 @@ type applyOptions struct {
 
 	storedProject *state.Job // nil if the project is new
 	pull          bool
-	projectInput  compose.Input
 }
 
 // converts reports whether the input has manifests or a Compose project.
@@ -64,9 +63,9 @@ object from a job, such as an Ingress, requires --prune.
 
 A Compose project runs as one job, in a stack of the same name. Later files
 override earlier ones. In a directory without job files or manifests, compose.yml
-and compose.override.yml are read. Secrets, private keys, the values of env_file
-and passwords are stored as variables below compose/PROJECT, and follow the files.
-Removing a service requires --prune, which stops no other job without --stack.
+and compose.override.yml are read. Secrets, and passwords from env files, are
+stored as variables below compose/PROJECT, and follow the files. Removing a
+service requires --prune, which stops no other job unless --stack is given.
 Services with "build" are built and then imported or pushed, as by "drover deploy".
 Other services keep their image until its name changes or you add --pull.
 
@@ -136,9 +135,6 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	if err := o.buildProject(ctx, a); err != nil {
-		return err
-	}
-	if err := o.spareRunning(ctx, a, files); err != nil {
 		return err
 	}
 	if o.dryRun {

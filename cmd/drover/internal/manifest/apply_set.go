@@ -241,7 +241,6 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
 	s.printImages(a.Out)
-	o.pruneCopies(ctx, a, c)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

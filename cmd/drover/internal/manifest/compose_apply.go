@@ -50,7 +50,7 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 	if err != nil {
 		return err
 	}
-	o.projectJob, o.projectInput = f.job, project
+	o.projectJob = f.job
 	files.add(f)
 	return nil
 }
@@ -115,6 +115,7 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 
 	if err == nil {
 		o.storedProject = stored.Job
+		warnOfDroppedVolumes(a.Err, stored.Job, j)
 		if err := o.project.CheckGuards(stored.Job, j); err != nil {
 			return fmt.Errorf("nothing was applied because %w", err)
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"runtime"
 	"slices"
 	"time"
@@ -91,7 +90,7 @@ func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
 		dropped[use.Name] = true
 	}
 	for _, use := range next.VolumeUses() {
-		maps.DeleteFunc(dropped, func(name string, _ bool) bool { return succeeds(use.Name, name) })
+		delete(dropped, use.Name)
 	}
 
 	for _, name := range cli.SortedKeys(dropped) {
@@ -163,12 +162,6 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 	})]
 
 	nodeID, isNew := view.NewVolumes[name]
-	if isNew && isCopy(name) {
-		if nodeID, err = f.nodeOfCopy(ctx, name, nodeID); err != nil {
-			return false, err
-		}
-	}
-
 	switch {
 	case isNew && nodeID == "":
 		if e := view.Explanation; e != nil {
