@@ -50,7 +50,7 @@ func (d *jobDiff) recordServed() bool {
 	}
 
 	d.rollout = d.rolloutChange(*d.job.Rollout)
-	d.rollout.Served = served
+	d.rollout.Served = &state.ServedVersions{Groups: served}
 	return true
 }
 

@@ -184,10 +184,12 @@ type RolloutChange struct {
 	Revert bool `json:",omitempty"`
 	// StartBefore starts the BeforeDeploy command. From level 6 on.
 	StartBefore bool `json:",omitempty"`
-	// Served names, by group, a version that is serving; see GroupRollout.Served. If it is set, nothing else changes.
-	// From level 7 on.
-	Served map[string]uint64 `json:",omitempty"`
+	// Served names versions that are serving. If it is set, nothing else changes. From level 7 on.
+	Served *ServedVersions `json:",omitempty"`
 }
+
+// ServedVersions names, by group, a version that is serving; see GroupRollout.Served.
+type ServedVersions struct{ Groups map[string]uint64 }
 
 // needsLevel4 reports whether the change uses a field that requires feature level 4.
 func (c RolloutChange) needsLevel4() bool {
@@ -207,7 +209,7 @@ func (c RolloutChange) needsLevel6() bool {
 }
 
 func (c RolloutChange) needsLevel7() bool {
-	return len(c.Served) > 0 || (c.Rollout != nil && (c.Rollout.Restarted || c.Rollout.anyServed()))
+	return c.Served != nil || (c.Rollout != nil && (c.Rollout.Restarted || c.Rollout.anyServed()))
 }
 
 // appliesTo reports whether a job, which may be nil, is as it was when the plan was computed.
@@ -227,8 +229,8 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 		return false
 	case c.Revert:
 		return t.revert(old)
-	case len(c.Served) > 0:
-		t.setServed(old, c.Served)
+	case c.Served != nil:
+		t.setServed(old, c.Served.Groups)
 		return true
 	}
 	if recovers := old.Rollout.Failed() && c.Rollout.Proven; old.Rollout.Ended() && !recovers {
