@@ -106,8 +106,8 @@ func TestDNSChallenges(t *testing.T) {
 			name, want string
 			validated  bool
 		}{
-			{stale, "alias.shop.test", "did not appear within", false},
-			{&unchecked, "alias.shop.test", "the CA responded", true},
+			{stale, "stale.shop.test", "did not appear within", false},
+			{&unchecked, "stale.shop.test", "the CA responded", true},
 			{stale, "loop.shop.test", "form a loop", false},
 			{stale, "elsewhere.test", "no zone contains", false},
 		} {

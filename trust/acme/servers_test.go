@@ -62,6 +62,7 @@ func startZones(t *testing.T) *zones {
 	z.add("ns1.shop.test. A " + primary)
 	z.add("ns2.shop.test. A " + secondary)
 	z.add("_acme-challenge.alias.shop.test. CNAME alias.challenges.test.")
+	z.add("_acme-challenge.stale.shop.test. CNAME stale.challenges.test.")
 	z.add("_acme-challenge.loop.shop.test. CNAME _acme-challenge.loop.shop.test.")
 	z.add("*.balanced.shop.test. CNAME balancer.elsewhere.test.")
 	z.add("_acme-challenge.shop.test. TXT unrelated")
@@ -132,6 +133,11 @@ func (z *zones) find(name string, qtype uint16, minAge time.Duration) (found []d
 		}
 	}
 	z.mu.Unlock()
+
+	// A name with a CNAME record has no others, even if a client has added one.
+	if i := slices.IndexFunc(found, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeCNAME }); i >= 0 {
+		found = found[i : i+1]
+	}
 	if len(found) == 1 && found[0].Header().Rrtype == dns.TypeCNAME && qtype == dns.TypeTXT {
 		found = append(found, z.find(found[0].(*dns.CNAME).Target, qtype, minAge)...)
 	}
