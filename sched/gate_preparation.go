@@ -178,13 +178,13 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	return p.moveTarget(r)
 }
 
-// homeIfUnprepared returns the position of the node that a request replaces an allocation on, if gatePreparation has
-// found no node for the request, and otherwise alreadyPrepared.
+// homeIfUnprepared returns the position of the node that a request replaces an allocation on, if no node has been
+// found to prepare the request, and otherwise alreadyPrepared.
 func (p *pass) homeIfUnprepared(d *jobDiff, g *groupOutcome, r *request) int {
-	if g.needed[r.index] || g.mustMove(r) || !p.needsPreparation(d, r, r.stop) {
+	if g.needed[r.index] || g.mustMove(r) || !p.needsPreparation(d, r, r.replaced()) {
 		return alreadyPrepared
 	}
-	return p.capacity.fleet.position(r.stop.NodeID)
+	return p.capacity.fleet.position(r.replaced().NodeID)
 }
 
 // prepareAll prepares requests of kind requestOutdated, and returns the indexes of those that are not ready. It places

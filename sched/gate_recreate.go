@@ -49,7 +49,7 @@ func (d *jobDiff) stopsWorking(r *request) bool {
 // mustMove reports whether a request cannot use the node of the allocation that it stops.
 func (g *groupOutcome) mustMove(r *request) bool {
 	s := g.searchFor(r.spec)
-	home := s.fleet.position(r.stop.NodeID)
+	home := s.fleet.position(r.replaced().NodeID)
 	return home < 0 || !s.eligible(home)
 }
 

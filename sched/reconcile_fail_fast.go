@@ -58,7 +58,8 @@ func (g *groupDiff) lastingFault(d *jobDiff) (reason string) {
 
 // faultOf returns the reason of an allocation's fault that has lasted long enough, or "".
 func (g *groupDiff) faultOf(d *jobDiff, a *state.Alloc) string {
-	live, recent := !a.TerminalDesired() && !a.TerminalClient(), a.ClientModifyTime >= d.job.SubmitTime
+	live := !a.TerminalDesired() && !a.TerminalClient()
+	recent := a.CreateIndex > d.job.JobModifyIndex || a.ClientModifyTime > d.job.SubmitTime
 	tasks := a.TaskStates.Map()
 
 	var faults []failfast.Fault

@@ -169,6 +169,9 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stop
 	if !mustSurge && p.stopHelps(g, rep, t.surge == 0) {
 		g.disrupt(d, rep.slot, rep.old)
 		g.markInFlight(rep)
+		if node < 0 {
+			node = p.homeIfUnprepared(d, g, &rep.request)
+		}
 		p.stopFor(out, g, rep.request, node)
 		return
 	}

@@ -274,7 +274,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 	if g.restartsPrevious(d, s) {
 		to = g.previous
 	}
-	first := !s.hadStop && s.awaited == nil
+	first := s.unused() && s.awaited == nil
 	r := request{
 		index: s.index, spec: to, first: first, stranded: s.stranded, stopping: s.stopping,
 		alongside: cmp.Or(s.awaited, s.returning),

@@ -1,6 +1,7 @@
 package histories
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -28,25 +29,40 @@ func TestHistories(t *testing.T) {
 	enumerate(t, *lengthFlag)
 }
 
+// These histories are longer than those that TestHistories covers by default.
+func TestLongHistories(t *testing.T) {
+	for _, history := range []string{
+		"one/full scale-up crash scale-down@1 update-too-large",
+		"one/full scale-up update@1 update-too-large@1 update",
+		"canary/spare update@0 compete@3 crash@0",
+	} {
+		if o := replayNamed(t, history); len(o.violations) > 0 {
+			t.Errorf("%s:\n%s", history, o.trace.String())
+		}
+	}
+}
+
 func TestReplay(t *testing.T) {
-	words := strings.Fields(*historyFlag)
-	if len(words) == 0 {
-		words = []string{"one/spare", "update@1", "update"}
-	}
-
-	i := slices.IndexFunc(scenarios(), func(s *scenario) bool { return s.id == words[0] })
-	if i < 0 {
-		t.Fatalf("there is no scenario %q", words[0])
-	}
-
-	o, err := replay(scenarios()[i], words[1:])
-	if err != nil {
-		t.Fatal(err)
-	}
+	o := replayNamed(t, cmp.Or(*historyFlag, "one/spare update@1 update"))
 	t.Log("\n" + o.trace.String())
 	if len(o.violations) > 0 {
 		t.Fail()
 	}
+}
+
+// replayNamed replays a history that is given as a scenario and its events.
+func replayNamed(t *testing.T, history string) *observer {
+	name, events, _ := strings.Cut(history, " ")
+	i := slices.IndexFunc(scenarios(), func(s *scenario) bool { return s.id == name })
+	if i < 0 {
+		t.Fatalf("there is no scenario %q", name)
+	}
+
+	o, err := replay(scenarios()[i], strings.Fields(events))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
 }
 
 // enumerate checks all histories of up to the given length.
