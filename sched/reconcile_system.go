@@ -287,14 +287,21 @@ func (g *groupDiff) excludeFullNodes(d *jobDiff) {
 	var withCapacity []slot
 	for _, s := range g.slots {
 		empty := len(s.live) == 0 && s.stopping == nil && g.result(d, &s) == nil && !s.isAbandoned()
-		if empty && !d.mayDisplaceOn(g.system.positions[s.index]) &&
-			!g.targetSpec(d, &s).fits(d.candidateAt(g.system.positions[s.index])) {
+		if empty && g.isFull(d, &s) {
 			g.system.full = append(g.system.full, s)
 		} else {
 			withCapacity = append(withCapacity, s)
 		}
 	}
 	g.slots = withCapacity
+}
+
+// isFull reports whether an empty slot's node has no capacity for the group. A node that has lost the old version
+// during a deployment is not full if that version fits again.
+func (g *groupDiff) isFull(d *jobDiff, s *slot) bool {
+	pos := g.system.positions[s.index]
+	heals := g.hasNewVersion() && !s.unused() && g.mayRunOlder(d, s) && g.fallback.fits(d.candidateAt(pos))
+	return !heals && !d.mayDisplaceOn(pos) && !g.targetSpec(d, s).fits(d.candidateAt(pos))
 }
 
 // noteUnmatched handles an update that matches no node. The nodes of the old allocations count as full, so that the job
@@ -309,11 +316,12 @@ func (g *groupDiff) noteUnmatched(d *jobDiff) {
 	}
 
 	// The older version may be between two allocations on each of its nodes.
-	if len(g.system.unmatched) == 0 && g.older != nil && g.status == state.RolloutRunning {
-		matches := d.nodeMatcher(versionSpec(d.snap, d.job, g.older, g.spec.group.Name))
-		for pos, n := range d.evacuations.fleet.nodes {
-			if matches(pos) && !g.spec.admits(n.node) {
-				g.system.unmatched = append(g.system.unmatched, n.node.ID)
+	if len(g.system.unmatched) == 0 && g.status == state.RolloutRunning {
+		for a := range d.allocs() {
+			n := d.snap.Node(a.NodeID)
+			excluded := a.TaskGroup == g.spec.group.Name && n != nil && n.TakesWork() && !g.spec.admits(n)
+			if excluded && !slices.Contains(g.system.unmatched, n.ID) {
+				g.system.unmatched = append(g.system.unmatched, n.ID)
 			}
 		}
 	}

@@ -35,6 +35,10 @@ func TestLongHistories(t *testing.T) {
 		"one/full scale-up crash scale-down@1 update-too-large",
 		"one/full scale-up update@1 update-too-large@1 update",
 		"canary/spare update@0 compete@3 crash@0",
+		"system/full update@1 crash@0 crash@0 update-too-large",
+		"system/full drain@0 node-down@0 update@1 update-too-large",
+		"system/full update-crashing@1 stop@0 start@1 update-too-large",
+		"system/spare update@1 stop@0 start@1 wrong-constraint",
 	} {
 		if o := replayNamed(t, history); len(o.violations) > 0 {
 			t.Errorf("%s:\n%s", history, o.trace.String())
