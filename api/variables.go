@@ -44,6 +44,14 @@ type VariablePatch struct {
 	Remove []string          `json:",omitempty"` // names that the variable does not have are an error
 }
 
+// VariableComparison tells how a variable differs from the items of a request, without any value.
+type VariableComparison struct {
+	Version     uint64   // 0 if the variable does not exist
+	ModifyIndex uint64   // likewise
+	Names       []string `json:",omitempty"` // of all stored items, sorted
+	Changed     []string `json:",omitempty"` // those of Names that have another value in the request
+}
+
 // StaleAllocation is an allocation that has not applied the current value of a variable.
 type StaleAllocation struct {
 	ID       string
@@ -92,6 +100,12 @@ func variableRoutes() []Route {
 			Query:   []string{"cas"},
 			Request: reflect.TypeFor[VariablePatch](), Response: reflect.TypeFor[VariableMetadata](),
 			Doc: "set or remove items of a variable and keep the others; requires only write access",
+		},
+		{
+			Name: "variable.compare", Method: put, Path: "/v1/vars/compare/{id}",
+			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Retry: true,
+			Request: reflect.TypeFor[Variable](), Response: reflect.TypeFor[VariableComparison](),
+			Doc: "list the names of a variable's items, and those whose values differ from the request's",
 		},
 		{
 			Name: "variable.env-file", Method: put, Path: "/v1/vars/env-file/{id}",
@@ -165,6 +179,13 @@ func (c *Client) PatchVariable(ctx context.Context, path string, patch VariableP
 	*VariableMetadata, error,
 ) {
 	return writeInto[VariableMetadata](ctx, c, "variable.patch", path, w, uintQuery("cas", cas), patch)
+}
+
+// CompareVariable compares items with those of a variable, which need not exist. It changes nothing.
+func (c *Client) CompareVariable(ctx context.Context, path string, items map[string]string, w WriteOptions) (
+	*VariableComparison, error,
+) {
+	return writeInto[VariableComparison](ctx, c, "variable.compare", path, w, nil, Variable{Items: items})
 }
 
 // StoreEnvFile returns a variable with the given items for the next version of a job. It changes no variable that a

@@ -160,6 +160,7 @@ func (n *neighbors) bodies() map[string][]any {
 
 		"backup.configure":       {api.BackupSettingsRequest{}},
 		"upgrade.plan":           {api.UpgradeRequest{}},
+		"variable.compare":       {api.Variable{Items: map[string]string{"key": "value"}}},
 		"volume.snapshot.create": {api.VolumeSnapshotRequest{}},
 		"volume.restore":         {api.VolumeSnapshotRequest{Name: "daily"}},
 		"csi.volume.register": {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs",

@@ -84,6 +84,11 @@ func (r *Rights) Variable(namespace, path, op string) bool {
 	return r.all || r.implicitVariable(namespace, path, op) || r.variables.Allows(namespace, path, op)
 }
 
+// DeniesVariable reports whether a rule denies a variable, as opposed to no rule granting it.
+func (r *Rights) DeniesVariable(namespace, path string) bool {
+	return !r.all && r.variables.Denies(namespace, path)
+}
+
 // forNamespace returns the permissions that apply in a namespace, or nil.
 func (r *Rights) forNamespace(namespace string) *namespaceRights {
 	for i := range r.namespaces {

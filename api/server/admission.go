@@ -46,7 +46,7 @@ func admissions() map[admission]string {
 		admitDownloads: `image.resolve job.parse job.convert job.generate job.pin registry.login`,
 		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag registry.logout
 			deployment.promote deployment.fail deployment.pause deployment.health job.exec.stop
-			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete
+			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete variable.compare
 			volume.delete volume.failover volume.share volume.allow-empty volume.snapshot.delete backup.restore.cancel
 			csi.volume.deregister csi.volume.delete csi.volume.detach csi.snapshot.create csi.snapshot.delete
 			room search.prefix search.fuzzy login ui.logout acl.token.renew acl.token.link acl.token.exchange`,

@@ -21,16 +21,15 @@ var envFileID = regexp.MustCompile(`^v-[a-z2-7]{10}$`)
 
 // storeEnvFile returns a variable with the request's items. Different items get a different path, so they reach only
 // the job version that names it. The response reveals that items are equal, but the caller may submit jobs, which can
-// read them anyway.
+// read them anyway. For the same reason, it needs no permission for variables: the values could be in the job.
 func storeEnvFile(c *call, req *api.Variable) (*api.VariableMetadata, error) {
 	namespace := c.opts.namespace
 	path := deploy.EnvFilePrefix(c.id()) + "v-" + strings.ToLower(rand.Text()[:10])
-	err := errs.First(c.checkAccessTo(namespace, path, state.VariableWrite), checkItems(path, req.Items))
-	if err != nil {
+	snap := c.s.b.State.Snapshot()
+	if err := errs.First(c.checkEnvFileAccess(snap, path), checkItems(path, req.Items)); err != nil {
 		return nil, err
 	}
 
-	snap := c.s.b.State.Snapshot()
 	kept, err := c.pruneEnvFiles(snap)
 	if err != nil {
 		return nil, err
@@ -55,6 +54,18 @@ func storeEnvFile(c *call, req *api.Variable) (*api.VariableMetadata, error) {
 	}, nil
 }
 
+// checkEnvFileAccess returns an error unless the caller may write the path, or may replace the job and is not denied.
+func (c *call) checkEnvFileAccess(snap *state.Snapshot, path string) error {
+	namespace := c.opts.namespace
+	switch {
+	case c.grant.Variable(namespace, path, state.VariableWrite):
+		return state.CheckVariablePath(path)
+	case c.grant.DeniesVariable(namespace, path):
+		return c.checkAccessTo(namespace, path, state.VariableWrite)
+	}
+	return errs.First(state.CheckVariablePath(path), c.checkControl(snap, snap.Job(namespace, c.id())))
+}
+
 // pruneEnvFiles deletes the job's env files that no version names, and returns those that its next version may use, the
 // current one first. One that is newer than the job is kept, because its version may be about to be registered.
 func (c *call) pruneEnvFiles(snap *state.Snapshot) (kept []*state.Variable, err error) {
@@ -65,7 +76,7 @@ func (c *call) pruneEnvFiles(snap *state.Snapshot) (kept []*state.Variable, err 
 		generated := envFileID.MatchString(strings.TrimPrefix(v.Path, prefix))
 		names := func(j *state.Job) bool { return namesVariable(j, v.Path) }
 		switch {
-		case !generated || !c.grant.Variable(v.Namespace, v.Path, state.VariableWrite):
+		case !generated || c.grant.DeniesVariable(v.Namespace, v.Path):
 		case job != nil && names(job):
 			kept = slices.Insert(kept, 0, v)
 		case job == nil || v.LastIndex() > job.JobModifyIndex || slices.ContainsFunc(own, names):

@@ -66,10 +66,45 @@ func TestEnvFilesFollowJobVersions(t *testing.T) {
 			t.Errorf("reading the unused variable: got %v, want it deleted", err)
 		}
 
-		_, err = h.as("s1", "deployer").StoreEnvFile(ctx, "shop", map[string]string{"A": "x"}, api.WriteOptions{})
-		wantCode(t, err, api.CodeForbidden)
 		everywhere := api.WriteOptions{Namespace: api.AllNamespaces}
 		_, err = h.asRoot("s1").StoreEnvFile(ctx, "shop", map[string]string{"A": "old"}, everywhere)
 		wantCode(t, err, api.CodeInvalid)
+	})
+}
+
+func TestWhoStoresEnvFiles(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		deny := []state.VariableRule{{Path: "nomad/jobs/*", Capabilities: []string{state.VariableDeny}}}
+		for name, rule := range map[string]state.NamespaceRule{
+			"pipeline": {Name: "default", Capabilities: []string{string(api.CapDeployContainers)}},
+			"denied":   {Name: "default", Access: state.AccessWrite, Variables: deny},
+		} {
+			h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: name, Namespaces: []state.NamespaceRule{rule}}})
+			h.token(name)
+		}
+		h.token("deployer")
+
+		privileged := testJob("root", 1)
+		privileged.TaskGroups[0].Tasks[0].Driver = "raw_exec"
+		request := &api.JobRegisterRequest{Job: privileged}
+		if _, err := h.asRoot("s1").RegisterJob(t.Context(), request, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, c := range []struct {
+			token, job string
+			allowed    bool
+		}{
+			{"deployer", "root", true}, {"pipeline", "shop", true},
+			{"pipeline", "root", false}, {"denied", "shop", false}, {"viewer", "shop", false},
+		} {
+			items := map[string]string{"A": "x"}
+			_, err := h.as("s1", c.token).StoreEnvFile(t.Context(), c.job, items, api.WriteOptions{})
+			if c.allowed && err != nil {
+				t.Errorf("%+v: %v", c, err)
+			} else if !c.allowed {
+				wantCode(t, err, api.CodeForbidden)
+			}
+		}
 	})
 }

@@ -18,6 +18,7 @@ func variableHandlers() handlers {
 		"variable.read":           read(readVariable, watchVariable),
 		"variable.put":            withBody(putVariable),
 		"variable.patch":          withBody(patchVariable),
+		"variable.compare":        withBody(compareVariable),
 		"variable.env-file":       withBody(storeEnvFile),
 		"variable.delete":         respond(deleteVariable),
 		"variable.history":        read(variableHistory, nil),

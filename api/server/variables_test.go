@@ -52,6 +52,8 @@ func (fixtureSets) Variables() map[string]fixture {
 			body: func(*matrix) any { return api.Variable{Items: map[string]string{"a": "b"}} }},
 		"variable.patch": {id: db, anyID: "it is created",
 			body: func(*matrix) any { return api.VariablePatch{Set: map[string]string{"a": "b"}} }},
+		"variable.compare": {id: db, anyID: "it need not exist",
+			body: func(*matrix) any { return api.Variable{Items: map[string]string{"a": "b"}} }},
 		"variable.env-file": {id: db, anyID: "the job need not exist",
 			body: func(*matrix) any { return api.Variable{Items: map[string]string{"a": "b"}} }},
 		"variable.delete":         {id: db, unknown: api.CodeNotFound},
