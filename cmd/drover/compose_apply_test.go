@@ -58,6 +58,9 @@ func TestComposePasswords(t *testing.T) {
 		h.pipe("", "stack revert shop --detach", 0, "to version 0")
 		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame3"})
 
+		// The node runs no containers, so passwords change only while the job does not.
+		h.pipe("", apply, 0, "is unchanged")
+
 		// Developers may write variables, but not read them.
 		token := " --token " + h.must("acl", "token", "create", "--policy", "developer", "-t", "{{.SecretID}}")
 		refusing := h.intercept("/v1/jobs/apply", func() *api.Error {
@@ -66,7 +69,24 @@ func TestComposePasswords(t *testing.T) {
 		h.file(".env", "API_TOKEN=sesame4")
 		h.pipe("", apply+token+" --address "+refusing, 1, "full")
 		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame3"})
-		h.pipe("", apply+token, 0, "written without comparing")
+		h.pipe("", apply+token, 0, "API_TOKEN changed")
+		h.pipe("", apply+token, 0, `"compose/shop/web" is unchanged`)
+
+		// A pipeline may not even list them.
+		pipeline := " --token " + h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}")
+		h.pipe("", apply+pipeline, 0, `"compose/shop/web" is unchanged`)
+		h.file(".env", "API_TOKEN=sesame6")
+		h.pipe("", apply+pipeline, 1, "differs from the project: API_TOKEN changed")
+
+		older := h.intercept("/v1/vars/compare/compose/shop/web", func() *api.Error {
+			return api.NewError(api.CodeNoRoute, "", "path not found")
+		})
+		h.pipe("", apply+token+" --dry-run --address "+older, 0, "written without comparing")
+
+		h.file("compose.yml", strings.NewReplacer("DB_PASSWORD", "API_TOKEN", "{", "{mem_limit: 900g, ").
+			Replace(composeShop("web")))
+		h.pipe("", apply+token, 1, "web cannot be placed")
+		h.pipe("", apply+token+" --address "+older, 1, "web cannot be placed")
 		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame4"})
 	})
 }

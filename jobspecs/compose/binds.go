@@ -141,11 +141,16 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 	case stored:
 		m.volume, m.source, m.copyFrom = c.pathVolume(root), c.subPath(root, p), c.copySource(p, v.Target)
 		m.fromImage = v.Volume != nil && !v.Volume.NoCopy
+		copyState := c.follow(s, root, &m)
 		ms.volumes = append(ms.volumes, m)
-		c.fill(s, root, p, m)
+		c.report(s, p, m, copyState)
+		if copyState != CopyKept {
+			c.fill(s, root, p, m)
+		}
 	case p.embedded != "":
 		m.source = p.embedded
 		ms.paths = append(ms.paths, m)
+		c.report(s, p, m, 0)
 		if p.writable {
 			c.note(at, "what a global service writes to "+p.path+" is lost when its allocation is replaced")
 		}
@@ -210,7 +215,8 @@ func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	if fill.Path != "." && !c.isFile(root) {
 		c.note(at, root.path+" is named like a file, so its files are in the directory "+fill.Path+" of "+name)
 	}
-	if m.copyFrom != "" && p.path == root.path {
+	isPartial := func(f embeddedFile) bool { return f.dest == m.copyFrom && f.partial }
+	if m.copyFrom != "" && p.path == root.path && !slices.ContainsFunc(c.files[s.Name], isPartial) {
 		fill.InJob = true
 		return
 	}
@@ -220,6 +226,7 @@ func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	switch entries, err := os.ReadDir(source); {
 	case err == nil && len(entries) == 0:
 		fill.InJob = true
+	case strings.HasPrefix(name, CopyPrefix(c.project.Name)):
 	case c.in.Apply:
 		c.note(at, root.path+" is copied only into a new volume "+name+": later edits here do not reach it")
 	case fill.Path != ".":

@@ -37,6 +37,15 @@ type Input struct {
 	// the user to.
 	Apply bool
 
+	// Running lists services that a release deployed which stored only recognizable passwords, and copied each
+	// directory once. They are converted in that way, so that they need not restart.
+	Running []string
+
+	// Copies lists the volumes below CopyPrefix that the project's stored job mounts. KeepCopies is set if the caller
+	// cannot fill others.
+	Copies     []string
+	KeepCopies bool
+
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 }
 
@@ -54,6 +63,19 @@ type Result struct {
 
 	// Secrets holds the items of the cluster variables that the job reads, by path. Only Input.Apply produces them.
 	Secrets map[string]map[string]string
+	// Versioned is like Secrets, for the values that are part of the job's version. Its paths are placeholders, which
+	// the caller replaces in Job with those that the servers choose for env files.
+	Versioned map[string]map[string]string
+
+	// Unset maps the variables that lack all or part of their value to the unset variable that is the cause. Incomplete
+	// does the same for the environment of each service.
+	Unset      map[string]string
+	Incomplete map[string]map[string]string
+
+	// Postponed tells what the services of Input.Running go without.
+	Postponed []Note
+	// Mounts lists the mounts of the project's paths that need the caller's attention.
+	Mounts []Mount
 
 	knowsTraefik bool // see converter
 }
@@ -91,7 +113,8 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
-		secrets: map[string]map[string]string{},
+		secrets: map[string]map[string]string{}, copies: map[string]pathCopy{},
+		versioned: map[string]map[string]string{},
 
 		linkAliases: linkAliases(p.Services), publishers: publishers(p.Services),
 	}
@@ -114,13 +137,15 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	top := c.header()
 	c.job(top.Block("job", p.Name))
 	c.noteProject()
+	c.noteVisible(top)
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
 
 	r := &Result{
 		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
-		Builds: c.builds, knowsTraefik: c.knowsTraefik,
+		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
+		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik,
 	}
 	if !in.Apply {
 		r.Vars = v.secrets
@@ -157,8 +182,12 @@ type converter struct {
 	fills     []Fill
 	builds    []Build
 	secrets   map[string]map[string]string // see Result
+	versioned map[string]map[string]string // likewise
+	reported  []Mount
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
+	postponed hclgen.Notes
+	copies    map[string]pathCopy // the results of copyOf, by path
 	prereqs   *hclgen.Prerequisites
 
 	linkAliases map[string][]string // by service

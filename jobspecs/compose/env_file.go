@@ -2,9 +2,13 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
@@ -25,7 +29,7 @@ func ReadEnv(files []Source, environ []string) (env map[string]string, warnings 
 	env = map[string]string{}
 	for _, f := range files {
 		log.Reset()
-		if err := f.readEnv(env, types.NewMapping(environ)); err != nil {
+		if err := f.readEnv("", env, types.NewMapping(environ).Resolve); err != nil {
 			return nil, nil, err
 		}
 		if log.Len() > 0 {
@@ -36,27 +40,54 @@ func ReadEnv(files []Source, environ []string) (env map[string]string, warnings 
 	return env, warnings, nil
 }
 
-func (s Source) readEnv(env map[string]string, environ types.Mapping) error {
-	text := hcltext.ToUTF8(s.Text)
-	if bytes.Contains(text, []byte("\r")) && !bytes.Contains(text, []byte("\n")) { // it would be a single value
-		return fmt.Errorf("%s: its lines end with CR; save it with LF or CRLF", s.Name)
+// maxInsertedBytes limits the text that the references of an env file insert, which can double with each line.
+const maxInsertedBytes = 16 << 20
+
+// normalizeEnv returns an env file in UTF-8, with line ends that the library knows.
+func normalizeEnv(saved []byte) []byte {
+	text := hcltext.ToUTF8(saved)
+	if lines := bytes.TrimRight(text, "\r\n"); bytes.ContainsRune(lines, '\r') && !bytes.ContainsRune(lines, '\n') {
+		return bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	return text
+}
+
+// readEnv adds the values of an env file to env. References are resolved by lookup, and then in env.
+func (s Source) readEnv(format string, env map[string]string, lookup dotenv.LookupFn) error {
+	text, inserted := normalizeEnv(s.Text), 0
+	limited := func(name string) (string, bool) {
+		value, found := lookup(name)
+		if inserted += len(cmp.Or(value, env[name])); inserted > maxInsertedBytes {
+			return "", true
+		}
+		return value, found
 	}
 
 	// The library omits a last line that has neither a value nor a line break.
-	lines := io.MultiReader(bytes.NewReader(text), bytes.NewReader([]byte("\n")))
-	err := dotenv.ParseWithFormat(lines, s.Name, env, environ.Resolve, dotenv.DotEnv)
+	if last := text[bytes.LastIndexByte(text, '\n')+1:]; len(last) > 0 && !bytes.Contains(last, []byte("=")) {
+		text = append(slices.Clip(text), '\n')
+	}
+	err := dotenv.ParseWithFormat(bytes.NewReader(text), s.Name, env, limited, format)
+	if inserted > maxInsertedBytes {
+		return fmt.Errorf("%s: its references insert more than %d MiB", s.Name, maxInsertedBytes>>20)
+	}
 	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 		return fmt.Errorf("%s: the required variable %s is not set", s.Name, missing.Variable)
 	}
 	if err != nil {
 		return withoutEnvLine(err)
 	}
+	return s.checkEnv(env, utf8.Valid(text))
+}
 
+// checkEnv rejects what no service could receive as it was meant.
+func (s Source) checkEnv(env map[string]string, isUTF8 bool) error {
 	for _, name := range sorted(env) {
+		replaced := !isUTF8 && strings.ContainsRune(env[name], utf8.RuneError) // by the library
 		switch {
 		case name == "":
 			return fmt.Errorf("%s: a line has no name; write NAME=value", s.Name)
-		case !varitem.IsText([]byte(env[name])):
+		case replaced || !varitem.IsText([]byte(env[name])):
 			return fmt.Errorf("%s: the value of %s is not text; save the file in UTF-8", s.Name, name)
 		}
 	}

@@ -15,7 +15,10 @@ func TestReadEnv(t *testing.T) {
 		"hunter2!\n":                                       ".env:1: invalid line",
 		"A=${hunter2":                                      ".env: invalid line",
 		"A=hunter2\x00":                                    "A is not text",
-		"A=1\rB=hunter2\r":                                 "end with CR",
+		"A=1\rB=2\r":                                       "map[A:1 B:2]",
+		"A=hunter2\xe9":                                    "A is not text",
+		"# caf\xe9\nB=2":                                   "map[A:first B:2]",
+		strings.Repeat("A=$A$A\n", 40):                     "insert more than 16 MiB",
 		"=hunter2":                                         "has no name",
 		"A=${B:?hunter2}":                                  "B is not set",
 	} {

@@ -37,12 +37,16 @@ type embeddedFile struct {
 	perms    string
 	uid, gid string
 	readOnly bool
+	running  bool // its service is in Input.Running
+	partial  bool // the directory has more files than these
+	withKey  bool // its service mounts a private key
 }
 
 // embeddedFiles returns the project files that a service mounts.
 func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 	var out []embeddedFile
 	used := map[string]bool{"secrets/" + secretLabel + ".json": c.in.Apply}
+	used["secrets/"+envFileLabel+".json"] = c.in.Apply && !c.isRunning(s.Name)
 	add := func(f embeddedFile, dir string) {
 		base := path.Base(f.target)
 		f.dest = dir + "/" + base
@@ -53,7 +57,7 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 		out = append(out, f)
 	}
 	for _, v := range s.Volumes {
-		if f := (embeddedFile{key: "volumes", target: v.Target,
+		if f := (embeddedFile{key: "volumes", target: v.Target, running: c.isRunning(s.Name),
 			readOnly: v.ReadOnly}); v.Type == types.VolumeTypeBind &&
 			c.read(v.Source, &f) {
 			add(f, "local")
@@ -71,13 +75,16 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 			add(f, "secrets")
 		}
 	}
+	c.findPrivateKeys(s.Name, out)
 	return out
 }
 
 // fileObject converts a config or a secret to an embedded file.
 func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig,
 	o types.FileObjectConfig) (embeddedFile, bool) {
-	f := embeddedFile{key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true}
+	f := embeddedFile{
+		key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true, running: c.isRunning(service),
+	}
 	switch {
 	case f.target == "" && kind == "secrets":
 		f.target = r.Source
@@ -125,12 +132,31 @@ func (c *converter) read(source string, f *embeddedFile) bool {
 	if f.dir = info.IsDir(); f.dir && !f.readOnly && !isConfigPath(f.target) {
 		return false
 	}
-	size := 0
+
+	size, err := c.readTexts(source, f)
+	f.path = relative(c.in.JobDir, source)
+	if private := info.Mode().Perm() == 0o600; !f.dir && !f.readOnly && (private || info.Mode()&0o002 != 0) {
+		f.perms = fmt.Sprintf("%04o", info.Mode().Perm()) // programs insist on the former, and need the latter
+	}
+	return err == nil && len(f.texts) > 0 && (size > 0 || !f.dir)
+}
+
+// readTexts adds the files in source to f, and returns their total size.
+func (c *converter) readTexts(source string, f *embeddedFile) (size int, err error) {
 	err = filepath.WalkDir(source, func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
+
 		text, perms, err := readText(name)
+		if !f.running && c.belongsInVolume(name, text) {
+			if f.readOnly { // it gets a volume only if none of it is embedded
+				return fs.ErrInvalid
+			}
+			f.partial = true
+			return nil
+		}
+
 		if size += len(text); size > maxEmbeddedBytes || len(f.texts) == maxEmbeddedFiles {
 			return fs.ErrInvalid
 		}
@@ -138,11 +164,7 @@ func (c *converter) read(source string, f *embeddedFile) bool {
 		f.perms = max(f.perms, perms)
 		return err
 	})
-	f.path = relative(c.in.JobDir, source)
-	if private := info.Mode().Perm() == 0o600; !f.dir && !f.readOnly && (private || info.Mode()&0o002 != 0) {
-		f.perms = fmt.Sprintf("%04o", info.Mode().Perm()) // programs insist on the former, and need the latter
-	}
-	return err == nil && (size > 0 || !f.dir)
+	return size, err
 }
 
 // readText returns the content of a text file, and its permissions if it is executable.

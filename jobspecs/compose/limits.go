@@ -3,7 +3,6 @@ package compose
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -11,16 +10,14 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/jobspecs"
 )
 
 // Limits that are checked before the work whose time or memory they bound.
 const (
-	maxDepth    = 100      // levels of a YAML file
-	maxServices = 1000     // per file, including those of disabled profiles
-	maxEnvBytes = 16 << 20 // of an env file's values, with the variables in them expanded
-	maxPorts    = 100      // per service, as for any group
+	maxDepth    = 100  // levels of a YAML file
+	maxServices = 1000 // per file, including those of disabled profiles
+	maxPorts    = 100  // per service, as for any group
 )
 
 // checkLimits returns an error if the library would take too long to load a file. The library reports invalid YAML.
@@ -112,62 +109,6 @@ func (in Input) checkPortRanges() error {
 			last, _ := strconv.Atoi(m[2])
 			if n := last - first + 1; n > maxPorts {
 				return in.tooManyPorts(name, n)
-			}
-		}
-	}
-	return nil
-}
-
-var (
-	envAssignment = regexp.MustCompile(`^\s*(?:export\s+)?([\w.-]+)\s*[=:]`)
-	envReference  = regexp.MustCompile(`\$\{?(\w+)`)
-)
-
-// checkExpansion returns an error if the variables in env files would expand beyond the limit. It estimates their
-// sizes, because a few lines that each double a value exhaust the memory. The reader reports unreadable files.
-func checkExpansion(files []string) error {
-	sizes, total := map[string]int{}, 0
-	for _, file := range files {
-		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-			continue // a pipe can be read only once
-		}
-		text, _ := os.ReadFile(file)
-
-		isLineEnd := func(r rune) bool { return r == '\n' || r == '\r' }
-		name := "" // a quoted value can continue on the next lines
-		for line := range strings.FieldsFuncSeq(string(hcltext.ToUTF8(text)), isLineEnd) {
-			size := len(line)
-			for _, m := range envReference.FindAllStringSubmatch(line, -1) {
-				size = min(size+sizes[m[1]], maxEnvBytes+1)
-			}
-
-			if m := envAssignment.FindStringSubmatch(line); m != nil {
-				name, sizes[m[1]] = m[1], 0
-			}
-			sizes[name] += size
-			if total += size; total > maxEnvBytes {
-				return fmt.Errorf("%s: the values exceed %d MiB with their variables expanded", file, maxEnvBytes>>20)
-			}
-		}
-	}
-	return nil
-}
-
-// checkEnvFiles calls checkExpansion for the env_file of each service.
-func checkEnvFiles(p *types.Project) error {
-	checked := map[string]bool{}
-	for _, name := range sorted(p.Services) {
-		var files []string
-		for _, f := range p.Services[name].EnvFiles {
-			if f.Format != "raw" {
-				files = append(files, f.Path)
-			}
-		}
-
-		if key := strings.Join(files, "\n"); !checked[key] {
-			checked[key] = true
-			if err := checkExpansion(files); err != nil {
-				return err
 			}
 		}
 	}

@@ -30,8 +30,8 @@ func TestInputPastALimitIsRefused(t *testing.T) {
 		{shopWeb + "x-a: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000), "", ":5: the values are nested"},
 		{shopWeb + "    ports: ['1000-1100:1000-1100']", "", ":5: web.ports: the service publishes 101 ports"},
 		{shopWeb + "    ports: ['1000-1060', '2000-2060']", "", ":5: web.ports: the service publishes 122 ports"},
-		{shopWeb, ".env", ".env: the values exceed 16 MiB"},
-		{shopWeb + "    env_file: web.env", "web.env", "web.env: the values exceed 16 MiB"},
+		{shopWeb, ".env", ".env: its references insert more than 16 MiB"},
+		{shopWeb + "    env_file: web.env", "web.env", "web.env: its references insert more than 16 MiB"},
 	} {
 		files := map[string]string{"compose.yml": c.compose}
 		if c.file != "" {

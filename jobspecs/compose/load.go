@@ -11,14 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/drover-io/drover/internal/errs"
 )
 
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
@@ -33,6 +30,9 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 	if err != nil {
 		return nil, err
 	}
+
+	var included includedEnv
+	defer included.close()
 	details := types.ConfigDetails{WorkingDir: dir, Environment: env}
 	for _, f := range in.Files {
 		if err := f.check(); err != nil {
@@ -41,7 +41,11 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		if err := f.checkLimits(); err != nil {
 			return nil, err
 		}
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Text})
+		text, err := included.prepare(f.Text, dir, env)
+		if err != nil {
+			return nil, err
+		}
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: text})
 	}
 	if err := in.checkPortRanges(); err != nil {
 		return nil, err
@@ -60,10 +64,10 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 	})
 	if err == nil {
-		if err := errs.First(in.checkSize(p), checkEnvFiles(p)); err != nil {
+		if err := in.checkSize(p); err != nil {
 			return nil, err
 		}
-		p, err = v.resolveEnvironment(p)
+		err = v.resolveEnvironment(p)
 	}
 	if err != nil && len(v.unset) > 0 {
 		return nil, fmt.Errorf("%w\n  These variables are not set, so they are empty: %s", in.explain(err),
@@ -88,14 +92,10 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // environment returns the values for interpolation. The process environment takes precedence over .env or the given env
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
-	if err := checkExpansion(in.envFiles()); err != nil {
-		return nil, err
-	}
-
 	env := types.NewMapping(in.Environ)
-	fromFiles, err := dotenv.GetEnvFromFile(env, in.envFiles())
+	fromFiles, err := v.readProjectEnv(env, in.envFiles())
 	if err != nil {
-		return nil, withoutEnvLine(err)
+		return nil, err
 	}
 	if !in.Apply {
 		return env.Merge(fromFiles), nil
@@ -108,8 +108,8 @@ func (in Input) environment(v *variables) (types.Mapping, error) {
 			env[name] = v.hide(name, all[name])
 		}
 	}
-	if fromFiles, err = dotenv.GetEnvFromFile(env, in.envFiles()); err != nil {
-		return nil, withoutEnvLine(err)
+	if fromFiles, err = v.readProjectEnv(env, in.envFiles()); err != nil {
+		return nil, err
 	}
 	return env.Merge(fromFiles), nil
 }

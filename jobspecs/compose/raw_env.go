@@ -7,8 +7,6 @@ import (
 	"sync"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
-
-	"github.com/drover-io/drover/internal/hcltext"
 )
 
 // registerRawFormat adds the format raw of env_file, which the library leaves to its callers.
@@ -21,7 +19,7 @@ func readRawEnv(r io.Reader, file string, vars map[string]string, lookup func(st
 		return err
 	}
 
-	for i, line := range strings.Split(string(hcltext.ToUTF8(text)), "\n") {
+	for i, line := range strings.Split(string(text), "\n") {
 		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t\ufeff")
 		if line == "" || line[0] == '#' {
 			continue

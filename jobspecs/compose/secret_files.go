@@ -101,7 +101,8 @@ func (c *converter) isSecretFile(name string) bool {
 // hasSecrets reports whether a part of a file or directory must be read from a variable.
 func (c *converter) hasSecrets(f embeddedFile) bool {
 	inline := f.path == "" && slices.ContainsFunc(f.texts, secretMarker.MatchString)
-	return c.in.Apply && (inline || slices.ContainsFunc(f.sources, c.isSecretFile))
+	return c.in.Apply && (inline || slices.ContainsFunc(f.sources, c.isSecretFile) ||
+		slices.ContainsFunc(f.texts, f.isStoredKey))
 }
 
 // keepInMemory moves a service's files that have secrets to its secrets directory, unless they are copied to a volume.
@@ -126,7 +127,7 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 	encodes := f.path != "" && slices.ContainsFunc(f.texts, isChangedByHCL)
 
 	switch {
-	case !c.hasSecrets(f) && !(encodes && c.in.Apply):
+	case !c.hasSecrets(f) && !f.partial && !(encodes && c.in.Apply):
 		f.template(task)
 	case f.path == "":
 		f.data = c.inlineTemplate(s, f.texts[0])
@@ -136,8 +137,11 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 			one := f
 			one.dir, one.path, one.texts = false, relative(c.in.JobDir, source), f.texts[i:i+1]
 			one.dest = path.Join(f.dest, relative(filepath.Join(c.in.JobDir, f.path), source))
-			if c.isSecretFile(source) {
-				variable := c.variablePath("files", identifier(one.path))
+			if c.isSecretFile(source) || f.isStoredKey(f.texts[i]) {
+				variable := c.versionedPath("file", one.path)
+				if f.running {
+					variable = c.variablePath("files", identifier(one.path))
+				}
 				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, f.texts[i]), nil
 			} else if isChangedByHCL(f.texts[i]) {
 				encoded := base64.StdEncoding.EncodeToString([]byte(f.texts[i]))

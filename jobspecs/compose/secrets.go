@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,15 +9,23 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/state"
 )
 
 // With Input.Apply, the job reads its secrets from cluster variables. Each service has its own, because a task can read
-// all items of a variable.
+// all items of a variable. The values of env files and the mounted files are in variables that never change, so that
+// other values make another version of the job.
 
-// secretLabel is the label of a task's secret block.
-const secretLabel = "env"
+// The labels of a task's secret blocks.
+const (
+	secretLabel  = "env"
+	envFileLabel = "env_file"
+)
+
+// envFileMark starts the placeholders for items of the block envFileLabel. No identifier starts with a digit.
+const envFileMark = "0"
 
 // minCopiedSecret is the length from which a secret is searched for in other values.
 const minCopiedSecret = 4
@@ -26,19 +35,28 @@ func (c *converter) variablePath(parts ...string) string {
 	return "compose/" + c.project.Name + "/" + strings.Join(parts, "/")
 }
 
+// versionedPath returns the placeholder for the path of a variable in Result.Versioned.
+func (c *converter) versionedPath(kind, name string) string {
+	return fmt.Sprintf("%snew-%.4x", deploy.EnvFilePrefix(c.project.Name), sha256.Sum256([]byte(kind+" "+name)))
+}
+
 // store adds an item to a variable, and returns its name, which differs from name if that has another value.
 func (c *converter) store(at, path, name, value string) string {
-	if c.secrets[path] == nil {
-		c.secrets[path] = map[string]string{}
+	variables := c.secrets
+	if strings.HasPrefix(path, deploy.EnvFilePrefix(c.project.Name)) {
+		variables = c.versioned
 	}
-	name = addUnique(c.secrets[path], name, value)
+	if variables[path] == nil {
+		variables[path] = map[string]string{}
+	}
+	name = addUnique(variables[path], name, value)
 
 	size := 0
-	for name, value := range c.secrets[path] {
+	for name, value := range variables[path] {
 		size += len(name) + len(value)
 	}
 	if size > state.MaxVariableBytes {
-		c.refuse(at, fmt.Sprintf("the variable %s would exceed %d KiB", path, state.MaxVariableBytes>>10),
+		c.refuse(at, fmt.Sprintf("a variable with its secrets would exceed %d KiB", state.MaxVariableBytes>>10),
 			"put large files in a volume")
 	}
 	if err := state.CheckVariablePath(path); err != nil {
@@ -59,6 +77,7 @@ func (c *converter) storePasswords(services []string) {
 
 func (c *converter) storeService(name string) {
 	s := c.project.Services[name]
+	fromFiles := c.envFileValues(s)
 	c.storeEnvironment(&s)
 
 	s.Entrypoint, s.Command = c.variables.splitAgain(s.Entrypoint), c.variables.splitAgain(s.Command)
@@ -74,6 +93,7 @@ func (c *converter) storeService(name string) {
 		}
 	}
 
+	c.storeEnvFiles(s, fromFiles)
 	c.omitSecretLabels(&s)
 	c.refuseVisibleSecrets(s)
 }
@@ -97,7 +117,8 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 	}
 
 	for _, name := range sorted(s.Environment) {
-		if s.Environment[name] == nil {
+		isVersioned := c.variables.fromFile[[2]string{s.Name, name}] && !c.isRunning(s.Name)
+		if s.Environment[name] == nil || isVersioned {
 			continue
 		}
 
@@ -113,6 +134,35 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 			value = c.storeMarked(s.Name, value)
 		}
 		s.Environment[name] = &value
+	}
+}
+
+// envFileValues returns the values that a service gets from its env_file entries, except empty ones.
+func (c *converter) envFileValues(s types.ServiceConfig) map[string]string {
+	values := map[string]string{}
+	for name, value := range s.Environment {
+		if c.variables.fromFile[[2]string{s.Name, name}] && *value != "" {
+			values[name] = c.variables.reveal(*value)
+		}
+	}
+	return values
+}
+
+// storeEnvFiles stores the values of a service's env files.
+func (c *converter) storeEnvFiles(s types.ServiceConfig, values map[string]string) {
+	var visible []string
+	for _, name := range sorted(values) {
+		switch {
+		case !c.isRunning(s.Name):
+			item := c.store(s.Name, c.versionedPath(envFileLabel, s.Name), identifier(name), values[name])
+			s.Environment[name] = new(placeholder(envFileMark + item))
+		case !isPlaceholder(*s.Environment[name]):
+			visible = append(visible, name)
+		}
+	}
+
+	if len(visible) > 0 {
+		c.postpone(s.Name, "the values of "+strings.Join(visible, ", ")+" stay visible in the job")
 	}
 }
 
@@ -156,16 +206,27 @@ func (c *converter) refuseSecret(at, value string) {
 	}
 }
 
-// secretBlock gives a task the variable with its passwords.
+// secretBlock gives a task the variables with its passwords and the values of its env files.
 func (c *converter) secretBlock(s *service, task *body) {
-	if path := c.variablePath(s.Name); c.secrets[path] != nil {
-		b := task.Block("secret", secretLabel)
-		b.Set("path", path)
-		b.Set("optional", false)
+	add := func(label, path string) {
+		if c.secrets[path] != nil || c.versioned[path] != nil {
+			b := task.Block("secret", label)
+			b.Set("path", path)
+			b.Set("optional", false)
+		}
 	}
+	add(secretLabel, c.variablePath(s.Name))
+	add(envFileLabel, c.versionedPath(envFileLabel, s.Name))
 }
 
-// withSecrets replaces the placeholders for secrets with the items of the task's secret block.
+// withSecrets replaces the placeholders for secrets with the items of the task's secret blocks.
 func withSecrets(text string) string {
-	return secretMarker.ReplaceAllString(text, hclgen.Interpolate(state.SecretPrefix+secretLabel+".${1}"))
+	return secretMarker.ReplaceAllStringFunc(text, func(marked string) string {
+		label := secretLabel
+		item, ofEnvFile := strings.CutPrefix(secretMarker.FindStringSubmatch(marked)[1], envFileMark)
+		if ofEnvFile {
+			label = envFileLabel
+		}
+		return hclgen.Interpolate(state.SecretPrefix + label + "." + item)
+	})
 }

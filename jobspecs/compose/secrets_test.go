@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -77,12 +78,15 @@ func TestPasswordsAreStored(t *testing.T) {
 		for item, secret := range r.Secrets["compose/shop/web"] {
 			value = strings.ReplaceAll(value, "${secret.env."+item+"}", "<"+secret+">")
 		}
+		for item, secret := range versionedItems(r)[0] {
+			value = strings.ReplaceAll(value, "${secret.env_file."+item+"}", "<"+secret+">")
+		}
 		task.Env[name] = value
 	}
 	for name, want := range map[string]string{
-		"LOGIN": "bob/</sesame $1>", "URL": "pg://bob:<sesame@2>@db/shop", "PGPASSWORD": "<sesame3>", "MODE": "a",
+		"LOGIN": "bob/</sesame $1>", "URL": "pg://bob:<sesame@2>@db/shop", "PGPASSWORD": "<sesame3>", "MODE": "<a>",
 		"SECRET_KEY_BASE": "<sesame4>", "DB_PASSWORD": "<sesame6>", "smtp.password": "<sesame7>",
-		"COPY": "x</sesame $1>", "B": "<sesame8!>",
+		"COPY": "<x/sesame $1>", "B": "<sesame8!>",
 	} {
 		if got := task.Env[name]; got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
@@ -92,7 +96,7 @@ func TestPasswordsAreStored(t *testing.T) {
 	if diff := cmp.Diff(map[string]string{"DB_PASSWORD": "/sesame $1"}, r.Secrets["compose/shop/db"]); diff != "" {
 		t.Errorf("variable of db (-want +got):\n%s", diff)
 	}
-	if strings.Contains(fmt.Sprint(r.Secrets), "sesame5") {
+	if strings.Contains(fmt.Sprint(r.Secrets, r.Versioned), "sesame5") {
 		t.Error("a secret that no task uses is stored")
 	}
 }
@@ -109,6 +113,7 @@ secrets: {text: {file: text}, binary: {file: binary}, empty: {file: empty}, pin:
 configs: {inline: {content: "{{ [${DB_PASSWORD}] }}"}}
 `})
 
+	maps.Copy(r.Secrets, r.Versioned)
 	read := func(_ string, args ...string) (any, error) {
 		path := args[0]
 		return &templates.Variable{Path: path, Items: r.Secrets[path]}, nil
@@ -207,7 +212,7 @@ func TestOtherSourcesOfSecrets(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if r, _ := appliedTask(t, files); !strings.Contains(fmt.Sprint(r.Secrets), "sesame") {
+			if r, _ := appliedTask(t, files); !strings.Contains(fmt.Sprint(r.Secrets, r.Versioned), "sesame") {
 				t.Errorf("got %v", r.Secrets)
 			}
 		})

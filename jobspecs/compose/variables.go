@@ -21,12 +21,17 @@ type variables struct {
 	expanded map[string]bool    // the results of interpolations that inserted a value
 	imported map[[2]string]bool // the services and environment variables whose values are not in the Compose files
 	paths    portablePaths
+
+	fromFile map[[2]string]bool // those of imported that an env_file sets
+	inserted map[string]string  // the values that were inserted into the Compose files, with placeholders
+	gaps     gaps
 }
 
 func newVariables(apply bool) *variables {
 	return &variables{
 		apply: apply, unset: map[string]bool{}, secrets: map[string]string{},
 		expanded: map[string]bool{}, imported: map[[2]string]bool{}, paths: portablePaths{},
+		fromFile: map[[2]string]bool{}, inserted: map[string]string{}, gaps: newGaps(),
 	}
 }
 
@@ -86,17 +91,26 @@ func (v *variables) hide(name, value string) string {
 // substitute interpolates variables as the library does, but replaces secrets with placeholders and records unset
 // variables.
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
-	inserted := false
+	inserted, absent, gap := false, "", ""
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
-		value = v.hide(name, value)
-		inserted = inserted || value != ""
+		if value = v.hide(name, value); value != "" {
+			inserted, v.inserted[name] = true, value
+		}
+		if !found {
+			absent = name
+		}
+		gap = cmp.Or(gap, v.gaps.inVariables[name])
 		return value, found
 	}
 	replace := func(expr string, values template.Mapping, cfg *template.Config) (string, error) {
+		absent = ""
 		value, found, err := template.DefaultReplacementAppliedFunc(expr, values, cfg)
 		if !found && err == nil {
 			v.unset[strings.Trim(expr, "${}")] = true
+		}
+		if value == "" && absent != "" {
+			gap, v.gaps.unset[absent] = absent, absent
 		}
 		return value, err
 	}
@@ -105,6 +119,9 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 		template.WithoutLogging)
 	if inserted {
 		v.expanded[out] = true
+	}
+	if gap != "" {
+		v.gaps.inTexts[out] = gap
 	}
 	return out, err
 }
@@ -134,26 +151,6 @@ func (v *variables) splitAgain(words types.ShellCommand) types.ShellCommand {
 		return plain
 	}
 	return words
-}
-
-// resolveEnvironment reads the env_file entries of the services, and records which variables are imported.
-func (v *variables) resolveEnvironment(p *types.Project) (*types.Project, error) {
-	resolved, err := p.WithServicesEnvironmentResolved(false)
-	if err != nil {
-		return nil, err
-	}
-
-	for service, s := range resolved.Services {
-		for name := range s.Environment {
-			written := p.Services[service].Environment[name]
-			imported := written == nil || *written == p.Environment[name]
-			if !imported && !secretMarker.MatchString(*written) { // as in POSTGRES_PASSWORD: ${PG}
-				imported = hasPassword(name, *written) && (v.expanded[*written] || v.expanded[name+"="+*written])
-			}
-			v.imported[[2]string{service, name}] = imported
-		}
-	}
-	return resolved, nil
 }
 
 // noteUnset adds a note for the variables that have neither a value nor a default.

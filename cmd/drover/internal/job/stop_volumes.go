@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,7 +38,10 @@ func planVolumeDeletion(ctx context.Context, a *cli.App, c *api.Client, job api.
 
 	var names []string
 	for _, v := range existing {
-		if v.Volume == nil || v.Deleted || !mountsVolume(stored.Job, v.Name) {
+		if v.Volume == nil || v.Deleted {
+			continue
+		}
+		if !mountsVolume(stored.Job, v.Name) && !isCopyOf(stored.Job, v) {
 			continue
 		}
 		if reason := whyKept(v, stored.Job, others); reason != "" {
@@ -88,9 +92,14 @@ func mountsVolume(j *state.Job, name string) bool {
 	})
 }
 
+// isCopyOf reports whether a volume holds read-only files of a Compose project, for any version of its job.
+func isCopyOf(j *state.Job, v api.VolumeView) bool {
+	return strings.HasPrefix(v.Name, compose.CopyPrefix(j.ID))
+}
+
 // whyKept returns why a volume of a job is not deleted with it, or "".
 func whyKept(v api.VolumeView, j *state.Job, others []*state.Job) string {
-	creates := false
+	creates := isCopyOf(j, v)
 	for _, g := range j.TaskGroups {
 		for _, r := range g.Volumes {
 			if !slices.Contains(r.Names(g.MaxCount()), v.Name) {

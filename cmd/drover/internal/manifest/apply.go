@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -40,6 +41,9 @@ type applyOptions struct {
 
 	storedProject *state.Job // nil if the project is new
 	pull          bool
+	projectInput  compose.Input
+	level         int             // of the cluster; 0 if it is unknown
+	versioned     []*versionedSet // see planVersioned
 }
 
 // converts reports whether the input has manifests or a Compose project.
@@ -63,9 +67,9 @@ object from a job, such as an Ingress, requires --prune.
 
 A Compose project runs as one job, in a stack of the same name. Later files
 override earlier ones. In a directory without job files or manifests, compose.yml
-and compose.override.yml are read. Secrets, and passwords from env files, are
-stored as variables below compose/PROJECT, and follow the files. Removing a
-service requires --prune, which stops no other job unless --stack is given.
+and compose.override.yml are read. Secrets, private keys, the values of env_file
+and passwords are stored as variables, and follow the files.
+Removing a service requires --prune, which stops no other job without --stack.
 Services with "build" are built and then imported or pushed, as by "drover deploy".
 Other services keep their image until its name changes or you add --pull.
 
@@ -134,7 +138,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err := files.err(); err != nil && !o.dryRun {
 		return err
 	}
-	if err := o.buildProject(ctx, a); err != nil {
+	if err := o.prepareProject(ctx, a, files); err != nil {
 		return err
 	}
 	if o.dryRun {
@@ -167,5 +171,5 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err := o.commit(ctx, a, c, s); err != nil {
 		return err
 	}
-	return o.checkPublished(ctx, c)
+	return errors.Join(o.checkPublished(ctx, c), o.checkKeptCopies())
 }

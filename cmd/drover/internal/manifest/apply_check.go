@@ -30,7 +30,7 @@ func (o *applyOptions) check(ctx context.Context, a *cli.App, files *jobFiles) e
 	if i := slices.IndexFunc(list.prerequisites, isBlocking); err == nil && i >= 0 {
 		return fmt.Errorf("nothing would be applied because a %s is missing", list.prerequisites[i].Kind)
 	}
-	return err
+	return errors.Join(err, o.checkKeptCopies())
 }
 
 func isBlocking(p state.Prerequisite) bool { return p.Blocking }
@@ -57,6 +57,7 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		return err
 	}
 	secrets.print(a, true)
+	o.printVersioned(a.Out, "would be")
 	if err := o.printFills(ctx, a, c); err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	case err != nil:
 		return err
 	default:
-		list.prerequisites = secrets.remainingPrerequisites(resp.Prerequisites)
+		list.prerequisites = secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
 		files.reject(resp.Errors)
 	}
 	return o.checkPlan(ctx, a, c, files, req.Stops, list)

@@ -25,10 +25,12 @@ type secretChange struct {
 	before, after   map[string]string
 	kept            []string // items that the manifest would change or remove
 	unreadable      bool     // the variable exists, and the token may only list it
+	compared        bool     // before is from compare, and lacks the items that the input lacks
+	others          []string // the names of those items
 	compose         bool
 	mayRead         bool
 	attached        bool   // the request that applies the jobs writes it
-	readVersion     uint64 // of an unreadable variable
+	readVersion     uint64 // of an unreadable or compared variable
 	readIndex       uint64 // ModifyIndex of before; 0 if the variable does not exist
 	writtenIndex    uint64 // ModifyIndex of after; 0 until it is written
 }
@@ -64,15 +66,21 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
 	}
-	return all, nil
+	return all, o.checkUnset(all)
 }
 
 // plan reads the stored variable, and decides which of its items stay.
 func (s *secretChange) plan(ctx context.Context, c *api.Client, update bool) error {
 	info, _, err := c.VariableInfo(ctx, s.path, api.QueryOptions{Namespace: s.namespace})
+	if s.compose && errors.Is(err, api.ErrForbidden) { // such a token can still apply what needs no write
+		info, err = &api.VariableInfo{}, nil
+	}
 	if err == nil {
-		s.mayRead = slices.Contains(info.Capabilities, state.VariableRead)
-		err = s.read(ctx, c)
+		if s.mayRead = slices.Contains(info.Capabilities, state.VariableRead); s.compose && !s.mayRead {
+			err = s.compare(ctx, c)
+		} else {
+			err = s.read(ctx, c)
+		}
 	}
 
 	switch {
@@ -147,6 +155,10 @@ func (s *secretChange) read(ctx context.Context, c *api.Client) (err error) {
 }
 
 func (s *secretChange) denied(action string) error {
+	if s.compared && s.readIndex > 0 {
+		return fmt.Errorf("permission denied: the token may not write %s, which differs from the project: %s\n  Apply "+
+			"the change with a token that may list and write the variables below compose/", s, s.summary())
+	}
 	if s.compose {
 		return fmt.Errorf("permission denied: the token may not %s %s\n  Use a token that may list and write the "+
 			"variables below compose/", action, s)
@@ -189,7 +201,7 @@ func (all secretChanges) write(ctx context.Context, c *api.Client) error {
 
 func (s *secretChange) write(ctx context.Context, c *api.Client) error {
 	w := api.WriteOptions{Namespace: s.namespace}
-	if s.unreadable {
+	if s.unreadable || s.compared {
 		v, err := c.PatchVariable(ctx, s.path, api.VariablePatch{Set: s.after}, &s.readIndex, w)
 		if err == nil {
 			s.writtenIndex = v.ModifyIndex
@@ -231,7 +243,7 @@ func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
 		case s.writtenIndex == 0:
 		case s.readIndex == 0:
 			_, err = c.DeleteVariable(ctx, s.path, &s.writtenIndex, w)
-		case s.unreadable:
+		case s.unreadable, s.compared:
 			err = s.revert(ctx, c)
 		default:
 			_, err = c.PutVariable(ctx, s.path, s.before, &s.writtenIndex, w)

@@ -227,6 +227,9 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if err := o.fillVolumes(ctx, a, c, s); err != nil {
 		return err
 	}
+	if err := o.storeVersioned(ctx, c, s); err != nil {
+		return err
+	}
 	if err := s.secrets.write(ctx, c); err != nil {
 		return err
 	}
@@ -240,7 +243,9 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
+	o.printVersioned(a.Out, "was")
 	s.printImages(a.Out)
+	o.pruneCopies(ctx, a, c)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

@@ -50,7 +50,7 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 	if err != nil {
 		return err
 	}
-	o.projectJob = f.job
+	o.projectJob, o.projectInput = f.job, project
 	files.add(f)
 	return nil
 }
@@ -86,7 +86,8 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 	}
 
 	job.Namespace = selectedNamespace(a)
-	source := &state.Submission{Source: string(r.Job) + recordOfNotes(r), Format: state.FormatHCL}
+	records := recordOfRunning(in.Running) + recordOfNotes(r)
+	source := &state.Submission{Source: string(r.Job) + records, Format: state.FormatHCL}
 	return jobFile{path: name, job: job, submission: source}, nil
 }
 
@@ -103,7 +104,11 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	// Older servers would list the job's unknown fields. If this request fails, the next one reports why.
-	if info, err := c.AccessInfo(ctx); err == nil && info.Level < feature.Docker {
+	info, err := c.AccessInfo(ctx)
+	if err == nil {
+		o.level = info.Level
+	}
+	if err == nil && info.Level < feature.Docker {
 		return fmt.Errorf("nothing was applied because Compose projects need a cluster at level %d\n  Finish the "+
 			"upgrade of the servers, or start one with `drover upgrade`", feature.Docker)
 	}
@@ -115,7 +120,6 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 
 	if err == nil {
 		o.storedProject = stored.Job
-		warnOfDroppedVolumes(a.Err, stored.Job, j)
 		if err := o.project.CheckGuards(stored.Job, j); err != nil {
 			return fmt.Errorf("nothing was applied because %w", err)
 		}
@@ -142,6 +146,87 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 		o.stack, o.prune = stack, false
 	}
 	return nil
+}
+
+// prepareProject completes the job of the project, if there is one, from what the cluster has.
+func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jobFiles) error {
+	if o.project == nil {
+		return nil
+	}
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+
+	if err := o.adaptProject(ctx, a, c, files); err != nil {
+		return err
+	}
+	if err := o.checkMounts(ctx, c); err != nil {
+		return err
+	}
+	if err := o.buildProject(ctx, a); err != nil {
+		return err
+	}
+	if err := o.spareRunning(ctx, a, c, files); err != nil {
+		return err
+	}
+
+	o.warnOfPostponed(a.Err)
+	o.warnOfMounts(a.Err)
+	return o.planVersioned(ctx, c, o.projectFile(files).submission)
+}
+
+// projectFile returns the entry of files that has the project's job. It is a spare one if the job was rejected.
+func (o *applyOptions) projectFile(files *jobFiles) *jobFile {
+	for i := range files.valid {
+		if files.valid[i].job == o.projectJob {
+			return &files.valid[i]
+		}
+	}
+	return &jobFile{submission: &state.Submission{}}
+}
+
+// adaptProject converts the project again if the cluster or the token rules out a part of the first result.
+func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Client, files *jobFiles) error {
+	in := &o.projectInput
+	in.Copies = copiesOf(o.storedProject)
+	next := copiesOf(o.projectJob)
+	if o.awaitsUpgrade() {
+		in.Running = taskNames(o.projectJob.TaskGroups)
+	}
+
+	if slices.ContainsFunc(next, func(name string) bool { return !slices.Contains(in.Copies, name) }) {
+		in.KeepCopies = !mayFill(ctx, c, o.projectJob.Namespace)
+	}
+	isDropped := func(name string) bool {
+		return !slices.ContainsFunc(next, func(other string) bool { return succeeds(other, name) })
+	}
+	if len(in.Running) == 0 && !in.KeepCopies && !slices.ContainsFunc(in.Copies, isDropped) {
+		return nil
+	}
+
+	r, f, err := o.convertAgain(ctx, a, in.Running)
+	if err != nil {
+		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
+	}
+	o.project, *o.projectJob, o.projectFile(files).submission = r, *f.job, f.submission
+	return nil
+}
+
+// convertAgain converts the project with the given compose.Input.Running.
+func (o *applyOptions) convertAgain(ctx context.Context, a *cli.App, running []string) (
+	*compose.Result, jobFile, error,
+) {
+	in := o.projectInput
+	in.Running = running
+	r, err := compose.Convert(ctx, in)
+	if err != nil {
+		return nil, jobFile{}, err
+	}
+
+	r.Notes = o.project.Notes // those that were printed
+	f, err := parseProject(a, in, r)
+	return r, f, err
 }
 
 // taskNames returns the sorted names of all tasks, which are those of the Compose services.

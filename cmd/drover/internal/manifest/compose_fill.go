@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"runtime"
 	"slices"
 	"time"
@@ -90,7 +91,7 @@ func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
 		dropped[use.Name] = true
 	}
 	for _, use := range next.VolumeUses() {
-		delete(dropped, use.Name)
+		maps.DeleteFunc(dropped, func(name string, _ bool) bool { return succeeds(use.Name, name) })
 	}
 
 	for _, name := range cli.SortedKeys(dropped) {
@@ -162,6 +163,12 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 	})]
 
 	nodeID, isNew := view.NewVolumes[name]
+	if isNew && isCopy(name) {
+		if nodeID, err = f.nodeOfCopy(ctx, name, nodeID); err != nil {
+			return false, err
+		}
+	}
+
 	switch {
 	case isNew && nodeID == "":
 		if e := view.Explanation; e != nil {

@@ -36,7 +36,7 @@ func (s *jobSet) checkRotation(plan *api.ApplyPlanResponse) error {
 			}
 		}
 		for _, g := range view.Groups {
-			if g.Unplaced > 0 && slices.ContainsFunc(s.secrets, (*secretChange).rotates) {
+			if g.Unplaced > 0 && slices.ContainsFunc(s.secrets, (*secretChange).mayRotate) {
 				return fmt.Errorf(refusal, g.TaskGroup+" cannot be placed",
 					"Fix the cause, which --dry-run shows, or apply the passwords and the other changes separately")
 			}

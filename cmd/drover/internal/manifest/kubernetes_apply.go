@@ -129,7 +129,7 @@ func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobS
 	case err != nil:
 		return err
 	default:
-		s.checklist.prerequisites = s.secrets.remainingPrerequisites(resp.Prerequisites)
+		s.checklist.prerequisites = s.secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
 	}
 	return nil
 }

@@ -1,0 +1,94 @@
+package manifest
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+// itemReference matches the item of a service's variable that its environment, a command or a config reads.
+var itemReference = regexp.MustCompile(`(?:\$\{secret\.env(?:_file)?|\(nomadVar \\"compose/[^/]+/[^/]+\\"\))\.(\w+)`)
+
+// itemsOf returns the items that a task or one of its values reads.
+func itemsOf(part any) (items []string) {
+	text, _ := json.Marshal(part) // cannot fail for a part of a job
+	for _, m := range itemReference.FindAllSubmatch(text, -1) {
+		items = append(items, string(m[1]))
+	}
+	return items
+}
+
+// checkUnset refuses an apply in which an unset variable takes a secret from a service, or cuts a part out of one. That
+// is what a checkout without .env would do.
+func (o *applyOptions) checkUnset(secrets secretChanges) error {
+	if o.storedProject == nil {
+		return nil
+	}
+
+	next := map[string]*state.Task{}
+	for _, g := range o.projectJob.TaskGroups {
+		for i := range g.Tasks {
+			next[g.Tasks[i].Name] = &g.Tasks[i]
+		}
+	}
+
+	var services []string
+	causes := map[string]string{}
+	for _, g := range o.storedProject.TaskGroups {
+		for _, t := range g.Tasks {
+			if found := o.lostSecrets(&t, next[t.Name], secrets); len(found) > 0 {
+				services = append(services, t.Name)
+				maps.Copy(causes, found)
+			}
+		}
+	}
+	if len(services) == 0 {
+		return nil
+	}
+
+	return fmt.Errorf("nothing was applied because unset variables would empty secrets of %s: %s\n  Set them in .env "+
+		"or in the environment. To remove a secret, set its variable to an empty value",
+		strings.Join(services, ", "), strings.Join(cli.SortedKeys(causes), ", "))
+}
+
+// lostSecrets returns the unset variables that affect secrets of a stored task, as keys. next may be nil.
+func (o *applyOptions) lostSecrets(stored, next *state.Task, secrets secretChanges) map[string]string {
+	if next == nil {
+		return nil
+	}
+
+	var changed []string
+	for _, s := range secrets {
+		if s.path == o.passwordPath(stored.Name) {
+			_, changed, _ = s.differences()
+		}
+	}
+	for _, v := range o.versioned {
+		if v.file == "" && slices.Contains(v.services, stored.Name) {
+			changed = append(changed, v.changed()...)
+		}
+	}
+	lostFrom := func(kept []string) func(string) bool {
+		return func(item string) bool { return !slices.Contains(kept, item) || slices.Contains(changed, item) }
+	}
+
+	causes := map[string]string{}
+	isLost := lostFrom(itemsOf(next))
+	for _, item := range itemsOf(stored) {
+		if cause := o.project.Unset[item]; cause != "" && isLost(item) {
+			causes[cause] = item
+		}
+	}
+	for name, cause := range o.project.Incomplete[stored.Name] {
+		if slices.ContainsFunc(itemsOf(stored.Env[name]), lostFrom(itemsOf(next.Env[name]))) {
+			causes[cause] = name
+		}
+	}
+	return causes
+}

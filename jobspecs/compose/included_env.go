@@ -1,0 +1,163 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/drover-io/drover/internal/values"
+)
+
+// The library reads the env files of included projects itself. So they are checked with readEnv first, and those that
+// the library would misread are replaced with temporary copies.
+
+// includedEnv prepares those files.
+type includedEnv struct {
+	tempDir string   // "" until a copy is needed
+	seen    []string // the included Compose files
+}
+
+func (e *includedEnv) close() {
+	if e.tempDir != "" {
+		_ = os.RemoveAll(e.tempDir) // only its owner can read it
+	}
+}
+
+// prepare returns the text of a Compose file, changed if its includes need copies. The library reports invalid ones.
+func (e *includedEnv) prepare(text []byte, dir string, env types.Mapping) ([]byte, error) {
+	var documents []*yaml.Node
+	changed := false
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); bytes.Contains(text, []byte("include")); {
+		doc := new(yaml.Node)
+		if err := decoder.Decode(doc); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return text, nil
+		}
+		documents = append(documents, doc)
+
+		var top struct{ Include yaml.Node }
+		_ = doc.Decode(&top) // it then has no entries
+		for _, entry := range top.Include.Content {
+			replaced, err := e.prepareEntry(entry, dir, env)
+			if err != nil {
+				return nil, err
+			}
+			changed = changed || replaced
+		}
+	}
+	if !changed {
+		return text, nil
+	}
+
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	for _, doc := range documents {
+		if err := encoder.Encode(doc); err != nil {
+			return nil, err
+		}
+	}
+	err := encoder.Close()
+	return out.Bytes(), err
+}
+
+// prepareEntry checks the env files of an entry of include, and reports whether it has made the entry name copies.
+func (e *includedEnv) prepareEntry(entry *yaml.Node, dir string, env types.Mapping) (replaced bool, err error) {
+	keys := map[string]any{"path": entry.Value}
+	if entry.Kind == yaml.MappingNode && entry.Decode(&keys) != nil {
+		return false, nil
+	}
+	paths, envFiles := pathsOf(keys["path"], dir, env), pathsOf(keys["env_file"], dir, env)
+	if len(paths) == 0 {
+		return false, nil
+	}
+	projectDir := append(pathsOf(keys["project_directory"], dir, env), filepath.Dir(paths[0]))[0]
+	if len(envFiles) == 0 {
+		envFiles = []string{filepath.Join(projectDir, ".env")}
+	}
+
+	own := types.Mapping{}
+	for i, name := range envFiles {
+		text, err := os.ReadFile(name)
+		if err != nil { // it is optional, or the library reports it
+			continue
+		}
+		if err := (Source{Name: name, Text: text}).readEnv("", own, env.Resolve); err != nil {
+			return false, err
+		}
+
+		if plain := normalizeEnv(text); !bytes.Equal(plain, bytes.TrimPrefix(text, []byte("\ufeff"))) {
+			if envFiles[i], err = e.copy(plain); err != nil {
+				return false, err
+			}
+			replaced = true
+		}
+	}
+
+	if err := e.checkNested(paths, projectDir, env.Clone().Merge(own)); err != nil || !replaced {
+		return false, err
+	}
+	keys["env_file"] = envFiles
+	return true, entry.Encode(keys)
+}
+
+// checkNested checks the includes of included files, whose text the library also reads itself.
+func (e *includedEnv) checkNested(paths []string, dir string, env types.Mapping) error {
+	for _, name := range paths {
+		text, err := os.ReadFile(name)
+		if err != nil || slices.Contains(e.seen, name) {
+			continue
+		}
+		e.seen = append(e.seen, name)
+
+		prepared, err := e.prepare(text, dir, env)
+		if err != nil {
+			return err
+		}
+		if !bytes.Equal(prepared, text) {
+			return fmt.Errorf("%s: save the env files of the projects that it includes in UTF-8, with LF or CRLF", name)
+		}
+	}
+	return nil
+}
+
+func (e *includedEnv) copy(text []byte) (name string, err error) {
+	if e.tempDir == "" {
+		if e.tempDir, err = os.MkdirTemp("", "drover-env-"); err != nil {
+			return "", err
+		}
+	}
+
+	f, err := os.CreateTemp(e.tempDir, "")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.Write(text)
+	return f.Name(), cmp.Or(err, f.Close())
+}
+
+// pathsOf returns the absolute paths in a string or a list.
+func pathsOf(value any, dir string, env types.Mapping) (paths []string) {
+	names, _ := values.List(value) // the library reports another type
+	if name, isOne := value.(string); isOne {
+		names = []string{name}
+	}
+
+	for _, name := range names {
+		name, _ = template.SubstituteWithOptions(name, env.Resolve, template.WithoutLogging) // likewise
+		if !filepath.IsAbs(name) {
+			name = filepath.Join(dir, name)
+		}
+		paths = append(paths, name)
+	}
+	return paths
+}
