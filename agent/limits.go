@@ -35,5 +35,6 @@ func (a *Agent) apiLimits() apiserver.Limits {
 	l.MaxPeerConnsPerClient = a.cfg.Limits.RPCMaxConnsPerClient
 	l.MaxCommands = runtime.MaxCommands
 	l.MaxJobMemory = capped.JobShare()
+	l.MaxNamespaceImages = int64(a.cfg.Limits.NamespaceImagesMB) << 20
 	return l
 }

@@ -2,7 +2,10 @@ package api
 
 import (
 	"context"
+	"errors"
+	"net/url"
 	"reflect"
+	"time"
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
@@ -13,7 +16,8 @@ func imageCopyRoutes() []Route {
 		{
 			Name: "image.unused", Method: get, Path: "/v1/images/unused",
 			Capability: CapImageRead, Where: AtLeader, Stale: true, Response: reflect.TypeFor[[]*state.Image](),
-			Doc: "list the imported images that no job version needs",
+			Query: []string{"min_age"},
+			Doc:   "list the imported images that no job version needs",
 		},
 		{
 			Name: "node-protocol.images.copies", Method: put, Path: "/v1/node-protocol/images/copies", Peer: PeerSelf,
@@ -30,9 +34,18 @@ func imageCopyRoutes() []Route {
 	}
 }
 
-// UnusedImages returns the imported images that no stored version of any job needs.
+// UnusedImages returns the imported images that no stored version of any job needs, except those of the last hour.
 func (c *Client) UnusedImages(ctx context.Context, q QueryOptions) ([]*state.Image, QueryMeta, error) {
 	return readInto[[]*state.Image](ctx, c, "image.unused", "", q, nil)
+}
+
+// UnusedImagesOlderThan is like UnusedImages with another age. Older servers ignore the age.
+func (c *Client) UnusedImagesOlderThan(ctx context.Context, age time.Duration, q QueryOptions) ([]*state.Image, error) {
+	unused, _, err := readInto[[]*state.Image](ctx, c, "image.unused", "", q, url.Values{"min_age": {age.String()}})
+	if errors.Is(err, ErrInvalid) && age >= 0 {
+		unused, _, err = c.UnusedImages(ctx, q)
+	}
+	return unused, err
 }
 
 // ReportImageCopies reports this node's pulled images to the leader. It is for agents only.

@@ -108,10 +108,11 @@ func imageRoutes() []Route {
 		{
 			Name: "image.import", Method: put, Path: "/v1/images",
 			Capability: CapImageWrite, Where: AtNode, Stream: true, Concurrency: 2, MaxBody: maxImageBody,
-			Query: []string{"name", "node", "source", "copies"}, Media: []string{"application/json"},
+			Query: []string{"name", "node", "source", "copies", "namespace_limit"}, Media: []string{"application/json"},
 			Response: reflect.TypeFor[ImageImportResponse](),
 			Doc:      "import an image archive in docker save or OCI layout format",
 		},
+		imageLayersRoute(),
 		{
 			Name: "image.read", Method: get, Path: "/v1/image/{id}",
 			Capability: CapImageRead, Scope: ScopeFilter,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/state"
 )
 
@@ -156,6 +157,7 @@ func (n *neighbors) bodies() map[string][]any {
 		"job.pin":         {api.JobPinRequest{Jobs: []*state.Job{n.preemptor, n.squatter}}},
 		"search.prefix":   {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
 		"search.fuzzy":    {api.FuzzySearchRequest{Text: secretName[:3]}},
+		"image.layers":    {imageimport.Question{}},
 		"room":            {state.RoomAsk{MemoryMB: 1 << 30}},
 
 		"backup.configure":       {api.BackupSettingsRequest{}},

@@ -20,6 +20,7 @@ type Rights struct {
 	variables  aclrule.Variables
 	implicit   implicitRights
 
+	noImages     bool // a policy denies access to images
 	nomad        bool // a policy has Nomad's semantics
 	droverMounts bool // a policy with Drover's semantics has host_volume rules
 }
@@ -57,6 +58,9 @@ func (r *Rights) Allows(c api.Capability, namespace string) bool {
 	n := r.forNamespace(namespace)
 	return n != nil && n.allows(c)
 }
+
+// DeniesImages reports whether a policy denies access to images, which includes those of the caller's namespaces.
+func (r *Rights) DeniesImages() bool { return r.noImages }
 
 // Somewhere reports whether r grants c in at least one possible namespace.
 func (r *Rights) Somewhere(c api.Capability) bool {
@@ -135,6 +139,7 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 			r.addMount(rule)
 		}
 	}
+	r.noImages = denied[api.CapImageWrite]
 	for c := range denied {
 		delete(r.cluster, c)
 		for _, n := range r.namespaces {

@@ -28,6 +28,8 @@ const (
 	admitVariables
 	// admitDownloads routes connect to addresses that the caller chooses, in downloadContext.
 	admitDownloads
+	// admitImages routes store and remove images. Without api.CapImageWrite, the node enforces an imageimport.Share.
+	admitImages
 	// admitExisting routes read, control or delete what has been admitted, or concern the caller's own token.
 	admitExisting
 	// admitOperators routes require a capability for the whole cluster, so no namespace's rules apply.
@@ -43,6 +45,7 @@ func admissions() map[admission]string {
 			csi.volume.create csi.volume.register backup.restore`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
 		admitVariables: `variable.put variable.patch variable.env-file variable.revert`,
+		admitImages:    `image.layers image.import image.remove`,
 		admitDownloads: `image.resolve job.parse job.convert job.generate job.pin registry.login`,
 		admitExisting: `job.plan job.apply.plan job.apply.check job.stop job.tag job.untag registry.logout
 			deployment.promote deployment.fail deployment.pause deployment.health job.exec.stop
@@ -52,7 +55,7 @@ func admissions() map[admission]string {
 			room search.prefix search.fuzzy login ui.logout acl.token.renew acl.token.link acl.token.exchange`,
 		admitOperators: `acl.policy.put acl.policy.delete acl.role.put acl.role.delete
 			acl.token.create acl.token.update acl.token.revoke invitation.create invitation.revoke
-			agent.join agent.leave agent.force-leave alert.configure alert.test image.import image.remove
+			agent.join agent.leave agent.force-leave alert.configure alert.test
 			backup.configure backup.disable backup.resume backup.create backup.verify backup.compare backup.cancel
 			backup.lost-nodes
 			ingress.config.put ingress.config.delete ingress.entrypoint.set ingress.entrypoint.delete

@@ -145,6 +145,9 @@ func (c *call) checkAccess(snap *state.Snapshot) error {
 	if c.readsOwnServices() {
 		return nil
 	}
+	if c.limitedToShare() {
+		return c.checkShareAccess(snap)
+	}
 	namespace := c.opts.namespace
 	allowed := false
 	switch c.rt.Scope {
@@ -269,7 +272,7 @@ func (c *call) canSeeAlloc(a *state.Alloc) bool {
 
 // canSeeAll reports whether the caller gets the unfiltered response.
 func (c *call) canSeeAll() bool {
-	return c.rt.Scope != api.ScopeFilter || c.grant.Everywhere(c.itemCapability())
+	return !c.limitedToShare() && (c.rt.Scope != api.ScopeFilter || c.grant.Everywhere(c.itemCapability()))
 }
 
 // itemCapability returns the capability that is required to see an item of the response.

@@ -338,6 +338,8 @@ type Limits struct {
 	MaxPeerConnsPerClient int // per non-member address on the peer listener; 0 means no limit
 	MaxCommands           int // concurrent commands in the tasks of this node; 0 means no limit
 	MaxJobMemory          int // bytes for the stored jobs of a namespace that has shares; 0 means no limit
+
+	MaxNamespaceImages int64 // bytes of the images that a namespace imports without api.CapImageWrite; 0 allows none
 }
 
 // DefaultLimits returns the default limits.

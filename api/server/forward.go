@@ -245,6 +245,9 @@ func (c *call) outgoing(ctx context.Context, t target) (*http.Request, error) {
 	if name := c.implicitAgentParameter(); name != "" && !t.final { // the authorizing server must know the target agent
 		setQuery(&u, name, c.s.self().NodeID)
 	}
+	if t.final && c.limitedToShare() { // the node does not learn who the caller is
+		setQuery(&u, shareLimitParameter, strconv.FormatInt(c.s.b.Limits.MaxNamespaceImages, 10))
+	}
 	var body io.Reader
 	switch {
 	case c.uploads():

@@ -17,6 +17,7 @@ func imageHandlers() handlers {
 	return handlers{
 		"image.list":    read(listImages, watchImages),
 		"image.import":  importImage,
+		"image.layers":  withBody(findStoredLayers),
 		"image.read":    read(readImage, nil),
 		"image.remove":  respond(removeImage),
 		"image.resolve": withBody(resolveImages),
@@ -39,8 +40,9 @@ func watchImages(*call) watchFor {
 }
 
 func listImages(c *call, snap *state.Snapshot) ([]api.ImageListItem, error) {
+	visible := c.imageFilter(snap, api.CapImageRead)
 	rows := filtered(snap.Images(), func(img *state.Image) bool {
-		return !img.Removed && imageprune.HasPrefix(img, c.opts.prefix)
+		return !img.Removed && imageprune.HasPrefix(img, c.opts.prefix) && visible(img)
 	})
 	return page(c, rows, func(img *state.Image) string { return img.Digest }, func(img *state.Image) api.ImageListItem {
 		return api.ImageListItem{
@@ -50,10 +52,6 @@ func listImages(c *call, snap *state.Snapshot) ([]api.ImageListItem, error) {
 			CreateIndex: img.CreateIndex, ModifyIndex: img.ModifyIndex,
 		}
 	})
-}
-
-func listUnusedImages(_ *call, snap *state.Snapshot) ([]*state.Image, error) {
-	return imageprune.Unused(snap), nil
 }
 
 // image returns the image named in the path.
@@ -115,7 +113,7 @@ func importImage(c *call) error {
 		return api.NewError(api.CodeInvalid, "send an archive written by `docker save`", "the request body is empty")
 	}
 	body := &bodyReader{r: c.in}
-	res, err := c.s.b.Images.Import(c.ctx, req, body)
+	res, err := c.storeImage(req, body)
 	if err != nil {
 		if body.err != nil && !errors.Is(body.err, io.EOF) {
 			return c.bodyError(body.err)

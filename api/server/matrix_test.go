@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
@@ -152,6 +153,7 @@ func commonFixtures() map[string]fixture {
 		"event.stream": {query: "topic=Job:web&index=1&follow=false"},
 		"image.import": {query: "name=app:1&copies=2",
 			body: func(*matrix) any { return []byte("an archive") }},
+		"image.layers": {query: "name=app:1", body: func(*matrix) any { return imageimport.Question{} }},
 		"image.read":   {id: imageName, unknown: api.CodeNotFound},
 		"image.remove": {id: imageName, unknown: api.CodeNotFound},
 		"image.resolve": {body: func(*matrix) any {

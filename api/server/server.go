@@ -38,6 +38,7 @@ type Server struct {
 	nodes                *api.Client          // for any agent's peer listener; select the agent with At
 	servers              *api.Client          // like nodes, but for servers only
 	imports              imports
+	importTimes          importTimes
 	csiUsages            csiapi.Usages
 	user                 http.Handler
 	userWithUI           http.Handler // user, with the UI

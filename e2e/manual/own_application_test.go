@@ -52,7 +52,7 @@ func ownApplication(l *lab, _ section) {
 
 	m.follow(readSection(l.t, appConsole)...)
 	serves(`HELLO\|ada`)
-	m.sh("drover image prune && buildah rmi --all --force")
+	m.sh("drover image prune --min-age 0 && buildah rmi --all --force")
 	m.follow(readSection(l.t, appRollBack)...)
 	serves("HELLO")
 }

@@ -3,10 +3,14 @@ package imageprune
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
 )
+
+// MinAge is how long pruning spares an import by default, because a pipeline may be about to deploy it.
+const MinAge = time.Hour
 
 // Unused returns the imported images that no stored job version can refer to, even of a stopped job.
 func Unused(snap *state.Snapshot) []*state.Image {
@@ -44,6 +48,24 @@ func StoredVersions(snap *state.Snapshot) (versions []*state.Job) {
 		versions = append(versions, snap.JobVersions(k.Namespace, k.ID)...)
 	}
 	return versions
+}
+
+// VersionsNaming returns the stored job versions that can refer to an image by a name, even if they also have a digest.
+// It ignores those whose registry is interpolated.
+func VersionsNaming(snap *state.Snapshot, name string) []*state.Job {
+	ref, _ := state.ParseImage(name) // the zero value matches nothing
+	registry, _, _ := strings.Cut(name, "/")
+	named := &state.Image{Names: []string{ref.Name}}
+	taskNames := func(t state.Task) bool {
+		image, _ := t.TaskImage()
+		image, _, _ = strings.Cut(image, "@")
+		return strings.Contains(image, registry+"/") && imageMatcher(image)(named)
+	}
+	groupNames := func(g state.TaskGroup) bool { return slices.ContainsFunc(g.Tasks, taskNames) }
+
+	return slices.DeleteFunc(StoredVersions(snap), func(j *state.Job) bool {
+		return !slices.ContainsFunc(j.TaskGroups, groupNames)
+	})
 }
 
 func imagesOfJobs(snap *state.Snapshot) map[string]bool {

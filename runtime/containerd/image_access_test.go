@@ -30,6 +30,7 @@ func TestImageAccess(t *testing.T) {
 			"common layer":   testCommonLayer,
 			"files":          testAllowedImageFiles,
 			"archives":       testArchiveNamesPrivateContent,
+			"omitted layers": testOmittedLayers,
 			"earlier import": testImportedWithoutVerification,
 			"running import": testRunningFromInvalidArchive,
 			"running file":   testRunningFromFileWithoutLayers,

@@ -17,6 +17,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
@@ -33,6 +34,12 @@ const (
 // ImportImage stores the images in an archive, which is the output of `docker save` or an OCI layout and may be
 // compressed.
 func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string) ([]state.Image, error) {
+	return d.importImage(ctx, archive, name, nil)
+}
+
+// importImage implements ImportImage and, if rules is not nil, ImportShared.
+func (d *Driver) importImage(ctx context.Context, archive io.Reader, name string,
+	rules *imageimport.Rules) ([]state.Image, error) {
 	defer d.keepDaemon()()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -54,7 +61,7 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image")
 	}
-	in := &images.ImportStore{Store: s.ContentStore(), Prefix: id + "-"}
+	in := &images.ImportStore{Store: s.ContentStore(), Prefix: id + "-", Rules: rules}
 	in.Public = func(blob digest.Digest) bool { return d.imageWithBlob(blob) != "" }
 	found, err := d.importArchive(ctx, s, in, archive, name)
 	// Remove unreferenced content immediately, because an import is never resumed.

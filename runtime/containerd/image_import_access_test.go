@@ -100,6 +100,11 @@ func testArchiveNamesPrivateContent(t *testing.T, h *host) {
 			writeTestFile(t, path, string(data))
 			tryImage(t, d, "file://"+path, shopRefused, shopRefused)
 
+			shared, err := d.ImportShared(t.Context(), bytes.NewReader(data), "a:1", rulesOf("shop", 1<<20))
+			if !errors.Is(err, runtime.ErrBadImage) {
+				tryImage(t, d, "a:1@"+valueOf(shared, err)[0].Digest, shopRefused)
+			}
+
 			got, err := d.ImportImage(t.Context(), bytes.NewReader(data), "a:1")
 			if errors.Is(err, runtime.ErrBadImage) {
 				return

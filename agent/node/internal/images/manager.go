@@ -17,6 +17,7 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
@@ -74,6 +75,8 @@ type Manager struct {
 	index uint64 // index of the newest state applied
 
 	imports int // number of imports in progress
+
+	shares keylock.Set // by the owner of a share, while an import into it is being registered
 }
 
 // New returns a Manager for the images in store and registers it as the store's source of cluster images.
@@ -277,21 +280,20 @@ func (m *Manager) Import(
 	m.addImports(1) // keeps reannounce from mistaking the new images for lost ones
 	defer m.addImports(-1)
 	found, err := m.store.ImportImage(ctx, archive, req.Name)
-	switch {
-	case errors.Is(err, runtime.ErrBadImage):
-		return nil, api.NewError(api.CodeInvalid, "", "%s", err)
-	case err != nil && ctx.Err() != nil:
-		return nil, ctx.Err()
-	case err != nil:
-		return nil, api.NewError(api.CodeUnavailable,
-			"check the node's disk and containerd, or choose another node with --node", "on node %s: %s",
-			m.cfg.NodeName,
-			err)
+	if err != nil {
+		return nil, m.importError(ctx, err)
 	}
+	return m.register(ctx, found, req.Source, req.Copies)
+}
+
+// register announces the images that an import has stored.
+func (m *Manager) register(
+	ctx context.Context, found []state.Image, source string, copies int,
+) (_ *api.ImageImportResponse, err error) {
 	out := &api.ImageImportResponse{NodeID: m.cfg.NodeID, NodeName: m.cfg.NodeName}
 	for i := range found {
 		img := &found[i]
-		img.Source, img.Copies = req.Source, req.Copies
+		img.Source, img.Copies = source, copies
 		if out.Index, err = m.announce(ctx, img, false, api.NewRequestID()); err != nil {
 			return nil, fmt.Errorf("image %s is stored on node %s but is not registered with the cluster yet: %w",
 				img.Names[0],

@@ -119,6 +119,9 @@ func commonParameters() map[string]queryParameter {
 		"type":         {text, "stdout or stderr for logs; server or client for health; csi for volumes and plugins"},
 		"ws_handshake": {flag, "send the token as the first WebSocket message"},
 		"wait":         {text, `maximum wait of a blocking query, such as "30s" or "5m"`},
+
+		"min_age":         {text, "omit the images that were imported more recently; 1h by default"},
+		"namespace_limit": {number, "bytes that the namespace's imports may use; servers set it for deployers"},
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
@@ -45,17 +45,15 @@ func (b *Build) Pushes() bool {
 
 // localDomain starts generated names. Imported names take precedence in all namespaces, so the build of a job named
 // nginx must not be called nginx.
-const localDomain = "drover.local"
+const localDomain = imageimport.Domain
 
 // Pending stands for an image that has not been built yet.
 const Pending = localDomain + "/not-built:0"
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
-
 func (b *Build) repository() string {
 	name := localDomain
 	for _, part := range []string{b.Job.Namespace, b.Job.ID, b.Service} {
-		if part = strings.Trim(notInName.ReplaceAllString(strings.ToLower(part), "-"), "-"); part != "" {
+		if part = imageimport.Slug(part); part != "" {
 			name += "/" + part
 		}
 	}
@@ -161,6 +159,9 @@ func (b *Build) upload(ctx context.Context, a *cli.App, c *api.Client, t tool) e
 	}
 
 	img, err := resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
+	if errors.Is(err, api.ErrTooLarge) && makeRoom(ctx, c, b.Job) {
+		img, err = resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
+	}
 	if errors.Is(err, api.ErrForbidden) {
 		return fmt.Errorf("%w\n  To push the image instead of importing it, name a registry in --image; for a "+
 			"Compose file, name it in image", err)
@@ -169,6 +170,29 @@ func (b *Build) upload(ctx context.Context, a *cli.App, c *api.Client, t tool) e
 		b.Digest = img.Digest
 	}
 	return err
+}
+
+// generatedFor returns the source of an imported build, or "" if a user has chosen one of its names.
+func generatedFor(img *state.Image) string {
+	origin, _ := imageimport.SplitSource(img.Source)
+	chosen := func(name string) bool { return !Generated(name) }
+	if slices.ContainsFunc(img.Names, chosen) {
+		return ""
+	}
+	return origin
+}
+
+// makeRoom removes the builds of a job's namespace that no job version needs, such as those of deleted jobs and of
+// commands that failed. It spares recent imports, and reports whether it has removed any.
+func makeRoom(ctx context.Context, c *api.Client, job *state.Job) (removed bool) {
+	unused, _, _ := c.UnusedImages(ctx, api.QueryOptions{}) // the caller reports that there is no room
+	for _, img := range unused {
+		if strings.HasPrefix(generatedFor(img), source(job.Namespace, "")) {
+			_, err := c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{})
+			removed = removed || err == nil
+		}
+	}
+	return removed
 }
 
 // graceVersions is the number of job versions that must follow a build before Prune removes it. A concurrent command
@@ -181,13 +205,12 @@ func Prune(ctx context.Context, a *cli.App, c *api.Client, job *api.JobRegisterR
 	history, _, err := c.JobVersions(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
 	var unused []*state.Image
 	if err == nil && len(history.Versions) >= graceVersions {
-		unused, _, err = c.UnusedImages(ctx, api.QueryOptions{})
+		unused, err = c.UnusedImagesOlderThan(ctx, 0, api.QueryOptions{})
 	}
 
-	chosen := func(name string) bool { return !Generated(name) }
 	for _, img := range unused {
 		recent := img.ModifyIndex > history.Versions[graceVersions-1].JobModifyIndex
-		if recent || img.Source != source(job.Namespace, job.ID) || slices.ContainsFunc(img.Names, chosen) {
+		if recent || generatedFor(img) != source(job.Namespace, job.ID) {
 			continue
 		}
 		if _, failure := c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{}); !cli.IsNotFound(failure) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -20,10 +19,12 @@ import (
 )
 
 const (
-	// copiesPollInterval is how often the number of copies is checked.
+	// copiesPollInterval is the longest time between two checks of the number of copies.
 	copiesPollInterval = 300 * time.Millisecond
 	// copiesTimeout is how long an import waits for the copies by default.
 	copiesTimeout = 5 * time.Minute
+	// notableBytes is the size from which an import mentions the layers that it did not upload.
+	notableBytes = 16 << 20
 )
 
 // importOptions holds the flags of `image import`.
@@ -44,10 +45,12 @@ func newImageImport(a *cli.App) *cobra.Command {
 		Long: `Import images from a "docker save" or "podman save" archive, or from a tar file with an
 OCI layout. The file may be compressed; - reads standard input. One node receives the
 archive, and --copies nodes store a copy. Other nodes fetch the image from those nodes
-when a task needs it, so no registry is required.
+when a task needs it, so no registry is required. Layers that the receiving node has
+from earlier imports are not uploaded.
 
 Images keep their names from the archive unless you pass --name. An existing name is
-moved to the new image; jobs that were submitted earlier keep using the old image.`,
+moved to the new image; jobs that were submitted earlier keep using the old image.
+Without image:write, the name must be below drover.local/NAMESPACE/.`,
 		Example: `  docker save app:1 | drover image import -
   drover image import app.tar --name team/app:1
   drover image import app.tar --node m2 --copies 5`,
@@ -106,30 +109,11 @@ func ImportBuild(ctx context.Context, a *cli.App, c *api.Client, path, name, sou
 func (o importOptions) upload(
 	ctx context.Context, a *cli.App, c *api.Client, req api.ImageImportRequest, path string, quiet bool,
 ) (*api.ImageImportResponse, error) {
-	in, size := a.In, int64(-1)
 	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = f.Close() }() // read-only
-		info, err := f.Stat()
-		if err != nil {
-			return nil, err
-		}
-		if !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s is not a regular file; to read from a pipe, pass - and redirect it", path)
-		}
-		in = f
-		size = info.Size()
 		req.Source = cmp.Or(req.Source, filepath.Base(path))
-		if size == 0 {
-			return nil, fmt.Errorf("%s is empty", path)
-		}
 	}
-	p := a.NewProgressReader(in, size)
-	res, err := c.ImportImage(ctx, req, p, size)
-	p.Done()
+	u := &uploader{a: a, c: c, req: req}
+	res, err := u.sendPath(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -137,6 +121,9 @@ func (o importOptions) upload(
 		for _, img := range res.Images {
 			fmt.Fprintf(a.Out, "Imported %s as %s, %s, on %s.\n",
 				formatImageNames(img), state.ShortDigest(img.Digest), humanize.Bytes(img.Size), res.NodeName)
+		}
+		if u.omitted >= notableBytes {
+			fmt.Fprintf(a.Out, "Skipped %s of layers that the node already had.\n", humanize.Bytes(u.omitted))
 		}
 	}
 	if o.detach {
@@ -160,6 +147,7 @@ func waitForCopies(
 	ctx context.Context, a *cli.App, c *api.Client, o importOptions, res *api.ImageImportResponse, quiet bool,
 ) error {
 	deadline := time.Now().Add(o.timeout)
+	backoff := pause.Backoff{Initial: 20 * time.Millisecond, Max: copiesPollInterval}
 	for _, img := range res.Images {
 		for {
 			live, want, err := countCopies(ctx, c, img.Digest)
@@ -177,7 +165,7 @@ func waitForCopies(
 					o.timeout, live, want, formatImageNames(img), state.FamiliarImage(img.Names[0]))
 				return nil
 			}
-			if pause.For(ctx, copiesPollInterval) != nil {
+			if backoff.Wait(ctx) != nil {
 				return ctx.Err()
 			}
 		}

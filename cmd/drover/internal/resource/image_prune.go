@@ -4,38 +4,54 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/imageprune"
 	"github.com/drover-io/drover/state"
 )
 
 func newImagePrune(a *cli.App) *cobra.Command {
 	var dryRun bool
+	var minAge time.Duration
 	cmd := &cobra.Command{
 		Use:   "prune",
 		Short: "Remove the imported images that no job version needs",
 		Long: `Remove the imported images that no stored version of any job refers to, in any namespace.
-The images of stopped jobs, and of versions that you can revert to, are kept.`,
+The images of stopped jobs, and of versions that you can revert to, are kept. So are
+recent imports, which another pipeline may be about to deploy.`,
 		Example: "  drover image prune --dry-run\n  drover image prune",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			return pruneImages(ctx, a, c, dryRun)
+			return pruneImages(ctx, a, c, minAge, dryRun)
 		}),
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the images without removing them")
+	cmd.Flags().DurationVar(&minAge, "min-age", imageprune.MinAge, "keep the images that were imported more recently")
 	return cmd
 }
 
-func pruneImages(ctx context.Context, a *cli.App, c *api.Client, dryRun bool) error {
-	unused, _, err := c.UnusedImages(ctx, api.QueryOptions{})
+func pruneImages(ctx context.Context, a *cli.App, c *api.Client, minAge time.Duration, dryRun bool) error {
+	if minAge < 0 {
+		return fmt.Errorf("--min-age must not be negative, but is %s", minAge)
+	}
+	all, err := c.UnusedImagesOlderThan(ctx, 0, api.QueryOptions{})
 	if err != nil {
 		return err
 	}
-	if len(unused) == 0 {
+	unused, err := c.UnusedImagesOlderThan(ctx, minAge, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+
+	if recent := len(all) - len(unused); recent > 0 {
+		fmt.Fprintf(a.Out, "Keeping %s. To remove recent imports too, add --min-age 0.\n",
+			humanize.Plural(recent, "unused image"))
+	} else if len(unused) == 0 {
 		fmt.Fprintln(a.Out, "No imported images are unused.")
 	}
 

@@ -23,6 +23,7 @@ import (
 
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/internal/jsonsize"
 	"github.com/drover-io/drover/runtime"
 )
@@ -144,6 +145,13 @@ func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Rea
 		return readJSON(r, hdr.Size, &a.layout)
 	case "manifest.json":
 		return readJSON(r, hdr.Size, &a.saved)
+	}
+
+	if id, omitted := hdr.PAXRecords[imageimport.OmittedRecord]; omitted {
+		return a.reuse(ctx, name, digest.Digest(id))
+	}
+	if err := a.cs.reserve(name, hdr.Size); err != nil {
+		return err
 	}
 
 	if !anyDigest().MatchString(name) {

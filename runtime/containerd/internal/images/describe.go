@@ -41,6 +41,10 @@ func ReadImages(ctx context.Context, in *ImportStore, r io.Reader, name string) 
 	if targets, err = pickImages(ctx, in, top, name); err != nil {
 		return nil, nil, err
 	}
+	if in.Rules != nil {
+		return readShared(ctx, in, targets[0]) // with a name, there is only one
+	}
+
 	layers := newLayerDigests()
 	for _, t := range targets {
 		img, err := describe(ctx, in, t, layers)

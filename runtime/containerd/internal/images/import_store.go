@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
@@ -23,6 +24,7 @@ type ImportStore struct {
 	content.Store
 	Prefix string
 	Public func(digest.Digest) bool // optional; reports whether every tenant may already use a blob
+	Rules  *imageimport.Rules       // nil unless the import goes into a share
 
 	delivered Delivery
 

@@ -1,0 +1,121 @@
+package resource
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/archive"
+	"github.com/drover-io/drover/internal/imageimport"
+)
+
+// uploadAgent has one layer, and records the bytes of content in each upload.
+type uploadAgent struct {
+	layer   string
+	refuses map[string]string // error codes for "question", "nameless" and "omitted"
+	uploads []int64
+}
+
+func (a *uploadAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var code string
+	var reply any = api.ImageImportResponse{}
+	switch {
+	case r.URL.Query().Get("name") == "" && a.refuses["nameless"] != "":
+		code = a.refuses["nameless"]
+	case r.URL.Path == "/v1/images/layers":
+		code, reply = a.refuses["question"], imageimport.Answer{NodeID: "n1", Stored: []string{a.layer}}
+	default:
+		code = a.receive(r)
+	}
+
+	if code != "" {
+		w.WriteHeader(http.StatusBadRequest)
+		reply = api.Error{Code: code}
+	}
+	_ = json.NewEncoder(w).Encode(reply)
+}
+
+func (a *uploadAgent) receive(r *http.Request) (code string) {
+	plain, err := archive.Detect(r.Context(), r.Body)
+	if err != nil {
+		return api.CodeInvalid
+	}
+	defer plain.Close()
+
+	var size int64
+	entries := archive.NewReader(plain, archive.Limits{})
+	for h, err := entries.Next(); err != io.EOF; h, err = entries.Next() {
+		if err != nil {
+			return api.CodeInvalid
+		}
+		if h.PAXRecords[imageimport.OmittedRecord] == a.layer {
+			code = a.refuses["omitted"]
+		}
+		size += h.Size
+	}
+	a.uploads = append(a.uploads, size)
+	return code
+}
+
+func TestUploadOmitsStoredLayers(t *testing.T) {
+	const manifest = `[{"RepoTags":["drover.local/shop/app:1"]}]`
+	base, top := strings.Repeat("b", 50_000), strings.Repeat("t", 5000)
+	hex := fmt.Sprintf("%x", sha256.Sum256([]byte(base)))
+	missing := int64(len(top) + len(manifest))
+	whole := missing + int64(len(base))
+
+	for name, tt := range map[string]struct {
+		path     string
+		compress bool
+		refuses  map[string]string
+		want     []int64
+	}{
+		"OCI layout":  {path: "blobs/sha256/" + hex, want: []int64{missing}},
+		"Docker 24":   {path: "0123/layer.tar", want: []int64{missing}},
+		"Podman":      {path: hex + ".tar", want: []int64{missing}},
+		"compressed":  {path: "l", compress: true, want: []int64{missing}},
+		"older agent": {path: "l", refuses: map[string]string{"question": api.CodeNoRoute}, want: []int64{whole}},
+		"vanished layer": {path: "l", refuses: map[string]string{"omitted": api.CodeConflict},
+			want: []int64{missing, whole}},
+		"share": {path: "l", refuses: map[string]string{"nameless": api.CodeForbidden},
+			want: []int64{missing}},
+		"no room": {path: "l", refuses: map[string]string{"question": api.CodeTooLarge}},
+	} {
+		var plain, zipped bytes.Buffer
+		z := gzip.NewWriter(&zipped)
+		w := tar.NewWriter(io.MultiWriter(&plain, z))
+		for path, data := range map[string]string{tt.path: base, "top.tar": top, "manifest.json": manifest} {
+			_ = w.WriteHeader(&tar.Header{Name: path, Size: int64(len(data))})
+			_, _ = io.WriteString(w, data)
+		}
+		_, _ = w.Close(), z.Close()
+
+		agent := &uploadAgent{layer: "sha256:" + hex, refuses: tt.refuses}
+		server := httptest.NewServer(agent)
+		c, err := api.New(api.Config{Addr: server.URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		u := &uploader{a: &cli.App{In: &plain, Err: io.Discard}, c: c}
+		if tt.compress {
+			u.a.In = &zipped
+		}
+		_, err = u.sendPath(t.Context(), "-")
+		server.Close()
+		if !slices.Equal(agent.uploads, tt.want) || (err == nil) != (tt.want != nil) {
+			t.Errorf("%s: got uploads of %v bytes and %v, want %v", name, agent.uploads, err, tt.want)
+		}
+	}
+}
