@@ -19,7 +19,7 @@ BUILD       := $(COMPILE) build -p $(CORES) -ldflags '-s -w'
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres deps-registry deps-nginx deps-bench-node demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-sites fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres deps-registry deps-nginx deps-docker deps-bench-node demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-otlp test-manual properties check man release package fuzz drills soak soak-jobs bench-binary bench bench-sites fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -220,6 +220,10 @@ soak-jobs: deps build ## run generated jobs and edits on one and three real node
 NOMAD_FLAG = $(addprefix --nomad ,$(wildcard $(abspath $(PEERS))/bin/nomad))
 TRAEFIK_FLAG = $(addprefix --traefik ,$(wildcard $(abspath $(PEERS))/bin/traefik))
 
+deps-docker:
+	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose
+	@bash e2e/apps/install-docker.sh $(abspath $(PEERS))
+
 deps-bench-node:
 	@WITH_POSTGRES=1 WITH_KUBERNETES=1 bash dist/deps.sh
 	@bash dist/peers.sh $(abspath $(PEERS)) nomad:nomad $(KUBERNETES_PROGRAMS)
@@ -240,7 +244,7 @@ bench-mistakes: deps $(BIN)/hello ## measure how soon drover deploy names and ro
 bench-logs: deps ## measure the CPU time of the logs of 100 tasks, and check their copy on a server (LOGS="--for 20s")
 bench-growth: deps ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
 bench-ingress: deps-nginx ## compare ingress with nginx and Traefik (INGRESS="--runs 1")
-bench-deploy: deps-test deps-registry $(BIN)/hello ## measure a first response and a rolling update beside plain containerd, and a registry's traffic and an update's downtime beside the last release (DEPLOY=--only-registry)
+bench-deploy: deps-test deps-registry deps-docker $(BIN)/hello ## measure a changed line beside Docker Compose (DEPLOY=--only-edit), a first response and a rolling update beside plain containerd, and a registry's traffic and an update's downtime beside the last release (DEPLOY=--only-registry)
 bench-network: bench-sites deps $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
 bench-services: ## measure the server load of 5,000 simulated nodes and 10,000 services (SERVICES="--nodes 100 --services 200")
 bench-sched: ## measure the scheduler's CPU time per allocation (SCHED="--nodes 1000 --runs 1")
@@ -251,7 +255,7 @@ bench-api: ## measure registrations and reads per second, with three servers, be
 
 bench-ingress: BENCH_FLAGS = $(TRAEFIK_FLAG)
 bench-api: BENCH_FLAGS = $(NOMAD_FLAG)
-bench-node: BENCH_FLAGS = --peers $(abspath $(PEERS))/bin
+bench-node bench-deploy: BENCH_FLAGS = --peers $(abspath $(PEERS))/bin
 bench-node: BENCH_VARIABLE = COSTS
 bench-ui: BENCH_VARIABLE = TABS
 bench-c1m: BENCH_FLAGS = $(if $(NODES),--nodes $(NODES)) $(if $(JOBS),--jobs $(JOBS)) $(if $(COUNT),--count $(COUNT)) \

@@ -64,6 +64,8 @@ func deployFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.BoolVar(&d.verbose, "verbose", false, "print the output of every deployment")
 	baseline := addBaselineFlag(f, released.Level5)
 	onlyRegistry := f.Bool("only-registry", false, "measure only the deployments from a registry")
+	onlyEdit := f.Bool("only-edit", false, "measure only the deployment of a changed line")
+	peers := f.String("peers", "bin/peers/bin", "directory with Docker's programs and docker-compose")
 
 	return func(ctx context.Context) error {
 		if d.count < 1 {
@@ -72,6 +74,11 @@ func deployFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		containerd, err := exec.LookPath("containerd")
 		if err != nil || testbed.OuterUID() != 0 {
 			return errors.New("the deploy benchmark needs root and containerd, which `make deps-test` installs")
+		}
+		if !*onlyRegistry {
+			if err := d.measureEdit(ctx, *peers); err != nil || *onlyEdit {
+				return err
+			}
 		}
 		if err := b.measureRegistry(ctx, *baseline); err != nil || *onlyRegistry {
 			return err

@@ -4,7 +4,8 @@
 //	node      memory, the start of replicas and a pool volume, compared with Kubernetes, Nomad and ext4
 //	network   the pod network, compared with direct connections
 //	ingress   the reverse proxy, compared with nginx and Traefik
-//	deploy    the first response of a new job and a rolling update, compared with plain containerd
+//	deploy    the first response of a new job and a rolling update, compared with plain containerd; a changed line,
+//	          compared with Docker Compose
 //	scaling   the response to a load step, waking from zero, and the cost of collecting usage
 //	storage   PostgreSQL on pool volumes: throughput, a move and a failover; backups, compared with plain restic
 //	services  the cost of simulated nodes that watch the services

@@ -45,7 +45,7 @@ func subcommands() []subcommand {
 			"ingress", "the cost of requests through `drover edge`, beside nginx and Traefik, and that of many routes",
 			"--runs 1 --only http1,http2", true, ingressFlags,
 		}, {
-			"deploy", "the time from `job run` to the first response, and of a rolling update, beside plain containerd",
+			"deploy", "the time to deploy a job, an update and a changed line, beside plain containerd and Compose",
 			"--runs 1 --count 4", true, deployFlags,
 		}, {
 			"scaling", "the autoscaler's response to a load step, waking from zero, and the cost of collecting usage",
