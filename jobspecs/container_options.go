@@ -54,7 +54,7 @@ func (c *collector) containerOptions(g *node) {
 		}
 		if cfg.options["runtime"] == "nvidia" {
 			c.warnf(cfg.rangeOf("runtime"), `runtime "nvidia" is ignored: request a GPU with resources { device `+
-				`"nvidia/gpu" {} }; the image must contain the driver's libraries`)
+				`"nvidia/gpu" {} }`)
 			delete(cfg.options, "runtime")
 		}
 		cfg.podmanOptions()

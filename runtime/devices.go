@@ -27,6 +27,41 @@ type DeviceNode struct {
 	Permissions string // any of "r", "w" and "m"
 }
 
+// DeviceInstance is one of the node's devices, for which the vendor may have installed a CDI file.
+type DeviceInstance struct {
+	Vendor, Type, ID string
+	Paths            []string // the device nodes of this instance, without those that all instances require
+	Assigned         bool     // to the task
+}
+
+// deviceInstances returns the TaskSpec.DeviceInstances of a task.
+func (a *alloc) deviceInstances(rec *record, task string) (all []DeviceInstance) {
+	if rec.Alloc == nil || a.r.cfg.Devices == nil {
+		return nil
+	}
+	assigned := map[[2]string]bool{}
+	for _, d := range rec.group().TaskDevices(&rec.Alloc.Resources, task) {
+		for _, id := range d.IDs {
+			if d.Vendor != host.KernelVendor {
+				assigned[[2]string{d.ID(), id}] = true
+			}
+		}
+	}
+	if len(assigned) == 0 {
+		return nil
+	}
+
+	for _, d := range a.r.cfg.Devices() {
+		for _, in := range d.Instances {
+			if d.Vendor != host.KernelVendor {
+				all = append(all, DeviceInstance{Vendor: d.Vendor, Type: d.Type, ID: in.ID, Paths: d.InstPaths[in.ID],
+					Assigned: assigned[[2]string{d.ID(), in.ID}]})
+			}
+		}
+	}
+	return all
+}
+
 // devices returns the device nodes and environment variables for the devices that were allocated to a task.
 func (a *alloc) devices(rec *record, task string) ([]DeviceNode, map[string]string, error) {
 	if rec.Alloc == nil {

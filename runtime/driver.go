@@ -248,6 +248,9 @@ type TaskSpec struct {
 	PassesVolumes bool   // the next allocation on the node inherits those directories
 
 	Pod *state.Pod `json:",omitempty"` // set if the task is a container of a Kubernetes pod
+
+	// DeviceInstances lists the node's devices, if one of them is assigned to the task.
+	DeviceInstances []DeviceInstance `json:",omitempty"`
 }
 
 // TaskDirs are the directories of a task on the host.

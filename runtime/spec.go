@@ -102,6 +102,7 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 		in.base = maps.Clone(a.r.cfg.HostEnv)
 	} else {
 		in.spec.Pod = rec.Pod
+		in.spec.DeviceInstances = a.deviceInstances(rec, name)
 	}
 	in.spec.LocalFiles = a.localFiles(rec, in.inContainer)
 	return in, nil

@@ -89,6 +89,7 @@ type Driver struct {
 	evictedAt atomic.Pointer[time.Time] // when a kept image was last removed for lack of space
 
 	appArmor *appArmor
+	cdiDirs  []string // nil, except in tests
 
 	held        heldContainers
 	draining    sync.Map // container IDs of exited commands, by a channel that is closed after their output

@@ -25,6 +25,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/hostcdi"
 )
 
 const (
@@ -116,8 +117,13 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
 	var warnings []string
 	warn := func(text string) { warnings = append(warnings, text) }
+	devices, err := hostcdi.Resolve(d.cdiDirs, spec, warn)
+	if err != nil {
+		return runtime.Started{}, err
+	}
 	so = append(so, d.withVolumes(spec, o, warn)) // before an empty volume is given to the task's user
-	so = append(so, d.withImageFiles(spec, ic.User, o), d.withReadOnlyLogs(s, spec.Dirs.Alloc))
+	so = append(so, devices.WithMounts, d.withImageFiles(spec, ic.User, o), devices.WithRest)
+	so = append(so, d.withReadOnlyLogs(s, spec.Dirs.Alloc))
 	so = append(so, d.withImageVolumes(s, spec, ic.Volumes, o.ReadOnly, warn), d.withPropagation(s))
 	so = append(so, withImageCheck(img), withExposedPorts(ic.ExposedPorts))
 	if spec.Secret {

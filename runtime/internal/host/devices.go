@@ -10,6 +10,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// KernelVendor is the vendor of the kernel's own devices, such as /dev/fuse.
+const KernelVendor = "linux"
+
 // Device is a device model and its instances. It converts to runtime.HostDevice, which documents the fields.
 type Device struct {
 	state.NodeDevice
@@ -86,7 +89,7 @@ func (f *finder) add(vendor, kind, name, id string, paths []string, template Dev
 // findShared adds a device node that any number of tasks can use concurrently, if it exists.
 func (f *finder) findShared(kind, path string) {
 	if f.exists(path) {
-		f.add("linux", kind, kind, "/"+path, []string{"/" + path},
+		f.add(KernelVendor, kind, kind, "/"+path, []string{"/" + path},
 			Device{NodeDevice: state.NodeDevice{Shared: true}})
 	}
 }
