@@ -124,6 +124,10 @@ func (b *bucket) Dirs(ctx context.Context, dir string) (names []string, err erro
 func (b *bucket) list(ctx context.Context, dir string, recursive bool, visit func(name string, size int64)) error {
 	opts := minio.ListObjectsOptions{Prefix: strings.TrimPrefix(b.key(dir)+"/", "/"), Recursive: recursive}
 	for info := range b.core.ListObjectsIter(ctx, b.Bucket, opts) {
+		// A server that finds the bucket in the host name takes the request for that of an object.
+		if minio.ToErrorResponse(info.Err).Code == minio.NoSuchKey {
+			return fmt.Errorf("%w%s", b.explain(ctx, dir, info.Err, ErrCredentials), b.pathStyleHint())
+		}
 		if info.Err != nil {
 			return b.explain(ctx, dir, info.Err, ErrCredentials)
 		}

@@ -49,8 +49,11 @@ func (b *bucket) explain(ctx context.Context, name string, err, denied error) er
 	}
 
 	cause := causeOf(res, denied)
-	return fmt.Errorf("%w: %s responds %.200q; %s", cause, b, strings.TrimSpace(res.Code+" "+res.Message),
-		remedies[cause])
+	remedy := remedies[cause]
+	if errors.Is(cause, ErrLocation) {
+		remedy += b.pathStyleHint()
+	}
+	return fmt.Errorf("%w: %s responds %.200q; %s", cause, b, strings.TrimSpace(res.Code+" "+res.Message), remedy)
 }
 
 func causeOf(res minio.ErrorResponse, denied error) error {

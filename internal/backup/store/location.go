@@ -53,10 +53,11 @@ func parseBucket(address string) (Location, error) {
 		return Location{}, malformed("the URL must start with https:// or http://")
 	}
 
+	toPathStyle(u)
 	l := Location{Endpoint: u.Scheme + "://" + strings.ToLower(u.Host)}
 	l.Bucket, l.Prefix, _ = strings.Cut(strings.Trim(u.Path, "/"), "/")
 	if s3utils.CheckValidBucketName(l.Bucket) != nil {
-		return Location{}, malformed("the name of the bucket is missing or invalid")
+		return Location{}, malformed("the path must start with a valid bucket name")
 	}
 	if !fs.ValidPath(strings.Trim(u.Path, "/")) {
 		return Location{}, malformed(`the prefix has an empty element, "." or ".."`)
