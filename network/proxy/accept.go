@@ -207,7 +207,7 @@ func (l *listener) dispatch(ctx context.Context, c *clientConn) *handoff {
 	l.proxy.acceptProxyProtocol(c, timeout)
 	web := entrypoint.IsWebPort(l.port)
 	if web && !offer.tcp && !offer.tls {
-		return l.httpServer(false)
+		return l.httpServer(c, false)
 	}
 	s := t.stream(l.port, ipOf(c.LocalAddr()), ipOf(c.RemoteAddr()))
 	if len(s.entries) == 0 && !web && !c.trusted {
@@ -225,15 +225,13 @@ func (l *listener) dispatch(ctx context.Context, c *clientConn) *handoff {
 	if !offer.http || len(c.peeked) == 0 || s.startTLS {
 		return nil
 	}
-	return l.httpServer(isTLS)
+	return l.httpServer(c, isTLS)
 }
 
-// httpServer returns the server for a connection. The ports 80 and 443 have only one.
-func (l *listener) httpServer(isTLS bool) *handoff {
-	if l.port == entrypoint.HTTPSPort || isTLS && l.port != entrypoint.HTTPPort {
-		return l.secure
-	}
-	return l.plain
+// httpServer returns the server for a connection. Port 80 never uses TLS, and port 443 always does.
+func (l *listener) httpServer(c *clientConn, isTLS bool) *handoff {
+	secure := l.port == entrypoint.HTTPSPort || (isTLS && l.port != entrypoint.HTTPPort)
+	return l.handoffs[connKind{secure: secure, trusted: c.trusted}]
 }
 
 // choose inspects a connection as far as necessary, and returns its TCP route, or nil.

@@ -32,6 +32,9 @@ const (
 	// headerTimeout limits the time for a client to send its request headers, and clientIdleTimeout the time between
 	// its requests.
 	headerTimeout, clientIdleTimeout = 10 * time.Second, 75 * time.Second
+	// proxyIdleTimeout replaces clientIdleTimeout for trusted proxies. It exceeds theirs, such as Cloudflare's 15
+	// minutes, so that they send no request on a connection that is being closed.
+	proxyIdleTimeout = 16 * time.Minute
 	// A draining server waits shutdownGrace for newly accepted connections before it counts the open ones, and then up
 	// to drainIdleTimeout for those to send a last request.
 	shutdownGrace, drainIdleTimeout = 300 * time.Millisecond, 5 * time.Second
@@ -40,37 +43,63 @@ const (
 
 // listener serves one port.
 type listener struct {
-	proxy         *Proxy
-	port          int
-	plain, secure *handoff     // pass connections to the HTTP and the HTTPS server
-	draining      atomic.Bool  // responses tell clients to reconnect
-	conns         atomic.Int64 // open HTTP connections, excluding WebSockets
-	requests      atomic.Int64 // requests in progress, including WebSockets and the connections of TCP routes
+	proxy    *Proxy
+	port     int
+	handoffs map[connKind]*handoff // pass connections to the HTTP servers
+	draining atomic.Bool           // responses tell clients to reconnect
+	conns    atomic.Int64          // open HTTP connections, excluding WebSockets
+	requests atomic.Int64          // requests in progress, including WebSockets and the connections of TCP routes
 
 	perClient, perNamespace limit.Counter[string]
 }
+
+// connKind selects the HTTP server for a connection.
+type connKind struct{ secure, trusted bool }
 
 // Serve accepts connections on a socket until ctx is canceled, and then drains the open ones until drainCtx is
 // canceled. The socket may be shared with another process, which serves later connections. If entry is state.EntryHTTP
 // or state.EntryHTTPS, the socket stands for port 80 or 443. If it is "", the socket's port selects the entry points.
 func (p *Proxy) Serve(ctx, drainCtx context.Context, socket net.Listener, entry string) error {
 	standard := map[string]int{state.EntryHTTP: entrypoint.HTTPPort, state.EntryHTTPS: entrypoint.HTTPSPort}
-	l := &listener{proxy: p, port: cmp.Or(standard[entry], portOf(socket.Addr())), plain: newHandoff(socket.Addr()),
-		secure: newHandoff(socket.Addr())}
-	plain, secure := l.newServer(), l.newServer()
+	l := &listener{proxy: p, port: cmp.Or(standard[entry], portOf(socket.Addr())), handoffs: map[connKind]*handoff{}}
 	var running sync.WaitGroup
 	defer panics.Wait(&running)
-	// The servers return when they are closed, since a handoff has no other errors.
-	running.Go(func() { _ = plain.Serve(l.plain) })
-	running.Go(func() { _ = secure.ServeTLS(l.secure, "", "") })
+	servers := l.startServers(socket.Addr(), &running)
 	connCtx, closeConns := context.WithCancel(drainCtx)
 	defer closeConns()
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	err := l.accept(ctx, connCtx, socket, &running)
 	if ctx.Err() != nil {
-		err = l.drain(drainCtx, plain, secure)
+		err = l.drain(drainCtx, servers...)
 	}
-	return errors.Join(err, plain.Close(), secure.Close(), l.plain.Close(), l.secure.Close())
+
+	for _, s := range servers {
+		err = errors.Join(err, s.Close())
+	}
+	for _, h := range l.handoffs {
+		err = errors.Join(err, h.Close())
+	}
+	return err
+}
+
+// startServers starts an HTTP server for each kind of connection.
+func (l *listener) startServers(addr net.Addr, running *sync.WaitGroup) (servers []*http.Server) {
+	for _, kind := range []connKind{{}, {secure: true}, {trusted: true}, {secure: true, trusted: true}} {
+		s, h := l.newServer(), newHandoff(addr)
+		if kind.trusted {
+			s.IdleTimeout = proxyIdleTimeout
+		}
+		l.handoffs[kind] = h
+		servers = append(servers, s)
+
+		// The servers return when they are closed, since a handoff has no other errors.
+		if kind.secure {
+			running.Go(func() { _ = s.ServeTLS(h, "", "") })
+		} else {
+			running.Go(func() { _ = s.Serve(h) })
+		}
+	}
+	return servers
 }
 
 func (l *listener) newServer() *http.Server {

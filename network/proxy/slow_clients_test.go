@@ -223,3 +223,21 @@ func TestConnectionsPerClient(t *testing.T) {
 		}
 	})
 }
+
+// Cloudflare reuses a connection for 15 minutes.
+func TestIdleConnectionOfTrustedProxy(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		s := newSimSite(t, func(http.ResponseWriter, *http.Request) {})
+		s.proxy.Trust([]netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")})
+		timeouts := map[string]time.Duration{"192.0.2.1": 75 * time.Second, "198.51.100.1": 16 * time.Minute}
+		for from, want := range timeouts {
+			conn, start := s.dial(from), time.Now()
+			fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+			text, _ := io.ReadAll(conn)
+			if got := time.Since(start).Round(time.Second); got != want || !strings.Contains(string(text), "200 OK") {
+				t.Errorf("the connection from %s was closed after %s, want %s; got %q", from, got, want, text)
+			}
+			conn.Close()
+		}
+	})
+}

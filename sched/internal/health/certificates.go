@@ -86,11 +86,12 @@ func (o *overview) failedOrder(p state.Problem, c *state.Certificate, next state
 		p.What = "certificate cannot be renewed and expires on " +
 			time.Unix(0, issued.NotAfter).UTC().Format(time.DateOnly)
 	}
-	fix := state.Suggested{Text: "Make sure that the name resolves to a node that is reachable on port 80, then retry",
-		Command: suggest.Command("ingress renew", c.Namespace, c.Host)}
+	const noRedirect = "and that no proxy such as Cloudflare redirects the CA to HTTPS, then retry"
+	fix := state.Suggested{Command: suggest.Command("ingress renew", c.Namespace, c.Host),
+		Text: "Make sure that the name resolves to a node that is reachable on port 80, " + noRedirect}
 	if c.API {
 		fix = state.Suggested{Command: suggest.Command("operator certificate add", "", c.Host),
-			Text: "Make sure that the name resolves to the servers and port 80 is reachable, then retry"}
+			Text: "Make sure that the name resolves to the servers and port 80 is reachable, " + noRedirect}
 	}
 	if cause.OfFailedOrder(c.ProblemCause, c.Problem, c.Host) != cause.HTTPChallenge {
 		fix.Text = "Correct the cause, then retry"
