@@ -50,6 +50,7 @@ func (a *Agent) backend() apiserver.Backend {
 	if s := a.server; s != nil {
 		b.State = s.Store()
 		b.Date = s.Date
+		b.SuggestedRenewal = s.SuggestedRenewal
 		b.Writer = s
 		b.Operator = s
 		b.Nodes = s

@@ -84,7 +84,7 @@ func (ca *yearCA) issue(body io.Reader) (serial string, err error) {
 	now := time.Unix(ca.date.Load(), 0)
 	cert := &x509.Certificate{
 		SerialNumber: big.NewInt(ca.serials.Add(1)), DNSNames: request.DNSNames,
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(90 * day),
+		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(90 * day), AuthorityKeyId: []byte("CA"),
 	}
 	key := ca.server.TLS.Certificates[0].PrivateKey
 	cert.Raw, err = x509.CreateCertificate(rand.Reader, cert, ca.server.Certificate(), request.PublicKey, key)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 	"github.com/drover-io/drover/trust/acme"
@@ -77,9 +76,9 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 		}
 	}
 	ca := t.s.authority(cfg.ACME)
-	due := sched.DueCertificates(t.s.store.Snapshot(), ca.Directory, date)
-	if len(due) == 0 {
-		return nil
+	due, err := t.dueCertificates(ctx, ca.Directory, date)
+	if err != nil || len(due) == 0 {
+		return err
 	}
 	account, err := t.account(ctx)
 	if err != nil {
@@ -145,8 +144,12 @@ func (t *term) order(ctx context.Context, session *acme.Session, host string, pr
 		return nil
 	}
 	result := state.NoteOrder{Term: t.number, Host: host}
-	got, err := session.Obtain(ctx, acme.Request{Names: row.Names(), DNS: provider,
-		Track: func(ctx context.Context, records []acme.Record) error { return t.trackRecords(ctx, host, records) }})
+	request := acme.Request{Names: row.Names(), DNS: provider,
+		Track: func(ctx context.Context, records []acme.Record) error { return t.trackRecords(ctx, host, records) }}
+	if row.Issued != nil && row.Issued.Directory == session.Directory {
+		request.Replaces = row.Issued.Chain
+	}
+	got, err := session.Obtain(ctx, request)
 	if provider != nil {
 		t.removeRecords(ctx, host, provider)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/agent/server/internal/renewal"
 	"github.com/drover-io/drover/agent/server/internal/upgrades"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/timeskip"
@@ -37,6 +38,7 @@ type term struct {
 	algorithm        string // applies if the cluster stores no scheduler configuration
 	pools            *pools.Tracker
 	images           imagedir.Directory
+	renewals         renewal.Schedule
 	offsite          *offsite.Service
 	upgrades         *upgrades.Controller
 	reports          chan reportCall
@@ -124,6 +126,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.storePoolReports(ctx) })
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return t.manageCertificates(ctx) })
+	g.Go(func() error { return t.followRenewalInfo(ctx) })
 	g.Go(func() error { return t.manageBackups(ctx) })
 	g.Go(func() error { return t.manageUpgrades(ctx) })
 	g.Go(func() error { return t.recordTags(ctx) })

@@ -110,6 +110,8 @@ type Backend struct {
 	Now func() int64
 	// Date returns the accepted date. If it is nil, the machine's clock is used.
 	Date func() time.Time
+	// SuggestedRenewal returns the date at which a certificate is renewed on its CA's suggestion, or 0. It may be nil.
+	SuggestedRenewal func(*state.Certificate) int64
 	// Metrics is the agent's registry, to which the server adds its metrics. nil means a new registry.
 	Metrics *prometheus.Registry
 	Logger  hclog.Logger

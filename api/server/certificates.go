@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -35,7 +36,7 @@ func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) 
 
 func (c *call) certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate {
 	now := c.s.date().UnixNano()
-	next := snap.NextAttempt(r, now)
+	next := c.nextAttempt(snap, r, now)
 	v := api.Certificate{Host: r.Host, Namespace: r.Namespace, Service: r.Service, Status: api.CertificateValid,
 		NextOrder: next.Until, Problem: r.Problem, Waiting: next.Reason}
 	if r.Base {
@@ -60,6 +61,15 @@ func (c *call) certificateView(snap *state.Snapshot, r *state.Certificate) api.C
 		v.Status = api.CertificateWaiting
 	}
 	return v
+}
+
+// nextAttempt is like Snapshot.NextAttempt, but follows the CA's renewal window.
+func (c *call) nextAttempt(snap *state.Snapshot, r *state.Certificate, now int64) state.Hold {
+	next := snap.NextAttempt(r, now)
+	if c.s.b.SuggestedRenewal == nil || next.Until == 0 || next.Reason != "" {
+		return next
+	}
+	return state.Hold{Until: cmp.Or(c.s.b.SuggestedRenewal(r), next.Until)}
 }
 
 func renewCertificate(c *call) (*api.WriteResponse, error) {

@@ -29,6 +29,8 @@ const LetsEncrypt = acme.LetsEncryptURL
 // orderTimeout limits the time for an order, apart from the wait for DNS records.
 const orderTimeout = 2 * time.Minute
 
+const userAgent = "drover"
+
 // Authority identifies an ACME certificate authority (CA).
 type Authority struct {
 	Directory string // URL
@@ -66,6 +68,8 @@ type Request struct {
 	// Track is called with the TXT records before they are created. The caller must pass them to DNS.Remove after the
 	// order, whatever its result.
 	Track func(context.Context, []Record) error
+	// Replaces is the PEM chain of the same CA's certificate that the new one replaces. It is optional.
+	Replaces []byte
 }
 
 // Issued is a certificate with its key.
@@ -100,6 +104,13 @@ type Session struct {
 	once    sync.Once
 	c       *acme.Client
 	err     error
+
+	transportOnce sync.Once
+	shared        *http.Transport
+	transportErr  error
+
+	renewalMu   sync.Mutex
+	renewalBase *string // nil until the directory has been read
 }
 
 // Open returns a session without contacting the CA. The first order registers the account and accepts the CA's terms of
@@ -108,8 +119,8 @@ func (a Authority) Open(account []byte) *Session { return &Session{Authority: a,
 
 // Close closes the session's connections. It must be called only after all orders have finished.
 func (s *Session) Close() {
-	if s.c != nil {
-		s.c.HTTPClient.CloseIdleConnections()
+	if s.shared != nil {
+		s.shared.CloseIdleConnections()
 	}
 }
 
@@ -166,7 +177,7 @@ func (s *Session) Obtain(ctx context.Context, r Request) (*Issued, error) {
 		e.Account = e.RetryAfter > 0
 		return nil, e
 	}
-	order, err := s.c.AuthorizeOrder(ctx, acme.DomainIDs(r.Names...))
+	order, err := s.newOrder(ctx, r)
 	if err != nil {
 		return nil, newError("order from "+s.Directory, err, false)
 	}
@@ -184,11 +195,28 @@ func (s *Session) Obtain(ctx context.Context, r Request) (*Issued, error) {
 // isPublic reports whether host can be a public DNS name.
 func isPublic(host string) bool { return !hostname.IsLocal(host) && !hostname.IsExample(host) }
 
-func (a Authority) client(account []byte) (*acme.Client, error) {
+func (s *Session) client(account []byte) (*acme.Client, error) {
 	key, err := x509.ParseECPrivateKey(account)
 	if err != nil {
 		return nil, fmt.Errorf("read the account's key: %w", err)
 	}
+	transport, err := s.transport()
+	if err != nil {
+		return nil, err
+	}
+	return &acme.Client{
+		Key: key, DirectoryURL: s.Directory, UserAgent: userAgent, RetryBackoff: retryBackoff,
+		HTTPClient: &http.Client{Transport: replacingTransport{transport, key}},
+	}, nil
+}
+
+// transport returns the transport for all requests of the session.
+func (s *Session) transport() (*http.Transport, error) {
+	s.transportOnce.Do(func() { s.shared, s.transportErr = s.newTransport() })
+	return s.shared, s.transportErr
+}
+
+func (a Authority) newTransport() (*http.Transport, error) {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.CAFile != "" {
 		text, err := os.ReadFile(a.CAFile)
@@ -199,11 +227,7 @@ func (a Authority) client(account []byte) (*acme.Client, error) {
 			return nil, fmt.Errorf("ingress.acme.ca_file: %s contains no PEM certificate", a.CAFile)
 		}
 	}
-	return &acme.Client{
-		Key: key, DirectoryURL: a.Directory, UserAgent: "drover", RetryBackoff: retryBackoff,
-		HTTPClient: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment,
-			TLSClientConfig: tlsConfig}},
-	}, nil
+	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig}, nil
 }
 
 // authorize completes the challenges of an order. It stops at the first failure, because CAs count each one.
