@@ -2,14 +2,12 @@ package apps
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -85,10 +83,7 @@ type comparison struct {
 
 func TestKubernetes(t *testing.T) {
 	all := selected(t, "kubernetes", stories())
-	first, err := strconv.Atoi(cmp.Or(os.Getenv("APPS_SEED"), "1"))
-	must(t, err)
-	count, err := strconv.Atoi(cmp.Or(os.Getenv("APPS_SEQUENCES"), "50"))
-	must(t, err)
+	first, count := seeds(t, 50)
 	if !slices.Contains(all, generated) {
 		count = 0
 	}

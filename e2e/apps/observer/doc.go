@@ -1,5 +1,5 @@
-// Observer is the program in the pods of TestKubernetes. It connects to the test, so that the test learns of every
-// start and exit, and can query the container, without relying on the platform under test.
+// Observer is the program in the containers of TestKubernetes and TestDockerSequences. It connects to the test, so that
+// the test learns of every start and exit, and can query the container, without relying on the platform under test.
 //
 //	observer once NAME          reports its start and exits
 //	observer serve NAME [PORT]  also answers queries, and responds to HTTP requests with its name
@@ -11,6 +11,7 @@
 //	files DIR         the owner, mode and content of each file
 //	dns TYPE NAME     the A, CNAME, SRV or PTR records
 //	get URL [HOST]    the distinct responses to several requests
+//	reach PORT NAME…  a line with the distinct responses for each name that exists
 //	sh SCRIPT         the output of a script, which must succeed
 //	absent QUERY      succeeds only if a name does not exist, a connection is refused, or the status is 404
 package main

@@ -31,7 +31,9 @@ func answer(query string) (string, error) {
 	case "dns":
 		return distinct(lookUp(first, second))
 	case "get":
-		return distinct(responses(first, second))
+		return distinct(responses(first, second, requests))
+	case "reach":
+		return reach(first, strings.Fields(second))
 	case "absent":
 		return absence(rest)
 	case "sh":
@@ -111,7 +113,23 @@ func lookUp(kind, name string) (found []string, err error) {
 	return nil, fmt.Errorf("unknown record type %q", kind)
 }
 
-func responses(url, host string) (found []string, err error) {
+func reach(port string, names []string) (string, error) {
+	var lines []string
+	for _, name := range names {
+		text, err := distinct(responses(name+":"+port, "", requests/4))
+		var lookup *net.DNSError
+		if errors.As(err, &lookup) && lookup.IsNotFound {
+			continue
+		}
+		if err != nil {
+			return "", fmt.Errorf("reach %s: %w", name, err)
+		}
+		lines = append(lines, name+" "+text)
+	}
+	return strings.Join(lines, "\n"), nil
+}
+
+func responses(url, host string, count int) (found []string, err error) {
 	req, err := http.NewRequest(http.MethodGet, "http://"+url, nil)
 	if err != nil {
 		return nil, err
@@ -123,7 +141,7 @@ func responses(url, host string) (found []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for i := range requests {
+	for i := range count {
 		req.URL.Host = net.JoinHostPort(addresses[i%len(addresses)], req.URL.Port())
 		body, err := send(req)
 		if err != nil && i > 0 {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a Docker engine on a machine of the testbed, which has its own network, mounts and /run.
 set -euo pipefail
-dir=${1:?usage: dockerd.sh DIR CGROUP} cgroup=${2:?}
+dir=${1:?usage: dockerd.sh DIR CGROUP [FLAG...]} cgroup=${2:?}
 
 # The engine would change kernel settings that the machine shares with the host, and write a key to /etc/docker.
 for settings in /proc/sys/{fs,kernel,vm}; do mount --rbind -o ro "$settings" "$settings"; done
@@ -18,4 +18,4 @@ END
 containerd --config "$dir/containerd.toml" &
 
 exec dockerd --host "unix://$dir/docker.sock" --data-root "$dir/data" --containerd /run/containerd/containerd.sock \
-  --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$cgroup"
+  --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$cgroup" "${@:3}"
