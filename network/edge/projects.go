@@ -88,20 +88,27 @@ func (z *Zone) answerScoped(q dns.Question, from netip.Addr, namespace, job stri
 }
 
 // findNeighbor returns the service that has a name on one of the asker's networks, or nil. If there are
-// several, it prefers one that runs, and then the oldest project.
+// several, it prefers one that runs, and then the oldest project. The replicas include those of that project's other
+// services with the name.
 func (z *Zone) findNeighbor(c *asker, name string) (best *state.NetAliases, replicas []state.NetReplica) {
+	byJob := map[string][]state.NetReplica{}
+	var found []*state.NetAliases
 	for _, own := range z.servicesAt(c) {
 		for network := range own.Scope.Networks {
 			short := strings.TrimSuffix(name, "."+strings.ToLower(network))
 			for _, other := range z.projects.byNetwork[networkKey{c.job.Namespace, network}] {
-				named := replicasNamed(other, network, short)
-				if len(named) > 0 && (best == nil || byClaim(other, best) < 0) {
-					best, replicas = other, named
+				if named := replicasNamed(other, network, short); len(named) > 0 && !slices.Contains(found, other) {
+					found, byJob[other.Job] = append(found, other), append(byJob[other.Job], named...)
 				}
 			}
 		}
 	}
-	return best, replicas
+
+	if len(found) == 0 {
+		return nil, nil
+	}
+	best = slices.MinFunc(found, byClaim)
+	return best, byJob[best.Job]
 }
 
 // servicesAt returns the services at the asker's address. A one-off task provides none, and gets all of its project's.

@@ -97,6 +97,17 @@ func TestNetworksScopeNames(t *testing.T) {
 	})
 }
 
+func TestAliasOfSeveralServicesOfOneProject(t *testing.T) {
+	var p projectTable
+	p.add("front", "nginx", false, "proxy=nginx")
+	p.add("shop", "blue", false, "proxy=blue,app")
+	p.add("blog", "wiki", false, "proxy=wiki,app")
+	p.add("shop", "green", false, "proxy=green,app")
+	p.add("shop", "private", false, "shop_default=private,app")
+
+	p.check(t, []projectQuery{{1, "app", "NOERROR A:10.127.0.102 A:10.127.0.104"}})
+}
+
 func TestNamesOfEarlierProjects(t *testing.T) {
 	var p projectTable
 	p.add("client", "app", true, "backend=app")
