@@ -215,7 +215,7 @@ func (p *pass) prepareAll(d *jobDiff, g *groupOutcome, updates []request) (unrea
 func (p *pass) preparedToDisplace(d *jobDiff, g *groupOutcome, r *request, victims []displaceable) bool {
 	for _, v := range victims {
 		if v.group != nil && p.needsPreparation(d, r, v.alloc) {
-			return p.preparedOn(g, r, v.alloc, g.nodeWithout(r, victims))
+			return p.preparedOn(g, r, v.alloc, g.nodeWithout(r, victims, g.search.homeNode(r.index)))
 		}
 	}
 	return true

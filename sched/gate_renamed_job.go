@@ -197,6 +197,9 @@ func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome, olds []displaceabl
 		old := g.closestTo(d, &r, working)
 
 		pos := g.search.preparedNode(r.index)
+		if pos < 0 {
+			pos = g.search.homeNode(r.index) // place would skip it, because old still has the port
+		}
 		if pos < 0 || g.nodeWithout(&r, olds, pos) != pos {
 			if placed, _ := g.search.place([]request{r}, p.salt); len(placed) > 0 {
 				pos = placed[0].pos

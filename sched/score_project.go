@@ -16,28 +16,31 @@ const (
 
 // project holds what keeps the groups of a job on their machine.
 type project struct {
-	settled []*groupSpec                    // the groups that have data or a fixed port, and belong on one node
+	members []*groupSpec                    // the groups that belong on one node
+	settled []*groupSpec                    // the members that have data or a fixed port, and get room there first
 	homes   map[string]map[int]*state.Alloc // the allocation that last ran in each slot, by group and index
 }
 
 func newProject(specs []*groupSpec) (p project) {
 	for _, spec := range specs {
 		// A group's stable version follows its current one.
-		if !locality.FollowsDocker(spec.job, spec.group) || p.settles(spec) {
+		if !locality.FollowsDocker(spec.job, spec.group) || hasGroup(p.members, spec) {
+			continue
+		}
+		if spec.count != 1 || len(spec.spreads) > 0 || spec.affinities != nil {
 			continue
 		}
 
-		hasData := spec.group.KeepsData() || len(spec.localVolumeKeys()) > 0
-		choosesNodes := spec.count != 1 || len(spec.spreads) > 0 || spec.affinities != nil
-		if (hasData || hasFixedAddress(spec.group)) && !choosesNodes {
+		p.members = append(p.members, spec)
+		if spec.group.KeepsData() || len(spec.localVolumeKeys()) > 0 || hasFixedAddress(spec.group) {
 			p.settled = append(p.settled, spec)
 		}
 	}
 	return p
 }
 
-func (p *project) settles(spec *groupSpec) bool {
-	return slices.ContainsFunc(p.settled, func(o *groupSpec) bool { return o.group.Name == spec.group.Name })
+func hasGroup(specs []*groupSpec, spec *groupSpec) bool {
+	return slices.ContainsFunc(specs, func(o *groupSpec) bool { return o.group.Name == spec.group.Name })
 }
 
 // hasFixedAddress reports whether clients may know a port of the group together with its node.
@@ -49,7 +52,12 @@ func hasFixedAddress(g *state.TaskGroup) bool {
 
 // addHomes records where the slots of a group last ran, unless they were told to leave.
 func (p *project) addHomes(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) {
-	for index, a := range locality.Residents(snap, job, g) {
+	residents := locality.Residents(snap, job, g)
+	if len(residents) == 0 {
+		residents = locality.Publishers(snap, job, g)
+	}
+
+	for index, a := range residents {
 		if a.Migrate {
 			continue
 		}
@@ -97,15 +105,24 @@ func (jl *jobLayout) ranSameWork(a *state.Alloc, spec *groupSpec) bool {
 // home returns the allocation that last ran in the slot being placed, or nil.
 func (s *search) home() *state.Alloc { return s.layout.project.homes[s.spec.group.Name][s.slot-1] }
 
-// projectScorer keeps the services of a Compose project that have data or a fixed port on one node, so that any of them
-// can share a volume later, and one address reaches all ports. It is not a filter: what does not fit runs elsewhere.
+// homeNode returns the position of the node that last ran a slot, or -1.
+func (s *search) homeNode(index int) int {
+	if home := s.layout.project.homes[s.spec.group.Name][index]; home != nil {
+		return s.fleet.position(home.NodeID)
+	}
+	return -1
+}
+
+// projectScorer keeps the services of a Compose project on one node, so that any of them can get a shared volume or a
+// port later without leaving its image's volumes behind, and one address reaches all ports. It is not a filter: what
+// does not fit runs elsewhere, starting with the services that have neither data nor a fixed port.
 type projectScorer struct{}
 
 func (projectScorer) name(*search) string { return "project" }
 
 func (projectScorer) applies(s *search) bool {
 	p := &s.layout.project
-	if len(p.settled) < 2 || !p.settles(s.spec) || s.layout.snap == nil {
+	if len(p.members) < 2 || !hasGroup(p.members, s.spec) || s.layout.snap == nil {
 		return false
 	}
 	if s.home() == nil {
@@ -117,33 +134,79 @@ func (projectScorer) applies(s *search) bool {
 }
 
 func (projectScorer) score(s *search, pos int) float64 {
+	if s.suitsProject(pos) {
+		return projectWeight
+	}
+	return 0
+}
+
+func (projectScorer) detail(s *search, pos int) string {
+	if s.suitsProject(pos) {
+		return "suits the other services of the project"
+	}
+	return "does not suit the other services of the project"
+}
+
+func (s *search) suitsProject(pos int) bool {
+	on := s.projectOn(pos)
+	if on.here || on.elsewhere {
+		return on.here && (on.takesRest || hasGroup(s.layout.project.settled, s.spec))
+	}
+
+	if first := s.firstMemberNode(); first >= 0 && s.projectOn(first).takesRest {
+		return pos == first
+	}
+	return on.takesRest
+}
+
+// projectFit relates a node to the settled groups of a project.
+type projectFit struct {
+	here, elsewhere bool // one of them is on this node, or on another
+	takesRest       bool // the node fits those that have none, and the group being placed
+}
+
+func (s *search) projectOn(pos int) (fit projectFit) {
 	n := s.candidateAt(pos)
 	var need resources
-	var here, elsewhere, unsuited bool
+	if !hasGroup(s.layout.project.settled, s.spec) {
+		need = s.spec.resourcesOn(n.node)
+	}
+
+	unsuited := false
 	for _, spec := range s.layout.project.settled {
 		switch on, placed := s.layout.settledOn(spec, n); {
 		case on:
-			here = true
+			fit.here = true
 		case placed:
-			elsewhere = true
+			fit.elsewhere = true
 		default:
 			need = plus(need, spec.resourcesOn(n.node))
 			unsuited = unsuited || !spec.matchesClass(n) || failedChecks(spec.uniqueChecks, n.node) != nil
 		}
 	}
 
-	takesAll := !elsewhere && !unsuited && fitsIn(need, n.available)
-	if here || takesAll {
-		return projectWeight
-	}
-	return 0
+	fit.takesRest = !unsuited && fitsIn(need, n.available)
+	return fit
 }
 
-func (sc projectScorer) detail(s *search, pos int) string {
-	if sc.score(s, pos) > 0 {
-		return "suits the job's other groups with data or fixed ports"
+// firstMemberNode returns the position of an eligible node on which a member of the project runs or last ran, or -1.
+func (s *search) firstMemberNode() int {
+	for _, spec := range s.layout.project.members {
+		first := -1
+		for pos, count := range s.layout.nodes[spec.group.Name] {
+			if count > 0 && (first < 0 || pos < first) {
+				first = pos
+			}
+		}
+		if home := s.layout.project.homes[spec.group.Name][0]; first < 0 && home != nil {
+			first = s.fleet.position(home.NodeID)
+		}
+
+		if first >= 0 && s.eligible(first) {
+			return first
+		}
 	}
-	return "does not suit the job's other groups with data or fixed ports"
+	return -1
 }
 
 // settledOn reports whether a group has its volumes or its allocation on a node, and whether it has them on any.
