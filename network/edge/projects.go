@@ -127,7 +127,7 @@ func (z *Zone) servicesAt(c *asker) (own []*state.NetAliases) {
 }
 
 // replicasNamed returns the replicas of a service that have a name on a network: all of them for an alias, and one for
-// JOB-ALIAS-NUMBER.
+// JOB-SERVICE-NUMBER. The first alias is the service's own name.
 func replicasNamed(a *state.NetAliases, network, name string) []state.NetReplica {
 	aliases := a.Scope.Networks[network]
 	if slices.Contains(aliases, name) {
@@ -136,7 +136,7 @@ func replicasNamed(a *state.NetAliases, network, name string) []state.NetReplica
 
 	alias, number := cutContainerName(name, a.Job)
 	at := slices.IndexFunc(a.Replicas, func(r state.NetReplica) bool { return r.Index == number-1 })
-	if at < 0 || !slices.Contains(aliases, alias) {
+	if at < 0 || slices.Index(aliases, alias) != 0 {
 		return nil
 	}
 	return a.Replicas[at : at+1]

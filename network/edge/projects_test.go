@@ -108,6 +108,21 @@ func TestAliasOfSeveralServicesOfOneProject(t *testing.T) {
 	p.check(t, []projectQuery{{1, "app", "NOERROR A:10.127.0.102 A:10.127.0.104"}})
 }
 
+func TestContainerNameIgnoresAliasesOfOtherServices(t *testing.T) {
+	var p projectTable
+	p.add("front", "nginx", false, "proxy=nginx")
+	p.add("shop", "web", false, "proxy=web,db").Names = []string{"web", "db"}
+	p.add("shop", "db", false, "proxy=db")
+
+	const want = "NOERROR A:10.127.0.103"
+	p.check(t, []projectQuery{{1, "shop-db-1", want}})
+
+	q, from := dns.Question{Name: "shop-db-1.", Qtype: dns.TypeA}, state.PodAddr(p.Range, 1, 2)
+	if got := formatAnswer(NewZone(&p.NetTable, false).answerAlias(q, from, "default", "shop")); got != want {
+		t.Errorf("within the project: got %s, want %s", got, want)
+	}
+}
+
 func TestNamesOfEarlierProjects(t *testing.T) {
 	var p projectTable
 	p.add("client", "app", true, "backend=app")

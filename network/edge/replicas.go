@@ -48,7 +48,14 @@ func (z *Zone) findReplicas(key aliasKey) (all []state.NetReplica, found bool) {
 		}
 	}
 
-	for _, entry := range z.aliases[key] {
+	// A container's name belongs to one service, even if others have that service's name as a further alias.
+	entries := z.aliases[key]
+	isOwner := func(a *state.NetAliases) bool { return len(a.Names) > 0 && strings.EqualFold(a.Names[0], key.name) }
+	if at := slices.IndexFunc(entries, isOwner); number > 0 && at >= 0 {
+		entries = entries[at : at+1]
+	}
+
+	for _, entry := range entries {
 		for _, r := range entry.Replicas {
 			if number == 0 || r.Index == number-1 {
 				all = append(all, r)
