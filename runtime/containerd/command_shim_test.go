@@ -25,7 +25,7 @@ func (w *lateWriter) Write(p []byte) (int, error) {
 }
 
 func TestShimFailsWithOutputOfExitedCommand(t *testing.T) {
-	withBuiltInDaemon(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		t.Run("killed", func(t *testing.T) { testPendingOutput(t, h, syscall.SIGKILL) })
 		t.Run("stalled", func(t *testing.T) { testPendingOutput(t, h, syscall.SIGSTOP) })
 	})

@@ -41,7 +41,7 @@ func allowAll(c *Config) {
 }
 
 func TestConfigKeys(t *testing.T) {
-	withBuiltInDaemon(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		all := map[string]func(*testing.T, *host){"rejected by policy": testRejectedByPolicy,
 			"apparmor profiles": testAppArmorProfiles, "named volumes": testNamedVolumes,
 			"hostile sources": testHostileSources}

@@ -445,7 +445,7 @@ func anys(list []string) []any {
 	return out
 }
 
-// withBothDaemons runs a suite against the built-in daemon and the distribution's.
+// withBothDaemons runs a suite against the built-in daemon and the distribution's, each with its own shim.
 func withBothDaemons(t *testing.T, suite func(t *testing.T, h *host)) {
 	withBuiltInDaemon(t, suite)
 	t.Run("installed", func(t *testing.T) { runSuite(t, installedHost(t), suite) })

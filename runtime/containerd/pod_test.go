@@ -12,7 +12,7 @@ import (
 )
 
 func TestFilesOfAPodOutliveItsContainers(t *testing.T) {
-	withBuiltInDaemon(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		d := h.driver(t, "pod")
 		newPod := func() runtime.TaskSpec {
 			spec := h.task(t, d)

@@ -11,7 +11,7 @@ import (
 
 // TestOtherRunc wraps runc in a script that reports no seccomp support and fails on demand.
 func TestOtherRunc(t *testing.T) {
-	withBuiltInDaemon(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		real, err := exec.LookPath("runc")
 		if err != nil {
 			t.Fatal(err)
