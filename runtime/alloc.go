@@ -64,6 +64,7 @@ type alloc struct {
 	diskRequested atomic.Bool
 	secrets       secretValues
 	idle          idleLimit
+	downloads     sync.Map    // downloadHistory by task
 	recordChanged broadcast   // notified when the record changes
 	volumeLocks   keylock.Set // serializes the tasks' mounts, by volume key
 	rebooted      bool        // the record was from an earlier boot when the agent started

@@ -34,6 +34,7 @@ type healthTracker struct {
 	runs          int       // total task starts; any further start is an interruption
 	readySince    time.Time // zero while the allocation is not ready
 	deadlineStart time.Time // healthy_deadline counts from here
+	downloading   bool      // as of the last update
 	// keepReported is set after an agent restart: the health that was last reported stays valid until there is a new
 	// result.
 	keepReported bool
@@ -77,7 +78,9 @@ func (h *healthTracker) update() {
 		return
 	}
 	reason, runs := h.observe(rec)
-	if h.checks.awaitsImageCheck(rec) {
+	wasDownloading := h.downloading
+	h.downloading = rec.isDownloading()
+	if h.checks.awaitsImageCheck(rec) || h.downloading || wasDownloading {
 		h.deadlineStart = time.Now()
 	}
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
@@ -25,6 +26,8 @@ const (
 type PrepareOrder struct {
 	Assigned
 	Status state.PreparationStatus // as the servers have stored it
+	// WithDownloads is set if the cluster's feature level allows state.PreparationStatus.Download.
+	WithDownloads bool
 }
 
 // preparation is the work on a PrepareOrder. It exists only in memory. Runner.mu guards all fields but a.
@@ -33,6 +36,8 @@ type preparation struct {
 	cancel func() // nil until the work has started
 
 	status, stored state.PreparationStatus
+	withDownloads  bool
+	downloads      map[string]string // those that advance, by task
 }
 
 // Prepare sets the allocations whose images the node pulls and whose secrets it resolves, without starting them. It
@@ -53,7 +58,7 @@ func (r *Runner) Prepare(orders []PrepareOrder) {
 			p = newPreparation(r, o)
 			r.wake()
 		}
-		next[p.a.id], p.stored = p, o.Status
+		next[p.a.id], p.stored, p.withDownloads = p, o.Status, o.WithDownloads
 		if p.status != p.stored {
 			r.signalReport()
 		}
@@ -83,7 +88,9 @@ func (r *Runner) Prepared() map[string]state.PreparationStatus {
 
 func newPreparation(r *Runner, o PrepareOrder) *preparation {
 	a := newAlloc(r, o.Alloc.ID)
-	a.preparation, a.rec = &preparation{a: a, status: o.Status}, newRecord(o.Assigned, &r.cfg)
+	a.rec = newRecord(o.Assigned, &r.cfg)
+	a.preparation = &preparation{a: a, status: o.Status, downloads: map[string]string{}}
+	a.preparation.status.Download = "" // that of an earlier agent process
 	for name := range a.rec.Tasks {
 		a.rec.setTask(name, func(tr *taskRecord) { tr.APISocket = r.taskAPI != nil })
 	}
@@ -145,25 +152,29 @@ func (p *preparation) attempt(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// reportRetries reports the first error of a pull that the driver retries, until stop is called.
-func (p *preparation) reportRetries(ctx context.Context, driver PullRetrier, spec TaskSpec) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		var err error
-		for err == nil && pause.For(ctx, pullPollInterval) == nil {
-			err = driver.PullError(spec)
-		}
+// reportDownload puts the state of a task's download in the status.
+func (p *preparation) reportDownload(task string, r downloadReport) {
+	text := truncateMessage(p.a.secrets.hide(fmt.Sprintf("task %q: %s", task, r.text)), maxMessage)
+	p.a.r.mu.Lock()
+	defer p.a.r.mu.Unlock()
+	if p.status.Ready {
+		return
+	}
 
-		p.a.r.mu.Lock()
-		defer p.a.r.mu.Unlock()
-		if err != nil && p.status == (state.PreparationStatus{}) {
-			text := fmt.Sprintf("task %q: cannot pull image %v, retrying: %v", spec.ID.Task, spec.Config["image"], err)
-			p.status.Error = truncateMessage(p.a.secrets.hide(text), maxMessage)
-			p.a.r.signalReport()
-		}
-	})
-	return func() { cancel(); wg.Wait() }
+	delete(p.downloads, task)
+	if r.cause == cause.DownloadAdvancing {
+		p.downloads[task], p.status = text, state.PreparationStatus{} // an earlier error has passed
+	} else if r.isError && p.status.Error == "" {
+		p.status.Error = text
+	}
+
+	p.status.Download = ""
+	if len(p.downloads) > 0 && p.withDownloads {
+		p.status.Download = slices.Min(slices.Collect(maps.Values(p.downloads)))
+	}
+	if p.status != p.stored {
+		p.a.r.signalReport()
+	}
 }
 
 func (p *preparation) setStatus(status state.PreparationStatus) {

@@ -123,7 +123,7 @@ func (r *renderer) buildSpec(texts map[int][]byte) (TaskSpec, error) {
 }
 
 // pullAhead pulls a task's image, so that its next start does not depend on the registry.
-func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
+func (t *task) pullAhead(ctx context.Context, spec TaskSpec) (err error) {
 	if t.driver == nil {
 		return nil
 	}
@@ -137,16 +137,15 @@ func (t *task) pullAhead(ctx context.Context, spec TaskSpec) error {
 		spec.NetNS = os.DevNull // to validate the config, drivers need to know only that there will be one
 	}
 	owner := t.networkOwner()
-	ctx, err := owner.confineDownloads(ctx, t.name)
+	ctx, err = owner.confineDownloads(ctx, t.name)
 	if err != nil {
 		return err
 	}
 
-	if t.a.preparation != nil {
+	if p := t.a.preparation; p != nil {
 		ctx = imageshare.WithStart(ctx, rec.Alloc)
-	}
-	if retrier, ok := puller.(PullRetrier); ok && t.a.preparation != nil {
-		defer t.a.preparation.reportRetries(ctx, retrier, spec)()
+		watch := t.a.watchDownload(ctx, puller, spec, func(r downloadReport) { p.reportDownload(t.name, r) })
+		defer func() { watch.stop(err) }()
 	}
 	name, err := t.a.ensureImage(ctx, puller, spec)
 	if errors.Is(err, netguard.ErrInternal) && owner.preparation != nil && rec.group().HasAddress() {

@@ -8,19 +8,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// pullEventDelay is how long an image pull must take before it gets an event.
-	pullEventDelay = 300 * time.Millisecond
-	// pullPollInterval is how often the progress of a pull is queried.
-	pullPollInterval = 2 * time.Second
-	// pullProgressStep is the progress in percent after which the event is updated. Each update costs a Raft log entry.
-	pullProgressStep = 10
-)
+// pullEventDelay is how long an image pull must take before it gets an event.
+const pullEventDelay = 300 * time.Millisecond
 
 // pullImage makes the task's image available. A slow pull gets a single event, which is updated with the progress.
 func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) (err error) {
@@ -54,13 +49,29 @@ func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) (err
 	case <-notice.C:
 	}
 	t.a.saveBestEffort(t.change(nil, newEvent(EventDownloading, "downloading image %v", spec.Config["image"])))
-	shown, total := t.reportPullProgress(ctx, p, spec, done)
+	watch := t.a.watchDownload(ctx, p, spec, t.reportDownload)
 	err = <-done
-	if err == nil && shown >= 0 {
-		t.a.updateInMemory(t.change(updateLastEvent(newEvent(EventDownloading, "downloaded image %v, %s in %s",
-			spec.Config["image"], megabytes(total), time.Since(start).Round(time.Second)))))
+	watch.stop(err)
+	if err == nil && watch.total > 0 {
+		watch.show(fmt.Sprintf("downloaded image %v, %s in %s", spec.Config["image"], megabytes(watch.total),
+			time.Since(start).Round(time.Second)))
 	}
 	return err
+}
+
+// reportDownload updates the event of a download.
+func (t *task) reportDownload(r downloadReport) {
+	change := t.change(updateLastEvent(newCodedEvent(EventDownloading, r.cause, r.text)))
+	if r.isError {
+		change = t.change(nil, newEvent(EventDownloading, "%s", r.text))
+	}
+
+	t.a.saveBestEffort(func(rec *record) {
+		if rec.runsBeforeDeploy() && (r.cause == cause.DownloadAdvancing || rec.isDownloading()) {
+			rec.BegunAt = t.a.r.cfg.timerNow(rec).UnixNano()
+		}
+		change(rec)
+	})
 }
 
 // reportSubstitute adds an event if the task's tag was resolved without its registry.
@@ -72,48 +83,6 @@ func (t *task) reportSubstitute(spec TaskSpec) {
 	if tag, _ := spec.Config["image"].(string); imageshare.IsSubstitute(name, taskconfig.NormalizeImage(tag)) {
 		t.a.saveBestEffort(t.change(nil, newEvent(EventDownloading,
 			"the registry does not deliver image %s; using its last known build, %s", tag, name)))
-	}
-}
-
-// reportPullProgress updates the download event until the pull finishes, and leaves the result in done. shown is the
-// last reported percentage, or -1 if there was none.
-func (t *task) reportPullProgress(ctx context.Context, p ImagePuller, spec TaskSpec,
-	done chan error) (shown, total int64) {
-	shown = -1
-	watcher, ok := p.(PullWatcher)
-	if !ok {
-		return shown, 0
-	}
-	retrier, _ := p.(PullRetrier)
-	ticker := time.NewTicker(pullPollInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case err := <-done:
-			done <- err
-			return shown, total
-		case <-ticker.C:
-		}
-
-		if retrier != nil {
-			if err := retrier.PullError(spec); err != nil {
-				t.a.updateInMemory(t.change(nil, newEvent(EventDownloading, "cannot pull image %v, retrying: %v",
-					spec.Config["image"], t.a.redact(err))))
-				retrier = nil // later attempts are reported when the pull fails
-				continue
-			}
-		}
-
-		downloaded, size, ok := watcher.PullProgress(ctx, spec)
-		if !ok || size <= 0 {
-			continue
-		}
-		total = size
-		if percent := min(downloaded, size) * 100 / size; percent >= shown+pullProgressStep || shown < 0 {
-			shown = percent
-			t.a.updateInMemory(t.change(updateLastEvent(newEvent(EventDownloading, "downloading image %v: %d of %s",
-				spec.Config["image"], downloaded/1e6, megabytes(size)))))
-		}
 	}
 }
 

@@ -39,7 +39,12 @@ func (l *timeLimit) enforce() {
 	if rec.BegunAt == 0 || rec.stopReason() != nil {
 		return
 	}
-	if limit := rec.group().MaxRunDuration; limit != l.limit {
+
+	limit := rec.group().MaxRunDuration
+	if rec.runsBeforeDeploy() && rec.isDownloading() {
+		limit = 0
+	}
+	if limit != l.limit {
 		l.stop()
 		l.limit = limit
 		if limit > 0 {
@@ -58,7 +63,7 @@ func (l *timeLimit) enforce() {
 }
 
 // remainingRunTime returns how much longer the allocation may run. The time counts from its arrival on the node, so it
-// includes image pulls.
+// includes image pulls. For a before_deploy command, it counts from the end of one that has advanced.
 func (r *record) remainingRunTime(now time.Time) time.Duration {
 	return time.Unix(0, r.BegunAt).Add(r.group().MaxRunDuration).Sub(now)
 }

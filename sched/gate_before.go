@@ -120,9 +120,8 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	}
 
 	own, _ := d.job.BeforeTask()
-	timeout := run.TaskGroups[0].MaxRunDuration
-	due, late := run.SubmitTime+int64(timeout), fmt.Sprintf("timed out after %s", timeout)
 	a := jobcondition.OneOffAlloc(d.snap, run)
+	due, late := d.commandDue(run, a), fmt.Sprintf("timed out after %s", run.TaskGroups[0].MaxRunDuration)
 	switch {
 	case a != nil && succeeded(a, run.OneOff.Task):
 		return true, ""

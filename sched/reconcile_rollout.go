@@ -297,6 +297,10 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	if g.restartsDeadline(d) {
 		g.rollout.Since = d.now
 	}
+	if g.awaitsDownload(d) { // the deadline starts afterwards, but other failures count
+		g.rollout.Since = d.now
+		defer func() { g.rollout.Since = 0 }()
+	}
 
 	// If nothing is being replaced, progress matters only at completion or at the deadline. This avoids a write for
 	// each allocation.

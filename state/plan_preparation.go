@@ -32,6 +32,8 @@ type PreparationStatus struct {
 	Ready  bool   `json:",omitempty"`
 	Error  string `json:",omitempty"` // why the latest attempt failed; the node keeps trying
 	Failed bool   `json:",omitempty"` // the error is permanent, or has persisted
+	// Download describes the download of an image for as long as it advances. From level 7 on.
+	Download string `json:",omitempty"`
 }
 
 func preparationTable() tableSpec[Preparation] {
@@ -143,7 +145,11 @@ type ReportPreparations struct {
 }
 
 func (c ReportPreparations) info() commandInfo {
-	return commandInfo{kind: "ReportPreparations", level: feature.PrepareFirst, at: c.Time}
+	level := feature.PrepareFirst
+	for _, status := range c.Status {
+		level = max(level, needs(feature.PullProgress, status.Download != ""))
+	}
+	return commandInfo{kind: "ReportPreparations", level: level, at: c.Time}
 }
 
 func (c ReportPreparations) apply(t *tx) (any, error) {
@@ -156,6 +162,7 @@ func (c ReportPreparations) apply(t *tx) (any, error) {
 		p := *old
 		p.Status = status
 		p.Status.Error = truncate(status.Error, maxTextBytes)
+		p.Status.Download = truncate(status.Download, maxTextBytes)
 		tableOf[Preparation](t.next).put(t, &p)
 		t.markJob(rowKey(p.Namespace, p.JobID))
 		t.changes.dirty = true

@@ -41,3 +41,12 @@ func TestRestartErrorNeedsLevel6(t *testing.T) {
 		}
 	}
 }
+
+func TestDownloadOfPreparationNeedsLevel7(t *testing.T) {
+	for download, want := range map[string]int{"": 6, "1 of 2 MB": 7} {
+		status := map[string]PreparationStatus{"p": {Download: download}}
+		if got := levelOf(ReportPreparations{Status: status}); got != want {
+			t.Errorf("%q needs level %d, want %d", download, got, want)
+		}
+	}
+}

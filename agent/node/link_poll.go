@@ -124,7 +124,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	if len(orders.Run) > 0 || len(orders.Stop) > 0 || len(orders.Gone) > 0 {
 		l.runner.Obey(orders)
 	}
-	l.prepare(resp.Prepare)
+	l.prepare(resp.Prepare, resp.Level)
 	l.lastPoll = time.Now()
 	for _, id := range orders.Gone {
 		delete(l.assigned, id)

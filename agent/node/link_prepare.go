@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -15,7 +16,7 @@ type preparer interface {
 var _ preparer = (*runtime.Runner)(nil)
 
 // prepare passes the node's preparations to the runner.
-func (l *Link) prepare(all []api.PrepareOrder) {
+func (l *Link) prepare(all []api.PrepareOrder, level int) {
 	p, ok := l.runner.(preparer)
 	if !ok {
 		return
@@ -24,7 +25,9 @@ func (l *Link) prepare(all []api.PrepareOrder) {
 	var orders []runtime.PrepareOrder
 	for _, o := range all {
 		as := runtime.Assigned{Alloc: o.Alloc, Job: o.Job, Volumes: o.Volumes, Images: o.Images}
-		orders = append(orders, runtime.PrepareOrder{Assigned: as, Status: o.Status})
+		orders = append(orders, runtime.PrepareOrder{
+			Assigned: as, Status: o.Status, WithDownloads: level >= feature.PullProgress,
+		})
 	}
 	p.Prepare(orders)
 }

@@ -70,6 +70,19 @@ const (
 	ExecFormat    Code = "exec_format"   // the kernel cannot execute its program
 )
 
+// What the event of an image download says about deadlines.
+const (
+	DownloadAdvancing Code = "download_advancing" // none applies
+	DownloadAdvanced  Code = "download_advanced"  // it has since ended or stalled, and they count from then
+)
+
+// Why a registry does not resolve a tag that may exist.
+const (
+	RateLimited Code = "rate_limited"
+	Blocked     Code = "blocked"   // by a policy of the registry
+	Untrusted   Code = "untrusted" // its certificate cannot be verified
+)
+
 // Why the connection of a check is refused.
 const (
 	NotListening     Code = "not_listening" // the task may still be starting

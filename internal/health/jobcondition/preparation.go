@@ -45,6 +45,9 @@ func DescribePreparation(snap *state.Snapshot, p *state.Preparation) string {
 		node = n.Name
 	}
 
+	if p.Status.Error == "" && p.Status.Download != "" {
+		return fmt.Sprintf("node %s is preparing %s: %s", node, name, p.Status.Download)
+	}
 	if p.Status.Error == "" {
 		return fmt.Sprintf("node %s is fetching the images and secrets of %s", node, name)
 	}

@@ -3,6 +3,9 @@ package alloc
 import (
 	"strings"
 	"unicode"
+
+	"github.com/drover-io/drover/internal/health/failfast"
+	"github.com/drover-io/drover/state"
 )
 
 // longMessage is the minimum length of a message that is deduplicated.
@@ -30,6 +33,14 @@ func (d MessageDeduper) Dedupe(message string) string {
 	short := d.Abbreviate(message)
 	d[key] = message
 	return short
+}
+
+// Event is like Dedupe for the message of an event. It keeps the progress of a download, whose numbers are the news.
+func (d MessageDeduper) Event(e state.TaskEvent) string {
+	if failfast.IsDownloadProgress(e) {
+		return e.Message
+	}
+	return d.Dedupe(SimplifyCheckNames(e.Message))
 }
 
 // Abbreviate replaces the longest previously printed message in text with a short reference. The end of a message

@@ -3,9 +3,11 @@ package alloc
 import (
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
 )
 
-// TestMessageDeduper checks that long messages that differ only in ports and durations are printed once.
 func TestMessageDeduper(t *testing.T) {
 	deduper := MessageDeduper{}
 	long := "pull image app:1: " + strings.Repeat("the registry is not responding; ", 8)
@@ -31,5 +33,15 @@ func TestWrappedErrorIsPrintedOnce(t *testing.T) {
 	deduper.Dedupe("retrying: " + cause)
 	if got := deduper.Dedupe("failed: " + cause); got != "failed: see above" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestProgressIsNoRepetition(t *testing.T) {
+	deduper := MessageDeduper{}
+	for _, done := range []string{"10", "20"} {
+		text := "downloading image app@sha256:" + strings.Repeat("a", 64) + ": " + done + " of 61 MB"
+		if got := deduper.Event(state.TaskEvent{Message: text, Cause: cause.DownloadAdvancing}); got != text {
+			t.Errorf("got %q", got)
+		}
 	}
 }

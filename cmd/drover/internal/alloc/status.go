@@ -246,7 +246,7 @@ func writeTask(w io.Writer, name string, spec *state.Task, t state.TaskState) er
 	deduper := MessageDeduper{}
 	for i := len(t.Events) - 1; i >= 0; i-- {
 		e := t.Events[i]
-		rows = append(rows, []string{humanize.Time(e.Time), e.Type, deduper.Dedupe(SimplifyCheckNames(e.Message))})
+		rows = append(rows, []string{humanize.Time(e.Time), e.Type, deduper.Event(e)})
 	}
 	return cli.WriteTable(w, "Time|Type|Description", rows)
 }

@@ -41,8 +41,7 @@ func (w *jobWatcher) printEvent(x api.AllocListItem, task string, e state.TaskEv
 		return
 	}
 
-	w.printAllocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type,
-		w.deduper.Dedupe(alloc.SimplifyCheckNames(e.Message))))
+	w.printAllocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type, w.deduper.Event(e)))
 	if e.Type == state.TaskEventTerminated && w.onCrash != nil {
 		w.onCrash(x)
 	}

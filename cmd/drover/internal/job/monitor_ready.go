@@ -58,7 +58,7 @@ func (m *versionMonitor) extendTimeout(t state.VerdictCounts) {
 			limit *= time.Duration(g.Count)
 		}
 		waits := g.Ordered || m.goal == verdict.Verified || verdict.WaitsForChecks(m.job, g)
-		if until := m.started.Add(limit); until.After(m.deadline) && waits {
+		if until := m.started.Add(m.downloadTime + limit); until.After(m.deadline) && waits {
 			m.deadline = until
 		}
 	}

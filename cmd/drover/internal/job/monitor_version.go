@@ -24,6 +24,8 @@ type versionMonitor struct {
 	versions       map[uint64]*state.Job // older versions that still have allocations; nil if no longer stored
 	finished       bool                  // the job finished before this change and is not being rerun
 	defaultTimeout bool                  // --timeout is unset, so the job's own deadlines take precedence
+	downloadSeen   time.Time             // the last poll, if a download was advancing then
+	downloadTime   time.Duration         // by which downloads have postponed the default timeout
 	revertDeadline time.Time             // when to stop waiting for an automatic revert
 	paused         bool                  // the pause has been reported
 	revertReason   string                // why the original version failed, if it was reverted
@@ -71,6 +73,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		m.failFast = cmp.Or(m.failFast, verdict.LeaderFailsFast(m.job))
 		m.printAllocs(allocs)
 		m.printCauses()
+		m.followDownloads()
 		m.printDependencyWait()
 		m.printPaused()
 		if scales, done := m.scalesOldVersion(); done {

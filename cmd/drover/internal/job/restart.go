@@ -362,7 +362,8 @@ func pendingPreparation(p *state.Preparation, x api.AllocListItem) (string, erro
 		return "", fmt.Errorf("the allocation keeps running until its replacement can start: %s",
 			cli.OneLine(p.Status.Error))
 	}
-	return cmp.Or(p.Status.Error, "a node is fetching the images and secrets of the replacement"), nil
+	const fetching = "a node is fetching the images and secrets of the replacement"
+	return cmp.Or(p.Status.Error, p.Status.Download, fetching), nil
 }
 
 // pendingTasks returns why the selected tasks have not restarted yet, or "" if they have.
