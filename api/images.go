@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strconv"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -82,6 +83,8 @@ type ImageAnswer struct {
 	Error    string `json:",omitempty"`
 	// Code is CodeNotFound or CodeForbidden if Error is the registry's own answer.
 	Code string `json:",omitempty"`
+	// Cause explains some errors that have no Code.
+	Cause cause.Code `json:",omitempty"`
 }
 
 // ImageResolveRequest resolves several image tags.

@@ -27,8 +27,8 @@ func (a *alloc) ensureImage(ctx context.Context, p ImagePuller, spec TaskSpec) (
 	return name, err
 }
 
-// pullWithLogin tries once more without a login that fails. One that has expired or is limited to other repositories
-// must not block the images that are public, or that the node has credentials for.
+// pullWithLogin tries once more without a login that fails. One that has expired, is locked out or is limited to
+// other repositories must not block the images that are public, or that the node has credentials for.
 func (a *alloc) pullWithLogin(
 	ctx context.Context, p ImagePuller, spec TaskSpec, login taskconfig.Credentials,
 ) (string, error) {
@@ -40,7 +40,7 @@ func (a *alloc) pullWithLogin(
 	withLogin.Config = maps.Clone(spec.Config)
 	withLogin.Config["auth"] = []any{login.Block()}
 	name, err := p.EnsureImage(ctx, withLogin)
-	if !errors.Is(err, ErrNotRetryable) {
+	if !errors.Is(err, ErrNotRetryable) && !errors.Is(err, taskconfig.ErrRateLimited) {
 		return name, err
 	}
 

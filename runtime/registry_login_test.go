@@ -17,6 +17,8 @@ type passwordEcho struct{ ImagePuller }
 
 func (passwordEcho) EnsureImage(_ context.Context, spec TaskSpec) (string, error) {
 	switch auth := taskconfig.AuthOf(spec.Config); {
+	case auth.Password == "locked":
+		return "", taskconfig.ErrRateLimited
 	case auth.Password == "expired":
 	case !auth.Empty(), spec.Config["image"] == "ghcr.io/public":
 		return auth.Password, nil
@@ -38,6 +40,8 @@ func TestPullUsesCurrentLogin(t *testing.T) {
 		{own: "own", login: "second", want: "own"},
 		{login: "expired", wantErr: ErrNotRetryable},
 		{login: "expired", image: "ghcr.io/public"},
+		{login: "locked", wantErr: taskconfig.ErrRateLimited},
+		{login: "locked", image: "ghcr.io/public"},
 		{wantErr: ErrNotRetryable},
 	} {
 		a.r.cfg.RegistryLogin = func(context.Context, *state.Alloc, string) (string, string, error) {

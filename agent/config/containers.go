@@ -81,7 +81,7 @@ func containerKeys() []Key {
 			containers(func(c *Containers) any { return &c.HostVolumes })},
 		{prefix + "pids_limit", "", "", "default limit of processes and threads per task (default 4096)",
 			containers(func(c *Containers) any { return &c.PidsLimit })},
-		{prefix + "image_pull_timeout", "", "", "default time limit for an image download",
+		{prefix + "image_pull_timeout", "", "", "default time that an image pull may receive no data",
 			containers(func(c *Containers) any { return &c.PullTimeout })},
 		{prefix + "pull_activity_timeout", "", "", "time without data after which a download is retried",
 			containers(func(c *Containers) any { return &c.StallTimeout })},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -146,6 +147,12 @@ func answerFor(err error) api.ImageAnswer {
 		return api.ImageAnswer{Error: err.Error(), Code: api.CodeNotFound}
 	case errors.Is(err, taskconfig.ErrRefused):
 		return api.ImageAnswer{Error: err.Error(), Code: api.CodeForbidden}
+	case errors.Is(err, taskconfig.ErrRateLimited):
+		return api.ImageAnswer{Error: err.Error(), Cause: cause.RateLimited}
+	case errors.Is(err, taskconfig.ErrBlocked):
+		return api.ImageAnswer{Error: err.Error(), Cause: cause.Blocked}
+	case errors.Is(err, taskconfig.ErrUntrusted):
+		return api.ImageAnswer{Error: err.Error(), Cause: cause.Untrusted}
 	}
 	return api.ImageAnswer{Error: err.Error()}
 }

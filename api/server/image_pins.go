@@ -119,7 +119,7 @@ func (c *call) queryRegistry(
 		case err != nil: // the earlier answer stands
 		case settled(*got):
 			return *got
-		case answer.Code == "":
+		case answer.Code == "" && (answer.Cause == "" || got.Code != "" || got.Cause != ""): // keep the best reason
 			answer = *got
 		}
 	}

@@ -75,6 +75,7 @@ type Driver struct {
 	pulls      transferSet            // progress of those fetches
 	unfinished images.UnfinishedPulls // what failed pulls have received
 	overlaps   overlappingPulls
+	limits     rateLimits
 	volumes    keylock.Set // named volumes being created
 	grantLocks keylock.Set // images whose grants are being written
 	init       initBinary

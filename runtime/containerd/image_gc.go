@@ -108,6 +108,9 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 		if !strings.HasPrefix(l.ID, d.pullLeasePrefix()) || running[l.ID] || now.Sub(l.CreatedAt) < images.StaleAfter {
 			continue
 		}
+		if holdsRecentDownload(ctx, s, l, ingests, now) {
+			continue
+		}
 		if err := s.LeasesService().Delete(ctx, l); err != nil && !errdefs.IsNotFound(err) {
 			errs = append(errs, daemonerr.Wrap(err, "release download lease %s", l.ID))
 		}

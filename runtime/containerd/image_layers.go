@@ -109,6 +109,7 @@ func (f *peerPull) layerFromSite(ctx context.Context, layer ocispec.Descriptor) 
 		if !waits || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
 			return false
 		}
+		f.p.awaited.Add(1)
 	}
 }
 

@@ -133,8 +133,8 @@ func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.Cluster
 		return daemonerr.Wrap(err, "fetch image %s", displayName(img))
 	}
 	ctx = leases.WithLease(ctx, id)
-	f := &runtime.ImageFetch{Source: d.imageSource(), Image: img, Stall: stall, Logger: d.log}
 	t := &transfer{size: img.Size}
+	f := &runtime.ImageFetch{Source: d.imageSource(), Image: img, Stall: stall, Moved: t.receive, Logger: d.log}
 	defer d.pulls.add(t, append(slices.Clone(img.Names), img.Digest)...)()
 	start := time.Now()
 	root, err := rootOf(img)
@@ -272,7 +272,7 @@ func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (strin
 	ctx = log.WithLogger(ctx, d.discardLog) // keep the library's messages out of the agent's log
 	_, desc, err := d.resolver(ctx, p).Resolve(ctx, p.ref)
 	if err != nil {
-		return "", queryError(err, o.Auth)
+		return "", queryError(p.explain(err), o.Auth)
 	}
 	if !state.ValidDigest(desc.Digest.String()) {
 		return "", fmt.Errorf("the registry returned the digest %.100q; only sha256 is supported", desc.Digest)

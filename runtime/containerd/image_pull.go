@@ -6,11 +6,11 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -34,10 +34,10 @@ import (
 
 // retryPolicy controls the retries of a failed pull.
 type retryPolicy struct {
-	attempts      int
+	attempts      int           // in a row that get no further
 	initial       time.Duration // doubles after each attempt
 	max           time.Duration
-	maxRetryAfter time.Duration // the longest Retry-After that is honored
+	maxRetryAfter time.Duration // the longest pause for a Retry-After; rateLimits enforces the rest
 }
 
 // parallelLayers is the number of layers of an image that are fetched concurrently, as in Docker.
@@ -104,14 +104,15 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 	})
 }
 
-// pull pulls an image from its registry within a time limit.
+// pull pulls an image from its registry, unless it receives no data for as long as limit.
 func (d *Driver) pull(ctx context.Context, s *session, p *pullState, limit time.Duration) (client.Image, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	ctx, stop := p.untilIdle(ctx, s, limit)
+	defer stop()
 
 	img, err := d.pullWithRetries(ctx, s, p)
-	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fmt.Errorf("pull image %s: timed out after %s (config.image_pull_timeout): %w", p.ref, limit, err)
+	if err != nil && errors.Is(context.Cause(ctx), errIdle) {
+		return nil, fmt.Errorf("pull image %s: timed out after %s (config.image_pull_timeout) without data: %w", p.ref,
+			limit, err)
 	}
 	return img, err
 }
@@ -137,26 +138,21 @@ func (d *Driver) withPullLease(ctx context.Context, s *session, p *pullState,
 	return img, err
 }
 
-// pullWithRetries pulls until it succeeds, the error is permanent, or no attempts remain. containerd itself tries a
-// request only twice before it fails the whole pull.
+// pullWithRetries pulls until it succeeds, the error is permanent, or too many attempts in a row have got no further.
+// containerd itself tries a request only twice before it fails the whole pull.
 func (d *Driver) pullWithRetries(ctx context.Context, s *session, p *pullState) (client.Image, error) {
 	backoff := pause.Backoff{Initial: d.retry.initial, Max: d.retry.max}
-	var prevDone int64
-	for attempt := 1; ; attempt++ {
+	for attempt, failures := 1, 1; ; attempt, failures = attempt+1, failures+1 {
 		img, err := d.pullVerified(ctx, s, p)
 		if err == nil {
 			return img, nil
 		}
-		// Partial downloads are resumed unless they may be the problem: containerd appends to a corrupted download, and
-		// some registries do not support resuming.
-		done, _ := p.progress(ctx, s)
-		startOver := isCorrupt(err) || done <= prevDone
-		if startOver {
-			p.abort(context.WithoutCancel(ctx), s)
+		if p.keepPartial(ctx, s, err) {
+			failures = 1
+			backoff.Reset()
 		}
-		p.endAttempt(startOver)
-		prevDone = done
 		d.verifyDownload(ctx, s, &p.transfer)
+		err = p.withRemedy(p.explain(err))
 
 		img, peerErr := p.peers.lastResort(ctx)
 		if img != nil {
@@ -167,14 +163,19 @@ func (d *Driver) pullWithRetries(ctx context.Context, s *session, p *pullState) 
 		} else if cause := p.permanentCause(err); cause != "" {
 			return nil, fmt.Errorf("pull image %s: %s: %w: %w", p.ref, cause, runtime.ErrNotRetryable, err)
 		}
-		if attempt >= d.retry.attempts || ctx.Err() != nil {
+
+		// A login that is locked out stays so for long, and the caller may succeed without it.
+		wait := p.takeRetryAfter()
+		lockedOut := p.isLoginLimited(err) && wait > d.retry.max
+		if failures >= d.retry.attempts || lockedOut || ctx.Err() != nil {
 			return nil, pullError(err, p.ref, attempt)
 		}
+
 		p.lastError.Store(&err)
-		delay := max(backoff.Next(), min(p.takeRetryAfter(), d.retry.maxRetryAfter))
+		delay := max(backoff.Next(), min(wait, d.retry.maxRetryAfter))
 		// No condition: the overview reports the allocation that waits for the image.
 		d.log.Warn("cannot pull image, retrying", "image", p.ref, "attempt", attempt, "wait", delay, "error", err)
-		if err := pause.For(ctx, delay); err != nil {
+		if pause.For(ctx, delay) != nil {
 			return nil, pullError(err, p.ref, attempt)
 		}
 	}
@@ -261,9 +262,15 @@ type pullState struct {
 	user     runtime.ImageUser
 	peers    *peerPull // nil if the image can come only from the registry
 	resolved bool      // this attempt has found the manifest
+	furthest int64     // the most bytes that an attempt has left stored
 
 	*images.Delivery
 	transfer
+
+	rangeRefused atomic.Bool                // a host has rejected a range during this attempt
+	refusal      atomic.Pointer[refusal]    // the registry's latest during this attempt
+	loginFailure atomic.Pointer[loginError] // why this attempt lacks the node's credentials
+	resumed      sync.Map                   // set of digests, see resumedBody
 
 	mu         sync.Mutex
 	retryAfter time.Duration
@@ -289,16 +296,6 @@ func (p *pullState) handle(ctx context.Context, desc ocispec.Descriptor) ([]ocis
 	return nil, nil
 }
 
-// abort discards the partial downloads.
-func (p *pullState) abort(ctx context.Context, s *session) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	for _, ref := range p.refs() {
-		// Most refs are already committed, and a real error recurs in the next attempt.
-		_ = s.ContentStore().Abort(ctx, ref)
-	}
-}
-
 func (p *pullState) takeRetryAfter() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -307,14 +304,10 @@ func (p *pullState) takeRetryAfter() time.Duration {
 	return d
 }
 
-func (p *pullState) recordRetryAfter(resp *http.Response) {
-	if resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
-		return
-	}
-	wait := retryAfter(resp.Header.Get("Retry-After"))
+func (p *pullState) recordRetryAfter(wait time.Duration) {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.retryAfter = max(p.retryAfter, wait)
-	p.mu.Unlock()
 }
 
 // retryAfter parses a Retry-After header, which holds seconds or a date. It returns 0 if the value is invalid or
@@ -348,7 +341,7 @@ func (p *pullState) recordMirror(mirror string) {
 func (p *pullState) endAttempt(noProgress bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if noProgress {
+	if noProgress && len(p.mirrors) > 0 {
 		p.unreliable = p.mirrors
 	}
 	p.mirrors = nil
@@ -358,74 +351,4 @@ func (p *pullState) isUnreliable(mirror string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.unreliable[mirror]
-}
-
-// errStalled means that a response body delivered no data for too long.
-var errStalled = errors.New("the download stalled")
-
-// pullTransport cancels stalled responses, records Retry-After headers, and keeps credentials from reaching other
-// hosts.
-type pullTransport struct {
-	next   http.RoundTripper
-	pull   *pullState
-	mirror string // the mirror's host, or "" for the registry
-}
-
-// RoundTrip sends one request.
-func (t *pullTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	ctx, cancel := context.WithCancelCause(req.Context())
-	req = req.WithContext(ctx)
-	if leaksCredentials(req) {
-		req.Header = req.Header.Clone()
-		req.Header.Del("Authorization")
-	}
-	resp, err := t.next.RoundTrip(req)
-	if err != nil {
-		cancel(nil)
-		return nil, err
-	}
-	t.pull.recordRetryAfter(resp)
-	if t.mirror != "" && resp.StatusCode < http.StatusMultipleChoices {
-		t.pull.recordMirror(t.mirror)
-	}
-	resp.Body = &stallBody{ReadCloser: resp.Body, ctx: ctx, pull: t.pull, cancel: cancel}
-	return resp, nil
-}
-
-// leaksCredentials reports whether a redirected request would send the first host's credentials to another one.
-// net/http keeps the header for subdomains and for other ports, where other programs may be listening.
-func leaksCredentials(req *http.Request) bool {
-	first := req
-	for first.Response != nil {
-		first = first.Response.Request
-	}
-	login := req.Header.Get("Authorization")
-	otherOrigin := first.URL.Host != req.URL.Host || first.URL.Scheme == "https" && req.URL.Scheme != "https"
-	return otherOrigin && login != "" && login == first.Header.Get("Authorization")
-}
-
-// stallBody is a response body that fails if no data arrives for a while.
-type stallBody struct {
-	io.ReadCloser
-	ctx    context.Context
-	pull   *pullState
-	cancel context.CancelCauseFunc
-}
-
-// Read reads from the body, and cancels the request if it stalls.
-func (b *stallBody) Read(p []byte) (int, error) {
-	timer := time.AfterFunc(b.pull.stall, func() { b.cancel(errStalled) })
-	defer timer.Stop()
-	n, err := b.ReadCloser.Read(p)
-	b.pull.received.Add(int64(n))
-	if err != nil && err != io.EOF && errors.Is(context.Cause(b.ctx), errStalled) {
-		return n, fmt.Errorf("%w: no data for %s", errStalled, b.pull.stall)
-	}
-	return n, err
-}
-
-// Close closes the body and releases the request's context.
-func (b *stallBody) Close() error {
-	defer b.cancel(nil)
-	return b.ReadCloser.Close()
 }

@@ -89,6 +89,9 @@ func (f *peerPull) fromSite(ctx context.Context) (_ client.Image, remote []image
 			claimants[sources.Claimant] = true
 		}
 		waits := sources.Claimant != "" && len(claimants) <= maxClaimants
+		if waits { // a claim lasts only while its download progresses
+			f.p.awaited.Add(1)
+		}
 		if !(busy || waits) || backoff.Wait(ctx) != nil {
 			return nil, slices.DeleteFunc(sources.Holders, func(h imageshare.CopyHolder) bool { return !h.Remote })
 		}
@@ -102,8 +105,8 @@ func (f *peerPull) run(ctx context.Context, timeout time.Duration, pull func() (
 	defer release()
 	go f.holdClaim(claimCtx) // ends shortly after the pull, and must not delay the task
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	ctx, stop := f.p.untilIdle(ctx, f.s, timeout)
+	defer stop()
 	img, remote := f.fromSite(ctx)
 	if img == nil {
 		img, _ = f.fromAny(ctx, remote, false) // lastResort reports the errors if the registry fails too
@@ -212,6 +215,7 @@ func (f *peerPull) newFetch(h imageshare.CopyHolder, allowSlow bool) (*runtime.I
 		Image: state.Image{Digest: dgst, MediaType: h.Copy.MediaType, RootSize: h.Copy.RootSize},
 		From:  []runtime.ImageHolder{{NodeID: h.NodeID, Name: h.Name, Addr: h.Addr, Up: true}},
 	}}
+	fetch.Moved = f.p.receive
 	return fetch, source
 }
 

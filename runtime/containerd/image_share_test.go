@@ -288,7 +288,7 @@ func TestPullWaitsForTwoClaimantsAtMost(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		for _, turns := range [][]string{{""}, {"a", "a", "a", ""}, {"a", "b", "b", "c"}} {
 			cluster := &claimants{left: append(turns, "")}
-			(&peerPull{cluster: cluster}).fromSite(t.Context())
+			(&peerPull{cluster: cluster, p: &pullState{}}).fromSite(t.Context())
 			if len(cluster.left) != 1 {
 				t.Errorf("%q: the node stopped waiting before %q", turns, cluster.left)
 			}

@@ -21,7 +21,8 @@ import (
 type transfer struct {
 	lease     string                // containerd lease of a registry pull
 	lastError atomic.Pointer[error] // of the last failed attempt
-	received  atomic.Int64          // bytes read from registries, including those that are not stored
+	received  atomic.Int64          // bytes of blobs, including those that are not stored
+	awaited   atomic.Int64          // how often another node was found to be downloading the image for this one
 
 	blobsMu sync.Mutex
 	blobs   map[digest.Digest]transferBlob // manifests, config and layers seen so far
@@ -33,6 +34,9 @@ type transferBlob struct {
 	size int64
 	ref  string
 }
+
+// receive records that bytes of a blob have arrived.
+func (t *transfer) receive(n int) { t.received.Add(int64(n)) }
 
 // addBlob records a blob that is about to be fetched.
 func (t *transfer) addBlob(desc ocispec.Descriptor, ref string) {
@@ -77,7 +81,7 @@ func (t *transfer) progress(ctx context.Context, s *session) (done, total int64)
 	return done, max(total, t.size)
 }
 
-// activity is like progress, but changes with every byte from a registry. containerd stores a download in steps of
+// activity is like progress, but changes with every byte that arrives. containerd stores a download in steps of
 // 1 MiB, and a blob that is only verified is not stored at all.
 func (t *transfer) activity(ctx context.Context, s *session) (done, total int64) {
 	done, total = t.progress(ctx, s)
@@ -189,6 +193,14 @@ func (d *Driver) PullError(spec runtime.TaskSpec) error {
 		return *t.lastError.Load()
 	}
 	return nil
+}
+
+// PullActivity returns a number that grows while a task's image arrives, on this node or on one that it waits for.
+func (d *Driver) PullActivity(spec runtime.TaskSpec) int64 {
+	if t := d.transferOf(spec); t != nil {
+		return t.received.Load() + t.awaited.Load()
+	}
+	return 0
 }
 
 // PullProgress reports how much of a task's image has been received. ok is false if it is not being fetched.

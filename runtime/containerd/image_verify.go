@@ -111,7 +111,7 @@ func (v *pullVerifier) Resolve(ctx context.Context, ref string) (_ string, _ oci
 // Fetcher returns a fetcher that records what the registry delivers.
 func (v *pullVerifier) Fetcher(ctx context.Context, _ string) (remotes.Fetcher, error) {
 	f, err := v.ResolverWithOptions.Fetcher(ctx, v.p.ref)
-	v.fetcher = images.RecordingFetcher{Next: registryFetcher{f}, To: v.p.Delivery}
+	v.fetcher = images.RecordingFetcher{Next: resumeFetcher{registryFetcher{f}, v.p}, To: v.p.Delivery}
 	return v.fetcher, err
 }
 
@@ -163,11 +163,14 @@ func (v *pullVerifier) wrap(next c8dimages.Handler) c8dimages.Handler {
 			if c8dimages.IsLayerType(desc.MediaType) && v.layers[digest.Digest(info.Labels[labels.LabelUncompressed])] {
 				return next.Handle(ctx, desc)
 			}
+			if info.Labels[deliveredLabel(v.p.recipient())] != "" {
+				v.p.Add(desc.Digest)
+			}
 			if err := v.verifyBlob(ctx, desc); err != nil {
 				return nil, err
 			}
 		}
-		children, err := next.Handle(ctx, desc)
+		children, err := v.download(ctx, next, desc)
 		if err != nil {
 			return nil, err
 		}
@@ -175,6 +178,7 @@ func (v *pullVerifier) wrap(next c8dimages.Handler) c8dimages.Handler {
 			return nil, err
 		}
 
+		v.markDelivered(ctx, desc)
 		v.fetchBase(ctx, children)
 		return children, nil
 	})

@@ -14,9 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -24,7 +22,7 @@ import (
 
 // PullConfig configures image pulls. The zero value pulls anonymously from each image's own registry.
 type PullConfig struct {
-	Timeout      time.Duration // default timeout of a whole pull; 0 means 5 minutes
+	Timeout      time.Duration // default time without data after which a pull fails; 0 means 5 minutes
 	StallTimeout time.Duration // time without data after which a download is retried; 0 means 2 minutes
 	// PlainHTTP lists the registry hosts ("10.0.0.1:5000"), besides loopback, that are accessed without TLS.
 	PlainHTTP    []string
@@ -76,57 +74,11 @@ func (c PullConfig) timeout() time.Duration { return cmp.Or(c.Timeout, taskconfi
 
 func (c PullConfig) stallTimeout() time.Duration { return cmp.Or(c.StallTimeout, 2*time.Minute) }
 
-// resolver returns a resolver that tries the registry's mirrors first, and then the registry.
-func (d *Driver) resolver(ctx context.Context, p *pullState) remotes.Resolver {
-	all := docker.NewResolver(docker.ResolverOptions{Hosts: func(host string) ([]docker.RegistryHost, error) {
-		var hosts, last []docker.RegistryHost
-		for _, m := range d.cfg.Pulls.registry(host).Mirrors {
-			h, err := d.mirror(ctx, p, m, d.cfg.Pulls.registry(host).OverridePath)
-			switch {
-			case err != nil:
-				return nil, fmt.Errorf("mirror %q of registry %s: %w", m, host, err)
-			case p.isUnreliable(h.Host):
-				last = append(last, h)
-			default:
-				hosts = append(hosts, h)
-			}
-		}
-		origin, err := d.registryHost(ctx, p, host, false)
-		return append(append(hosts, origin), last...), err
-	}})
-	withOptions, ok := all.(remotes.ResolverWithOptions)
-	if !ok || len(d.cfg.Pulls.registry(p.registry).Mirrors) == 0 {
-		return all
-	}
-
-	origin := docker.NewResolver(docker.ResolverOptions{Hosts: func(host string) ([]docker.RegistryHost, error) {
-		h, err := d.registryHost(ctx, p, host, false)
-		return []docker.RegistryHost{h}, err
-	}})
-	return mirroredResolver{withOptions, origin}
-}
-
-// mirroredResolver lets only the registry deny an image. containerd prefers a mirror's refusal to the error of a
-// registry that is down.
-type mirroredResolver struct {
-	remotes.ResolverWithOptions
-	origin remotes.Resolver
-}
-
-// Resolve returns the descriptor of an image's manifest or index.
-func (r mirroredResolver) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
-	name, desc, err := r.ResolverWithOptions.Resolve(ctx, ref)
-	if err != nil && permanentCause(err, taskconfig.Credentials{}) != "" {
-		return r.origin.Resolve(ctx, ref)
-	}
-	return name, desc, err
-}
-
 // registryHost returns the connection settings for a registry or a mirror.
 func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mirror bool) (docker.RegistryHost,
 	error) {
 	r := d.cfg.Pulls.registry(host)
-	transport := &pullTransport{pull: p}
+	transport := &pullTransport{driver: d, pull: p}
 	if mirror {
 		transport.mirror = host
 	}
@@ -146,7 +98,10 @@ func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mi
 	if host == taskconfig.DockerHub {
 		h.Host = "registry-1.docker.io"
 	}
-	h.Authorizer = docker.NewDockerAuthorizer(docker.WithAuthClient(client),
+
+	tokens := *transport
+	tokens.token = true
+	h.Authorizer = docker.NewDockerAuthorizer(docker.WithAuthClient(&http.Client{Transport: &tokens}),
 		docker.WithAuthCreds(func(authHost string) (string, string, error) {
 			if authHost != h.Host { // the target of a redirect
 				return "", "", nil

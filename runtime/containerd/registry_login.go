@@ -37,17 +37,19 @@ func (d *Driver) login(ctx context.Context, p *pullState, host string) (user, se
 		return r.Username, r.Password, nil
 	}
 	user, secret, err = c.storedCredentials(ctx, taskconfig.CanonicalRegistry(host))
-	if err != nil && p.softFail {
-		d.log.Warn("cannot find credentials, continuing without them", "registry", host, "error", err)
-		return "", "", nil
+	if err == nil {
+		return user, secret, nil
 	}
-	if err != nil {
-		return "", "", &loginError{host, err}
+
+	// Some helpers fail for every registry but their own, and the image may be public.
+	d.log.Warn("cannot find credentials, continuing without them", "registry", host, "error", err)
+	if !p.softFail {
+		p.loginFailure.Store(&loginError{host, err})
 	}
-	return user, secret, nil
+	return "", "", nil
 }
 
-// loginError is a failure to look up credentials. It is not retried.
+// loginError is a failure to look up credentials that a registry turns out to require. It is not retried.
 type loginError struct {
 	host string
 	err  error

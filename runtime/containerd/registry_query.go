@@ -30,7 +30,8 @@ func (c PullConfig) TryLogin(ctx context.Context, host, username, password strin
 	d := c.withoutDaemon()
 	ctx = log.WithLogger(ctx, d.discardLog)
 	o := taskconfig.Options{Auth: taskconfig.Credentials{Username: username, Password: password}}
-	h, err := d.registryHost(ctx, newPullState(host, host, o, c.stallTimeout()), host, false)
+	p := newPullState(host, host, o, c.stallTimeout())
+	h, err := d.registryHost(ctx, p, host, false)
 	if err != nil {
 		return err
 	}
@@ -45,11 +46,11 @@ func (c PullConfig) TryLogin(ctx context.Context, host, username, password strin
 
 	switch {
 	case err != nil:
-		return queryError(err, o.Auth)
+		return queryError(p.explain(err), o.Auth)
 	case resp.StatusCode == http.StatusOK, challenged && resp.StatusCode == http.StatusNotFound:
 		return nil // some registries serve only repositories
 	}
-	return queryError(remoteserrors.NewUnexpectedStatusErr(resp), o.Auth)
+	return queryError(p.explain(remoteserrors.NewUnexpectedStatusErr(resp)), o.Auth)
 }
 
 // getAPIRoot requests /v2/, and returns the response without its body.
@@ -77,14 +78,16 @@ func queryError(err error, auth taskconfig.Credentials) error {
 	errors.As(err, &status)
 	refused := status.StatusCode == http.StatusUnauthorized || status.StatusCode == http.StatusForbidden ||
 		errors.Is(err, docker.ErrInvalidAuthorization)
+	r, _ := errors.AsType[*refusal](err)
 
 	switch cause := permanentCause(err, auth); {
 	case refused && auth.Empty():
-		return fmt.Errorf("%w: the image does not exist, or requires credentials", taskconfig.ErrRefused)
+		return fmt.Errorf("%w: the image does not exist, or requires credentials%s", taskconfig.ErrRefused, r.quote())
 	case refused:
-		return fmt.Errorf("%w: it rejected the credentials, or the image does not exist", taskconfig.ErrRefused)
+		return fmt.Errorf("%w: it rejected the credentials, or the image does not exist%s", taskconfig.ErrRefused,
+			r.quote())
 	case errdefs.IsNotFound(err):
-		return taskconfig.ErrUnknownImage
+		return fmt.Errorf("%w%s", taskconfig.ErrUnknownImage, r.quote())
 	case cause != "":
 		return errors.New(cause)
 	}

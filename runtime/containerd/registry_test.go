@@ -37,6 +37,10 @@ func TestRegistries(t *testing.T) {
 			"wrong bytes":                   testWrongBytes,
 			"resumed":                       testResumed,
 			"resumed later":                 testResumedLater,
+			"slow layer":                    testSlowLayer,
+			"resumed after restart":         testResumedAfterRestart,
+			"without ranges":                testWithoutRanges,
+			"limit is shared":               testLimitIsShared,
 			"rate limited":                  testRateLimited,
 			"redirects":                     testRedirects,
 			"redirect requests credentials": testRedirectRequestsCredentials,
@@ -484,8 +488,8 @@ func testMirrors(t *testing.T, h *host) {
 			t.Errorf("the %s mirror was not tried", name)
 		}
 	}
-	if n := len(s.requestsTo("")) + len(unused.requestsTo("")); n != 0 {
-		t.Errorf("the registry or a later mirror received %d requests", n)
+	if n := len(s.requestsTo("GET ")) + len(unused.requestsTo("")); n != 0 {
+		t.Errorf("the registry or a later mirror received %d requests besides that for the tag", n)
 	}
 	s.publish(t, randomImage(t, "second", 20_000))
 	d = with(downHost, broken.host, empty.host)

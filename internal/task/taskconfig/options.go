@@ -92,7 +92,7 @@ type Credentials struct {
 // Empty reports whether neither a user name nor a password is set.
 func (c Credentials) Empty() bool { return c.Username == "" && c.Password == "" }
 
-// DefaultPullTimeout limits an image pull if neither the job nor the node sets a timeout.
+// DefaultPullTimeout is how long an image pull may receive no data if neither the job nor the node sets a timeout.
 const DefaultPullTimeout = 5 * time.Minute
 
 // Problem is an error or a warning about one key of a config block.

@@ -13,6 +13,13 @@ var (
 	ErrRefused      = errors.New("the registry denied access")
 )
 
+// Why a registry does not serve an image that may exist.
+var (
+	ErrRateLimited = errors.New("the registry limits requests")
+	ErrBlocked     = errors.New("the registry blocks the image")
+	ErrUntrusted   = errors.New("the registry's certificate is not trusted")
+)
+
 // ImageName returns an image without the prefixes that Nomad's drivers accept.
 func ImageName(image string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(image, "https://"), "docker://")

@@ -62,7 +62,7 @@ func imageOptions() []optionEntry {
 			"Check the registry for a newer image at every start, even if the tag is cached on the node", `force_pull = true`,
 			func(o *Options) reader { return into(&o.ForcePull, values.Bool) }},
 		{"image_pull_timeout", "duration", "the node's setting, or 5m", "",
-			"Timeout of an image pull, including retries",
+			"How long an image pull may receive no data, including retries",
 			`image_pull_timeout = "10m"`,
 			func(o *Options) reader { return into(&o.PullTimeout, timeout) }},
 		{"auth", "block: username, password, server_address", "the node's credentials", "",
@@ -74,7 +74,7 @@ func imageOptions() []optionEntry {
 }`,
 			func(o *Options) reader { return o.readAuth }},
 		{"auth_soft_fail", "true or false", "false", "",
-			"Pull without credentials if the node's credential helper fails",
+			"Do not report a failure of the node's credential helper, which never stops a public pull",
 			`auth_soft_fail = true`,
 			func(o *Options) reader { return into(&o.AuthSoftFail, values.Bool) }},
 	}, healthcheckOptions()...)

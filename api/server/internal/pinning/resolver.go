@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -115,7 +116,7 @@ func (r *Resolver) paused() bool {
 // public, or that the agents have credentials for.
 func (r *Resolver) ask(ctx context.Context, q *query) {
 	q.answer = r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image, Auth: q.auth.Block()})
-	if !q.isLogin || q.answer.Code == "" {
+	if refused := q.answer.Code != "" || q.answer.Cause == cause.RateLimited; !q.isLogin || !refused {
 		return
 	}
 
@@ -235,11 +236,13 @@ func storedDigest(stored *state.Job, pin api.ImagePin) (digest string, hasTag bo
 // warning explains an unresolved tag. kept is the digest that it keeps, or "".
 func (q *query) warning(kept string) string {
 	if kept != "" {
-		return fmt.Sprintf("image %s keeps its digest %s, so a newer build is not deployed: %s", q.image,
-			state.ShortDigest(kept), q.reason())
+		return fmt.Sprintf("image %s keeps its digest %s, so a newer build is not deployed: %s%s", q.image,
+			state.ShortDigest(kept), q.reason(), q.adviceLine())
 	}
-	return fmt.Sprintf("image %s is not pinned because its digest cannot be resolved: %s\n  If the image is not in a "+
-		"registry, import it: docker save %[1]s | drover image import -", q.image, q.reason())
+	advice := fmt.Sprintf("\n  If the image is not in a registry, import it: docker save %s | drover image import -",
+		q.image)
+	return fmt.Sprintf("image %s is not pinned because its digest cannot be resolved: %s%s", q.image, q.reason(),
+		cmp.Or(q.adviceLine(), advice))
 }
 
 func (q *query) reason() string {
@@ -265,6 +268,10 @@ func (q *query) remedy(stored string) string {
 	}
 
 	switch {
+	case q.advice() != "" && stored == "":
+		return q.advice()
+	case q.advice() != "":
+		return q.advice() + otherwise
 	case q.answer.Code == "":
 		return "try again when the registry responds" + otherwise
 	case q.withheld:
