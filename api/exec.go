@@ -17,6 +17,8 @@ type ExecRequest struct {
 	Task    string // may be empty if the allocation has one task
 	Command []string
 	TTY     bool // allocate a terminal; stderr is then merged into stdout
+	// User replaces the user of a container, as NAME or UID with an optional :GROUP. Older agents reject it.
+	User string
 }
 
 // ExecIO holds the standard streams of a command.
@@ -67,7 +69,7 @@ func execRoutes() []Route {
 		{
 			Name: "alloc.exec", Method: get, Path: "/v1/client/allocation/{id}/exec",
 			Capability: CapAllocExec, Scope: ScopeObject, Where: AtOwner, Stream: true, Upgrade: true,
-			Query: []string{"task", "command", "tty", "ws_handshake"},
+			Query: []string{"task", "command", "tty", "user", "ws_handshake"},
 			Doc:   "run a command in a task, over a websocket",
 		},
 	}, execJobRoutes()...)
@@ -101,6 +103,9 @@ func (c *Client) Exec(ctx context.Context, req ExecRequest, streams ExecIO) (exi
 	q := url.Values{"command": {string(command)}, "tty": {strconv.FormatBool(req.TTY)}}
 	if req.Task != "" {
 		q.Set("task", req.Task)
+	}
+	if req.User != "" {
+		q.Set("user", req.User)
 	}
 	conn, err := c.websocket(ctx, apiCall{route: "alloc.exec", id: req.AllocID, query: q})
 	if err != nil {

@@ -38,6 +38,7 @@ type Execer interface {
 // Command is a command to run inside a task.
 type Command struct {
 	Args   []string
+	User   string        // replaces the user of a container; like state.Task.User
 	TTY    bool          // allocate a terminal; all output then goes to Stdout
 	Stdin  io.ReadCloser // nil means empty; Exec closes it and waits for a pending Read
 	Stdout io.Writer
@@ -72,6 +73,10 @@ func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, 
 	if len(cmd.Args) == 0 || cmd.Args[0] == "" {
 		return nil, fmt.Errorf("run a command in allocation %s: no command given: %w", allocID, ErrNotRetryable)
 	}
+	if cmd.User != "" && CanonicalDriver(a.record().task(t.name).Driver) != CanonicalDriver("docker") {
+		return nil, fmt.Errorf("run a command in allocation %s: only a command in a container can have another "+
+			"user: %w", allocID, ErrNotRetryable)
+	}
 	return func(ctx context.Context, streams Command) (int, error) {
 		if !r.commands.acquire(MaxCommands) {
 			return -1, fmt.Errorf("%d commands are running in the tasks of this node: %w", MaxCommands, ErrBusy)
@@ -84,14 +89,15 @@ func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, 
 		if err != nil {
 			return -1, err
 		}
-		streams.Args, streams.TTY = cmd.Args, cmd.TTY
+		streams.Args, streams.TTY, streams.User = cmd.Args, cmd.TTY, cmd.User
 		if streams.Stdout == nil {
 			streams.Stdout = discard{}
 		}
 		if streams.Stderr == nil {
 			streams.Stderr = discard{}
 		}
-		a.log.Info("running a command in a task", "task", t.name, "program", cmd.Args[0], "tty", cmd.TTY)
+		a.log.Info("running a command in a task", "task", t.name, "program", cmd.Args[0], "tty", cmd.TTY,
+			"user", cmd.User)
 		return driver.Exec(ctx, spec, streams)
 	}, nil
 }

@@ -22,7 +22,7 @@ func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFun
 			"node %s does not allow running commands in its tasks", c.cfg.Name)
 	}
 
-	run, err := c.runner.Exec(req.AllocID, req.Task, runtime.Command{Args: req.Command, TTY: req.TTY})
+	run, err := c.runner.Exec(req.AllocID, req.Task, runtime.Command{Args: req.Command, TTY: req.TTY, User: req.User})
 	if err != nil {
 		return nil, insideError(err)
 	}

@@ -126,6 +126,25 @@ func TestExecRequiresCapabilitiesInTheTasksNamespace(t *testing.T) {
 	})
 }
 
+func TestExecAsAnotherUserRequiresAnUnprivilegedGroup(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		for _, privileged := range []bool{false, true} {
+			job := testJob(map[bool]string{false: "plain", true: "privileged"}[privileged], 1)
+			g := &job.TaskGroups[0]
+			g.Networks = []state.Network{{Mode: state.NetworkNone}}
+			g.Tasks[0].Driver, g.Tasks[0].Config = "docker", map[string]any{"image": "a", "privileged": privileged}
+			route := "alloc.exec " + h.placeJob(job, "c1").ID
+
+			exec := granting("default", api.CapAllocExec)
+			wantAllowed(t, job.ID+", own user", h.callWith(route, exec).checkAccess(h.current()), true)
+			wantAllowed(t, job.ID, h.callWith(route+"?user=root", exec).checkAccess(h.current()), !privileged)
+
+			onNode := granting("default", api.CapAllocExec, api.CapAllocNodeExec)
+			wantAllowed(t, job.ID+", node", h.callWith(route+"?user=root", onNode).checkAccess(h.current()), true)
+		}
+	})
+}
+
 func TestServerWithoutMembersTrustsOnlyItsRoot(t *testing.T) {
 	runClusterWith(t, true, func(t *testing.T, h *testCluster) {
 		for speaker, want := range map[string]bool{"s1": true, "c1": false, "": false} {

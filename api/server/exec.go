@@ -29,10 +29,30 @@ func (c *call) checkNodeExec(snap *state.Snapshot) error {
 		task = c.query.Get("task")
 	}
 	if snap.Isolated(a, task) {
-		return nil
+		return c.checkExecUser(snap, a)
 	}
 	err := c.permissionDenied(api.CapAllocNodeExec, a.Namespace)
 	err.Message += ": raw_exec tasks run directly on their node"
+	return err
+}
+
+// checkExecUser lets a caller without alloc-node-exec choose the user of a command only in an unprivileged group.
+// Elsewhere the task's user may be all that protects the node.
+func (c *call) checkExecUser(snap *state.Snapshot, a *state.Alloc) error {
+	if c.query.Get("user") == "" {
+		return nil
+	}
+
+	own := snap.JobGroupOf(a)
+	job := *own.Job
+	job.TaskGroups = []state.TaskGroup{*own.Group}
+	uses := append(c.privileges(snap, &job), c.unsafeVolumes(snap, &job)...)
+	if len(uses) == 0 {
+		return nil
+	}
+
+	err := c.permissionDenied(api.CapAllocNodeExec, a.Namespace)
+	err.Message += ": the command would run as another user, and the job uses " + uses[0]
 	return err
 }
 
@@ -62,7 +82,7 @@ func decodeExecInput(data []byte) (api.ExecInput, error) {
 // execRequest parses the parameters of an exec request.
 func (c *call) execRequest() (api.ExecRequest, error) {
 	p := parser{values: c.query}
-	req := api.ExecRequest{AllocID: c.id(), Task: c.query.Get("task"), TTY: p.flag("tty")}
+	req := api.ExecRequest{AllocID: c.id(), Task: c.query.Get("task"), TTY: p.flag("tty"), User: c.query.Get("user")}
 	if err := json.Unmarshal([]byte(c.query.Get("command")), &req.Command); err != nil {
 		p.fail("command", `a JSON array of strings, such as ["ls","-l"]`)
 	}

@@ -62,6 +62,11 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 		allocID: spec.ID.AllocID, started: make(chan struct{})}
 	c.mark = runtime.CommandMark + d.cfg.NodeID + "/" + c.id
 	c.fifoDir = d.fifoDir(s.embedded)
+	if cmd.User != "" {
+		if c.user, err = d.lookUpUser(ctx, s, spec, c); err != nil {
+			return -1, err
+		}
+	}
 	return d.runCommand(ctx, task, c)
 }
 
@@ -80,6 +85,7 @@ type command struct {
 	allocID     string
 	mark        string
 	fifoDir     string
+	user        *specs.User // nil for that of the task
 	process     client.Process
 	streams     activity
 	started     chan struct{} // closed once the process has started or failed to start
@@ -156,6 +162,9 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 	p.Args = c.Args
 	p.Terminal = c.TTY
 	p.CommandLine = ""
+	if c.user != nil {
+		p.User.UID, p.User.GID, p.User.AdditionalGids = c.user.UID, c.user.GID, c.user.AdditionalGids
+	}
 	p.Env = append(slices.Clone(p.Env), c.mark)
 	if c.TTY {
 		p.ConsoleSize = &specs.Box{Height: uint(c.Size.Rows), Width: uint(c.Size.Columns)}

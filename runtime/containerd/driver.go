@@ -95,6 +95,7 @@ type Driver struct {
 	held        heldContainers
 	draining    sync.Map // container IDs of exited commands, by a channel that is closed after their output
 	removed     removedAllocs
+	userLookups keylock.Set // by container ID
 	output      outputResumer
 	sweptDaemon atomic.Int64   // PID, see sweepSnapshots
 	background  sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled

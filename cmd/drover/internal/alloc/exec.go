@@ -29,6 +29,7 @@ type execOptions struct {
 
 	env     []string
 	workDir string
+	user    string
 }
 
 // NewExecCommand returns the `alloc exec` command.
@@ -47,7 +48,8 @@ secrets, which receives no traffic and is deleted afterwards. That also works wh
 the job is crashing or stopped.
 
 If no command is given, a shell is started: bash if available, otherwise sh.
---env and --workdir need the programs env and sh in the task.
+--env and --workdir need the programs env and sh in the task. In a privileged
+job, --user requires the capability alloc-node-exec.
 
 On a terminal, type ~. at the start of a line to disconnect, or ~~ to send a ~.
 
@@ -91,6 +93,7 @@ Exit codes:
 	fs.StringVar(&o.group, "group", "", "with --new, the `group` of the task")
 	fs.StringArrayVar(&o.env, "env", nil, "set a variable, as `NAME=value`; -e does the same (repeatable)")
 	fs.StringVarP(&o.workDir, "workdir", "w", "", "`directory` to run the command in")
+	fs.StringVarP(&o.user, "user", "u", "", "in a container, run as this `user`: a name or ID, with an optional :group")
 	fs.Lookup("escape").Value = escapeOrEnv{fs.Lookup("escape").Value, &o.env}
 	return cmd
 }
@@ -122,7 +125,7 @@ func exec(ctx context.Context, a *cli.App, o execOptions, ref string, command []
 	}
 
 	run := func(allocID, task string) (err error) {
-		req := api.ExecRequest{AllocID: allocID, Task: task, Command: command, TTY: o.tty}
+		req := api.ExecRequest{AllocID: allocID, Task: task, Command: command, TTY: o.tty, User: o.user}
 		if len(command) == 0 {
 			if req.Command, err = findShell(ctx, c, req, o.noShellHint(ref, allocID)); err != nil {
 				return err
