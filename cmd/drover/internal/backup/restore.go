@@ -29,6 +29,7 @@ type restore struct {
 	app       *cli.App
 	out       cli.Output
 	volume    string
+	job       string
 	req       api.BackupRestoreRequest
 	at        cli.BackupTimeFlag
 	detach    bool
@@ -46,11 +47,15 @@ goes into a new volume. Otherwise the volume must be unused or deleted, and its 
 contents are kept. The other volumes that its allocation writes to are restored from the
 same backup. The restore continues if you interrupt the command.
 
+With --job, all volumes that a stopped job or Compose project writes to are restored from
+one backup, one after another. Do not interrupt that.
+
 To restore a whole cluster, use ` + "`drover up --restore`" + `. That cluster waits for its old
 machines until --lost-nodes declares that they are powered off and will not return. After
 any restore or recovery of the cluster, that also ends the delay of singletons.`,
 		Example: "  drover backup restore --volume ledger --as ledger-copy\n" +
 			"  drover backup restore --volume ledger --at 2h\n" +
+			"  drover backup restore --job shop\n" +
 			"  drover backup restore --lost-nodes",
 		Args: r.validate,
 		RunE: a.WithClient(r.run),
@@ -58,6 +63,7 @@ any restore or recovery of the cluster, that also ends the delay of singletons.`
 
 	fs := cmd.Flags()
 	fs.StringVar(&r.volume, "volume", "", "`name` of the volume")
+	fs.StringVar(&r.job, "job", "", "restore all volumes that this `job` writes to")
 	fs.StringVar(&r.req.As, "as", "", "restore into a new volume with this `name`")
 	fs.Var(&r.at, "at", "use the newest backup up to this time: a backup's ID, a time, or an age such as 2h")
 	fs.StringVar(&r.req.Node, "node", "", "`node` whose data to restore, if a named volume was on several")
@@ -72,6 +78,9 @@ any restore or recovery of the cluster, that also ends the delay of singletons.`
 	for _, name := range []string{"as", "at", "node", "alone"} {
 		cmd.MarkFlagsMutuallyExclusive(name, "cancel", "lost-nodes")
 	}
+	for _, name := range []string{"volume", "as", "node", "alone", "detach", "cancel", "lost-nodes"} {
+		cmd.MarkFlagsMutuallyExclusive("job", name)
+	}
 	return cmd
 }
 
@@ -80,7 +89,7 @@ func (r *restore) validate(cmd *cobra.Command, args []string) error {
 	case len(args) > 0:
 		return errors.New("`drover backup restore` takes no arguments; select a volume with --volume, and a backup " +
 			"with --at")
-	case r.volume == "" && !r.lostNodes:
+	case r.volume == "" && r.job == "" && !r.lostNodes:
 		return errors.New("specify a volume with --volume; to restore a whole cluster, use `drover up --restore`")
 	case r.req.As == "" && cmd.Flags().Changed("as"): // an unset shell variable must not replace the original
 		return errors.New("--as is empty; omit it to restore the volume in place")
@@ -104,6 +113,10 @@ func (r *restore) run(ctx context.Context, c *api.Client, _ []string) error {
 	if !r.at.Time.IsZero() {
 		r.req.At = r.at.Time.UnixNano()
 	}
+	if r.job != "" {
+		return r.restoreJob(ctx, c)
+	}
+
 	res, err := c.RestoreBackup(ctx, r.volume, &r.req, api.WriteOptions{})
 	if err != nil {
 		return err
