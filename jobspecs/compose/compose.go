@@ -30,6 +30,8 @@ type Input struct {
 	Profiles []string // profiles to enable
 	OneGroup bool     // put all services in one group, so that they share a node as in Compose
 
+	Scale map[string]int // replaces the scale of services
+
 	// HostPaths selects what data directories outside the project become: "volumes", or "node" for the same paths on
 	// the node. It is empty if the user has not chosen.
 	HostPaths string

@@ -64,6 +64,9 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 	})
 	if err == nil {
+		if err := in.scaleServices(p); err != nil {
+			return nil, err
+		}
 		if err := in.checkSize(p); err != nil {
 			return nil, err
 		}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,7 @@ type composeOptions struct {
 	envFiles, profiles []string
 	name, hostPaths    string
 	oneGroup           bool
+	scale              []string
 }
 
 func (o *composeOptions) addFlags(cmd *cobra.Command) {
@@ -29,6 +32,7 @@ func (o *composeOptions) addFlags(cmd *cobra.Command) {
 	fs.StringArrayVar(&o.envFiles, "env-file", nil,
 		"read environment variables from this `file` instead of .env (repeatable)")
 	fs.StringArrayVar(&o.profiles, "profile", nil, "include the services of a `profile` (repeatable)")
+	fs.StringArrayVar(&o.scale, "scale", nil, "set the scale of a Compose service, as `SERVICE=N` (repeatable)")
 	fs.StringVarP(&o.name, "project-name", "p", "", "`name` of the Compose project and its job")
 	fs.StringVar(&o.hostPaths, "host-paths", "",
 		"`place` for data directories outside the Compose project: volumes or node")
@@ -41,6 +45,9 @@ func (o *composeOptions) rejectFlags() error {
 	if len(o.envFiles) > 0 || len(o.profiles) > 0 || o.oneGroup {
 		return errors.New("--env-file, --profile and --one-group apply only to Compose files")
 	}
+	if len(o.scale) > 0 {
+		return errors.New("--scale applies only to Compose files")
+	}
 	if o.name != "" || o.hostPaths != "" {
 		return errors.New("--project-name and --host-paths apply only to Compose files")
 	}
@@ -51,10 +58,18 @@ func (o *composeOptions) rejectFlags() error {
 func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compose.Input, error) {
 	in := compose.Input{
 		Dir: ".", Environ: os.Environ(), EnvFiles: o.envFiles, Profiles: o.profiles, OneGroup: o.oneGroup,
-		HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(),
+		HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(), Scale: map[string]int{},
 	}
 	if !slices.Contains([]string{"", "volumes", "node"}, o.hostPaths) {
 		return in, fmt.Errorf("invalid --host-paths %q: use volumes or node", o.hostPaths)
+	}
+	for _, entry := range o.scale {
+		service, number, _ := strings.Cut(entry, "=")
+		n, err := strconv.ParseUint(number, 10, 16)
+		if err != nil {
+			return in, fmt.Errorf("invalid --scale %q: write SERVICE=N", entry)
+		}
+		in.Scale[service] = int(n)
 	}
 	if o.name != "" {
 		in.Environ = append(in.Environ, "COMPOSE_PROJECT_NAME="+o.name)

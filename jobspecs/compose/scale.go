@@ -1,0 +1,27 @@
+package compose
+
+import (
+	"fmt"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// scaleServices applies Input.Scale.
+func (in Input) scaleServices(p *types.Project) error {
+	for _, name := range sorted(in.Scale) {
+		s, enabled := p.Services[name]
+		disabled, exists := p.DisabledServices[name]
+		switch {
+		case exists:
+			return fmt.Errorf("--scale: service %q belongs to a profile; add --profile %s", name, disabled.Profiles[0])
+		case !enabled:
+			return fmt.Errorf("--scale: the project has no service %q", name)
+		case in.Scale[name] > 1 && s.ContainerName != "":
+			return fmt.Errorf("--scale: service %q cannot have replicas, because it has a container_name", name)
+		}
+
+		s.SetScale(in.Scale[name])
+		p.Services[name] = s
+	}
+	return nil
+}
