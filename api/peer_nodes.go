@@ -145,6 +145,7 @@ type RunOrder struct {
 
 	Volumes *state.VolumeScope `json:",omitempty"` // resolves their volume names; since feature level 4
 	Images  *state.ImageScope  `json:",omitempty"` // the cached images that they may use; since feature level 4
+	Moved   bool               `json:",omitempty"` // a Compose service that last ran on another node
 
 	// Deprecated: Plain was never transmitted and is no longer set.
 	Plain bool `json:"-"`

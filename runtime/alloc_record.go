@@ -58,6 +58,7 @@ type record struct {
 
 	Volumes *state.VolumeScope `json:",omitempty"` // see Assigned
 	Images  *state.ImageScope  `json:",omitempty"`
+	Moved   bool               `json:",omitempty"`
 
 	Generation uint64 `json:",omitempty"` // restore generation of a singleton's fencing token
 
@@ -125,7 +126,7 @@ func checksum(b []byte) string {
 // newRecord returns the record of a newly assigned allocation.
 func newRecord(as Assigned, cfg *Config) *record {
 	rec := &record{Format: recordFormat, BootID: cfg.BootID, Origin: cfg.timerOrigin(), Tasks: map[string]taskRecord{},
-		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images}
+		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images, Moved: as.Moved}
 	rec.assign(as)
 	if !rec.Job.IsAdopted(rec.group()) {
 		rec.Pod = rec.group().Pod

@@ -126,6 +126,8 @@ func TestComposeServiceInheritsImageVolumes(t *testing.T) {
 		"another replica": {func(as runtime.Assigned) { as.Alloc.Index = 1 }, 1},
 		"deleted job":     {func(as runtime.Assigned) { as.Job.CreateIndex = 10 }, 1},
 		"starts first":    {func(as runtime.Assigned) { as.Job.TaskGroups[1].Update.MaxSurge = new(1) }, 1},
+		"default order":   {func(as runtime.Assigned) { as.Job.TaskGroups[1].Update.MaxSurge = nil }, 2},
+		"returns":         {func(runtime.Assigned) {}, 1},
 	} {
 		withHarness(t, func(t *testing.T, h *harness) {
 			compose := func() runtime.Assigned {
@@ -140,6 +142,7 @@ func TestComposeServiceInheritsImageVolumes(t *testing.T) {
 
 			next := compose()
 			next.Alloc.ID, next.Alloc.CreateIndex = "f"+allocID[1:], 11
+			next.Moved = name == "returns"
 			c.change(next)
 			h.stop(allocID)
 			h.run(next) // while the old task is still stopping
@@ -173,4 +176,25 @@ func TestSecretsOfAContainerThatStartsAsRoot(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestComposeServiceReportsImageVolumes(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.useImages(t.TempDir(), "created")
+		h.run(service(state.Task{Name: "t", Driver: "docker", Config: conf{"docker_defaults": true}}))
+		h.sleep(time.Minute)
+		if got := h.view(allocID).Tasks["t"].ImageVolumes; got != state.ImageVolumesKept {
+			t.Errorf("with a VOLUME: got %q", got)
+		}
+
+		dirs, _ := filepath.Glob(filepath.Join(h.dir, "*", allocID, ".volumes"))
+		if err := os.RemoveAll(dirs[0]); err != nil {
+			t.Fatal(err)
+		}
+		h.reopen()
+		h.sleep(time.Minute)
+		if got := h.view(allocID).Tasks["t"].ImageVolumes; got != state.ImageVolumesNone {
+			t.Errorf("without one, after the agent has restarted: got %q", got)
+		}
+	})
 }

@@ -20,9 +20,10 @@ func (r *record) followsDocker() bool {
 }
 
 // inheritsImageVolumes reports whether the allocation continues with the image volumes of its predecessor on the node,
-// like a container that Compose recreates. It cannot if the two may run at the same time.
+// like a container that Compose recreates. It cannot if max_surge makes the two run at the same time. Without that
+// setting, the leader stops a predecessor with such volumes first.
 func (r *record) inheritsImageVolumes() bool {
-	return r.followsDocker() && (r.group().Alone() || state.OnEveryNode(r.Job.Type))
+	return r.followsDocker() && (r.group().Alone() || r.group().Update.MaxSurge == nil || state.OnEveryNode(r.Job.Type))
 }
 
 // succeeds reports whether other is an earlier allocation of the same slot. Those of a deleted job are not.
@@ -47,9 +48,29 @@ func (a *alloc) hasImageVolumes(rec *record) bool {
 	return err == nil
 }
 
+// imageVolumesOf returns the state.TaskState.ImageVolumes of a task. It looks at the directory, so that it also covers
+// the containers of older agents.
+func (a *alloc) imageVolumesOf(rec *record, task string) string {
+	if rec.Ended || !rec.followsDocker() {
+		return ""
+	}
+
+	// A poststop task starts only at the end, and must not leave the answer open until then.
+	spec := rec.task(task)
+	runsLast := spec != nil && spec.Hook() == state.HookPoststop
+	if rec.Tasks[task].State.StartedAt == 0 && !runsLast {
+		return ""
+	}
+
+	if _, err := os.Lstat(filepath.Join(a.dir, volumesName, task)); errors.Is(err, fs.ErrNotExist) {
+		return state.ImageVolumesNone
+	}
+	return state.ImageVolumesKept
+}
+
 // imageVolumeSteps returns the step that takes over the image volumes. It is one rename, so a crash cannot split them.
 func (a *alloc) imageVolumeSteps(rec *record) []Step {
-	if !rec.inheritsImageVolumes() {
+	if !rec.inheritsImageVolumes() || rec.Moved {
 		return nil
 	}
 

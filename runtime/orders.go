@@ -26,6 +26,7 @@ type Assigned struct {
 	// feature level 4.
 	Volumes *state.VolumeScope
 	Images  *state.ImageScope // likewise, determines which cached images may be used
+	Moved   bool              // likewise: its slot last ran on another node, so image volumes here are outdated
 }
 
 // reportAgainInterval is the minimum time between repeated reports of a finished allocation.

@@ -227,6 +227,7 @@ func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
 			s.Checks = checks[name]
 		}
 		s.Variables = tr.dependencies()
+		s.ImageVolumes = a.imageVolumesOf(rec, name)
 		s.RestartCause, s.RestartPending = tr.pendingRestart(a.r.cfg.timerNow(rec))
 		s.Restarting = tr.Restart != ""
 		if tr.Phase == phaseRunning {

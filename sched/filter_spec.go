@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
@@ -28,6 +29,7 @@ type groupSpec struct {
 	limits           []*distinctLimit    // distinct_hosts and distinct_property
 	jobDistinctHosts bool                // distinct_hosts applies to the whole job
 	exclusive        bool                // an allocation starts only after its predecessor has stopped
+	orderByImage     bool                // see takesOverFrom
 	volumes          []state.VolumeRequest
 	volumeSnap       *state.Snapshot // resolves volume names; may be nil
 	needsAddress     bool            // each allocation needs its own IP address
@@ -46,6 +48,7 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 		devices: newDeviceSpecs(g), limits: distinctLimits(job, g), spreads: spreadsOf(job, g),
 		exclusive: g.Alone() || job.Type == state.JobTypeSystem, count: job.CountInForce(g),
 	}
+	a.orderByImage = g.Update.MaxSurge == nil && imagevolume.PassedOn(job, g)
 	a.scaled = g.ScalesTasks() && g != job.Group(g.Name)
 	a.jobDistinctHosts = slices.ContainsFunc(a.limits, func(l *distinctLimit) bool { return l.hosts && l.scope == "" })
 	a.hardwareBytes = coreBytes * a.cores

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
@@ -60,7 +61,7 @@ func (g *groupDiff) whyNotRebalanced(d *jobDiff) string {
 		return "it is being replaced by another group"
 	case len(g.slots) == 0:
 		return ""
-	case group.KeepsData():
+	case group.KeepsData(), g.anyLive(imagevolume.Kept):
 		return "it has local data"
 	case g.inRollout && (g.status == state.RolloutRunning || g.status == state.RolloutPaused):
 		return "a deployment is in progress"

@@ -257,9 +257,11 @@ func (p *pass) placeBatch(out *outcome, g *groupOutcome, reqs []request) bool {
 	s, spec := g.searchFor(reqs[0].spec), reqs[0].spec
 
 	// A group with data never runs twice in a slot, so no node is tried until the old allocation has stopped.
-	if spec.exclusive {
+	if spec.exclusive || spec.orderByImage {
 		reqs = slices.DeleteFunc(slices.Clone(reqs), func(r request) bool {
 			switch {
+			case !spec.exclusive && !spec.takesOverFrom(r.stopping):
+				return false
 			case r.stopping != nil:
 				g.fitsInPlaceOf(spec, r.stopping)
 				g.waits.delay(waitForStop, "", r)

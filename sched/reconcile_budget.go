@@ -107,7 +107,7 @@ func (g *groupDiff) disrupt(d *jobDiff, s *slot, a *state.Alloc) {
 // first, and how many slots may be unavailable.
 func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUnavailable int) {
 	group := rep.to.group
-	if g.system == nil && !rep.old.Singleton && !g.spec.group.Ordered {
+	if g.system == nil && !rep.old.Singleton && !g.spec.group.Ordered && !rep.passesImageVolumes() {
 		surge, strictSurge = group.Surge()
 	}
 	maxUnavailable = group.Update.MaxParallel

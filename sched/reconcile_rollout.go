@@ -423,6 +423,9 @@ func (g *groupDiff) describeStrategy() string {
 	case g.rollout.Canarying():
 		return fmt.Sprintf("Starts %d new alongside %d old as canaries, then %s.", g.rollout.Canaries, count,
 			describePromotion(g.spec.job))
+	case surge > 0 && g.passesImageVolumes():
+		return fmt.Sprintf("Replaces %d at a time, old before new to keep any data in the image's VOLUME. Minimum "+
+			"available: %d.", u.MaxParallel, minAvailable)
 	case surge > 0 && strictSurge:
 		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d.", u.MaxParallel, placeable)
 	case surge > 0:

@@ -116,7 +116,7 @@ func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
 	if m.outdated && g.spec.group.Update.Recreate {
 		return !g.waits.has(waitToAdvance)
 	}
-	together := m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive
+	together := m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive && !m.passesImageVolumes()
 	return together || state.RunsToEnd(d.job.Type)
 }
 

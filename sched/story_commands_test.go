@@ -151,6 +151,8 @@ func (s *story) setGroup(g *state.TaskGroup, k, v string) bool {
 		s.updateOf(g, v)
 	case "compose": // follows image
 		task.Driver, task.Config["docker_defaults"] = "docker", true
+	case "image_volumes": // what its node reports
+		task.Env = map[string]string{"IMAGE_VOLUMES": v}
 	case "mount":
 		task.Config["volumes"] = []any{v}
 	case "depends_on":
@@ -190,13 +192,6 @@ func (s *story) setGroup(g *state.TaskGroup, k, v string) bool {
 		return s.setResources(&task.Resources, k, v)
 	}
 	return true
-}
-
-// dependency parses "db healthy", "db.main started" or, for a group of the same job, ".main healthy".
-func dependency(words string) state.Dependency {
-	on, condition, _ := strings.Cut(words, " ")
-	job, group, _ := strings.Cut(on, ".")
-	return state.Dependency{Job: job, Group: group, Condition: condition}
 }
 
 // checkedAt returns a service with an HTTP check of a path.

@@ -185,3 +185,12 @@ func (s *story) availability() string {
 	}
 	return strings.Join(out, "; ")
 }
+
+// dependency parses "db healthy", "db.main started" or, for a group of the same job, ".main healthy". The
+// word "ordered" may follow.
+func dependency(words string) state.Dependency {
+	words, ordered := strings.CutSuffix(words, " ordered")
+	on, condition, _ := strings.Cut(words, " ")
+	job, group, _ := strings.Cut(on, ".")
+	return state.Dependency{Job: job, Group: group, Condition: condition, Ordered: ordered}
+}

@@ -210,6 +210,7 @@ func (w *world) fillTaskState(a *state.Alloc, main *state.TaskState, health stat
 		return
 	}
 	g := j.Group(a.TaskGroup)
+	main.ImageVolumes = g.Tasks[0].Env["IMAGE_VOLUMES"]
 	if len(g.Tasks[0].Templates) > 0 {
 		read := state.VariableDependency{Path: "app/db"}
 		if v := w.snap().VariableAt(a.Namespace, read.Path, a.ReadsAt()); v != nil {

@@ -191,7 +191,16 @@ type TaskState struct {
 	RestartError string `json:",omitempty"`
 	// ExposedPort is the lowest TCP port that the task's image exposes, or 0. From level 6 on.
 	ExposedPort uint16 `json:",omitempty"`
+	// ImageVolumes tells whether a started task with docker_defaults keeps directories for a VOLUME of its image. It is
+	// empty if that is unknown. From level 7 on.
+	ImageVolumes string `json:",omitempty"`
 }
+
+// Values of TaskState.ImageVolumes.
+const (
+	ImageVolumesNone = "none"
+	ImageVolumesKept = "kept"
+)
 
 // MaxTaskEvents limits the length of TaskState.Events.
 const MaxTaskEvents = 10

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Report is the command that stores the allocation states reported by one or more nodes. See PackReports.
@@ -26,6 +27,7 @@ func (c Report) info() commandInfo {
 		needs(4, reports(ReportRun.needsLevel4, NodeReport.needsLevel4)),
 		needs(5, reports(ReportRun.needsLevel5, NodeReport.needsLevel5)),
 		needs(6, reports(ReportRun.needsLevel6, NodeReport.needsLevel6)),
+		needs(feature.ImageVolumes, reports(ReportRun.needsLevel7, NodeReport.needsLevel7)),
 	)
 	return commandInfo{kind: "Report", level: level, at: c.Time}
 }
@@ -266,6 +268,7 @@ func truncateTasks(in map[string]TaskState) map[string]TaskState {
 		ts.RestartCause = cause.Code(truncate(string(ts.RestartCause), maxNameBytes))
 		ts.RestartError = truncate(ts.RestartError, maxTextBytes)
 		ts.ResizeError = truncate(ts.ResizeError, maxTextBytes)
+		ts.ImageVolumes = truncate(ts.ImageVolumes, maxNameBytes)
 		for i := range ts.Events {
 			ts.Events[i].Type = truncate(ts.Events[i].Type, maxNameBytes)
 			ts.Events[i].Message = truncate(ts.Events[i].Message, maxTextBytes)

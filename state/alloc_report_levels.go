@@ -3,10 +3,15 @@ package state
 import (
 	"maps"
 	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // AtLevel returns the report without the fields that a cluster at the given level cannot store.
 func (r NodeReport) AtLevel(level int) NodeReport {
+	if level < feature.ImageVolumes && r.needsLevel7() {
+		r = r.withTasks(tasksWithoutLevel7)
+	}
 	if level < 6 && r.needsLevel6() {
 		r = r.withTasks(tasksWithoutLevel6)
 	}
@@ -171,6 +176,31 @@ func tasksWithoutLevel6(tasks map[string]TaskState) map[string]TaskState {
 	for name, ts := range out {
 		ts.ExposedPort = 0
 		ts.RestartError = ""
+		out[name] = ts
+	}
+	return out
+}
+
+func (r NodeReport) needsLevel7() bool {
+	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel7) ||
+		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool { return tasksNeedLevel7(a.Tasks) })
+}
+
+func (r ReportRun) needsLevel7() bool { return tasksNeedLevel7(r.Tasks) }
+
+func tasksNeedLevel7(tasks map[string]TaskState) bool {
+	for _, ts := range tasks {
+		if ts.ImageVolumes != "" {
+			return true
+		}
+	}
+	return false
+}
+
+func tasksWithoutLevel7(tasks map[string]TaskState) map[string]TaskState {
+	out := maps.Clone(tasks)
+	for name, ts := range out {
+		ts.ImageVolumes = ""
 		out[name] = ts
 	}
 	return out

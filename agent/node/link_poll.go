@@ -214,7 +214,7 @@ func (l *Link) buildOrders(resp *api.PollResponse) (runtime.Orders, error) {
 				r.Alloc.JobVersion)
 		}
 		for _, a := range r.Rows() {
-			as := runtime.Assigned{Alloc: a, Job: resp.Jobs[i], Volumes: r.Volumes, Images: r.Images}
+			as := runtime.Assigned{Alloc: a, Job: resp.Jobs[i], Volumes: r.Volumes, Images: r.Images, Moved: r.Moved}
 			l.assigned[a.ID] = as
 			o.Run = append(o.Run, as)
 		}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
@@ -124,11 +125,13 @@ type orderKey struct {
 func (r *runOrders) add(a *state.Alloc) {
 	key := orderKey{group: a.AllocGroup, created: a.CreateIndex}
 	i, known := r.positions[key]
-	if !known || !canShareOrder(a) {
+	moved := r.hasMoved(a)
+	if shares := canShareOrder(a) && !moved; !known || !shares {
 		i = len(r.resp.Run)
 		r.resp.Run = append(r.resp.Run, r.order(a))
+		r.resp.Run[i].Moved = moved
 		r.addJob(a)
-		if canShareOrder(a) {
+		if shares {
 			if r.positions == nil {
 				r.positions = map[orderKey]int{}
 			}
@@ -147,6 +150,20 @@ func (r *runOrders) order(a *state.Alloc) api.RunOrder {
 		o.Volumes, o.Images = r.snap.VolumeScope(j, g), r.snap.ImageScope(j, g)
 	}
 	return o
+}
+
+// hasMoved reports whether a new allocation of a Compose service follows one on another node.
+func (r *runOrders) hasMoved(a *state.Alloc) bool {
+	j := r.snap.Job(a.Namespace, a.JobID)
+	if a.ClientStatus != state.ClientPending || j == nil {
+		return false
+	}
+	if g := j.Group(a.TaskGroup); g == nil || !imagevolume.PassedOn(j, g) {
+		return false
+	}
+
+	last := imagevolume.Residents(r.snap, j, a.TaskGroup)[a.Index]
+	return last != nil && last.NodeID != a.NodeID
 }
 
 // canShareOrder reports whether an allocation has no individual address, ports, cores, devices or history.

@@ -117,6 +117,7 @@ const (
 	AcceptRollback  = 7 // submitting the version that a rollback has restored ends the report of that rollback
 	CheckCanaries   = 7 // a new or changed check gets canaries, like a changed task
 	PullProgress    = 7 // a preparation reports the progress of its downloads
+	ImageVolumes    = 7 // state.TaskState.ImageVolumes
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
 	ResumeAfterStop = 7 // an allocation counts as moved even if its predecessor stopped before it was placed
 	ProjectNames    = 7 // Compose projects share neither service names nor container names

@@ -69,3 +69,27 @@ func TestServicesStopFirstByDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestRoutedServicesLeaveTheOrderToTheCluster(t *testing.T) {
+	const routed = "labels: [traefik.enable=true]"
+	for keys, want := range map[string]bool{
+		routed: true,
+		"labels: ['traefik.tcp.routers.a.rule=HostSNI(`a.test`)']": true,
+		routed + ", volumes: ['/etc/ssl:/etc/ssl:ro']":             true,
+
+		"labels: [traefik.enable=false]":                          false,
+		routed + ", ports: ['80']":                                false,
+		routed + ", network_mode: host":                           false,
+		routed + ", volumes: [/data]":                             false,
+		routed + ", volumes: ['/etc/app:/etc/app']":               false,
+		routed + ", deploy: {update_config: {order: stop-first}}": false,
+	} {
+		r, err := convertKeys(t, t.TempDir(), keys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if own, _, _ := strings.Cut(string(r.Job), `group "b"`); strings.Contains(own, "max_surge") == want {
+			t.Errorf("%s: want the default order: %t\n%s", keys, want, own)
+		}
+	}
+}

@@ -2,10 +2,13 @@ package compose
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/state"
 )
 
 // maxParallel limits update.max_parallel.
@@ -110,6 +113,8 @@ func (c *converter) update(g *group, b *body) {
 	// As in Compose, the new container takes the place of the old one, with its node, ports and anonymous volumes.
 	switch {
 	case g.global():
+	case u.Order == "" && g.isRouted() && g.mayRunTwice() && !c.isOneShot(g):
+		// The default starts the new one first, unless the node reports a VOLUME in the image.
 	case u.Order != "start-first", c.isOneShot(g):
 		b.Set("max_surge", 0)
 	case slices.ContainsFunc(g.services, (*service).writesAlone):
@@ -118,6 +123,25 @@ func (c *converter) update(g *group, b *body) {
 	default:
 		b.Set("max_surge", 1)
 	}
+}
+
+// isRouted reports whether the ingress sends requests to a service of the group.
+func (g *group) isRouted() bool {
+	return slices.ContainsFunc(g.services, func(s *service) bool {
+		tags, _ := labels(s)
+		return len(routersIn(tags)) > 0 || hasStreamRouter(tags)
+	})
+}
+
+// mayRunTwice reports whether the files give the group no port, data or device that two versions would compete for.
+func (g *group) mayRunTwice() bool {
+	writable := func(m mount) bool { return !m.readOnly }
+	writesToNode := func(m mount) bool { return writable(m) && path.IsAbs(m.source) }
+	return !slices.ContainsFunc(g.services, func(s *service) bool {
+		usesNode := len(s.Ports) > 0 || s.mode == state.NetworkHost || len(s.Devices) > 0
+		return usesNode || slices.ContainsFunc(s.mounts.volumes, writable) ||
+			slices.ContainsFunc(s.mounts.paths, writesToNode)
+	})
 }
 
 // writesAlone reports whether a service writes to a volume without having replicas, as a database does.

@@ -47,6 +47,13 @@ func routersIn(tags []string) (routers []router) {
 	return routers
 }
 
+// hasStreamRouter reports whether a service's tags define a TCP or UDP router.
+func hasStreamRouter(tags []string) bool {
+	all := "\n" + strings.ToLower(strings.Join(tags, "\n"))
+	has := func(prefix string) bool { return strings.Contains(all, "\n"+prefix) }
+	return (has("traefik.tcp.routers.") || has("traefik.udp.routers.")) && !has("traefik.enable=false")
+}
+
 // bypasses reports whether Traefik applies a guard to the router, and the router's own options lack it.
 func (r router) bypasses(g guard) bool {
 	entryPoints := commaList(r.options["entrypoints"])

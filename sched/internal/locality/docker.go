@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
@@ -13,8 +14,7 @@ import (
 // FollowsDocker reports whether a group has a task with docker_defaults, as Compose services do. Such a group was
 // written for one machine. A job that runs on every node has no node to choose.
 func FollowsDocker(job *state.Job, g *state.TaskGroup) bool {
-	asks := func(t state.Task) bool { return t.Config["docker_defaults"] == true }
-	return job.Type == state.JobTypeService && slices.ContainsFunc(g.Tasks, asks)
+	return imagevolume.PassedOn(job, g)
 }
 
 // Residents returns the allocations whose nodes and image volumes the next ones of a group take over, by index. It
@@ -23,7 +23,7 @@ func Residents(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int
 	if !FollowsDocker(job, g) {
 		return nil
 	}
-	return lastStarted(snap, job, g)
+	return imagevolume.Residents(snap, job, g.Name)
 }
 
 // ImageVolumeHolders returns the allocations of a group that may have its image volumes: the residents, and their
@@ -47,14 +47,17 @@ func ImageVolumeHolders(snap *state.Snapshot, job *state.Job, g *state.TaskGroup
 
 // NodePaths returns the paths on its node in which a group that follows Docker keeps data. Other jobs are written for
 // a cluster, and may rely on a path being the same file system on all nodes.
-func NodePaths(job *state.Job, g *state.TaskGroup) (paths []string) {
+func NodePaths(job *state.Job, g *state.TaskGroup) []string { return mountedPaths(job, g, true) }
+
+func mountedPaths(job *state.Job, g *state.TaskGroup, onlyWritable bool) (paths []string) {
 	if !FollowsDocker(job, g) {
 		return nil
 	}
 
 	for _, t := range g.Tasks {
 		for _, mount := range slices.Concat(list(t.Config["volumes"]), list(t.Config["mount"])) {
-			if source := path.Clean(writableSource(mount)); holdsData(source) {
+			source, writable := sourceOf(mount)
+			if source = path.Clean(source); holdsData(source) && (writable || !onlyWritable) {
 				paths = append(paths, source)
 			}
 		}
@@ -70,19 +73,17 @@ func list(option any) []any {
 	return []any{option}
 }
 
-// writableSource returns the source of an entry of volumes or of a mount block, or "" if it is read-only.
-func writableSource(mount any) string {
+// sourceOf returns the source of an entry of volumes or of a mount block.
+func sourceOf(mount any) (source string, writable bool) {
 	switch m := mount.(type) {
 	case string:
-		if parts := strings.Split(m, ":"); len(parts) < 3 || !slices.Contains(strings.Split(parts[2], ","), "ro") {
-			return parts[0]
-		}
+		parts := strings.Split(m, ":")
+		return parts[0], len(parts) < 3 || !slices.Contains(strings.Split(parts[2], ","), "ro")
 	case map[string]any:
-		if source, ok := m["source"].(string); ok && m["readonly"] != true {
-			return source
-		}
+		source, _ = m["source"].(string)
+		return source, m["readonly"] != true
 	}
-	return ""
+	return "", false
 }
 
 // holdsData reports whether the source of a mount is a path on the node, other than a socket or the kernel's files.
