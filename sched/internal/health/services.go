@@ -54,6 +54,7 @@ func (o *overview) checkRoutes() {
 	}
 	if web {
 		o.checkNodeIngress(named)
+		o.checkTakenWebPorts()
 	}
 	o.checkPublishedPorts(o.snap.BusyPorts())
 	o.checkOldAgents(routes)
