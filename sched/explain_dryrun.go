@@ -45,7 +45,11 @@ func (o Options) DryRunAll(snap *state.Snapshot, cmd state.ApplyJobs, now int64)
 	views := make([]*state.PlanView, len(cmd.Jobs))
 	for _, i := range order {
 		j := cmd.Jobs[i].Job
-		views[i] = p.view(snap.Job(j.Namespace, j.ID), next.Job(j.Namespace, j.ID), snap.Index())
+		old := snap.Job(j.Namespace, j.ID)
+		views[i] = p.view(old, next.Job(j.Namespace, j.ID), snap.Index())
+		if old != nil && len(views[i].Diff) > 0 {
+			views[i].Outcome = forecastOutcome(p.snap, old, now, p.algorithm)
+		}
 	}
 	return views, nil
 }

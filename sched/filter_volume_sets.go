@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -87,6 +88,16 @@ func (jl *jobLayout) nodeOf(keys []string) string {
 	return ""
 }
 
+// nodeOfPaths returns the ID of the node on which a group of the set has data in a path, or "".
+func (jl *jobLayout) nodeOfPaths(set *volumeSet) string {
+	for _, spec := range set.specs {
+		if at, ok := jl.data[spec.group.Name][0]; ok && path.IsAbs(at.Volume) {
+			return at.Node.ID
+		}
+	}
+	return ""
+}
+
 // volumeSetReason keeps an allocation off a node if that would leave no node for another group of its job. Groups are
 // placed one after another, and those with dependencies much later, but a directory stays where the first one put it.
 func volumeSetReason(spec *groupSpec, n *candidateNode) reason {
@@ -102,7 +113,7 @@ func volumeSetReason(spec *groupSpec, n *candidateNode) reason {
 	}
 
 	set := jl.sets[i]
-	switch id := jl.nodeOf(set.keys); {
+	switch id := cmp.Or(jl.nodeOf(set.keys), jl.nodeOfPaths(set)); {
 	case id == n.node.ID:
 		return nil
 	case id != "":

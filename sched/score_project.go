@@ -32,7 +32,9 @@ func newProject(specs []*groupSpec) (p project) {
 		}
 
 		p.members = append(p.members, spec)
-		if spec.group.KeepsData() || len(spec.localVolumeKeys()) > 0 || hasFixedAddress(spec.group) {
+		hasData := spec.group.KeepsData() || len(spec.localVolumeKeys()) > 0 ||
+			len(locality.SharedPaths(spec.job, spec.group)) > 0
+		if hasData || hasFixedAddress(spec.group) {
 			p.settled = append(p.settled, spec)
 		}
 	}

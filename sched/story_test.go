@@ -135,6 +135,8 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 		w.register(s.job(args, groups))
 	case "plan":
 		return formatPlan(DryRun(w.snap(), s.job(args, groups), w.now))
+	case "forecast":
+		return s.forecast(s.job(args, groups))
 	case "config":
 		s.configure(pairs(args))
 	case "pool":

@@ -83,6 +83,23 @@ type PlanView struct {
 	// NewVolumes has the ID of the node on which each volume would be created empty, by name, or "" if no node fits.
 	// It is set for jobs that use volume.create, and omits per_alloc volumes.
 	NewVolumes map[string]string `json:",omitempty"`
+
+	// Outcome is set in the plan of an apply that changes a running service job with docker_defaults.
+	Outcome *PlanOutcome `json:",omitempty"`
+}
+
+// PlanOutcome predicts the end of a deployment: all dependencies are satisfied, and the replaced allocations have
+// released their resources.
+type PlanOutcome struct {
+	Unplaced []GroupExplanation `json:",omitempty"` // the groups whose new version has a node for no allocation
+	Moves    []PlannedMove      `json:",omitempty"`
+}
+
+// PlannedMove is an allocation whose replacement runs on another node.
+type PlannedMove struct {
+	TaskGroup    string
+	From, To     string // names of nodes
+	ImageVolumes bool   `json:",omitempty"` // it has data in a VOLUME of its image, which is lost
 }
 
 // PreemptedCopy is a lower-priority allocation that would be preempted.

@@ -19,7 +19,7 @@ type Location struct {
 // Volumes returns the locations of a group's data, by index. It ignores allocations of a purged job with the same
 // name.
 func Volumes(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]Location {
-	if !g.MountsVolumes() && len(NodePaths(job, g)) == 0 {
+	if !g.MountsVolumes() && len(mountedPaths(job, g, false)) == 0 {
 		return nil
 	}
 	renamed := func(a *state.Alloc) bool {
@@ -37,6 +37,9 @@ func Volumes(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]L
 	}
 	locations, inherited := lastWriters(snap, own, g), lastWriters(snap, snap.ReplacedAllocs(job, g), g)
 	if locations == nil && inherited == nil {
+		if shared := sharedData(snap, job, g); shared != nil {
+			return shared
+		}
 		return relatedData(snap, job, g)
 	}
 

@@ -155,7 +155,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err := o.planConverted(ctx, c, s); err != nil {
 		return err
 	}
-	if err := o.checkFit(ctx, c, s); err != nil {
+	if err := o.checkFit(ctx, a, c, s); err != nil {
 		return err
 	}
 

@@ -113,7 +113,7 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 	if err := s.checkRotation(plan); err != nil {
 		return err
 	}
-	return o.checkFit(ctx, c, s)
+	return o.checkFit(ctx, a, c, s)
 }
 
 // checkRequest returns the request that checks the valid files. It includes the jobs to prune, unless one of them may

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -14,8 +15,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkFit refuses an edit of a Compose project after which a service would fit on no node.
-func (o *applyOptions) checkFit(ctx context.Context, c *api.Client, s *jobSet) error {
+// checkFit refuses an edit of a Compose project after which a service would fit on no node. It warns of moves.
+func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
 	i := slices.IndexFunc(s.Jobs, func(j api.ApplyJob) bool { return j.Job == o.projectJob })
 	if i < 0 || o.storedProject == nil {
 		return nil
@@ -31,7 +32,7 @@ func (o *applyOptions) checkFit(ctx context.Context, c *api.Client, s *jobSet) e
 
 	// The plan cannot place a service on a volume that this apply has yet to fill.
 	unfilled := func(f compose.Fill) bool { return volumes[f.Volume] != nil && volumes[f.Volume].Unfilled }
-	if o.storedProject.Stop || slices.ContainsFunc(o.fills(), unfilled) {
+	if slices.ContainsFunc(o.fills(), unfilled) {
 		return nil
 	}
 
@@ -40,7 +41,9 @@ func (o *applyOptions) checkFit(ctx context.Context, c *api.Client, s *jobSet) e
 		return err
 	}
 	j, view := o.projectJob, &plan.Jobs[i].PlanView
-	if view.Explanation == nil || len(s.Stops) > 0 {
+	unplaced := unplacedGroups(view, len(s.Stops) > 0)
+	if len(unplaced) == 0 || o.storedProject.Stop {
+		warnOfMoves(a.Err, j, view)
 		return nil
 	}
 
@@ -51,31 +54,86 @@ func (o *applyOptions) checkFit(ctx context.Context, c *api.Client, s *jobSet) e
 	if err != nil {
 		return err
 	}
-	return volumes.checkPlaced(j, view, allocs)
-}
-
-// checkPlaced refuses a plan in which no allocation of a running service has a node.
-func (m volumeMap) checkPlaced(j *state.Job, plan *state.PlanView, allocs []api.AllocListItem) error {
-	// What another service releases is not free in the plan, so the service may fit later.
-	if slices.ContainsFunc(plan.Groups, func(g state.GroupPlan) bool { return g.Stop+g.Replace > 0 }) {
-		return nil
+	if err := volumes.checkPlaced(j, view.Diff, unplaced, allocs); err != nil {
+		return err
 	}
 
-	for _, g := range plan.Explanation.Groups {
-		runs := func(a api.AllocListItem) bool {
-			return a.TaskGroup == g.TaskGroup && a.ClientStatus == state.ClientRunning
-		}
+	warnOfMoves(a.Err, j, view)
+	return nil
+}
+
+// unplacedGroups returns the groups whose new version will have a node for no allocation.
+func unplacedGroups(plan *state.PlanView, stopsJobs bool) []state.GroupExplanation {
+	if plan.Outcome != nil {
+		return plan.Outcome.Unplaced
+	}
+
+	// An older server plans only the first step, in which what another service releases is not free yet.
+	releases := slices.ContainsFunc(plan.Groups, func(g state.GroupPlan) bool { return g.Stop+g.Replace > 0 })
+	if plan.Explanation == nil || releases || stopsJobs {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(plan.Explanation.Groups), func(g state.GroupExplanation) bool {
 		planned := slices.IndexFunc(plan.Groups, func(p state.GroupPlan) bool { return p.TaskGroup == g.TaskGroup })
-		if g.Unplaced == 0 || planned < 0 || !fitsNowhere(plan.Groups[planned]) || !slices.ContainsFunc(allocs, runs) {
+		return g.Unplaced == 0 || planned < 0 || !fitsNowhere(plan.Groups[planned])
+	})
+}
+
+// checkPlaced refuses an edit of a running service that is among the unplaced groups, or that depends on an edited one.
+// A service that waits for another reason, such as a drain, must not block the edits of others.
+func (m volumeMap) checkPlaced(j *state.Job, diff []state.DiffLine, unplaced []state.GroupExplanation,
+	allocs []api.AllocListItem) error {
+	edited := func(group string) bool {
+		return slices.ContainsFunc(diff, func(d state.DiffLine) bool {
+			return strings.HasPrefix(d.Path+".", "group."+group+".")
+		})
+	}
+	runs := func(group string) bool {
+		return slices.ContainsFunc(allocs, func(a api.AllocListItem) bool {
+			return a.TaskGroup == group && a.ClientStatus == state.ClientRunning
+		})
+	}
+
+	for _, g := range unplaced {
+		if !edited(g.TaskGroup) {
 			continue
 		}
-		// A service that waits for another reason, such as a drain, must not block the edits of others.
-		edited := func(d state.DiffLine) bool { return strings.HasPrefix(d.Path, "group."+g.TaskGroup+".") }
-		if slices.ContainsFunc(plan.Diff, edited) {
-			return m.unplaced(j, g)
+		if runs(g.TaskGroup) {
+			return m.unplaced(j, g, "the running service "+g.TaskGroup)
+		}
+
+		for _, other := range j.TaskGroups {
+			isNeeded := func(on state.Dependency) bool { return on.Group == g.TaskGroup }
+			if slices.ContainsFunc(j.OrderedDependencies(other.Name), isNeeded) && runs(other.Name) &&
+				edited(other.Name) {
+				return m.unplaced(j, g, fmt.Sprintf("%s, which the running service %s needs,", g.TaskGroup, other.Name))
+			}
 		}
 	}
 	return nil
+}
+
+// warnOfMoves names the services that lose their address or data because they cannot stay on their node.
+func warnOfMoves(w io.Writer, j *state.Job, plan *state.PlanView) {
+	if plan.Outcome == nil {
+		return
+	}
+
+	for _, move := range plan.Outcome.Moves {
+		var effects []string
+		publishes := func(n state.Network) bool { return len(n.ReservedPorts) > 0 || n.Mode == state.NetworkHost }
+		if slices.ContainsFunc(j.Group(move.TaskGroup).Networks, publishes) {
+			effects = append(effects, "its ports get another address")
+		}
+		if move.ImageVolumes {
+			effects = append(effects, "the data in its image's VOLUME is lost")
+		}
+
+		if len(effects) > 0 {
+			fmt.Fprintf(w, "Warning: service %q has to leave node %s, so %s.\n", move.TaskGroup, move.From,
+				strings.Join(effects, " and "))
+		}
+	}
 }
 
 func fitsNowhere(g state.GroupPlan) bool { return g.Place+g.Ignore+g.InPlace+g.Held == 0 }
@@ -174,9 +232,9 @@ func (m volumeMap) existing(groups ...state.TaskGroup) []string {
 	return slices.DeleteFunc(sortedMounts(groups...), func(name string) bool { return m[name] == nil })
 }
 
-// unplaced returns the refusal for a running service that no node would take.
-func (m volumeMap) unplaced(j *state.Job, g state.GroupExplanation) error {
-	text := "nothing was applied because the running service " + g.TaskGroup + " would fit on no node"
+// unplaced returns the refusal for a service that no node would take.
+func (m volumeMap) unplaced(j *state.Job, g state.GroupExplanation, subject string) error {
+	text := "nothing was applied because " + subject + " would fit on no node"
 	for _, r := range g.Reasons {
 		text += "\n  " + r.Detail
 	}

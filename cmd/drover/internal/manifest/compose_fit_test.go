@@ -58,6 +58,10 @@ func TestOnlyAnEditThatLeavesNoNodeIsRefused(t *testing.T) {
 		"more replicas":     {func(p *state.PlanView) { p.Groups[0].Ignore = 1 }, running, false},
 		"another is edited": {func(p *state.PlanView) { p.Diff[0].Path = "group.web.count" }, running, false},
 		"another releases":  {func(p *state.PlanView) { p.Groups[1].Stop = 1 }, running, false},
+		"but not enough": {func(p *state.PlanView) {
+			p.Groups[1].Stop, p.Outcome = 1, &state.PlanOutcome{Unplaced: p.Explanation.Groups}
+		}, running, true},
+		"fits in the end": {func(p *state.PlanView) { p.Outcome = &state.PlanOutcome{} }, running, false},
 	} {
 		plan := &state.PlanView{
 			Diff:        []state.DiffLine{{Path: "group.db.task.db.resources.memory"}},
@@ -66,9 +70,38 @@ func TestOnlyAnEditThatLeavesNoNodeIsRefused(t *testing.T) {
 		}
 		c.change(plan)
 
-		err := volumeMap{"data": {Volume: &state.Volume{}}}.checkPlaced(jobMounting("db data"), plan, c.allocs)
+		volumes := volumeMap{"data": {Volume: &state.Volume{}}}
+		err := volumes.checkPlaced(jobMounting("db data"), plan.Diff, unplacedGroups(plan, false), c.allocs)
 		if advises := strings.Contains(fmt.Sprint(err), "volume move data --to NODE"); advises != c.refused {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestNewDependencyOfARunningServiceMustFit(t *testing.T) {
+	j := jobMounting("web", "cache")
+	j.TaskGroups[0].DependsOn = []state.Dependency{{Group: "cache", Condition: state.DependsStarted, Ordered: true}}
+
+	err := volumeMap{}.checkPlaced(j, []state.DiffLine{{Path: "group.web.count"}, {Path: "group.cache"}},
+		[]state.GroupExplanation{{TaskGroup: "cache"}},
+		[]api.AllocListItem{{TaskGroup: "web", ClientStatus: state.ClientRunning}})
+	if !strings.Contains(fmt.Sprint(err), "cache, which the running service web needs") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMovesThatLoseSomethingAreNamed(t *testing.T) {
+	j := jobMounting("web", "queue", "worker")
+	j.TaskGroups[0].Networks = []state.Network{{ReservedPorts: []state.Port{{Value: 80}}}}
+
+	var out strings.Builder
+	warnOfMoves(&out, j, &state.PlanView{Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{
+		{TaskGroup: "web", From: "m1"}, {TaskGroup: "queue", From: "m1", ImageVolumes: true}, {TaskGroup: "worker"},
+	}}})
+	want := `Warning: service "web" has to leave node m1, so its ports get another address.
+Warning: service "queue" has to leave node m1, so the data in its image's VOLUME is lost.
+`
+	if out.String() != want {
+		t.Errorf("got %q", out.String())
 	}
 }
