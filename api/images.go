@@ -73,6 +73,8 @@ type ImageQuestion struct {
 	Auth  map[string]any `json:",omitempty"` // the auth block of the task's config, for its registry
 	// Login is a registry at which to try Auth, instead of resolving Image.
 	Login string `json:",omitempty"`
+	// Platforms asks the registry what a pinned Image is built for, instead of resolving it.
+	Platforms bool `json:",omitempty"`
 }
 
 // ImageAnswer is the result of resolving an image tag.
@@ -85,6 +87,9 @@ type ImageAnswer struct {
 	Code string `json:",omitempty"`
 	// Cause explains some errors that have no Code.
 	Cause cause.Code `json:",omitempty"`
+	// Platforms answers a question for them, such as "linux/amd64,linux/arm64". Indexed is set if an index lists them.
+	Platforms string `json:",omitempty"`
+	Indexed   bool   `json:",omitempty"`
 }
 
 // ImageResolveRequest resolves several image tags.

@@ -278,6 +278,7 @@ func jobWriteRoutes() []Route {
 			Request: reflect.TypeFor[RevertRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc: "revert a job to an older version",
 		},
+		jobPullRoute(),
 	}
 }
 

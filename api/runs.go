@@ -28,6 +28,8 @@ type DispatchResponse struct {
 	Repeated        bool `json:",omitempty"` // the child job was dispatched earlier with the same token
 	Index           uint64
 	RequestID       string
+	// Warning says why the run does not have the newest build that a task asks for.
+	Warning string `json:",omitempty"`
 }
 
 // RunCounts counts the runs that a job has started and that are still stored.

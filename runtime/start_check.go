@@ -62,7 +62,7 @@ func (t *task) checkInputs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.pullAhead(ctx, spec)
+	return t.pullAhead(imageshare.WithReplacement(ctx), spec)
 }
 
 // renderForRestart renders the environment files of a running task. It omits those that fail, because the task would

@@ -9,7 +9,7 @@ import (
 // classFilters check properties that all nodes of a class share, so they run once per class.
 var classFilters = []classFilter{
 	statusFilter{}, eligibilityFilter{}, poolFilter{}, datacenterFilter{}, driverFilter{},
-	constraintFilter{},
+	constraintFilter{}, platformFilter{},
 }
 
 // nodeFilters check free resources and other properties that differ within a class.
@@ -27,6 +27,7 @@ const (
 	filterDatacenter  = "datacenter"
 	filterDriver      = "driver"
 	filterConstraint  = "constraint"
+	filterPlatform    = "platform"
 	filterCPU         = "cpu"
 	filterCores       = "cores"
 	filterDevice      = "device"

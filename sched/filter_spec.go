@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/platform"
 	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
@@ -23,6 +24,7 @@ type groupSpec struct {
 	staticPorts      []int               // static ports
 	dynamicPorts     int                 // number of dynamic ports
 	drivers          []string            // sorted and deduplicated
+	images           []*platform.Image   // those whose platforms are known
 	checks           []*constraint.Check // constraints that are evaluated once per class
 	uniqueChecks     []*constraint.Check // constraints that are evaluated for every node
 	terms            string              // equal for specs that the class filters treat alike
@@ -79,7 +81,7 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	slices.Sort(a.drivers)
 	a.drivers = slices.Compact(a.drivers)
 	a.affinities = newAffinities(affinityLists...)
-	a.volumes = g.VolumeRequests()
+	a.volumes, a.images = g.VolumeRequests(), platform.Images(job, g)
 	var terms []string
 	for _, f := range classFilters {
 		terms = append(append(terms, f.terms(a)...), "")
@@ -126,6 +128,11 @@ func (spec *groupSpec) resourcesOn(n *state.Node) resources {
 
 // admits reports whether an existing allocation may stay on a node after its job has changed.
 func (spec *groupSpec) admits(n *state.Node) bool {
+	return spec.selects(n) && platform.Unsupported(spec.images, n) == nil
+}
+
+// selects reports whether a node has the pool, datacenter and attributes that the job asks for.
+func (spec *groupSpec) selects(n *state.Node) bool {
 	return inPool(spec.job.NodePool, n.NodePool) && inDatacenter(spec.job, n.Datacenter) &&
 		len(failedChecks(spec.checks, n)) == 0 && len(failedChecks(spec.uniqueChecks, n)) == 0
 }

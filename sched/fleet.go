@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/platform"
 	"github.com/drover-io/drover/state"
 )
 
@@ -341,6 +342,7 @@ func classKey(n *state.Node) string {
 	part(n.Datacenter)
 	part(state.PoolOf(n.NodePool))
 	part(n.NodeClass)
+	part(strconv.FormatBool(platform.ReportsEmulators(n)))
 	for _, size := range []int{n.Resources.CPU, n.Resources.MemoryMB, n.Resources.MHzPerCore} {
 		part(strconv.Itoa(size))
 	}

@@ -244,7 +244,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 }
 
 const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped
-Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods OneOff Hold
+Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods OneOff Hold ImagePlatforms
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
@@ -324,6 +324,7 @@ OriginRoute: Object Host Prefix EntryPoints Protected Rank Priority
 PodVariable: Path Keys Index Adopted Revision
 OneOff: Kind Task Version Services ReadOnly
 HookHold: Hooks Version Count
+ImagePlatforms: Digest Platforms Indexed
 Submission: Source Format Variables VariableFlags`
 
 func BenchmarkPack(b *testing.B) {

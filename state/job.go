@@ -125,6 +125,9 @@ type Job struct {
 	OneOff *OneOff `json:",omitempty"`
 	// Hold is set by the cluster.
 	Hold *HookHold `json:",omitempty"`
+
+	// ImagePlatforms has an entry for each pinned image whose platforms are known. Set by the cluster. From level 7 on.
+	ImagePlatforms []ImagePlatforms `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -455,6 +458,7 @@ func (j *Job) ClearClusterFields() {
 	j.Replaces, j.ReplacedBy, j.Hold = nil, nil, nil
 	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
+	j.ImagePlatforms = nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -35,6 +35,7 @@ func (c RegisterJob) info() commandInfo {
 			needs(4, c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped),
 			needs(5, c.Job.needsLevel5()),
 			needs(6, c.Job.needsLevel6()),
+			needs(feature.ImagePlatforms, c.Job.hasPlatforms()),
 		)
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
@@ -267,6 +268,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.Defaults = t.next.defaultsFor(old, &j, t.jobSource)
 	j.PodVariables = t.podVariables(old, &j)
 	j.AdoptedPods = t.next.adoptedPods(old, &j)
+	j.ImagePlatforms = t.next.PlatformsFor(spec)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1

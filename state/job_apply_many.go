@@ -44,7 +44,8 @@ func (c ApplyJobs) info() commandInfo {
 	level5 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel5() })
 	level6 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel6() })
 	level6 = level6 || c.Origins != nil || len(c.Variables) > 0
-	level := max(feature.Stacks, needs(4, level4), needs(5, level5), needs(6, level6))
+	level7 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job != nil && a.Job.hasPlatforms() })
+	level := max(feature.Stacks, needs(4, level4), needs(5, level5), needs(6, level6), needs(7, level7))
 	return commandInfo{
 		kind: "ApplyJobs", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),

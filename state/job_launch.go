@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // LaunchJobs starts the runs of periodic jobs that are due. From level 3 on.
@@ -22,10 +25,14 @@ type Launch struct {
 	JobModifyIndex uint64
 	Until          int64 // expected Runs.Until of the job
 	Slot           int64 // scheduled time, in seconds since the Unix epoch
+
+	Reason string `json:",omitempty"` // becomes the run's Job.Reason; from level 7 on
 }
 
 func (c LaunchJobs) info() commandInfo {
-	return commandInfo{kind: "LaunchJobs", level: 3, at: c.Time, leader: true, term: c.Term}
+	hasReason := slices.ContainsFunc(c.Launches, func(l Launch) bool { return l.Reason != "" })
+	level := max(3, needs(feature.ImagePlatforms, hasReason))
+	return commandInfo{kind: "LaunchJobs", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 // LaunchResult is the result of LaunchJobs.
@@ -58,7 +65,7 @@ func (c LaunchJobs) apply(t *tx) (any, error) {
 		case active:
 			out.Skipped++
 		case t.next.Job(j.Namespace, id) == nil: // otherwise a user forced a run in the same second
-			t.startRun(j, Job{ID: id})
+			t.startRun(j, Job{ID: id, Reason: l.Reason})
 			out.Started++
 		}
 	}
@@ -96,7 +103,7 @@ func (t *tx) startRun(parent *Job, run Job) RegisterJobResult {
 	j.Periodic = nil
 	j.ParameterizedJob = nil
 	j.Runs = nil
-	j.Payload = run.Payload
+	j.Payload, j.Reason = run.Payload, cmp.Or(run.Reason, parent.Reason)
 	j.DispatchIdempotencyToken = run.DispatchIdempotencyToken
 	if run.Priority > 0 {
 		j.Priority = run.Priority
@@ -128,11 +135,14 @@ type DispatchJob struct {
 	IdempotencyToken string
 	Priority         int // 0 means the job's priority
 	Time             int64
+
+	Reason string `json:",omitempty"` // becomes the run's Job.Reason; from level 7 on
 }
 
 func (c DispatchJob) info() commandInfo {
 	return commandInfo{
-		kind: "DispatchJob", level: 3, at: c.Time, request: c.RequestID, object: "job " + c.Namespace + "/" + c.JobID,
+		kind: "DispatchJob", level: max(3, needs(feature.ImagePlatforms, c.Reason != "")),
+		at: c.Time, request: c.RequestID, object: "job " + c.Namespace + "/" + c.JobID,
 	}
 }
 
@@ -164,7 +174,7 @@ func (c DispatchJob) apply(t *tx) (any, error) {
 	t.forgetOmitted(j)
 	return t.startRun(j, Job{
 		ID: c.RunID, Meta: c.Meta, Payload: c.Payload, DispatchIdempotencyToken: c.IdempotencyToken,
-		Priority: c.Priority,
+		Priority: c.Priority, Reason: c.Reason,
 	}), nil
 }
 

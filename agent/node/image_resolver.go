@@ -60,6 +60,9 @@ func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) ap
 	if q.Login != "" {
 		return r.tryLogin(ctx, q)
 	}
+	if q.Platforms {
+		return r.describe(ctx, q)
+	}
 
 	out := api.ImageAnswer{Image: q.Image}
 	var view *api.ImageView
@@ -126,6 +129,22 @@ func (r ImageResolver) resolveTag(ctx context.Context, config map[string]any) (d
 		}
 	}
 	return "", errNoResolver
+}
+
+// describe asks a registry for the platforms of a pinned image.
+func (r ImageResolver) describe(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+	if r.Pulls == nil {
+		return api.ImageAnswer{Image: q.Image}
+	}
+
+	config := map[string]any{"image": q.Image}
+	if len(q.Auth) > 0 {
+		config["auth"] = []any{q.Auth}
+	}
+	platforms, indexed, err := r.Pulls.ImagePlatforms(ctx, config)
+	out := answerFor(err)
+	out.Image, out.Platforms, out.Indexed = q.Image, strings.Join(platforms, ","), indexed
+	return out
 }
 
 func (r ImageResolver) tryLogin(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {

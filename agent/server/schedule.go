@@ -8,6 +8,7 @@ import (
 
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -27,6 +28,10 @@ const (
 // for a change or a requested wakeup time. It is level-triggered and never acts on the content of an event.
 func (t *term) schedule(ctx context.Context) error {
 	sc := t.scheduler
+	defer panics.Wait(&sc.builds.running)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
 	for ctx.Err() == nil {
 		changed := t.s.store.Watch(state.KeyAll())
 		observed := t.detector.Changed()
@@ -54,6 +59,7 @@ type scheduler struct {
 	opts           sched.Options
 	cursor         sched.Cursor
 	launcher       launcher
+	builds         buildChecks
 	execJobs       execJobs
 	variables      sched.VariableCursor
 	pods           sched.PodCursor
@@ -128,10 +134,11 @@ type step struct {
 }
 
 // steps returns the stages of a pass in order.
-func (sc *scheduler) steps() []step {
+func (sc *scheduler) steps(ctx context.Context) []step {
+	launch := func(snap *state.Snapshot, now int64) ([]state.Command, int64) { return sc.launch(ctx, snap, now) }
 	return []step{
 		{"handle node loss", sc.nodeLoss},
-		{"launch periodic jobs", sc.launch},
+		{"launch periodic jobs", launch},
 		{"tend pool volumes", sc.tendPoolVolumes},
 		{"renew pods", sc.renewPods},
 		{"delete exec jobs", sc.execJobs.purge},
@@ -155,7 +162,7 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 	}
 
 	var results []any
-	for _, s := range sc.steps() {
+	for _, s := range sc.steps(ctx) {
 		cmds, at := s.decide(sc.s.store.Snapshot(), sc.clock.Now())
 		done, err := sc.commitAll(ctx, cmds)
 		if err != nil {
@@ -172,11 +179,14 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 }
 
 // launch starts periodic jobs, which follow the accepted date rather than cluster time.
-func (sc *scheduler) launch(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+func (sc *scheduler) launch(ctx context.Context, snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
 	if !sc.mayLaunch || sc.launchesHeld.Load() {
 		return nil, now + int64(time.Second)
 	}
-	return sc.launcher.launches(snap, now, snap.AcceptedDate(now, sc.s.cfg.Clock()).UnixNano())
+
+	cmds, wake = sc.launcher.launches(snap, now, snap.AcceptedDate(now, sc.s.cfg.Clock()).UnixNano())
+	cmds, checked := sc.builds.hold(ctx, snap, cmds, now, sc.s.refresher.Load())
+	return cmds, earliest(wake, checked)
 }
 
 // reconcile places and stops allocations, continuing from the previous pass.

@@ -31,6 +31,7 @@ import (
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -115,6 +116,8 @@ type Server struct {
 	peering    *peering.Service
 	catalog    catalog.Builder
 	term       atomic.Pointer[term] // nil unless this server is the leader
+
+	refresher atomic.Pointer[imageshare.Refresher] // nil until the API server exists
 
 	commitRecord atomic.Pointer[commitRecord] // latest record since the agent started
 	leftReason   atomic.Pointer[string]       // set by leaveStaleCluster; nil while in Raft

@@ -4,10 +4,8 @@ import (
 	"context"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/api/acl"
-	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,7 +23,12 @@ func reportImageCopies(c *call, req *imageshare.CopyReport) (*imageshare.CopyOrd
 	if max(len(req.Copies), len(req.Failed)) > imageshare.MaxCopies {
 		return nil, api.NewError(api.CodeTooLarge, "", "the report has more than %d images", imageshare.MaxCopies)
 	}
-	return dir.ReportImageCopies(req, c.s.resolveTag)
+
+	orders, err := dir.ReportImageCopies(req, c.s.resolveTag)
+	if err == nil {
+		orders.First = c.s.authorizeFirstCopies(c.ctx, orders.First)
+	}
+	return orders, err
 }
 
 func imageSources(c *call, req *imageshare.SourceQuery) (*imageshare.ImageSources, error) {
@@ -38,30 +41,28 @@ func imageSources(c *call, req *imageshare.SourceQuery) (*imageshare.ImageSource
 
 // resolveTag implements imageshare.TagResolver.
 func (s *Server) resolveTag(ctx context.Context, tag imageshare.TaskImage) imageshare.TagAnswer {
-	own := &call{s: s, grant: grant{Rights: acl.Of()}} // only the namespace restricts it
-	ctx, cancel := context.WithTimeout(own.confineDownloads(ctx, tag.Job.Namespace), pinTimeout)
+	ctx, cancel := context.WithTimeout(s.ownCall(ctx).confineDownloads(ctx, tag.Job.Namespace), pinTimeout)
 	defer cancel()
 
-	snap := s.b.State.Snapshot()
-	resolver := pinning.Resolver{
-		Snapshot: snap, Login: s.usableLogin,
-		Variable: func(namespace, path string) map[string]string {
-			if v := snap.Variable(namespace, path); v != nil {
-				if plain, err := s.decryptVariable(snap, v); err == nil { // drover health reports the others
-					return plain.Items
-				}
-			}
-			return nil
-		},
-		Query: func(ctx context.Context, _ *state.Job, _ *state.TaskGroup, q api.ImageQuestion) api.ImageAnswer {
-			return s.queryRegistry(ctx, q)
-		},
-		Render: func(j *state.Job, t templates.Template, read templates.Read) (templates.Rendered, error) {
-			if s.b.Render == nil {
-				return t.Render(ctx, read)
-			}
-			return s.b.Render(ctx, templates.Owner{Namespace: j.Namespace, Job: j.ID}, t, read)
-		},
+	resolver := s.ownResolver(ctx, s.b.State.Snapshot())
+	resolver.Query = func(ctx context.Context, _ *state.Job, _ *state.TaskGroup, q api.ImageQuestion) api.ImageAnswer {
+		return s.queryRegistry(ctx, q)
 	}
 	return resolver.Resolve(ctx, tag)
+}
+
+// authorizeFirstCopies adds the credentials and the restrictions of their tasks to orders.
+func (s *Server) authorizeFirstCopies(ctx context.Context, orders []imageshare.FirstCopy) (out []imageshare.FirstCopy) {
+	for _, o := range orders {
+		if !s.ownResolver(ctx, s.b.State.Snapshot()).Authorize(&o) {
+			continue
+		}
+
+		guard := netguard.FromContext(s.ownCall(ctx).confineDownloads(ctx, o.Namespace))
+		limits := nodeRegistryRequest(api.ImageQuestion{Image: o.Use.Name}, guard)
+		o.Confined, o.ProtectedPorts = limits.Confined, limits.ProtectedPorts
+		o.Pods, o.Nodes = limits.Pods, limits.Nodes
+		out = append(out, o)
+	}
+	return out
 }

@@ -56,9 +56,15 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 	c.index = snap.Index()
 	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
 	defer cancel()
-	resolver := pinning.Resolver{
-		Snapshot: snap, Variable: c.authVariables(snap, body.Variables), Login: c.s.usableLogin,
-		Query: c.queryRegistry,
+	return c.resolver(ctx, snap, c.authVariables(snap, body.Variables)).Pin(ctx, req)
+}
+
+// resolver returns a resolver that asks registries with the caller's restrictions.
+func (c *call) resolver(
+	ctx context.Context, snap *state.Snapshot, variable func(namespace, path string) map[string]string,
+) *pinning.Resolver {
+	return &pinning.Resolver{
+		Snapshot: snap, Variable: variable, Login: c.s.usableLogin, Query: c.queryRegistry,
 		Render: func(j *state.Job, t templates.Template, read templates.Read) (templates.Rendered, error) {
 			if c.s.b.Render == nil { // the agent does not confine templates
 				return t.Render(ctx, read)
@@ -66,7 +72,18 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 			return c.s.b.Render(ctx, templates.Owner{Namespace: j.Namespace, Job: j.ID}, t, read)
 		},
 	}
-	return resolver.Pin(ctx, req)
+}
+
+// ownResolver returns a resolver for stored jobs, which needs no request.
+func (s *Server) ownResolver(ctx context.Context, snap *state.Snapshot) *pinning.Resolver {
+	return s.ownCall(ctx).resolver(ctx, snap, func(namespace, path string) map[string]string {
+		if v := snap.Variable(namespace, path); v != nil {
+			if plain, err := s.decryptVariable(snap, v); err == nil { // drover health reports the others
+				return plain.Items
+			}
+		}
+		return nil
+	})
 }
 
 // authVariables returns a function that reads the variables of auth blocks. It audits each once, because a request can

@@ -8,6 +8,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -64,11 +66,20 @@ func forceJob(c *call) (*api.DispatchResponse, error) {
 
 // dispatch proposes a run of the job in the path.
 func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
-	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
+	cmd.RequestID = c.requestID
 	cmd.Namespace, cmd.JobID = c.opts.namespace, c.id()
 	if err := c.checkMounts(c.s.b.State.Snapshot().Job(cmd.Namespace, cmd.JobID)); err != nil {
 		return nil, err
 	}
+	warning, err := c.refreshForRun(cmd)
+	if err != nil {
+		return nil, err
+	}
+	cmd.Time = c.s.b.Now()
+	if c.s.b.State.Snapshot().Level() >= feature.ImagePlatforms {
+		cmd.Reason = warning
+	}
+
 	res, err := propose[state.RegisterJobResult](c, cmd)
 	if err != nil {
 		return nil, err
@@ -76,7 +87,19 @@ func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
 	return &api.DispatchResponse{
 		Namespace: res.Namespace, DispatchedJobID: res.JobID, JobModifyIndex: res.JobModifyIndex,
 		JobCreateIndex: res.JobModifyIndex, Repeated: !res.Changed, Index: c.index, RequestID: c.requestID,
+		Warning: warning,
 	}, nil
+}
+
+// refreshForRun gives a job the newest builds that it asks for, if the caller may start the run.
+func (c *call) refreshForRun(cmd state.DispatchJob) (warning string, err error) {
+	if j := c.s.b.State.Snapshot().Job(cmd.Namespace, cmd.JobID); j == nil || !imageshare.HasPinnedNewest(j) {
+		return "", nil
+	}
+	if err := c.admit(cmd); err != nil {
+		return "", err
+	}
+	return c.s.refreshImages(c.ctx, state.JobKey{Namespace: cmd.Namespace, ID: cmd.JobID}), nil
 }
 
 // shownRuns is the number of upcoming runs in a response.

@@ -31,6 +31,7 @@ func jobHandlers() handlers {
 		"job.scale-status": read(readScaleStatus, watchJob),
 		"advice":           respond(readAdvice),
 		"job.revert":       withBody(revertJob),
+		"job.pull":         withBody(pullJob),
 	}
 }
 
@@ -93,6 +94,7 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if err != nil {
 		return nil, err
 	}
+	c.describeImages(nil, job)
 	warnings = append(warnings, podlife.Keep(c.s.b.State.Snapshot(), job)...)
 	text, extra := storableSubmission(req.Submission)
 	req.Submission = text
@@ -213,9 +215,13 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.describeImages(nil, job)
 	warnings = append(warnings, podlife.Keep(snap, job)...)
 	claimed := c.withClaims(snap, job)
 	if job.RegionalCopy != nil { // a rollout must learn of a refusal before it changes another region
+		if err := c.s.checkPlatforms(snap, job); err != nil {
+			return nil, err
+		}
 		if err := claimed.TryRegistrations([]*state.Job{job}, false, cmd.Time)[0]; err != nil {
 			return nil, err
 		}
@@ -225,7 +231,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 		return nil, fmt.Errorf("plan job %s: the scheduler returned no plan", job.ID)
 	}
 	c.redactPlan(view)
-	warnings = append(warnings, c.caveats(snap, job)...)
+	warnings = append(warnings, c.planWarnings(snap, job)...)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
 		Pins: pins, NextRuns: nextRuns(job, c.s.date())}
 	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {

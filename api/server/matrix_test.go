@@ -119,6 +119,7 @@ func commonFixtures() map[string]fixture {
 		"job.scale": {id: jobID, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return map[string]any{"Count": 2} }},
 		"job.start": {id: jobID, unknown: api.CodeNotFound},
+		"job.pull":  {id: jobID, unknown: api.CodeNotFound, body: func(*matrix) any { return api.JobPullRequest{} }},
 		"job.revert": {id: jobID, unknown: api.CodeNotFound,
 			body: func(m *matrix) any { m.newVersion("web"); return api.RevertRequest{} }},
 		"agent.monitor": {query: "follow=false"},

@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/api/server/internal/overload"
+	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/keylock"
@@ -39,6 +40,7 @@ type Server struct {
 	servers              *api.Client          // like nodes, but for servers only
 	imports              imports
 	importTimes          importTimes
+	platforms            pinning.PlatformCache
 	csiUsages            csiapi.Usages
 	user                 http.Handler
 	userWithUI           http.Handler // user, with the UI
@@ -127,6 +129,9 @@ func New(b Backend) (*Server, error) {
 	s.tasks = s.lazyMux(routes, userCaller(userCapabilities()))
 	s.peer = s.lazyMux(routes, peerCaller(peerCapabilities()))
 	s.local = s.lazyMux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
+	if leader, ok := b.ImageNodes.(imageRefreshUser); ok {
+		leader.UseImageRefresher(s.refreshImages)
+	}
 	return s, nil
 }
 

@@ -99,6 +99,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins})
 	}
 
+	c.describeApplied(req, jobsOf(cmd))
 	podlife.ResolveHooks(snap, jobsOf(cmd), req.Stack)
 
 	var warnings map[*state.Job][]string
@@ -265,7 +266,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
 	for i, view := range views {
 		c.redactPlan(view)
-		notes[i].warnings = append(notes[i].warnings, c.caveats(snap, cmd.Jobs[i].Job)...)
+		notes[i].warnings = append(notes[i].warnings, c.planWarnings(snap, cmd.Jobs[i].Job)...)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
 			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job, c.s.date())})
 	}

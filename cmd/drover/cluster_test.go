@@ -58,6 +58,8 @@ type storyCluster struct {
 	token string // management token; "" in an open cluster
 	stop  func() // stops the agent
 
+	machine *fake.Machine
+
 	unusedOnce sync.Once
 	unused     string // set by unusedURL
 }
@@ -140,6 +142,7 @@ func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) er
 		env := func(name string) string { return spec.Env[name] }
 		return storage.Start(csiplugin.ConfigFrom(env), mounts["/csi"], mounts), nil
 	})
+	h.machine = machine
 	driver := fake.New(machine)
 	drivers := map[string]runtime.Driver{"fake": driver}
 	if len(cfg.Drivers.Enabled) > 0 { // the test uses real drivers

@@ -45,6 +45,7 @@ type CopyOrders struct {
 	Keep       []string      // IDs of the copies to protect from garbage collection
 	Fetch      []ImageUse    // spare copies to fetch
 	Pull       []PullOrder   // images that no node has
+	First      []FirstCopy   `json:",omitempty"` // the same, for jobs without allocations
 }
 
 // PullOrder makes a node pull an image with the credentials of one of its tasks.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/platform"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/state"
@@ -65,6 +66,9 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		"driver.docker.version":         dockerVersion(version),
 	} {
 		fp.Attributes[k] = v
+	}
+	if arches := emulatedArchitectures(binfmtDir); len(arches) > 0 {
+		fp.Attributes[platform.EmulatedAttribute] = strings.Join(arches, ",")
 	}
 	maps.Copy(fp.Attributes, d.cfg.Policy.attributes())
 	return fp

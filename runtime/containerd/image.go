@@ -55,6 +55,9 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	}
 
 	img, err := d.image(ctx, s, o, true)
+	if err == nil && imageshare.IsReplacement(ctx) { // a task that replaces nothing loses nothing by trying
+		err = d.checkPlatform(ctx, s, img, o.Image)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -99,7 +102,14 @@ func (d *Driver) findImage(ctx context.Context, s *session, o taskconfig.Options
 		return d.fileImage(ctx, s, path, o.LocalFiles)
 	}
 	timeout := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
-	if img, known, err := d.clusterImage(ctx, s, o.Image, timeout); known || err != nil {
+	img, known, err := d.clusterImage(ctx, s, o.Image, timeout)
+	if partial, ok := errors.AsType[*partialImportError](err); ok {
+		o.Image = partial.pinned
+		if img, err = d.registryImage(ctx, s, o, refresh); err != nil {
+			return nil, fmt.Errorf("%v, and its registry does not deliver the rest: %w", partial, err)
+		}
+	}
+	if known || err != nil {
 		return img, err
 	}
 	return d.registryImage(ctx, s, o, refresh)

@@ -48,6 +48,7 @@ func TestImageAccess(t *testing.T) {
 			"failed pull":    testChainIDAfterFailedPull,
 			"chain ID":       testChainIDFromRegistry,
 			"slow import":    testPullDuringImport,
+			"platform":       testPlatformOfReplacement,
 			"split import":   testPlatformsImportedSeparately,
 		})
 	})

@@ -133,7 +133,7 @@ func (d *Driver) storeImage(ctx context.Context, s *session, img state.Image, ro
 
 // unpack unpacks an image if it supports this node's platform.
 func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error {
-	if !supportsHostPlatform(img.Platforms) {
+	if !runsImport(img) {
 		return nil
 	}
 	local, err := s.GetImage(ctx, importedName(img.Digest))

@@ -65,6 +65,9 @@ func (d *Driver) clusterImage(ctx context.Context, s *session, name string, stal
 	case found == nil:
 		return nil, false, nil
 	}
+	if err := checkPartialImport(found, ref); err != nil {
+		return nil, true, err
+	}
 	img, err = localImage(ctx, s, importedName(found.Digest))
 	if img == nil && err == nil {
 		img, err = d.fetchFromPeers(ctx, found, stall)
@@ -108,7 +111,7 @@ func (d *Driver) fetchFromPeers(ctx context.Context, img *runtime.ClusterImage, 
 			return nil, daemonerr.Wrap(err, "look up image %s", img.Digest)
 		}
 		d.imageSource().Stored(img.Digest)
-		if !supportsHostPlatform(img.Platforms) {
+		if !runsImport(img.Image) {
 			return local, fmt.Errorf("wrong architecture: image %s is built for %s, but this node is %s: %w",
 				displayName(img), strings.Join(img.Platforms, ", "),
 				platforms.DefaultString(), runtime.ErrNotRetryable)

@@ -50,6 +50,8 @@ type imageStore struct {
 	blobs   map[string][]byte
 	partial map[string][]byte // incomplete blobs
 	tags    map[string]string // the simulated registry: digests by full name
+
+	published []string // the digests that the simulated registry has
 }
 
 // blobRef is one entry of a simulated image's list.
@@ -159,7 +161,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", runtime.ErrNotRetryable, err)
 	}
-	if ref.Digest != "" && d.hasImage(ref.Digest) {
+	if ref.Digest != "" && (d.hasImage(ref.Digest) || d.wasPublished(ref.Digest)) {
 		return ref.Digest, nil
 	}
 	img, err := src.FindImage(ctx, name)
@@ -170,6 +172,12 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 		return "", fmt.Errorf("image %s was not imported: %w", name, runtime.ErrNotRetryable)
 	}
 	return img.Digest, d.FetchImage(ctx, img)
+}
+
+func (d *Driver) wasPublished(dgst string) bool {
+	d.m.mu.Lock()
+	defer d.m.mu.Unlock()
+	return slices.Contains(d.m.store.published, dgst)
 }
 
 func (d *Driver) hasImage(dgst string) bool {
@@ -221,7 +229,7 @@ func (m *Machine) Publish(name, digest string) {
 	if m.store.tags == nil {
 		m.store.tags = map[string]string{}
 	}
-	m.store.tags[name] = digest
+	m.store.tags[name], m.store.published = digest, append(m.store.published, digest)
 }
 
 // ResolveImage queries the simulated registry.

@@ -49,7 +49,8 @@ var setters = map[string]func(s *script, v any) error{
 	"image":           func(s *script, v any) error { return setString(&s.image, v) },
 	"command":         func(s *script, v any) error { return setString(&s.command, v) },
 
-	// The node, not the driver, acts on these options of a container.
+	// The node or the leader, not the driver, acts on these options of a container.
+	"force_pull":           func(*script, any) error { return nil },
 	"network_mode":         func(*script, any) error { return nil },
 	"healthcheck_inherit":  func(*script, any) error { return nil },
 	"healthcheck_optional": func(*script, any) error { return nil },

@@ -3,8 +3,9 @@
 /** The verbs that end the names of routes. */
 const verbs = new Set(
   `add adopt allow apply assign check configure convert create delete deregister detach dispatch drain exchange export
-  fail force import join list move parse pause plan promote put read register remove renew resolve restart restore
-  revert revoke rotate save scale set share signal start stop stream tag test unblock untag update`.split(/\s+/),
+  fail force import join list move parse pause plan promote pull put read register remove renew resolve restart
+  restore revert revoke rotate save scale set share signal start stop stream tag test unblock untag
+  update`.split(/\s+/),
 );
 
 const irregular: Record<string, string> = {

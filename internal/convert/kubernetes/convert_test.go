@@ -152,7 +152,8 @@ spec: {selector: {app: web}, ports: [{port: 8080}], %s}
 }
 
 func TestExportEqualsOriginal(t *testing.T) {
-	want := mustConvert(t, deployment("", "")+service("", ""))
+	// Of the defaults that an export spells out, only this one has an effect when it is written.
+	want := mustConvert(t, deployment("", "imagePullPolicy: Always")+service("", ""))
 	got := mustConvert(t, readFile(t, "testdata/exported.yaml"))
 	if diff := cmp.Diff(want.Jobs, got.Jobs); diff != "" {
 		t.Error(diff)

@@ -17,7 +17,7 @@ func (c *converter) writeEndpoint(w *workload, pod *hclgen.Body) {
 		pod.Set("dns_name", c.value(w.pod.position, w.ownHostname()+literal("."+string(subdomain))))
 	}
 
-	pod.SetNonEmpty("labels", w.versionLabels(w.podMeta.Labels))
+	pod.SetNonEmpty("labels", w.withPullLabels(w.versionLabels(w.podMeta.Labels)))
 	pod.SetNonEmpty("ports", w.namedPorts())
 }
 

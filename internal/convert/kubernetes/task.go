@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -102,7 +101,7 @@ func (t *task) writeConfig(b *hclgen.Body) {
 	b.Set("image", ct.Image)
 
 	// Both systems always pull the tag latest by default.
-	isLatest := !strings.Contains(path.Base(ct.Image), ":") || strings.HasSuffix(ct.Image, ":latest")
+	isLatest := ct.hasLatestTag()
 	b.SetNonEmpty("force_pull", ct.ImagePullPolicy == "Always" && !isLatest)
 	if ct.ImagePullPolicy == "Never" || ct.ImagePullPolicy == "IfNotPresent" && isLatest {
 		t.note(ct.field("imagePullPolicy"), "nodes pull missing images and the tag latest, unless you add the image "+

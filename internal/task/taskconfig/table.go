@@ -58,8 +58,9 @@ func imageOptions() []optionEntry {
 		{"image", "string", "required", "", "Name of an image, or file:///path.tar for a Docker or OCI archive on " +
 			"the node", `image = "docker.io/library/nginx:1.27"`,
 			func(o *Options) reader { return into(&o.Image, imageText) }},
-		{"force_pull", "true or false", "false; always true for the tag latest or no tag", "",
-			"Check the registry for a newer image at every start, even if the tag is cached on the node", `force_pull = true`,
+		{"force_pull", "true or false", "false; true for an unpinned tag latest", "",
+			"Take the newest build of the tag when the job is restarted and for each run; if unpinned, at every start",
+			`force_pull = true`,
 			func(o *Options) reader { return into(&o.ForcePull, values.Bool) }},
 		{"image_pull_timeout", "duration", "the node's setting, or 5m", "",
 			"How long an image pull may receive no data, including retries",

@@ -32,6 +32,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[jobVersion](f, "job-versions")
 	writeTable[state.Node](f, "nodes")
 	writeTable[state.Alloc](f, "allocs")
+	writeTable[state.Image](f, "images")
 	writeTable[state.Volume](f, "volumes")
 	writeTable[state.ServiceName](f, "services")
 	writeTable[state.VersionSubmission](f, "submissions")

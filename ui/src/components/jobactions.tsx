@@ -1,5 +1,5 @@
 // Actions on a job.
-import { query, read, request, write } from "../api";
+import { ApiError, query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
 import { jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";
@@ -147,10 +147,23 @@ function StopEffects({ job, running }: { job: JobView; running: number }) {
 /** How long a restart may wait for the disruption budget, in nanoseconds: one hour. */
 const restartQueue = 3600e9;
 
+/** Has the cluster deploy the newest builds for the tasks with force_pull. */
+async function deployNewest(job: { ID: string; Namespace: string }) {
+  try {
+    return await write<{ Pins?: { TaskGroup: string }[]; Warnings?: string[] }>(jobPath(job, "/pull"), {});
+  } catch (e) {
+    if (e instanceof ApiError && e.code === "no_route") return {}; // the leader runs an older version
+    throw e;
+  }
+}
+
 /** Queues the restarts of a job's allocations; the leader grants them within each group's disruption budget. */
 export async function restartJob(job: { ID: string; Namespace: string }) {
   const { data: allocs } = await read<AllocListItem[]>(jobPath(job, "/allocations"));
-  for (const a of allocs!.filter(isLive)) {
+  const { Pins, Warnings } = await deployNewest(job);
+  const replaced = (a: AllocListItem) => Pins?.some((p) => p.TaskGroup === a.TaskGroup);
+  for (const a of allocs!.filter((a) => isLive(a) && !replaced(a))) {
     await write(query(`v1/client/allocation/${a.ID}/restart`, { namespace: a.Namespace }), { Queue: restartQueue });
   }
+  if (Warnings?.length) throw new ApiError("unavailable", `${job.ID} restarts, but ${Warnings.join("; ")}`);
 }

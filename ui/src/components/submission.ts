@@ -43,6 +43,7 @@ const nonSpecFields = new Set([
   "Defaults",
   "PolicyChanged",
   "AdoptedPods",
+  "ImagePlatforms",
   "Hold",
   "OneOff",
   "Origin",

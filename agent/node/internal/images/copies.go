@@ -100,6 +100,9 @@ func (s *sharer) startFetches(ctx context.Context, fetches *errgroup.Group, orde
 			return nil
 		})
 	}
+	for _, first := range orders.First {
+		s.startFetch(ctx, fetches, first.Use.Name, func() error { return s.pullFirstCopy(ctx, first) })
+	}
 	for _, use := range orders.Fetch {
 		s.startFetch(ctx, fetches, use.Name, func() error { return s.store.FetchCopy(ctx, use) })
 	}

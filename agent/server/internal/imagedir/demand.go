@@ -41,6 +41,8 @@ type demandIndex struct {
 	byUse map[imageshare.ImageUse]demand
 	byTag map[string][]versionImage     // by tagKey
 	byJob map[*state.Job][]versionImage // rows are immutable, so only changed jobs are read again
+
+	ofRuns []versionImage // the pinned images of the next runs of periodic and parameterized jobs
 }
 
 func (x *demandIndex) update(snap *state.Snapshot) {
@@ -51,6 +53,7 @@ func (x *demandIndex) update(snap *state.Snapshot) {
 	previous := x.byJob
 	*x = demandIndex{
 		snap.Index(), map[imageshare.ImageUse]demand{}, map[string][]versionImage{}, map[*state.Job][]versionImage{},
+		nil,
 	}
 	for j := range snap.Jobs() {
 		images, ok := previous[j]
@@ -60,6 +63,9 @@ func (x *demandIndex) update(snap *state.Snapshot) {
 		x.byJob[j] = images
 
 		for _, img := range images {
+			if img.keep && j.StartsRuns() && !j.Stop && img.Job.Version == j.Version {
+				x.ofRuns = append(x.ofRuns, img)
+			}
 			if img.tagKey != "" {
 				x.byTag[img.tagKey] = append(x.byTag[img.tagKey], img)
 				row := snap.TagDigest(img.tagKey)
@@ -95,6 +101,7 @@ func jobImages(snap *state.Snapshot, j *state.Job) (out []versionImage) {
 			}
 			if imageshare.Name(task.Name) == "" {
 				img.tagKey = tagKey(img.use, img.pool)
+				img.keep = img.keep && !j.StartsRuns() // each run resolves the tag
 			}
 			out = append(out, img)
 		}
@@ -102,9 +109,9 @@ func jobImages(snap *state.Snapshot, j *state.Job) (out []versionImage) {
 	return out
 }
 
-// keptVersions returns the versions of a service that the scheduler may place, or a start or a rollback would restore.
+// keptVersions returns the versions of a job that the scheduler may place, or a start or a rollback would restore.
 func keptVersions(snap *state.Snapshot, j *state.Job) []uint64 {
-	longRunning := j.Type == state.JobTypeService || j.Type == state.JobTypeSystem
+	longRunning := j.Type == state.JobTypeService || j.Type == state.JobTypeSystem || j.StartsRuns()
 	stopped := j.Stop && len(j.ReplacedBy) == 0 // a renamed job runs until its successor is prepared
 	switch {
 	case !longRunning, stopped && j.Purge:

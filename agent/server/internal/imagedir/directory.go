@@ -34,6 +34,8 @@ type Directory struct {
 	resolve imageshare.TagResolver
 	tags    map[string]*tagStatus // by tagKey
 
+	firstFailures map[firstCopyKey]firstCopyFailures
+
 	startedAt time.Time
 	plannedAt time.Time
 	complete  bool // all nodes have reported, or have had the time to
@@ -82,6 +84,10 @@ func (d *Directory) Report(snap *state.Snapshot, req *imageshare.CopyReport, now
 	orders.Fetch = slices.DeleteFunc(slices.Clone(orders.Fetch), func(use imageshare.ImageUse) bool {
 		c := d.copies[imageshare.ID(use.Name)][req.NodeID]
 		return !c.Partial && grants(c, use.Tenant) // fetched since the plan was made
+	})
+	orders.First = slices.DeleteFunc(slices.Clone(orders.First), func(first imageshare.FirstCopy) bool {
+		c := d.copies[imageshare.ID(first.Use.Name)][req.NodeID]
+		return !c.Partial && grants(c, first.Use.Tenant)
 	})
 	orders.Interval, orders.Incomplete = interval(snap), !d.complete
 	return &orders
@@ -132,6 +138,9 @@ func (d *Directory) refresh(snap *state.Snapshot, now time.Time) {
 	if d.complete && len(d.copies) > 0 {
 		d.planSpares(snap)
 		d.planPulls(snap)
+	}
+	if d.complete {
+		d.planFirstCopies(snap, now)
 	}
 }
 

@@ -48,6 +48,7 @@ type query struct {
 	group  *state.TaskGroup
 	answer api.ImageAnswer
 
+	platforms    bool // it asks for the platforms of a pinned image
 	loginRefused bool // the tag was resolved without auth
 	withheld     bool // auth is incomplete, and no variable could be read for it
 }
@@ -78,17 +79,7 @@ func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPin
 		}
 	}
 
-	var g errgroup.Group
-	g.SetLimit(parallelQueries)
-	for _, q := range queries {
-		g.Go(func() error {
-			return panics.FromContext(ctx).Do(panics.API, func() error {
-				r.ask(ctx, q)
-				return nil
-			})
-		})
-	}
-	if err := g.Wait(); err != nil {
+	if err := r.askAll(ctx, queries); err != nil {
 		return nil, err
 	}
 
@@ -112,15 +103,31 @@ func (r *Resolver) paused() bool {
 	return c != nil && c.RejectJobRegistration
 }
 
+func (r *Resolver) askAll(ctx context.Context, queries map[queryKey]*query) error {
+	var g errgroup.Group
+	g.SetLimit(parallelQueries)
+	for _, q := range queries {
+		g.Go(func() error {
+			return panics.FromContext(ctx).Do(panics.API, func() error {
+				r.ask(ctx, q)
+				return nil
+			})
+		})
+	}
+	return g.Wait()
+}
+
 // ask answers a query. A login that has expired or is limited to other repositories must not block the images that are
 // public, or that the agents have credentials for.
 func (r *Resolver) ask(ctx context.Context, q *query) {
-	q.answer = r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image, Auth: q.auth.Block()})
+	question := api.ImageQuestion{Image: q.image, Auth: q.auth.Block(), Platforms: q.platforms}
+	q.answer = r.Query(ctx, q.job, q.group, question)
 	if refused := q.answer.Code != "" || q.answer.Cause == cause.RateLimited; !q.isLogin || !refused {
 		return
 	}
 
-	if without := r.Query(ctx, q.job, q.group, api.ImageQuestion{Image: q.image}); without.Digest != "" {
+	question.Auth = nil
+	if without := r.Query(ctx, q.job, q.group, question); without.Digest+without.Platforms != "" {
 		q.answer, q.loginRefused = without, true
 	}
 }

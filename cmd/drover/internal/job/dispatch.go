@@ -110,6 +110,9 @@ Exit codes are the same as for "drover job run".`,
 func monitorRun(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions, s cli.Output,
 	run *api.DispatchResponse,
 	started time.Time) error {
+	if run.Warning != "" {
+		fmt.Fprintln(a.Err, "Warning:", run.Warning)
+	}
 	if s.MachineReadable() {
 		return s.Print(a.Out, run, nil)
 	}

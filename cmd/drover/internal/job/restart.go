@@ -47,8 +47,10 @@ func newJobRestart(a *cli.App) *cobra.Command {
 after the previous batch is ready again. Restarts never exceed the group's
 disruption budget (update.max_parallel), regardless of the batch size.
 
-With --reschedule, the allocations are replaced instead of restarted. The job
-specification does not change.
+With --reschedule, the allocations are replaced instead of restarted.
+
+If a task has force_pull and its tag has a newer build, that build is first
+deployed as a new version of the job, according to the group's update block.
 
 Failed allocations of a service or system job are replaced first, regardless of
 the reschedule policy. Groups restart after their ordered dependencies. A group
@@ -147,6 +149,10 @@ func (r *Restarter) run(ctx context.Context) error {
 		return fmt.Errorf("job %q has no matching running allocations; list them with `%s`",
 			r.Job.ID, suggest.Command("job allocs", r.Job.Namespace, r.Job.ID))
 	}
+	if allocs, err = r.deployNewest(ctx, allocs); len(allocs) == 0 {
+		return err
+	}
+
 	size, err := r.size(len(allocs))
 	if err != nil {
 		return err

@@ -189,6 +189,14 @@ func (st jobStatus) writeHolds(w io.Writer) {
 	}
 }
 
+// runNoteFields shows the reason of a run, such as why it lacks the newest build.
+func runNoteFields(j *state.Job) []string {
+	if j.ParentID == "" || j.OneOff != nil || j.Reason == "" {
+		return nil
+	}
+	return []string{"Note", cli.OneLine(j.Reason)}
+}
+
 func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	if err := cli.WriteKeyValues(w, append([]string{
 		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
@@ -198,7 +206,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 		"Version", strconv.FormatUint(st.Version, 10),
 		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
 	}, slices.Concat(st.outcomeFields(), progressFields(st.JobSummary), st.stackFields(), st.scheduleFields(),
-		st.guaranteeFields(), st.urlFields(),
+		st.guaranteeFields(), st.urlFields(), runNoteFields(st.Job),
 		submitterFields(st.Job))...)...); err != nil {
 		return err
 	}

@@ -126,6 +126,7 @@ func (o importOptions) upload(
 			fmt.Fprintf(a.Out, "Skipped %s of layers that the node already had.\n", humanize.Bytes(u.omitted))
 		}
 	}
+	warnOfPartialImports(a, res.Images)
 	if o.detach {
 		return res, nil
 	}

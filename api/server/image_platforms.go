@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/pinning"
+	"github.com/drover-io/drover/state"
+)
+
+// describeTimeout limits how long a plan or a submission waits for the platforms of new images.
+const describeTimeout = 6 * time.Second
+
+// describeImages records the platforms of the pinned images that are new to jobs. Like pinJobs, it contacts registries
+// only for a caller who may submit the job. pending are the variables that will be stored with the jobs.
+func (c *call) describeImages(pending []api.Variable, jobs ...*state.Job) {
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *state.Job) bool {
+		return !c.grant.Allows(api.CapSubmitJob, j.Namespace)
+	})
+
+	ctx, cancel := context.WithTimeout(c.ctx, describeTimeout)
+	defer cancel()
+	snap := c.s.b.State.Snapshot()
+	c.resolver(ctx, snap, c.authVariables(snap, pending)).Describe(ctx, &c.s.platforms, time.Now(), jobs...)
+}
+
+// describeApplied is describeImages for the jobs of an apply request.
+func (c *call) describeApplied(req *applyEnvelope, jobs []*state.Job) {
+	var pending []api.Variable
+	for _, v := range req.Variables {
+		name := api.VariableMetadata{Namespace: v.Namespace, Path: v.Path}
+		pending = append(pending, api.Variable{VariableMetadata: name, Items: v.Items})
+	}
+	c.describeImages(pending, jobs...)
+}
+
+// admitPlatforms refuses a command that gives a job an image which none of its nodes can run.
+func (s *Server) admitPlatforms(snap *state.Snapshot, cmd state.Command) error {
+	switch cmd := cmd.(type) {
+	case state.RegisterJob:
+		if cmd.Stopped || cmd.Scales {
+			return nil
+		}
+	case state.ApplyJobs, state.RevertStack:
+	default:
+		return nil
+	}
+
+	for _, a := range storedJobs(snap, cmd) {
+		if err := s.checkPlatforms(snap, a.Job); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Server) checkPlatforms(snap *state.Snapshot, job *state.Job) *api.Error {
+	if s.b.Decider.Suits == nil {
+		return nil
+	}
+	return pinning.CheckPlatforms(snap, job, s.b.Decider.Suits)
+}
+
+// planWarnings returns the caveats of a planned job, and whether admitPlatforms would refuse it.
+func (c *call) planWarnings(snap *state.Snapshot, job *state.Job) []string {
+	warnings := c.caveats(snap, job)
+	if err := c.s.checkPlatforms(snap, job); err != nil {
+		warnings = append(warnings, "the cluster would refuse "+err.Message)
+	}
+	return warnings
+}

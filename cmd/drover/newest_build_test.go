@@ -1,0 +1,120 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/fake"
+)
+
+func buildDigest(digit string) string { return "sha256:" + strings.Repeat(digit, 64) }
+
+func (h *storyCluster) push(digit string) { h.machine.Publish("example.com/app:1", buildDigest(digit)) }
+
+func (h *storyCluster) stopRegistry() {
+	h.machine.Hook(func(op string, _ runtime.TaskID) error {
+		if op == fake.OpResolve {
+			return errors.New("the registry is down")
+		}
+		return nil
+	})
+}
+
+// wantDigests checks the first digit of the digest of each group of a job.
+func (h *storyCluster) wantDigests(id, want string) {
+	h.t.Helper()
+	j, _, err := h.api.Job(h.t.Context(), id, api.QueryOptions{})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+
+	got := ""
+	for _, g := range j.TaskGroups {
+		got += strings.TrimPrefix(g.Tasks[0].ImageDigest(), "sha256:")[:1]
+	}
+	if got != want {
+		h.t.Errorf("job %s has the builds %s, want %s", id, got, want)
+	}
+}
+
+func pullingGroup(name, digest string, forcePull bool) string {
+	return fmt.Sprintf(`
+  group %q {
+    task "t" {
+      driver = "fake"
+      config {
+        image      = "example.com/app:1%s"
+        force_pull = %t
+      }
+    }
+  }
+`, name, digest, forcePull)
+}
+
+func TestRestartTakesTheNewestBuild(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("0")
+		h.push("1")
+		h.must("job", "run", h.file("web.hcl", `job "web" {`+pullingGroup("asks", "", true)+
+			pullingGroup("plain", "", false)+pullingGroup("written", "@"+buildDigest("0"), true)+"}"))
+
+		h.push("2")
+		h.must("job", "scale", "web", "asks", "2")
+		time.Sleep(time.Minute) // until the version is stable
+		h.must("job", "restart", "--group", "plain", "web")
+		h.wantDigests("web", "110")
+
+		h.wantOutput("job restart web", 0, "Deploying the newest build as version 2", "Restarting 2 allocations")
+		h.wantDigests("web", "210")
+		h.waitAllocs("web", 4, "running")
+		h.must("job", "revert", "web")
+		h.wantDigests("web", "110")
+		h.must("job", "restart", "--reschedule", "web")
+		h.wantDigests("web", "210")
+
+		time.Sleep(time.Minute) // until the replaced allocations have stopped
+		h.push("3")
+		h.stopRegistry()
+		h.wantOutput("job restart web", 0, "keeps its digest", "Restarting 4 allocations")
+		h.wantDigests("web", "210")
+	})
+}
+
+func TestRunsTakeTheNewestBuild(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("1")
+		blocks := map[string]string{"cron": `periodic { crons = ["* * * * *"] }`, "call": "parameterized {}"}
+		for id, block := range blocks {
+			text := fmt.Sprintf("job %q {\n  type = \"batch\"\n  %s%s}", id, block, pullingGroup("g", "", true))
+			h.must("job", "run", h.file(id+".hcl", text))
+		}
+		wantRun := func(prefix, digit, reason string) {
+			t.Helper()
+			runs, _, err := h.api.Jobs(t.Context(), api.QueryOptions{Prefix: prefix})
+			if err != nil || len(runs) == 0 {
+				t.Fatalf("runs of %s: %v, %v", prefix, runs, err)
+			}
+			id := runs[len(runs)-1].ID
+			h.wantDigests(id, digit)
+			h.wantOutput("job status "+id, 0, reason)
+		}
+
+		h.push("2")
+		time.Sleep(70 * time.Second)
+		wantRun("cron/", "2", "")
+		h.must("job", "dispatch", "--detach", "call")
+		wantRun("call/", "2", "")
+
+		h.stopRegistry()
+		time.Sleep(70 * time.Second)
+		wantRun("cron/", "2", "keeps its digest")
+		h.wantOutput("job periodic force --detach cron", 0, "keeps its digest")
+	})
+}

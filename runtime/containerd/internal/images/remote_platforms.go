@@ -1,0 +1,70 @@
+package images
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+
+	c8dimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/platforms"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/drover-io/drover/runtime"
+)
+
+// maxDescriptionBytes limits an index, manifest or config that RemotePlatforms reads.
+const maxDescriptionBytes = 4 << 20
+
+// RemotePlatforms returns the sorted platforms of an image in a registry, or nil if the image does not state them all.
+// It downloads the index, or else the manifest and the config.
+func RemotePlatforms(ctx context.Context, f remotes.Fetcher, root ocispec.Descriptor) (names []string, err error) {
+	var top struct {
+		Manifests []ocispec.Descriptor
+		Config    ocispec.Descriptor
+	}
+	if err := fetchJSON(ctx, f, root, &top); err != nil {
+		return nil, err
+	}
+
+	if c8dimages.IsManifestType(root.MediaType) && c8dimages.IsConfigType(top.Config.MediaType) {
+		var p ocispec.Platform
+		if err := fetchJSON(ctx, f, top.Config, &p); err != nil {
+			return nil, err
+		}
+		top.Manifests = []ocispec.Descriptor{{Platform: &p}}
+	}
+
+	for _, m := range top.Manifests {
+		switch p := m.Platform; {
+		case p == nil || p.Architecture == "": // containerd tries it on every platform
+			return nil, nil
+		case p.OS != "unknown" && p.Architecture != "unknown": // otherwise it is an attestation
+			names = append(names, platforms.Format(platforms.Normalize(*p)))
+		}
+	}
+	return sortedStrings(names), nil
+}
+
+// fetchJSON downloads, verifies and decodes a small blob.
+func fetchJSON(ctx context.Context, f remotes.Fetcher, desc ocispec.Descriptor, into any) error {
+	if err := CheckDescriptor(desc); err != nil {
+		return err
+	}
+	body, err := f.Fetch(ctx, desc)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+
+	text, err := io.ReadAll(io.LimitReader(body, min(desc.Size, maxDescriptionBytes)))
+	if err != nil {
+		return err
+	}
+	if digest.FromBytes(text) != desc.Digest {
+		return fmt.Errorf("%w: %s is too large, or does not match its digest", runtime.ErrBadImage, desc.Digest)
+	}
+	return json.Unmarshal(text, into)
+}
