@@ -40,7 +40,7 @@ func (o *applyOptions) storedAsRunning(ctx context.Context, c *api.Client) []str
 
 // awaitsUpgrade reports whether all services get the earlier form. Servers from before projects had their own names
 // neither compare variables, nor store env files for a pipeline.
-func (o *applyOptions) awaitsUpgrade() bool { return o.level > 0 && o.level < feature.ProjectNames }
+func (o *applyOptions) awaitsUpgrade() bool { return o.level > 0 && o.level < feature.EnvFileVersions }
 
 // spareRunning gives the project's unchanged services the form in which they run.
 func (o *applyOptions) spareRunning(ctx context.Context, a *cli.App, c *api.Client, files *jobFiles) error {
