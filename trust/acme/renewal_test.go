@@ -103,7 +103,7 @@ func TestOrderNamesReplacedCertificate(t *testing.T) {
 		var got []string
 		s := openMockCA(t, account, !c.noARI, func(w http.ResponseWriter, req *http.Request) {
 			body, _ := io.ReadAll(req.Body)
-			jws, err := jose.ParseSigned(string(body), []jose.SignatureAlgorithm{jose.ES256})
+			jws, err := jose.ParseSignedJSON(string(body), []jose.SignatureAlgorithm{jose.ES256})
 			if err == nil {
 				body, err = jws.Verify(key.Public())
 			}
