@@ -14,11 +14,12 @@ import (
 type groupSpec struct {
 	job              *state.Job
 	group            *state.TaskGroup
-	count            int       // the current count, which group.Count is not in every version
-	res              resources // per allocation; CPU is invalid if cpuPerNode is set
-	cpuPerNode       bool      // CPU is given in cores, so the MHz depend on the node
-	scaled           bool      // vertical scaling has changed the amounts in group
-	cores            int       // reserved cores per allocation
+	asUpdated        *state.TaskGroup // decides the order of an update; see withReadOnlyVolumes
+	count            int              // the current count, which group.Count is not in every version
+	res              resources        // per allocation; CPU is invalid if cpuPerNode is set
+	cpuPerNode       bool             // CPU is given in cores, so the MHz depend on the node
+	scaled           bool             // vertical scaling has changed the amounts in group
+	cores            int              // reserved cores per allocation
 	devices          []deviceSpec
 	hardwareBytes    int                 // upper bound on plan bytes for an allocation's cores and devices
 	staticPorts      []int               // static ports
@@ -48,8 +49,9 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	a := &groupSpec{
 		job: job, group: g, res: allocResources(&held), cpuPerNode: g.CountsCores(), cores: g.CoreCount(),
 		devices: newDeviceSpecs(g), limits: distinctLimits(job, g), spreads: spreadsOf(job, g),
-		exclusive: g.Alone() || job.Type == state.JobTypeSystem, count: job.CountInForce(g),
+		count: job.CountInForce(g), asUpdated: withReadOnlyVolumes(job, g),
 	}
+	a.exclusive = a.asUpdated.Alone() || job.Type == state.JobTypeSystem
 	a.orderByImage = g.Update.MaxSurge == nil && imagevolume.PassedOn(job, g)
 	a.scaled = g.ScalesTasks() && g != job.Group(g.Name)
 	a.jobDistinctHosts = slices.ContainsFunc(a.limits, func(l *distinctLimit) bool { return l.hosts && l.scope == "" })

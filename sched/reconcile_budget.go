@@ -108,7 +108,7 @@ func (g *groupDiff) disrupt(d *jobDiff, s *slot, a *state.Alloc) {
 func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUnavailable int) {
 	group := rep.to.group
 	if g.system == nil && !rep.old.Singleton && !g.spec.group.Ordered && !rep.passesImageVolumes() {
-		surge, strictSurge = group.Surge()
+		surge, strictSurge = rep.to.asUpdated.Surge()
 	}
 	maxUnavailable = group.Update.MaxParallel
 	if rep.outdated {

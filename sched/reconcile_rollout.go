@@ -410,7 +410,7 @@ func describePromotion(job *state.Job) string {
 // describeStrategy describes how the group's outdated allocations are replaced.
 func (g *groupDiff) describeStrategy() string {
 	u, count := &g.spec.group.Update, len(g.slots)
-	surge, strictSurge := g.spec.group.Surge()
+	surge, strictSurge := g.spec.asUpdated.Surge()
 	placeable := count - g.stranded
 	minAvailable := max(0, count-g.withStranded(u.MaxParallel))
 	switch {

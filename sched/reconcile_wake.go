@@ -73,7 +73,7 @@ func (g *groupDiff) versionsOverlap() bool {
 		return false
 	}
 
-	surge, _ := g.spec.group.Surge()
+	surge, _ := g.spec.asUpdated.Surge()
 	return g.rollout.Canarying() || surge > 0 && !g.fallback.group.Singleton
 }
 

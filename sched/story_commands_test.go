@@ -300,8 +300,13 @@ func setVolume(g *state.TaskGroup, v string) {
 		g.Volumes = map[string]state.VolumeRequest{}
 	}
 	g.Volumes[name] = state.VolumeRequest{Name: name, Type: state.VolumeTypeHost, Source: name, ReadOnly: mode == "ro",
-		Sticky: mode == "sticky", PerAlloc: mode == "per_alloc", Create: mode == "create"}
-	g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, state.VolumeMount{Volume: name, Destination: "/" + name})
+		Sticky: mode == "sticky", PerAlloc: mode == "per_alloc", Create: strings.HasPrefix(mode, "create")}
+
+	mount := state.VolumeMount{Volume: name, Destination: "/" + name}
+	if mode == "create:ro" { // as a Compose file's :ro is converted
+		mount.ReadOnly, mount.CopyFromImage = true, new(true)
+	}
+	g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, mount)
 }
 
 // setPort parses "http" (dynamic), "http:8080" (static) or "http:8080@public" (on a host network).
