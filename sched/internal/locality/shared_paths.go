@@ -34,8 +34,8 @@ func SharedPaths(job *state.Job, g *state.TaskGroup) (shared []SharedPath) {
 	return shared
 }
 
-// sharedData returns where another group has written to a path that g mounts, or nil. A group that only reads does not
-// wait for that node.
+// sharedData returns where another group has written to a path that g mounts, or nil. A group that only reads waits
+// for that node too: on any other, it would find an empty directory.
 func sharedData(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]Location {
 	for _, shared := range SharedPaths(job, g) {
 		var allocs []*state.Alloc
@@ -45,9 +45,7 @@ func sharedData(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[in
 			}
 		}
 
-		at, ok := lastWriters(snap, allocs, job.Group(shared.Writer))[0]
-		writes := slices.ContainsFunc(NodePaths(job, g), func(dir string) bool { return overlap(dir, shared.Path) })
-		if ok && (writes || at.Node.TakesWork()) {
+		if at, ok := lastWriters(snap, allocs, job.Group(shared.Writer))[0]; ok {
 			at.Volume = shared.Path
 			return map[int]Location{0: at}
 		}
