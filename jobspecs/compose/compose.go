@@ -73,13 +73,17 @@ type Result struct {
 	// does the same for the environment of each service.
 	Unset      map[string]string
 	Incomplete map[string]map[string]string
+	// OptionalEnvFiles lists the entries of env_file that are not required.
+	OptionalEnvFiles []OptionalEnvFile
 
 	// Postponed tells what the services of Input.Running go without.
 	Postponed []Note
 	// Mounts lists the mounts of the project's paths that need the caller's attention.
 	Mounts []Mount
 
-	knowsTraefik bool // see converter
+	knowsTraefik bool     // see converter
+	traefikGaps  []string // likewise
+	unsetLabels  []unsetLabel
 }
 
 // Fill is the initial content of a volume.
@@ -147,7 +151,8 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	r := &Result{
 		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
 		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
-		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik,
+		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
+		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(),
 	}
 	if !in.Apply {
 		r.Vars = v.secrets
@@ -196,7 +201,8 @@ type converter struct {
 	publishers  map[string][]string // services, by the port that they publish
 
 	guards       []guard
-	knowsTraefik bool // the project has a Traefik service, and its configuration was read
+	knowsTraefik bool     // the project has a Traefik service, and its configuration was read
+	traefikGaps  []string // see gapsInTraefik
 }
 
 // note adds a note. Identical notes for several keys are merged.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -82,6 +83,37 @@ func (v *variables) readEnvFiles(files []types.EnvFile, start types.Mapping, loo
 		}
 	}
 	return env, unset, nil
+}
+
+// OptionalEnvFile is an env file that a service reads if it exists.
+type OptionalEnvFile struct {
+	Service string
+	Name    string // the same in every checkout
+	Missing bool
+}
+
+func (c *converter) optionalEnvFiles() (all []OptionalEnvFile) {
+	for _, name := range sorted(c.project.Services) {
+		for _, f := range c.project.Services[name].EnvFiles {
+			if !f.Required {
+				all = append(all, OptionalEnvFile{Service: name, Name: c.envFileName(f), Missing: isMissing(f)})
+			}
+		}
+	}
+	return all
+}
+
+func isMissing(f types.EnvFile) bool {
+	_, err := os.Stat(f.Path)
+	return os.IsNotExist(err)
+}
+
+// envFileName returns the path of an env file in the project, or the base name of another.
+func (c *converter) envFileName(f types.EnvFile) string {
+	if rel, err := filepath.Rel(c.project.WorkingDir, f.Path); err == nil && filepath.IsLocal(rel) {
+		return filepath.ToSlash(rel)
+	}
+	return filepath.Base(f.Path)
 }
 
 // readProjectEnv reads .env, or the files that replace it.

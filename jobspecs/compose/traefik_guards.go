@@ -59,13 +59,15 @@ func (g guard) remedy() string {
 func (c *converter) findGuards() {
 	services, anyUnread := c.project.AllServices(), false
 	for _, name := range sorted(services) {
-		settings, unread := c.traefikSettings(services[name])
+		s, unset := c.withEnvironment(services[name])
+		settings, unread := c.traefikSettings(s)
 		setsEntryPoint := func(key string) bool { return strings.HasPrefix(key, "entrypoints.") }
 		if !traefikImage.MatchString(services[name].Image) && !slices.ContainsFunc(sorted(settings), setsEntryPoint) {
 			continue
 		}
 
 		c.knowsTraefik = true
+		c.traefikGaps = append(c.traefikGaps, c.gapsInTraefik(s, unset)...)
 		if unread != "" {
 			anyUnread = true
 			c.note(name+".volumes", "cannot read "+unread+": if Traefik's configuration restricts an entry point, the "+
@@ -79,7 +81,7 @@ func (c *converter) findGuards() {
 			c.addGuard(name, g, services)
 		}
 	}
-	c.knowsTraefik = c.knowsTraefik && !anyUnread
+	c.knowsTraefik = c.knowsTraefik && !anyUnread && len(c.traefikGaps) == 0
 }
 
 // privateAddress returns the one address to which a Traefik service binds port 80 or 443, or "".
@@ -196,8 +198,8 @@ func (c *converter) closeGuarded(s *service, tags []string) []string {
 // CheckGuards returns an error if the project's job would open routes that are closed in the stored one, only because
 // the Traefik configuration that guards them is no longer available.
 func (r *Result) CheckGuards(stored, job *state.Job) error {
-	if r.knowsTraefik {
-		return nil
+	if err := r.checkUnsetLabels(stored); err != nil || r.knowsTraefik {
+		return err
 	}
 
 	for _, tag := range slices.Concat(tagsByService(stored)...) {
@@ -212,12 +214,16 @@ func (r *Result) CheckGuards(stored, job *state.Job) error {
 				return r.bypasses(g) && !slices.Contains(tags, r.prefix+g.String())
 			})
 		}
-		if slices.ContainsFunc(tagsByService(job), opens) {
-			return fmt.Errorf("the routes on the entry point %s would lose Traefik's %s\n"+
-				"  To keep the protection, %s\n"+
-				"  To drop it, first apply the project with Traefik, but without that setting",
-				g.entryPoint, g, g.remedy())
+		if !slices.ContainsFunc(tagsByService(job), opens) {
+			continue
 		}
+
+		loss := fmt.Sprintf("the routes on the entry point %s would lose Traefik's %s", g.entryPoint, g)
+		if len(r.traefikGaps) > 0 {
+			return lacksError(loss, r.traefikGaps...)
+		}
+		return fmt.Errorf("%s\n  To keep the protection, %s\n"+
+			"  To drop it, first apply the project with Traefik, but without that setting", loss, g.remedy())
 	}
 	return nil
 }
