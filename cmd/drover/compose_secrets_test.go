@@ -35,7 +35,7 @@ func TestUnsetVariableKeepsSecret(t *testing.T) {
 
 		for i, keys := range []string{
 			"environment: [DB_PW]", "environment: {A: $DB_PW}", "environment: {PGPASSWORD: $OTHER}",
-			"command: run $DB_PW", "env_file: web.env",
+			"command: run $DB_PW", "env_file: web.env", "environment: {A: $DB_PW}\n    working_dir: $TITLE",
 		} {
 			apply := fmt.Sprint("apply -f $TMP/compose.yml -p p", i)
 			h.file("compose.yml", "services:\n  web:\n    image: "+kubeImage+"\n    "+keys)
@@ -44,9 +44,44 @@ func TestUnsetVariableKeepsSecret(t *testing.T) {
 			h.pipe("", apply, 0, "")
 			h.pipe("", apply, 0, "unchanged")
 			h.file(".env", "")
-			h.pipe("", apply, 1, "would empty secrets of web")
-			h.file(".env", "DB_PW=\nOTHER=\nALWAYS_UNSET=")
+			if x := h.pipe("", apply, 1, "would empty secrets of web"); strings.Contains(x.all(), "DB_PW, TITLE\n") {
+				t.Errorf("the refusal names a variable that is no secret:\n%s", x.all())
+			}
+			h.file(".env", "DB_PW=\nOTHER=\nALWAYS_UNSET=\nTITLE=")
 			h.pipe("", apply, 0, "")
+		}
+	})
+}
+
+func TestMissingOptionalEnvFileKeepsSecrets(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const project = "services: {web: {image: " + kubeImage + ", env_file: [a.env, {path: b.env, required: false}]}}"
+		h.file("compose.yml", project)
+		token := h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}")
+		remove := func() {
+			if err := os.Remove(filepath.Join(h.tmp, "b.env")); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		for i, others := range []string{"A=1", "A=1\nAPI_KEY=default"} {
+			apply := fmt.Sprint("apply -f $TMP/compose.yml --token ", token, " -p p", i)
+			h.file("a.env", others)
+			h.file("b.env", "API_KEY=sesame")
+			h.pipe("", apply, 0, "")
+			remove()
+			h.pipe("", apply, 1, `b.env is missing, and service "web" would lose the values of API_KEY`)
+
+			h.file("b.env", "")
+			h.pipe("", apply, 0, "")
+			remove()
+			h.pipe("", apply, 0, "unchanged")
+
+			// A file that was already missing does not block edits of the others.
+			h.file("a.env", "B=2")
+			h.pipe("", apply, 0, "B added")
 		}
 	})
 }

@@ -66,7 +66,10 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
 	}
-	return all, o.checkUnset(all)
+	if err := o.checkUnset(all); err != nil {
+		return all, err
+	}
+	return all, o.checkOptional(ctx, c, all)
 }
 
 // plan reads the stored variable, and decides which of its items stay.

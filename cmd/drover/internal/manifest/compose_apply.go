@@ -86,7 +86,7 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 	}
 
 	job.Namespace = selectedNamespace(a)
-	records := recordOfRunning(in.Running) + recordOfNotes(r)
+	records := recordOfRunning(in.Running) + recordOfOptional(r) + recordOfNotes(r)
 	source := &state.Submission{Source: string(r.Job) + records, Format: state.FormatHCL}
 	return jobFile{path: name, job: job, submission: source}, nil
 }

@@ -28,14 +28,23 @@ func recordOfRunning(services []string) string {
 
 // storedAsRunning returns the services of the stored job that may have the earlier form.
 func (o *applyOptions) storedAsRunning(ctx context.Context, c *api.Client) []string {
-	j := o.storedProject
-	if text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace}); err == nil {
-		if _, record, found := strings.Cut(text.Source, runningComment); found {
-			line, _, _ := strings.Cut(record, "\n")
-			return strings.Fields(line)
-		}
+	if services, found := o.storedRecord(ctx, c, runningComment); found {
+		return services
 	}
-	return taskNames(j.TaskGroups)
+	return taskNames(o.storedProject.TaskGroups)
+}
+
+// storedRecord returns the words that follow a comment in the stored job's source, if that can be read and has it.
+func (o *applyOptions) storedRecord(ctx context.Context, c *api.Client, comment string) (words []string, found bool) {
+	j := o.storedProject
+	text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace})
+	if err != nil {
+		return nil, false
+	}
+
+	_, record, found := strings.Cut(text.Source, comment)
+	line, _, _ := strings.Cut(record, "\n")
+	return strings.Fields(line), found
 }
 
 // awaitsUpgrade reports whether all services get the earlier form. Servers from before projects had their own names

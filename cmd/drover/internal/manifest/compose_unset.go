@@ -63,17 +63,7 @@ func (o *applyOptions) lostSecrets(stored, next *state.Task, secrets secretChang
 		return nil
 	}
 
-	var changed []string
-	for _, s := range secrets {
-		if s.path == o.passwordPath(stored.Name) {
-			_, changed, _ = s.differences()
-		}
-	}
-	for _, v := range o.versioned {
-		if v.file == "" && slices.Contains(v.services, stored.Name) {
-			changed = append(changed, v.changed()...)
-		}
-	}
+	changed := o.changedItems(stored.Name, secrets)
 	lostFrom := func(kept []string) func(string) bool {
 		return func(item string) bool { return !slices.Contains(kept, item) || slices.Contains(changed, item) }
 	}
@@ -86,9 +76,28 @@ func (o *applyOptions) lostSecrets(stored, next *state.Task, secrets secretChang
 		}
 	}
 	for name, cause := range o.project.Incomplete[stored.Name] {
-		if slices.ContainsFunc(itemsOf(stored.Env[name]), lostFrom(itemsOf(next.Env[name]))) {
+		// All empty values look alike, so cause may be another variable. The name of an item is more exact.
+		unexplained := slices.DeleteFunc(itemsOf(stored.Env[name]), func(item string) bool {
+			return o.project.Unset[item] != "" && isLost(item)
+		})
+		if slices.ContainsFunc(unexplained, lostFrom(itemsOf(next.Env[name]))) {
 			causes[cause] = name
 		}
 	}
 	return causes
+}
+
+// changedItems returns the passwords and env file values of a service that differ from the stored ones.
+func (o *applyOptions) changedItems(service string, secrets secretChanges) (changed []string) {
+	for _, s := range secrets {
+		if s.path == o.passwordPath(service) {
+			_, changed, _ = s.differences()
+		}
+	}
+	for _, v := range o.versioned {
+		if v.file == "" && slices.Contains(v.services, service) {
+			changed = append(changed, v.changed()...)
+		}
+	}
+	return changed
 }
