@@ -17,7 +17,7 @@ func TestReadOnlyFileFollowsProject(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		const apply = "apply -f $TMP/compose.yml"
-		const project = "{name: p, services: {web: {image: " + kubeImage + ", volumes: [./icon:/icon:ro]}}}"
+		const project = "{name: p, services: {web: {image: " + kubeImage + ", scale: 2, volumes: [./icon:/icon:ro]}}}"
 		h.file("compose.yml", project)
 
 		// The node runs no containers, so the apply would find no place for a volume.
@@ -44,12 +44,16 @@ func TestReadOnlyFileFollowsProject(t *testing.T) {
 		h.file("compose.yml", strings.Replace(project, "volumes", "user: a, volumes", 1))
 		h.pipe("", pipeline, 0, "")
 		h.file("icon", "fourth\x00")
-		h.pipe("", pipeline, 1, "keeps its earlier copy of icon")
+		if x := h.pipe("", pipeline, 1, "keeps its earlier copy of icon"); strings.Contains(x.all(), "all replicas") {
+			t.Errorf("an edit repeats a note:\n%s", x.all())
+		}
 
 		if err := os.Remove(filepath.Join(h.tmp, "icon")); err != nil {
 			t.Fatal(err)
 		}
-		h.pipe("", apply, 0, "keeps the files that it has")
+		if x := h.pipe("", apply, 0, "keeps the files that it has"); strings.Contains(x.all(), "p_icon") {
+			t.Errorf("a note names a volume that is not used:\n%s", x.all())
+		}
 		h.wantJobs("default/p:3")
 
 		h.wait("one volume for each version", func(ctx context.Context) error {

@@ -218,3 +218,21 @@ func TestOtherSourcesOfSecrets(t *testing.T) {
 		})
 	}
 }
+
+func TestConversionTellsWherePasswordsAreFrom(t *testing.T) {
+	in := inputToApply(t, map[string]string{
+		"compose.yml": "services: {web: {image: a, env_file: web.env, environment: {A_PASSWORD: written}}}",
+		"web.env":     "B_PASSWORD=sesame",
+	})
+	in.Apply = false
+	r, err := Convert(t.Context(), in)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, want := range []string{"the Compose file: web.A_PASSWORD;", "the environment: web.B_PASSWORD;"} {
+		if !strings.Contains(notesText(r), want) {
+			t.Errorf("want %q in\n%s", want, notesText(r))
+		}
+	}
+}

@@ -185,18 +185,27 @@ func (c *converter) declare(top *body) {
 		run+" "+c.project.Name+".nomad.hcl")
 }
 
-// notePlainSecrets adds a note for passwords that appear literally in the Compose files, and therefore in the job file.
+// notePlainSecrets adds a note for passwords that appear literally in the job file.
 func (c *converter) notePlainSecrets() {
-	var names []string
+	var names, imported []string
 	for _, g := range c.groups {
 		for _, s := range g.services {
 			for _, name := range sorted(s.Environment) {
 				v := s.Environment[name]
-				if v != nil && !secretMarker.MatchString(*v) && hasPassword(name, *v) {
+				switch {
+				case v == nil || secretMarker.MatchString(*v) || !hasPassword(name, *v):
+				case c.variables.imported[[2]string{s.Name, name}]:
+					imported = append(imported, s.Name+"."+name)
+				default:
 					names = append(names, s.Name+"."+name)
 				}
 			}
 		}
+	}
+
+	if len(imported) > 0 {
+		c.note("environment", "the job contains plaintext passwords from env files or the environment: "+
+			strings.Join(imported, ", ")+"; `drover apply` stores them as secrets instead")
 	}
 	if len(names) > 0 {
 		fix := "use ${NAME_PASSWORD} in the Compose file, put the value in .env, and use `drover apply`"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -129,7 +130,11 @@ func (c *converter) volumeBlocks(g *group, group *body) {
 			b.SetNonEmpty("former_sources", v.former)
 
 			if s.GetScale() > 1 && v.create && !v.perAlloc {
-				c.note(s.Name+".volumes", "all replicas run on the node of the volume "+v.name+
+				holder := "the volume " + v.name
+				if strings.HasPrefix(v.name, CopyPrefix(c.project.Name)) { // each edit changes that name
+					holder = "the copy for " + m.target
+				}
+				c.note(s.Name+".volumes", "all replicas run on the node of "+holder+
 					"; to spread them, use a network share")
 			}
 		}

@@ -41,7 +41,14 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 			"with -f.\n", all[1])
 	}
 
-	if o.project, err = compose.Convert(ctx, project); err != nil {
+	o.project, err = compose.Convert(ctx, project)
+	if err == nil && slices.ContainsFunc(o.project.Mounts, func(m compose.Mount) bool { return m.Empty }) {
+		// The notes depend on whether such a path keeps a copy.
+		if project.Copies = storedCopies(ctx, a, o.project.Name); len(project.Copies) > 0 {
+			o.project, err = compose.Convert(ctx, project)
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
 	}
 	o.explainProject(ctx, a)

@@ -88,7 +88,9 @@ func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client
 func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
 	dropped := map[string]bool{}
 	for _, use := range stored.VolumeUses() {
-		dropped[use.Name] = true
+		if !isOnlyRead(stored, use.Name) {
+			dropped[use.Name] = true
+		}
 	}
 	for _, use := range next.VolumeUses() {
 		maps.DeleteFunc(dropped, func(name string, _ bool) bool { return succeeds(use.Name, name) })
@@ -98,6 +100,22 @@ func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
 		fmt.Fprintf(w, "Warning: the project no longer mounts volume %q. What its services wrote stays there; to "+
 			"get it, run `%s FILE`.\n", name, suggest.Command("volume export", stored.Namespace, name))
 	}
+}
+
+// isOnlyRead reports whether a job mounts a volume, and only read-only.
+func isOnlyRead(j *state.Job, volume string) (mounted bool) {
+	for _, g := range j.TaskGroups {
+		for _, t := range g.Tasks {
+			for _, m := range t.VolumeMounts {
+				isVolume := g.Volumes[m.Volume].Source == volume
+				if isVolume && !m.ReadOnly {
+					return false
+				}
+				mounted = mounted || isVolume
+			}
+		}
+	}
+	return mounted
 }
 
 // volume returns nil if the volume does not exist.

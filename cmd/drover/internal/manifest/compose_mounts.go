@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/jobspecs/compose"
@@ -28,6 +29,19 @@ func copiesOf(j *state.Job) (names []string) {
 		}
 	}
 	return names
+}
+
+// storedCopies returns the copiesOf a stored job, or nil if it cannot be read. A later request reports why.
+func storedCopies(ctx context.Context, a *cli.App, jobID string) []string {
+	c, err := a.Client()
+	if err != nil {
+		return nil
+	}
+	stored, _, err := c.Job(ctx, jobID, api.QueryOptions{Namespace: selectedNamespace(a)})
+	if err != nil {
+		return nil
+	}
+	return copiesOf(stored.Job)
 }
 
 // mayFill reports whether the token may create and fill volumes. If that is unknown, the attempt tells.
