@@ -47,8 +47,8 @@ func (o Options) DryRunAll(snap *state.Snapshot, cmd state.ApplyJobs, now int64)
 		j := cmd.Jobs[i].Job
 		old := snap.Job(j.Namespace, j.ID)
 		views[i] = p.view(old, next.Job(j.Namespace, j.ID), snap.Index())
-		if old != nil && len(views[i].Diff) > 0 {
-			views[i].Outcome = forecastOutcome(p.snap, old, now, p.algorithm)
+		if old == nil || len(views[i].Diff) > 0 {
+			views[i].Outcome = forecastOutcome(p.snap, p.snap.Job(j.Namespace, j.ID), old, now, p.algorithm)
 		}
 	}
 	return views, nil

@@ -28,9 +28,9 @@ type forecast struct {
 	surged    map[string]map[int]*state.Node // where replacements start alongside their predecessors
 }
 
-// forecastOutcome returns the state.PlanView.Outcome of a job that has replaced old in snap, or nil.
-func forecastOutcome(snap *state.Snapshot, old *state.Job, now int64, algorithm Algorithm) *state.PlanOutcome {
-	job := snap.Job(old.Namespace, old.ID)
+// forecastOutcome returns the state.PlanView.Outcome of a job that has replaced old in snap, or nil. old is nil for
+// a new job.
+func forecastOutcome(snap *state.Snapshot, job, old *state.Job, now int64, algorithm Algorithm) *state.PlanOutcome {
 	followsDocker := func(g state.TaskGroup) bool { return locality.FollowsDocker(job, &g) }
 	if job.Stop || !slices.ContainsFunc(job.TaskGroups, followsDocker) {
 		return nil
@@ -177,7 +177,10 @@ func (g *groupOutcome) fitsNowhere() bool {
 func (f *forecast) splitPaths(job *state.Job, nodes map[string]*state.Node) (split []state.GroupExplanation) {
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
-		before := locality.SharedPaths(f.old, f.old.Group(g.Name))
+		var before []locality.SharedPath
+		if f.old != nil {
+			before = locality.SharedPaths(f.old, f.old.Group(g.Name))
+		}
 		for _, shared := range locality.SharedPaths(job, g) {
 			own, other := nodes[g.Name], nodes[shared.Writer]
 			if own == nil || other == nil || own.ID == other.ID || slices.Contains(before, shared) {

@@ -9,7 +9,10 @@ import (
 // forecast describes the end of the deployment that an apply of a job would start.
 func (s *story) forecast(j *state.Job) (out []string) {
 	snap := s.w.snap()
-	applied := state.AppliedJob{Job: j, JobModifyIndex: snap.Job(j.Namespace, j.ID).JobModifyIndex}
+	applied := state.AppliedJob{Job: j}
+	if old := snap.Job(j.Namespace, j.ID); old != nil {
+		applied.JobModifyIndex = old.JobModifyIndex
+	}
 	views, err := DefaultOptions().DryRunAll(snap, state.ApplyJobs{Jobs: []state.AppliedJob{applied}, Time: s.w.now},
 		s.w.now)
 	if err != nil || views[0].Outcome == nil {
