@@ -44,7 +44,7 @@ type Group struct {
 	FailOnTimeout   bool // with a max_run_duration that is never reached
 	ImmediateAccess bool
 	OnFailure       bool // restart.on_failure, update.no_fallback, and a start period in its probes
-	DockerDNS       bool // its services also have an alias
+	DockerDNS       bool // its services also have an alias, and the networks of a Compose project
 	OnlyTCP         bool // its port blocks set a protocol
 }
 
@@ -196,8 +196,11 @@ type Upstream struct {
 // firstNumber is the lowest port that a task binds in its own network.
 const firstNumber = 8080
 
+// firstName is the name of a job until it is renamed.
+const firstName = "app"
+
 func smallestJob() *Job {
-	j := &Job{Name: "app", Type: "service"}
+	j := &Job{Name: firstName, Type: "service"}
 	j.addGroup()
 	return j
 }

@@ -166,6 +166,7 @@ func (f *file) service(g *Group, s *Service) {
 		f.port(p)
 	}
 	f.lineIf(g.DockerDNS, `aliases = ["alias-%s"]`, s.Name)
+	f.composeMeta(g, s)
 	f.lineIf(s.Headless, "headless = true")
 	f.lineIf(s.PublishNotReady, "publish_not_ready = true")
 	f.lineIf(s.Locality != "", "locality = %q", s.Locality)
@@ -189,6 +190,17 @@ func (f *file) service(g *Group, s *Service) {
 	f.lineIf(len(s.Upstreams) > 0, "}")
 	f.lineIf(s.Connect, "}\n}")
 	f.line("}")
+}
+
+// composeMeta writes the metadata with which a Compose service joins its project's network and a shared one. A
+// renamed job has none, because the cluster would give its services other names than those of its predecessor.
+func (f *file) composeMeta(g *Group, s *Service) {
+	if g.DockerDNS && f.job.Name == firstName {
+		f.line("meta = {")
+		f.line(`"drover.network.%s_default" = "alias-%s"`, f.job.Name, s.Name)
+		f.line(`"drover.network.shared" = "alias-%s"`, s.Name)
+		f.line("}")
+	}
 }
 
 func (f *file) port(p *Port) {
