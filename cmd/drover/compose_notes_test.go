@@ -32,6 +32,19 @@ func TestComposePrintsOnlyNewNotes(t *testing.T) {
 	})
 }
 
+func TestComposeNamesServiceThatFitsNowhere(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const service = ": {image: " + kubeImage + ", mem_limit: 900g}\n"
+		const project = "name: shop\nservices:\n  db" + service
+
+		h.pipe(project, "apply -f -", 0, `service "db" fits on no node`)
+		h.pipe(project+"  web"+service, "apply -f -", 0, `service "web" fits on no node`)
+		h.pipe(project+"  web"+service, "apply -f - --wait", 2, "cannot be placed")
+	})
+}
+
 func TestComposeKeepsGuardedRoutesClosed(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {

@@ -42,8 +42,9 @@ type applyOptions struct {
 	storedProject *state.Job // nil if the project is new
 	pull          bool
 	projectInput  compose.Input
-	level         int             // of the cluster; 0 if it is unknown
-	versioned     []*versionedSet // see planVersioned
+	level         int               // of the cluster; 0 if it is unknown
+	versioned     []*versionedSet   // see planVersioned
+	copyNodes     map[string]string // see planCopies
 }
 
 // converts reports whether the input has manifests or a Compose project.
@@ -114,7 +115,7 @@ Exit codes:
 	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
-	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs, and let Compose services move")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
 	fs.BoolVar(&o.pull, "pull", false, "update Compose services to the current builds of their image tags")

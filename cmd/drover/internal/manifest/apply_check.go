@@ -109,6 +109,7 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 			files.valid[positions[i]].warnings++
 		}
 		list.addUnplaced(plan.Jobs[i].Explanation)
+		list.addUnplaced(unplacedLater(planned[i].job, &plan.Jobs[i].PlanView))
 	}
 	if err := s.checkRotation(plan); err != nil {
 		return err

@@ -169,6 +169,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 			fmt.Fprintf(a.Out, "  group %q: %s\n", g.TaskGroup, text)
 			unplaced += g.Unplaced
 		}
+		nowhere += len(unplacedLater(s.Jobs[i].Job, &view.PlanView).Groups)
 		if e := view.Explanation; e != nil {
 			for _, g := range e.Groups {
 				alloc.WriteReasons(a.Out, g.Reasons)

@@ -1,10 +1,10 @@
 package manifest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -26,14 +26,49 @@ func succeeds(volume, earlier string) bool {
 	return volume == earlier || (isCopy(volume) && withoutHash(volume) == withoutHash(earlier))
 }
 
-// nodeOfCopy returns the node on which the services of a new copy run, so that an edit does not move them. The plan
-// avoids that node while they hold its ports. It decides only if they run on several nodes, or on none.
-func (f filler) nodeOfCopy(ctx context.Context, name, planned string) (string, error) {
-	allocs, _, err := api.All(ctx, cli.JobAllocs(f.c, f.job.ID), api.QueryOptions{Namespace: f.job.Namespace})
-	if err != nil && !cli.IsNotFound(err) {
-		return "", err
+// planFunc returns the plan for a version of the project's job.
+type planFunc func(*state.Job) (*api.JobPlanResponse, error)
+
+// planCopies puts each new copy on the node where its services run, unless one of them would then fit nowhere. The
+// first step of a plan avoids that node while they hold its ports. It returns these nodes, and the resulting plan.
+func planCopies(j *state.Job, allocs []api.AllocListItem, planOf planFunc) (
+	nodes map[string]string, plan *api.JobPlanResponse, err error,
+) {
+	if plan, err = planOf(j); err != nil {
+		return nil, nil, err
 	}
-	return cmp.Or(commonNode(f.job, name, allocs), planned), nil
+
+	nodes = map[string]string{}
+	for _, name := range cli.SortedKeys(plan.NewVolumes) {
+		nodeID := commonNode(j, name, allocs)
+		if !isCopy(name) || nodeID == "" {
+			continue
+		}
+
+		tied := tiedTo(j, name, nodeID)
+		trial, err := planOf(tied)
+		if err != nil {
+			return nil, nil, err
+		}
+		if len(unplacedGroups(&trial.PlanView, false)) <= len(unplacedGroups(&plan.PlanView, false)) {
+			nodes[name], j, plan = nodeID, tied, trial
+		}
+	}
+	return nodes, plan, nil
+}
+
+// tiedTo returns a job in which the groups that mount a volume can run only on one node.
+func tiedTo(j *state.Job, volume, nodeID string) *state.Job {
+	tied := *j
+	tied.TaskGroups = slices.Clone(j.TaskGroups)
+	for i := range tied.TaskGroups {
+		g := &tied.TaskGroups[i]
+		onNode := state.Constraint{LTarget: "${node.unique.id}", Operand: "=", RTarget: nodeID}
+		if _, mounts := g.Volumes[volume]; mounts && !slices.Contains(g.Constraints, onNode) {
+			g.Constraints = append(slices.Clip(g.Constraints), onNode)
+		}
+	}
+	return &tied
 }
 
 // commonNode returns the node of all running allocations whose groups mount a volume in j, or "".

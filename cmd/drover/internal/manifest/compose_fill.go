@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,8 @@ type filler struct {
 	c       *api.Client
 	set     *api.ApplyRequest
 	job     *state.Job
-	timeout time.Duration // for the wait for a node or another apply
+	nodes   map[string]string // see planCopies
+	timeout time.Duration     // for the wait for a node or another apply
 }
 
 // fills omits those that only add owners if these mean nothing to containers, as with Docker Desktop.
@@ -51,7 +53,7 @@ func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Clien
 		return nil
 	}
 
-	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, timeout: o.timeout}
+	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, nodes: o.copyNodes, timeout: o.timeout}
 	for _, fill := range o.fills() {
 		switch err := f.fill(ctx, fill); {
 		case fill.InJob && errors.Is(err, api.ErrForbidden):
@@ -181,11 +183,7 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 	})]
 
 	nodeID, isNew := view.NewVolumes[name]
-	if isNew && isCopy(name) {
-		if nodeID, err = f.nodeOfCopy(ctx, name, nodeID); err != nil {
-			return false, err
-		}
-	}
+	nodeID = cmp.Or(f.nodes[name], nodeID)
 
 	switch {
 	case isNew && nodeID == "":

@@ -15,18 +15,33 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkFit refuses an edit of a Compose project after which a service would fit on no node. It warns of moves.
+// checkFit refuses an edit of a Compose project after which a running service would fit on no node. It warns of other
+// services that fit nowhere, and of moves.
 func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	i := slices.IndexFunc(s.Jobs, func(j api.ApplyJob) bool { return j.Job == o.projectJob })
-	if i < 0 || o.storedProject == nil {
+	j := o.projectJob
+	i := slices.IndexFunc(s.Jobs, func(applied api.ApplyJob) bool { return applied.Job == j })
+	if i < 0 {
 		return nil
 	}
 
-	volumes, err := localVolumes(ctx, c, o.projectJob)
+	volumes, err := localVolumes(ctx, c, j)
 	if err != nil {
 		return err
 	}
-	if err := volumes.checkSplit(o.storedProject, o.projectJob); err != nil {
+	if o.storedProject != nil {
+		if err := volumes.checkSplit(o.storedProject, j); err != nil {
+			return err
+		}
+	}
+
+	var allocs []api.AllocListItem
+	if o.storedProject != nil && !o.storedProject.Stop {
+		if allocs, _, err = api.All(ctx, cli.JobAllocs(c, j.ID), api.QueryOptions{Namespace: j.Namespace}); err != nil {
+			return err
+		}
+	}
+	var plan *api.JobPlanResponse
+	if o.copyNodes, plan, err = planCopies(j, allocs, s.planner(ctx, c, i)); err != nil {
 		return err
 	}
 
@@ -36,30 +51,47 @@ func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, 
 		return nil
 	}
 
-	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
-	if err != nil {
+	view, stopsJobs := &plan.PlanView, len(s.Stops) > 0
+	if err := volumes.checkPlaced(j, view.Diff, unplacedGroups(view, stopsJobs), allocs); err != nil {
 		return err
 	}
-	j, view := o.projectJob, &plan.Jobs[i].PlanView
-	unplaced := unplacedGroups(view, len(s.Stops) > 0)
-	if len(unplaced) == 0 || o.storedProject.Stop {
-		warnOfMoves(a.Err, j, view)
-		return nil
-	}
-
-	list := func(ctx context.Context, q api.QueryOptions) ([]api.AllocListItem, api.QueryMeta, error) {
-		return c.JobAllocations(ctx, j.ID, q)
-	}
-	allocs, _, err := api.All(ctx, list, api.QueryOptions{Namespace: j.Namespace})
-	if err != nil {
-		return err
-	}
-	if err := volumes.checkPlaced(j, view.Diff, unplaced, allocs); err != nil {
+	if err := o.checkMoves(view, allocs); err != nil {
 		return err
 	}
 
+	if !o.wait && !o.dryRun { // both report them anyway
+		warnOfUnplaced(a.Err, j, view, stopsJobs)
+	}
 	warnOfMoves(a.Err, j, view)
+	warnOfStartFirst(a.Err, j, plan, allocs)
 	return nil
+}
+
+// planner returns a function that plans the set with another job at an index.
+func (s *jobSet) planner(ctx context.Context, c *api.Client, i int) planFunc {
+	return func(j *state.Job) (*api.JobPlanResponse, error) {
+		req := s.ApplyRequest
+		req.Jobs = slices.Clone(req.Jobs)
+		req.Jobs[i].Job = j
+
+		plan, err := c.PlanApply(ctx, &req)
+		if err != nil {
+			return nil, err
+		}
+		return &plan.Jobs[i], nil
+	}
+}
+
+func isEdited(diff []state.DiffLine, group string) bool {
+	return slices.ContainsFunc(diff, func(d state.DiffLine) bool {
+		return strings.HasPrefix(d.Path+".", "group."+group+".")
+	})
+}
+
+func runs(allocs []api.AllocListItem, group string) bool {
+	return slices.ContainsFunc(allocs, func(a api.AllocListItem) bool {
+		return a.TaskGroup == group && a.ClientStatus == state.ClientRunning
+	})
 }
 
 // unplacedGroups returns the groups whose new version will have a node for no allocation.
@@ -68,7 +100,13 @@ func unplacedGroups(plan *state.PlanView, stopsJobs bool) []state.GroupExplanati
 		return plan.Outcome.Unplaced
 	}
 
-	// An older server plans only the first step, in which what another service releases is not free yet.
+	// An older server plans only the first step.
+	return unplacedAtFirst(plan, stopsJobs)
+}
+
+// unplacedAtFirst is like unplacedGroups for the first step of a deployment. It returns nil if that cannot tell,
+// because what another service releases is not free yet.
+func unplacedAtFirst(plan *state.PlanView, stopsJobs bool) []state.GroupExplanation {
 	releases := slices.ContainsFunc(plan.Groups, func(g state.GroupPlan) bool { return g.Stop+g.Replace > 0 })
 	if plan.Explanation == nil || releases || stopsJobs {
 		return nil
@@ -83,29 +121,18 @@ func unplacedGroups(plan *state.PlanView, stopsJobs bool) []state.GroupExplanati
 // A service that waits for another reason, such as a drain, must not block the edits of others.
 func (m volumeMap) checkPlaced(j *state.Job, diff []state.DiffLine, unplaced []state.GroupExplanation,
 	allocs []api.AllocListItem) error {
-	edited := func(group string) bool {
-		return slices.ContainsFunc(diff, func(d state.DiffLine) bool {
-			return strings.HasPrefix(d.Path+".", "group."+group+".")
-		})
-	}
-	runs := func(group string) bool {
-		return slices.ContainsFunc(allocs, func(a api.AllocListItem) bool {
-			return a.TaskGroup == group && a.ClientStatus == state.ClientRunning
-		})
-	}
-
 	for _, g := range unplaced {
-		if !edited(g.TaskGroup) {
+		if !isEdited(diff, g.TaskGroup) {
 			continue
 		}
-		if runs(g.TaskGroup) {
+		if runs(allocs, g.TaskGroup) {
 			return m.unplaced(j, g, "the running service "+g.TaskGroup)
 		}
 
 		for _, other := range j.TaskGroups {
 			isNeeded := func(on state.Dependency) bool { return on.Group == g.TaskGroup }
-			if slices.ContainsFunc(j.OrderedDependencies(other.Name), isNeeded) && runs(other.Name) &&
-				edited(other.Name) {
+			if slices.ContainsFunc(j.OrderedDependencies(other.Name), isNeeded) && runs(allocs, other.Name) &&
+				isEdited(diff, other.Name) {
 				return m.unplaced(j, g, fmt.Sprintf("%s, which the running service %s needs,", g.TaskGroup, other.Name))
 			}
 		}
@@ -113,25 +140,36 @@ func (m volumeMap) checkPlaced(j *state.Job, diff []state.DiffLine, unplaced []s
 	return nil
 }
 
-// warnOfMoves names the services that lose their address or data because they cannot stay on their node.
-func warnOfMoves(w io.Writer, j *state.Job, plan *state.PlanView) {
+// unplacedLater explains the groups that will fit nowhere, although the first step of the plan does not show that.
+func unplacedLater(j *state.Job, plan *state.PlanView) *state.Explanation {
+	e := &state.Explanation{Namespace: j.Namespace, JobID: j.ID}
 	if plan.Outcome == nil {
-		return
+		return e
 	}
 
-	for _, move := range plan.Outcome.Moves {
-		var effects []string
-		publishes := func(n state.Network) bool { return len(n.ReservedPorts) > 0 || n.Mode == state.NetworkHost }
-		if slices.ContainsFunc(j.Group(move.TaskGroup).Networks, publishes) {
-			effects = append(effects, "its ports get another address")
+	for _, g := range plan.Outcome.Unplaced {
+		shows := func(p state.GroupPlan) bool { return p.TaskGroup == g.TaskGroup && p.Unplaced > 0 }
+		if !slices.ContainsFunc(plan.Groups, shows) {
+			e.Groups = append(e.Groups, g)
 		}
-		if move.ImageVolumes {
-			effects = append(effects, "the data in its image's VOLUME is lost")
-		}
+	}
+	return e
+}
 
-		if len(effects) > 0 {
-			fmt.Fprintf(w, "Warning: service %q has to leave node %s, so %s.\n", move.TaskGroup, move.From,
-				strings.Join(effects, " and "))
+// warnOfUnplaced names the services that will wait for a node.
+func warnOfUnplaced(w io.Writer, j *state.Job, plan *state.PlanView, stopsJobs bool) {
+	unplaced := slices.Clone(unplacedGroups(plan, stopsJobs))
+	for _, g := range unplacedAtFirst(plan, stopsJobs) {
+		if plan.Outcome != nil && j.AwaitsCompletion(g.TaskGroup) { // the outcome omits it
+			unplaced = append(unplaced, g)
+		}
+	}
+
+	for _, g := range unplaced {
+		fmt.Fprintf(w, "Warning: service %q fits on no node, so it waits; see %s.\n", g.TaskGroup,
+			suggest.Inline("job why", j.Namespace, j.ID))
+		for _, r := range g.Reasons {
+			fmt.Fprintf(w, "  %s\n", r.Detail)
 		}
 	}
 }
@@ -207,7 +245,9 @@ func (m volumeMap) checkSplit(stored, next *state.Job) error {
 			continue
 		}
 
-		target := m[names[0]].NodeName
+		// A copy of the project's files is easier to move than data.
+		first := names[max(0, slices.IndexFunc(names, func(name string) bool { return !isCopy(name) }))]
+		target := m[first].NodeName
 		away := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return m[name].NodeName == target })
 		wasConnected := slices.ContainsFunc(before, func(old []state.TaskGroup) bool {
 			had := m.existing(old...)
@@ -222,7 +262,7 @@ func (m volumeMap) checkSplit(stored, next *state.Job) error {
 			groups = append(groups, g.Name)
 		}
 		return fmt.Errorf("nothing was applied because %s would need one node for all volumes, but %q is on %s and "+
-			"%q is on %s\n  Move the data, and apply again:%s", strings.Join(groups, ", "), names[0], target, away[0],
+			"%q is on %s\n  Move the data, and apply again:%s", strings.Join(groups, ", "), first, target, away[0],
 			m[away[0]].NodeName, m.moveCommands(next, away, target))
 	}
 	return nil

@@ -25,7 +25,7 @@ func jobMounting(groups ...string) *state.Job {
 
 func TestVolumesOnTwoNodesCannotBeConnected(t *testing.T) {
 	on := func(node string) *api.VolumeView { return &api.VolumeView{Volume: &state.Volume{}, NodeName: node} }
-	volumes := volumeMap{"data": on("m1"), "logs": on("m1"), "media": on("m2")}
+	volumes := volumeMap{"data": on("m1"), "logs": on("m1"), "media": on("m2"), "a.copy/site": on("m2")}
 	apart, joined := jobMounting("db data", "app media"), jobMounting("db data dumps", "app media dumps")
 
 	for name, c := range map[string]struct {
@@ -43,6 +43,11 @@ func TestVolumesOnTwoNodesCannotBeConnected(t *testing.T) {
 		if (err != nil) != c.refused || advises != c.refused {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+
+	err := volumes.checkSplit(apart, jobMounting("db data dumps", "app a.copy/site dumps"))
+	if !strings.HasSuffix(fmt.Sprint(err), "volume move a.copy/site --to m1") {
+		t.Errorf("got %v, want the advice to move the copy", err)
 	}
 }
 
@@ -103,5 +108,104 @@ Warning: service "queue" has to leave node m1, so the data in its image's VOLUME
 `
 	if out.String() != want {
 		t.Errorf("got %q", out.String())
+	}
+}
+
+func TestServicesThatFitNowhereAreNamed(t *testing.T) {
+	j := jobMounting("web", "migrate", "cache")
+	j.TaskGroups[0].DependsOn = []state.Dependency{{Group: "migrate", Condition: state.DependsCompleted}}
+	j.TaskGroups[1].Tasks = []state.Task{{RestartPolicy: state.RestartPolicy{OnFailure: true}}}
+	plan := &state.PlanView{
+		Groups:      []state.GroupPlan{{TaskGroup: "migrate", Unplaced: 1}},
+		Explanation: &state.Explanation{Groups: []state.GroupExplanation{{TaskGroup: "migrate", Unplaced: 1}}},
+		Outcome:     &state.PlanOutcome{Unplaced: []state.GroupExplanation{{TaskGroup: "web"}}},
+	}
+
+	var out strings.Builder
+	warnOfUnplaced(&out, j, plan, false)
+	if !strings.Contains(out.String(), `"migrate" fits on no`) || !strings.Contains(out.String(), `"web" fits on no`) {
+		t.Errorf("got %q", out.String())
+	}
+
+	plan.Outcome.Unplaced = append(plan.Outcome.Unplaced, plan.Explanation.Groups...)
+	if later := unplacedLater(j, plan).Groups; len(later) != 1 || later[0].TaskGroup != "web" {
+		t.Errorf("got %+v, want only the group that the first step does not show", later)
+	}
+}
+
+func TestStartFirstThatLosesImageVolumesIsNamed(t *testing.T) {
+	j, plan := jobMounting("queue", "plain", "unchanged", "stops"), &api.JobPlanResponse{}
+	var allocs []api.AllocListItem
+	for i := range j.TaskGroups {
+		g, reported := &j.TaskGroups[i], state.ImageVolumesKept
+		if g.Name == "plain" {
+			reported = state.ImageVolumesNone
+		}
+		if g.Name != "stops" {
+			g.Update.MaxSurge = new(1)
+		}
+		if g.Name != "unchanged" {
+			plan.Diff = append(plan.Diff, state.DiffLine{Path: "group." + g.Name + ".task"})
+			plan.Groups = append(plan.Groups, state.GroupPlan{TaskGroup: g.Name, Replace: 1})
+		}
+		allocs = append(allocs, api.AllocListItem{TaskGroup: g.Name, ClientStatus: state.ClientRunning,
+			TaskStates: map[string]state.TaskState{g.Name: {ImageVolumes: reported}}})
+	}
+
+	var out strings.Builder
+	warnOfStartFirst(&out, j, plan, allocs)
+	if strings.Count(out.String(), "Warning") != 1 || !strings.Contains(out.String(), `"queue"`) {
+		t.Errorf("got %q", out.String())
+	}
+}
+
+func TestMoveThatLosesSomethingNeedsConsent(t *testing.T) {
+	running := []api.AllocListItem{{TaskGroup: "queue", ClientStatus: state.ClientRunning}}
+	for name, change := range map[string]func(*applyOptions, *state.PlanView){
+		"side effect": func(*applyOptions, *state.PlanView) {},
+		"yes":         func(o *applyOptions, _ *state.PlanView) { o.yes = true },
+		"no data":     func(_ *applyOptions, p *state.PlanView) { p.Outcome.Moves[0].ImageVolumes = false },
+		"port": func(o *applyOptions, p *state.PlanView) {
+			p.Outcome.Moves[0].ImageVolumes = false
+			o.projectJob.TaskGroups[0].Networks = []state.Network{{ReservedPorts: []state.Port{{Value: 80}}}}
+		},
+		"drain":      func(_ *applyOptions, p *state.PlanView) { p.Diff = nil },
+		"constraint": func(o *applyOptions, _ *state.PlanView) { o.projectJob = tiedTo(o.projectJob, "shared", "b") },
+	} {
+		o := &applyOptions{storedProject: jobMounting("queue"), projectJob: jobMounting("queue shared")}
+		plan := &state.PlanView{
+			Diff:    []state.DiffLine{{Path: "group.queue.volume.shared"}},
+			Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{{TaskGroup: "queue", ImageVolumes: true}}},
+		}
+		change(o, plan)
+
+		if err := o.checkMoves(plan, running); (err != nil) != (name == "side effect" || name == "port") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestCopyStaysWithItsServicesOnlyIfTheyFit(t *testing.T) {
+	j := jobMounting("web shop.copy/site", "docs shop.copy/docs")
+	var allocs []api.AllocListItem
+	for _, g := range j.TaskGroups {
+		allocs = append(allocs, api.AllocListItem{
+			TaskGroup: g.Name, NodeID: "a", DesiredStatus: state.DesiredRun, ClientStatus: state.ClientRunning,
+		})
+	}
+
+	nodes, plan, err := planCopies(j, allocs, func(trial *state.Job) (*api.JobPlanResponse, error) {
+		p := &api.JobPlanResponse{}
+		p.NewVolumes, p.Outcome = map[string]string{"shop.copy/site": "b", "shop.copy/docs": "b"}, &state.PlanOutcome{}
+		if len(trial.Group("web").Constraints) > 0 {
+			p.Outcome.Unplaced = []state.GroupExplanation{{TaskGroup: "web"}}
+		}
+		return p, nil
+	})
+	if err != nil || fmt.Sprint(nodes) != "map[shop.copy/docs:a]" || len(plan.Outcome.Unplaced) > 0 {
+		t.Errorf("got %v, %+v, %v", nodes, plan, err)
+	}
+	if len(j.Group("docs").Constraints) > 0 {
+		t.Error("the job was changed")
 	}
 }
