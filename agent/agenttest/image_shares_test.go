@@ -3,6 +3,8 @@ package agenttest
 import (
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,18 +87,65 @@ func TestPipelineCannotTakeOtherNames(t *testing.T) {
 		privileged.Namespace = "shop"
 		c.runAsRoot(privileged, 0)
 
+		if _, err := importAs(t, c.root, "drover.local/shop/lib", ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+
 		shop := []state.NamespaceRule{{Name: "shop", Access: state.AccessWrite}}
 		denied := c.tokenFor(&state.ACLPolicy{Name: "d", Image: state.AccessDeny, Namespaces: shop})
 		for name, token := range map[string]string{
 			"": token, "nginx": token, "drover.local/bank/app": token, "drover.local/new/app": token,
 			"drover.local/shop/../bank/app": token, "drover.local/a_b/app": token, "drover.local/shop/admin:1": token,
-			"drover.local/shop/app": denied,
+			"drover.local/shop/app": denied, "drover.local/shop/lib:latest": token,
 		} {
 			cl := c.userOf(c.victim, token)
 			_, askErr := cl.StoredImageLayers(t.Context(), api.ImageImportRequest{Name: name}, nil)
 			_, err := importAs(t, cl, name, "")
 			if !errors.Is(askErr, api.ErrForbidden) || !errors.Is(err, api.ErrForbidden) {
 				t.Errorf("%q: got %v and %v, want %v", name, askErr, err, api.ErrForbidden)
+			}
+		}
+	})
+}
+
+func TestPipelineCannotTakeNameImportedDuringItsUpload(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		const name = "drover.local/shop/lib:1"
+		ci, done := c.userOf(c.leader, c.pipeline()), make(chan error)
+		r, w := io.Pipe()
+		go func() {
+			_, err := ci.ImportImage(t.Context(), api.ImageImportRequest{Name: name}, r, -1)
+			done <- err
+		}()
+
+		_, _ = io.WriteString(w, "content") // the import reports errors
+		time.Sleep(time.Second)
+		_, err := importAs(t, c.root, name, "")
+		if err := errors.Join(err, w.Close()); err != nil {
+			t.Error(err)
+		}
+		if err := <-done; !errors.Is(err, api.ErrForbidden) {
+			t.Errorf("got %v, want %v", err, api.ErrForbidden)
+		}
+	})
+}
+
+func TestPrivilegedJobWarnsOfPipelinesImage(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		shared, err := importAs(t, c.userOf(c.leader, c.pipeline()), "drover.local/shop/a:1", "")
+		_, rootErr := importAs(t, c.root, "drover.local/shop/b:1", "")
+		if err := errors.Join(err, rootErr); err != nil {
+			t.Fatal(err)
+		}
+
+		for image, want := range map[string]bool{
+			"drover.local/shop/a:1": true, "x:1@" + shared.Images[0].Digest: true, "drover.local/shop/b:1": false,
+		} {
+			req := &api.JobRegisterRequest{Job: imageJob("admin", 0, image)}
+			res, err := c.root.RegisterJob(t.Context(), req, api.WriteOptions{})
+			if err != nil || strings.Contains(fmt.Sprint(res.Warnings), `of namespace "shop"`) != want {
+				t.Errorf("%s: got %+v and %v, want a warning: %t", image, res, err, want)
 			}
 		}
 	})

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"math"
 	"slices"
@@ -68,7 +69,7 @@ func (c *call) imageFilter(snap *state.Snapshot, need api.Capability) func(*stat
 			return true
 		}
 
-		_, owner := imageimport.SplitSource(img.Source)
+		owner := imageimport.OwnerOf(img)
 		if _, known := owns[owner]; !known {
 			owns[owner] = c.ownsShare(snap, owner)
 		}
@@ -104,6 +105,10 @@ func (c *call) checkShareName(snap *state.Snapshot, name string) error {
 				"namespace that you may deploy to", api.CapImageWrite, imageimport.Domain)
 	}
 
+	if err := checkNameOwner(snap, name, imageimport.Slug(imageimport.NamespaceOf(name))); err != nil {
+		return err
+	}
+
 	// The image would run with the privileges of such a job, at the latest when the job is submitted again.
 	exceedsCaller := func(j *state.Job) bool {
 		mayRunAny := c.grant.Allows(api.CapSubmitJob, j.Namespace) && !c.grant.Confined(api.CapSubmitJob, j.Namespace)
@@ -114,6 +119,50 @@ func (c *call) checkShareName(snap *state.Snapshot, name string) error {
 			"permission denied: a privileged job refers to %s, so importing it requires %s", name, api.CapImageWrite)
 	}
 	return nil
+}
+
+// checkNameOwner returns an error if an import into a share would take a name from an image outside of it.
+func checkNameOwner(snap *state.Snapshot, name, owner string) error {
+	ref, _ := state.ParseImage(name) // the zero value matches nothing
+	if img := snap.FindImage(ref); img != nil && imageimport.OwnerOf(img) != owner {
+		return api.NewError(api.CodeForbidden, "choose another name or tag",
+			"permission denied: %s was imported with %s, which replacing it requires too", name, api.CapImageWrite)
+	}
+	return nil
+}
+
+// checkSharedNames repeats checkNameOwner for a finished import, because a name may have been taken during the upload.
+func checkSharedNames(snap *state.Snapshot, req *api.ImageAnnounceRequest) error {
+	owner := imageimport.OwnerOf(req.Image)
+	if owner == "" || req.Restored {
+		return nil
+	}
+
+	for _, name := range req.Image.Names {
+		if err := checkNameOwner(snap, name, owner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shareWarnings says if a privileged job runs images that a less trusted caller may have imported. checkShareName
+// protects only the names that such a job already has.
+func (c *call) shareWarnings(snap *state.Snapshot, job *state.Job) (warnings []string) {
+	if c.grant.Confined(api.CapSubmitJob, job.Namespace) {
+		return nil
+	}
+
+	for _, img := range imageprune.ImagesOf(snap, job) {
+		if owner := imageimport.OwnerOf(img); owner != "" {
+			warnings = append(warnings, fmt.Sprintf("job %q is privileged, and runs image %s of namespace %q, which "+
+				"anyone who may deploy there can have imported", job.ID, imageprune.Label(img), owner))
+		}
+	}
+	if len(warnings) == 0 || len(c.s.ownCall(c.ctx).privileges(snap, job)) == 0 {
+		return nil
+	}
+	return warnings
 }
 
 // share returns the share that an import goes into, or nil.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
@@ -164,7 +165,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	}
 	snap := c.s.b.State.Snapshot()
 	job, renamed := projectnames.Assign(c.jobSnapshot(), job)
-	warnings = append(warnings, renamed...)
+	warnings = slices.Concat(warnings, renamed, c.shareWarnings(snap, job))
 	keepConfinement(snap, job)
 	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job))
 }

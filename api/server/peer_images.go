@@ -112,7 +112,12 @@ func protoAnnounceImage(c *call, req *api.ImageAnnounceRequest) (*api.WriteRespo
 		c.audit("image "+state.ShortDigest(req.Image.Digest), err)
 		return nil, err
 	}
-	if snap := c.s.b.State.Snapshot(); snap.Image(req.Image.Digest) != nil && !req.Restored {
+
+	snap := c.s.b.State.Snapshot()
+	if err := checkSharedNames(snap, req); err != nil {
+		return nil, err
+	}
+	if snap.Image(req.Image.Digest) != nil && !req.Restored {
 		c.s.importTimes.record(snap, req.Image.Digest, c.clusterNow(snap))
 	}
 	return c.s.b.ImageNodes.AnnounceImage(c.ctx, req)

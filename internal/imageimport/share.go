@@ -60,6 +60,12 @@ func SplitSource(source string) (origin, owner string) {
 	return strings.TrimSuffix(source[:i], ", "), source[i+len(ownerMark):]
 }
 
+// OwnerOf returns the owner of the share that an image is in, or "".
+func OwnerOf(img *state.Image) string {
+	_, owner := SplitSource(img.Source)
+	return owner
+}
+
 // Blobs maps the digests of an image's blobs to their sizes.
 type Blobs map[string]int64
 

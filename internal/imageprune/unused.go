@@ -21,7 +21,7 @@ func Unused(snap *state.Snapshot) []*state.Image {
 		}
 	}
 
-	for image := range imagesOfJobs(snap) {
+	for image := range references(StoredVersions(snap)...) {
 		unused = slices.DeleteFunc(unused, imageMatcher(image))
 	}
 	return unused
@@ -68,9 +68,33 @@ func VersionsNaming(snap *state.Snapshot, name string) []*state.Job {
 	})
 }
 
-func imagesOfJobs(snap *state.Snapshot) map[string]bool {
+// ImagesOf returns the imported images that a job can refer to.
+func ImagesOf(snap *state.Snapshot, job *state.Job) (images []*state.Image) {
+	for image := range references(job) {
+		matches := imageMatcher(image)
+		for img := range snap.Images() {
+			if !img.Removed && matches(img) {
+				images = append(images, img)
+			}
+		}
+	}
+
+	slices.SortFunc(images, func(a, b *state.Image) int { return strings.Compare(a.Digest, b.Digest) })
+	return slices.Compact(images)
+}
+
+// Label returns a name of an image, or else its short digest.
+func Label(img *state.Image) string {
+	if len(img.Names) == 0 {
+		return state.ShortDigest(img.Digest)
+	}
+	return state.FamiliarImage(img.Names[0])
+}
+
+// references returns the images of the versions' tasks, as they are written.
+func references(versions ...*state.Job) map[string]bool {
 	images := map[string]bool{}
-	for _, v := range StoredVersions(snap) {
+	for _, v := range versions {
 		for _, g := range v.TaskGroups {
 			for i := range g.Tasks {
 				image, _ := g.Tasks[i].TaskImage()

@@ -26,6 +26,7 @@ type Build struct {
 	Digest string // set by Run
 
 	arches, ids []string // in the same order
+	generated   bool     // Run has chosen Image
 }
 
 // Task is a task of Build.Job with its group.
@@ -133,7 +134,7 @@ func (b *Build) build(ctx context.Context, t tool) error {
 	switch {
 	case b.Image == "":
 		sum := sha256.Sum256([]byte(strings.Join(b.ids, "")))
-		b.Image = fmt.Sprintf("%s:%x", b.repository(), sum[:6])
+		b.Image, b.generated = fmt.Sprintf("%s:%x", b.repository(), sum[:6]), true
 	case strings.LastIndex(b.Image, ":") <= strings.LastIndex(b.Image, "/"):
 		b.Image += ":latest"
 	}
@@ -157,14 +158,21 @@ func (b *Build) upload(ctx context.Context, a *cli.App, c *api.Client, t tool) e
 	if err != nil {
 		return err
 	}
+	return b.importArchive(ctx, a, c, archive)
+}
 
+func (b *Build) importArchive(ctx context.Context, a *cli.App, c *api.Client, archive string) error {
 	img, err := resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
+	if errors.Is(err, api.ErrForbidden) && b.generated { // a user with image:write may have imported the same build
+		b.Image += "-ns"
+		img, err = resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
+	}
 	if errors.Is(err, api.ErrTooLarge) && makeRoom(ctx, c, b.Job) {
 		img, err = resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
 	}
 	if errors.Is(err, api.ErrForbidden) {
 		return fmt.Errorf("%w\n  To push the image instead of importing it, name a registry in --image; for a "+
-			"Compose file, name it in image", err)
+			"Compose file, name it in image\n  Without that setting, the build is named %s", err, b.repository())
 	}
 	if err == nil {
 		b.Digest = img.Digest

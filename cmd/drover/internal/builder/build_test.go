@@ -119,3 +119,34 @@ func TestFirstJobOfNamespaceKeepsItsPool(t *testing.T) {
 		t.Errorf("got %q, %v", pool, err)
 	}
 }
+
+func TestGeneratedNameAvoidsAnImageThatItCannotReplace(t *testing.T) {
+	const taken = "drover.local/shop/web:1"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var reply any = api.ImageImportResponse{Images: []*state.Image{{Digest: "new"}}}
+		switch {
+		case r.URL.Query().Get("name") == taken:
+			w.WriteHeader(http.StatusForbidden)
+			reply = api.Error{Code: api.CodeForbidden}
+		case r.URL.Path == "/v1/nodes":
+			reply = []api.NodeListItem{}
+		case r.Method == http.MethodGet:
+			reply = api.ImageView{Image: &state.Image{}}
+		}
+		_ = json.NewEncoder(w).Encode(reply)
+	}))
+	defer server.Close()
+
+	c, err := api.New(api.Config{Addr: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for generated, want := range map[bool]string{true: taken + "-ns@new", false: taken + "@"} {
+		b := &Build{Job: &state.Job{}, generated: generated}
+		b.Image = taken
+		err := b.importArchive(t.Context(), &cli.App{Out: t.Output(), Err: t.Output()}, c, "doc.go")
+		if b.Pinned() != want || (err == nil) != generated {
+			t.Errorf("got %s and %v, want %s", b.Pinned(), err, want)
+		}
+	}
+}
