@@ -171,3 +171,34 @@ func TestRecentImportsAreNotUnused(t *testing.T) {
 		}
 	})
 }
+
+// deployBuild imports an image into the share of shop, and registers a job with it. It returns the digest.
+func (c *workerCluster) deployBuild(ci *api.Client, name string) string {
+	c.t.Helper()
+	res, err := ci.ImportImage(c.t.Context(), api.ImageImportRequest{Name: name}, archive(name, 1000), 1000)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.runAsRoot(imageJob("web", 0, name+"@"+res.Images[0].Digest), 0)
+	return res.Images[0].Digest
+}
+
+func TestRevertToRemovedImageIsRefused(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		ci := c.userOf(c.leader, c.pipeline())
+		for i := range 3 {
+			c.deployBuild(ci, fmt.Sprint("drover.local/shop/web:", i))
+		}
+		if _, err := ci.RemoveImage(t.Context(), "drover.local/shop/web:0", false, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		_, err := c.root.RevertJob(t.Context(), "web", 0, nil, api.WriteOptions{})
+		if !errors.Is(err, api.ErrConflict) {
+			t.Errorf("got %v, want %v", err, api.ErrConflict)
+		}
+		if _, err := c.root.RevertJob(t.Context(), "web", 1, new(uint64(2)), api.WriteOptions{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
