@@ -69,18 +69,35 @@ func OwnerOf(img *state.Image) string {
 // Blobs maps the digests of an image's blobs to their sizes.
 type Blobs map[string]int64
 
+// Image is an image of a share. Blobs is nil if they are unknown.
+type Image struct {
+	Digest string
+	Size   int64
+	Blobs  Blobs
+}
+
+// Usage returns the usage of the share if it has the given images.
+func (s Share) Usage(images []Image) *Usage {
+	u := &Usage{Share: s}
+	for _, img := range images {
+		u.Count(img.Digest, img.Size, img.Blobs)
+	}
+	return u
+}
+
 // Usage adds up the images of a share. A blob that several of them have counts once.
 type Usage struct {
 	Share
 	stored, added int64
 	counted       Blobs
 	images        map[string]bool // by digest
+	unmatched     map[int64]int   // the number of stored blobs that a file without a digest could be, by size
 }
 
 // Count records an image that the share has. If its blobs are unknown, it counts with its whole size.
 func (u *Usage) Count(digest string, size int64, blobs Blobs) {
 	if u.images == nil {
-		u.images = map[string]bool{}
+		u.images, u.unmatched = map[string]bool{}, map[int64]int{}
 	}
 	u.images[digest] = true
 
@@ -88,7 +105,10 @@ func (u *Usage) Count(digest string, size int64, blobs Blobs) {
 		u.stored += size
 	}
 	for blob, size := range blobs {
-		u.stored += u.once(blob, size)
+		if u.once(blob, size) > 0 {
+			u.stored += size
+			u.unmatched[size]++
+		}
 	}
 }
 
@@ -114,6 +134,12 @@ func (u *Usage) once(digest string, size int64) int64 {
 
 // AddBlob counts a new blob, whose digest may be "". It returns a *LimitError if the blob does not fit.
 func (u *Usage) AddBlob(digest string, size int64) error {
+	// An upload to a node that lacks the share's images repeats their layers. AddImage checks their digests.
+	if digest == "" && u.unmatched[size] > 0 {
+		u.unmatched[size]--
+		size = 0
+	}
+
 	u.added += u.once(digest, min(max(size, 0), 1<<50)) // prevents overflow
 	if u.added > 0 && u.stored+u.added > u.Limit {
 		return &LimitError{fmt.Sprintf(

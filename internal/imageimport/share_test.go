@@ -39,6 +39,8 @@ func TestUsage(t *testing.T) {
 		"same image":     {func(u *Usage) error { return u.AddImage("elsewhere", Blobs{"x": 20}) }, true},
 		"claimed digest": {func(u *Usage) error { return u.AddBlob("base", 61) }, false},
 		"no digests":     {func(u *Usage) error { return errors.Join(u.AddBlob("", 6), u.AddBlob("", 6)) }, false},
+		"repeated layer": {func(u *Usage) error { return u.AddBlob("", 60) }, true},
+		"repeated twice": {func(u *Usage) error { return errors.Join(u.AddBlob("", 60), u.AddBlob("", 60)) }, false},
 		"negative size":  {func(u *Usage) error { return errors.Join(u.AddBlob("", -9), u.AddBlob("", 11)) }, false},
 		"many images": {func(u *Usage) error {
 			for i := range MaxImages {

@@ -77,6 +77,7 @@ type Manager struct {
 	imports int // number of imports in progress
 
 	shares keylock.Set // by the owner of a share, while an import into it is being registered
+	blobs  blobCache
 }
 
 // New returns a Manager for the images in store and registers it as the store's source of cluster images.

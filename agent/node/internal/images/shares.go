@@ -57,23 +57,8 @@ func (m *Manager) StoredLayers(
 func (m *Manager) usage(
 	ctx context.Context, store imageimport.Store, share imageimport.Share,
 ) (*imageimport.Usage, error) {
-	var all []api.ImageListItem
-	err := m.cfg.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) (err error) {
-		all, _, err = api.All(ctx, peer.Images, api.QueryOptions{})
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	byImage, err := store.ImportedBlobs(ctx)
-
-	usage := &imageimport.Usage{Share: share}
-	for _, img := range all {
-		if _, owner := imageimport.SplitSource(img.Source); owner == share.Owner {
-			usage.Count(img.Digest, img.Size, byImage[img.Digest])
-		}
-	}
-	return usage, err
+	images, err := m.shareImages(ctx, store, share.Owner)
+	return share.Usage(images), err
 }
 
 // ImportShared is like Import for an image that counts against a share. req.Name must be one of the share's names.
