@@ -16,7 +16,7 @@ func imageCopyRoutes() []Route {
 		{
 			Name: "image.unused", Method: get, Path: "/v1/images/unused",
 			Capability: CapImageRead, Where: AtLeader, Stale: true, Response: reflect.TypeFor[[]*state.Image](),
-			Query: []string{"min_age"},
+			Query: []string{"min_age", "expendable"},
 			Doc:   "list the imported images that no job version needs",
 		},
 		{

@@ -4,8 +4,10 @@ import (
 	"context"
 	"net/url"
 	"reflect"
+	"slices"
 
 	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/state"
 )
 
 func imageLayersRoute() Route {
@@ -22,7 +24,37 @@ func imageLayersRoute() Route {
 func (c *Client) StoredImageLayers(
 	ctx context.Context, req ImageImportRequest, layers []imageimport.Layer,
 ) (*imageimport.Answer, error) {
-	x := apiCall{route: "image.layers", query: url.Values{}, body: imageimport.Question{Layers: layers}}
+	return c.askAboutLayers(ctx, req, imageimport.Question{Layers: layers})
+}
+
+// ImagesInTheWay returns the old builds that must be removed before an import fits into its namespace's limit. It fails
+// with ErrTooLarge if removing all of them is not enough.
+func (c *Client) ImagesInTheWay(
+	ctx context.Context, req ImageImportRequest, layers []imageimport.Layer,
+) ([]*state.Image, error) {
+	old, _, err := readInto[[]*state.Image](ctx, c, "image.unused", "", QueryOptions{},
+		url.Values{"expendable": {"true"}})
+	if err != nil {
+		return nil, err
+	}
+
+	q := imageimport.Question{Layers: layers}
+	for _, img := range old {
+		q.Expendable = append(q.Expendable, img.Digest)
+	}
+	answer, err := c.askAboutLayers(ctx, req, q)
+	if err != nil {
+		return nil, err
+	}
+
+	stays := func(img *state.Image) bool { return !slices.Contains(answer.Remove, img.Digest) }
+	return slices.DeleteFunc(old, stays), nil
+}
+
+func (c *Client) askAboutLayers(
+	ctx context.Context, req ImageImportRequest, q imageimport.Question,
+) (*imageimport.Answer, error) {
+	x := apiCall{route: "image.layers", query: url.Values{}, body: q}
 	for name, v := range map[string]string{"name": req.Name, "node": req.NodeID} {
 		if v != "" {
 			x.query.Set(name, v)

@@ -40,7 +40,11 @@ func listUnusedImages(c *call, snap *state.Snapshot) ([]*state.Image, error) {
 	minAge := p.duration("min_age", imageprune.MinAge)
 	visible, now := c.imageFilter(snap, api.CapImageWrite), c.clusterNow(snap)
 
-	return slices.DeleteFunc(imageprune.Unused(snap), func(img *state.Image) bool {
+	candidates := imageprune.Unused
+	if p.flag("expendable") {
+		candidates = imageprune.Expendable
+	}
+	return slices.DeleteFunc(candidates(snap), func(img *state.Image) bool {
 		age := time.Duration(now - c.s.importTimes.last(snap.Image(img.Digest)))
 		return max(age, 0) < minAge || !visible(img)
 	}), p.err

@@ -41,12 +41,17 @@ type Layer struct {
 }
 
 // Question lists the layers that a client is about to upload.
-type Question struct{ Layers []Layer }
+type Question struct {
+	Layers []Layer
+	// Expendable are the digests of the images that the client would remove to make room in a share, in that order.
+	Expendable []string `json:",omitempty"`
+}
 
 // Answer lists the digests that an upload to a node may omit.
 type Answer struct {
 	NodeID string
 	Stored []string
+	Remove []string `json:",omitempty"` // those of Question.Expendable that must go first
 }
 
 // Archive is a file with images, which may be compressed.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/state"
@@ -18,6 +19,11 @@ const (
 	// MaxImages limits the images in a Share, so that it cannot take all of the cluster's 1,000.
 	MaxImages = 250
 
+	// BuildMark starts the source of an image that the CLI has built for a job.
+	BuildMark = "build of "
+
+	// headroom covers the files of an archive that a Question omits, because they are small.
+	headroom = 1 << 20
 	// ownerMark separates the source of an image from its owner. An image outlives its names, but not its source.
 	ownerMark = "imported by namespace "
 )
@@ -163,6 +169,28 @@ func (u *Usage) AddImage(digest string, blobs Blobs) error {
 		err = u.AddBlob(blob, size) // the last error has the total
 	}
 	return err
+}
+
+// MakeRoom returns as few of the first expendable images as must go for a new image to fit. If all are not enough, it
+// returns a *LimitError, so that none is removed in vain.
+func (s Share) MakeRoom(images []Image, q *Question) (remove []string, err error) {
+	images, blobs := slices.Clone(images), Blobs{"": headroom}
+	for _, l := range q.Layers {
+		blobs[l.Digest] = l.Size
+	}
+
+	err = s.Usage(images).AddImage("", blobs)
+	for _, digest := range q.Expendable {
+		i := slices.IndexFunc(images, func(img Image) bool { return img.Digest == digest })
+		if err != nil && i >= 0 {
+			images, remove = slices.Delete(images, i, i+1), append(remove, digest)
+			err = s.Usage(images).AddImage("", blobs)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return remove, nil
 }
 
 // LimitError means that a share has no room for an image.

@@ -20,11 +20,15 @@ func Unused(snap *state.Snapshot) []*state.Image {
 			unused = append(unused, snap.DatedImage(img))
 		}
 	}
+	return withoutImagesOf(unused, StoredVersions(snap))
+}
 
-	for image := range references(StoredVersions(snap)...) {
-		unused = slices.DeleteFunc(unused, imageMatcher(image))
+// withoutImagesOf deletes the images that one of the versions can refer to.
+func withoutImagesOf(images []*state.Image, versions []*state.Job) []*state.Image {
+	for image := range references(versions...) {
+		images = slices.DeleteFunc(images, imageMatcher(image))
 	}
-	return unused
+	return images
 }
 
 // StoredVersions returns the versions of all jobs, including those that outlast their job.

@@ -43,10 +43,16 @@ func (m *Manager) StoredLayers(
 		return answer, nil
 	}
 
-	usage, err := m.usage(ctx, store, *share)
+	images, err := m.shareImages(ctx, store, share.Owner)
 	if err != nil {
 		return nil, m.importError(ctx, err)
 	}
+	if len(q.Expendable) > 0 {
+		answer.Remove, err = share.MakeRoom(images, q)
+		return answer, m.importError(ctx, err)
+	}
+
+	usage := share.Usage(images)
 	for _, l := range q.Layers {
 		err = usage.AddBlob(l.Digest, l.Size) // the last error has the total
 	}
@@ -111,8 +117,9 @@ func (m *Manager) importError(ctx context.Context, err error) error {
 	case err == nil, fromServer:
 		return err
 	case isFull:
-		return api.NewError(api.CodeTooLarge, "make room with `drover image prune --min-age 0` or "+
-			"`drover image remove`, or ask an operator to raise limits.namespace_images_size", "%s", full)
+		return api.NewError(api.CodeTooLarge, "old builds make room by themselves an hour after their import; to "+
+			"free space now, use `drover image list` and `drover image remove`, or ask an operator to raise "+
+			"limits.namespace_images_size", "%s", full)
 	case errors.Is(err, imageimport.ErrLayerMissing):
 		return api.NewError(api.CodeConflict, "send the whole archive", "on node %s: %s", m.cfg.NodeName,
 			imageimport.ErrLayerMissing)

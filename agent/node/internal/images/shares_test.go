@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
@@ -85,6 +86,19 @@ func TestCommonLayersOnOtherNodesCountOnce(t *testing.T) {
 		_, err := m.StoredLayers(t.Context(), q, &imageimport.Share{Owner: "shop", Limit: 100 << 20})
 		if !errors.Is(err, want) {
 			t.Errorf("%d bytes: got %v, want %v", size, err, want)
+		}
+	}
+}
+
+func TestOnlyAsManyBuildsAsNecessaryMakeRoom(t *testing.T) {
+	m, digests := shareElsewhere(t)
+	for mib, want := range map[int64][]string{15: nil, 25: digests[:1], 35: digests[:2], 45: nil} {
+		answer, err := m.StoredLayers(t.Context(), &imageimport.Question{
+			Layers:     []imageimport.Layer{{Digest: "base", Size: 50 << 20}, {Digest: "new", Size: mib << 20}},
+			Expendable: []string{"of another share", digests[0], digests[1]},
+		}, &imageimport.Share{Owner: "shop", Limit: 100 << 20})
+		if errors.Is(err, api.ErrTooLarge) != (mib == 45) || !slices.Equal(answer.Remove, want) {
+			t.Errorf("%d MiB: got %v and %v, want %v", mib, answer.Remove, err, want)
 		}
 	}
 }

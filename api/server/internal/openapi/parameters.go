@@ -20,7 +20,18 @@ func queryParameters() map[string]queryParameter {
 	maps.Copy(all, listParameters())
 	maps.Copy(all, ingressParameters())
 	maps.Copy(all, csiParameters())
+	maps.Copy(all, imageParameters())
 	return all
+}
+
+func imageParameters() map[string]queryParameter {
+	text, flag := object{"type": "string"}, object{"type": "boolean"}
+	number := object{"type": "integer", "format": "uint64", "minimum": 0}
+	return map[string]queryParameter{
+		"expendable":      {flag, "list instead the old builds that may give way to a namespace's new import"},
+		"min_age":         {text, "omit the images that were imported more recently; 1h by default"},
+		"namespace_limit": {number, "bytes that the namespace's imports may use; servers set it for deployers"},
+	}
 }
 
 func csiParameters() map[string]queryParameter {
@@ -119,9 +130,6 @@ func commonParameters() map[string]queryParameter {
 		"type":         {text, "stdout or stderr for logs; server or client for health; csi for volumes and plugins"},
 		"ws_handshake": {flag, "send the token as the first WebSocket message"},
 		"wait":         {text, `maximum wait of a blocking query, such as "30s" or "5m"`},
-
-		"min_age":         {text, "omit the images that were imported more recently; 1h by default"},
-		"namespace_limit": {number, "bytes that the namespace's imports may use; servers set it for deployers"},
 	}
 }
 

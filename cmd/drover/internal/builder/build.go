@@ -62,7 +62,7 @@ func (b *Build) repository() string {
 }
 
 // source marks the imported builds of a job.
-func source(namespace, job string) string { return "build of " + namespace + "/" + job }
+func source(namespace, job string) string { return imageimport.BuildMark + namespace + "/" + job }
 
 // Generated reports whether Run has chosen an image's name.
 func Generated(image string) bool { return strings.HasPrefix(image, localDomain+"/") }
@@ -167,9 +167,6 @@ func (b *Build) importArchive(ctx context.Context, a *cli.App, c *api.Client, ar
 		b.Image += "-ns"
 		img, err = resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
 	}
-	if errors.Is(err, api.ErrTooLarge) && makeRoom(ctx, c, b.Job) {
-		img, err = resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
-	}
 	if errors.Is(err, api.ErrForbidden) {
 		return fmt.Errorf("%w\n  To push the image instead of importing it, name a registry in --image; for a "+
 			"Compose file, name it in image\n  Without that setting, the build is named %s", err, b.repository())
@@ -188,19 +185,6 @@ func generatedFor(img *state.Image) string {
 		return ""
 	}
 	return origin
-}
-
-// makeRoom removes the builds of a job's namespace that no job version needs, such as those of deleted jobs and of
-// commands that failed. It spares recent imports, and reports whether it has removed any.
-func makeRoom(ctx context.Context, c *api.Client, job *state.Job) (removed bool) {
-	unused, _, _ := c.UnusedImages(ctx, api.QueryOptions{}) // the caller reports that there is no room
-	for _, img := range unused {
-		if strings.HasPrefix(generatedFor(img), source(job.Namespace, "")) {
-			_, err := c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{})
-			removed = removed || err == nil
-		}
-	}
-	return removed
 }
 
 // graceVersions is the number of job versions that must follow a build before Prune removes it. A concurrent command

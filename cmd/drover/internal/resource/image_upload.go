@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/internal/imageprune"
 )
 
 // uploader sends one archive.
@@ -82,9 +83,10 @@ func (u *uploader) sendStream(ctx context.Context, in io.Reader) (*api.ImageImpo
 	}
 }
 
-// sendFile sends an archive without the layers that the node has.
+// sendFile sends an archive. If the namespace is at its limit, it removes old builds.
 func (u *uploader) sendFile(ctx context.Context, f io.ReaderAt, size int64) (*api.ImageImportResponse, error) {
 	whole := func() (*api.ImageImportResponse, error) {
+		u.omitted = 0
 		return u.send(ctx, u.req, io.NewSectionReader(f, 0, size), size)
 	}
 	archive, err := imageimport.Scan(ctx, f, size)
@@ -92,6 +94,32 @@ func (u *uploader) sendFile(ctx context.Context, f io.ReaderAt, size int64) (*ap
 		return whole()
 	}
 
+	res, err := u.sendLayers(ctx, archive, whole)
+	if errors.Is(err, api.ErrTooLarge) && u.makeRoom(ctx, archive) {
+		return u.sendLayers(ctx, archive, whole)
+	}
+	return res, err
+}
+
+// makeRoom removes the old builds that keep an archive from fitting, and reports whether there were any.
+func (u *uploader) makeRoom(ctx context.Context, archive *imageimport.Archive) bool {
+	old, _ := u.c.ImagesInTheWay(ctx, u.req, archive.Layers()) // the caller reports that there is no room
+	for _, img := range old {
+		switch _, err := u.c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{}); {
+		case err == nil:
+			fmt.Fprintf(u.a.Err, "Removed the old build %s to stay within the namespace's limit.\n",
+				imageprune.Label(img))
+		case !cli.IsNotFound(err):
+			fmt.Fprintf(u.a.Err, "Warning: the old build %s was not removed: %v\n", imageprune.Label(img), err)
+		}
+	}
+	return len(old) > 0
+}
+
+// sendLayers sends an archive without the layers that the node has, or else calls whole.
+func (u *uploader) sendLayers(
+	ctx context.Context, archive *imageimport.Archive, whole func() (*api.ImageImportResponse, error),
+) (*api.ImageImportResponse, error) {
 	answer, err := u.c.StoredImageLayers(ctx, u.req, archive.Layers())
 	names := archive.Names()
 	if errors.Is(err, api.ErrForbidden) && u.req.Name == "" && len(names) == 1 {
@@ -107,7 +135,6 @@ func (u *uploader) sendFile(ctx context.Context, f io.ReaderAt, size int64) (*ap
 
 	res, err := u.sendMissing(ctx, archive, answer)
 	if errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrUnreachable) { // a layer or the node is gone
-		u.omitted = 0
 		return whole()
 	}
 	return res, err
@@ -116,6 +143,7 @@ func (u *uploader) sendFile(ctx context.Context, f io.ReaderAt, size int64) (*ap
 func (u *uploader) sendMissing(
 	ctx context.Context, archive *imageimport.Archive, answer *imageimport.Answer,
 ) (*api.ImageImportResponse, error) {
+	u.omitted = 0
 	for _, l := range archive.Layers() {
 		if slices.Contains(answer.Stored, l.Digest) {
 			u.omitted += l.Size

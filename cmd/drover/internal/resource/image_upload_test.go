@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/state"
 )
 
 // uploadAgent has one layer, and records the bytes of content in each upload.
@@ -117,5 +118,38 @@ func TestUploadOmitsStoredLayers(t *testing.T) {
 		if !slices.Equal(agent.uploads, tt.want) || (err == nil) != (tt.want != nil) {
 			t.Errorf("%s: got uploads of %v bytes and %v, want %v", name, agent.uploads, err, tt.want)
 		}
+	}
+}
+
+func TestUploadRemovesTheOldBuildsInItsWay(t *testing.T) {
+	var removed []string
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var q imageimport.Question
+		_ = json.NewDecoder(r.Body).Decode(&q)
+
+		var reply any = struct{}{}
+		switch {
+		case r.URL.Query().Has("expendable"):
+			reply = []state.Image{{Digest: "oldest"}, {Digest: "older"}}
+		case len(q.Expendable) > 0:
+			reply = imageimport.Answer{Remove: q.Expendable[:1]}
+		case r.Method == http.MethodDelete:
+			removed = append(removed, r.URL.Path)
+		case removed == nil:
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			reply = api.Error{Code: api.CodeTooLarge}
+		}
+		_ = json.NewEncoder(w).Encode(reply)
+	}))
+	c, err := api.New(api.Config{Addr: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	u := &uploader{a: &cli.App{In: bytes.NewReader(make([]byte, 1024)), Err: io.Discard}, c: c}
+	_, err = u.sendPath(t.Context(), "-")
+	server.Close()
+	if err != nil || len(removed) != 1 || !strings.HasSuffix(removed[0], "/oldest") {
+		t.Errorf("removed %v and got %v, want only the oldest", removed, err)
 	}
 }
