@@ -184,8 +184,11 @@ func (r *request) rewrite(p *httputil.ProxyRequest) {
 	if err != nil {
 		h["X-Forwarded-For"], h["X-Real-Ip"] = nil, nil
 	}
+
+	// Cloudflare sets neither header, and passes on those of a visitor.
+	trusted := r.viaTrustedProxy && len(p.In.Header["Cf-Connecting-Ip"]) == 0
 	for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Port"} {
-		if value := p.In.Header[name]; r.viaTrustedProxy && len(value) > 0 {
+		if value := p.In.Header[name]; trusted && len(value) > 0 {
 			p.Out.Header[name] = value
 		}
 	}

@@ -27,6 +27,8 @@ func TestTrustedProxyHeaders(t *testing.T) {
 		{"127.0.0.0/8", "X-Forwarded-Proto: https", "X-Forwarded-Port: 443\nX-Forwarded-Proto: https\n"},
 		{"127.0.0.0/8", "X-Forwarded-Host: a.example|X-Forwarded-Port: 8443",
 			"X-Forwarded-Host: a.example\nX-Forwarded-Port: 8443\n"},
+		{"127.0.0.0/8", "X-Forwarded-Host: a.example|X-Forwarded-Port: 8443|Cf-Connecting-Ip: 203.0.113.9",
+			"X-Forwarded-Host: shop.example.com\nX-Forwarded-Port: 80\n"},
 		{"127.0.0.0/8", "", fromProxy},
 		{"127.0.0.0/8", "", plain},
 		{"127.0.0.0/8", "X-Forwarded-For: 198.51.100.1", "403 forbidden"},
