@@ -48,16 +48,23 @@ func (u *uploader) sendPath(ctx context.Context, path string) (*api.ImageImportR
 	return u.sendFile(ctx, f, info.Size())
 }
 
-// sendStream keeps a stream in a temporary file, because a layer's digest is known only at its end. Without room for
-// that file, it sends all layers.
+// sendStream keeps a stream in a temporary file, because a layer's digest is known only at its end. If that would take
+// more than half of the free space, which the receiving node may share, it sends all layers.
 func (u *uploader) sendStream(ctx context.Context, in io.Reader) (*api.ImageImportResponse, error) {
 	f, err := os.CreateTemp("", "drover-import-")
 	if err != nil {
-		return u.send(ctx, u.req, in, -1)
+		res, sendErr := u.send(ctx, u.req, in, -1)
+		return res, u.explainUnnamed(sendErr, err.Error())
 	}
 	_ = os.Remove(f.Name()) // so that a killed process leaves nothing; Windows allows it only after Close
 	defer func() { _, _ = f.Close(), os.Remove(f.Name()) }()
+	return u.sendVia(ctx, in, f, freeSpace(f)/2)
+}
 
+// sendVia is sendStream with an empty file that may grow to limit bytes.
+func (u *uploader) sendVia(
+	ctx context.Context, in io.Reader, f *os.File, limit int64,
+) (*api.ImageImportResponse, error) {
 	pipe, w := io.Pipe()
 	defer func() { _ = pipe.Close() }()
 	defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })() // a read of a terminal cannot be interrupted
@@ -69,9 +76,10 @@ func (u *uploader) sendStream(ctx context.Context, in io.Reader) (*api.ImageImpo
 	buf := make([]byte, 32<<10)
 	for size := int64(0); ; {
 		n, readErr := pipe.Read(buf)
-		if _, err := f.Write(buf[:n]); err != nil {
+		if _, err := f.Write(buf[:n]); err != nil || size+int64(n) > limit {
 			all := io.MultiReader(io.NewSectionReader(f, 0, size), bytes.NewReader(buf[:n]), pipe)
-			return u.send(ctx, u.req, all, -1)
+			res, err := u.send(ctx, u.req, all, -1)
+			return res, u.explainUnnamed(err, "there is too little room in "+os.TempDir())
 		}
 		size += int64(n)
 
@@ -91,7 +99,8 @@ func (u *uploader) sendFile(ctx context.Context, f io.ReaderAt, size int64) (*ap
 	}
 	archive, err := imageimport.Scan(ctx, f, size)
 	if err != nil { // the node explains what is wrong
-		return whole()
+		res, sendErr := whole()
+		return res, u.explainUnnamed(sendErr, err.Error())
 	}
 
 	res, err := u.sendLayers(ctx, archive, whole)
@@ -99,6 +108,14 @@ func (u *uploader) sendFile(ctx context.Context, f io.ReaderAt, size int64) (*ap
 		return u.sendLayers(ctx, archive, whole)
 	}
 	return res, err
+}
+
+// explainUnnamed adds to a refusal why the request did not state the image's name.
+func (u *uploader) explainUnnamed(err error, why string) error {
+	if u.req.Name != "" || !errors.Is(err, api.ErrForbidden) {
+		return err
+	}
+	return fmt.Errorf("%w\n  The name could not be read from the archive: %s", err, why)
 }
 
 // makeRoom removes the old builds that keep an archive from fitting, and reports whether there were any.

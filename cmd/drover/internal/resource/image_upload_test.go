@@ -6,10 +6,12 @@ import (
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -151,5 +153,29 @@ func TestUploadRemovesTheOldBuildsInItsWay(t *testing.T) {
 	server.Close()
 	if err != nil || len(removed) != 1 || !strings.HasSuffix(removed[0], "/oldest") {
 		t.Errorf("removed %v and got %v, want only the oldest", removed, err)
+	}
+}
+
+func TestPipeDoesNotFillTheTemporaryDirectory(t *testing.T) {
+	const size, limit = 1 << 20, 100 << 10
+	var received int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		received, _ = io.Copy(io.Discard, r.Body)
+		w.WriteHeader(http.StatusForbidden)
+		_ = json.NewEncoder(w).Encode(api.Error{Code: api.CodeForbidden})
+	}))
+	c, err := api.New(api.Config{Addr: server.URL})
+	f, fileErr := os.CreateTemp(t.TempDir(), "")
+	if err := errors.Join(err, fileErr); err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+
+	u := &uploader{a: &cli.App{Err: io.Discard}, c: c}
+	_, err = u.sendVia(t.Context(), bytes.NewReader(make([]byte, size)), f, limit)
+	server.Close()
+	kept, _ := f.Seek(0, io.SeekEnd)
+	if received != size || kept > 2*limit || !strings.Contains(fmt.Sprint(err), "too little room") {
+		t.Errorf("sent %d bytes and kept %d, got %v", received, kept, err)
 	}
 }
