@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -177,5 +178,27 @@ func TestPipeDoesNotFillTheTemporaryDirectory(t *testing.T) {
 	kept, _ := f.Seek(0, io.SeekEnd)
 	if received != size || kept > 2*limit || !strings.Contains(fmt.Sprint(err), "too little room") {
 		t.Errorf("sent %d bytes and kept %d, got %v", received, kept, err)
+	}
+}
+
+func TestPruneSparesRecentImportsOnOlderServers(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var reply any = []state.Image{{Digest: "old"}, {Digest: "recent", CreatedAt: time.Now().UnixNano()}}
+		if r.URL.Query().Has("min_age") {
+			w.WriteHeader(http.StatusBadRequest)
+			reply = api.Error{Code: api.CodeInvalid}
+		}
+		_ = json.NewEncoder(w).Encode(reply)
+	}))
+	defer server.Close()
+	c, err := api.New(api.Config{Addr: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var out strings.Builder
+	err = pruneImages(t.Context(), &cli.App{Out: &out}, c, time.Hour, true)
+	if err != nil || strings.Count(out.String(), "Would remove") != 1 {
+		t.Errorf("got %q and %v, want one image", &out, err)
 	}
 }
