@@ -128,6 +128,7 @@ func commonParameters() map[string]queryParameter {
 			"topics of events, such as Job, Job:web or Node:*; repeatable"},
 		"tty":          {flag, "allocate a terminal for the command"},
 		"type":         {text, "stdout or stderr for logs; server or client for health; csi for volumes and plugins"},
+		"user":         {text, "the user of a command in a container: NAME or UID, with an optional :GROUP"},
 		"ws_handshake": {flag, "send the token as the first WebSocket message"},
 		"wait":         {text, `maximum wait of a blocking query, such as "30s" or "5m"`},
 	}
