@@ -21,6 +21,7 @@ type ImagePin struct {
 	Digest    string
 	Imported  bool // resolved from an imported image instead of a registry
 	Kept      bool `json:",omitempty"` // taken from the stored job, because the tag could not be resolved
+	Mirrored  bool `json:",omitempty"` // resolved by a mirror, because the registry failed
 }
 
 // KeepsImages reports whether a node can store imported images.

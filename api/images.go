@@ -90,6 +90,8 @@ type ImageAnswer struct {
 	// Platforms answers a question for them, such as "linux/amd64,linux/arm64". Indexed is set if an index lists them.
 	Platforms string `json:",omitempty"`
 	Indexed   bool   `json:",omitempty"`
+	// RegistryError is set if Digest comes from a mirror, whose tags may be stale. It says why the registry gave none.
+	RegistryError string `json:",omitempty"`
 }
 
 // ImageResolveRequest resolves several image tags.

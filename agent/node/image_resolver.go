@@ -95,9 +95,9 @@ func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) a
 		config["auth"] = []any{q.Auth}
 	}
 
-	digest, err := r.resolveWithRetries(ctx, config)
+	digest, registryError, err := r.resolveWithRetries(ctx, config)
 	out := answerFor(err)
-	out.Image, out.Digest = q.Image, digest
+	out.Image, out.Digest, out.RegistryError = q.Image, digest, registryError
 	if err != nil && interpolated {
 		out.Error = "its credentials are in a secret, which this request cannot use; without them: " + out.Error
 	}
@@ -106,29 +106,34 @@ func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) a
 
 // resolveWithRetries waits about three seconds for a registry that is restarting. A tag that stays unpinned makes the
 // next submission replace the job's tasks.
-func (r ImageResolver) resolveWithRetries(ctx context.Context, config map[string]any) (digest string, err error) {
+func (r ImageResolver) resolveWithRetries(
+	ctx context.Context, config map[string]any,
+) (digest, registryError string, err error) {
 	const attempts = 7
 	for attempt := 1; ; attempt++ {
-		digest, err = r.resolveTag(ctx, config)
+		digest, registryError, err = r.resolveTag(ctx, config)
 		restarting := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 		if !restarting || attempt == attempts || pause.For(ctx, time.Second/2) != nil {
-			return digest, err
+			return digest, registryError, err
 		}
 	}
 }
 
 var errNoResolver = errors.New("this agent has no driver that can query the registry")
 
-func (r ImageResolver) resolveTag(ctx context.Context, config map[string]any) (digest string, err error) {
+func (r ImageResolver) resolveTag(
+	ctx context.Context, config map[string]any,
+) (digest, registryError string, err error) {
 	if r.Pulls != nil {
-		return r.Pulls.ResolveImage(ctx, config)
+		return r.Pulls.ResolveTag(ctx, config)
 	}
 	for _, d := range r.Drivers {
 		if resolver, ok := d.(runtime.ImageResolver); ok {
-			return resolver.ResolveImage(ctx, config)
+			digest, err = resolver.ResolveImage(ctx, config)
+			return digest, "", err
 		}
 	}
-	return "", errNoResolver
+	return "", "", errNoResolver
 }
 
 // describe asks a registry for the platforms of a pinned image.

@@ -12,7 +12,6 @@ import (
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
-	"github.com/containerd/log"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
@@ -259,26 +258,4 @@ func (c *contentSink) Commit(ctx context.Context) error {
 		return fmt.Errorf("%s: %w: %w", c.desc.Digest, runtime.ErrBadImage, err)
 	}
 	return err
-}
-
-// ResolveImage queries the registry for the current digest of a task's image.
-func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
-	o, err := taskconfig.Decode(config)
-	if err != nil {
-		return "", err
-	}
-	named, err := reference.ParseDockerRef(o.Image)
-	if err != nil {
-		return "", fmt.Errorf("invalid image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
-	}
-	p := newPullState(named.String(), reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
-	ctx = log.WithLogger(ctx, d.discardLog) // keep the library's messages out of the agent's log
-	_, desc, err := d.resolver(ctx, p).Resolve(ctx, p.ref)
-	if err != nil {
-		return "", queryError(p.explain(err), o.Auth)
-	}
-	if !state.ValidDigest(desc.Digest.String()) {
-		return "", fmt.Errorf("the registry returned the digest %.100q; only sha256 is supported", desc.Digest)
-	}
-	return desc.Digest.String(), nil
 }

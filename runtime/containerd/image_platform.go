@@ -46,7 +46,7 @@ func (c PullConfig) ImagePlatforms(
 	resolver := d.resolver(ctx, p)
 	_, root, err := resolver.Resolve(ctx, p.ref)
 	if err != nil {
-		return nil, false, queryError(err, o.Auth)
+		return nil, false, queryError(p.explain(err), o.Auth)
 	}
 	fetcher, err := resolver.Fetcher(ctx, p.ref)
 	if err != nil {

@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -17,12 +18,14 @@ import (
 const (
 	// originGrace is how long a tag waits for its registry before the mirrors are asked.
 	originGrace = 3 * time.Second
+	// silentGrace replaces originGrace for a silent registry, which may have recovered.
+	silentGrace = 500 * time.Millisecond
 	// originTimeout limits that question to the registry, which continues in the background.
 	originTimeout = time.Minute
 )
 
-// silentRegistries is the set of registries that have missed originGrace and not answered since. They are not waited
-// for, so a site that can reach only its mirror loses no time. It is global because each query has its own Driver.
+// silentRegistries is the set of registries that have missed originGrace and not answered since. A site that can
+// reach only its mirror thus loses little time. It is global because each query has its own Driver.
 var silentRegistries sync.Map
 
 // resolver returns a resolver that fetches from the registry's mirrors first, and then from the registry.
@@ -93,6 +96,19 @@ type resolution struct {
 	name string
 	desc ocispec.Descriptor
 	err  error
+
+	originErr error // set if a mirror has answered instead of the registry
+}
+
+var errSilentRegistry = errors.New("it did not answer in time")
+
+// resolve is like resolver.Resolve, and also tells whether a tag comes from a mirror.
+func resolve(ctx context.Context, resolver remotes.Resolver, ref string) (got resolution) {
+	if mirrored, ok := resolver.(mirroredResolver); ok && !strings.Contains(ref, "@") {
+		return mirrored.resolveTag(ctx, ref)
+	}
+	got.name, got.desc, got.err = resolver.Resolve(ctx, ref)
+	return got
 }
 
 func (r mirroredResolver) resolveTag(ctx context.Context, ref string) resolution {
@@ -108,20 +124,23 @@ func (r mirroredResolver) resolveTag(ctx context.Context, ref string) resolution
 		}
 	}()
 
-	if _, silent := silentRegistries.Load(r.key); !silent {
-		select {
-		case <-answered:
-			if own.err == nil {
-				return own
-			}
-		case <-time.After(originGrace):
-			silentRegistries.Store(r.key, true)
-		case <-ctx.Done():
+	grace, originErr := originGrace, errSilentRegistry
+	if _, silent := silentRegistries.Load(r.key); silent {
+		grace = silentGrace
+	}
+	select {
+	case <-answered:
+		if own.err == nil {
+			return own
 		}
+		originErr = own.err
+	case <-time.After(grace):
+		silentRegistries.Store(r.key, true)
+	case <-ctx.Done():
 	}
 
 	if name, desc, err := r.mirrors.Resolve(ctx, ref); err == nil {
-		return resolution{name, desc, nil}
+		return resolution{name: name, desc: desc, originErr: originErr}
 	}
 	select {
 	case <-answered:

@@ -10,9 +10,12 @@ import (
 	remoteserrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/log"
+	"github.com/distribution/reference"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
 )
 
 // withoutDaemon returns a driver that can only query registries.
@@ -23,6 +26,43 @@ func (c PullConfig) withoutDaemon() *Driver {
 // ResolveImage is like Driver.ResolveImage, and also works on a machine that runs no containers.
 func (c PullConfig) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
 	return c.withoutDaemon().ResolveImage(ctx, config)
+}
+
+// ResolveTag is like ResolveImage. If the digest comes from a mirror, registryError says why the registry gave none.
+func (c PullConfig) ResolveTag(ctx context.Context, config map[string]any) (digest, registryError string, err error) {
+	return c.withoutDaemon().queryTag(ctx, config)
+}
+
+// ResolveImage queries the registry for the current digest of a task's image.
+func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
+	digest, _, err := d.queryTag(ctx, config)
+	return digest, err
+}
+
+func (d *Driver) queryTag(ctx context.Context, config map[string]any) (digest, registryError string, err error) {
+	o, err := taskconfig.Decode(config)
+	if err != nil {
+		return "", "", err
+	}
+	named, err := reference.ParseDockerRef(o.Image)
+	if err != nil {
+		return "", "", fmt.Errorf("invalid image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
+	}
+
+	p := newPullState(named.String(), reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
+	ctx = log.WithLogger(ctx, d.discardLog) // keep the library's messages out of the agent's log
+	got := resolve(ctx, d.resolver(ctx, p), p.ref)
+	if got.err != nil {
+		return "", "", queryError(p.explain(got.err), o.Auth)
+	}
+	if digest = got.desc.Digest.String(); !state.ValidDigest(digest) {
+		return "", "", fmt.Errorf("the registry returned the digest %.100q; only sha256 is supported", digest)
+	}
+
+	if got.originErr != nil {
+		registryError = queryError(p.explain(got.originErr), o.Auth).Error()
+	}
+	return digest, registryError, nil
 }
 
 // TryLogin authenticates to a registry as docker login does.

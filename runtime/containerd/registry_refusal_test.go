@@ -157,8 +157,9 @@ func TestTagComesFromMirrorOnlyWithoutRegistry(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), originGrace)
 		c := PullConfig{Registries: map[string]Registry{host: {Mirrors: []string{mirror.host}}}}
-		if got, err := c.ResolveImage(ctx, map[string]any{"image": host + "/t/probe:1"}); got != want {
-			t.Errorf("got %s, %v; want %s", got, err, want)
+		got, registryError, err := c.ResolveTag(ctx, map[string]any{"image": host + "/t/probe:1"})
+		if got != want || (registryError == "") != (host == current.host) {
+			t.Errorf("got %s, %q, %v; want %s", got, registryError, err, want)
 		}
 		cancel()
 	}

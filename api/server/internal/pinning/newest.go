@@ -29,7 +29,8 @@ func (r *Resolver) Newest(
 	}
 
 	for _, x := range tags {
-		if x.query != nil {
+		// A mirror could replace a build by an older one.
+		if x.query != nil && x.query.answer.RegistryError == "" {
 			x.Digest = x.query.answer.Digest
 		}
 		switch current := j.Group(x.TaskGroup).Task(x.Task).ImageDigest(); x.Digest {

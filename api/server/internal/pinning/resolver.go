@@ -186,7 +186,10 @@ func (r *Resolver) decide(
 	for _, x := range tags {
 		q := x.query
 		if q != nil {
-			x.Digest = q.answer.Digest
+			x.Digest, x.Mirrored = q.answer.Digest, q.answer.RegistryError != ""
+		}
+		if x.Mirrored {
+			warnings = append(warnings, fmt.Sprintf("image %s may not be the newest build: %s", q.image, q.reason()))
 		}
 		if q != nil && q.loginRefused {
 			warnings = append(warnings, fmt.Sprintf("the registry refuses the namespace's login for image %s, and "+
@@ -253,6 +256,9 @@ func (q *query) warning(kept string) string {
 }
 
 func (q *query) reason() string {
+	if q.answer.RegistryError != "" {
+		return "only a mirror has answered, and its tags can be stale; the registry: " + q.answer.RegistryError
+	}
 	if q.withheld {
 		return "job registration is paused, so no secret is read for its auth block; without it: " + q.answer.Error
 	}

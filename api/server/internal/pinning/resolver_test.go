@@ -102,6 +102,9 @@ func TestOutcomes(t *testing.T) {
 			s.deploy()
 			s.task.Config["image"] = image + "2"
 		}, image + "2", 1},
+		"from a mirror": {func(s *submission) {
+			s.answer = api.ImageAnswer{Digest: digest("1"), RegistryError: "503"}
+		}, image + "@" + digest("1"), 1},
 		"expired login, public image": {func(s *submission) {
 			s.answer.Code, s.public = api.CodeForbidden, true
 		}, image + "@" + digest("2"), 1},

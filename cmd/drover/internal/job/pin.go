@@ -173,6 +173,8 @@ func writePins(w io.Writer, pins []api.ImagePin) {
 		source := "from its registry"
 		if p.Imported {
 			source = "imported"
+		} else if p.Mirrored {
+			source = "from a mirror"
 		}
 		fmt.Fprintf(w, "Pinned image %s to %s (%s).\n", p.Image, state.ShortDigest(p.Digest), source)
 	}
