@@ -52,7 +52,7 @@ func (s *Server) dispatch(c *call) error {
 	}
 
 	if c.commits() {
-		ctx, cancel := context.WithTimeout(c.ctx, s.b.Limits.LeaderWait)
+		ctx, cancel := context.WithTimeout(c.ctx, s.b.Limits.LeaderWait+c.extraWriteTime())
 		defer cancel()
 		c.ctx = ctx
 	}
@@ -179,7 +179,7 @@ func (s *Server) failureReason(c *call, err error) string {
 	case known && (errors.Is(err, api.ErrUnreachable) || errors.Is(err, api.ErrUnknownOutcome)):
 		return err.Error()
 	case known && (c.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)):
-		return fmt.Sprintf("the leader did not finish the request within %s", s.b.Limits.LeaderWait)
+		return fmt.Sprintf("the leader did not finish the request within %s", s.b.Limits.LeaderWait+c.extraWriteTime())
 	}
 	return s.noLeader()
 }

@@ -207,7 +207,7 @@ func (c *call) rejectedAttempt(h http.Header, t target) (a attempt, ok bool) {
 // for a second attempt.
 func (s *Server) hopContext(c *call, t target) (ctx context.Context, cancel context.CancelFunc) {
 	if s.b.State == nil && c.rt.Write && c.repeatable() {
-		return context.WithTimeout(c.ctx, s.b.Limits.LeaderWait/2)
+		return context.WithTimeout(c.ctx, s.b.Limits.LeaderWait/2+c.extraWriteTime())
 	}
 	if t.optional {
 		return context.WithTimeout(c.ctx, optionalTargetWait)

@@ -13,9 +13,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// newestTimeout limits how long a restart or a run waits for the newest builds.
-const newestTimeout = 12 * time.Second
-
 // imageRefreshUser is an optional extension of ImageProtocol.
 type imageRefreshUser interface{ UseImageRefresher(imageshare.Refresher) }
 
@@ -88,8 +85,10 @@ func (s *Server) newestVersion(
 
 	ctx, cancel := context.WithTimeout(ctx, newestTimeout)
 	defer cancel()
+	tagCtx, cancelTags := context.WithTimeout(ctx, newestTagTimeout)
+	defer cancelTags()
 	resolver, job := s.ownResolver(ctx, snap), specOf(old)
-	if pins, warnings, err = resolver.Newest(ctx, job, selected); len(pins) == 0 {
+	if pins, warnings, err = resolver.Newest(tagCtx, job, selected); len(pins) == 0 {
 		return nil, nil, warnings, err
 	}
 

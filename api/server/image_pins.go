@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
@@ -56,7 +57,17 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 	c.index = snap.Index()
 	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
 	defer cancel()
-	return c.resolver(ctx, snap, c.authVariables(snap, body.Variables)).Pin(ctx, req)
+	resolver := c.resolver(ctx, snap, c.authVariables(snap, body.Variables))
+	out, err := resolver.Pin(ctx, req)
+	if err != nil || req.Pin == api.PinOff {
+		return out, err
+	}
+
+	// The submission that follows has little time to ask for the platforms.
+	describeCtx, cancelDescribe := context.WithTimeout(ctx, describeTimeout)
+	defer cancelDescribe()
+	resolver.WithLoginsOf(req).Describe(describeCtx, &c.s.platforms, time.Now(), req.Jobs...)
+	return out, nil
 }
 
 // resolver returns a resolver that asks registries with the caller's restrictions.
@@ -106,23 +117,62 @@ func (c *call) authVariables(snap *state.Snapshot, pending []api.Variable) func(
 	}
 }
 
-// queryRegistry asks a registry from this server. If that settles nothing, it asks from nodes that could run the group,
-// because only they may have the registry's network, CA certificate, mirrors or credentials.
+// queryRegistry asks a registry from this server. If that settles nothing or is slow, it also asks from nodes that
+// could run the group, because only they may have the registry's network, CA certificate, mirrors or credentials.
 func (c *call) queryRegistry(
 	ctx context.Context, j *state.Job, g *state.TaskGroup, q api.ImageQuestion,
 ) api.ImageAnswer {
-	ctx = c.confineDownloads(ctx, j.Namespace)
-	answer := c.s.queryRegistry(ctx, q)
-	settled := func(a api.ImageAnswer) bool { return a.Error == "" || a.Code != "" && q.Auth != nil }
-	if settled(answer) || c.s.b.Decider.Suits == nil {
-		return answer
+	ctx, cancel := context.WithCancel(c.confineDownloads(ctx, j.Namespace))
+	defer cancel()
+	settled := func(a api.ImageAnswer) bool { return a.Error == "" || (a.Code != "" && q.Auth != nil) }
+
+	var answer api.ImageAnswer
+	answered := make(chan struct{})
+	go func() { // ends with ctx
+		defer close(answered)
+		err := c.s.b.Panics.Do(panics.API, func() error {
+			answer = c.s.queryRegistry(ctx, q)
+			return nil
+		})
+		if err != nil {
+			answer = api.ImageAnswer{Image: q.Image, Error: err.Error()}
+		}
+		if settled(answer) {
+			cancel()
+		}
+	}()
+	select {
+	case <-answered:
+	case <-time.After(ownQueryLead):
 	}
 
-	snap := c.s.b.State.Snapshot()
-	nodes, older := pinning.Nodes(snap, j, c.s.b.Decider.Suits(snap, j, g))
-	if older && len(nodes) == 0 && answer.Code == api.CodeForbidden {
+	others, onlyOlder := c.queryNodes(ctx, j, g, q, settled)
+	if n := len(others); n > 0 && settled(others[n-1]) {
+		return others[n-1]
+	}
+
+	<-answered
+	if onlyOlder && !settled(answer) && answer.Code == api.CodeForbidden {
 		answer.Code = "" // they cannot be asked, and may have credentials
 	}
+	for _, got := range others {
+		hasBetterReason := answer.Code == "" && (answer.Cause == "" || got.Code != "" || got.Cause != "")
+		if !settled(answer) && hasBetterReason {
+			answer = got
+		}
+	}
+	return answer
+}
+
+// queryNodes asks nodes in turn, until an answer is settled. onlyOlder is set if no suitable node supports queries.
+func (c *call) queryNodes(
+	ctx context.Context, j *state.Job, g *state.TaskGroup, q api.ImageQuestion, settled func(api.ImageAnswer) bool,
+) (answers []api.ImageAnswer, onlyOlder bool) {
+	if ctx.Err() != nil || c.s.b.Decider.Suits == nil {
+		return nil, false
+	}
+	snap := c.s.b.State.Snapshot()
+	nodes, older := pinning.Nodes(snap, j, c.s.b.Decider.Suits(snap, j, g))
 
 	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
 	defer cancel()
@@ -132,15 +182,16 @@ func (c *call) queryRegistry(
 		if err != nil || n.ID == c.s.self().NodeID {
 			continue
 		}
-		switch got, err := node.NodeQueryRegistry(ctx, req); {
-		case err != nil: // the earlier answer stands
-		case settled(*got):
-			return *got
-		case answer.Code == "" && (answer.Cause == "" || got.Code != "" || got.Cause != ""): // keep the best reason
-			answer = *got
+		got, err := node.NodeQueryRegistry(ctx, req)
+		if err != nil { // the other answers stand
+			continue
+		}
+		answers = append(answers, *got)
+		if settled(*got) {
+			break
 		}
 	}
-	return answer
+	return answers, older && len(nodes) == 0
 }
 
 // queryRegistry asks a registry from this agent.

@@ -10,17 +10,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// describeTimeout limits how long a plan or a submission waits for the platforms of new images.
-const describeTimeout = 6 * time.Second
-
 // describeImages records the platforms of the pinned images that are new to jobs. Like pinJobs, it contacts registries
-// only for a caller who may submit the job. pending are the variables that will be stored with the jobs.
+// only for a caller who may submit the job. pending are the variables that will be stored with the jobs. After
+// pinJobs, the answers are in the cache.
 func (c *call) describeImages(pending []api.Variable, jobs ...*state.Job) {
 	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *state.Job) bool {
 		return !c.grant.Allows(api.CapSubmitJob, j.Namespace)
 	})
 
-	ctx, cancel := context.WithTimeout(c.ctx, describeTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, c.registryWait())
 	defer cancel()
 	snap := c.s.b.State.Snapshot()
 	c.resolver(ctx, snap, c.authVariables(snap, pending)).Describe(ctx, &c.s.platforms, time.Now(), jobs...)

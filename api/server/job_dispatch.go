@@ -99,7 +99,7 @@ func (c *call) refreshForRun(cmd state.DispatchJob) (warning string, err error) 
 	if err := c.admit(cmd); err != nil {
 		return "", err
 	}
-	return c.s.refreshImages(c.ctx, state.JobKey{Namespace: cmd.Namespace, ID: cmd.JobID}), nil
+	return c.awaitNewest(state.JobKey{Namespace: cmd.Namespace, ID: cmd.JobID}), nil
 }
 
 // shownRuns is the number of upcoming runs in a response.

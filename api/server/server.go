@@ -69,6 +69,7 @@ type Server struct {
 	logCodec             codecLimiter // the same for the copies of logs
 	copyMemory           limit.Pool   // bytes of such copies that readers hold
 	polls                api.PollEncoder
+	runChecks            runChecks
 	hops                 hops // requests that are waiting on the leader
 	watching             atomic.Bool
 	aclCache             acl.Book

@@ -118,3 +118,34 @@ func TestRunsTakeTheNewestBuild(t *testing.T) {
 		h.wantOutput("job periodic force --detach cron", 0, "keeps its digest")
 	})
 }
+
+func TestSlowRegistryFailsNoRunOrRestart(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("1")
+		h.must("job", "run", h.file("web.hcl", `job "web" {`+pullingGroup("g", "", true)+"}"))
+		h.must("job", "run", h.file("call.hcl", "job \"call\" {\n  type = \"batch\"\n  parameterized {}"+
+			pullingGroup("g", "", true)+"}"))
+		delay := func(d time.Duration) {
+			h.machine.Hook(func(op string, _ runtime.TaskID) error {
+				if op == fake.OpResolve {
+					time.Sleep(d)
+				}
+				return nil
+			})
+		}
+
+		h.push("2")
+		delay(4 * time.Second)
+		h.wantOutput("job dispatch --detach call", 0, "keeps the recorded build")
+		h.wantOutput("job restart web", 0, "Deploying the newest build")
+		h.wantDigests("call", "2")
+
+		h.push("3")
+		delay(7 * time.Second)
+		h.wantOutput("job dispatch --detach call", 0, "keeps the recorded build")
+		h.wantOutput("job restart web", 0, "keeps its digest")
+		time.Sleep(time.Minute) // until the hooks have returned
+		h.wantDigests("call", "2")
+	})
+}

@@ -29,6 +29,13 @@ func (r *Resolver) login(req *api.JobPinRequest, namespace, host string) (taskco
 	return pending, nil
 }
 
+// WithLoginsOf returns a resolver that treats the pending logins of a request as stored.
+func (r *Resolver) WithLoginsOf(req *api.JobPinRequest) *Resolver {
+	with := *r
+	with.Login = func(namespace, host string) (taskconfig.Credentials, error) { return r.login(req, namespace, host) }
+	return &with
+}
+
 // LoginsOn returns the logins that a worker could have received: to pull for its allocations, or to query a registry
 // for any namespace that may use its node pool. Such queries are not recorded.
 func LoginsOn(snap *state.Snapshot, n *state.Node) []*state.RegistryLogin {

@@ -68,6 +68,10 @@ func (p *PinOptions) Pin(
 	for _, job := range req.Jobs {
 		tags = append(tags, api.ImageQuestions(selectedTasks(req, job))...)
 	}
+	if req.Pin != api.PinOff && len(tags) == 0 && slices.ContainsFunc(req.Jobs, namesDigest) {
+		// The servers then learn the platforms, for which a submission has little time. It reports any error itself.
+		_, _ = c.PinJobs(ctx, req)
+	}
 	if req.Pin == api.PinOff || len(tags) == 0 {
 		for _, q := range tags {
 			fmt.Fprintf(a.Err, "Image %s is not pinned: each node resolves the tag when a task starts.\n", q.Image)
@@ -90,6 +94,13 @@ func (p *PinOptions) Pin(
 		api.ApplyPins(job, resp.Pins[i])
 	}
 	return resp.Pins, nil
+}
+
+// namesDigest reports whether a task of a job has an image with a digest.
+func namesDigest(job *state.Job) bool {
+	return slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool {
+		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return t.ImageDigest() != "" })
+	})
 }
 
 // Unresolved returns the tags that Pin has left in a job, for UncheckedImages.
