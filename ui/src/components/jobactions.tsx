@@ -152,7 +152,8 @@ async function deployNewest(job: { ID: string; Namespace: string }) {
   try {
     return await write<{ Pins?: { TaskGroup: string }[]; Warnings?: string[] }>(jobPath(job, "/pull"), {});
   } catch (e) {
-    if (e instanceof ApiError && e.code === "no_route") return {}; // the leader runs an older version
+    // The leader runs an older version.
+    if (e instanceof ApiError && ["no_route", "method_not_allowed"].includes(e.code)) return {};
     throw e;
   }
 }

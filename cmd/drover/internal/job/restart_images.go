@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -19,7 +20,10 @@ func (r *Restarter) deployNewest(ctx context.Context, allocs []api.AllocListItem
 
 	req := &api.JobPullRequest{Groups: r.groups, Tasks: r.tasks}
 	resp, err := r.Client.PullJob(ctx, r.Job.ID, req, api.WriteOptions{Namespace: r.Job.Namespace})
-	if cli.IsUpgradePending(err) {
+
+	// An older agent reads the end of the path as a part of the job's ID, and so refuses the method.
+	refusal, _ := errors.AsType[*api.Error](err)
+	if cli.IsUpgradePending(err) || (refusal != nil && refusal.Code == api.CodeMethod) {
 		fmt.Fprintln(r.app.Err, "Warning: the servers run an older version, so the tasks keep their pinned images; "+
 			"to deploy a newer build, submit the job again")
 		return allocs, nil
