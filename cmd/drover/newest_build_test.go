@@ -149,3 +149,23 @@ func TestSlowRegistryFailsNoRunOrRestart(t *testing.T) {
 		h.wantDigests("call", "2")
 	})
 }
+
+func TestRestartReplacesABuildThatDoesNotRun(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("1")
+		h.machine.Hook(func(op string, _ runtime.TaskID) error {
+			if op == fake.OpStart {
+				return errors.New("the build is broken")
+			}
+			return nil
+		})
+		h.must("job", "run", "--detach", h.file("web.hcl", `job "web" {`+pullingGroup("g", "", true)+"}"))
+		time.Sleep(5 * time.Second) // until the task waits for its next attempt
+
+		h.push("2")
+		h.machine.Hook(func(string, runtime.TaskID) error { return nil })
+		h.wantOutput("job restart web", 0, "Deploying the newest build")
+		h.wantDigests("web", "2")
+	})
+}

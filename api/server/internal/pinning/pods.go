@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -66,13 +68,19 @@ func withoutDigests(j *state.Job, group string) *state.Job {
 // keepPodDigest replaces the digest of a resolved tag by PodDigest, and returns a warning if they differ. A request for
 // a single task asks for the tag's current build.
 func (r *Resolver) keepPodDigest(req *api.JobPinRequest, j *state.Job, pin *api.ImagePin) (warnings []string) {
-	digest, keeps := PodDigest(r.Snapshot, j, j.Group(pin.TaskGroup).Task(pin.Task))
+	g := j.Group(pin.TaskGroup)
+	digest, keeps := PodDigest(r.Snapshot, j, g.Task(pin.Task))
 	lacksRequired := digest == "" && req.Pin == api.PinRequired
 	if !keeps || req.Task != "" || lacksRequired || digest == pin.Digest {
 		return nil
 	}
 
+	remedy := "change the tag or an annotation of the template"
+	if digest != "" && imageshare.AsksForNewest(g, g.Task(pin.Task)) && !state.RunsToEnd(j.Type) {
+		remedy = "run " + suggest.Inline("job restart", j.Namespace, j.ID)
+	}
+
 	pin.Digest = digest
 	return []string{fmt.Sprintf("job %q is not updated to the current build of image %s, because its pod template is "+
-		"unchanged; to deploy that build, change the tag or an annotation of the template", j.ID, pin.Image)}
+		"unchanged; to deploy that build, %s", j.ID, pin.Image, remedy)}
 }

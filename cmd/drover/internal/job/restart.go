@@ -145,12 +145,15 @@ func (r *Restarter) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// This comes first, because a broken build may have left nothing running.
+	allocs, deployed, err := r.deployNewest(ctx, allocs)
+	if err != nil || (deployed && len(allocs) == 0) {
+		return err
+	}
 	if len(allocs) == 0 {
 		return fmt.Errorf("job %q has no matching running allocations; list them with `%s`",
 			r.Job.ID, suggest.Command("job allocs", r.Job.Namespace, r.Job.ID))
-	}
-	if allocs, err = r.deployNewest(ctx, allocs); len(allocs) == 0 {
-		return err
 	}
 
 	size, err := r.size(len(allocs))

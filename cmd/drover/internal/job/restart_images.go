@@ -13,9 +13,11 @@ import (
 
 // deployNewest has the cluster deploy the newest builds that the selected tasks ask for. It returns the allocations
 // that this deployment does not replace.
-func (r *Restarter) deployNewest(ctx context.Context, allocs []api.AllocListItem) ([]api.AllocListItem, error) {
+func (r *Restarter) deployNewest(
+	ctx context.Context, allocs []api.AllocListItem,
+) (left []api.AllocListItem, deployed bool, err error) {
 	if !imageshare.HasPinnedNewest(r.spec) {
-		return allocs, nil
+		return allocs, false, nil
 	}
 
 	req := &api.JobPullRequest{Groups: r.groups, Tasks: r.tasks}
@@ -26,26 +28,26 @@ func (r *Restarter) deployNewest(ctx context.Context, allocs []api.AllocListItem
 	if cli.IsUpgradePending(err) || (refusal != nil && refusal.Code == api.CodeMethod) {
 		fmt.Fprintln(r.app.Err, "Warning: the servers run an older version, so the tasks keep their pinned images; "+
 			"to deploy a newer build, submit the job again")
-		return allocs, nil
+		return allocs, false, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 
 	for _, w := range resp.Warnings {
 		fmt.Fprintln(r.app.Err, "Warning:", w)
 	}
 	if !resp.Changed {
-		return allocs, nil
+		return allocs, false, nil
 	}
 
 	writePins(r.app.Out, resp.Pins)
 	fmt.Fprintf(r.app.Out, "Deploying the newest build as version %d of job %q.\n", resp.Version, r.Job.ID)
 	monitor := MonitorOptions{Timeout: r.timeout, verbose: r.verbose}
 	if err := monitor.Monitor(ctx, r.app, r.Client, resp, r.started); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	return slices.DeleteFunc(slices.Clone(allocs), func(x api.AllocListItem) bool {
 		return slices.ContainsFunc(resp.Pins, func(p api.ImagePin) bool { return p.TaskGroup == x.TaskGroup })
-	}), nil
+	}), true, nil
 }

@@ -33,7 +33,7 @@ func TestOlderServersRestartThePinnedBuild(t *testing.T) {
 		app: &cli.App{Err: &warnings}, Client: client, Job: api.JobListItem{ID: "web"},
 		spec: &state.Job{TaskGroups: []state.TaskGroup{{Tasks: []state.Task{{Driver: "docker", Config: config}}}}},
 	}
-	left, err := r.deployNewest(t.Context(), make([]api.AllocListItem, 1))
+	left, _, err := r.deployNewest(t.Context(), make([]api.AllocListItem, 1))
 	if err != nil || len(left) != 1 || !strings.Contains(warnings.String(), "older version") {
 		t.Errorf("got %d allocations, %v, %q", len(left), err, warnings.String())
 	}
