@@ -38,7 +38,7 @@ func (r *Resolver) Newest(
 		case "":
 			warnings = append(warnings, x.query.warning(current))
 		default:
-			pins = append(pins, x.ImagePin)
+			pins = addWithSiblings(pins, j.Group(x.TaskGroup), x.ImagePin)
 		}
 	}
 
@@ -46,6 +46,23 @@ func (r *Resolver) Newest(
 	api.ApplyPins(j, pins)
 	slices.Sort(warnings)
 	return pins, slices.Compact(warnings), nil
+}
+
+// addWithSiblings adds a pin for its task, and for the others in the group that have the same tag and build. Otherwise
+// new code would start after the migration of an old build.
+func addWithSiblings(pins []api.ImagePin, g *state.TaskGroup, pin api.ImagePin) []api.ImagePin {
+	_, moved := imageOf(g.Task(pin.Task))
+	for i := range g.Tasks {
+		image, ref := imageOf(&g.Tasks[i])
+		pin.Task = g.Tasks[i].Name
+		pin.Image, _, _ = strings.Cut(image, "@")
+
+		sameTask := func(p api.ImagePin) bool { return p.TaskGroup == g.Name && p.Task == pin.Task }
+		if ref == moved && !slices.ContainsFunc(pins, sameTask) {
+			pins = append(pins, pin)
+		}
+	}
+	return pins
 }
 
 // withoutOwnDigests returns a copy of a job in which only the tasks to resolve have an image, without its digest.

@@ -39,3 +39,21 @@ func TestNewestIgnoresMirrors(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupKeepsOneBuildOfATag(t *testing.T) {
+	s := newSubmission(t)
+	g := &s.cluster.Job.TaskGroups[0]
+	for i, tag := range []string{image, image + "2"} {
+		sibling := g.Tasks[0]
+		sibling.Name, sibling.Config = []string{"init", "other"}[i], map[string]any{"image": tag + "@" + digest("0")}
+		g.Tasks = append(g.Tasks, sibling)
+	}
+
+	s.answer.Digest = digest("1")
+	j, _ := s.newest(t)
+	for name, want := range map[string]string{"init": digest("1"), "other": digest("0")} {
+		if got := j.TaskGroups[0].Task(name).ImageDigest(); got != want {
+			t.Errorf("task %s has %s, want %s", name, got, want)
+		}
+	}
+}
