@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
@@ -21,7 +22,16 @@ func (s *Server) ownCall(ctx context.Context) *call {
 	return &call{s: s, ctx: ctx, grant: grant{Rights: acl.Of()}}
 }
 
-func pullJob(c *call, req *api.JobPullRequest) (*api.JobRegisterResponse, error) {
+func pullJob(c *call, req *api.JobPullRequest) (out *api.JobRegisterResponse, err error) {
+	for range maxUpdateAttempts {
+		if out, err = c.tryPull(req); !errors.Is(err, state.ErrIndexMismatch) {
+			break
+		}
+	}
+	return out, err
+}
+
+func (c *call) tryPull(req *api.JobPullRequest) (*api.JobRegisterResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	job, err := c.job(snap)
 	if err == nil {
@@ -45,6 +55,7 @@ func pullJob(c *call, req *api.JobPullRequest) (*api.JobRegisterResponse, error)
 	case err != nil:
 		return nil, err
 	case cmd == nil:
+		warnings = append(warnings, pinning.OutdatedBuilds(snap, job, *req)...)
 	case state.RunsToEnd(job.Type):
 		pins, warnings = nil, append(warnings, fmt.Sprintf("image %s has a newer build, which a restart does not "+
 			"deploy because it would repeat finished work; submit the job again", pins[0].Image))
@@ -83,7 +94,12 @@ func (s *Server) newestVersion(
 		return nil, nil, nil, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, newestTimeout)
+	// The wait ends early enough for the write, also in a second attempt.
+	wait := newestTimeout
+	if deadline, limited := ctx.Deadline(); limited {
+		wait = min(wait, time.Until(deadline)-s.b.Limits.LeaderWait/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	tagCtx, cancelTags := context.WithTimeout(ctx, newestTagTimeout)
 	defer cancelTags()

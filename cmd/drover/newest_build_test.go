@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -167,5 +168,39 @@ func TestRestartReplacesABuildThatDoesNotRun(t *testing.T) {
 		h.machine.Hook(func(string, runtime.TaskID) error { return nil })
 		h.wantOutput("job restart web", 0, "Deploying the newest build")
 		h.wantDigests("web", "2")
+	})
+}
+
+func TestRestartSaysThatItKeepsAnOlderBuild(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("1")
+		text := "job \"web\" {\n  update { canary = 1 }" + pullingGroup("g", "", true) + "}"
+		h.must("job", "run", h.file("web.hcl", text))
+
+		h.push("2")
+		pull := func() *api.JobRegisterResponse {
+			resp, err := h.api.PullJob(t.Context(), "web", &api.JobPullRequest{}, api.WriteOptions{})
+			if err != nil {
+				t.Error(err)
+				return &api.JobRegisterResponse{}
+			}
+			return resp
+		}
+		var both sync.WaitGroup
+		both.Go(func() { pull() }) // a concurrent change must not fail the other
+		pull()
+		both.Wait()
+
+		time.Sleep(time.Minute) // until the canary awaits its promotion
+		if got := pull().Warnings; len(got) != 1 || !strings.Contains(got[0], "keep an older build") {
+			t.Errorf("got the warnings %q", got)
+		}
+
+		h.push("3")
+		h.must("operator", "scheduler", "set-config", "--reject-job-registration")
+		if got := pull(); got.Changed || len(got.Warnings) == 0 {
+			t.Errorf("while registrations are paused: got %+v", got)
+		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -18,6 +19,10 @@ import (
 func (r *Resolver) Newest(
 	ctx context.Context, j *state.Job, selected api.JobPullRequest,
 ) (pins []api.ImagePin, warnings []string, err error) {
+	if r.paused() {
+		return nil, []string{"job registration is paused, so a newer build is not deployed"}, nil
+	}
+
 	tagged, warnings := r.withoutOwnDigests(j, selected)
 	queries := map[queryKey]*query{}
 	tags, err := r.tags(&api.JobPinRequest{}, tagged, queries)
@@ -65,10 +70,36 @@ func addWithSiblings(pins []api.ImagePin, g *state.TaskGroup, pin api.ImagePin) 
 	return pins
 }
 
+// takesNewest reports whether a task is selected, and asks for the newest build.
+func takesNewest(selected api.JobPullRequest, g *state.TaskGroup, t *state.Task) bool {
+	includes := func(names []string, name string) bool { return len(names) == 0 || slices.Contains(names, name) }
+	return includes(selected.Groups, g.Name) && includes(selected.Tasks, t.Name) && imageshare.AsksForNewest(g, t)
+}
+
+// OutdatedBuilds warns of the selected tasks that ask for the newest build, and run another than their job has. A
+// restart does not change that.
+func OutdatedBuilds(snap *state.Snapshot, j *state.Job, selected api.JobPullRequest) (warnings []string) {
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		g, version := j.Group(a.TaskGroup), snap.JobVersion(j.Namespace, j.ID, a.JobVersion)
+		running := a.IsToRun() && a.ClientStatus == state.ClientRunning
+		if !running || g == nil || version == nil || version.Group(g.Name) == nil {
+			continue
+		}
+
+		for _, old := range version.Group(g.Name).Tasks {
+			if t := g.Task(old.Name); t != nil && takesNewest(selected, g, t) && t.ImageDigest() != old.ImageDigest() {
+				warnings = append(warnings, fmt.Sprintf("allocations of group %q keep an older build, because version "+
+					"%d is not fully deployed; see %s, and submit the job again to retry a failed deployment",
+					g.Name, j.Version, suggest.Inline("job status", j.Namespace, j.ID)))
+			}
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
+}
+
 // withoutOwnDigests returns a copy of a job in which only the tasks to resolve have an image, without its digest.
 func (r *Resolver) withoutOwnDigests(j *state.Job, selected api.JobPullRequest) (_ *state.Job, warnings []string) {
-	includes := func(names []string, name string) bool { return len(names) == 0 || slices.Contains(names, name) }
-
 	tagged := *j
 	tagged.TaskGroups = cloneConfigs(j.TaskGroups)
 	for i := range tagged.TaskGroups {
@@ -79,8 +110,7 @@ func (r *Resolver) withoutOwnDigests(j *state.Job, selected api.JobPullRequest) 
 			tag, _, _ := strings.Cut(image, "@")
 			delete(t.Config, "image")
 
-			isSelected := includes(selected.Groups, g.Name) && includes(selected.Tasks, t.Name)
-			if !isSelected || !imageshare.AsksForNewest(g, t) || ref.Name == "" || ref.Digest == "" {
+			if !takesNewest(selected, g, t) || ref.Name == "" || ref.Digest == "" {
 				continue
 			}
 			switch source := r.sourceWith(j, g.Name, t.Name, ref.Digest); {
