@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -44,6 +46,43 @@ func TestPlacementFollowsPlatforms(t *testing.T) {
 		}
 		if got := platformWarnings(snap, j); (got != nil) != state.OnEveryNode(jobType) {
 			t.Errorf("a %s job has the warnings %q", jobType, got)
+		}
+	}
+}
+
+// imageFor returns a pinned image that is built only for an architecture.
+func imageFor(arch string) (name string, platforms state.ImagePlatforms) {
+	digest := "sha256:" + strings.Repeat(map[string]string{"amd64": "1", "arm64": "2"}[arch], 64)
+	platforms = state.ImagePlatforms{Digest: digest, Platforms: []string{"linux/" + arch}, Indexed: true}
+	return arch + "@" + digest, platforms
+}
+
+// randomPlatform sometimes gives a group an image that only some nodes can run.
+func (h *history) randomPlatform(j *state.Job, g *state.TaskGroup) {
+	arch := rapid.SampledFrom([]string{"", "", "", "amd64", "arm64"}).Draw(h.t, "platform")
+	if arch == "" {
+		return
+	}
+
+	name, platforms := imageFor(arch)
+	g.Tasks[0].Config["image"] = name
+	if j.PlatformsOf(platforms.Digest) == nil {
+		j.ImagePlatforms = append(j.ImagePlatforms, platforms)
+	}
+}
+
+// checkPlatforms fails if an allocation is on a node that cannot run its image.
+func (h *history) checkPlatforms() {
+	s := h.w.snap()
+	for a := range s.Allocs() {
+		j, n := s.JobVersion(a.Namespace, a.JobID, a.JobVersion), s.Node(a.NodeID)
+		if !s.Live(a) || j == nil || n == nil || j.Group(a.TaskGroup) == nil {
+			continue
+		}
+
+		image, _ := j.Group(a.TaskGroup).Tasks[0].TaskImage()
+		if arch, _, pinned := strings.Cut(image, "@"); pinned && arch != n.Attributes["cpu.arch"] {
+			h.t.Fatalf("%s has an image for %s, and is on %s", a.Name, arch, n.ID)
 		}
 	}
 }

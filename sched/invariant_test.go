@@ -34,6 +34,7 @@ func TestInvariants(t *testing.T) {
 			h.event()
 			h.w.checkCapacity()
 			h.checkSlots()
+			h.checkPlatforms()
 			checkCachedReservations(h.w)
 		}
 		h.checkConverges(opts)
@@ -83,6 +84,7 @@ func (h *history) addNode() {
 		n.Resources.MemoryMB = rapid.SampledFrom([]int{500, 1000, 4000}).Draw(h.t, "memory")
 		n.Resources.MaxDynamicPort = n.Resources.MinDynamicPort + rapid.IntRange(0, 4).Draw(h.t, "ports")
 		n.Attributes["arch"] = rapid.SampledFrom([]string{"amd64", "arm64"}).Draw(h.t, "arch")
+		n.Attributes["cpu.arch"] = n.Attributes["arch"]
 		n.Datacenter = rapid.SampledFrom([]string{"dc1", "dc1", "dc2"}).Draw(h.t, "datacenter")
 		n.Meta = map[string]string{"rack": rapid.SampledFrom([]string{"r1", "r2"}).Draw(h.t, "rack")}
 		h.randomHardware(n)
@@ -250,6 +252,7 @@ func (h *history) randomJob() *state.Job {
 		for i := range j.TaskGroups {
 			h.randomGroup(&j.TaskGroups[i])
 			h.randomPreferences(&j.TaskGroups[i])
+			h.randomPlatform(j, &j.TaskGroups[i])
 		}
 		if on := rapid.SampledFrom([]string{"", "", "j1", "j2", "j3"}).Draw(t, "depends on"); on != "" && on < j.ID {
 			j.DependsOn = []state.Dependency{{Job: on, Condition: rapid.SampledFrom([]string{state.DependsStarted,
