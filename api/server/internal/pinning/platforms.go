@@ -149,8 +149,8 @@ func CheckPlatforms(snap *state.Snapshot, job *state.Job, suits Suits) *api.Erro
 			}
 		}
 
-		remedy := fmt.Sprintf("build it with `docker build --platform %s`; to wait for other nodes instead, add a "+
-			"constraint on ${attr.cpu.arch}", have[0])
+		remedy := fmt.Sprintf("build it with `docker build --platform %s`, also if its program is cross-compiled; "+
+			"to wait for other nodes instead, add a constraint on ${attr.cpu.arch}", have[0])
 		return api.NewError(api.CodeInvalid, remedy,
 			"job %q: wrong architecture: %s, but the nodes for group %q are %s",
 			j.ID, img, g.Name, strings.Join(have, ", "))
