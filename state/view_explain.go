@@ -84,7 +84,7 @@ type PlanView struct {
 	// It is set for jobs that use volume.create, and omits per_alloc volumes.
 	NewVolumes map[string]string `json:",omitempty"`
 
-	// Outcome is set in the plan of an apply that changes a running service job with docker_defaults.
+	// Outcome is set in the plan of an apply that creates or changes a service job with docker_defaults.
 	Outcome *PlanOutcome `json:",omitempty"`
 }
 
