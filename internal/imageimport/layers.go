@@ -67,6 +67,7 @@ func Scan(ctx context.Context, file io.ReaderAt, size int64) (*Archive, error) {
 	a := &Archive{file: io.NewSectionReader(file, 0, size), layers: map[int]Layer{}}
 	_, err := tar.NewReader(io.NewSectionReader(file, 0, size)).Next()
 	a.compressed = err != nil
+	listed := a.listedDigests(ctx)
 
 	return a, a.walk(ctx, func(n int, h *tar.Header, content io.Reader) error {
 		name := path.Clean(h.Name)
@@ -75,7 +76,7 @@ func Scan(ctx context.Context, file io.ReaderAt, size int64) (*Archive, error) {
 		case name == "manifest.json" || name == "index.json":
 			a.names = append(a.names, namesIn(content)...)
 		case h.Size >= minLayerBytes && len(a.layers) < MaxLayers:
-			digest, err := digestOf(name, content)
+			digest, err := digestOf(name, listed, content)
 			a.layers[n] = Layer{Digest: digest, Size: h.Size}
 			return err
 		}
@@ -116,8 +117,11 @@ func (a *Archive) walk(ctx context.Context, visit func(n int, h *tar.Header, con
 
 var blobPath = regexp.MustCompile(`^blobs/sha256/([0-9a-f]{64})$`)
 
-// digestOf reads a file only if its name does not state its digest.
-func digestOf(name string, content io.Reader) (string, error) {
+// digestOf reads a file only if neither its name nor the archive's list states its digest.
+func digestOf(name string, listed map[string]string, content io.Reader) (string, error) {
+	if digest := listed[name]; digest != "" {
+		return digest, nil
+	}
 	if m := blobPath.FindStringSubmatch(name); m != nil {
 		return "sha256:" + m[1], nil
 	}
