@@ -74,3 +74,21 @@ func TestReadOnlyFileFollowsProject(t *testing.T) {
 		}
 	})
 }
+
+func TestPipelineKeepsTheEarlierForm(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const apply = "apply -f $TMP/compose.yml"
+		const project = "{name: p, services: {web: {image: " + kubeImage + ", volumes: [./icon:/icon:ro]}}}"
+		h.file("compose.yml", project)
+		h.file("icon", "\x00")
+		h.must("volume", "create", "p_icon")
+		h.must("apply", "--stack", "p", "-f", h.file("p.hcl", string(h.converted(project, "web").Job)))
+
+		h.file("compose.yml", strings.Replace(project, "{web:", "{db: {image: "+kubeImage+"}, web:", 1))
+		h.pipe("", apply+" --token "+h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}"), 0, "")
+		h.pipe("", apply, 0, "unchanged")
+		h.wantJobs("default/p:1")
+	})
+}

@@ -25,6 +25,7 @@ type applyOptions struct {
 	dryRun    bool
 	wait      bool
 	yes       bool
+	mayMove   bool
 	timeout   time.Duration
 	stack     string
 
@@ -115,7 +116,8 @@ Exit codes:
 	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
-	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs, and let Compose services move")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
+	fs.BoolVar(&o.mayMove, "allow-moves", false, "let Compose services leave their address and image volumes behind")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
 	fs.BoolVar(&o.pull, "pull", false, "update Compose services to the current builds of their image tags")

@@ -55,7 +55,7 @@ func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, 
 	if err := volumes.checkPlaced(j, view.Diff, unplacedGroups(view, stopsJobs), allocs); err != nil {
 		return err
 	}
-	if err := o.checkMoves(view, allocs); err != nil {
+	if err := o.checkMoves(view, staying(ctx, c, allocs)); err != nil {
 		return err
 	}
 

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -164,6 +165,7 @@ func TestMoveThatLosesSomethingNeedsConsent(t *testing.T) {
 	for name, change := range map[string]func(*applyOptions, *state.PlanView){
 		"side effect": func(*applyOptions, *state.PlanView) {},
 		"yes":         func(o *applyOptions, _ *state.PlanView) { o.yes = true },
+		"allowed":     func(o *applyOptions, _ *state.PlanView) { o.mayMove = true },
 		"no data":     func(_ *applyOptions, p *state.PlanView) { p.Outcome.Moves[0].ImageVolumes = false },
 		"port": func(o *applyOptions, p *state.PlanView) {
 			p.Outcome.Moves[0].ImageVolumes = false
@@ -179,9 +181,18 @@ func TestMoveThatLosesSomethingNeedsConsent(t *testing.T) {
 		}
 		change(o, plan)
 
-		if err := o.checkMoves(plan, running); (err != nil) != (name == "side effect" || name == "port") {
+		isRefused := slices.Contains([]string{"side effect", "yes", "port"}, name)
+		if err := o.checkMoves(plan, running); (err != nil) != isRefused {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestServiceOnDrainingNodeMovesAnyway(t *testing.T) {
+	allocs := []api.AllocListItem{{NodeID: "a"}, {NodeID: "b"}}
+	got := withoutLeaving(allocs, []api.NodeListItem{{ID: "a", Drain: true}, {ID: "b"}})
+	if len(got) != 1 || got[0].NodeID != "b" {
+		t.Errorf("got %+v, want the allocation on b", got)
 	}
 }
 

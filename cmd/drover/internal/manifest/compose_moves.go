@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -14,7 +15,7 @@ import (
 // checkMoves refuses an edit whose side effect is that a running service loses its address, or the data in its image's
 // volumes.
 func (o *applyOptions) checkMoves(plan *state.PlanView, allocs []api.AllocListItem) error {
-	if plan.Outcome == nil || o.yes {
+	if plan.Outcome == nil || o.mayMove {
 		return nil
 	}
 
@@ -28,11 +29,28 @@ func (o *applyOptions) checkMoves(plan *state.PlanView, allocs []api.AllocListIt
 		isIntended := stored == nil || alwaysStartsFirst(*next) || !slices.Equal(stored.Constraints, next.Constraints)
 		if !isIntended {
 			return fmt.Errorf("nothing was applied because service %q would have to move from node %s to %s, so %s\n"+
-				"  To keep it on %[2]s, make room there, or bring its volumes there with `drover volume move`\n"+
-				"  To accept the move, add --yes", move.TaskGroup, move.From, move.To, effects)
+				"  To keep it on %[2]s, make that node eligible and free resources there, or bring the service's "+
+				"volumes there with `drover volume move`\n"+
+				"  To accept the move, add --allow-moves", move.TaskGroup, move.From, move.To, effects)
 		}
 	}
 	return nil
+}
+
+// staying returns the allocations that would keep their node without the apply.
+func staying(ctx context.Context, c *api.Client, allocs []api.AllocListItem) []api.AllocListItem {
+	if len(allocs) == 0 {
+		return nil
+	}
+
+	nodes, _, _ := api.All(ctx, c.Nodes, api.QueryOptions{}) // for a token that cannot list them, none is draining
+	return withoutLeaving(allocs, nodes)
+}
+
+func withoutLeaving(allocs []api.AllocListItem, nodes []api.NodeListItem) []api.AllocListItem {
+	return slices.DeleteFunc(slices.Clone(allocs), func(a api.AllocListItem) bool {
+		return slices.ContainsFunc(nodes, func(n api.NodeListItem) bool { return n.ID == a.NodeID && n.Drain })
+	})
 }
 
 // effectsOf describes what a service loses by a move. It returns "" for nothing.

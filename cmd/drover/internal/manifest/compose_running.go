@@ -60,7 +60,13 @@ func (o *applyOptions) spareRunning(ctx context.Context, a *cli.App, c *api.Clie
 	earlier := o.storedAsRunning(ctx, c)
 	isCurrent := func(g state.TaskGroup) bool {
 		stored := o.storedProject.Group(g.Name)
-		return stored == nil || !slices.Contains(earlier, stored.Tasks[0].Name) || sameInputs(stored, &g)
+		if stored == nil || !slices.Contains(earlier, stored.Tasks[0].Name) {
+			return true
+		}
+
+		// A token that may not create volumes also converts a directory to the earlier form.
+		lacksCopy := func(m compose.Mount) bool { return m.State == compose.CopyNotMade && g.Task(m.Service) != nil }
+		return sameInputs(stored, &g) && !slices.ContainsFunc(o.project.Mounts, lacksCopy)
 	}
 	groups := slices.DeleteFunc(slices.Clone(o.projectJob.TaskGroups), isCurrent)
 	if len(groups) == 0 {
