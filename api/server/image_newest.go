@@ -17,7 +17,7 @@ import (
 // imageRefreshUser is an optional extension of ImageProtocol.
 type imageRefreshUser interface{ UseImageRefresher(imageshare.Refresher) }
 
-// ownCall returns the call with which the leader asks registries by itself. Only a job's namespace restricts it.
+// ownCall returns the call for the leader's queries outside a request. Only a job's namespace restricts it.
 func (s *Server) ownCall(ctx context.Context) *call {
 	return &call{s: s, ctx: ctx, grant: grant{Rights: acl.Of()}}
 }

@@ -119,7 +119,7 @@ const (
 	PullProgress    = 7 // a preparation reports the progress of its downloads
 	ImageVolumes    = 7 // state.TaskState.ImageVolumes
 	ImagePlatforms  = 7 // jobs record the platforms of their images, and runs a failed check for a newer build
-	EnvFileVersions = 7 // whoever may deploy a job can store its env files, and servers compare variables
+	EnvFileVersions = 7 // a token that may deploy a job can store its env files, and servers compare variables
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
 	ResumeAfterStop = 7 // an allocation counts as moved even if its predecessor stopped before it was placed
 	ProjectNames    = 7 // Compose projects share neither service names nor container names
