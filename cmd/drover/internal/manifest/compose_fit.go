@@ -51,11 +51,11 @@ func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, 
 		return nil
 	}
 
-	view, stopsJobs := &plan.PlanView, len(s.Stops) > 0
-	if err := volumes.checkPlaced(j, view.Diff, unplacedGroups(view, stopsJobs), allocs); err != nil {
+	view, stopsJobs, settled := &plan.PlanView, len(s.Stops) > 0, staying(ctx, c, allocs)
+	if err := volumes.checkPlaced(j, view.Diff, unplacedGroups(view, stopsJobs), settled); err != nil {
 		return err
 	}
-	if err := o.checkMoves(view, staying(ctx, c, allocs)); err != nil {
+	if err := o.checkMoves(view, settled); err != nil {
 		return err
 	}
 
