@@ -117,6 +117,10 @@ type measuredUpdate struct {
 	FailFast         bool          `json:",omitempty"`
 	NoFallback       bool          `json:",omitempty"`
 	FallBackTogether bool          `json:",omitempty"`
+	Snapshot         *[]string     `json:",omitempty"`
+	RevertData       bool          `json:",omitempty"`
+	NewerImages      string        `json:",omitempty"`
+	ImageAge         time.Duration `json:",omitempty"`
 }
 
 // measuredMigrate is a MigrateStrategy whose zero durations are encoded.

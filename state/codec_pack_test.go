@@ -255,7 +255,7 @@ Port: Label Value To HostNetwork Protocol
 DNSConfig: Servers Searches Options
 RestartPolicy: Attempts Interval Delay Mode RenderTemplates OnFailure
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited
-UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate ImmediateAccess FailFast NoFallback FallBackTogether
+UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge Recreate ImmediateAccess FailFast NoFallback FallBackTogether Snapshot RevertData NewerImages ImageAge
 EphemeralDisk: SizeMB Sticky Migrate
 Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities Probes PreStop ExpandEnv BeforeDeploy
 Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices Resize

@@ -361,6 +361,17 @@ type UpdateStrategy struct {
 	NoFallback bool `json:",omitempty"`
 	// FallBackTogether returns even healthy allocations to the older version if any group fails. From level 7 on.
 	FallBackTogether bool `json:",omitempty"`
+	// Snapshot names the pool volumes of which a snapshot is taken before the group is updated. It is a pointer so that
+	// the struct stays comparable; see SnapshotVolumes. From level 7 on.
+	Snapshot *[]string `json:",omitempty"`
+	// RevertData restores the snapshots of the volumes that the group alone writes to, if the deployment fails before
+	// the new version was ready. From level 7 on.
+	RevertData bool `json:",omitempty"`
+	// NewerImages is what happens when the tag of one of the group's images moves: NewerImagesAuto, NewerImagesNotify or
+	// NewerImagesIgnore. "" means NewerImagesNotify. From level 7 on.
+	NewerImages string `json:",omitempty"`
+	// ImageAge is how long a tag must have kept its new digest before NewerImagesAuto deploys it. From level 7 on.
+	ImageAge time.Duration `json:",omitempty"`
 }
 
 // MigrateStrategy controls how allocations are moved off a draining node. If HealthCheck is "", they are moved one at a

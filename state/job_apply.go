@@ -35,6 +35,8 @@ func (c RegisterJob) info() commandInfo {
 			needs(4, c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped),
 			needs(5, c.Job.needsLevel5()),
 			needs(feature.Releases, c.Job.usesReleaseFields()),
+			needs(feature.UpdateSnapshots, c.Job.usesUpdateSnapshots()),
+			needs(feature.NewerImages, c.Job.usesImagePolicy()),
 			needs(6, c.Job.needsLevel6()),
 			needs(feature.ImagePlatforms, c.Job.hasPlatforms()),
 			needs(feature.IngressOptions, c.Job.hasIngressOptions()),

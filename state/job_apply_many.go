@@ -48,6 +48,8 @@ func (c ApplyJobs) info() commandInfo {
 	level := max(feature.Stacks, needs(4, level4), needs(5, level5), needs(6, level6), needs(7, level7))
 	for _, a := range c.Jobs {
 		level = max(level, needs(feature.Releases, a.Job.usesReleaseFields()))
+		level = max(level, needs(feature.UpdateSnapshots, a.Job.usesUpdateSnapshots()))
+		level = max(level, needs(feature.NewerImages, a.Job.usesImagePolicy()))
 		level = max(level, needs(feature.IngressOptions, a.Job.hasIngressOptions()))
 	}
 	return commandInfo{

@@ -91,6 +91,8 @@ var jobFields = []struct {
 	{"UpdateStrategy", feature.FailFast, leaderOnly, "FailFast"},
 	{"UpdateStrategy", feature.Docker, leaderOnly, "NoFallback"},
 	{"UpdateStrategy", feature.Releases, leaderOnly, "FallBackTogether"},
+	{"UpdateStrategy", feature.UpdateSnapshots, leaderOnly, "Snapshot RevertData"},
+	{"UpdateStrategy", feature.NewerImages, leaderOnly, "NewerImages ImageAge"},
 	{"UpdateStrategy", 3, updatesInPlace, "HealthCheck MinHealthyTime HealthyDeadline"},
 	{"MigrateStrategy", 3, likeParent, "MaxParallel HealthCheck MinHealthyTime HealthyDeadline"},
 	{"EphemeralDisk", 1, likeParent, "SizeMB"},

@@ -132,5 +132,8 @@ const (
 	ServedVersions  = 7 // each group remembers the last version that served, also across a stop
 	LastEndpoints   = 7 // a service keeps its last endpoints if their checks only time out or are damped
 	SingleSignOn    = 7 // the cluster stores issuers of ID tokens, and tokens record the login they derive from
+	UpdateSnapshots = 7 // an update takes snapshots of pool volumes first, and the cluster restores them
+	NewerImages     = 7 // the leader records the tags that have moved, and updates the jobs that ask for it
+	StackSources    = 7 // a stack follows a directory of a Git repository
 	SystemPlacement = 7 // a system job is deployed when only its constraints change
 )
