@@ -4,6 +4,7 @@ module github.com/drover-io/drover
 go 1.26.6
 
 require (
+	filippo.io/age v1.3.2
 	github.com/andybalholm/brotli v1.2.2
 	github.com/apparentlymart/go-cidr v1.1.1
 	github.com/cespare/xxhash/v2 v2.3.0
@@ -98,6 +99,7 @@ require (
 require github.com/google/rpmpack v0.7.1
 
 require (
+	filippo.io/hpke v0.4.0 // indirect
 	github.com/cavaliergopher/cpio v1.0.1 // indirect
 	github.com/dustin/go-humanize v1.0.1 // indirect
 	github.com/fsnotify/fsnotify v1.10.1 // indirect

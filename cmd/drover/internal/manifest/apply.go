@@ -30,6 +30,7 @@ type applyOptions struct {
 	timeout   time.Duration
 	stack     string
 	flags     *pflag.FlagSet
+	git       *GitRun // nil unless the leader runs the command
 
 	skip          []string
 	updateSecrets bool
@@ -54,8 +55,10 @@ type applyOptions struct {
 func (o *applyOptions) converts() bool { return o.converted != nil || o.project != nil }
 
 // NewApplyCommand returns the `apply` command.
-func NewApplyCommand(a *cli.App) *cobra.Command {
-	var o applyOptions
+func NewApplyCommand(a *cli.App) *cobra.Command { return newApplyCommand(a, nil) }
+
+func newApplyCommand(a *cli.App, git *GitRun) *cobra.Command {
+	o := applyOptions{git: git}
 	cmd := &cobra.Command{
 		Use:   "apply -f <path>",
 		Short: "Run or update all jobs in a set of files or directories",

@@ -1,0 +1,2 @@
+// Package sops decrypts files that SOPS encrypted for age recipients.
+package sops
