@@ -138,6 +138,10 @@ type Rollout struct {
 	// Restarted is set with Fresh if the job was stopped and not purged. If the deployment fails, auto_revert and the
 	// next start use the versions that served before the stop. From level 7 on.
 	Restarted bool `json:",omitempty"`
+	// Snapshots preserve the pool volumes as they were before this version, one per volume. From level 7 on.
+	Snapshots []UpdateSnapshot `json:",omitempty"`
+	// LaterSnapshots are those of the versions that followed this one and have been pruned. From level 7 on.
+	LaterSnapshots []UpdateSnapshot `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.
@@ -170,6 +174,7 @@ func (r *Rollout) clone() *Rollout {
 	for name, g := range r.Groups {
 		c.Groups[name] = g
 	}
+	c.Snapshots = slices.Clone(r.Snapshots)
 	return &c
 }
 

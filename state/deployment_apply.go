@@ -209,7 +209,8 @@ func (c RolloutChange) needsLevel6() bool {
 }
 
 func (c RolloutChange) needsLevel7() bool {
-	return c.Served != nil || (c.Rollout != nil && (c.Rollout.Restarted || c.Rollout.anyServed()))
+	r := c.Rollout
+	return c.Served != nil || (r != nil && (r.Restarted || r.anyServed() || len(r.Snapshots) > 0))
 }
 
 // appliesTo reports whether a job, which may be nil, is as it was when the plan was computed.
@@ -241,6 +242,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	j.Rollout.Description = truncate(c.Rollout.Description, maxTextBytes)
 	j.Rollout.Fresh, j.Rollout.Restarted = old.Rollout.Fresh, old.Rollout.Restarted
 	j.Rollout.Predecessors, j.Rollout.Added = old.Rollout.Predecessors, old.Rollout.Added
+	j.Rollout.Snapshots, j.Rollout.LaterSnapshots = old.Rollout.Snapshots, old.Rollout.LaterSnapshots
 	j.Rollout.ModifyIndex = t.index
 	for i := range j.TaskGroups {
 		if name := j.TaskGroups[i].Name; j.Rollout.Groups[name].Promoted && !old.Rollout.Groups[name].Promoted {
