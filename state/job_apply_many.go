@@ -22,6 +22,8 @@ type ApplyJobs struct {
 	Origins *OriginCheck `json:",omitempty"` // set for Kubernetes manifests
 	// Variables are written first, so that no version runs with the values of another. From level 6 on.
 	Variables []PutVariable `json:",omitempty"`
+
+	Source *SourceApply `json:",omitempty"` // set if the stack's Git source applies; from level 7 on
 }
 
 // AppliedJob is a job to register.
@@ -52,10 +54,14 @@ func (c ApplyJobs) info() commandInfo {
 		level = max(level, needs(feature.NewerImages, a.Job.usesImagePolicy()))
 		level = max(level, needs(feature.IngressOptions, a.Job.hasIngressOptions()))
 	}
-	return commandInfo{
+	info := commandInfo{
 		kind: "ApplyJobs", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
 	}
+	if c.Source != nil {
+		info.level, info.leader, info.term = max(level, feature.StackSources), true, c.Source.Term
+	}
+	return info
 }
 
 // maxAppliedBlocks limits the parts of jobs that take the most time.
@@ -194,6 +200,11 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 	}
 	if c.Stack != "" {
 		if err := t.versionStack(c.Namespace, c.Stack, ""); err != nil {
+			return nil, err
+		}
+	}
+	if c.Source != nil {
+		if err := t.recordRun(c.Namespace, c.Stack, c.Source); err != nil {
 			return nil, err
 		}
 	}

@@ -30,6 +30,8 @@ type StackVersion struct {
 	Time    int64      // cluster time of the apply, nanoseconds since the Unix epoch
 	Reason  string     `json:",omitempty"` // why the version was created, unless by a plain apply
 	Jobs    []StackJob // jobs that were not stopped, sorted by ID
+
+	Commit string `json:",omitempty"` // that the stack's Git source applied; from level 7 on
 }
 
 // StackJob is a job of a StackVersion.
@@ -100,16 +102,25 @@ func (s *Stack) Version(version uint64) *StackVersion {
 	return nil
 }
 
-// versionsInStacks returns the versions of a job that a stack can be reverted to.
+// versionsInStacks returns the versions of a job that a stack can be reverted to, or that its source has applied.
 func (s *Snapshot) versionsInStacks(namespace, id string) (versions []uint64) {
+	visit := func(v StackVersion) {
+		at, has := slices.BinarySearchFunc(v.Jobs, id, func(j StackJob, id string) int {
+			return strings.Compare(j.ID, id)
+		})
+		if has {
+			versions = append(versions, v.Jobs[at].Version)
+		}
+	}
+
 	for k := range s.StacksByPrefix(namespace, "") {
 		for _, v := range k.Versions {
-			at, has := slices.BinarySearchFunc(v.Jobs, id, func(j StackJob, id string) int {
-				return strings.Compare(j.ID, id)
-			})
-			if has {
-				versions = append(versions, v.Jobs[at].Version)
-			}
+			visit(v)
+		}
+	}
+	for src := range s.StackSources(namespace) {
+		if src.Applied != nil && s.Stack(namespace, src.Name) != nil {
+			visit(*src.Applied)
 		}
 	}
 	return versions
@@ -169,6 +180,9 @@ func (t *tx) leaveStack(removed *Job) {
 	}
 	tableOf[Stack](t.next).remove(t, rowKey(k.Namespace, k.Name))
 	t.releaseVersions(k.Namespace, k.Versions)
+	if src := t.next.StackSource(k.Namespace, k.Name); src != nil {
+		t.releaseApplied(k.Namespace, src.Applied)
+	}
 }
 
 // releaseVersions prunes the job versions that only the given stack versions referred to.

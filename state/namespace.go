@@ -156,6 +156,7 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 	}
 	t.removeInheritedImages(c.Name)
 	t.removeRegistryLogins(c.Name)
+	t.removeStackSources(c.Name)
 	t.revokeNamespaceAccess(t.next.Namespace(c.Name))
 	defer t.updateListedClaims(t.next.listedFor(c.Name), nil)
 	tableOf[Namespace](t.next).remove(t, c.Name)

@@ -97,6 +97,7 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 		next.isolate(*s.meta.Passive, func(id string) bool { return s.TrustedNode(id) != nil && !s.IsFormerMember(id) })
 	}
 	next.keepEndDates(s)
+	next.pauseStackSources()
 	next.markRestored(s.meta.Level)
 	return next, nil
 }

@@ -123,6 +123,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"upgrade":            "only operators may read it",
 		"tag-digests":        "bookkeeping",
 		"registry-logins":    "secret",
+		"stack-sources":      "secret",
 		"sso-issuers":        "restricted by ACLs",
 		"log-settings":       "secret",
 		"region":             "the nodes change with it",

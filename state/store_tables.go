@@ -62,6 +62,7 @@ func tables() []anyTable {
 		newTable(registryLoginTable()),
 		newTable(tagDigestTable()),
 		newTable(ssoIssuerTable()),
+		newTable(stackSourceTable()),
 	}
 }
 

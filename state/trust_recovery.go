@@ -260,6 +260,7 @@ func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64
 	server.ModifyIndex = c.index
 	tableOf[TrustedNode](c).insert(&server)
 	c.pauseBackups()
+	c.pauseStackSources()
 	c.restartGracePeriods()
 
 	c = c.Recovered(epoch, generation)

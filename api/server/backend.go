@@ -170,6 +170,7 @@ type Backend struct {
 	SiteProbe func(context.Context, site.Probe) (reached bool, err error)
 
 	Regions Regions // servers only, optional
+	Sources Sources // servers only, optional
 }
 
 // validate returns an error if the backend lacks a component that its role requires.

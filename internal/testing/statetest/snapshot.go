@@ -55,6 +55,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.Upgrade](f, "upgrade")
 	writeTable[state.Peer](f, "peers")
 	writeTable[state.RegistryLogin](f, "registry-logins")
+	writeTable[state.StackSource](f, "stack-sources")
 	if f.records != preamble+len(c.rows) {
 		c.T.Fatal("a row belongs to a table that Cluster.Store does not list")
 	}
