@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/internal/gitfetch"
 	"github.com/drover-io/drover/internal/host/footprint"
 	"github.com/drover-io/drover/internal/host/fsfreeze"
 	"github.com/drover-io/drover/internal/upgrade/selfupgrade"
@@ -32,6 +33,9 @@ func runHelper() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == artifacts.Command {
 		os.Exit(artifacts.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == gitfetch.Command {
+		os.Exit(gitfetch.Main())
 	}
 	if len(os.Args) > 1 && os.Args[1] == apart.Command {
 		os.Exit(apart.Main(agent.CheckJob))

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/host/sandbox"
 	"github.com/drover-io/drover/internal/host/subprocess"
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/runtime"
@@ -31,8 +32,6 @@ const (
 	killDelay    = 5 * time.Second
 	maxOutput    = 64 << 10
 	maxMemory    = 2 << 30
-	sandboxDir   = "/var/tmp" // where the process sees the download directory
-	exe          = "/proc/self/exe"
 	exitInternal = 125
 )
 
@@ -45,8 +44,8 @@ type result struct {
 
 // runProcess fetches an artifact into dir, or unpacks the one that is there.
 func runProcess(ctx context.Context, dir string, d runtime.Download, unpack bool) error {
-	cmd := exec.CommandContext(ctx, exe, Command, getArg)
-	cmd.Dir, cmd.Env = dir, environment()
+	cmd := exec.CommandContext(ctx, sandbox.Exe, Command, getArg)
+	cmd.Dir, cmd.Env = dir, sandbox.Environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if os.Geteuid() == 0 {
 		cmd.Args[2] = enterArg
@@ -111,18 +110,6 @@ func resultError(ctx context.Context, waitErr error, stdout []byte, stderr strin
 	return nil
 }
 
-// environment returns the agent's environment variables that downloads need.
-func environment() []string {
-	var env []string
-	for _, name := range []string{"PATH", "LANG", "TZ", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy",
-		"https_proxy", "no_proxy", "SSL_CERT_FILE", "SSL_CERT_DIR", "GODEBUG"} {
-		if v, ok := os.LookupEnv(name); ok {
-			env = append(env, name+"="+v)
-		}
-	}
-	return env
-}
-
 // Main runs the download process and returns its exit code. args are the arguments after Command.
 func Main(args []string) int {
 	var err error
@@ -152,34 +139,19 @@ func Main(args []string) int {
 
 // enterSandbox makes everything but the download directory read-only, drops privileges and re-executes the binary.
 func enterSandbox() error {
-	goruntime.LockOSThread() // no_new_privs is per thread, so the same thread must call exec
 	// Do not inherit the agent's protection from the OOM killer.
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("0"), 0); err != nil {
 		return fmt.Errorf("reset OOM score: %w", err)
 	}
-	// Only root can traverse the data directory, so the download directory needs another path.
-	if err := unix.Mount(".", sandboxDir, "", unix.MS_BIND, ""); err != nil {
-		return fmt.Errorf("mount download directory at %s: %w", sandboxDir, err)
+	if err := unix.Mount(".", sandbox.Dir, "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("mount download directory at %s: %w", sandbox.Dir, err)
 	}
-	err := unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY |
-		unix.MOUNT_ATTR_NOSUID})
-	if err == nil {
-		err = unix.MountSetattr(unix.AT_FDCWD, sandboxDir, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+	if err := sandbox.Enter(); err != nil {
+		return err
 	}
-	if err != nil && !errors.Is(err, unix.ENOSYS) { // before Linux 5.12, only file permissions protect the node
-		return fmt.Errorf("make other directories read-only: %w", err)
-	}
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return fmt.Errorf("set no_new_privs: %w", err)
-	}
-	err = errors.Join(os.Chdir(sandboxDir), syscall.Setgroups(nil),
-		syscall.Setresgid(runtime.DownloadUser, runtime.DownloadUser, runtime.DownloadUser),
-		syscall.Setresuid(runtime.DownloadUser, runtime.DownloadUser, runtime.DownloadUser))
-	if err != nil {
-		return fmt.Errorf("switch to user %d: %w", runtime.DownloadUser, err)
-	}
-	return fmt.Errorf("re-execute download process: %w", syscall.Exec(exe, []string{exe, Command, getArg},
-		os.Environ()))
+
+	err := syscall.Exec(sandbox.Exe, []string{sandbox.Exe, Command, getArg}, os.Environ())
+	return fmt.Errorf("re-execute download process: %w", err)
 }
 
 // serve reads the agent's request and downloads into the working directory. It kills the process if the agent exits.
@@ -194,9 +166,6 @@ func serve(stdin io.Reader) error {
 	if err := in.Decode(&d); err != nil {
 		return fmt.Errorf("read download request: %w", err)
 	}
-	go func() { // runs until the process exits
-		_, _ = io.Copy(io.Discard, stdin)    // the agent writes nothing more, so EOF means that it exited
-		_ = syscall.Kill(0, syscall.SIGKILL) // including the children of this process
-	}()
+	sandbox.ExitWithAgent(stdin)
 	return get(d)
 }
