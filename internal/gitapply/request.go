@@ -33,7 +33,7 @@ const (
 	Transient Outcome = "transient" // the same request may succeed later; its jobs may have been registered
 )
 
-// Result is the result of an apply. Its texts are limited in size, and contain neither the token nor the identity.
+// Result is the result of an apply. Its texts are limited in size.
 type Result struct {
 	Outcome      Outcome
 	StackVersion uint64 // if the outcome is Applied or Unchanged

@@ -24,6 +24,9 @@ func Run(ctx context.Context, req Request) Result {
 	if err := CheckArgs(req.Args); err != nil {
 		return Result{Outcome: Rejected, Error: err.Error()}
 	}
+	if len(req.Files) == 0 { // the child would wait for them
+		return Result{Outcome: Transient, Error: "the files were not fetched"}
+	}
 	header, err := json.Marshal(req)
 	if err != nil {
 		return Result{Outcome: Transient, Error: err.Error()}
