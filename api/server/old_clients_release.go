@@ -10,10 +10,10 @@ import (
 )
 
 // checkKeepsRelease refuses to replace a release with a Compose project that a client below level 7 has converted.
-// Such a client ignores x-drover, so it would remove the routes and skip the migration.
+// Such a client ignores x-drover, so it would remove the routes and replicas, and skip the migration and snapshots.
 func checkKeepsRelease(snap *state.Snapshot, job *state.Job, text *state.Submission) error {
 	stored := snap.Job(job.Namespace, job.ID)
-	if stored == nil || stored.Purge || text == nil || !verdict.IsRelease(stored) {
+	if stored == nil || stored.Purge || text == nil || !verdict.UsesExtension(stored) {
 		return nil
 	}
 

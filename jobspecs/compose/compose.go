@@ -135,6 +135,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 	c.findLinks(names)
 	c.findGuards()
+	c.findPools()
 	if in.Apply {
 		c.storePasswords(names)
 	}
@@ -200,6 +201,8 @@ type converter struct {
 	linkAliases map[string][]string // by service
 	publishers  map[string][]string // services, by the port that they publish
 	hostOwners  map[string]string   // services, by the host names in their x-drover
+
+	pools map[string]poolSettings // by the name of the volume
 
 	guards       []guard
 	knowsTraefik bool     // the project has a Traefik service, and its configuration was read

@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,12 +36,47 @@ type extension struct {
 	schedule string // as in state.Periodic.Spec
 	timeZone string
 
+	update updateKeys
+
 	invalid bool // a key is refused, so further checks would only report its consequences
+}
+
+// updateKeys are the keys of a service that become attributes of its group's update block.
+type updateKeys struct {
+	revertData  bool
+	newerImages imagePolicy
+	imageAge    imageAge
+}
+
+// decoder is a field that checks and stores its own value. The error says what to write instead.
+type decoder interface{ decode(value any) error }
+
+type imagePolicy string
+
+func (p *imagePolicy) decode(value any) error {
+	switch value {
+	case state.NewerImagesAuto, state.NewerImagesNotify, state.NewerImagesIgnore:
+		*p = imagePolicy(value.(string))
+		return nil
+	}
+	return errors.New("write auto, notify or ignore")
+}
+
+type imageAge time.Duration
+
+func (a *imageAge) decode(value any) error {
+	d, err := time.ParseDuration(fmt.Sprint(value))
+	if err != nil || d < 0 {
+		return errors.New("write a duration in hours or minutes, such as 72h")
+	}
+	*a = imageAge(d)
+	return nil
 }
 
 // extensionNeeds maps keys to those that they depend on.
 var extensionNeeds = map[string]string{
 	"redirect": "hosts", "tls": "hosts", "before_timeout": "before", "time_zone": "schedule",
+	"image_age": "newer_images",
 }
 
 // fields returns pointers to the fields of x, by key.
@@ -48,6 +84,7 @@ func (x *extension) fields() map[string]any {
 	return map[string]any{
 		"hosts": &x.hosts, "redirect": &x.redirect, "port": &x.port, "tls": &x.tls, "check_path": &x.checkPath,
 		"before": &x.before, "before_timeout": &x.beforeTimeout, "schedule": &x.schedule, "time_zone": &x.timeZone,
+		"revert_data": &x.update.revertData, "newer_images": &x.update.newerImages, "image_age": &x.update.imageAge,
 	}
 }
 
@@ -55,27 +92,35 @@ func (x *extension) fields() map[string]any {
 func (c *converter) extensionOf(name string) (x extension) {
 	at := name + "." + extensionKey
 	written := c.project.Services[name].Extensions[extensionKey]
-	keys, isMap := written.(map[string]any)
-	if !isMap && written != nil {
-		c.refuse(at, "is not a mapping", "write keys below it, such as hosts: [shop.example.com]")
-	}
-
-	fields := x.fields()
-	for _, key := range sorted(keys) {
-		if fields[key] == nil {
-			c.refuse(at+"."+key, "unknown key", suggestKey(key, sorted(fields)))
-			x.invalid = true
-		} else if err := decodeField(keys[key], fields[key]); err != nil {
-			c.refuse(at+"."+key, "invalid value", err.Error())
-			x.invalid = true
-		}
-	}
+	x.invalid = !c.decodeExtension(at, written, x.fields(), "hosts: [shop.example.com]")
 
 	if !x.invalid {
 		c.checkTimes(at, x)
 		c.checkNeeds(at, &x)
 	}
 	return x
+}
+
+// decodeExtension stores the keys of an x-drover mapping in fields. It refuses the invalid ones, and reports whether
+// there were none.
+func (c *converter) decodeExtension(at string, written any, fields map[string]any, example string) (valid bool) {
+	keys, isMap := written.(map[string]any)
+	if !isMap && written != nil {
+		c.refuse(at, "is not a mapping", "write keys below it, such as "+example)
+		return false
+	}
+
+	valid = true
+	for _, key := range sorted(keys) {
+		if fields[key] == nil {
+			c.refuse(at+"."+key, "unknown key", suggestKey(key, sorted(fields)))
+			valid = false
+		} else if err := decodeField(keys[key], fields[key]); err != nil {
+			c.refuse(at+"."+key, "invalid value", err.Error())
+			valid = false
+		}
+	}
+	return valid
 }
 
 // checkNeeds refuses the keys that have no effect without another.
@@ -91,14 +136,16 @@ func (c *converter) checkNeeds(at string, x *extension) {
 	}
 }
 
-// checkExtensions refuses x-drover anywhere but directly in a service, and reports what may be a misspelling of it.
-func (c *converter) checkExtensions(at string, all types.Extensions, isService bool) {
+// checkExtensions refuses x-drover anywhere but directly in a service or a volume, and reports what may be a
+// misspelling of it.
+func (c *converter) checkExtensions(at string, all types.Extensions, section string) {
+	isAllowed := section == "services" || section == "volumes"
 	for _, key := range sorted(all) {
 		at := strings.TrimPrefix(keyPath(at, key), "services.")
 		switch {
-		case key == extensionKey && !isService:
-			c.refuse(at, "unknown key", "put it directly below a service, or give an anchor another name")
-		case key != extensionKey && isService && nearest.Name(key, []string{extensionKey}) != "":
+		case key == extensionKey && !isAllowed:
+			c.refuse(at, "unknown key", "put it directly below a service or a volume, or give an anchor another name")
+		case key != extensionKey && isAllowed && nearest.Name(key, []string{extensionKey}) != "":
 			c.note(at, "is ignored; did you mean "+extensionKey+"?")
 		}
 	}
@@ -114,7 +161,7 @@ func suggestKey(key string, known []string) string {
 // errEmpty keeps an unset variable from removing a route, a migration or a schedule.
 var errEmpty = errors.New("it is empty, so set its variable or remove it")
 
-// decodeField stores a value in a field of extension. Null leaves it unset. The error says what to write instead.
+// decodeField stores a value in a field of x-drover. Null leaves it unset. The error says what to write instead.
 func decodeField(value, field any) (err error) {
 	switch value {
 	case nil:
@@ -125,6 +172,12 @@ func decodeField(value, field any) (err error) {
 
 	text, isText := value.(string)
 	switch field := field.(type) {
+	case decoder:
+		return field.decode(value)
+	case *bool:
+		if *field, err = values.Bool(value); err != nil {
+			return errors.New("write true or false")
+		}
 	case *[]string:
 		*field, err = decodeNames(value)
 	case *int:

@@ -66,7 +66,7 @@ func TestMisplacedExtension(t *testing.T) {
 	const routed = "x-drover: {hosts: [a.test], port: 80}"
 	for lines, want := range map[string]string{
 		"x-drover: {}":                         "4: x-drover: unknown key",
-		"volumes:\n  v:\n    x-drover: {a: b}": "6: volumes.v.x-drover: unknown key",
+		"volumes:\n  v:\n    x-drover: {a: b}": "6: volumes.v.x-drover.a: unknown key",
 		"networks: {default: {x-drover: {}}}":  "4: networks.default.x-drover: unknown key",
 		"    deploy:\n      " + routed:         "5: web.deploy.x-drover: unknown key",
 		"    hosts: [a.test]":                  `4: unknown key "hosts" in services.web; move it below x-drover`,

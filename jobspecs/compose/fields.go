@@ -58,7 +58,7 @@ func (c *converter) checkKeys(at string, v reflect.Value, table *fieldtable.Sect
 		for _, f := range reflect.VisibleFields(v.Type()) {
 			key, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 			if f.Type == reflect.TypeFor[types.Extensions]() {
-				c.checkExtensions(at, v.FieldByIndex(f.Index).Interface().(types.Extensions), table.Name == "services")
+				c.checkExtensions(at, v.FieldByIndex(f.Index).Interface().(types.Extensions), table.Name)
 			} else if nested := sectionOf(keyPath(table.Name, key)); nested != nil {
 				c.checkKeys(keyPath(at, key), v.FieldByIndex(f.Index), nested)
 			} else if row := table.ByName[key]; row != nil { // the schema rejects the struct's other fields

@@ -55,6 +55,7 @@ func (c *converter) group(g *group, b *body) {
 	} else if n := c.count(g); n != 1 {
 		b.Set("count", n)
 	}
+	b.SetNonEmpty("singleton", c.isSingleton(g), "so that its volume can fail over")
 	c.dependsOn(g, b)
 	for _, s := range g.services {
 		c.placement(s, b)
@@ -111,6 +112,7 @@ func (c *converter) update(g *group, b *body) {
 	}
 	c.failureAction(g, u.FailureAction, b)
 	c.releasePolicy(g, u.FailureAction, b)
+	c.updateSettings(g, b)
 
 	// As in Compose, the new container takes the place of the old one, with its node, ports and anonymous volumes.
 	switch {
@@ -119,7 +121,7 @@ func (c *converter) update(g *group, b *body) {
 		// The default starts the new one first, unless the node reports a VOLUME in the image.
 	case u.Order != "start-first", c.isOneShot(g):
 		b.Set("max_surge", 0)
-	case slices.ContainsFunc(g.services, (*service).writesAlone):
+	case slices.ContainsFunc(g.services, (*service).writesAlone), c.isSingleton(g):
 		c.note(g.name+".deploy.update_config.order", "is ignored, as by `docker compose`: the old and the new "+
 			"container would write to the same volume")
 	default:

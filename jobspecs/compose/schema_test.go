@@ -54,15 +54,17 @@ func TestSchemaAndManualHaveAllKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	keys := sorted(new(extension).fields())
-	if diff := cmp.Diff(keys, sorted(file.Definitions["service"].Properties)); diff != "" {
-		t.Errorf("-parser +schema:\n%s", diff)
-	}
-
 	page := pages.Read(t, "../..")["x-drover.md"]
-	for _, key := range keys {
-		if !strings.Contains(page, "\n| `"+key+"` |") {
-			t.Errorf("x-drover.md has no row for %s", key)
+	for kind, keys := range map[string][]string{
+		"service": sorted(new(extension).fields()), "volume": sorted(new(poolSettings).fields()),
+	} {
+		if diff := cmp.Diff(keys, sorted(file.Definitions[kind].Properties)); diff != "" {
+			t.Errorf("-parser +schema:\n%s", diff)
+		}
+		for _, key := range keys {
+			if !strings.Contains(page, "\n| `"+key+"` |") {
+				t.Errorf("x-drover.md has no row for %s", key)
+			}
 		}
 	}
 }
@@ -82,6 +84,10 @@ func TestSchemaAgreesWithParser(t *testing.T) {
 		"port: 80, hosts: ['http://a']": false, "port: 80, hosts: [a], tls: true": false,
 		"port: 80, check_path: health": false, "before: [a]": false, "before: ''": false,
 		"before: a, before_timeout: 600": false, "schedule: '3 * *'": false,
+
+		"newer_images: auto, image_age: 720h, revert_data: false": true,
+
+		"newer_images: always": false, "newer_images: auto, image_age: 3d": false, "revert_data: maybe": false,
 	} {
 		text := "services: {web: {image: x, x-drover: {" + keys + "}}}"
 		bySchema, byParser := check(text), extensionError(t, map[string]string{"compose.yml": text})
@@ -90,7 +96,18 @@ func TestSchemaAgreesWithParser(t *testing.T) {
 		}
 	}
 
-	for _, text := range []string{"volumes: {v: {x-drover: {}}}", "x-drover: {}", "services: {web: {imgae: x}}"} {
+	for keys, valid := range map[string]bool{
+		"capacity: 10GiB, replicas: 1": true, "capacity: 1.5g, replicas: '0'": true, "capacity: '${SIZE:-1G}'": true,
+		"capacity: 1024": false, "capacity: large": false, "capacity: 1GiB, replicas: 9": false, "size: 1GiB": false,
+	} {
+		text := "{services: {db: {image: x, volumes: ['db:/v']}}, volumes: {db: {x-drover: {" + keys + "}}}}"
+		bySchema, byParser := check(text), extensionError(t, map[string]string{"compose.yml": text})
+		if (bySchema == nil) != valid || (byParser == "") != valid {
+			t.Errorf("%s: want valid = %t\nschema: %v\nparser: %s", keys, valid, bySchema, byParser)
+		}
+	}
+
+	for _, text := range []string{"networks: {n: {x-drover: {}}}", "x-drover: {}", "services: {web: {imgae: x}}"} {
 		if check(text) == nil {
 			t.Errorf("the schema accepts %s", text)
 		}

@@ -72,6 +72,10 @@ func (c *converter) volumeMount(s *service, v types.ServiceVolumeConfig) mount {
 	m := mount{source: options.Subpath, target: v.Target, readOnly: v.ReadOnly, fromImage: !options.NoCopy}
 	if v.Source != "" {
 		m.volume = c.namedVolume(s.Name+".volumes", v.Source)
+		if _, isPool := c.pools[m.volume.name]; isPool && deployOf(s).Mode == "global" {
+			c.refuse(s.Name+".volumes", v.Source+" is a pool volume, which is on one node",
+				"remove deploy.mode from the service, or x-drover from the volume")
+		}
 		return m
 	}
 
@@ -88,7 +92,9 @@ func (c *converter) namedVolume(at, key string) *volume {
 	v := &volume{name: config.Name, kind: c.noteShare(at, config)}
 	local := cmp.Or(config.Driver, "local") == "local"
 
-	switch {
+	switch _, isPool := c.pools[v.name]; {
+	case isPool:
+		v.create = true // so that adding or removing the capacity of a pool volume restarts nothing
 	case v.kind != "":
 	case bool(config.External):
 		v.perNode = v.name
@@ -128,6 +134,7 @@ func (c *converter) volumeBlocks(g *group, group *body) {
 			b.SetNonEmpty("per_alloc", v.perAlloc)
 			b.SetNonEmpty("origin", v.origin)
 			b.SetNonEmpty("former_sources", v.former)
+			c.poolAttributes(g, v.name, b)
 
 			if s.GetScale() > 1 && v.create && !v.perAlloc {
 				holder := "the volume " + v.name

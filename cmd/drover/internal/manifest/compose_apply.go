@@ -121,7 +121,7 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 			"upgrade of the servers, or start one with `drover upgrade`", feature.Docker)
 	}
 
-	if err == nil && info.Level < feature.Releases && verdict.IsRelease(j) {
+	if err == nil && info.Level < feature.Releases && verdict.UsesExtension(j) {
 		return fmt.Errorf("nothing was applied because x-drover needs a cluster at level %d\n  Finish the upgrade "+
 			"of the servers, or start one with `drover upgrade`", feature.Releases)
 	}
@@ -175,6 +175,9 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 		return err
 	}
 	if err := o.checkMounts(ctx, c); err != nil {
+		return err
+	}
+	if err := o.checkPools(ctx, c); err != nil {
 		return err
 	}
 	if err := o.buildProject(ctx, a); err != nil {
