@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -49,6 +50,13 @@ type JobSettings struct {
 	VolumeMB       int    `json:",omitempty"`
 	VolumeReplicas *int   `json:",omitempty"`
 
+	Snapshots       []string `json:",omitempty"` // added to the pool volumes of which an update takes a snapshot
+	RemoveSnapshots []string `json:",omitempty"`
+	RevertData      *bool    `json:",omitempty"` // a failed update restores the snapshots of the group's own volumes
+
+	AutoUpdate       *time.Duration `json:",omitempty"` // deploy a moved tag once it has been unchanged for this long
+	RemoveAutoUpdate bool           `json:",omitempty"`
+
 	FailFast *bool `json:",omitempty"` // by default, a change enables it unless the job file decides
 }
 
@@ -59,12 +67,26 @@ type JobGenerateRequest struct {
 	Settings  JobSettings
 	Level     int `json:",omitempty"` // the cluster's feature level; the agent sets it
 
+	// Unpooled means that the volume of Settings.Volume exists and is not a pool volume, so that it has no snapshots.
+	Unpooled bool `json:",omitempty"`
+
 	Job        *state.Job        `json:",omitempty"` // the existing job, as read from the cluster
 	Submission *state.Submission `json:",omitempty"` // its source, if that is stored
 	Pin        string            `json:",omitempty"` // "off" leaves a new tag of Job for PUT /v1/jobs/pin
 
 	// Versions are the stored versions of Job, newest first. They matter only after an automatic rollback.
 	Versions []*state.Job `json:",omitempty"`
+}
+
+// VolumeName returns the name that the volume of Settings.Volume has if it is added to the job.
+func (r *JobGenerateRequest) VolumeName() string {
+	if name, _, named := strings.Cut(r.Settings.Volume, ":"); named {
+		return name
+	}
+	if r.Job != nil {
+		return r.Job.ID + "-data"
+	}
+	return r.Name + "-data"
 }
 
 // JobGenerateResponse is a job to register with the pin mode "off". Images that were not given keep their digests.

@@ -40,7 +40,7 @@ the image's CMD. A command of one word needs the image or directory before it.
 
 If the job exists, only the given settings change. Giving the image again
 deploys what its tag refers to now. After an automatic rollback, the failed
-version's --before is kept, and its other settings are listed.
+version's --before and --snapshot are kept, and its other settings are listed.
 
 A public host name gets a certificate from the cluster's ACME CA, by default
 Let's Encrypt, whose terms of service Drover accepts on your behalf.
@@ -48,7 +48,7 @@ Let's Encrypt, whose terms of service Drover accepts on your behalf.
 The exit code is 0 if the job runs or --detach was set, and 1 otherwise.`,
 		Example: `  drover deploy shop:1 --name shop --port 8080 --host shop.example.com
   drover deploy shop:2 --name shop
-  drover deploy . --name shop --env-file .env --before bin/migrate
+  drover deploy . --name shop --env-file .env --before bin/migrate --snapshot db-data
   drover deploy shop:2 --name worker -- bin/worker --queue mail
   drover deploy --name shop --count 3 --env MODE=live --secret API_KEY
   drover deploy --name shop --print > shop.nomad.hcl`,
@@ -82,6 +82,11 @@ func (o *deployOptions) run(ctx context.Context, a *cli.App) error {
 	o.Level = state.MaxLevel // for --print without a cluster
 	if err == nil {
 		o.Level, err = clusterLevel(ctx, c)
+	}
+	if err == nil && o.Settings.Volume != "" {
+		// Deploying needs no permission to read volumes. The cluster refuses a snapshot that it cannot take.
+		v, _, _ := c.Volume(ctx, o.VolumeName(), api.QueryOptions{Namespace: o.Namespace})
+		o.Unpooled = v != nil && v.Type != api.VolumeTypePool
 	}
 
 	var failure *api.Error

@@ -94,6 +94,16 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 		positive(&s.VolumeMB, values.Memory().Parse))
 	s.VolumeReplicas = f.Int("volume-replicas", 0, "`number` of copies of the volume on other nodes")
 
+	f.StringSliceVar(&s.Snapshots, "snapshot", nil,
+		"take a snapshot of the pool `volume` before each update (repeatable)")
+	f.StringSliceVar(&s.RemoveSnapshots, "remove-snapshot", nil,
+		"stop taking snapshots of the `volume` before updates (repeatable)")
+	s.RevertData = f.Bool("revert-data", false,
+		"restore the job's own volumes if a new version never becomes ready; --revert-data=false turns it off")
+	f.Func("auto-update", "deploy a newer image once its tag has not moved for a `duration`, such as 72h",
+		o.setAutoUpdate)
+	f.BoolVar(&s.RemoveAutoUpdate, "remove-auto-update", false, "stop deploying newer images automatically")
+
 	f.BoolVar(&o.print, "print", false, "print the job file instead of running it")
 	o.pin.AddFlags(cmd)
 	o.monitor.FailFast = true
@@ -141,6 +151,15 @@ func (o *deployOptions) setPlatform(text string) error {
 	return nil
 }
 
+func (o *deployOptions) setAutoUpdate(text string) error {
+	age, err := values.Duration(text)
+	if err == nil && age < 0 {
+		return errors.New("must not be negative")
+	}
+	o.Settings.AutoUpdate = &age
+	return err
+}
+
 // splitCommand separates the command after "--", if there is one, from the other arguments. A sole argument is always
 // the image, because scripts use "--" to end the flags.
 func splitCommand(f *pflag.FlagSet, args []string) (others []string, command *[]string) {
@@ -181,7 +200,7 @@ func (o *deployOptions) complete(f *pflag.FlagSet, args []string) error {
 	s.Count, s.VolumeReplicas = ifGiven(f, "count", s.Count), ifGiven(f, "volume-replicas", s.VolumeReplicas)
 	s.CheckPath, s.Publish = ifGiven(f, "check-path", s.CheckPath), ifGiven(f, "publish", s.Publish)
 	s.FailFast = ifGiven(f, "fail-fast", &o.monitor.FailFast)
-	s.Before = ifGiven(f, "before", s.Before)
+	s.Before, s.RevertData = ifGiven(f, "before", s.Before), ifGiven(f, "revert-data", s.RevertData)
 	if o.removeEnvFile {
 		s.EnvFile = new("")
 	}

@@ -84,7 +84,8 @@ func keepResolvedConfig(parsed, current *state.Task) {
 
 // editJob applies the settings to a copy of a job whose file cannot be edited.
 func (e *editor) editJob(reason uneditable, hasSource bool) (*state.Job, error) {
-	if e.changesService() || e.changesVolume() || e.changesProcess() || len(e.Secrets)+len(e.RemoveSecrets) > 0 {
+	changesSecrets := len(e.Secrets)+len(e.RemoveSecrets) > 0
+	if e.changesService() || e.changesVolume() || e.changesProcess() || e.changesUpdate() || changesSecrets {
 		return nil, e.refuse("%s, so only its image, count, resources and environment can be set", reason)
 	}
 

@@ -73,6 +73,10 @@ type editor struct {
 	warnings []string
 	level    int
 
+	volumeName     string   // see JobGenerateRequest
+	unpooled       bool     // likewise
+	newPoolVolumes []string // those that editVolume has added
+
 	// The job before the change. It is never modified.
 	job   *state.Job
 	group *state.TaskGroup
@@ -101,12 +105,16 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 
 	spec := *req.Job
 	spec.ClearClusterFields()
-	e := &editor{JobSettings: req.Settings, parse: parse, job: &spec, level: req.Level}
+	e := &editor{
+		JobSettings: req.Settings, parse: parse, job: &spec, level: req.Level,
+		volumeName: req.VolumeName(), unpooled: req.Unpooled,
+	}
 	if err := e.selectTask(req.Submission); err != nil {
 		return nil, err
 	}
-	kept := slices.Concat(e.keepBefore(req.Versions), e.keepMiddlewares(req.Versions))
-	if err := errs.First(e.checkTask(), e.checkCount(req.Job), e.checkEnv(), e.checkProcess()); err != nil {
+	kept := slices.Concat(e.keepBefore(req.Versions), e.keepMiddlewares(req.Versions), e.keepSnapshots(req.Versions))
+	err := errs.First(e.checkTask(), e.checkCount(req.Job), e.checkEnv(), e.checkProcess(), e.checkUpdate())
+	if err != nil {
 		return nil, err
 	}
 
@@ -244,7 +252,7 @@ func (e *editor) editFile(source *state.Submission) (*state.Job, *state.Submissi
 	e.editTask()
 	e.editProcess()
 	e.editFailFast()
-	if err := errs.First(e.editEnv(), e.editService(), e.editVolume()); err != nil || e.err != nil {
+	if err := errs.First(e.editEnv(), e.editService(), e.editVolume(), e.editUpdate()); err != nil || e.err != nil {
 		return nil, nil, errs.First(e.err, err)
 	}
 

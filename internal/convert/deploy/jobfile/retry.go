@@ -96,6 +96,39 @@ func (e *editor) keepMiddlewares(versions []*state.Job) (warnings []string) {
 	return warnings
 }
 
+// keepSnapshots is like keepBefore for the snapshots of the volumes that the corrected code may migrate.
+func (e *editor) keepSnapshots(versions []*state.Job) (warnings []string) {
+	failed := e.lastAttempt(versions, func(j *state.Job) string { return fmt.Sprint(e.snapshotsIn(j)) })
+	if failed == nil || !e.changesTask() {
+		return nil
+	}
+
+	decided := slices.Concat(e.snapshotsIn(e.job), e.Snapshots, e.RemoveSnapshots)
+	for _, name := range without(e.snapshotsIn(failed), decided) {
+		e.Snapshots = append(slices.Clip(e.Snapshots), name)
+		warnings = append(warnings, fmt.Sprintf("version %d failed and was rolled back, and the new version keeps its "+
+			"--snapshot %s", failed.Version, suggest.Quote(name)))
+	}
+	return warnings
+}
+
+// snapshotsIn returns the volumes that the edited group lists in a version of the job. It omits those that only that
+// version mounts, because --volume lists them again.
+func (e *editor) snapshotsIn(j *state.Job) []string {
+	g := j.Group(e.group.Name)
+	if g == nil {
+		return nil
+	}
+
+	var added []string
+	for label, v := range g.Volumes {
+		if e.group.Volumes[label].Source != v.Source {
+			added = append(added, v.Source)
+		}
+	}
+	return without(g.Update.SnapshotVolumes(), added)
+}
+
 func (e *editor) imageIn(j *state.Job) (image string) {
 	if _, t := e.taskIn(j); t != nil {
 		image, _ = t.TaskImage()
@@ -173,7 +206,7 @@ func differsAt(a, b *state.Job, path string) bool {
 // The paths of a diff that settingsOf describes, below the group and below the task.
 var (
 	groupFlagPath = regexp.MustCompile(`^(count|singleton|constraint|volume\.|network\.port\.|` +
-		`update\.(canary|auto_promote|fail_fast)|` +
+		`update\.(canary|auto_promote|fail_fast|snapshot|revert_data|newer_images|image_age)|` +
 		`service\.[^.]+($|\.(port|check|ingress($|\.(hosts|tls|redirect|middlewares)))))`)
 	taskFlagPath = regexp.MustCompile(`^(config\.(image|command|args|ports)|env\.|resources\.(cpu|memory)$|` +
 		`kill_timeout|before_deploy|meta\.checked|volume_mount|template.*secrets/\.?(app|env_file)\.)`)
@@ -228,6 +261,7 @@ func (e *editor) settingsOf(j *state.Job) settingSet {
 
 	s.addEnv(t)
 	s.addVolumes(g, t)
+	s.addUpdate(g.Update, e.snapshotsIn(j))
 	if services := slices.Concat(g.Services, t.Services); len(services) > 0 {
 		s.addService(g, &services[0])
 	}
@@ -256,6 +290,19 @@ func (s settingSet) addVolumes(g *state.TaskGroup, t *state.Task) {
 			flag += fmt.Sprintf(" --volume-size %d --volume-replicas %d", v.CapacityMB, v.Replicas)
 		}
 		s["volume "+v.Source] = setting{flag: flag}
+	}
+}
+
+func (s settingSet) addUpdate(u state.UpdateStrategy, snapshots []string) {
+	for _, name := range snapshots {
+		key := "snapshot " + suggest.Quote(name)
+		s[key] = setting{flag: "--" + key, removal: "--remove-" + key}
+	}
+	if u.RevertData {
+		s["--revert-data"] = setting{flag: "--revert-data", removal: "--revert-data=false"}
+	}
+	if u.NewerImages == state.NewerImagesAuto {
+		s.add("--auto-update", sentence.Duration(u.ImageAge), "--remove-auto-update")
 	}
 }
 

@@ -39,7 +39,10 @@ func validate(req *deploy.JobGenerateRequest) error {
 	if s.Command != nil && len(*s.Command) > 0 && (*s.Command)[0] == "" {
 		return errors.New("the first word of the command is empty")
 	}
-	return errs.First(validateService(s), validateEnv(req))
+	if s.AutoUpdate != nil && s.RemoveAutoUpdate {
+		return errors.New("give either --auto-update or --remove-auto-update")
+	}
+	return errs.First(validateService(s), validateEnv(req), addedOrRemoved("snapshot", s.Snapshots, s.RemoveSnapshots))
 }
 
 func validateService(s *deploy.JobSettings) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,7 +57,7 @@ func (e *editor) editVolume() error {
 		return fmt.Errorf("job %q already has a volume at %s\n  To add a second one, name it: --volume NAME:%s",
 			e.job.ID, mounts[0].Destination, mount)
 	}
-	return e.addVolume(cmp.Or(name, "data"), cmp.Or(name, e.job.ID+"-data"), mount)
+	return e.addVolume(cmp.Or(name, "data"), e.volumeName, mount)
 }
 
 func (e *editor) addVolume(label, source, mount string) error {
@@ -86,6 +87,9 @@ func (e *editor) addVolume(label, source, mount string) error {
 	b.set("volume", quote(label))
 	b.set("destination", quote(mount))
 
+	if !e.unpooled && e.level >= feature.UpdateSnapshots && e.group.RollsOut() {
+		e.newPoolVolumes = append(e.newPoolVolumes, source)
+	}
 	if e.group.Update.Canary > 0 { // a canary would be a second writer
 		update := e.groupBlock.ensure("update")
 		update.set("canary", 0)

@@ -1,0 +1,87 @@
+package jobfile
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/state"
+)
+
+// changesUpdate reports whether the settings concern snapshots or newer images.
+func (e *editor) changesUpdate() bool {
+	return len(e.Snapshots)+len(e.RemoveSnapshots) > 0 || e.RevertData != nil || e.AutoUpdate != nil ||
+		e.RemoveAutoUpdate
+}
+
+// checkUpdate refuses the settings that the cluster cannot store yet.
+func (e *editor) checkUpdate() error {
+	needsSnapshots := len(e.Snapshots) > 0 || (e.RevertData != nil && *e.RevertData)
+	if (needsSnapshots && e.level < feature.UpdateSnapshots) || (e.AutoUpdate != nil && e.level < feature.NewerImages) {
+		return fmt.Errorf("--snapshot, --revert-data and --auto-update need a cluster at level %d\n  Finish the "+
+			"upgrade of the servers, or start one with `drover upgrade`", feature.UpdateSnapshots)
+	}
+	return nil
+}
+
+// editUpdate sets the attributes of the update block that concern snapshots and newer images. It follows editVolume.
+func (e *editor) editUpdate() error {
+	old := e.group.Update
+	listed := old.SnapshotVolumes()
+	for _, name := range without(e.RemoveSnapshots, listed) {
+		e.warnf("job %q takes no snapshot of volume %q, so there is none to remove", e.job.ID, name)
+	}
+
+	revertData := old.RevertData
+	if e.RevertData != nil {
+		revertData = *e.RevertData
+		e.setUpdate("revert_data", revertData, !revertData)
+	}
+
+	added := slices.Concat(e.Snapshots, e.newPoolVolumes)
+	if revertData && !old.RevertData {
+		added = append(added, e.writtenPoolVolumes()...)
+	}
+	volumes := without(slices.Compact(slices.Sorted(slices.Values(slices.Concat(listed, added)))), e.RemoveSnapshots)
+	if revertData && len(volumes) == 0 {
+		return errors.New("--revert-data needs the snapshot of a pool volume\n  Add --volume or --snapshot, or " +
+			"turn it off with --revert-data=false")
+	}
+	if len(without(volumes, listed))+len(without(listed, volumes)) > 0 {
+		e.setUpdate("snapshot", quoteList(volumes), len(volumes) == 0)
+	}
+
+	switch {
+	case e.AutoUpdate != nil:
+		e.setUpdate("newer_images", quote(state.NewerImagesAuto), false)
+		e.setUpdate("image_age", quote(sentence.Duration(*e.AutoUpdate)), *e.AutoUpdate == 0)
+	case e.RemoveAutoUpdate && old.NewerImages == state.NewerImagesAuto:
+		e.setUpdate("newer_images", quote(state.NewerImagesNotify), true)
+		e.setUpdate("image_age", quote("0s"), true)
+	}
+	return nil
+}
+
+// writtenPoolVolumes returns the volumes that the group writes to, and that its file defines as pool volumes.
+func (e *editor) writtenPoolVolumes() (names []string) {
+	for _, label := range slices.Sorted(maps.Keys(e.group.Volumes)) {
+		if v := e.group.Volumes[label]; v.CapacityMB > 0 && e.group.Writes(label) {
+			names = append(names, v.Source)
+		}
+	}
+	return names
+}
+
+// setUpdate sets an attribute of the group's update block. It removes a default value instead, unless the group would
+// then inherit another from the job.
+func (e *editor) setUpdate(name string, value any, isDefault bool) {
+	inherits := slices.ContainsFunc(e.jobBlock.all("update"), func(b block) bool { return b.has(name) })
+	if update := e.groupBlock.ensure("update"); isDefault && !inherits {
+		update.unset(name)
+	} else {
+		update.set(name, value)
+	}
+}
