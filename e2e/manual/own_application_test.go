@@ -19,12 +19,13 @@ const (
 	appMigrate  = "own-application.md: Change the schema"
 	appFail     = "own-application.md: When a migration fails"
 	appRollBack = "own-application.md: Roll back"
+	appUndo     = "own-application.md: Undo a migration"
 	appRemove   = "own-application.md: Remove everything"
 	appWorkflow = "deploy-from-ci.md: The workflow"
 )
 
 var appSections = []string{
-	appWrite, appDescribe, appRelease, appLook, appMigrate, appFail, appRollBack, appRemove, appWorkflow,
+	appWrite, appDescribe, appRelease, appLook, appMigrate, appFail, appRollBack, appUndo, appRemove, appWorkflow,
 }
 
 const (
@@ -83,12 +84,21 @@ func ownApplication(l *lab, _ section) {
 	serves(`"words": 2}`)
 	m.shows(appImages, "^1$")
 
+	m.sh("cp *.env ~") // the pipeline's checkout has none
 	releaseFromCI(m)
+	m.sh("cp ~/*.env .")
 	serves(`"author": null`)
 	m.sh("touch ~/done")
 	if code, err := m.wait(visitor); code != 0 || err != nil {
 		l.t.Errorf("a request failed (%v): %s", err, m.output("visitor.log", 0))
 	}
+
+	undo := readSection(l.t, appUndo)
+	m.follow(undo[:3]...)
+	serves(`"id": 1, "words": 2`)
+	m.follow(undo[3:]...)
+	serves(`"body": "hello world"`)
+	m.shows("drover volume snapshot list notes_db", "before-restore-")
 
 	remove := readSection(l.t, appRemove)[0]
 	m.sh(remove.text + " --yes") // it asks only on a terminal
