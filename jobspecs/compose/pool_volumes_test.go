@@ -68,7 +68,8 @@ func TestCapacityAloneKeepsTheAllocations(t *testing.T) {
 	for _, d := range state.DiffJobs(plain, pooled) {
 		paths = append(paths, d.Path)
 	}
-	if got, want := strings.Join(paths, " "), "group.db.update.snapshot group.db.volume.shop_data.capacity"; got != want {
+	const want = "group.db.update.snapshot group.db.volume.shop_data.capacity"
+	if got := strings.Join(paths, " "); got != want {
 		t.Errorf("the jobs differ in %s, want %s", got, want)
 	}
 }
@@ -116,7 +117,8 @@ func TestInvalidPoolVolume(t *testing.T) {
 		{"x-drover: {newer_images: auto}}\n  b: {image: x, network_mode: 'service:a'", "",
 			"3: b.x-drover: the service is updated together with a"},
 	} {
-		text := "services:\n  a: {image: x, volumes: ['vol:/v'], " + c.service + "}\nvolumes:\n  vol: {" + c.volume + "}"
+		text := "services:\n  a: {image: x, volumes: ['vol:/v'], " + c.service + "}\n" +
+			"volumes:\n  vol: {" + c.volume + "}"
 		if got := extensionError(t, map[string]string{"compose.yml": text}); !strings.HasPrefix(got,
 			"compose.yml:"+c.want) {
 			t.Errorf("%s %s:\n got %s\nwant %s", c.service, c.volume, got, c.want)

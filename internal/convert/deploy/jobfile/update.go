@@ -79,7 +79,8 @@ func (e *editor) writtenPoolVolumes() (names []string) {
 // then inherit another from the job.
 func (e *editor) setUpdate(name string, value any, isDefault bool) {
 	inherits := slices.ContainsFunc(e.jobBlock.all("update"), func(b block) bool { return b.has(name) })
-	if update := e.groupBlock.ensure("update"); isDefault && !inherits {
+	update := e.groupBlock.ensure("update")
+	if isDefault && !inherits {
 		update.unset(name)
 	} else {
 		update.set(name, value)

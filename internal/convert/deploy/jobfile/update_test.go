@@ -113,7 +113,8 @@ func TestRetryKeepsTheSnapshot(t *testing.T) {
 	h.fail(settings{Image: "shop:2", Before: new("migrate"), Snapshots: []string{"db"}, Volume: "/data"})
 
 	v := h.generate(settings{Image: "shop:3"})
-	if warnings := strings.Join(v.Warnings, "\n"); listed(v) != "db" || !strings.Contains(warnings, "its --snapshot db") {
+	warnings := strings.Join(v.Warnings, "\n")
+	if listed(v) != "db" || !strings.Contains(warnings, "its --snapshot db") {
 		t.Errorf("the list is %q, with the warnings:\n%s", listed(v), warnings)
 	}
 	if v := h.generate(settings{Image: "shop:3", RemoveSnapshots: []string{"db"}}); listed(v) != "" {
