@@ -81,6 +81,7 @@ const (
 	VolumeCreateSnapshot  = "create"
 	VolumeDeleteSnapshot  = "delete"
 	VolumeRestoreSnapshot = "restore"
+	VolumeUpdateSnapshot  = "update" // takes the snapshots of a unit for a deployment
 )
 
 // VolumeDataRequest identifies data of a volume on a node. A server sends it on behalf of a user.
@@ -99,6 +100,12 @@ type VolumeDataRequest struct {
 	// spaces. 0 means no limit.
 	ShareMB  int64  `json:",omitempty"`
 	SharedBy string `json:",omitempty"`
+
+	// These are for VolumeUpdateSnapshot.
+	Job        string `json:",omitempty"` // its namespace and ID; each job retains its snapshots separately
+	Deployment string `json:",omitempty"` // a deployment's snapshot replaces its earlier one
+	Index      uint64 `json:",omitempty"` // the Raft index at which the leader decided to take it
+	Keep       string `json:",omitempty"` // names of the job's snapshots, the most valuable first, separated by spaces
 }
 
 func (r *VolumeDataRequest) query() url.Values {

@@ -26,6 +26,7 @@ type VolumeSnapshot struct {
 	UsedBytes int64    // used space of the file system; snapshots share unchanged blocks
 	NodeIDs   []string `json:",omitempty"` // the nodes that have it, the primary first
 	NodeNames []string `json:",omitempty"`
+	PoolID    string   `json:",omitempty"` // set only for VolumeUpdateSnapshot, which covers several volumes
 }
 
 // VolumeSnapshots lists the snapshots of a volume.

@@ -16,6 +16,7 @@ func gates() []gate {
 	return []gate{
 		{diff: gateDependencies},
 		{diff: gateHooks},
+		{diff: gateSnapshots, requests: gateSnapshotRequests},
 		{diff: gateBeforeDeploy},
 		{diff: gateMovedServices},
 		{diff: gateOrderedStops}, // ordered starts depend on each placement, see placeInOrder

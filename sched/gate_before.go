@@ -38,10 +38,12 @@ func gateBeforeDeploy(d *jobDiff) {
 	}
 }
 
-// startsNothingYet reports whether all new groups wait for the command, so that those they replace can keep running.
+// startsNothingYet reports whether all new groups wait for the command or a snapshot, so that those they replace can
+// keep running.
 func (d *jobDiff) startsNothingYet() bool {
 	isNew := func(group string) bool { return d.byName[group].older == nil }
-	return d.job.Rollout.AwaitsBefore() && !slices.ContainsFunc(neededByBefore(d.job), isNew)
+	r := d.job.Rollout
+	return r.AwaitsSnapshots() || (r.AwaitsBefore() && !slices.ContainsFunc(neededByBefore(d.job), isNew))
 }
 
 // neededByBefore returns the job's groups that the group with the command depends on, even indirectly.
@@ -69,6 +71,10 @@ func (d *jobDiff) beforeObstacle() string {
 		return ""
 	}
 
+	if due := d.snap.DueSnapshots(d.job); len(due) > 0 {
+		d.retryAlways = true // the writers of the volume may belong to other jobs
+		return snapshotWait(due[0]).reason
+	}
 	if a := d.snap.RunningBefore(d.job); a != nil {
 		await(a.JobID)
 		return jobcondition.DescribeEarlierCommand(d.snap, a)
@@ -223,14 +229,15 @@ func (d *jobDiff) isPastCommand() bool {
 		parent.Rollout.Ended() || parent.Rollout.Before.JobID != d.job.ID)
 }
 
-// afterBefore returns the job as it will be once its command has succeeded. A dry run shows the steps from then on.
+// afterBefore returns the job as it will be once it has its snapshots and its command has succeeded. A dry run shows
+// the steps from then on.
 func afterBefore(j *state.Job) *state.Job {
-	if !j.Rollout.AwaitsBefore() {
+	if !j.Rollout.AwaitsBefore() && !j.Rollout.AwaitsSnapshots() {
 		return j
 	}
 
 	j = new(*j)
 	j.Rollout = new(*j.Rollout)
-	j.Rollout.Before = nil
+	j.Rollout.Before, j.Rollout.Snapshots = nil, nil
 	return j
 }

@@ -27,7 +27,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 		d.rollout.Revert = true
 		d.stops = nil // the stops refer to a version that is no longer current
 		return true
-	case d.advanceBefore():
+	case d.failAtSnapshot(), d.advanceBefore():
 		return true
 	case d.mayRecover():
 		return d.recover()
@@ -41,7 +41,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 func (d *jobDiff) advanceRunning(current *state.Rollout) (deferred bool) {
 	// Every group records its progress. The first one that fails gives the deployment its description.
 	next, groups := *current, d.rolloutGroups()
-	done := allDone(groups) && !current.AwaitsBefore()
+	done := allDone(groups) && !current.AwaitsBefore() && !current.AwaitsSnapshots()
 	for i := range groups {
 		w := &groups[i]
 		w.rollout.Served = !done && w.serves(d)
@@ -79,7 +79,8 @@ func (d *jobDiff) conflictsWithRollout(s stop) bool {
 // mayRecover reports whether the job's deployment has failed but its version can still become stable if all its
 // allocations become healthy.
 func (d *jobDiff) mayRecover() bool {
-	return !d.job.Stop && d.job.Rollout.Failed() && !d.job.Rollout.AwaitsBefore() && d.snap.Level() >= 4
+	r := d.job.Rollout
+	return !d.job.Stop && r.Failed() && !r.AwaitsBefore() && !r.AwaitsSnapshots() && d.snap.Level() >= 4
 }
 
 // recover makes a failed version stable (state.Rollout.Proven) once all its allocations are healthy, and reports
@@ -162,6 +163,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 
 func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 	r.Predecessors, r.Added = nil, nil // only a registration sets them
+	r.Snapshots, r.SnapshotGroups, r.LaterSnapshots = nil, nil, nil
 	return &state.RolloutChange{
 		Namespace: d.job.Namespace, JobID: d.job.ID, JobModifyIndex: d.job.JobModifyIndex,
 		ModifyIndex: d.job.Rollout.ModifyIndex, Rollout: &r,

@@ -298,11 +298,11 @@ Pod: TemplateHash Checksum FSGroup FSGroupChange RestartPolicy TerminationLogs V
 PodVolume: Name Type SizeMB
 GroupSchedule: Cron TimeZone
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted Snapshots LaterSnapshots
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted Snapshots SnapshotGroups LaterSnapshots
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served
 Predecessor: Group Version Count Successors Removed
 BeforeRun: JobID Done Waiting
-UpdateSnapshot: Volume PoolID Name ID Time Error AfterStop Retake Optional Used
+UpdateSnapshot: Volume Name ID Time PoolID Generation AfterStop Error FailingSince Optional Used
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional

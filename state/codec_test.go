@@ -30,6 +30,8 @@ func everyCommand() []Command {
 		ApproveRelay{RequestID: "r", NodeID: "n", Approved: true, Time: 11},
 		TrustNamespace{Name: "shop", CreateIndex: 3, Time: 11},
 		SetRelays{Term: 1, Relays: []Relay{{A: "a", B: "b", NodeID: "n"}}, Time: 11},
+		RecordSnapshots{Term: 1, Namespace: "default", JobID: "web", JobVersion: 2, Volume: "data", Time: 16,
+			Taken: []UpdateSnapshot{{Volume: "data", Name: "update-web-2", ID: "s"}}},
 		RenewPods{Term: 1, Namespace: "default", JobID: "web", Time: 16},
 		StartExecJob{Namespace: "default", JobID: "web", Group: "g", Task: "t", RunID: "web/exec-1", Time: 16},
 		ReportPreparations{NodeID: "n", Status: map[string]PreparationStatus{"p": {Ready: true}}, Time: 16},

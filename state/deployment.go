@@ -140,6 +140,8 @@ type Rollout struct {
 	Restarted bool `json:",omitempty"`
 	// Snapshots preserve the pool volumes as they were before this version, one per volume. From level 7 on.
 	Snapshots []UpdateSnapshot `json:",omitempty"`
+	// SnapshotGroups are the groups that wait for them: those that the version updates. From level 7 on.
+	SnapshotGroups []string `json:",omitempty"`
 	// LaterSnapshots are those of the versions that followed this one and have been pruned. From level 7 on.
 	LaterSnapshots []UpdateSnapshot `json:",omitempty"`
 }

@@ -209,8 +209,7 @@ func (c RolloutChange) needsLevel6() bool {
 }
 
 func (c RolloutChange) needsLevel7() bool {
-	r := c.Rollout
-	return c.Served != nil || (r != nil && (r.Restarted || r.anyServed() || len(r.Snapshots) > 0))
+	return c.Served != nil || (c.Rollout != nil && (c.Rollout.Restarted || c.Rollout.anyServed()))
 }
 
 // appliesTo reports whether a job, which may be nil, is as it was when the plan was computed.
@@ -243,6 +242,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	j.Rollout.Fresh, j.Rollout.Restarted = old.Rollout.Fresh, old.Rollout.Restarted
 	j.Rollout.Predecessors, j.Rollout.Added = old.Rollout.Predecessors, old.Rollout.Added
 	j.Rollout.Snapshots, j.Rollout.LaterSnapshots = old.Rollout.Snapshots, old.Rollout.LaterSnapshots
+	j.Rollout.SnapshotGroups = old.Rollout.SnapshotGroups
 	j.Rollout.ModifyIndex = t.index
 	for i := range j.TaskGroups {
 		if name := j.TaskGroups[i].Name; j.Rollout.Groups[name].Promoted && !old.Rollout.Groups[name].Promoted {
@@ -251,6 +251,9 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	}
 	if c.StartBefore {
 		t.startBefore(&j)
+	}
+	if j.Rollout.succeeded() {
+		j.Rollout.useAllSnapshots()
 	}
 	if j.Rollout.Ended() {
 		t.saveRollout(&j)

@@ -100,7 +100,7 @@ func (s *Snapshot) restoresRelease(old, spec *Job) bool {
 // startBefore starts the command of a job, which must be a private copy with a private rollout.
 func (t *tx) startBefore(j *Job) {
 	g, task := j.BeforeTask()
-	if g == nil || t.next.RunningBefore(j) != nil {
+	if g == nil || t.next.RunningBefore(j) != nil || len(t.next.DueSnapshots(j)) > 0 {
 		return
 	}
 
@@ -115,6 +115,7 @@ func (t *tx) startBefore(j *Job) {
 	own.MaxRunDuration, own.FailOnTimeout = task.BeforeDeploy.Timeout, true
 	own.Singleton = g.Singleton || t.next.mayLease(run)
 	t.startOneOff(run)
+	t.useSnapshotsForBefore(j, g)
 	j.Rollout.Before = &BeforeRun{JobID: id}
 }
 

@@ -172,7 +172,7 @@ func (t *tx) withRollout(old *Job, r *Rollout) *Job {
 
 // recordProgress records whether a version had proven itself by the time a newer one is registered.
 func (t *tx) recordProgress(old *Job) *Job {
-	if old == nil || old.Stop || old.Rollout == nil || old.Rollout.AwaitsBefore() {
+	if old == nil || old.Stop || old.Rollout == nil || old.Rollout.AwaitsBefore() || old.Rollout.AwaitsSnapshots() {
 		return old
 	}
 	if old.Rollout.succeeded() {

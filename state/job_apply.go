@@ -106,6 +106,7 @@ func jobTable() tableSpec[Job] {
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
 			command[TagVersion](), command[UntagVersion](), command[RenewPods](), command[StartExecJob](),
 			command[LaunchJobs](), command[DispatchJob](), command[ScaleGroup](), command[ScaleTask](),
+			command[RecordSnapshots](),
 		},
 		topic: TopicJob, payload: func(j *Job) EventPayload { return EventPayload{Job: j} },
 		eventType: func(before, after *Job) string {
@@ -146,6 +147,9 @@ func (j *Job) times() []int64 {
 	if j.Rollout != nil {
 		for _, name := range sortedKeys(j.Rollout.Groups) {
 			out = append(out, j.Rollout.Groups[name].Since)
+		}
+		for _, u := range j.Rollout.Snapshots {
+			out = append(out, u.FailingSince)
 		}
 	}
 	if j.VersionTag != nil {
@@ -310,6 +314,7 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	t.keepCounts(old, &j, scales)
 	t.beginRollout(old, &j, scales)
 	t.planBefore(old, spec, &j, scales)
+	t.planSnapshots(old, spec, &j, scales)
 	t.planPredecessors(old, &j)
 	if old != nil {
 		before := *old
@@ -395,44 +400,6 @@ func registerResult(j *Job, changed bool) RegisterJobResult {
 	return RegisterJobResult{
 		Namespace: j.Namespace, JobID: j.ID, Version: j.Version, JobModifyIndex: j.JobModifyIndex, Changed: changed,
 	}
-}
-
-// pruneVersions deletes old versions of a job. It retains the current, recent, stable and tagged versions of an
-// existing job, and any version that an allocation or stack refers to.
-func (t *tx) pruneVersions(namespace, id string) {
-	versions := t.next.JobVersions(namespace, id)
-	j := t.next.Job(namespace, id)
-	if j != nil && len(versions) <= maxVersions {
-		return
-	}
-	used := map[uint64]bool{}
-	for _, v := range t.next.versionsInStacks(namespace, id) {
-		used[v] = true
-	}
-	if j != nil {
-		for _, v := range append(t.next.rollbackTargets(versions), t.next.stableVersions(j)...) {
-			used[v] = true
-		}
-		for _, v := range versions {
-			used[v.Version] = used[v.Version] || v.VersionTag != nil && v.CreateIndex == j.CreateIndex
-		}
-	}
-	if j != nil && j.Hold != nil && j.Hold.Version != nil {
-		used[*j.Hold.Version] = true
-	}
-	for a := range t.next.AllocsByJob(namespace, id) {
-		used[a.JobVersion] = true
-	}
-	var pruned []*Job
-	for i, v := range versions {
-		if used[v.Version] || j != nil && (i < maxVersions || v.Version == j.Version) {
-			continue
-		}
-		versionRows(t.next).remove(t, versionKey(namespace, id, v.Version))
-		t.removeSubmission(v)
-		pruned = append(pruned, v)
-	}
-	t.deregisterServices(pruned)
 }
 
 func (c StopJob) apply(t *tx) (any, error) {

@@ -32,7 +32,7 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	if err := errors.Join(t.next.checkNotOneOff(old), t.checkRegister(old)); err != nil {
 		return nil, err
 	}
-	if old.Rollout.AwaitsBefore() && old.Rollout.Ended() {
+	if (old.Rollout.AwaitsBefore() || old.Rollout.AwaitsSnapshots()) && old.Rollout.Ended() {
 		source := t.next.Submission(old.Namespace, old.ID, old.Version)
 		res := t.retryVersion(old, old)
 		t.putSubmission(res, source)

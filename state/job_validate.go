@@ -277,6 +277,7 @@ func (j *Job) ValidateScaled(stored *Job) error {
 		v.singleton(j, g)
 		v.ordered(j, g)
 		v.beforeDeploy(j, g)
+		v.updateSnapshots(j, g)
 		v.schedule(j, g)
 		v.scaling(j, g)
 	}

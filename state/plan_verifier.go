@@ -251,12 +251,13 @@ func (v *planVerifier) verifyPlacement(i, c int, victim *Alloc, g assignment) st
 	v.createVolumes(a)
 	v.preempt(a, evict)
 	v.commit(id, a, at, rec, c, victim, prev, superseded)
+	v.noteSnapshots(a)
 	return ""
 }
 
 // checkTarget verifies that a node may run a new allocation of a slot, regardless of its capacity.
 func (v *planVerifier) checkTarget(k slot, n *Node, ref NodeRef, victim *Alloc) string {
-	if reason := cmp.Or(checkNode(n, ref), v.checkOnePerNode(k, n, victim)); reason != "" {
+	if reason := cmp.Or(checkNode(n, ref), v.checkOnePerNode(k, n, victim), v.checkSnapshots(k.index)); reason != "" {
 		return reason
 	}
 	return v.checkSingleton(k, n)

@@ -145,6 +145,9 @@ func (s *Snapshot) DatedJob(j *Job) *Job {
 			g.Since = s.Date(g.Since)
 			d.Rollout.Groups[name] = g
 		}
+		for i, u := range d.Rollout.Snapshots {
+			d.Rollout.Snapshots[i].FailingSince = s.Date(u.FailingSince)
+		}
 	}
 	if j.VersionTag != nil {
 		tag := *j.VersionTag

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -381,7 +382,7 @@ func (t *tx) configureVolumes(old, j *Job) error {
 	if t.next.meta.Level < feature.PoolVolumes {
 		return nil
 	}
-	if err := t.next.checkVolumesKept(old, j); err != nil {
+	if err := cmp.Or(t.next.checkVolumesKept(old, j), t.checkSnapshotVolumes(old, j)); err != nil {
 		return err
 	}
 

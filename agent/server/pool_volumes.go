@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/agent/server/internal/updatesnap"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
@@ -80,6 +81,20 @@ func (t *term) storePoolReports(ctx context.Context) error {
 			return fmt.Errorf("store reports about pool volumes: %w", err)
 		}
 	}
+}
+
+// takeUpdateSnapshots takes the snapshots that deployments wait for, until ctx is canceled.
+func (t *term) takeUpdateSnapshots(ctx context.Context) error {
+	return updatesnap.Run(ctx, updatesnap.Config{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Log: t.log,
+		Send: func(ctx context.Context, n *state.Node, req *api.VolumeDataRequest) (*api.VolumeSnapshots, error) {
+			return t.s.peers.To(n.PeerAddr).NodeVolumeSnapshots(ctx, req)
+		},
+		Commit: func(ctx context.Context, cmd state.Command) error {
+			_, _, err := t.s.commit(ctx, cmd)
+			return err
+		},
+	})
 }
 
 // tendPoolVolumes decides about replicas, moves and failovers. It reads every job, so it pauses between scans that find

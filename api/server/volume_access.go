@@ -88,6 +88,9 @@ func (c *call) checkMounts(job *state.Job) error {
 	}
 
 	restricts, needsGrant := c.grant.MountChecks(job.Namespace)
+	if err := c.checkSnapshotUses(job, needsGrant && c.rt.Capability == api.CapSubmitJob); err != nil {
+		return err
+	}
 	if needsGrant {
 		if err := c.checkHostVolumeRules(job); err != nil || !restricts {
 			return err
@@ -102,6 +105,20 @@ func (c *call) checkMounts(job *state.Job) error {
 			}
 			err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
 				"job %s mounts volume %q %s, which a host_volume rule of your policies forbids", job.ID, use.Name, mode)
+			c.audit(c.r.URL.Path, err)
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSnapshotUses returns an error if a job's update.snapshot lists a volume that the caller may not mount.
+func (c *call) checkSnapshotUses(job *state.Job, needsGrant bool) error {
+	for _, use := range job.SnapshotUses() {
+		if allowed, granted := c.grant.Mount(use); !allowed || (needsGrant && !granted) {
+			err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
+				"permission denied: job %s lists volume %q in update.snapshot, which requires the right to mount it",
+				job.ID, use.Name)
 			c.audit(c.r.URL.Path, err)
 			return err
 		}

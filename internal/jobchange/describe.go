@@ -84,6 +84,8 @@ var terms = []term{
 	{regexp.MustCompile(`^update\.canary$`), KindOther, "canaries", false},
 	{regexp.MustCompile(`^update\.auto_promote$`), KindOther, "automatic promotion", false},
 	{regexp.MustCompile(`^update\.fall_back_together$`), KindOther, "rollback with the others", false},
+	{regexp.MustCompile(`^update\.snapshot$`), KindOther, "snapshot before updates", true},
+	{regexp.MustCompile(`^update\.revert_data$`), KindOther, "automatic restore of data", false},
 	{regexp.MustCompile(`^volume\.(.+)\.capacity$`), KindOther, "size of volume $1", false},
 	{regexp.MustCompile(`^volume\.(.+)\.replicas$`), KindOther, "replicas of volume $1", false},
 	{sourcePath, KindVolume, "volume", false},

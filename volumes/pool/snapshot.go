@@ -48,6 +48,10 @@ type Snapshot struct {
 	Order time.Time `json:",omitzero"`
 	// Extra marks a scheduled snapshot that a wrong clock may have caused, and that must not displace another.
 	Extra bool `json:",omitempty"`
+
+	// Deployment identifies the deployment for which it was taken, and Index orders that one's requests.
+	Deployment string `json:",omitempty"`
+	Index      uint64 `json:",omitempty"`
 }
 
 // SortTime returns a time that increases with each snapshot of a schedule, even if the clock does not.

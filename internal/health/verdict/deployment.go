@@ -14,6 +14,8 @@ func OfDeployment(r *state.Rollout) state.DeploymentVerdict {
 		v.Reason += "; all allocations became healthy later"
 	case r.Status == state.RolloutRunning && hasHealthyCanaries(r): // a user can promote one group before the others
 		v.Reason = "the canaries are healthy and are waiting for promotion"
+	case v.Reason == "":
+		v.Reason = ofSnapshots(r)
 	}
 	return v
 }

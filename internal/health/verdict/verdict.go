@@ -86,7 +86,7 @@ func deploymentFails(j *state.Job, goal Goal) bool {
 	}
 
 	hasOlderVersion := ReplacesOlderVersion(j) || MayRevertPastStop(j)
-	return hasOlderVersion || r.Overdue || r.AwaitsBefore() || awaitsFirstDeployment(j, goal)
+	return hasOlderVersion || r.Overdue || r.AwaitsBefore() || r.AwaitsSnapshots() || awaitsFirstDeployment(j, goal)
 }
 
 // MayRevertPastStop reports whether a failure of the job's deployment brings back a version from before its last stop.

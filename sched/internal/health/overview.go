@@ -302,6 +302,7 @@ func (o *overview) checkJobs() {
 			o.out.Jobs++
 			o.checkRollout(j)
 			o.checkBefore(j)
+			o.checkSnapshots(j)
 			o.warnOfRollback(j)
 			o.checkPreparations(j)
 			o.checkVariables(j)

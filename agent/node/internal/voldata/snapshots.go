@@ -64,6 +64,8 @@ func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (ou
 	case api.VolumeCreateSnapshot:
 		snapshots = make([]pool.Snapshot, 1)
 		snapshots[0], err = m.create(ctx, req)
+	case api.VolumeUpdateSnapshot:
+		out, err = m.takeForUpdate(ctx, req)
 	case api.VolumeDeleteSnapshot:
 		// A replica may have followed the primary's deletion already.
 		if err = m.deleteSnapshot(ctx, req.PoolID, req.Snapshot); errors.Is(err, pool.ErrNotFound) {
@@ -140,7 +142,11 @@ func unusedName(prefix string, now time.Time, taken []pool.Snapshot) string {
 	if undoname.IsComplete(prefix) {
 		base = prefix
 	}
+	return numbered(base, taken)
+}
 
+// numbered returns base, with a number appended if a snapshot has that name.
+func numbered(base string, taken []pool.Snapshot) string {
 	name := base
 	for n := 2; slices.ContainsFunc(taken, func(s pool.Snapshot) bool { return s.Name == name }); n++ {
 		name = fmt.Sprintf("%s-%d", base, n)

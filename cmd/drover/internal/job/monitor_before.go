@@ -69,8 +69,8 @@ func (m *versionMonitor) scalesOldVersion() (scales, done bool) {
 }
 
 // printBefore prints the progress and the new output of the monitored version's command.
-func (m *versionMonitor) printBefore(ctx context.Context) {
-	b, r := &m.before, m.monitoredRollout(ctx)
+func (m *versionMonitor) printBefore(ctx context.Context, r *state.Rollout) {
+	b := &m.before
 	if r == nil || r.Before == nil || b.finished {
 		return
 	}

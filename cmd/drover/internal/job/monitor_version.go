@@ -62,7 +62,9 @@ func (m *versionMonitor) run(ctx context.Context) error {
 			return m.finishSuperseded()
 		}
 		m.followRenewal()
-		m.printBefore(ctx)
+		rollout := m.monitoredRollout(ctx)
+		m.printSnapshots(rollout)
+		m.printBefore(ctx, rollout)
 		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) && !m.followScaling(ctx) {
 			return m.finishSuperseded()
 		}

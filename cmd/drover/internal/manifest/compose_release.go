@@ -39,7 +39,7 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 	if err != nil || j.Version == o.storedProject.Version { // the apply's own error is the one to report
 		return
 	}
-	if r := j.Rollout; r.Failed() && !r.Fresh && !r.AwaitsBefore() {
+	if r := j.Rollout; r.Failed() && !r.Fresh && !r.AwaitsBefore() && !r.AwaitsSnapshots() {
 		fmt.Fprintln(a.Out, "Services without data return to the previous release, if there is one. To return all "+
 			"services, run:", a.CommandLine("stack revert", j.Namespace, o.stack))
 	}

@@ -1,0 +1,195 @@
+package updatesnap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// requestTimeout limits one attempt. A snapshot waits for the volume's pending writes.
+	requestTimeout = time.Minute
+	retryInterval  = 2 * time.Second
+	// idleFactor is the minimum pause after a scan of the jobs, as a multiple of its duration.
+	idleFactor = 10
+)
+
+// Config connects the loop to the leader of one term.
+type Config struct {
+	Store  *state.Store
+	Term   uint64
+	Now    func() int64 // cluster time
+	Send   func(context.Context, *state.Node, *api.VolumeDataRequest) (*api.VolumeSnapshots, error)
+	Commit func(context.Context, state.Command) error
+	Log    hclog.Logger
+}
+
+// Run takes snapshots until ctx is canceled or a commit fails. Jobs do not wait for each other.
+func Run(ctx context.Context, cfg Config) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		following := map[state.JobKey]bool{}
+		ended := make(chan state.JobKey)
+		for {
+			changed, start := cfg.Store.Watch(state.KeyJobs()), time.Now()
+			for j := range cfg.Store.Snapshot().Jobs() {
+				if key := (state.JobKey{Namespace: j.Namespace, ID: j.ID}); mayNeedSnapshots(j) && !following[key] {
+					following[key] = true
+					g.Go(func() error { return cfg.follow(ctx, key, ended) })
+				}
+			}
+			took := time.Since(start)
+
+			select {
+			case <-ctx.Done():
+			case <-changed.C():
+			case key := <-ended:
+				delete(following, key)
+			}
+			changed.Stop()
+			if err := errs.First(ctx.Err(), pause.For(ctx, idleFactor*took)); err != nil {
+				return err
+			}
+		}
+	})
+	return g.Wait()
+}
+
+// mayNeedSnapshots reports whether snapshots of a job, which may be nil, are due or can become so.
+func mayNeedSnapshots(j *state.Job) bool {
+	isOpen := func(u state.UpdateSnapshot) bool { return !u.Used }
+	return j != nil && j.Rollout != nil && !j.Rollout.Ended() && slices.ContainsFunc(j.Rollout.Snapshots, isOpen)
+}
+
+// follow takes the snapshots of one job as they become due. When no more can, it sends the job's key to ended.
+func (c Config) follow(ctx context.Context, key state.JobKey, ended chan<- state.JobKey) error {
+	for ctx.Err() == nil {
+		// The writers of a volume may belong to any job.
+		changed := c.Store.Watch(state.KeyJob(key.Namespace, key.ID), state.KeyAllocs(), state.KeyVolumes(),
+			state.KeyNodes())
+		snap := c.Store.Snapshot()
+		j := snap.Job(key.Namespace, key.ID)
+
+		var err error
+		if !mayNeedSnapshots(j) {
+			changed.Stop()
+			break
+		} else if due := snap.DueSnapshots(j); len(due) > 0 {
+			err = c.attempt(ctx, snap, j, due[0])
+		} else {
+			select {
+			case <-ctx.Done():
+			case <-changed.C():
+			}
+		}
+
+		changed.Stop()
+		if err != nil {
+			return err
+		}
+	}
+
+	select {
+	case <-ctx.Done():
+	case ended <- key:
+	}
+	return ctx.Err()
+}
+
+// attempt takes one snapshot and records the result. After a failure that will be retried, it pauses.
+func (c Config) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job, u state.UpdateSnapshot) error {
+	cmd := state.RecordSnapshots{Term: c.Term, Namespace: j.Namespace, JobID: j.ID, JobVersion: j.Version,
+		Volume: u.Volume}
+	taken, err := c.take(ctx, snap, j, u)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if cmd.Taken, cmd.Time = taken, c.Now(); err != nil {
+		cmd.Error = fmt.Sprintf("%.300s", err)
+	}
+
+	if err == nil || cmd.Error != u.Error {
+		c.Log.Info("requested a snapshot for an update", "namespace", j.Namespace, "job", j.ID, "version", j.Version,
+			"volume", u.Volume, "error", err)
+		if err := c.Commit(ctx, cmd); err != nil {
+			return fmt.Errorf("record the snapshot of volume %s: %w", u.Volume, err)
+		}
+	}
+	if err == nil || u.Optional {
+		return nil
+	}
+	return pause.For(ctx, retryInterval)
+}
+
+// take returns the snapshots that the primary node has taken of the unit of u's volume.
+func (c Config) take(ctx context.Context, snap *state.Snapshot, j *state.Job,
+	u state.UpdateSnapshot) (taken []state.UpdateSnapshot, err error) {
+	v := snap.Volume(u.Volume)
+	if err := checkSource(snap, v); err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	n := snap.Node(v.NodeID)
+	res, err := c.Send(ctx, n, &api.VolumeDataRequest{
+		Key: u.Volume, PoolID: v.Pool.ID, Generation: v.Pool.Generation, Action: api.VolumeUpdateSnapshot,
+		Snapshot: u.Name, Job: j.Namespace + "/" + j.ID, Index: snap.Index(),
+		Deployment: fmt.Sprintf("%s %d %d", j.DeploymentID(), j.SubmitTime, snap.Generation()),
+		Keep:       strings.Join(mostValuable(snap, j, u.Volume), " "),
+	})
+	if err != nil {
+		return nil, explain(err, n)
+	}
+
+	for other := range snap.PoolVolumes() {
+		i := slices.IndexFunc(res.Snapshots, func(s api.VolumeSnapshot) bool { return s.PoolID == other.Pool.ID })
+		if i >= 0 {
+			s := res.Snapshots[i]
+			taken = append(taken, state.UpdateSnapshot{
+				Volume: other.Key(), Name: s.Name, ID: s.ID, Time: s.Time, PoolID: s.PoolID,
+				Generation: other.Pool.Generation, AfterStop: len(snap.PrimaryWriters(other)) == 0,
+			})
+		}
+	}
+	if !slices.ContainsFunc(taken, func(t state.UpdateSnapshot) bool { return t.Volume == u.Volume && t.Taken() }) {
+		return nil, fmt.Errorf("node %s reported no snapshot", n.Name)
+	}
+	return taken, nil
+}
+
+// checkSource returns why no node can take a snapshot of a volume, which may be nil.
+func checkSource(snap *state.Snapshot, v *state.Volume) error {
+	switch {
+	case v == nil || v.Deleted || v.Pool == nil:
+		return errors.New("it is not a pool volume, or has been deleted")
+	case snap.AwaitsRestore(v.Key()) || !snap.VolumeOwner(v.Key()).Pending.IsZero():
+		return errors.New("it is being restored")
+	case snap.PrimaryFault(v) != "":
+		return errors.New(snap.PrimaryFault(v))
+	}
+	return nil
+}
+
+// explain words the error of a request for the user of the job.
+func explain(err error, n *state.Node) error {
+	var refusal *api.Error
+	switch {
+	case errors.Is(err, api.ErrUnreachable), !errors.As(err, &refusal):
+		return fmt.Errorf("node %s did not respond", n.Name)
+	case refusal.Code == api.CodeInvalid, refusal.Code == api.CodeNoRoute: // it does not know the action
+		return fmt.Errorf("the agent of node %s is too old for this, so upgrade it", n.Name)
+	}
+	return fmt.Errorf("node %s: %s", n.Name, refusal.Message)
+}

@@ -1,0 +1,21 @@
+package job
+
+import (
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/health/verdict"
+	"github.com/drover-io/drover/state"
+)
+
+// printSnapshots prints what has become of the snapshots of a rollout, which may be nil.
+func (m *versionMonitor) printSnapshots(r *state.Rollout) {
+	if r == nil {
+		return
+	}
+
+	for _, u := range r.Snapshots {
+		waits := !u.Taken() && u.Error == ""
+		if text := cli.OneLine(verdict.OfSnapshot(u)); !waits && m.firstReport("snapshot "+u.Volume, text) {
+			_ = m.printf("  %5.1fs  %s\n", m.elapsed(), text)
+		}
+	}
+}
