@@ -81,6 +81,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Calls = a.serveCalls
 		b.Advice = s.Advice
 		b.Upgrades, b.Regions = s.Upgrades(), s.Regions()
+		b.Sources = s.Sources()
 		b.ExplainName = explainName
 		b.Meets = stickyBackend
 	}

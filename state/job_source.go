@@ -86,14 +86,14 @@ type SourceFailure struct {
 type SourceReport struct {
 	RunID  string
 	Commit string
-	State  string // "pending", "success" or "failure"
+	State  string // "pending", "success" or "failure"; "" while the leader retries
 	Error  string `json:",omitempty"` // why the forge refused it
 }
 
 const (
-	maxStackSources = 200      // in a cluster, whose leader polls each every minute
-	maxSourceBytes  = 64 << 10 // of the settings, and of the credentials
-	maxRunBytes     = 64 << 10 // of what the leader records with one command
+	maxStackSources = 200       // in a cluster, whose leader polls each every minute
+	maxSourceBytes  = 64 << 10  // of the settings, and of the credentials
+	maxRunBytes     = 256 << 10 // of what the leader records with one command
 )
 
 func stackSourceTable() tableSpec[StackSource] {
@@ -108,6 +108,9 @@ func stackSourceTable() tableSpec[StackSource] {
 		times: func(s *StackSource) (out []int64) {
 			if s.LastRun != nil {
 				out = append(out, s.LastRun.Time)
+			}
+			if s.Applied != nil {
+				out = append(out, s.Applied.Time)
 			}
 			if s.Failure != nil {
 				out = append(out, s.Failure.Since)
@@ -128,6 +131,11 @@ func (s *Snapshot) StackSources(namespace string) iter.Seq[*StackSource] {
 		return tableOf[StackSource](s).all()
 	}
 	return tableOf[StackSource](s).prefixed(rowKey(namespace, ""))
+}
+
+func (t *tx) putSource(row *StackSource) {
+	tableOf[StackSource](t.next).put(t, row)
+	t.changes.dirty = true // the table has no topic, so this wakes the blocking queries
 }
 
 // editSource returns a copy of a source's row.
@@ -199,7 +207,7 @@ func (c PutStackSource) apply(t *tx) (any, error) {
 	if row.Report != nil && row.Report.Error != "" { // the forge may accept the new token
 		row.Report = nil
 	}
-	all.put(t, &row)
+	t.putSource(&row)
 	t.ensureNamespace(c.Namespace)
 	return Done{Index: t.index}, nil
 }
@@ -233,7 +241,7 @@ func (c PauseStackSource) apply(t *tx) (any, error) {
 	}
 	if row.Paused != paused {
 		row.Paused, row.SettingsIndex, row.Failure = paused, t.index, nil
-		tableOf[StackSource](t.next).put(t, row)
+		t.putSource(row)
 	}
 	return Done{Index: t.index}, nil
 }
@@ -257,6 +265,7 @@ func (c DeleteStackSource) apply(t *tx) (any, error) {
 	}
 
 	tableOf[StackSource](t.next).remove(t, rowKey(c.Namespace, c.Name))
+	t.changes.dirty = true
 	t.releaseApplied(c.Namespace, row.Applied)
 	return Done{Index: t.index}, nil
 }
@@ -265,11 +274,10 @@ func (c DeleteStackSource) apply(t *tx) (any, error) {
 type RecordStackSource struct {
 	Term            uint64
 	Namespace, Name string
-	SettingsIndex   uint64 // expected index, unless Run completes the stored run
+	SettingsIndex   uint64 // expected index
 	Time            int64
 
 	Run     *SourceRun     `json:",omitempty"`
-	Applied *StackVersion  `json:",omitempty"` // for a run that found the jobs up to date
 	Failure *SourceFailure `json:",omitempty"` // an empty one ends the failure, as does a Run
 	Report  *SourceReport  `json:",omitempty"`
 }
@@ -292,17 +300,16 @@ func (c RecordStackSource) apply(t *tx) (any, error) {
 		return nil, err
 	}
 
-	completes := c.Run != nil && row.LastRun != nil && row.LastRun.ID == c.Run.ID
-	if row.SettingsIndex != c.SettingsIndex && !completes {
+	// A restore pauses a source without a new index.
+	if row.SettingsIndex != c.SettingsIndex || (c.Run != nil && row.Paused != "") {
 		return nil, fmt.Errorf("the Git source of stack %q was paused or changed: %w", c.Name, ErrConflict)
 	}
 
-	previous := row.Applied
 	if c.Run != nil {
-		row.LastRun, row.Failure = c.Run, nil
-	}
-	if c.Applied != nil {
-		row.Applied = c.Applied
+		run := *c.Run
+		// The jobs may have been committed after apply gave up waiting for them.
+		run.Applied = run.Applied || (row.LastRun != nil && row.LastRun.ID == run.ID && row.LastRun.Applied)
+		row.LastRun, row.Failure = &run, nil
 	}
 	if c.Failure != nil {
 		row.Failure = c.Failure
@@ -314,10 +321,7 @@ func (c RecordStackSource) apply(t *tx) (any, error) {
 		row.Report = c.Report
 	}
 
-	tableOf[StackSource](t.next).put(t, row)
-	if c.Applied != nil {
-		t.releaseApplied(c.Namespace, previous)
-	}
+	t.putSource(row)
 	return Done{Index: t.index}, nil
 }
 
@@ -343,13 +347,20 @@ func (t *tx) recordRun(namespace, name string, from *SourceApply) error {
 		tableOf[Stack](t.next).put(t, &labeled)
 	}
 
-	run, applied := from.Run, k.Versions[0]
+	run := from.Run
 	run.Applied = true
-	applied.Time, applied.Commit = t.now, run.Commit
-	_, err := RecordStackSource{
-		Namespace: namespace, Name: name, SettingsIndex: from.SettingsIndex, Run: &run, Applied: &applied,
-	}.apply(t)
-	return err
+	record := RecordStackSource{Namespace: namespace, Name: name, SettingsIndex: from.SettingsIndex, Run: &run}
+	if _, err := record.apply(t); err != nil {
+		return err
+	}
+
+	row := *t.next.StackSource(namespace, name)
+	previous := row.Applied
+	row.Applied = new(k.Versions[0])
+	row.Applied.Time, row.Applied.Commit = t.now, run.Commit
+	t.putSource(&row)
+	t.releaseApplied(namespace, previous)
+	return nil
 }
 
 // releaseApplied prunes the job versions that only a source referred to.
@@ -368,7 +379,7 @@ func (t *tx) removeStackSources(namespace string) {
 		} else if strings.HasSuffix(old.Settings.Policy, "@"+namespace) {
 			row := *old
 			row.Settings.Policy, row.SettingsIndex = "", t.index
-			all.put(t, &row)
+			t.putSource(&row)
 		}
 	}
 }

@@ -114,6 +114,7 @@ const (
 	ProblemResize      = "resize"      // running tasks do not get their new CPU or memory limits
 	ProblemRestart     = "restart"     // running tasks are not restarted, because they could not start again
 	ProblemRegistry    = "registry"    // a registry login cannot be decrypted, or does not reach all nodes
+	ProblemSource      = "source"      // a stack does not run the newest commit of its Git repository
 	ProblemQuota       = "quota"       // a namespace has no effective quota, or no space for snapshots
 	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
 	ProblemBackup      = "backup"      // off-site backups are overdue, partial or damaged
@@ -162,7 +163,8 @@ type Problem struct {
 
 // Subject identifies the object that has a problem.
 type Subject struct {
-	Type      string // "job", "service", "node", "server", "certificate", "volume", "site", "region" or "cluster"
+	// Type is "job", "stack", "service", "node", "server", "certificate", "volume", "site", "region" or "cluster".
+	Type      string
 	ID        string
 	Name      string
 	Namespace string `json:",omitempty"`

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/agent/server/internal/fencing"
+	"github.com/drover-io/drover/agent/server/internal/gitsync"
 	"github.com/drover-io/drover/agent/server/internal/imagedir"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/offsite"
@@ -41,6 +42,7 @@ type term struct {
 	renewals         renewal.Schedule
 	offsite          *offsite.Service
 	upgrades         *upgrades.Controller
+	sources          *gitsync.Controller
 	reports          chan reportCall
 	pendingAllocs    atomic.Int64  // allocations in uncommitted reports
 	seenGeneration   atomic.Uint64 // see noteGeneration
@@ -104,10 +106,12 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 		return fmt.Errorf("start term %d: %w", number, err)
 	}
 	timeskip.Offer(ctx, t.skipTime)
+	t.sources = t.newSources(ctx)
 	s.term.Store(t)
 	s.counters.termsLed.Inc()
 	defer s.term.Store(nil)
 	defer close(t.done)
+	defer t.sources.Close()
 	t.log.Info("cluster leadership acquired", "cluster_id", s.store.Snapshot().ClusterID(), "index",
 		s.store.Snapshot().Index())
 

@@ -32,6 +32,7 @@ import (
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/stacksource"
 	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -118,6 +119,8 @@ type Server struct {
 	term       atomic.Pointer[term] // nil unless this server is the leader
 
 	refresher atomic.Pointer[imageshare.Refresher] // nil until the API server exists
+
+	serveSource stacksource.ServeFunc // set by the API server before this one runs
 
 	commitRecord atomic.Pointer[commitRecord] // latest record since the agent started
 	leftReason   atomic.Pointer[string]       // set by leaveStaleCluster; nil while in Raft

@@ -26,6 +26,7 @@ const (
 func (t *term) manageServers(ctx context.Context) error {
 	deadSince := map[string]time.Time{}
 	for {
+		t.sources.Pass() // here, so that a cluster without sources needs no timer for them
 		t.observe(ctx, "add a server", t.addServers(ctx))
 		t.observe(ctx, "remove a server that is no longer a member", t.removeNonMembers(ctx))
 		t.observe(ctx, "promote a server", t.promoteServers(ctx))

@@ -61,6 +61,8 @@ func (c *call) audit(object string, denied error) {
 func (c *call) actor() string {
 	speaker := c.caller.Speaker
 	switch {
+	case c.caller.source != nil:
+		return c.caller.source.Actor()
 	case c.grant.token != nil:
 		return c.grant.token.Actor()
 	case c.grant.workload != nil:

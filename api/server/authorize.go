@@ -30,6 +30,8 @@ type grant struct {
 // grantOf returns the permissions of a caller.
 func (s *Server) grantOf(snap *state.Snapshot, caller Caller) grant {
 	switch {
+	case caller.source != nil:
+		return sourceGrant(snap, caller.source)
 	case identity.IsToken(caller.Token):
 		return s.workloadGrant(snap, caller.Token)
 	case !s.b.Secure() && snap.ACLPolicy(state.PolicyAnonymous) == nil:
@@ -299,6 +301,8 @@ func (c *call) permissionDenied(need api.Capability, namespace string) *api.Erro
 		return api.NewError(api.CodeForbidden, "attach a policy to its job with `drover acl policy apply --job`",
 			"permission denied: %s %s requires %s%s, which %s lacks", c.rt.Method, c.rt.Path, need, where,
 			c.grant.workload.Name())
+	case c.caller.source != nil:
+		next = "a stack that follows Git has only the policy that `drover stack follow --policy` names"
 	case c.grant.node != "":
 		next = "root on a worker can only manage that node: use sudo on a server, or `drover login`"
 	case c.grant.token == nil:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/stacksource"
 )
 
 // Caller identifies the sender of a request. Only servers know the permissions of users; workers forward the identity.
@@ -22,6 +23,8 @@ type Caller struct {
 	Token   string // the token secret sent with the request
 	Speaker string // the node that sent the request, itself or through its root user; "" for users
 	Allowed bool   // a server has already authorized the request for this agent
+
+	source *stacksource.Access // set on the socket of a run of a stack's Git source
 }
 
 // Can reports whether the caller has an agent capability, or may send requests that require a user capability.

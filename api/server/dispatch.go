@@ -115,6 +115,8 @@ func (s *Server) attempt(c *call, t target) attempt {
 			return attempt{err: err, final: true}
 		}
 		return c.outcome(c.rt.handler(c))
+	case c.caller.source != nil && !t.final: // another server would not know the run, or its policy
+		return attempt{err: api.ErrNotLeader, final: true}
 	case t.addr != "":
 		return s.hop(c, t)
 	}

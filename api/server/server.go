@@ -134,6 +134,9 @@ func New(b Backend) (*Server, error) {
 	if leader, ok := b.ImageNodes.(imageRefreshUser); ok {
 		leader.UseImageRefresher(s.refreshImages)
 	}
+	if leader, ok := b.Sources.(sourceAPIUser); ok {
+		leader.UseAPI(s.serveSource)
+	}
 	return s, nil
 }
 

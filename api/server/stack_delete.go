@@ -70,6 +70,9 @@ func (c *call) planStackDeletion(req *api.StackDeleteRequest) (s *stackContents,
 	if s, err = c.stackContents(); err != nil {
 		return nil, nil, err
 	}
+	if err := c.checkNotFollowed(); err != nil {
+		return nil, nil, err
+	}
 	for _, j := range s.jobs {
 		if err := c.checkControl(s.snap, j); err != nil {
 			return nil, nil, err

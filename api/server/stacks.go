@@ -135,6 +135,9 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cmd.Source, err = c.sourceApply(cmd); err != nil {
+		return nil, err
+	}
 	if err := c.checkBeforeClaims(cmd); err != nil {
 		return nil, applyError(err)
 	}

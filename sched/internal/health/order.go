@@ -14,7 +14,7 @@ func severityOrder() []string {
 		state.ProblemVoters, state.ProblemVolume, state.ProblemPlugin, state.ProblemUnplaced, state.ProblemFailing,
 		state.ProblemService, state.ProblemFailover, state.ProblemUpgrade, state.ProblemRollout, state.ProblemResize,
 		state.ProblemStop, state.ProblemVariable, state.ProblemRestart, state.ProblemRegistry,
-		state.ProblemPromote, state.ProblemScaling,
+		state.ProblemSource, state.ProblemPromote, state.ProblemScaling,
 		state.ProblemQuota, state.ProblemCertificate, state.ProblemBackup, state.ProblemRegion, state.ProblemDriver,
 		state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS,
 	}

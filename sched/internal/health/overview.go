@@ -101,6 +101,7 @@ func (in Input) Overview(
 	o.checkSites()
 	o.checkTransport()
 	o.checkJobs()
+	o.checkSources()
 	o.checkQuotas()
 	o.checkRegistryLogins()
 	o.checkPoolVolumes()
@@ -332,7 +333,7 @@ func (o *overview) checkRollout(j *state.Job) {
 	switch o.deploymentCode(j) {
 	case state.JobDeploymentFailed:
 		p.Kind = state.ProblemRollout
-		p.What = fmt.Sprintf("deployment of version %d failed", j.Version)
+		p.What = fmt.Sprintf("deployment of version %d%s failed", j.Version, o.ofCommit(j, j.Version))
 		p.Why = sentence.From(r.Description)
 		p.Cause = o.rolloutCause(j)
 		advise("Compare the versions", "job history --diff")

@@ -66,7 +66,7 @@ func (o *overview) warnOfRollback(j *state.Job) {
 
 	p := state.Problem{
 		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime, Why: sentence.From(j.Reason),
-		What:        fmt.Sprintf("version %d failed and was rolled back", j.Version-1),
+		What:        fmt.Sprintf("version %d%s failed and was rolled back", j.Version-1, o.ofCommit(j, j.Version-1)),
 		Suggestions: []state.Suggested{{Text: "Compare the versions", Command: jobCommand("history --diff", j)}},
 	}
 	if failed := o.snap.JobVersion(j.Namespace, j.ID, j.Version-1); failed != nil && failed.Rollout.Failed() {

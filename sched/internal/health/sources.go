@@ -1,0 +1,105 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/stacksource"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// sourceGrace is how long a source may fail before that is a problem.
+	sourceGrace = 10 * time.Minute
+	// maxSourceWarnings limits the warnings about sources.
+	maxSourceWarnings = 20
+	// maxSourceError limits an error in a problem, in characters. `drover stack status` shows all of it.
+	maxSourceError = 600
+)
+
+// checkSources reports the stacks that follow Git and do not run its newest commit.
+func (o *overview) checkSources() {
+	var warnings []state.Problem
+	for src := range o.snap.StackSources("*") {
+		if o.visible(src.Namespace) {
+			o.checkSource(src)
+			warnings = append(warnings, o.sourceWarnings(src)...)
+		}
+	}
+
+	for _, p := range warnings[:min(len(warnings), maxSourceWarnings)] {
+		o.warn(p)
+	}
+}
+
+func sourceProblem(src *state.StackSource, what, why, advice, verb string) state.Problem {
+	return state.Problem{
+		Kind:    state.ProblemSource,
+		Subject: state.Subject{Type: "stack", ID: src.Name, Name: src.Name, Namespace: src.Namespace},
+		What:    what, Why: why,
+		Suggestions: []state.Suggested{{Text: advice, Command: suggest.Command("stack "+verb, src.Namespace, src.Name)}},
+	}
+}
+
+// oneSentence puts the start of an error on one line.
+func oneSentence(text string) string {
+	return sentence.From(fmt.Sprintf("%.*s", maxSourceError, strings.Join(strings.Fields(text), " ")))
+}
+
+func (o *overview) checkSource(src *state.StackSource) {
+	if run := src.LastRun; run != nil && (!run.Applied || run.Error != "") {
+		what := "commit " + stacksource.Short(run.Commit) + " was not applied"
+		if run.Applied {
+			what = "commit " + stacksource.Short(run.Commit) + " was applied with an error"
+		}
+		p := sourceProblem(src, what, oneSentence(run.Error), "See the output of apply", "status")
+		p.Since = run.Time
+		o.add(p)
+	}
+
+	if f := src.Failure; f != nil && !o.within(f.Since, sourceGrace) {
+		what := "cannot sync with its Git repository"
+		if f.Commit != "" {
+			what = "commit " + stacksource.Short(f.Commit) + " cannot be applied yet"
+		}
+		p := sourceProblem(src, what, oneSentence(f.Error), "Once the cause is fixed, apply the newest commit", "sync")
+		p.Since = f.Since
+		o.add(p)
+	}
+}
+
+func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) {
+	if src.Paused != "" {
+		why := "New commits are not applied."
+		if src.Paused == state.SourcePausedByRestore {
+			why = "The cluster was restored, so new commits are not applied."
+		}
+		out = append(out, sourceProblem(src, "is paused", why, "Follow the repository again", "resume"))
+	}
+
+	if drift := stacksource.Drift(o.snap, src); len(drift) > 0 {
+		if more := len(drift) - maxNamed; more > 0 {
+			drift = append(drift[:maxNamed], fmt.Sprintf("and %d more", more))
+		}
+		why := sentence.From(strings.Join(drift, ", ")) + " The next change of the directory undoes this."
+		out = append(out, sourceProblem(src, "differs from commit "+stacksource.Short(src.Applied.Commit), why,
+			"Apply the newest commit now", "sync"))
+	}
+
+	if r := src.Report; r != nil && r.Error != "" && src.Settings.CommitStatus {
+		out = append(out, sourceProblem(src, "the status of commit "+stacksource.Short(r.Commit)+" was not posted",
+			oneSentence(r.Error), "See the settings", "status"))
+	}
+	return out
+}
+
+// ofCommit returns what follows the number of a job's version in a problem: the commit that created it, if any.
+func (o *overview) ofCommit(j *state.Job, version uint64) string {
+	if commit := stacksource.CommitOf(o.snap, j, version); commit != "" {
+		return " (commit " + stacksource.Short(commit) + ")"
+	}
+	return ""
+}
