@@ -73,12 +73,23 @@ func policyOf(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest, v *sta
 	}
 	policy := v.Pool.Policy
 	if v.Namespace == j.Namespace {
-		policy.Replicas = cmp.Or(r.Replicas, policy.Replicas)
+		if r.Replicas > 0 || statesReplicas(snap.Job(j.Namespace, j.ID), r.Source) {
+			policy.Replicas = r.Replicas
+		}
 		policy.ReplicationInterval = cmp.Or(r.ReplicationInterval, policy.ReplicationInterval)
 		policy.FailoverAfter = cmp.Or(r.FailoverAfter, policy.FailoverAfter)
 		policy.MaxLoss = cmp.Or(r.MaxLoss, policy.MaxLoss)
 	}
 	return policy, true
+}
+
+// statesReplicas reports whether a stored job, which may be nil, gives a volume replicas. A next version without them
+// removes them.
+func statesReplicas(j *state.Job, source string) bool {
+	states := func(r state.VolumeRequest) bool { return r.Source == source && r.Replicas > 0 }
+	return j != nil && !j.Purge && slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		return slices.ContainsFunc(g.VolumeRequests(), states)
+	})
 }
 
 // requestWarnings returns why the capacity or the policy of a request will not take effect.
