@@ -48,7 +48,9 @@ func gateSnapshotRequests(_ *pass, out *outcome, g *groupOutcome) {
 		return true
 	}
 	g.requests = slices.DeleteFunc(g.requests, delay)
-	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool { return !m.resizes && delay(m.request) })
+	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
+		return !m.resizes && delay(m.request)
+	})
 }
 
 func snapshotWait(u state.UpdateSnapshot) wait {
@@ -113,8 +115,8 @@ func revertDataWarnings(j *state.Job) (out []string) {
 			return !r.ReadOnly && slices.ContainsFunc(append(r.Names(g.Count), r.Source), isListed)
 		}
 		if g.Update.RevertData && !slices.ContainsFunc(j.VolumeRequests(g), writesListed) {
-			out = append(out, fmt.Sprintf("group %q: revert_data has no effect, because the group writes to none of the "+
-				"volumes in update.snapshot; use `drover job revert --data` to restore them", g.Name))
+			out = append(out, fmt.Sprintf("group %q: revert_data has no effect, because the group writes to none "+
+				"of the volumes in update.snapshot; use `drover job revert --data` to restore them", g.Name))
 		}
 	}
 	return out

@@ -302,7 +302,7 @@ Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors 
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served
 Predecessor: Group Version Count Successors Removed
 BeforeRun: JobID Done Waiting
-UpdateSnapshot: Volume Name ID Time PoolID Generation AfterStop Error FailingSince Optional Used
+UpdateSnapshot: Volume Name ID Time Unit PoolID Generation AfterStop Error FailingSince Optional Used
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional

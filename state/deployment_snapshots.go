@@ -12,7 +12,8 @@ type UpdateSnapshot struct {
 
 	// These are set once it has been taken.
 	ID         string `json:",omitempty"` // identifies the contents on all nodes
-	Time       int64  `json:",omitempty"` // a date, by the clock of the volume's node; the same for all of a unit
+	Time       int64  `json:",omitempty"` // a date, by the clock of the volume's node
+	Unit       string `json:",omitempty"` // the key of the volume whose request has taken it, at the same Time
 	PoolID     string `json:",omitempty"` // tells the volume from a later one with its key
 	Generation uint64 `json:",omitempty"` // the volume's, which changes with its primary node
 	// AfterStop is set if the volume had no writer, so that the snapshot has every write of the older version.
@@ -74,7 +75,7 @@ func (s *Snapshot) needsRetake(r *Rollout, u UpdateSnapshot) bool {
 // unitOf returns the keys of the volumes whose snapshots are of the same instant as u.
 func (r *Rollout) unitOf(u UpdateSnapshot) (keys []string) {
 	for _, other := range r.Snapshots {
-		if other.Volume == u.Volume || (u.Taken() && other.Time == u.Time) {
+		if other.Volume == u.Volume || (u.Taken() && other.Unit == u.Unit && other.Time == u.Time) {
 			keys = append(keys, other.Volume)
 		}
 	}
@@ -121,8 +122,8 @@ func (s *Snapshot) mayChange(j *Job, g *TaskGroup, index int, u UpdateSnapshot) 
 	})
 }
 
-// listedVolumes returns the names in a group's update.snapshot. The source of one of the job's per_alloc requests stands
-// for all its volumes.
+// listedVolumes returns the names in a group's update.snapshot. The source of one of the job's per_alloc requests
+// stands for all its volumes.
 func (j *Job) listedVolumes(g *TaskGroup) (names []string) {
 	for _, name := range g.Update.SnapshotVolumes() {
 		var expanded []string

@@ -21,7 +21,6 @@ func (t *tx) planSnapshots(old, spec, j *Job, scales bool) {
 
 	// A rollback must remain possible when no snapshot is, unless it migrates the data again.
 	like := UpdateSnapshot{Name: snapshotName(j), Optional: t.next.isRollback(old, spec) && !r.AwaitsBefore()}
-	commandGroup, _ := j.BeforeTask()
 	var groups []string
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
@@ -30,13 +29,10 @@ func (t *tx) planSnapshots(old, spec, j *Job, scales bool) {
 			groups = append(groups, g.Name)
 		}
 
-		migrates := g == commandGroup && r.AwaitsBefore() && r.Before.JobID == ""
-		for _, name := range j.listedVolumes(g) {
-			like.Volume = t.next.VolumeKey(j.Namespace, name, false)
-			wanted := updates || migrates || (resumes && old.Rollout.hasUnusedSnapshot(like.Volume))
-			if wanted && t.next.mayHaveData(like.Volume) && indexOfSnapshot(r.Snapshots, like.Volume) < 0 {
-				r.Snapshots = append(r.Snapshots, like)
-			}
+		if updates || j.awaitsStartOfBefore(g) {
+			t.addSnapshots(j, g, like, func(string) bool { return true })
+		} else if resumes {
+			t.addSnapshots(j, g, like, old.Rollout.hasUnusedSnapshot)
 		}
 	}
 	if len(r.Snapshots) > 0 {
@@ -44,10 +40,27 @@ func (t *tx) planSnapshots(old, spec, j *Job, scales bool) {
 	}
 }
 
+// awaitsStartOfBefore reports whether a group has the job's BeforeDeploy command, and that has yet to start.
+func (j *Job) awaitsStartOfBefore(g *TaskGroup) bool {
+	own, _ := j.BeforeTask()
+	return g == own && j.Rollout.AwaitsBefore() && j.Rollout.Before.JobID == ""
+}
+
+// addSnapshots adds a copy of u to the rollout of j for each wanted volume that a group lists.
+func (t *tx) addSnapshots(j *Job, g *TaskGroup, u UpdateSnapshot, wanted func(key string) bool) {
+	r := j.Rollout
+	for _, name := range j.listedVolumes(g) {
+		u.Volume = t.next.VolumeKey(j.Namespace, name, false)
+		if wanted(u.Volume) && t.next.mayHaveData(u.Volume) && indexOfSnapshot(r.Snapshots, u.Volume) < 0 {
+			r.Snapshots = append(r.Snapshots, u)
+		}
+	}
+}
+
 // snapshotName returns the name for the snapshots of a version. A node adds a number if a volume has one already.
 func snapshotName(j *Job) string {
 	id := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' || r == '.' {
+		if (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || r == '_' || r == '.' {
 			return r
 		}
 		return '-'
@@ -62,7 +75,8 @@ func (s *Snapshot) isRollback(old, spec *Job) bool {
 	}
 
 	v := s.JobVersion(old.Namespace, old.ID, spec.Version)
-	return v != nil && !slices.ContainsFunc(spec.TaskGroups, func(g TaskGroup) bool { return !sameCode(v, spec, g.Name) })
+	differs := func(g TaskGroup) bool { return !sameCode(v, spec, g.Name) }
+	return v != nil && !slices.ContainsFunc(spec.TaskGroups, differs)
 }
 
 // sameCode reports whether a group has the same tasks in two versions, apart from their sizes.
@@ -89,9 +103,10 @@ func (s *Snapshot) runsOnly(j *Job, group string) bool {
 		if a.TaskGroup != group || !a.IsToRun() {
 			continue
 		}
-		if runs = true; !current(a) {
+		if !current(a) {
 			return false
 		}
+		runs = true
 	}
 	return runs
 }
@@ -143,7 +158,8 @@ func (c RecordSnapshots) apply(t *tx) (any, error) {
 	}
 
 	for _, u := range c.Taken {
-		u.Optional, u.AfterStop = optional, u.AfterStop && !t.next.hasWriter(u.Volume)
+		u.Unit, u.Optional = c.Volume, optional
+		u.AfterStop = u.AfterStop && !t.next.hasWriter(u.Volume)
 		if i := indexOfSnapshot(all, u.Volume); i < 0 {
 			all = append(all, u)
 		} else if !all[i].Used {
@@ -232,7 +248,8 @@ func (t *tx) passOnSnapshots(pruned *Job) {
 	for _, v := range t.next.JobVersions(pruned.Namespace, pruned.ID) {
 		if v.Version < pruned.Version && v.CreateIndex == pruned.CreateIndex && v.Rollout != nil {
 			earlier := v.Rollout.clone()
-			earlier.LaterSnapshots = firstSnapshots(slices.Concat(earlier.LaterSnapshots, r.Snapshots, r.LaterSnapshots))
+			all := slices.Concat(earlier.LaterSnapshots, r.Snapshots, r.LaterSnapshots)
+			earlier.LaterSnapshots = firstSnapshots(all)
 			t.withRollout(v, earlier)
 			return
 		}

@@ -63,12 +63,13 @@ func (t *tx) snapshotVolumeProblem(j *Job, name string) string {
 	case v != nil && v.Remote():
 		return "is not a pool volume; remove it from the list"
 	case t.next.VolumeExists(key):
-		return fmt.Sprintf("is not a pool volume; remove it from the list, or stop its jobs and run `%s --capacity SIZE`",
-			suggest.Command("volume convert", j.Namespace, name))
+		return fmt.Sprintf("is not a pool volume; remove it from the list, or stop its jobs and run "+
+			"`%s --capacity SIZE`", suggest.Command("volume convert", j.Namespace, name))
 	}
 
 	// A volume is created only when its first allocation is placed.
-	for _, other := range slices.Concat([]*Job{j}, slices.Collect(maps.Values(t.incoming)), slices.Collect(t.next.Jobs())) {
+	jobs := slices.AppendSeq([]*Job{j}, maps.Values(t.incoming))
+	for _, other := range slices.AppendSeq(jobs, t.next.Jobs()) {
 		if other.Namespace == j.Namespace && other.mayGetPoolVolume(name) {
 			return ""
 		}

@@ -17,7 +17,7 @@ func (t *tx) pruneVersions(namespace, id string) {
 			used[v] = true
 		}
 		for _, v := range versions {
-			used[v.Version] = used[v.Version] || v.VersionTag != nil && v.CreateIndex == j.CreateIndex
+			used[v.Version] = used[v.Version] || (v.VersionTag != nil && v.CreateIndex == j.CreateIndex)
 		}
 	}
 	if j != nil && j.Hold != nil && j.Hold.Version != nil {
@@ -28,7 +28,7 @@ func (t *tx) pruneVersions(namespace, id string) {
 	}
 	var pruned []*Job
 	for i, v := range versions {
-		if used[v.Version] || j != nil && (i < maxVersions || v.Version == j.Version) {
+		if used[v.Version] || (j != nil && (i < maxVersions || v.Version == j.Version)) {
 			continue
 		}
 		t.passOnSnapshots(v)

@@ -42,7 +42,8 @@ func (r *releaseRun) write(sign string) {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
 	for _, v := range r.spec.Volumes {
-		if f, err := os.OpenFile(filepath.Join(v.Source, "data"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644); err == nil {
+		f, err := os.OpenFile(filepath.Join(v.Source, "data"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+		if err == nil {
 			fmt.Fprint(f, sign, r.spec.Env["RELEASE"])
 			f.Close()
 		}
@@ -76,7 +77,8 @@ func releaseJob(id, release string, volumes ...string) *state.Job {
 	g.Volumes = map[string]state.VolumeRequest{}
 	for _, name := range volumes {
 		g.Volumes[name] = state.VolumeRequest{Name: name, Type: state.VolumeTypeHost, Source: name, CapacityMB: 64}
-		g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, state.VolumeMount{Volume: name, Destination: "/" + name})
+		mount := state.VolumeMount{Volume: name, Destination: "/" + name}
+		g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, mount)
 	}
 	if len(volumes) > 0 {
 		g.Update.Snapshot = &[]string{volumes[0]}

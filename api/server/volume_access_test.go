@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -113,6 +114,12 @@ func TestHostVolumeRules(t *testing.T) {
 			wantCode(t, h.submit("ruled", j), api.CodeForbidden)
 		}
 		h.must(state.RegisterJob{Job: jobWithVolume("other", "pg", true)})
+		lists := testJob("lists", 1)
+		lists.Namespace, lists.TaskGroups[0].Update = "other", state.UpdateStrategy{
+			MaxParallel: 1, HealthCheck: state.HealthChecks, HealthyDeadline: time.Minute, Snapshot: &[]string{"pg"},
+		}
+		wantCode(t, h.submit("ruled", lists), api.CodeForbidden)
+
 		c := h.as("s1", "ruled")
 		w := api.WriteOptions{Namespace: "other"}
 		wantCode(t, errOf(c.ScaleJob(t.Context(), "pg", "", 2, w)), api.CodeForbidden)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/volumes/pool"
@@ -74,7 +73,7 @@ func (m *Manager) replaceUpdateSnapshots(ctx context.Context, req *api.VolumeDat
 
 	// The name may belong to a user, to a purged job or to a job in another namespace.
 	return p.SnapshotAll(ctx, ids, pool.Snapshot{
-		Name: numbered(req.Snapshot, others), Kind: pool.Scheduled, Schedule: "updates of " + req.Job, Time: time.Now(),
+		Name: numbered(req.Snapshot, others), Kind: pool.Scheduled, Schedule: "updates of " + req.Job,
 		Deployment: req.Deployment, Index: req.Index,
 	})
 }

@@ -72,7 +72,8 @@ func TestUpdatesDeleteOnlyTheSnapshotsOfTheirJob(t *testing.T) {
 		for _, s := range v.Snapshots {
 			got = append(got, s.Name)
 		}
-		if want := []string{"auto-1", "update-web-0", "update-web-2", "update-web-5", "update-web-6"}; !slices.Equal(got, want) {
+		want := []string{"auto-1", "update-web-0", "update-web-2", "update-web-5", "update-web-6"}
+		if !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})

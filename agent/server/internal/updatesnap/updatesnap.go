@@ -115,7 +115,9 @@ func (c Config) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job,
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if cmd.Taken, cmd.Time = taken, c.Now(); err != nil {
+
+	cmd.Taken, cmd.Time = taken, c.Now()
+	if err != nil {
 		cmd.Error = fmt.Sprintf("%.300s", err)
 	}
 

@@ -51,6 +51,7 @@ func changesUnderFaults() []change {
 		{"remove-template", 0, 3, func(e *editor) { remove(e, &e.task().Templates) }},
 		{"add-volume", 3, 1, func(e *editor) { e.group.Volumes = append(e.group.Volumes, e.job.newName("v")) }},
 		{"add-pool-volumes", 1, 1, addPoolVolumes},
+		{"snapshots", 2, 1, setSnapshots},
 		{"max-loss", 1, 1, setMaxLoss},
 		{"volume-backup", 1, 1, setVolumeBackup},
 		{"remove-volume", 0, 3, func(e *editor) { remove(e, &e.group.Volumes) }},

@@ -129,6 +129,7 @@ func (f *file) update(g *Group) {
 	f.lineIf(g.ImmediateAccess, "immediate_access = true")
 	f.lineIf(g.OnFailure, "no_fallback = true")
 	f.lineIf(g.AutoRevert, "auto_revert = true")
+	f.snapshots(g)
 	f.line("}")
 }
 
