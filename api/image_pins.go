@@ -11,6 +11,7 @@ const (
 	PinAuto     = "auto"     // PinJobs resolves all tags, and a registration those of imported images
 	PinRequired = "required" // a tag that cannot be resolved is an error
 	PinOff      = "off"      // no tags are resolved
+	PinKeep     = "keep"     // like PinAuto, but a tag that the stored job has keeps its digest
 )
 
 // ImagePin is one image of a job whose tag was replaced by a digest.
@@ -22,6 +23,7 @@ type ImagePin struct {
 	Imported  bool // resolved from an imported image instead of a registry
 	Kept      bool `json:",omitempty"` // taken from the stored job, because the tag could not be resolved
 	Mirrored  bool `json:",omitempty"` // resolved by a mirror, because the registry failed
+	Unchanged bool `json:",omitempty"` // taken from a stored job because of PinKeep
 }
 
 // KeepsImages reports whether a node can store imported images.

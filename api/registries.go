@@ -35,6 +35,8 @@ type RegistryLoginResponse struct {
 type JobPinRequest struct {
 	Jobs []*state.Job
 	Pin  string `json:",omitempty"` // a Pin constant; empty means PinAuto
+	// Stack names the stack of the jobs. With PinKeep, a tag that is new to a job gets the digest that the stack runs.
+	Stack string `json:",omitempty"`
 	// Group and Task select the only task to pin. It does not keep its digest if the registry cannot be reached.
 	Group string `json:",omitempty"`
 	Task  string `json:",omitempty"`

@@ -28,7 +28,7 @@ const (
 // pinEnvelope is api.JobPinRequest with the jobs still in JSON.
 type pinEnvelope struct {
 	Jobs        []json.RawMessage
-	Pin         string
+	Pin, Stack  string
 	Group, Task string
 	Variables   []api.Variable
 	Logins      []api.PendingLogin
@@ -40,7 +40,7 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 		return nil, err
 	}
 
-	req := &api.JobPinRequest{Pin: body.Pin, Group: body.Group, Task: body.Task, Logins: body.Logins}
+	req := &api.JobPinRequest{Pin: body.Pin, Stack: body.Stack, Group: body.Group, Task: body.Task, Logins: body.Logins}
 	var size state.ApplySize
 	for _, raw := range body.Jobs {
 		job, _, err := c.parseJob(raw, "")

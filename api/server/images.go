@@ -152,9 +152,9 @@ func resolveImages(c *call, req *api.ImageResolveRequest) (*api.ImageResolveResp
 }
 
 func checkPinMode(mode string) error {
-	if !slices.Contains([]string{"", api.PinAuto, api.PinRequired, api.PinOff}, mode) {
+	if !slices.Contains([]string{"", api.PinAuto, api.PinKeep, api.PinRequired, api.PinOff}, mode) {
 		return api.NewError(api.CodeInvalid, "",
-			"invalid Pin %q: expected %q, %q or %q", mode, api.PinAuto, api.PinRequired, api.PinOff)
+			"invalid Pin %q: expected %q, %q, %q or %q", mode, api.PinAuto, api.PinKeep, api.PinRequired, api.PinOff)
 	}
 	return nil
 }
@@ -165,6 +165,11 @@ func pinImages(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePi
 		return nil, err
 	}
 	pins := api.PinImages(job, func(image string, t *state.Task) (string, bool) {
+		if mode == api.PinKeep {
+			if digest, _ := pinning.KeptDigest(snap, job, t); digest != "" {
+				return digest, snap.Image(digest) != nil
+			}
+		}
 		if digest, keeps := pinning.PodDigest(snap, job, t); keeps {
 			return digest, snap.Image(digest) != nil
 		}

@@ -131,6 +131,11 @@ func (c *call) resolveJobImages(job *state.Job, mode string) (notes []api.TextNo
 	if mode == api.PinOff || c.s.b.ResolveImages == nil {
 		return nil, nil
 	}
+	if mode == api.PinKeep {
+		return nil, api.NewError(api.CodeInvalid, "omit it here, and set it when you pin or register the job",
+			"Pin %q needs the stored job, which this route does not read", mode)
+	}
+
 	queries := api.ImageQuestions(job)
 	if len(queries) == 0 {
 		return nil, nil

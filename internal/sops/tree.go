@@ -60,6 +60,7 @@ func (t *Documents) parse(text []byte) (meta metadata, err error) {
 		return meta, errTooLarge
 	}
 
+	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) // CRLF would add empty lines to comments
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		document := new(yaml.Node)
 		if err := decoder.Decode(document); errors.Is(err, io.EOF) {
@@ -232,12 +233,10 @@ func (t *Documents) json() ([]byte, error) {
 func writeJSON(out *bytes.Buffer, n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode {
 		var value any
-		encoder := json.NewEncoder(out)
-		encoder.SetEscapeHTML(false)
 		if err := n.Decode(&value); err != nil {
 			return err
 		}
-		return encoder.Encode(value)
+		return json.NewEncoder(out).Encode(value)
 	}
 
 	brackets, separators := "[]", ",,"

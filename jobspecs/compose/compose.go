@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/sops"
 )
 
 // Source is the content of a Compose file and its name for errors.
@@ -49,6 +50,12 @@ type Input struct {
 	KeepCopies bool
 
 	DefaultCaps []string // Linux capabilities that nodes allow by default
+
+	// Decrypt returns the plain text of an env file or a secret that SOPS has encrypted. Without it, those are errors.
+	Decrypt func(name string, text []byte) ([]byte, error)
+	// SetCommand is the command that adds to Environ, if that is a cluster variable. An unset variable is then an
+	// error, and the environments of services get these values like passwords.
+	SetCommand string
 }
 
 // Result is a generated job file with the notes about its conversion.
@@ -96,6 +103,8 @@ type Fill struct {
 	Copied map[string]string
 	// InJob is set if that includes all files, so that the fill adds only owners, modes and empty directories.
 	InJob bool
+	// Digest identifies the files in Source. Only Input.SetCommand produces it.
+	Digest string
 }
 
 // Note describes a difference between the Compose files and the job file.
@@ -120,7 +129,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
 		secrets: map[string]map[string]string{}, copies: map[string]pathCopy{},
-		versioned: map[string]map[string]string{},
+		versioned: map[string]map[string]string{}, withEncrypted: map[string]bool{},
 
 		linkAliases: linkAliases(p.Services), publishers: publishers(p.Services), hostOwners: map[string]string{},
 	}
@@ -132,6 +141,8 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	c.noteUnset()
 	for _, name := range names {
 		c.files[name] = c.embeddedFiles(p.Services[name])
+		c.withEncrypted[name] = c.insertsEncrypted(p.Services[name])
+		c.checkEncryptedMounts(p.Services[name])
 	}
 	c.findLinks(names)
 	c.findGuards()
@@ -145,12 +156,16 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	c.job(top.Block("job", p.Name))
 	c.noteProject()
 	c.noteVisible(top)
+	job := top.Bytes()
+	if sops.IsEncrypted(job) { // as from extends or label_file, which the library reads
+		c.refuse("services", "a value is encrypted with SOPS", "move it to an encrypted env file")
+	}
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
 
 	r := &Result{
-		Name: p.Name, Job: top.Bytes(), Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
+		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
 		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
 		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
 		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(),
@@ -174,6 +189,7 @@ func (c *converter) header() *body {
 
 	top := &body{Rewrite: withVariables}
 	top.Comment("Converted from " + c.sources() + " by `drover convert`.")
+	c.dropUnusedValues()
 	c.declare(top)
 	return top
 }
@@ -197,6 +213,8 @@ type converter struct {
 	postponed hclgen.Notes
 	copies    map[string]pathCopy // the results of copyOf, by path
 	prereqs   *hclgen.Prerequisites
+
+	withEncrypted map[string]bool // see insertsEncrypted
 
 	linkAliases map[string][]string // by service
 	publishers  map[string][]string // services, by the port that they publish

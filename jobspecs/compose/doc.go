@@ -8,5 +8,5 @@
 // whether it is converted, reported or refused.
 //
 // Loading replaces passwords with placeholders. They become input variables of the job file or, with Input.Apply,
-// references to cluster variables.
+// references to cluster variables. All values that SOPS has encrypted count as passwords (encrypted.go).
 package compose

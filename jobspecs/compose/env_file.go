@@ -16,6 +16,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/task/varitem"
 )
 
@@ -55,6 +56,10 @@ func normalizeEnv(saved []byte) []byte {
 // readEnv adds the values of an env file to env. References are resolved by lookup, and then in env.
 func (s Source) readEnv(format string, env map[string]string, lookup dotenv.LookupFn) error {
 	text, inserted := normalizeEnv(s.Text), 0
+	if sops.IsEncrypted(text) {
+		return fmt.Errorf("%s: the file is encrypted with SOPS; decrypt it first", s.Name)
+	}
+
 	limited := func(name string) (string, bool) {
 		value, found := lookup(name)
 		if inserted += len(cmp.Or(value, env[name])); inserted > maxInsertedBytes {

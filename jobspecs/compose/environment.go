@@ -11,6 +11,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/internal/sops"
 )
 
 // gaps records the values that lack a part because a variable is not set. The values of its maps name that variable.
@@ -67,6 +69,19 @@ func (v *variables) readEnvFiles(files []types.EnvFile, start types.Mapping, loo
 		}
 
 		source := Source{Name: f.Path, Text: text}
+		if sops.IsEncrypted(text) {
+			own, err := v.readEncryptedEnv(source, f.Format, env, lookup)
+			if err != nil {
+				return nil, nil, err
+			}
+			maps.Copy(env, own)
+			maps.Copy(marked, own)
+			continue
+		}
+
+		if v.unattended {
+			v.require(f.Path, source.unsetReferences(f.Format, env, lookup)...)
+		}
 		if err := source.readEnv(f.Format, env, lookup); err != nil {
 			return nil, nil, err
 		}
@@ -175,6 +190,11 @@ func (v *variables) serviceEnvironment(s types.ServiceConfig, project types.Mapp
 			v.inserted[name] = v.hide(name, project[name])
 		}
 
+		if value == nil {
+			v.require("", name)
+		}
+		v.private[key] = value != nil && v.hasStored(name, *value, passed)
+
 		delete(unset, name)
 		if cause := v.gapIn(name, value, passed); cause != "" {
 			unset[name] = cause
@@ -223,7 +243,8 @@ func (c *converter) noteVisible(top *body) {
 	job := string(top.Bytes())
 	for _, name := range sorted(c.variables.inserted) {
 		value := c.variables.inserted[name]
-		hidden := stored[c.variables.reveal(value)] && !strings.Contains(job, value)
+		isStored := stored[c.variables.reveal(value)] || c.variables.stored[name]
+		hidden := isStored && !strings.Contains(job, value)
 		if !isPlaceholder(value) && !hidden && name != "COMPOSE_PROJECT_NAME" {
 			names = append(names, name)
 		}

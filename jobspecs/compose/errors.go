@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
@@ -25,6 +26,9 @@ func (s Source) check() error {
 		return fmt.Errorf("%s: the file is empty", s.Name)
 	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
 		return fmt.Errorf("%s: the file is not UTF-8 text, so it is not a Compose file", s.Name)
+	case sops.IsYAML(text) && sops.IsEncrypted(text):
+		return fmt.Errorf("%s: a Compose file cannot be encrypted with SOPS; move its secrets to an encrypted .env "+
+			"or env_file", s.Name)
 	case hcltext.IsYAML(text) && servicesKey.Match(text): // it may embed another format
 		return nil
 	case kind != "" && kind != "a Compose file" && kind != "a YAML file":

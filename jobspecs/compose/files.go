@@ -99,7 +99,7 @@ func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig
 	}
 	perms := f.perms
 	switch {
-	case kind == "secrets" && c.in.Apply:
+	case kind == "secrets" && (c.in.Apply || c.isEncryptedFile(o.File)):
 		f.data = c.storeSecret(service, r.Source, o)
 	case o.Environment != "" && c.project.Environment[o.Environment] != "":
 		f.texts = []string{c.variables.mark(o.Environment, c.project.Environment[o.Environment])}

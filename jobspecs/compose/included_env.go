@@ -9,11 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/values"
 )
 
@@ -22,6 +24,8 @@ import (
 
 // includedEnv prepares those files.
 type includedEnv struct {
+	variables *variables
+
 	tempDir string   // "" until a copy is needed
 	seen    []string // the included Compose files
 }
@@ -91,11 +95,12 @@ func (e *includedEnv) prepareEntry(entry *yaml.Node, dir string, env types.Mappi
 		if err != nil { // it is optional, or the library reports it
 			continue
 		}
-		if err := (Source{Name: name, Text: text}).readEnv("", own, env.Resolve); err != nil {
+		plain, err := e.read(Source{Name: name, Text: text}, own, env)
+		if err != nil {
 			return false, err
 		}
 
-		if plain := normalizeEnv(text); !bytes.Equal(plain, bytes.TrimPrefix(text, []byte("\ufeff"))) {
+		if !bytes.Equal(plain, bytes.TrimPrefix(text, []byte("\ufeff"))) {
 			if envFiles[i], err = e.copy(plain); err != nil {
 				return false, err
 			}
@@ -108,6 +113,25 @@ func (e *includedEnv) prepareEntry(entry *yaml.Node, dir string, env types.Mappi
 	}
 	keys["env_file"] = envFiles
 	return true, entry.Encode(keys)
+}
+
+// read adds the values of an env file to own, and returns the text for the library. In that of an encrypted file, the
+// secrets are placeholders, so none is written to a disk.
+func (e *includedEnv) read(file Source, own, env types.Mapping) (text []byte, err error) {
+	if !sops.IsEncrypted(file.Text) {
+		if e.variables.unattended {
+			e.variables.require(file.Name, file.unsetReferences("", own, env.Resolve)...)
+		}
+		return normalizeEnv(file.Text), file.readEnv("", own, env.Resolve)
+	}
+
+	values, err := e.variables.readEncryptedEnv(file, "", own, env.Resolve)
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", "$$")
+	for name, value := range values {
+		own[name] = value
+		text = fmt.Appendf(text, "%s=\"%s\"\n", name, escape.Replace(value))
+	}
+	return text, err
 }
 
 // checkNested checks the includes of included files, whose text the library also reads itself.
@@ -124,7 +148,8 @@ func (e *includedEnv) checkNested(paths []string, dir string, env types.Mapping)
 			return err
 		}
 		if !bytes.Equal(prepared, text) {
-			return fmt.Errorf("%s: save the env files of the projects that it includes in UTF-8, with LF or CRLF", name)
+			return fmt.Errorf("%s: save the env files of the projects that it includes in UTF-8, with LF or CRLF, "+
+				"and without SOPS", name)
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		return nil, err
 	}
 
-	var included includedEnv
+	included := includedEnv{variables: v}
 	defer included.close()
 	details := types.ConfigDetails{WorkingDir: dir, Environment: env}
 	for _, f := range in.Files {
@@ -72,6 +72,13 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 		err = v.resolveEnvironment(p)
 	}
+	if err := in.missingError(v.missing, included.seen); err != nil {
+		return nil, err
+	}
+	if err != nil && v.hasEncrypted(err.Error()) {
+		return nil, fmt.Errorf("%w\n  This key is visible in the job, and its variable is encrypted; %s",
+			in.explain(err), unencryptedAdvice)
+	}
 	if err != nil && len(v.unset) > 0 {
 		return nil, fmt.Errorf("%w\n  These variables are not set, so they are empty: %s", in.explain(err),
 			strings.Join(sorted(v.unset), ", "))
@@ -95,11 +102,17 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // environment returns the values for interpolation. The process environment takes precedence over .env or the given env
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
+	v.decrypt, v.unattended = in.Decrypt, in.SetCommand != ""
 	env := types.NewMapping(in.Environ)
 	fromFiles, err := v.readProjectEnv(env, in.envFiles())
 	if err != nil {
 		return nil, err
 	}
+	if err := v.checkSettings(env.Clone().Merge(fromFiles)); err != nil {
+		return nil, err
+	}
+
+	v.findStored(env, fromFiles)
 	if !in.Apply {
 		return env.Merge(fromFiles), nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
@@ -38,28 +39,43 @@ func (c *converter) storeFile(at, path, content string) string {
 
 // storeSecret stores an entry of the top-level key secrets, and returns the template that renders it.
 func (c *converter) storeSecret(service, name string, o types.FileObjectConfig) string {
-	at, path := "secrets."+name, c.secretPath(service, "secrets", name)
+	at := "secrets." + name
+	store := func(content string, encrypted bool) string {
+		return c.storeFile(at, c.secretPath(service, encrypted, "secrets", name), content)
+	}
 
 	switch {
+	case !c.in.Apply: // the file is encrypted, so the job file cannot read it
+		path := c.variablePath("secrets", name)
+		c.note(at, "is encrypted: its services wait until the variable "+path+" exists", "sops decrypt "+
+			suggest.Quote(relative(".", o.File))+" | "+suggest.Command("var put", "", path)+" "+contentItem+"=-")
+		return "{{" + readItem(path, contentItem) + "}}"
 	case o.File != "":
 		content, err := readSecret(o.File)
 		if err != nil {
 			c.refuse(at, err.Error(), "name a file that you can read")
 		}
-		return c.storeFile(at, path, string(content))
+
+		encrypted := sops.IsEncrypted(content)
+		if encrypted {
+			if content, err = c.variables.decrypted(Source{Name: o.File, Text: content}); err != nil {
+				c.refuse(at, err.Error(), "the secret cannot be stored")
+			}
+		}
+		return store(string(content), encrypted)
 	case o.Environment != "":
 		value, found := c.project.Environment[o.Environment]
 		if o.Content != "" { // an included project has its own environment
 			value, found = o.Content, true
 		}
 		if !found {
-			c.refuse(at, "the variable "+o.Environment+" is not set", "set it in .env or in the environment")
+			c.refuse(at, "the variable "+o.Environment+" is not set", c.in.setAdvice(o.Environment))
 		}
-		return c.storeFile(at, path, c.variables.reveal(value))
+		return store(c.variables.reveal(value), c.variables.hasEncrypted(value))
 	}
 
 	// Projects share an external secret.
-	path = "secrets/" + cmp.Or(o.Name, name)
+	path := "secrets/" + cmp.Or(o.Name, name)
 	c.note(at, "is external: its services wait until the variable "+path+" exists",
 		suggest.Command("var put", "", path)+" "+contentItem+"=@FILE")
 	return "{{" + readItem(path, contentItem) + "}}"

@@ -16,7 +16,7 @@ import (
 
 // With Input.Apply, the job reads its secrets from cluster variables. Each service has its own, because a task can read
 // all items of a variable. The values of env files and the mounted files are in variables that never change, so that
-// other values make another version of the job. In a release, so are all others.
+// other values make another version of the job. So are values that were encrypted, and in a release, all others.
 
 // The labels of a task's secret blocks.
 const (
@@ -41,16 +41,19 @@ func (c *converter) versionedPath(kind, name string) string {
 }
 
 // secretPath is like variablePath for a secret that a service reads. In a release it is versioned, because the old
-// version must not get new values. A service of Input.Running leaves that form before a value changes.
-func (c *converter) secretPath(service string, parts ...string) string {
-	if c.isRelease() && !c.isRunning(service) {
+// version must not get new values, and so is an encrypted one, which a revert restores. A service of Input.Running leaves
+// that form before a value changes.
+func (c *converter) secretPath(service string, encrypted bool, parts ...string) string {
+	if (c.isRelease() || encrypted) && !c.isRunning(service) {
 		return c.versionedPath(secretLabel, c.variablePath(parts...))
 	}
 	return c.variablePath(parts...)
 }
 
 // passwordPath returns the path of the variable with the passwords that the Compose files insert into a service.
-func (c *converter) passwordPath(service string) string { return c.secretPath(service, service) }
+func (c *converter) passwordPath(service string) string {
+	return c.secretPath(service, c.withEncrypted[service], service)
+}
 
 // store adds an item to a variable, and returns its name, which differs from name if that has another value.
 func (c *converter) store(at, path, name, value string) string {
@@ -140,7 +143,7 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 			return len(secret) >= minCopiedSecret && strings.Contains(plain, secret)
 		})
 		secret := copies || hasPassword(name, value)
-		if secret && c.variables.imported[[2]string{s.Name, name}] {
+		if key := [2]string{s.Name, name}; (secret && c.variables.imported[key]) || c.variables.private[key] {
 			value = placeholder(c.store(s.Name, c.passwordPath(s.Name), identifier(name), plain))
 		} else {
 			value = c.storeMarked(s.Name, value)
@@ -212,7 +215,10 @@ func (c *converter) refuseVisibleSecrets(s types.ServiceConfig) {
 
 // refuseSecret refuses a key that is visible in the job if its value contains a secret.
 func (c *converter) refuseSecret(at, value string) {
-	if found := secretMarker.FindString(value); found != "" {
+	switch found := secretMarker.FindString(value); {
+	case c.variables.hasEncrypted(found):
+		c.refuse(at, found+" is encrypted, and this key is visible in the job", unencryptedAdvice)
+	case found != "":
 		c.refuse(at, found+" looks like a secret, and this key is visible in the job",
 			"if the value is not secret, rename the variable or write the value in the Compose file")
 	}

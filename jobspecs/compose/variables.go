@@ -25,6 +25,15 @@ type variables struct {
 	fromFile map[[2]string]bool // those of imported that an env_file sets
 	inserted map[string]string  // the values that were inserted into the Compose files, with placeholders
 	gaps     gaps
+
+	decrypt   func(name string, text []byte) ([]byte, error)
+	encrypted map[string]bool // the placeholders whose values, or parts of them, were encrypted
+
+	unattended bool               // see Input.SetCommand
+	missing    map[string]string  // see require
+	stored     map[string]bool    // see findStored
+	withStored map[string]bool    // the results of interpolations that inserted one of those
+	private    map[[2]string]bool // the services and environment variables that have one of those
 }
 
 func newVariables(apply bool) *variables {
@@ -32,6 +41,8 @@ func newVariables(apply bool) *variables {
 		apply: apply, unset: map[string]bool{}, secrets: map[string]string{},
 		expanded: map[string]bool{}, imported: map[[2]string]bool{}, paths: portablePaths{},
 		fromFile: map[[2]string]bool{}, inserted: map[string]string{}, gaps: newGaps(),
+		encrypted: map[string]bool{}, missing: map[string]string{}, stored: map[string]bool{},
+		withStored: map[string]bool{}, private: map[[2]string]bool{},
 	}
 }
 
@@ -67,7 +78,11 @@ func (v *variables) mark(name, value string) string {
 	if !v.apply {
 		name = strings.ToLower(name)
 	}
-	return placeholder(addUnique(v.secrets, identifier(name), v.reveal(value)))
+	marked := placeholder(addUnique(v.secrets, identifier(name), v.reveal(value)))
+	if v.hasEncrypted(value) {
+		v.encrypted[marked] = true
+	}
+	return marked
 }
 
 // reveal replaces the placeholders in text with their secrets.
@@ -92,6 +107,7 @@ func (v *variables) hide(name, value string) string {
 // variables.
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
 	inserted, absent, gap := false, "", ""
+	insertsStored := false
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
 		if value = v.hide(name, value); value != "" {
@@ -101,6 +117,7 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 			absent = name
 		}
 		gap = cmp.Or(gap, v.gaps.inVariables[name])
+		insertsStored = insertsStored || v.stored[name]
 		return value, found
 	}
 	replace := func(expr string, values template.Mapping, cfg *template.Config) (string, error) {
@@ -123,6 +140,10 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 	if gap != "" {
 		v.gaps.inTexts[out] = gap
 	}
+	if insertsStored {
+		v.withStored[out] = true
+	}
+	v.requireReferences(text, values, err)
 	return out, err
 }
 

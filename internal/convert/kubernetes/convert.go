@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/convert/origin"
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/state"
 )
 
@@ -29,6 +30,9 @@ type Input struct {
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 	Level       int      // the cluster's feature level; 0 means the latest
 
+	// Keys decrypts the files that SOPS has encrypted. Without it, their Secrets and ConfigMaps are omitted.
+	Keys *sops.Keys
+
 	// Parse parses and validates a generated file. Its error is reported at the workload. Without it, batch jobs get no
 	// checksum.
 	Parse func(Job) (*state.Job, error)
@@ -45,12 +49,13 @@ type Job struct {
 type Variable struct {
 	Namespace, Path string
 	Items           map[string]string
+	Decrypted       bool // so no chart has generated its values
 }
 
 // Result is what a conversion generates.
 type Result struct {
 	Jobs      []Job      // sorted by namespace and name
-	Variables []Variable // of Secrets
+	Variables []Variable // of Secrets, and of ConfigMaps that were encrypted
 	Notes     []hclgen.Note
 	Agent     []byte // agent configuration that the jobs require, if any
 
@@ -104,7 +109,7 @@ func Convert(in Input) (*Result, error) {
 }
 
 func (c *converter) convert() (*Result, error) {
-	result := &Result{Variables: c.secretVariables()}
+	result := &Result{Variables: append(c.secretVariables(), c.decryptedConfigMaps()...)}
 	c.findWorkloads()
 	c.orderHooks()
 	c.checkServiceAccounts()

@@ -248,8 +248,8 @@ func TestVariables(t *testing.T) {
 `)}}})
 
 	want := []Variable{
-		{"shop", "secrets/s", map[string]string{"a": "new", "b:base64": "/wA="}},
-		{"other", "configmaps/c", map[string]string{"empty": ""}},
+		{"shop", "secrets/s", map[string]string{"a": "new", "b:base64": "/wA="}, false},
+		{"other", "configmaps/c", map[string]string{"empty": ""}, false},
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("error %v, difference:\n%s", err, diff)

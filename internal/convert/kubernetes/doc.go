@@ -1,4 +1,5 @@
-// Package kubernetes converts Kubernetes manifests to job files. It does no I/O, and servers store none of its types.
+// Package kubernetes converts Kubernetes manifests to job files. It does no I/O except through Input.Keys, and servers
+// store none of its types.
 //
 // A conversion has four stages:
 //

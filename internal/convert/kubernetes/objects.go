@@ -28,6 +28,8 @@ type object struct {
 
 	used   bool // by a workload
 	failed bool // it has an error
+
+	decrypted bool // SOPS had encrypted some of its values
 }
 
 // String returns KIND/NAME.

@@ -112,6 +112,9 @@ func (c *converter) readFile(file position, text []byte) (objects []*object) {
 	for _, n := range documents {
 		objects = c.appendObjects(objects, file.object.file, n, nil)
 	}
+	if c.in.Keys != nil && !file.object.failed && slices.ContainsFunc(objects, c.needsKey) {
+		return c.decrypt(file, text)
+	}
 	return objects
 }
 

@@ -29,15 +29,18 @@ func (t *task) source(at position, kind string, name dnsName, optional bool) sou
 		if found := t.findSecret(name); found != nil {
 			s.values = found.values
 			t.noteReplaces(t.w, found.object.root, "a change of a value that pods use")
-			if len(found.StringData) > 0 {
+			if len(found.StringData) > 0 && !found.object.decrypted {
 				t.note(found.field("stringData"), "--update-secrets deletes a key that you remove, which kubectl keeps")
 			}
 		}
 	} else {
 		s.path = configMapsPrefix + s.name
-		if s.inline = refer[configMap](t.converter, t.w, kind, name); s.inline != nil {
-			s.values = t.configValues(s.inline)
-			t.noteReplaces(t.w, s.inline.object.root, "a change of a value that pods use")
+		if found := refer[configMap](t.converter, t.w, kind, name); found != nil {
+			s.values = t.configValues(found)
+			t.noteReplaces(t.w, found.object.root, "a change of a value that pods use")
+			if !found.object.decrypted {
+				s.inline = found
+			}
 		}
 	}
 
@@ -71,7 +74,8 @@ func (t *task) checkKey(at position, s source, key string) bool {
 	case s.inline != nil:
 		t.fail(at, fmt.Sprintf("ConfigMap/%s has no key %s", s.name, key), "add it, or set optional: true")
 	default:
-		t.note(at, fmt.Sprintf("Secret/%s has no key %s: the job needs it in the variable %s", s.name, key, s.path))
+		t.note(at, fmt.Sprintf("%s/%s has no key %s: the job needs it in the variable %s", s.kind, s.name, key,
+			s.path))
 	}
 	return found || s.inline == nil
 }

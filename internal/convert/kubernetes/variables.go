@@ -105,7 +105,7 @@ func (c *converter) addValues(to map[string]string, at position, values map[stri
 }
 
 func (c *converter) variable(o *object, prefix string, values map[string]string) Variable {
-	v := Variable{Namespace: o.namespace, Path: prefix + o.name, Items: map[string]string{}}
+	v := Variable{Namespace: o.namespace, Path: prefix + o.name, Items: map[string]string{}, Decrypted: o.decrypted}
 	if err := state.CheckVariablePath(v.Path); err != nil {
 		c.fail(o.meta.field("name"), "cannot be stored as a variable: "+err.Error(), "rename it")
 	}

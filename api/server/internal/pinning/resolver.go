@@ -56,7 +56,7 @@ type query struct {
 // tag is a task whose image has no digest.
 type tag struct {
 	api.ImagePin
-	query *query // nil for an imported image
+	query *query // nil for an imported or unchanged image
 }
 
 // Pin writes digests into the jobs of a request, and returns them.
@@ -145,7 +145,14 @@ func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryK
 			}
 
 			x := tag{ImagePin: api.ImagePin{TaskGroup: g.Name, Task: t.Name, Image: image}}
-			if img := r.Snapshot.FindImage(ref); img != nil {
+			img := r.Snapshot.FindImage(ref)
+			// An import is how users supply the image of a tag that could not be pinned.
+			if digest, keeps := r.keptDigest(req, j, t); keeps && (digest != "" || img == nil) {
+				x.Digest, x.Unchanged, x.Imported = digest, true, r.Snapshot.Image(digest) != nil
+				tags = append(tags, x)
+				continue
+			}
+			if img != nil {
 				x.Digest, x.Imported = img.Digest, true
 				tags = append(tags, x)
 				continue
@@ -184,6 +191,12 @@ func (r *Resolver) decide(
 ) (pins []api.ImagePin, warnings []string, err error) {
 	stored := r.Snapshot.Job(j.Namespace, j.ID)
 	for _, x := range tags {
+		if x.Unchanged && x.Digest == "" {
+			warnings = append(warnings, fmt.Sprintf("image %s stays unpinned, as in job %q; to pin it, use --pin=auto",
+				x.Image, j.ID))
+			continue
+		}
+
 		q := x.query
 		if q != nil {
 			x.Digest, x.Mirrored = q.answer.Digest, q.answer.RegistryError != ""

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/jobspecs/compose"
 )
 
@@ -29,6 +30,9 @@ func (o *deployOptions) readEnvFiles(a *cli.App) error {
 	var files []compose.Source
 	for _, name := range o.envFiles {
 		text, err := readEnvFile(a.In, name)
+		if err == nil && sops.IsEncrypted(text) {
+			text, err = sops.UserKeys(a.Getenv).Decrypt(name, text)
+		}
 		if err != nil {
 			return fmt.Errorf("--env-file: %w", err)
 		}

@@ -221,8 +221,8 @@ func (o *deployOptions) complete(f *pflag.FlagSet, args []string) error {
 		}
 		s.Env[name] = value
 	}
-	if !slices.Contains([]string{api.PinAuto, api.PinRequired, api.PinOff}, o.pin.mode) {
-		return fmt.Errorf("invalid --pin %q: expected auto, required or off", o.pin.mode)
+	if !slices.Contains([]string{api.PinAuto, api.PinKeep, api.PinRequired, api.PinOff}, o.pin.mode) {
+		return fmt.Errorf("invalid --pin %q: expected auto, keep, required or off", o.pin.mode)
 	}
 
 	if err := o.setArguments(f, args); err != nil {

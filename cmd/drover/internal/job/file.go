@@ -34,6 +34,8 @@ type FileOptions struct {
 
 	Piped map[string][]byte // the contents of pipes that have already been read, by path
 
+	Environ []string // replaces the environment of the process, unless it is nil
+
 	sensitiveNames, sensitiveTexts []string // of all parsed files; see parseSensitive
 
 	reported    []string             // warnings already printed, which the server may repeat
@@ -71,6 +73,9 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 	}
 	in := jobspecs.Inputs{Vars: f.vars, Env: os.Environ(), Strict: f.strict, BaseDir: dir, WorkDir: ".",
 		Check: a.CheckJob, Shared: f.SharedVariables}
+	if f.Environ != nil {
+		in.Env = f.Environ
+	}
 	for _, name := range f.varFiles {
 		data, err := a.ReadInput(name, jobspecs.MaxSource)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
 )
@@ -24,10 +25,11 @@ type PinOptions struct {
 
 // AddFlags registers the flags on cmd.
 func (p *PinOptions) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.mode, "pin", api.PinAuto, "pin image tags to digests: auto, required (or fail) or off")
+	cmd.Flags().StringVar(&p.mode, "pin", api.PinAuto,
+		"pin image tags to digests: auto, keep (only new tags), required or off")
 	cmd.Flags().BoolVar(&p.off, "no-pin", false, "same as --pin=off")
 	cmd.MarkFlagsMutuallyExclusive("pin", "no-pin")
-	cli.CompleteFlag(cmd, "pin", []string{api.PinAuto, api.PinRequired, api.PinOff})
+	cli.CompleteFlag(cmd, "pin", []string{api.PinAuto, api.PinKeep, api.PinRequired, api.PinOff})
 }
 
 // arguments returns the flags that another command needs to pin images in the same way.
@@ -65,6 +67,10 @@ func (p *PinOptions) Pin(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobPinRequest,
 ) ([][]api.ImagePin, error) {
 	req.Pin = p.Mode()
+	if err := checkKeepSupported(ctx, c, req.Pin); err != nil {
+		return nil, err
+	}
+
 	var tags []api.ImageQuestion
 	for _, job := range req.Jobs {
 		tags = append(tags, api.ImageQuestions(selectedTasks(req, job))...)
@@ -95,6 +101,20 @@ func (p *PinOptions) Pin(
 		api.ApplyPins(job, resp.Pins[i])
 	}
 	return resp.Pins, nil
+}
+
+// checkKeepSupported returns an error if the mode is api.PinKeep, and a server may not know it.
+func checkKeepSupported(ctx context.Context, c *api.Client, mode string) error {
+	if mode != api.PinKeep {
+		return nil
+	}
+
+	info, err := c.AccessInfo(ctx)
+	if cli.IsUpgradePending(err) || (err == nil && info.Level < feature.StackSources) {
+		return fmt.Errorf("--pin=keep needs a cluster at level %d\n  Finish the upgrade of the servers, or start one "+
+			"with `drover upgrade`", feature.StackSources)
+	}
+	return err
 }
 
 // namesDigest reports whether a task of a job has an image with a digest.
@@ -183,7 +203,9 @@ func writePins(w io.Writer, pins []api.ImagePin) {
 		}
 		printed[p.Image] = true
 		source := "from its registry"
-		if p.Imported {
+		if p.Unchanged {
+			source = "unchanged"
+		} else if p.Imported {
 			source = "imported"
 		} else if p.Mirrored {
 			source = "from a mirror"

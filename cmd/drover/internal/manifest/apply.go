@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
@@ -80,6 +81,9 @@ Removing a service requires --prune, which stops no other job without --stack.
 Services with "build" are built and then imported or pushed, as by "drover deploy".
 Other services keep their image until its name changes or you add --pull.
 
+Env files, Compose secrets and Kubernetes Secrets may be encrypted with SOPS and
+age. Keys are read from SOPS_AGE_KEY, SOPS_AGE_KEY_FILE and sops/age/keys.txt.
+
 With --dry-run, the command checks every file, shows the plan, and ends with a
 checklist of what the jobs need and the cluster lacks: variables, volumes,
 datacenters, node attributes, node settings, entry points and middlewares.
@@ -107,6 +111,12 @@ Exit codes:
 			o.paths = append(o.paths, args...)
 			if len(o.paths) == 0 {
 				return fmt.Errorf("missing -f <path>\n  See `%s --help`", cmd.CommandPath())
+			}
+			if o.pull && o.pin.Mode() == api.PinKeep {
+				return errors.New("--pull and --pin=keep contradict each other; omit one of them")
+			}
+			if o.git != nil {
+				return o.applyFromGit(cmd.Context(), a)
 			}
 			return o.apply(cmd.Context(), a)
 		},

@@ -81,7 +81,10 @@ func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, er
 	if err != nil {
 		return nil, err
 	}
-	o.file.Piped = in.piped
+	o.file.Piped, in.keys = in.piped, o.keys(a)
+	if o.git != nil {
+		in.environ = o.file.Environ
+	}
 
 	files := &jobFiles{paths: map[state.JobKey]string{}}
 	if err := o.loadProject(ctx, a, in, files); err != nil {
@@ -113,6 +116,9 @@ func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, er
 func (o *applyOptions) parseFile(a *cli.App, path string) (*state.Job, error) {
 	parsed, err := o.file.Parse(a, path)
 	if err != nil {
+		return nil, err
+	}
+	if err := o.checkCiphertext(a, path, parsed); err != nil {
 		return nil, err
 	}
 	return job.RequestedCopy(a, parsed)

@@ -28,6 +28,7 @@ type secretChange struct {
 	compared        bool     // before is from compare, and lacks the items that the input lacks
 	others          []string // the names of those items
 	compose         bool
+	decrypted       bool // like a project's, its values follow the file
 	mayRead         bool
 	attached        bool   // the request that applies the jobs writes it
 	readVersion     uint64 // of an unreadable or compared variable
@@ -51,7 +52,9 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 	var all secretChanges
 	if o.converted != nil {
 		for _, v := range o.converted.Variables {
-			all = append(all, &secretChange{namespace: v.Namespace, path: v.Path, after: maps.Clone(v.Items)})
+			all = append(all, &secretChange{
+				namespace: v.Namespace, path: v.Path, after: maps.Clone(v.Items), decrypted: v.Decrypted,
+			})
 		}
 	}
 	if o.project != nil {
@@ -62,7 +65,7 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 	}
 
 	for _, s := range all {
-		if err := s.plan(ctx, c, o.updateSecrets); err != nil {
+		if err := s.plan(ctx, c, o.updateSecrets || s.decrypted); err != nil {
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
 	}

@@ -53,8 +53,11 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	for _, f := range files {
 		req.Jobs = append(req.Jobs, f.job)
 	}
-	if s.Pin = o.pin.Mode(); s.Pin == api.PinOff {
+	switch s.Pin = o.pin.Mode(); s.Pin {
+	case api.PinOff:
 		o.keepImagesUnresolved()
+	case api.PinKeep:
+		req.Stack = o.stack
 	}
 	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil {
 		return nil, err
@@ -252,6 +255,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
+	o.warnOfKeptItems(s.secrets)
 	o.printVersioned(a.Out, "was")
 	s.printImages(a.Out)
 	o.pruneCopies(ctx, a, c)

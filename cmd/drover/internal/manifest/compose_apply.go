@@ -37,6 +37,7 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 		return err
 	}
 	project.JobDir, project.Apply = project.Dir, true
+	o.completeFromGit(a, &project)
 	if all := composeFilesIn(project.Dir); len(paths) == 1 && len(all) > 1 && all[0] == filepath.Clean(paths[0]) {
 		fmt.Fprintf(a.Err, "Skipped %s, as `docker compose -f` does; to include it, name it or its directory "+
 			"with -f.\n", all[1])
@@ -189,6 +190,7 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 
 	o.warnOfPostponed(a.Err)
 	o.warnOfMounts(a.Err)
+	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).submission)
 	return o.planVersioned(ctx, c, o.projectFile(files).submission)
 }
 

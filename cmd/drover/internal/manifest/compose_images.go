@@ -24,7 +24,7 @@ func (o *applyOptions) keepImages(s *jobSet, pins []api.ImagePin) []api.ImagePin
 		t := o.projectJob.Group(pin.TaskGroup).Task(pin.Task)
 		pinned, _ := t.TaskImage()
 		kept := o.keptImage(t)
-		if pin.Imported || kept == "" || digestOf(kept) == pin.Digest {
+		if pin.Imported || pin.Unchanged || kept == "" || digestOf(kept) == pin.Digest {
 			return false
 		}
 

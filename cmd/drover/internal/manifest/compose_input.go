@@ -57,8 +57,9 @@ func (o *composeOptions) rejectFlags() error {
 // input reads the files of a project, for which a directory may stand. The first determines its directory.
 func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compose.Input, error) {
 	in := compose.Input{
-		Dir: ".", Environ: os.Environ(), EnvFiles: o.envFiles, Profiles: o.profiles, OneGroup: o.oneGroup,
+		Dir: ".", Environ: found.environ, EnvFiles: o.envFiles, Profiles: o.profiles, OneGroup: o.oneGroup,
 		HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(), Scale: map[string]int{},
+		Decrypt: found.keys.Decrypt,
 	}
 	if !slices.Contains([]string{"", "volumes", "node"}, o.hostPaths) {
 		return in, fmt.Errorf("invalid --host-paths %q: use volumes or node", o.hostPaths)
@@ -101,7 +102,9 @@ func expandDirectories(in *compose.Input, paths []string) (files []string, err e
 			continue
 		}
 
-		listed, err := compose.Input{Dir: path, Environ: in.Environ, EnvFiles: in.EnvFiles}.ListedFiles()
+		listed, err := compose.Input{
+			Dir: path, Environ: in.Environ, EnvFiles: in.EnvFiles, Decrypt: in.Decrypt,
+		}.ListedFiles()
 		switch {
 		case err != nil:
 			return nil, err

@@ -34,7 +34,7 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 
 	level, levelErr := clusterLevel(ctx, a) // mistakes in the manifests are reported even without a cluster
 	o.oldLeader = levelErr == nil && level < feature.Origins && rejectsManifests(ctx, a)
-	o.converted, err = convertManifests(a, sources, o.skip, level)
+	o.converted, err = in.convertManifests(a, sources, o.skip, level)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
 	}

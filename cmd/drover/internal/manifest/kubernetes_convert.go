@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
+	"github.com/drover-io/drover/internal/sops"
 )
 
 // runManifests implements `convert` for Kubernetes manifests.
@@ -25,7 +26,7 @@ func (o *convertOptions) runManifests(a *cli.App, in *inputs) error {
 	if err != nil {
 		return err
 	}
-	r, err := convertManifests(a, files, o.skip, 0)
+	r, err := in.convertManifests(a, files, o.skip, 0)
 	if err != nil {
 		return fmt.Errorf("nothing was written because the manifests cannot be converted:\n%w", err)
 	}
@@ -156,9 +157,12 @@ func (in *inputs) explainImport(a *cli.App, files []kubernetes.Source, secrets [
 			continue
 		}
 
-		if in.piped[path] != nil {
-			fmt.Fprintf(a.Err, "  COMMAND | %s\n", importCommand("-", a.Namespace, found))
-		} else {
+		switch fromPipe := importCommand("-", a.Namespace, found); {
+		case in.piped[path] != nil:
+			fmt.Fprintf(a.Err, "  COMMAND | %s\n", fromPipe)
+		case sops.IsEncrypted(files[i].Text):
+			fmt.Fprintf(a.Err, "  sops decrypt %s | %s\n", humanize.ShellQuote(path), fromPipe)
+		default:
 			fmt.Fprintf(a.Err, "  %s\n", importCommand(humanize.ShellQuote(path), a.Namespace, found))
 		}
 	}

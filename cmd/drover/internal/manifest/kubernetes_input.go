@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -26,6 +27,9 @@ type inputs struct {
 	manifests []string          // files, including the YAML and JSON files that accompany manifests
 	others    []string          // files and directories
 	piped     map[string][]byte // the contents of the paths that can be read only once
+
+	environ []string   // for Compose files
+	keys    *sops.Keys // for encrypted files
 }
 
 func addSkipFlag(cmd *cobra.Command, skip *[]string) {
@@ -35,7 +39,7 @@ func addSkipFlag(cmd *cobra.Command, skip *[]string) {
 
 // findInputs finds the manifests in paths. With preferJobs, a directory that contains job files has none.
 func findInputs(a *cli.App, paths []string, recursive, preferJobs bool) (*inputs, error) {
-	in := &inputs{piped: map[string][]byte{}}
+	in := &inputs{piped: map[string][]byte{}, environ: os.Environ(), keys: sops.UserKeys(a.Getenv)}
 	for _, path := range paths {
 		var found []string
 		info, err := os.Stat(path)
@@ -253,7 +257,9 @@ func (in *inputs) size(path string) (int64, error) {
 }
 
 // convertManifests returns the job files for manifests. It is the only conversion of both `convert` and `apply`.
-func convertManifests(a *cli.App, files []kubernetes.Source, skip []string, level int) (*kubernetes.Result, error) {
+func (in *inputs) convertManifests(a *cli.App, files []kubernetes.Source, skip []string, level int) (
+	*kubernetes.Result, error,
+) {
 	namespace := selectedNamespace(a)
 	if namespace == api.AllNamespaces {
 		return nil, errors.New("a job must be in a single namespace; '*' is only valid for listing")
@@ -261,6 +267,7 @@ func convertManifests(a *cli.App, files []kubernetes.Source, skip []string, leve
 
 	return kubernetes.Convert(kubernetes.Input{
 		Files: files, Namespace: namespace, Skip: skip, DefaultCaps: taskconfig.DefaultCaps(), Level: level,
+		Keys: in.keys,
 		Parse: func(j kubernetes.Job) (*state.Job, error) {
 			f, err := parseConverted(a, j)
 			return f.job, err

@@ -1,0 +1,59 @@
+package pinning
+
+import (
+	"cmp"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// KeptDigest returns the digest that a task of j keeps with api.PinKeep, because the stored job has its tag. The digest
+// is "" if that job runs the tag without one, since pinning it would restart the task.
+func KeptDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest string, keeps bool) {
+	stored := snap.Job(j.Namespace, j.ID)
+	_, wanted := imageOf(task)
+	if stored == nil {
+		return "", false
+	}
+
+	// Tasks can have different builds of one tag. One that j lacks may have been renamed to this task.
+	var ofRemoved, ofOther string
+	for _, g := range stored.TaskGroups {
+		for i := range g.Tasks {
+			_, ref := imageOf(&g.Tasks[i])
+			if ref.Name != wanted.Name {
+				continue
+			}
+
+			keeps = true
+			switch next := j.Group(g.Name); {
+			case next == nil || next.Task(g.Tasks[i].Name) == nil:
+				ofRemoved = cmp.Or(ofRemoved, ref.Digest)
+			case next.Task(g.Tasks[i].Name) == task:
+				return ref.Digest, true
+			default:
+				ofOther = cmp.Or(ofOther, ref.Digest)
+			}
+		}
+	}
+	return cmp.Or(ofRemoved, ofOther), keeps
+}
+
+// keptDigest is KeptDigest for a request. A tag that is new to its job gets the build that the stack runs, because a
+// workload of manifests is another job once it is renamed.
+func (r *Resolver) keptDigest(req *api.JobPinRequest, j *state.Job, t *state.Task) (digest string, keeps bool) {
+	if req.Pin != api.PinKeep {
+		return "", false
+	}
+	if digest, keeps := KeptDigest(r.Snapshot, j, t); keeps || req.Stack == "" {
+		return digest, keeps
+	}
+
+	image, _ := imageOf(t)
+	for other := range r.Snapshot.JobsOfStack(j.Namespace, req.Stack) {
+		if digest, _ := storedDigest(other, api.ImagePin{Image: image}); digest != "" && !other.Stop {
+			return digest, true
+		}
+	}
+	return "", false
+}

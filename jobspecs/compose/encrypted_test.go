@@ -1,0 +1,164 @@
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/internal/sops"
+	"github.com/drover-io/drover/jobspecs"
+)
+
+func sopsSample(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../internal/sops/testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// convertEncrypted converts a project with the key of the samples, and checks that no secret is visible.
+func convertEncrypted(t *testing.T, files map[string]string, edits ...func(*Input)) (*Result, error) {
+	t.Helper()
+	in := inputToApply(t, files)
+	in.Decrypt = sops.ClusterKey(sopsSample(t, "keys.txt")).Decrypt
+	for _, edit := range edits {
+		edit(&in)
+	}
+
+	r, err := Convert(t.Context(), in)
+	visible := fmt.Sprint(err)
+	if err == nil {
+		inputs := jobspecs.Inputs{BaseDir: in.Dir}
+		for name := range r.Vars {
+			inputs.Vars = append(inputs.Vars, name+"=x")
+		}
+		job, diags := jobspecs.Parse(jobspecs.Source{Data: r.Job}, inputs)
+		if diags.HasErrors() {
+			t.Fatalf("%v\n%s", diags, r.Job)
+		}
+		visible = fmt.Sprint(string(r.Job), notesText(r), r.Postponed, r.Unset, r.Incomplete, job.TaskGroups)
+	}
+	if strings.Contains(visible, "sesame") || shownMarker.MatchString(visible) {
+		t.Errorf("a secret or a placeholder is visible:\n%s", visible)
+	}
+	return r, err
+}
+
+// storedValues returns the distinct values of variables.
+func storedValues(variables map[string]map[string]string) string {
+	var values []string
+	for _, items := range variables {
+		values = slices.AppendSeq(values, maps.Values(items))
+	}
+	slices.Sort(values)
+	return strings.Join(slices.Compact(values), "|")
+}
+
+func TestEncryptedValuesAreVersionedSecrets(t *testing.T) {
+	all, one := sopsSample(t, "all.env"), sopsSample(t, "one.env")
+	const values = "db://sesame4@db:5432|sesame\nthree|sesame $2 # x|sesame one|xsesame one"
+
+	for name, tt := range map[string]struct {
+		files map[string]string
+		want  string
+	}{
+		"env_file": {map[string]string{"e": all, "compose.yml": shopWeb + "    env_file: e"}, "1|" + values},
+		"binary": {
+			map[string]string{"e": sopsSample(t, "binary.env.enc"), "compose.yml": shopWeb + "    env_file: e"},
+			"1|" + values,
+		},
+		".env": {map[string]string{".env": all, "compose.yml": `services:
+  web:
+    image: app:${TAG_unencrypted}
+    environment: [GREETING, "X=a${QUOTED}${EMPTY}", "Y=${DERIVED_unencrypted}"]
+    command: serve $URL
+    configs: [c]
+configs: {c: {content: "$LINES"}}`}, values},
+		"derived in another file": {map[string]string{
+			".env": one, "e": "C=$A!", "compose.yml": shopWeb + "    env_file: e",
+		}, "sesame1!"},
+		"included project": {map[string]string{
+			"compose.yml": "include: [sub/c.yml]", "sub/.env": all,
+			"sub/c.yml": "services: {web: {image: 'app:${TAG_unencrypted}', environment: {X: $QUOTED}}}",
+		}, "sesame $2 # x"},
+		"secrets": {map[string]string{
+			".env": one, "s.yaml": sopsSample(t, "suffix.yaml"),
+			"compose.yml": shopWeb + "    secrets: [a, b]\nsecrets: {a: {file: s.yaml}, b: {environment: B}}",
+		}, sopsSample(t, "suffix.yaml.plain") + "|sesame2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, err := convertEncrypted(t, tt.files)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := storedValues(r.Versioned); got != tt.want || len(r.Secrets) > 0 {
+				t.Errorf("got %q and the secrets %v, want %q", got, r.Secrets, tt.want)
+			}
+
+			// Neither a job file nor the form of an earlier release shows them.
+			for _, edit := range []func(*Input){
+				func(in *Input) { in.Apply = false }, func(in *Input) { in.Running = []string{"web"} },
+			} {
+				if r, err := convertEncrypted(t, tt.files, edit); err != nil || strings.Contains(string(r.Job), "s.yaml") {
+					t.Errorf("got %v and %+v", err, r)
+				}
+			}
+		})
+	}
+}
+
+func TestJobFileDeclaresOnlyUsedValues(t *testing.T) {
+	files := map[string]string{".env": sopsSample(t, "one.env"), "compose.yml": shopWeb + "    environment: [B]"}
+	r, err := convertEncrypted(t, files, func(in *Input) { in.Apply = false })
+	if err != nil || !slices.Equal(sorted(r.Vars), []string{"b"}) {
+		t.Errorf("got %v and %+v", err, r)
+	}
+}
+
+func TestEncryptionLeavesOtherServicesAlone(t *testing.T) {
+	r, err := convertEncrypted(t, map[string]string{
+		".env": "DB_PASSWORD=sesame0", "e": sopsSample(t, "one.env"),
+		"compose.yml": shopWeb + "    env_file: e\n  db: {image: db, environment: [DB_PASSWORD]}",
+	})
+	if err != nil || r.Secrets["compose/shop/db"] == nil {
+		t.Errorf("got %v and %+v", err, r)
+	}
+}
+
+func TestEncryptedInputThatIsRefused(t *testing.T) {
+	one := sopsSample(t, "one.env")
+	value := strings.TrimPrefix(strings.Fields(one)[0], "A=")
+
+	for name, tt := range map[string]struct{ file, text, keys, want string }{
+		"deleted line":   {".env", one[strings.Index(one, "B="):], "", "does not match its MAC"},
+		"no metadata":    {"e", one[:strings.Index(one, "sops_")], "env_file: e", "metadata is missing"},
+		"other key":      {"e", sopsSample(t, "foreign.env"), "secrets: [s]\nsecrets: {s: {file: e}}", "no age key"},
+		"YAML":           {"e", sopsSample(t, "all.yaml"), "env_file: e", "--input-type dotenv"},
+		"dollar sign":    {".env", sopsSample(t, "unset.env"), "", "single quotes"},
+		"profiles":       {".env", sopsSample(t, "profiles.env"), "", "COMPOSE_PROFILES is encrypted"},
+		"visible key":    {".env", one, "hostname: $A", "${A} is encrypted"},
+		"key with type":  {".env", one, "mem_limit: $A", "leave it unencrypted"},
+		"mount":          {"e", one, "volumes: ['./e:/e:ro']", "e is encrypted with SOPS"},
+		"config":         {"e", one, "configs: [c]\nconfigs: {c: {file: e}}", "e is encrypted with SOPS"},
+		"extends":        {"e", "services: {b: {command: ['" + value + "']}}", "extends: {file: e, service: b}", "SOPS"},
+		"a Compose file": {"e", "", "command: ['" + value + "']\nsops: {}", "cannot be encrypted"},
+	} {
+		_, err := convertEncrypted(t, map[string]string{tt.file: tt.text, "compose.yml": shopWeb + "    " + tt.keys})
+		if err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: got %v, want %q", name, err, tt.want)
+		}
+	}
+
+	if _, _, err := ReadEnv([]Source{{Name: "e", Text: []byte(one)}}, nil); err == nil {
+		t.Error("ReadEnv returns ciphertext")
+	}
+	r, err := convertEncrypted(t, map[string]string{"d/e": one, "compose.yml": shopWeb + "    volumes: ['./d:/d:ro']"})
+	if err != nil || !strings.Contains(notesText(r), "stay encrypted") {
+		t.Errorf("a mounted directory: got %v and %+v", err, r)
+	}
+}
