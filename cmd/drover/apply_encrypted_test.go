@@ -51,7 +51,7 @@ func TestEncryptedProject(t *testing.T) {
 		// A run from Git uses only its own key.
 		h.saveAgeKey()
 		h.applyAsLeader(manifest.GitRun{}, false, "sops updatekeys")
-		h.pipe("", "convert $TMP/shop", 0, "${var.a}")
+		h.pipe("", "convert $TMP/shop", 0, "A = var.a")
 		h.pipe("", apply, 0, "")
 		h.shopFile(".env", sopsSample(t, "one-again.env"))
 		h.applyAsLeader(manifest.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "unchanged")

@@ -82,7 +82,11 @@ func TestPinKeep(t *testing.T) {
 				apply("1", "1", "web", "worker")
 				apply("1", "1", "front")
 
-				h.must("job", "stop", "--yes", "--detach", map[bool]string{true: "front", false: "shop"}[name == "web.yaml"])
+				id := "shop"
+				if name == "web.yaml" {
+					id = "front"
+				}
+				h.must("job", "stop", "--yes", "--detach", id)
 				apply("1", "1", "front")
 
 				h.machine.Publish("example.com/app:2", buildDigest("3"))
@@ -103,7 +107,7 @@ func TestPinKeepIsRefused(t *testing.T) {
 
 		proxy := h.bufferingProxy()
 		older := serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "ACCESSPATH" {
+			if r.URL.Path != "/v1/status/access" {
 				proxy.ServeHTTP(w, r)
 			} else if err := json.NewEncoder(w).Encode(api.AccessInfo{Level: feature.StackSources - 1}); err != nil {
 				t.Error(err)
@@ -130,7 +134,8 @@ func TestPinKeepIsRefused(t *testing.T) {
 func TestApplyFromGit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
-		h.must("job", "run", "--detach", h.file("other.hcl", `job "other" {`+pullingGroup("g", "@"+buildDigest("1"), false)+"}"))
+		group := pullingGroup("g", "@"+buildDigest("1"), false)
+		h.must("job", "run", "--detach", h.file("other.hcl", `job "other" {`+group+"}"))
 		h.applyAsLeader(manifest.GitRun{}, false, "no such file")
 
 		// The environment of the process does not count.
@@ -146,7 +151,9 @@ func TestApplyFromGit(t *testing.T) {
 		h.shopFile("compose.yml", project+", mem_limit: $PATH}")
 		h.applyAsLeader(run, false, "[redacted]")
 		h.shopFile("compose.yml", project+", volumes: ['/$PATH:/a']}")
-		h.applyAsLeader(manifest.GitRun{Env: run.Env}, true, "/[redacted]")
+		h.applyAsLeader(run, false, "/[redacted]")
+		h.shopFile("compose.yml", project+", volumes: ['$PATH:/a']}\nvolumes: {sesame: {external: true}}")
+		h.applyAsLeader(run, true, "[redacted]")
 
 		if err := os.Remove(h.tmp + "/shop/compose.yml"); err != nil {
 			t.Fatal(err)
@@ -155,7 +162,7 @@ func TestApplyFromGit(t *testing.T) {
 		h.wantJobs("default/other:0 default/shop:1")
 
 		h.shopFile("one.env", sopsSample(t, "one.env"))
-		job := `job "web" {` + "\n meta { a = %s }\n" + pullingGroup("g", "@"+buildDigest("1"), false) + "}"
+		job := `job "web" {` + "\n meta { a = %s }\n" + group + "}"
 		h.shopFile("web.hcl", fmt.Sprintf(job, `file("one.env")`))
 		h.applyAsLeader(run, false, "job files do not decrypt them")
 		h.pipe("", "apply -f $TMP/shop --dry-run", 0, "job files do not decrypt them")
@@ -172,6 +179,14 @@ func TestChangedSeedIsReported(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		h.shopFile("compose.yml", "services: {web: {image: "+kubeImage+", volumes: [./data:/data, ./late:/late]}}")
 
+		// The node runs no containers, so the apply would find no place for them.
+		for name, unfilled := range map[string]bool{"shop_data": true, "shop_late": false} {
+			req := api.VolumeCreateRequest{Name: name, Unfilled: unfilled}
+			if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+
 		for i, step := range []struct{ file, text, want string }{
 			{"data/a", "first", ""},
 			{"README", "text", ""},
@@ -184,9 +199,6 @@ func TestChangedSeedIsReported(t *testing.T) {
 			got := h.applyAsLeader(manifest.GitRun{}, true, step.want)
 			if (got == "") != (step.want == "") || strings.Contains(got, "\n") {
 				t.Errorf("step %d: got the warnings %q", i, got)
-			}
-			if i == 0 { // the node runs no containers, so the job does not get to create it
-				h.must("volume", "create", "shop_late")
 			}
 		}
 		h.wantJobs("default/shop:0")
