@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/manifest"
@@ -202,5 +203,29 @@ func TestChangedSeedIsReported(t *testing.T) {
 			}
 		}
 		h.wantJobs("default/shop:0")
+	})
+}
+
+func TestPinKeepAfterAnotherTag(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		apply := func(tag, want string) {
+			t.Helper()
+			text := `job "web" {` + strings.ReplaceAll(pullingGroup("g", "", false), "app:1", "app:"+tag) + "}"
+			h.must("apply", "--pin=keep", "-f", h.file("web.hcl", text))
+			h.wantDigests("web", want)
+		}
+		h.push("1")
+		h.machine.Publish("example.com/app:2", buildDigest("3"))
+		apply("1", "1")
+		time.Sleep(time.Minute) // until the version is stable
+
+		h.push("2")
+		apply("2", "3")
+		apply("1", "1")
+
+		apply("2", "3")
+		time.Sleep(time.Minute)
+		apply("1", "2")
 	})
 }

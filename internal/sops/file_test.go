@@ -48,15 +48,16 @@ func TestChangedLinesAreDetected(t *testing.T) {
 		lines := strings.SplitAfter(read(t, name), "\n")
 		var values []int
 		for i, line := range lines {
-			if ciphertext.MatchString(line) && !strings.Contains(line, "type:comment") && !strings.Contains(line, "mac") {
+			isOther := strings.Contains(line, "type:comment") || regexp.MustCompile(`mac[:=] ?ENC`).MatchString(line)
+			if ciphertext.MatchString(line) && !isOther {
 				values = append(values, i)
 			}
 		}
 
 		for n, i := range values {
 			k := values[(n+1)%len(values)]
-			moved, swapped, relabeled, plain := slices.Clone(lines), slices.Clone(lines), slices.Clone(lines),
-				slices.Clone(lines)
+			moved, swapped := slices.Clone(lines), slices.Clone(lines)
+			relabeled, plain := slices.Clone(lines), slices.Clone(lines)
 			moved[i], moved[k] = lines[k], lines[i]
 			swapped[i] = ciphertext.ReplaceAllString(lines[i], ciphertext.FindString(lines[k]))
 			relabeled[i] = regexp.MustCompile(`type:\w+`).ReplaceAllString(lines[i], "type:comment")

@@ -139,6 +139,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	}
 
 	c.noteUnset()
+	c.refuseEncryptedNames()
 	for _, name := range names {
 		c.files[name] = c.embeddedFiles(p.Services[name])
 		c.withEncrypted[name] = c.insertsEncrypted(p.Services[name])

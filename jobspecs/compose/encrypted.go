@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/drover-io/drover/internal/sops"
 )
@@ -85,13 +87,38 @@ func (v *variables) hasEncrypted(text string) bool {
 
 // checkSettings rejects encrypted variables that select or name the project, which cannot be secret.
 func (v *variables) checkSettings(env types.Mapping) error {
-	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROFILES", "COMPOSE_PROJECT_NAME"} {
-		if v.hasEncrypted(env[name]) {
-			return fmt.Errorf("the variable %s is encrypted, but its value is visible in the job; %s", name,
+	for _, name := range []string{"FILE", "PATH_SEPARATOR", "PROFILES", "PROJECT_NAME"} {
+		if v.hasEncrypted(env["COMPOSE_"+name]) {
+			return fmt.Errorf("the variable COMPOSE_%s is encrypted, but its value is visible in the job; %s", name,
 				unencryptedAdvice)
 		}
 	}
 	return nil
+}
+
+// refuseEncryptedNames refuses encrypted values in the names of the project and its networks.
+func (c *converter) refuseEncryptedNames() {
+	for _, text := range sorted(c.variables.expanded) {
+		// The library has removed the marks of a placeholder from the name.
+		isName := loader.NormalizeProjectName(text) == c.project.Name && c.setsName()
+		if isName && c.variables.hasEncrypted(text) {
+			c.refuseSecret("name", text)
+		}
+	}
+	for _, key := range sorted(c.project.Networks) {
+		if name := c.project.Networks[key].Name; c.variables.hasEncrypted(name) {
+			c.refuseSecret("networks."+key+".name", name)
+		}
+	}
+}
+
+// setsName reports whether a Compose file inserts a variable into the project's name.
+func (c *converter) setsName() bool {
+	return slices.ContainsFunc(c.in.Files, func(f Source) bool {
+		return slices.ContainsFunc(documentsIn(f.Text), func(root *yaml.Node) bool {
+			return strings.Contains(fmt.Sprint(valueAt(root, "name")), "$")
+		})
+	})
 }
 
 // insertsEncrypted reports whether the Compose files insert an encrypted value into a service.
@@ -147,7 +174,7 @@ func (c *converter) checkEncryptedMounts(s types.ServiceConfig) {
 	check := func(key, source string) {
 		if c.isEncryptedFile(source) {
 			c.refuseToApply(s.Name+"."+key, c.projectPath(source)+" is encrypted with SOPS", "it is not decrypted",
-				"only env files and the secrets of a service are decrypted; to keep a file encrypted, use its directory")
+				"to have it decrypted, list it in the service's secrets; to keep it encrypted, use its directory")
 		}
 	}
 

@@ -104,7 +104,8 @@ configs: {c: {content: "$LINES"}}`}, values},
 			for _, edit := range []func(*Input){
 				func(in *Input) { in.Apply = false }, func(in *Input) { in.Running = []string{"web"} },
 			} {
-				if r, err := convertEncrypted(t, tt.files, edit); err != nil || strings.Contains(string(r.Job), "s.yaml") {
+				r, err := convertEncrypted(t, tt.files, edit)
+				if err != nil || strings.Contains(string(r.Job), "s.yaml") {
 					t.Errorf("got %v and %+v", err, r)
 				}
 			}
@@ -142,10 +143,12 @@ func TestEncryptedInputThatIsRefused(t *testing.T) {
 		"dollar sign":    {".env", sopsSample(t, "unset.env"), "", "single quotes"},
 		"profiles":       {".env", sopsSample(t, "profiles.env"), "", "COMPOSE_PROFILES is encrypted"},
 		"visible key":    {".env", one, "hostname: $A", "${A} is encrypted"},
+		"network":        {".env", one, "networks: [n]\nnetworks: {n: {name: $A}}", "${A} is encrypted"},
+		"host":           {".env", one, "x-drover: {hosts: [$A], port: 80}", "visible in the job"},
 		"key with type":  {".env", one, "mem_limit: $A", "leave it unencrypted"},
 		"mount":          {"e", one, "volumes: ['./e:/e:ro']", "e is encrypted with SOPS"},
 		"config":         {"e", one, "configs: [c]\nconfigs: {c: {file: e}}", "e is encrypted with SOPS"},
-		"extends":        {"e", "services: {b: {command: ['" + value + "']}}", "extends: {file: e, service: b}", "SOPS"},
+		"extends":        {"e", "services: {b: {user: '" + value + "'}}", "extends: {file: e, service: b}", "SOPS"},
 		"a Compose file": {"e", "", "command: ['" + value + "']\nsops: {}", "cannot be encrypted"},
 	} {
 		_, err := convertEncrypted(t, map[string]string{tt.file: tt.text, "compose.yml": shopWeb + "    " + tt.keys})
@@ -154,6 +157,10 @@ func TestEncryptedInputThatIsRefused(t *testing.T) {
 		}
 	}
 
+	named := map[string]string{".env": one, "compose.yml": strings.Replace(shopWeb, "shop", "$A", 1)}
+	if _, err := convertEncrypted(t, named); err == nil || !strings.Contains(err.Error(), "${A} is encrypted") {
+		t.Errorf("the project's name: got %v", err)
+	}
 	if _, _, err := ReadEnv([]Source{{Name: "e", Text: []byte(one)}}, nil); err == nil {
 		t.Error("ReadEnv returns ciphertext")
 	}

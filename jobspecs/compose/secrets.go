@@ -41,8 +41,8 @@ func (c *converter) versionedPath(kind, name string) string {
 }
 
 // secretPath is like variablePath for a secret that a service reads. In a release it is versioned, because the old
-// version must not get new values, and so is an encrypted one, which a revert restores. A service of Input.Running leaves
-// that form before a value changes.
+// version must not get new values, and so is an encrypted one, which a revert restores. A service of Input.Running
+// leaves that form before a value changes.
 func (c *converter) secretPath(service string, encrypted bool, parts ...string) string {
 	if (c.isRelease() || encrypted) && !c.isRunning(service) {
 		return c.versionedPath(secretLabel, c.variablePath(parts...))

@@ -142,7 +142,7 @@ func (v *variables) findStored(environ, fromFiles types.Mapping) {
 
 	secrets := slices.Collect(maps.Values(stored))
 	for name, value := range environ.Clone().Merge(fromFiles) {
-		v.stored[name] = slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(value, secret) })
+		v.stored[name] = slices.ContainsFunc(secrets, func(s string) bool { return strings.Contains(value, s) })
 	}
 }
 

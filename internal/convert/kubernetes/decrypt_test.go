@@ -52,6 +52,14 @@ func TestDecryptedValuesBecomeVariables(t *testing.T) {
 	}
 }
 
+func TestDecryptedConfigMapHasNoDigest(t *testing.T) {
+	c := newConverter(Input{Keys: sops.ClusterKey(sopsSample(t, "keys.txt"))})
+	objects := c.readFile(position{object: &object{}}, []byte(sopsSample(t, "secret-one.yaml")))
+	if len(objects) != 2 || objects[1].digest() != "" {
+		t.Errorf("readers of a job could test guesses against one of %v", objects)
+	}
+}
+
 func TestEncryptedFilesThatAreRefused(t *testing.T) {
 	key, secret := sopsSample(t, "keys.txt"), sopsSample(t, "secret-one.yaml")
 	for name, tt := range map[string]struct{ text, key, want string }{

@@ -258,7 +258,7 @@ func termsCost(terms []state.OriginTerm) (cost int) {
 func (o *object) digest() string {
 	sum := sha256.New()
 	switch {
-	case isWorkload(o.kind), o.kind == "Secret": // readers of the job could test guesses against a digest
+	case isWorkload(o.kind), o.kind == "Secret", o.decrypted: // readers of the job could test guesses against a digest
 		return ""
 	case o.kind == "ServiceAccount" && isEmpty(o.root.field("imagePullSecrets").node):
 		return origin.NoEffect

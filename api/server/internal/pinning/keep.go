@@ -9,12 +9,26 @@ import (
 
 // KeptDigest returns the digest that a task of j keeps with api.PinKeep, because the stored job has its tag. The digest
 // is "" if that job runs the tag without one, since pinning it would restart the task.
+//
+// The last stable version counts too, so that undoing a failed change of a tag returns to the build that has worked.
 func KeptDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest string, keeps bool) {
 	stored := snap.Job(j.Namespace, j.ID)
-	_, wanted := imageOf(task)
 	if stored == nil {
 		return "", false
 	}
+
+	if digest, keeps = digestIn(stored, j, task); keeps {
+		return digest, true
+	}
+	if stable := snap.StableVersion(stored, ""); stable != nil {
+		return digestIn(stable, j, task)
+	}
+	return "", false
+}
+
+// digestIn is KeptDigest for one stored version of j.
+func digestIn(stored, j *state.Job, task *state.Task) (digest string, keeps bool) {
+	_, wanted := imageOf(task)
 
 	// Tasks can have different builds of one tag. One that j lacks may have been renamed to this task.
 	var ofRemoved, ofOther string
