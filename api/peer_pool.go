@@ -91,6 +91,9 @@ type PoolAssignment struct {
 	Adopted bool `json:",omitempty"`
 	// Namespace is the owner, if it is neither in Key nor the default. The node stores it for a later cluster.
 	Namespace string `json:",omitempty"`
+	// Restore identifies the restore of a snapshot that is replacing the contents. The primary neither mounts nor
+	// replicates the volume meanwhile. From level 7 on.
+	Restore uint64 `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

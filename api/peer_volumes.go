@@ -81,7 +81,8 @@ const (
 	VolumeCreateSnapshot  = "create"
 	VolumeDeleteSnapshot  = "delete"
 	VolumeRestoreSnapshot = "restore"
-	VolumeUpdateSnapshot  = "update" // takes the snapshots of a unit for a deployment
+	VolumeCheckRestore    = "check-restore" // changes nothing; from level 7 on
+	VolumeUpdateSnapshot  = "update"        // takes the snapshots of a unit for a deployment
 )
 
 // VolumeDataRequest identifies data of a volume on a node. A server sends it on behalf of a user.
@@ -100,6 +101,12 @@ type VolumeDataRequest struct {
 	// spaces. 0 means no limit.
 	ShareMB  int64  `json:",omitempty"`
 	SharedBy string `json:",omitempty"`
+
+	// Restore must equal PoolAssignment.Restore if it is set. The request may then be repeated: an existing KeepAs is
+	// left as it is. From level 7 on, like the two fields below.
+	Restore    uint64 `json:",omitempty"`
+	SnapshotID string `json:",omitempty"` // that Snapshot must have to be restored
+	With       string `json:",omitempty"` // IDs of the volumes that are restored first, separated by spaces
 
 	// These are for VolumeUpdateSnapshot.
 	Job        string `json:",omitempty"` // its namespace and ID; each job retains its snapshots separately

@@ -190,6 +190,7 @@ func Routes() []Route {
 		imageRoutes(),
 		registryRoutes(),
 		volumeRoutes(),
+		revertDataRoutes(),
 		csiRoutes(),
 		eventRoutes(),
 		searchRoutes(),

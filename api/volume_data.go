@@ -39,6 +39,9 @@ type VolumeSnapshots struct {
 type VolumeSnapshotRequest struct {
 	Name   string `json:",omitempty"` // a new snapshot is named after the time by default
 	NodeID string `json:",omitempty"` // selects among different snapshots with the same name
+	// StopJobs lets a restore stop the jobs that use the volume, and start them again. It then also restores the volumes
+	// that are written together with this one, and requires submit-job for those jobs. From level 7 on.
+	StopJobs bool `json:",omitempty"`
 }
 
 // VolumeReplaced is the result of a restore or an import.
@@ -94,7 +97,7 @@ func volumeDataRoutes() []Route {
 			Name: "volume.restore", Method: put, Path: "/v1/volume/{id}/restore",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Timeout: restoreTimeout,
 			Request: reflect.TypeFor[VolumeSnapshotRequest](), Response: reflect.TypeFor[VolumeReplaced](),
-			Doc: "restore an unused pool volume from a snapshot, after taking a snapshot of its current state",
+			Doc: "restore a pool volume from a snapshot, after taking a snapshot of its current state",
 		},
 		{
 			Name: "volume.export", Method: get, Path: "/v1/volume/{id}/export",
@@ -132,7 +135,8 @@ func (c *Client) DeleteVolumeSnapshot(ctx context.Context, name string, req Volu
 		query: url.Values{"snapshot": {req.Name}, "node": {req.NodeID}}})
 }
 
-// RestoreVolume replaces the contents of an unused pool volume with a snapshot.
+// RestoreVolume replaces the contents of a pool volume with a snapshot. The volume must be unused, unless
+// StopJobs is set.
 func (c *Client) RestoreVolume(ctx context.Context, name string, req VolumeSnapshotRequest,
 	w WriteOptions) (*VolumeReplaced, error) {
 	return callInto[VolumeReplaced](ctx, c, apiCall{route: "volume.restore", id: name, namespace: w.Namespace,

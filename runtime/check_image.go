@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
@@ -101,6 +102,14 @@ func (m *checkMonitor) applyImage(c *activeCheck, image *ImageCheck) {
 	c.tracker.Configure(c.ServiceCheck)
 	c.tracker.SetProbe(c.Probe)
 	c.probe = m.a.newProbe(rec, c.GroupCheck)
+}
+
+// cause returns the code for the check's status.
+func (c *activeCheck) cause() cause.Code {
+	if c.absent {
+		return cause.CheckAbsent
+	}
+	return c.tracker.Cause()
 }
 
 // countedStatus returns pending for a failure of a starting task that Docker might not have seen yet: it waits a whole

@@ -233,7 +233,7 @@ func (m *checkMonitor) observe(r probeResult) {
 	switch {
 	case c.tracker.Decided() && (statusChanged || c.failure.diagnosis != diagnosed):
 		m.record(c, before, known)
-	case before.Cause != c.tracker.Cause():
+	case before.Cause != c.cause():
 		m.recordCause(c, before)
 	case failureChanged:
 		m.a.markDirty()
@@ -257,7 +257,7 @@ func (m *checkMonitor) count(c *activeCheck, r probeResult) (restart bool) {
 
 // recordCause updates the result of a check that stays critical. It adds no event, because the check may be flapping.
 func (m *checkMonitor) recordCause(c *activeCheck, result checkResult) {
-	result.Cause = c.tracker.Cause()
+	result.Cause = c.cause()
 	result.Output = state.PlainText(c.tracker.Output(), state.MaxCheckOutput)
 	m.a.saveBestEffort(func(rec *record) { rec.setResult(c.ID, result) })
 }
@@ -265,7 +265,7 @@ func (m *checkMonitor) recordCause(c *activeCheck, result checkResult) {
 // record writes a check's new status or diagnosis, with an event unless it passes at the first attempt.
 func (m *checkMonitor) record(c *activeCheck, previous checkResult, known bool) {
 	result := checkResult{Run: c.run, Status: c.tracker.Status(), Since: time.Now().UnixNano()}
-	result.Restarts, result.Cause = c.restarts, c.tracker.Cause()
+	result.Restarts, result.Cause = c.restarts, c.cause()
 	if known && previous.Status == result.Status {
 		result.Since = previous.Since
 	}

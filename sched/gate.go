@@ -14,6 +14,7 @@ type gate struct {
 // gates returns all gates. Within a stage they run in this order. Each has its own file.
 func gates() []gate {
 	return []gate{
+		{diff: gateRestore},
 		{diff: gateDependencies},
 		{diff: gateHooks},
 		{diff: gateSnapshots, requests: gateSnapshotRequests},

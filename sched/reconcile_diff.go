@@ -27,6 +27,9 @@ type jobDiff struct {
 	deferred    bool                  // the rest is deferred until the rollout change is applied
 	beforeWait  string                // see beforeObstacle
 
+	restore          *state.SnapshotRestore // that the job waits for; may be nil
+	automaticRestore *state.SnapshotRestore // that follows if the deployment fails; may be nil
+
 	hasRemovedGroup bool // an allocation belongs to a group that is neither current nor retained
 
 	// When to evaluate the job again, apart from the waits of its groups.
@@ -82,6 +85,7 @@ type groupDiff struct {
 	finished     int            // allocations that failed permanently or completed
 	started      bool           // an allocation was placed since the job was last started
 	waking       bool           // a deployment has woken the group, see noteWaking
+	revertsData  bool           // jobDiff.automaticRestore covers its volumes
 	mustComplete bool           // see state.Job.AwaitsCompletion
 
 	watchesDependencies bool // the job is evaluated when one that the group depends on changes

@@ -18,10 +18,12 @@ const resizeGrace = 15 * time.Second
 func (d *jobDiff) advanceRollout() (deferred bool) {
 	current := d.job.Rollout
 	switch {
-	case current == nil || d.job.Stop:
+	case current == nil || d.job.Stop || d.restore != nil:
 		return false
 	case d.recordServed(): // it may change the version to revert to
 		return true
+	case current.Failed() && d.automaticRestore != nil:
+		return d.revertData()
 	case current.Status == state.RolloutFailed && d.shouldRevert():
 		d.rollout = d.rolloutChange(*current)
 		d.rollout.Revert = true

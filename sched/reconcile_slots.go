@@ -10,7 +10,7 @@ import (
 
 // reconcileSlots determines what each slot of a group needs.
 func (g *groupDiff) reconcileSlots(d *jobDiff) {
-	if g.waits.has(waitToStart) {
+	if g.waits.has(waitToStart) || g.waits.has(waitToRestore) {
 		return
 	}
 	g.requests = make([]request, 0, g.empty)

@@ -129,7 +129,7 @@ func (g *groupDiff) permittedSpec(d *jobDiff, s *slot) *groupSpec {
 // that has completed is not repeated, and the old version does not get the data in the volumes of a newer image.
 func (g *groupDiff) fallsBackTogether(d *jobDiff, s *slot) bool {
 	applies := g.spec.group.Update.FallBackTogether && g.status == state.RolloutFailed && g.hasNewVersion()
-	if !applies || g.forcedSpec(s) != nil {
+	if !applies || g.revertsData || g.forcedSpec(s) != nil {
 		return false
 	}
 
@@ -161,7 +161,7 @@ func (g *groupDiff) mayStay(d *jobDiff, s *slot) bool {
 // forbidsFallback reports whether the fallback must not return to a slot that it has left. It would run on newer data,
 // or repeat work that it has completed.
 func (g *groupDiff) forbidsFallback() bool {
-	return g.spec.group.Update.NoFallback || g.spec.group.Pod != nil || g.spec.group.MayComplete()
+	return g.spec.group.Update.NoFallback || g.revertsData || g.spec.group.Pod != nil || g.spec.group.MayComplete()
 }
 
 // mayFallBack reports whether a slot may run the fallback.

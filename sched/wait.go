@@ -27,6 +27,7 @@ type waitKind int
 
 const (
 	waitToStart   waitKind = iota // the group gets no allocations
+	waitToRestore                 // like waitToStart, but the cluster ends it
 	waitToUpdate                  // slots without the desired version keep the one they have, and are healed with it
 	waitToRun                     // the desired version runs nowhere: not as a canary, nor to heal a slot that had it
 	waitToAdvance                 // the deployment takes no further slot
@@ -65,6 +66,7 @@ const (
 // waitTraits lists the consequences of each kind of wait.
 var waitTraits = [numWaitKinds]waitTrait{
 	waitToStart:   ofGroup | blocks,
+	waitToRestore: ofGroup,
 	waitToUpdate:  ofGroup,
 	waitToRun:     ofGroup,
 	waitToAdvance: ofGroup,

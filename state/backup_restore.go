@@ -122,7 +122,8 @@ func (s *Snapshot) AwaitsRestore(key string) bool {
 // PendingRestore.
 func (s *Snapshot) AwaitsDataOn(key, nodeID string) bool {
 	o := s.VolumeOwner(key)
-	return o.DataLost || o.pendingOn(nodeID) || s.awaitsImage(key) || s.restoreTrouble(key, nodeID) != nil
+	return o.DataLost || s.pendingTrouble(key, nodeID) != nil || s.awaitsImage(key) ||
+		s.restoreTrouble(key, nodeID) != nil
 }
 
 func (s *Snapshot) restoreRequested(key string) bool {
@@ -306,7 +307,7 @@ func (s *Snapshot) requestRestoreTrouble(n *Node, namespace, key string, r *Volu
 // CheckNoRestore returns an error if a volume awaits a restore.
 func (s *Snapshot) CheckNoRestore(key string) error {
 	if !s.AwaitsRestore(key) {
-		return nil
+		return s.checkNoSnapshotRestore(key)
 	}
 
 	return fmt.Errorf("the volume is being restored from a backup; wait for that, or run %s: %w",

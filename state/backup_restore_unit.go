@@ -48,9 +48,12 @@ func (o *VolumeOwner) PendingCommand() string {
 	return suggest.Command("volume restore", o.Namespace, o.Name, p.Snapshot)
 }
 
-// pendingTrouble explains VolumeOwner.Pending, or returns nil.
+// pendingTrouble explains VolumeOwner.Pending and SnapshotRestore.Blocks, or returns nil.
 func (s *Snapshot) pendingTrouble(key, nodeID string) *VolumeTrouble {
 	o := s.VolumeOwner(key)
+	if s.RestoreOf(key).Blocks() {
+		return &VolumeTrouble{fmt.Sprintf("volume %q is being restored from a snapshot", o.Name), "wait for that"}
+	}
 	if !o.pendingOn(nodeID) {
 		return nil
 	}

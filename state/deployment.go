@@ -144,6 +144,11 @@ type Rollout struct {
 	SnapshotGroups []string `json:",omitempty"`
 	// LaterSnapshots are those of the versions that followed this one and have been pruned. From level 7 on.
 	LaterSnapshots []UpdateSnapshot `json:",omitempty"`
+	// Undone is set once a restore has replaced the data that the version worked on. Deploying it again then repeats
+	// its BeforeDeploy command. From level 7 on.
+	Undone bool `json:",omitempty"`
+	// Unrestored is set if the restore that the version waited for was canceled. It then never runs. From level 7 on.
+	Unrestored bool `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.
@@ -160,6 +165,9 @@ type GroupRollout struct {
 	// Served is set if the group has served with this version although the deployment has not succeeded: all its slots
 	// were healthy or, if it had no stable version, one was. From level 7 on.
 	Served bool `json:",omitempty"`
+	// WasReady is set in a group with UpdateStrategy.RevertData once an allocation of this version has passed its checks
+	// or become healthy. From level 7 on.
+	WasReady bool `json:",omitempty"`
 }
 
 // Ended reports whether the rollout has a terminal status.
@@ -199,10 +207,10 @@ func (j *Job) CountInForce(g *TaskGroup) int {
 	return g.Count
 }
 
-// unsuccessful reports whether the rollout finished without success. Registering the same version again then starts a
-// new rollout.
+// unsuccessful reports whether the rollout finished without success, or was undone. Registering the same version
+// again then starts a new rollout.
 func (r *Rollout) unsuccessful() bool {
-	return r != nil && r.Ended() && !r.succeeded()
+	return r != nil && r.Ended() && (!r.succeeded() || r.Undone)
 }
 
 // beginRollout sets the rollout of a job that is being registered. A version with only in-place or count changes

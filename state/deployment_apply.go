@@ -186,6 +186,8 @@ type RolloutChange struct {
 	StartBefore bool `json:",omitempty"`
 	// Served names versions that are serving. If it is set, nothing else changes. From level 7 on.
 	Served *ServedVersions `json:",omitempty"`
+	// Restore accompanies Revert if the data is restored too. From level 7 on.
+	Restore *SnapshotRestore `json:",omitempty"`
 }
 
 // ServedVersions names, by group, a version that is serving; see GroupRollout.Served.
@@ -228,7 +230,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	case !c.appliesTo(old):
 		return false
 	case c.Revert:
-		return t.revert(old)
+		return t.revert(old, c.Restore)
 	case c.Served != nil:
 		t.setServed(old, c.Served.Groups)
 		return true
@@ -271,10 +273,11 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 // AutoReverted reports whether the cluster registered this version because the deployment of the previous one failed.
 func (j *Job) AutoReverted() bool { return j.cause() == cause.AutoReverted && j.SubmittedBy == "" }
 
-// revert rolls a failed job back to its last stable version, with the counts that currently apply.
-func (t *tx) revert(old *Job) bool {
+// revert rolls a failed job back to its last stable version, with the counts that currently apply. restore may be
+// nil.
+func (t *tx) revert(old *Job, restore *SnapshotRestore) bool {
 	stable := t.next.StableVersion(old, "")
-	if old.Rollout.Status != RolloutFailed || stable == nil {
+	if old.Rollout.Status != RolloutFailed || stable == nil || !t.next.mayRevertWith(old, restore) {
 		return false
 	}
 	j := *stable
@@ -289,9 +292,12 @@ func (t *tx) revert(old *Job) bool {
 	j.Reason = fmt.Sprintf("version %d failed, version %d was restored", old.Version, stable.Version)
 
 	source := t.next.Submission(j.Namespace, j.ID, stable.Version) // registering may prune that version
+	if restore.keepGroups(&j, old) {
+		source = nil
+	}
 	t.registerVersion(old, &j, false, cause.AutoReverted)
 	if t.next.meta.Level >= 5 {
 		t.putSubmission(RegisterJobResult{Namespace: j.Namespace, JobID: j.ID, Version: old.Version + 1}, source)
 	}
-	return true
+	return t.startSnapshotRestore(restore, j.Reason) == nil // mayRevertWith has ruled out its errors
 }

@@ -92,7 +92,8 @@ func (s *Snapshot) restoresRelease(old, spec *Job) bool {
 
 	// A later version has the result if the job was scaled during the command.
 	allowed := func(v *Job) bool {
-		return v.Version >= spec.Version && v.Rollout != nil && !v.Rollout.AwaitsBefore() && sameRelease(v, spec)
+		migrated := v.Rollout != nil && !v.Rollout.AwaitsBefore() && !v.Rollout.Undone
+		return v.Version >= spec.Version && migrated && sameRelease(v, spec)
 	}
 	return allowed(old) || slices.ContainsFunc(s.JobVersions(old.Namespace, old.ID), allowed)
 }

@@ -23,6 +23,8 @@ type RegisterJob struct {
 	ScaleMessage string `json:",omitempty"`
 	// Stopped stores the job without starting it; see Job.NeverStarted. From level 4 on.
 	Stopped bool `json:",omitempty"`
+	// Restore makes the version wait until the data of an earlier one has been restored. From level 7 on.
+	Restore *SnapshotRestore `json:",omitempty"`
 }
 
 func (c RegisterJob) info() commandInfo {
@@ -35,7 +37,7 @@ func (c RegisterJob) info() commandInfo {
 			needs(4, c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped),
 			needs(5, c.Job.needsLevel5()),
 			needs(feature.Releases, c.Job.usesReleaseFields()),
-			needs(feature.UpdateSnapshots, c.Job.usesUpdateSnapshots()),
+			needs(feature.UpdateSnapshots, c.Job.usesUpdateSnapshots() || c.Restore != nil),
 			needs(feature.NewerImages, c.Job.usesImagePolicy()),
 			needs(6, c.Job.needsLevel6()),
 			needs(feature.ImagePlatforms, c.Job.hasPlatforms()),
@@ -74,21 +76,6 @@ func (c StopJob) info() commandInfo {
 		kind: "StopJob", level: level, at: c.Time, request: c.RequestID,
 		object: "job " + c.Namespace + "/" + c.JobID,
 	}
-}
-
-// StopAlloc stops one allocation so that it is placed again.
-type StopAlloc struct {
-	RequestID string
-	AllocID   string
-	Time      int64
-	// NoShutdownDelay skips shutdown_delay, including a delay that is in progress. From level 3 on.
-	NoShutdownDelay bool `json:",omitempty"`
-	PrepareFirst    bool `json:",omitempty"` // see Alloc.PrepareFirst
-}
-
-func (c StopAlloc) info() commandInfo {
-	level := max(needs(feature.NoShutdownDelay, c.NoShutdownDelay), needs(feature.PrepareFirst, c.PrepareFirst))
-	return commandInfo{kind: "StopAlloc", level: level, at: c.Time, request: c.RequestID, object: "alloc " + c.AllocID}
 }
 
 // JobKey identifies a job.
@@ -182,7 +169,8 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 	if err := c.checkIndex(old); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(t.next.checkNotOneOff(c.Job), t.next.checkSchedules(c.Job)); err != nil {
+	err := errors.Join(t.next.checkNotOneOff(c.Job), t.next.checkSchedules(c.Job), t.next.checkNotHeld(c.Job))
+	if err != nil {
 		return nil, err
 	}
 	if old != nil && old.Type != c.Job.Type {
@@ -214,7 +202,7 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 		t.syncSchedules(res.Namespace, res.JobID)
 	}
 	t.putSubmission(res, c.Submission)
-	return res, nil
+	return c.restoreData(t, res)
 }
 
 // register stores a job that has passed all checks. It creates a version only if needed.
@@ -316,6 +304,9 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	t.planBefore(old, spec, &j, scales)
 	t.planSnapshots(old, spec, &j, scales)
 	t.planPredecessors(old, &j)
+	if scales && j.Rollout != nil && old != nil && old.Rollout != nil {
+		j.Rollout.Unrestored = old.Rollout.Unrestored
+	}
 	if old != nil {
 		before := *old
 		t.endRollout(&before, RolloutCancelled, fmt.Sprintf("version %d was registered", j.Version))
@@ -434,30 +425,5 @@ func (c StopJob) stop(t *tx) (any, error) {
 	t.endRollout(&j, RolloutCancelled, "the job was stopped")
 	t.putJob(&j)
 	t.syncSchedules(j.Namespace, j.ID)
-	return Done{Index: t.index}, nil
-}
-
-func (c StopAlloc) apply(t *tx) (any, error) {
-	old := t.next.Alloc(c.AllocID)
-	switch {
-	case old == nil:
-		return nil, fmt.Errorf("stop allocation %q: %w", c.AllocID, ErrNotFound)
-	case t.next.Retryable(old),
-		c.PrepareFirst && !old.TerminalDesired() && t.next.tasksExited(old): // a request to reschedule it
-		t.release(*old)
-		return Done{Index: t.index}, nil
-	case old.TerminalClient():
-		return nil, fmt.Errorf("stop allocation %q: the allocation is already %s: %w", old.ID, old.ClientStatus,
-			ErrConflict)
-	}
-	if c.NoShutdownDelay {
-		old = t.skipShutdownDelay(old)
-	}
-	if old.TerminalDesired() || old.MustMigrate() {
-		return Done{Index: t.index}, nil
-	}
-	a := *old
-	a.Migrate, a.PrepareFirst = true, c.PrepareFirst
-	t.putAlloc(&a)
 	return Done{Index: t.index}, nil
 }

@@ -358,10 +358,13 @@ type RevertStack struct {
 	// NoHostVolumes lists the sources that get VolumeRequest.NoHostVolume, by job ID. From level 6 on.
 	// It is a pointer so that the command stays comparable.
 	NoHostVolumes *map[string][]string `json:",omitempty"`
+	// Restore is like RegisterJob.Restore. From level 7 on.
+	Restore *SnapshotRestore `json:",omitempty"`
 }
 
 func (c RevertStack) info() commandInfo {
-	level := max(feature.Stacks, needs(feature.NoHostVolume, c.NoHostVolumes != nil))
+	level := max(feature.Stacks, needs(feature.NoHostVolume, c.NoHostVolumes != nil),
+		needs(feature.UpdateSnapshots, c.Restore != nil))
 	return commandInfo{
 		kind: "RevertStack", level: level, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("stack %s/%s to version %d", c.Namespace, c.Name, c.Version),
@@ -414,6 +417,9 @@ func (c RevertStack) apply(t *tx) (any, error) {
 		}
 	}
 	if err := t.replaceJobs(c.Name, jobs, stops); err != nil {
+		return nil, fmt.Errorf("revert stack %q: %w", name, err)
+	}
+	if err := t.startSnapshotRestore(c.Restore, reason); err != nil {
 		return nil, fmt.Errorf("revert stack %q: %w", name, err)
 	}
 	if err := t.versionStack(c.Namespace, c.Name, fmt.Sprintf("reverted to version %d", c.Version)); err != nil {

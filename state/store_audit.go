@@ -101,6 +101,12 @@ func auditRemark(cmd Command) string {
 	case RegisterJob:
 		if c.Scales {
 			return " (scale)"
+		} else if c.Restore != nil {
+			return " (with data)"
+		}
+	case RevertStack:
+		if c.Restore != nil {
+			return " (with data)"
 		}
 	case SetDrain:
 		if c.Drain == nil {

@@ -63,6 +63,7 @@ func tables() []anyTable {
 		newTable(tagDigestTable()),
 		newTable(ssoIssuerTable()),
 		newTable(stackSourceTable()),
+		newTable(snapshotRestoreTable()),
 	}
 }
 

@@ -347,6 +347,8 @@ func (t *tx) startMove(v *Volume, nodeID, cause string) error {
 		return fmt.Errorf("the volume has not been created yet: %w", ErrConflict)
 	case nodeID == v.NodeID:
 		return fmt.Errorf("the volume is on that node: %w", ErrConflict)
+	case t.next.RestoreOf(v.Key()) != nil:
+		return t.next.checkNoSnapshotRestore(v.Key())
 	}
 	poolvolume.StartMove(v.Pool, nodeID, cause, t.poolStep())
 	return nil

@@ -131,7 +131,8 @@ func (o *observation) addEvents(snap *state.Snapshot, date int64) {
 			continue
 		}
 		for _, version := range snap.JobVersions(j.Namespace, j.ID) {
-			if version.AutoReverted() && recent(snap.Date(version.SubmitTime)) {
+			restoring := version.Version == j.Version && snap.RestoreHolding(j) != nil // its reason is incomplete
+			if version.AutoReverted() && recent(snap.Date(version.SubmitTime)) && !restoring {
 				add(rollbackEvent(snap, version))
 			}
 		}
@@ -168,6 +169,10 @@ func rollbackEvent(snap *state.Snapshot, j *state.Job) *state.Problem {
 	why := "The deployment of " + j.Reason + "."
 	if failed := snap.JobVersion(j.Namespace, j.ID, j.Version-1); failed != nil && failed.Rollout != nil {
 		why += " Reason: " + strings.TrimSuffix(failed.Rollout.Description, ".") + "."
+	}
+
+	if j.Rollout != nil && j.Rollout.Unrestored {
+		why += " The restored version does not run, because " + j.Rollout.Description + "."
 	}
 
 	return &state.Problem{

@@ -128,6 +128,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.manageVolumes(ctx) })
 	g.Go(func() error { return t.checkVolumeDirs(ctx) })
 	g.Go(func() error { return t.storePoolReports(ctx) })
+	g.Go(func() error { return t.restoreSnapshots(ctx) })
 	g.Go(func() error { return t.takeUpdateSnapshots(ctx) })
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return t.manageCertificates(ctx) })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/agent/server/internal/restores"
 	"github.com/drover-io/drover/agent/server/internal/updatesnap"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
@@ -95,6 +96,18 @@ func (t *term) takeUpdateSnapshots(ctx context.Context) error {
 			return err
 		},
 	})
+}
+
+// restoreSnapshots carries out the restores of snapshots, until ctx is canceled.
+func (t *term) restoreSnapshots(ctx context.Context) error {
+	c := restores.Controller{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Node: t.s.peers.To,
+		Commit: func(ctx context.Context, cmd state.Command) error {
+			_, _, err := t.s.commit(ctx, cmd)
+			return err
+		},
+	}
+	return c.Run(ctx)
 }
 
 // tendPoolVolumes decides about replicas, moves and failovers. It reads every job, so it pauses between scans that find

@@ -67,10 +67,10 @@ func (c *call) precedeMigration(snap *state.Snapshot) {
 	}
 }
 
-// commitRevert commits a command, with the effect of confineVolumes on the versions that it restores.
-func (c *call) commitRevert(snap *state.Snapshot, cmd state.RevertStack) error {
+// confineRevert gives a command the effect of confineVolumes on the versions that it restores.
+func (c *call) confineRevert(snap *state.Snapshot, cmd *state.RevertStack) error {
 	denied := map[string][]string{}
-	for _, a := range revertedJobs(snap, cmd) {
+	for _, a := range revertedJobs(snap, *cmd) {
 		job := specOf(a.Job)
 		job.InheritCount(snap.Job(job.Namespace, job.ID))
 		if err := c.confineVolumes(snap, job); err != nil {
@@ -81,9 +81,7 @@ func (c *call) commitRevert(snap *state.Snapshot, cmd state.RevertStack) error {
 			cmd.NoHostVolumes = &denied
 		}
 	}
-
-	_, err := c.commit(cmd)
-	return err
+	return nil
 }
 
 // scalesDown reports whether a scaled copy of a job raises no count. It then mounts nothing new, and must not differ in

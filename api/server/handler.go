@@ -52,6 +52,7 @@ func routes() ([]route, error) {
 		volumeHandlers(),
 		csiHandlers(),
 		volumeDataHandlers(),
+		revertDataHandlers(),
 		eventHandlers(),
 		searchHandlers(),
 		fileHandlers(),

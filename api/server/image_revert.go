@@ -1,6 +1,8 @@
 package server
 
 import (
+	"strings"
+
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/state"
@@ -8,7 +10,7 @@ import (
 
 // admitRevertedImages refuses to revert to a version whose image has been removed, if no registry can have it either.
 func (c *call) admitRevertedImages(snap *state.Snapshot, cmd state.Command) error {
-	if c.rt.Name != "job.revert" && c.rt.Name != "stack.revert" {
+	if name := strings.TrimSuffix(c.rt.Name, ".data"); name != "job.revert" && name != "stack.revert" {
 		return nil
 	}
 

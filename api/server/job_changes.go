@@ -35,33 +35,14 @@ func (c *call) updateJob(
 		c.precedeMigration(snap) // which changes jobs, but not their index
 
 		job, err := edit(snap, old)
-		if err == nil {
-			err = errs.First(c.checkMounts(job), checkRestart(snap, old, job, ""))
+		if err != nil {
+			return nil, err
 		}
-		if err == nil && scale == nil { // scaling requires only scale-job
-			err = c.checkCSI(job)
-		}
-		if err == nil && (scale == nil || !scalesDown(old, job)) {
-			err = c.confineVolumes(snap, job)
-		}
+		cmd, err := c.updateCommand(snap, old, job, scale)
 		if err != nil {
 			return nil, err
 		}
 
-		var scaled *state.Job
-		if scale != nil {
-			scaled = old
-		}
-		if err := job.ValidateScaled(scaled); err != nil {
-			return nil, api.NewError(api.CodeInvalid, "", "%s", err)
-		}
-		cmd := state.RegisterJob{
-			RequestID: c.requestID, Job: job, EnforceIndex: true, JobModifyIndex: old.JobModifyIndex, Time: c.s.b.Now(),
-			Scales: scale != nil, Submission: snap.Submission(job.Namespace, job.ID, job.Version),
-		}
-		if scale != nil && snap.Level() >= 4 {
-			cmd.ScaleMessage = scale.Message
-		}
 		res, err := propose[state.RegisterJobResult](c, cmd)
 		if errors.Is(err, state.ErrIndexMismatch) && try < maxUpdateAttempts {
 			continue
@@ -71,6 +52,38 @@ func (c *call) updateJob(
 		}
 		return c.registerResponse(res), nil
 	}
+}
+
+// updateCommand checks an edited job, and returns the command that registers it in place of old.
+func (c *call) updateCommand(snap *state.Snapshot, old, job *state.Job,
+	scale *api.ScaleRequest) (cmd state.RegisterJob, err error) {
+	err = errs.First(c.checkMounts(job), checkRestart(snap, old, job, ""))
+	if err == nil && scale == nil { // scaling requires only scale-job
+		err = c.checkCSI(job)
+	}
+	if err == nil && (scale == nil || !scalesDown(old, job)) {
+		err = c.confineVolumes(snap, job)
+	}
+	if err != nil {
+		return cmd, err
+	}
+
+	var scaled *state.Job
+	if scale != nil {
+		scaled = old
+	}
+	if err := job.ValidateScaled(scaled); err != nil {
+		return cmd, api.NewError(api.CodeInvalid, "", "%s", err)
+	}
+
+	cmd = state.RegisterJob{
+		RequestID: c.requestID, Job: job, EnforceIndex: true, JobModifyIndex: old.JobModifyIndex, Time: c.s.b.Now(),
+		Scales: scale != nil, Submission: snap.Submission(job.Namespace, job.ID, job.Version),
+	}
+	if scale != nil && snap.Level() >= 4 {
+		cmd.ScaleMessage = scale.Message
+	}
+	return cmd, nil
 }
 
 func (c *call) registerResponse(res state.RegisterJobResult) *api.JobRegisterResponse {
@@ -201,26 +214,10 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 			return nil, api.NewError(api.CodeConflict, "see "+jobCommand("history", old),
 				"job %s is at version %d, not %d", old.ID, old.Version, *prior)
 		}
-		if req.JobVersion == old.Version {
-			return nil, api.NewError(api.CodeConflict, "choose an older version: see "+jobCommand("history", old),
-				"version %d is already the current version of job %s", old.Version, old.ID)
-		}
-		version := snap.JobVersion(old.Namespace, old.ID, req.JobVersion)
-		if version == nil {
-			return nil, api.NewError(api.CodeNotFound, "list the stored versions with "+jobCommand("history", old),
-				"version %d of job %s not found", req.JobVersion, old.ID)
-		}
-		version = specOf(version)
-		version.DenyHostVolumes(old.DeniedHostVolumes())
-		j := specOf(version)
-		j.InheritCount(old)
-		if j.SpecEqual(old) { // only the count differs, so that is what the user reverts
-			j = specOf(version)
-		}
-		j.DropHooks()
-		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
-		warnings = append(podlife.Keep(snap, j), origin.RevertWarnings(j, old)...)
-		return j, nil
+
+		j, notes, err := revertedSpec(snap, old, req.JobVersion)
+		warnings = notes
+		return j, err
 	})
 	if err != nil {
 		return nil, err
@@ -228,6 +225,30 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 
 	out.Warnings = warnings
 	return out, nil
+}
+
+// revertedSpec returns the specification that reverts a job to a version.
+func revertedSpec(snap *state.Snapshot, old *state.Job, to uint64) (_ *state.Job, warnings []string, err error) {
+	if to == old.Version {
+		return nil, nil, api.NewError(api.CodeConflict, "choose an older version: see "+jobCommand("history", old),
+			"version %d is already the current version of job %s", old.Version, old.ID)
+	}
+	version := snap.JobVersion(old.Namespace, old.ID, to)
+	if version == nil {
+		return nil, nil, api.NewError(api.CodeNotFound, "list the stored versions with "+jobCommand("history", old),
+			"version %d of job %s not found", to, old.ID)
+	}
+
+	version = specOf(version)
+	version.DenyHostVolumes(old.DeniedHostVolumes())
+	j := specOf(version)
+	j.InheritCount(old)
+	if j.SpecEqual(old) { // only the count differs, so that is what the user reverts
+		j = specOf(version)
+	}
+	j.DropHooks()
+	j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
+	return j, append(podlife.Keep(snap, j), origin.RevertWarnings(j, old)...), nil
 }
 
 // preserveSettings copies the counts and resources that req preserves from old to job.

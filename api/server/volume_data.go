@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -287,7 +289,25 @@ func restoreVolume(c *call, req *api.VolumeSnapshotRequest) (*api.VolumeReplaced
 	if err != nil {
 		return nil, err
 	}
+
+	// Below level 7, the request itself has the node restore the volume, which must be unused.
+	n := snap.Node(v.NodeID)
+	byLeader := n != nil && min(snap.Level(), n.Level) >= feature.UpdateSnapshots
+	if byLeader && req.StopJobs {
+		return c.restoreUnit(snap, v, s)
+	}
+
 	return c.replaceContents(snap, v, *s, func(primary *volumeNode) (*api.VolumeReplaced, error) {
+		if byLeader {
+			r := &state.SnapshotRestore{Volumes: []state.RestoredSnapshot{restoredSnapshot(v, s)}}
+			if undoname.IsComplete(primary.req.KeepAs) { // the volumes of a unit share it
+				r.KeepAs = primary.req.KeepAs
+			}
+			if err := c.checkRestorable(snap, r); err != nil {
+				return nil, err
+			}
+			return c.restoreAndWait(r)
+		}
 		if !slices.Contains(s.NodeIDs, v.NodeID) {
 			return c.restoreFromNode(snap, v, s, primary)
 		}

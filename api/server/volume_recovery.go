@@ -162,7 +162,7 @@ func fitToGroup(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, req *api
 // restoreAdvice returns VolumeView.RestoreCommand for a volume on some nodes.
 func restoreAdvice(snap *state.Snapshot, o *state.VolumeOwner, nodeIDs []string) (command string) {
 	switch {
-	case snap.AwaitsRestore(o.Key):
+	case snap.CheckNoRestore(o.Key) != nil:
 		return ""
 	case !o.Pending.IsZero():
 		return o.PendingCommand()

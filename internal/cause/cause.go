@@ -92,6 +92,15 @@ const (
 // CheckClientError marks an HTTP check whose response has a status of 400 to 499, as for a mistyped path.
 const CheckClientError Code = "check_client_error"
 
+// CheckAbsent marks a check that passes because its image has no HEALTHCHECK.
+const CheckAbsent Code = "check_absent"
+
+// Why a node does not restore a snapshot.
+const (
+	SnapshotLimit Code = "snapshot_limit"
+	Unrestorable  Code = "unrestorable" // a retry would fail too, and the volume has not changed
+)
+
 // Why the check of a service is critical although its task may be able to serve requests.
 const (
 	CheckTimedOut Code = "check_timed_out" // it has passed, and has since failed only by slow HTTP responses

@@ -274,11 +274,11 @@ func (r *receiver) checkReceivable(ctx context.Context, s Snapshot, size int64) 
 }
 
 // admitReplaced calls commit if the live image in dir may be kept as a permanent snapshot. source names the snapshot
-// that replaces it, or is "" for new contents.
+// that replaces it, or is "" for new contents. The volumes with the IDs in earlier count as kept already.
 //
 // Recovery may exceed the budget: that of a damaged volume, and a restore for which the volume's owner has no other
 // snapshot to delete.
-func (p *Pool) admitReplaced(ctx context.Context, dir, source string, commit func() error) error {
+func (p *Pool) admitReplaced(ctx context.Context, dir, source string, earlier []string, commit func() error) error {
 	p.admitting.Lock()
 	defer p.admitting.Unlock()
 	b, _, err := p.measure(ctx)
@@ -291,7 +291,11 @@ func (p *Pool) admitReplaced(ctx context.Context, dir, source string, commit fun
 	lastResort := source != "" && len(deletable) == 0
 
 	if !lastResort && !exists(filepath.Join(dir, damagedFile)) {
-		if err := b.allow(0, p.added(filepath.Join(dir, liveFile))); err != nil {
+		added := p.added(filepath.Join(dir, liveFile))
+		for _, id := range earlier {
+			added += p.added(filepath.Join(filepath.Dir(dir), id, liveFile))
+		}
+		if err := b.allow(0, added); err != nil {
 			return fmt.Errorf("keep the present contents as a snapshot: %w", err)
 		}
 	}

@@ -77,6 +77,8 @@ func (p *Planner) next(u *unit) *state.ChangePoolVolumes {
 		return cmd
 	case u.any(func(v *state.Volume) bool { return !v.Pool.Created || p.snap.AwaitsData(v.Key()) }):
 		return nil // a failover must never find an empty replica
+	case u.any(func(v *state.Volume) bool { return p.snap.RestoreOf(v.Key()) != nil }):
+		return nil
 	}
 	if cmd, _ := p.drain(u); cmd != nil {
 		return cmd

@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
@@ -45,6 +47,12 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 		}
 	}
 
+	for _, r := range p.snap.ActiveSnapshotRestores() {
+		if v := p.snap.Volume(r.Volumes[0].Volume); v != nil && visible(v.Namespace) {
+			inspector{Planner: p, out: out, v: v}.inspectSnapshotRestore(r)
+		}
+	}
+
 	for o := range p.snap.VolumeOwners() {
 		if !visible(o.Namespaces()[0]) {
 			continue
@@ -55,11 +63,32 @@ func (p *Planner) inspectRestores(visible func(namespace string) bool, out *Find
 			i.inspectUnlisted(o.Key)
 		}
 		i.inspectNew(p.snap.Volume(o.Key))
-		if !p.snap.AwaitsData(o.Key) {
+		if !p.snap.AwaitsData(o.Key) && p.snap.RestoreOf(o.Key) == nil {
 			i.inspectPending(o)
 			i.inspectLostDirectory(o)
 		}
 	}
+}
+
+// snapshotRestoreGrace is how long the restore of a snapshot may take before it is reported.
+const snapshotRestoreGrace = time.Minute
+
+// inspectSnapshotRestore reports the restore of a snapshot that is stuck.
+func (i inspector) inspectSnapshotRestore(r *state.SnapshotRestore) {
+	if !i.reached(r.Started + int64(snapshotRestoreGrace)) {
+		return
+	}
+
+	why := map[string]string{
+		state.RestorePreparing: "nodes are still fetching the images of the reverted version, and nothing has stopped",
+		state.RestoreStopping:  "it is waiting for the allocations to stop",
+		state.RestoreReplacing: "the node is still replacing the contents",
+	}[r.Phase]
+	p := i.finding(fmt.Sprintf("the restore of snapshot %s has not finished", r.Volumes[0].Name),
+		fmt.Sprintf("%s The volume is on node %s. The cluster keeps trying.", sentence.From(cmp.Or(r.Problem, why)),
+			i.nodeName(i.v.NodeID)), i.suggest("Cancel it", "restore --cancel"))
+	p.Since, p.NodeIDs = r.Started, []string{i.v.NodeID}
+	i.out.Problems = append(i.out.Problems, p)
 }
 
 // inspectPending reports a volume that may not match the restored volumes of its allocation.

@@ -1,6 +1,7 @@
 package poolvol
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (m *Manager) byKeyLocked(key string) *volume {
 func (v *volume) checkUsable(u use) error {
 	switch a := v.assignment; {
 	case !u.Snapshot:
-		return v.checkWritable()
+		return cmp.Or(v.checkWritable(), v.checkSettled())
 	case a == nil || a.Role == state.PoolPrimary:
 		return v.checkPrimary()
 	case a.Role != state.PoolReplica || !v.status.Ready || v.status.Generation != a.Generation:

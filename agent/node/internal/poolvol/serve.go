@@ -127,7 +127,7 @@ func (v *volume) reader(nodeID string) *reader {
 func (v *volume) checkpoint(ctx context.Context,
 	req *api.PoolDeltaRequest) (name string, ids map[string]string, err error) {
 	m := v.m
-	err = m.withUnit(ctx, v.id, req.Generation, (*volume).checkPrimary, func(unit []*volume) error {
+	err = m.withUnit(ctx, v.id, req.Generation, (*volume).checkSettled, func(unit []*volume) error {
 		m.mu.Lock()
 		r := v.reader(req.Receiver)
 		r.bases, r.offered = slices.Clone(req.Bases[:min(1, len(req.Bases))]), ""

@@ -116,6 +116,16 @@ func (v *volume) checkPrimary() error {
 	return nil
 }
 
+var errRestoring = errors.New("the volume is being restored from a snapshot")
+
+// checkSettled is like checkPrimary, but also fails while the leader replaces the contents.
+func (v *volume) checkSettled() error {
+	if a := v.assignment; a != nil && a.Restore != 0 {
+		return errRestoring
+	}
+	return v.checkPrimary()
+}
+
 // checkWritable is like checkPrimary, but also fails for a sealed volume.
 func (v *volume) checkWritable() error {
 	if a := v.assignment; a != nil && a.Seal {

@@ -155,7 +155,7 @@ func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.R
 		return nil, api.NewError(api.CodeBusy, "try again when they have finished", "%s", archive.ErrBusy)
 	}
 	if err != nil {
-		return nil, apiError(req, err)
+		return nil, m.restoreError(ctx, req, err)
 	}
 	res.Previous = previous
 	return res, nil

@@ -76,11 +76,13 @@ func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (ou
 		snapshots[0], err = m.replace(ctx, req, func(keepAs string) error {
 			return m.Pools.Pool().Restore(ctx, req.PoolID, req.Snapshot, keepAs)
 		})
+	case api.VolumeCheckRestore:
+		err = m.checkRestore(ctx, req)
 	default:
 		return nil, api.NewError(api.CodeInvalid, "", "unknown action %.50q", req.Action)
 	}
 	if err != nil {
-		return nil, apiError(req, err)
+		return nil, m.restoreError(ctx, req, err)
 	}
 	for _, s := range slices.Backward(snapshots) {
 		if s.Kind != pool.Base {
@@ -158,11 +160,22 @@ func numbered(base string, taken []pool.Snapshot) string {
 func (m *Manager) replace(ctx context.Context, req *api.VolumeDataRequest,
 	install func(keepAs string) error) (previous pool.Snapshot, err error) {
 	p := m.Pools.Pool()
-	err = m.Pools.WithPrimary(req.PoolID, req.Generation, func(api.PoolAssignment) error {
+	err = m.Pools.WithPrimary(req.PoolID, req.Generation, func(a api.PoolAssignment) error {
+		if req.Restore != a.Restore {
+			return api.NewError(api.CodeUnavailable, "", "the node's assignment is not for this restore")
+		}
+
 		v, err := p.Volume(ctx, req.PoolID)
-		if err != nil {
+		if err := errs.First(err, checkSource(v, req)); err != nil {
 			return err
 		}
+
+		// An earlier attempt may have replaced the contents, so keeping them again would lose the former ones.
+		if kept, found := keptSnapshot(v, req); found {
+			previous = kept
+			return install("")
+		}
+
 		if err := errs.First(checkManualLimit(v), m.checkShare(ctx, req)); err != nil {
 			return err
 		}
@@ -186,8 +199,9 @@ func checkManualLimit(v pool.Volume) error {
 		}
 	}
 	if manual >= maxManualSnapshots {
-		return api.NewError(api.CodeConflict, "delete some with `drover volume snapshot delete`",
-			"the volume has %d manual snapshots, which is the limit", manual)
+		return &api.Error{Code: api.CodeConflict, Cause: cause.SnapshotLimit,
+			Next:    "delete some with `drover volume snapshot delete`",
+			Message: fmt.Sprintf("the volume has %d manual snapshots, which is the limit", manual)}
 	}
 	return nil
 }

@@ -39,6 +39,9 @@ func assignment(snap *state.Snapshot, v *state.Volume, m *state.PoolMember) api.
 	case state.PoolPrimary:
 		a.FromDir, a.Seal = v.Dir, p.Sealing()
 		a.Mode, a.UID, a.GID = v.Mode, v.UID, v.GID
+		if r := snap.RestoreOf(v.Key()); r != nil && r.Phase == state.RestoreReplacing {
+			a.Restore = r.CreateIndex
+		}
 	case state.PoolReplica:
 		if status := p.Primary().Status; snap.PrimaryFault(v) == "" && status.Ready &&
 			status.Generation == p.Generation {

@@ -43,7 +43,7 @@ func (m *versionMonitor) printPaused() {
 
 // awaitingAutoRevert reports whether the leader may still revert the failed version automatically.
 func (m *versionMonitor) awaitingAutoRevert() bool {
-	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert }
+	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert || g.Update.RevertData }
 	if !m.replacesOlderVersion() || !m.job.Rollout.Failed() || m.revertReason != "" ||
 		!slices.ContainsFunc(m.job.TaskGroups, reverts) {
 		return false
@@ -118,6 +118,7 @@ func (m *versionMonitor) finishFailedDeployment(ctx context.Context, v state.Ver
 		m.commandLine("deployment status")); err != nil {
 		return err
 	}
+	m.printDataAdvice(ctx)
 	return cli.ExitCode(cli.ExitFailure)
 }
 

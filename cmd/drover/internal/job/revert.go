@@ -19,7 +19,7 @@ import (
 func newJobRevert(a *cli.App) *cobra.Command {
 	var f MonitorOptions
 	var prior cli.OptionalUint
-	var yes bool
+	var yes, data bool
 	cmd := &cobra.Command{
 		Use:   "revert <job> [version]",
 		Short: "Revert a job to an earlier version",
@@ -33,9 +33,15 @@ and secrets. If it lists anything on a terminal, it then prompts.
 The default is the last stable version: the newest one that became healthy and that
 differs from the current version in more than its counts. If there is none, it is
 the newest with which a group served. For a job without deployments, such as a
-batch job, it is the newest that is not known to have failed.`,
+batch job, it is the newest that is not known to have failed.
+
+With --data, the pool volumes in update.snapshot return to their contents from
+before the update, and the jobs that use them stop meanwhile. Later writes are kept
+only in a snapshot. The default is then the version that served before the latest
+update, even if a rollback has brought it back without its data. The command always
+prompts, unless --yes is set. Interrupting it does not stop the restore.`,
 		Example: "  drover job revert hello\n  drover job revert hello 3\n" +
-			"  drover job revert hello stable    # by tag",
+			"  drover job revert hello stable    # by tag\n  drover job revert shop --data     # undo a migration",
 		SuggestFor: []string{"rollback", "undo"},
 		Args:       cli.RangeArgs(1, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -43,6 +49,10 @@ batch job, it is the newest that is not known to have failed.`,
 			job, err := a.ResolveJobForWrite(ctx, c, args[0])
 			if err != nil {
 				return err
+			}
+
+			if data {
+				return revertJobData(ctx, a, c, &f, job, args[1:], prior.Value, yes)
 			}
 
 			var to *state.Job
@@ -79,7 +89,39 @@ batch job, it is the newest that is not known to have failed.`,
 	cli.AddIgnoredFlags(cmd.Flags(), "consul-token", "vault-token")
 	cmd.Flags().Var(&prior, "prior-version", "revert only if the job's current version is this `version`")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not prompt")
+	cmd.Flags().BoolVar(&data, "data", false, "also restore the pool volumes to their contents from before the update")
 	return cmd
+}
+
+func revertJobData(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions, job api.JobListItem,
+	version []string, prior *uint64, yes bool) error {
+	revert := DataRevert{Kind: "job", Namespace: job.Namespace, Name: job.ID, Yes: yes, Send: c.RevertJobData}
+	if len(version) > 0 {
+		to, err := findVersion(ctx, c, job, versionName(version[0]))
+		if err != nil {
+			return err
+		}
+		revert.Version = &to.Version
+	}
+
+	revert.Describe = func(to uint64) error {
+		// The dry run has been made, so its digest covers any later change.
+		now, _, err := c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
+		if err != nil {
+			return err
+		}
+		if prior != nil && *prior != now.Version {
+			return fmt.Errorf("job %s is at version %d, not %d", job.ID, now.Version, *prior)
+		}
+		_, err = confirmJobRevert(ctx, a, c, job, to, true)
+		return err
+	}
+
+	applied, err := revert.Run(ctx, a, c, f)
+	if err != nil {
+		return err
+	}
+	return f.Monitor(ctx, a, c, &applied.Jobs[0], time.Now())
 }
 
 func confirmJobRevert(

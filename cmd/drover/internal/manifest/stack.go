@@ -133,7 +133,7 @@ func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack, renewed b
 func newStackRevert(a *cli.App) *cobra.Command {
 	var f job.MonitorOptions
 	var to cli.OptionalUint
-	var yes bool
+	var yes, data bool
 	cmd := &cobra.Command{
 		Use:   "revert <stack>",
 		Short: "Revert all jobs of a stack to an earlier version",
@@ -144,17 +144,23 @@ change is atomic. Use "drover stack status" to list the versions.
 The command first lists what changes besides the images, such as volumes, host names
 and secrets. If it lists anything on a terminal, it then prompts.
 
+With --data, the pool volumes in update.snapshot are restored too, as described for
+"drover job revert".
+
 The command monitors the jobs until they are running. Interrupting it does not
 stop the jobs.
 
 Exit codes are the same as for "drover job run".`,
-		Example:    "  drover stack revert shop\n  drover stack revert shop --to 3",
+		Example:    "  drover stack revert shop\n  drover stack revert shop --to 3\n  drover stack revert shop --data",
 		SuggestFor: []string{"rollback", "undo"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			stack, _, err := c.Stack(ctx, args[0], api.QueryOptions{})
 			if err != nil {
 				return err
+			}
+			if data {
+				return revertStackData(ctx, a, c, &f, stack, to.Value, yes)
 			}
 			if to.Value == nil && len(stack.Versions) < 2 {
 				return fmt.Errorf("cannot revert stack %q: version %d is its only version", stack.Name,
@@ -178,21 +184,44 @@ Exit codes are the same as for "drover job run".`,
 			for _, w := range resp.Warnings {
 				fmt.Fprintln(a.Err, "Warning:", w)
 			}
-			if err := printStopped(a.Out, resp.Stopped); err != nil {
-				return err
-			}
-			if err := printUnreverted(ctx, a.Out, c, stack, *to.Value); err != nil {
-				fmt.Fprintln(a.Err, "Warning: cannot tell whether the stack's variables have changed:", err)
-			}
-			f.Pruned = resp.Stopped
-			return monitorAll(ctx, a, c, &f, resp.Jobs, started)
+			return monitorRevert(ctx, a, c, &f, stack, *to.Value, resp, started)
 		}),
 		ValidArgsFunction: completeStacks(a),
 	}
 	f.AddFlags(cmd)
 	cmd.Flags().Var(&to, "to", "`version` of the stack to revert to")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not prompt")
+	cmd.Flags().BoolVar(&data, "data", false, "also restore the pool volumes to their contents from before the update")
 	return cmd
+}
+
+func revertStackData(ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, stack *api.StackView,
+	to *uint64, yes bool) error {
+	revert := job.DataRevert{
+		Kind: "stack", Namespace: stack.Namespace, Name: stack.Name, Version: to, Yes: yes, Send: c.RevertStackData,
+		Describe: func(version uint64) error {
+			to = &version
+			return confirmRevert(ctx, a, c, stack, version, true)
+		},
+	}
+	applied, err := revert.Run(ctx, a, c, f)
+	if err != nil {
+		return err
+	}
+	return monitorRevert(ctx, a, c, f, stack, *to, applied, time.Now())
+}
+
+// monitorRevert prints what the revert of a stack has left out or stopped, and monitors its jobs.
+func monitorRevert(ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, stack *api.StackView,
+	to uint64, resp *api.ApplyResponse, started time.Time) error {
+	if err := printStopped(a.Out, resp.Stopped); err != nil {
+		return err
+	}
+	if err := printUnreverted(ctx, a.Out, c, stack, to); err != nil {
+		fmt.Fprintln(a.Err, "Warning: cannot tell whether the stack's variables have changed:", err)
+	}
+	f.Pruned = resp.Stopped
+	return monitorAll(ctx, a, c, f, resp.Jobs, started)
 }
 
 func completeStacks(a *cli.App) cobra.CompletionFunc {

@@ -187,27 +187,46 @@ func newSnapshotDelete(a *cli.App) *cobra.Command {
 
 func newVolumeRestore(a *cli.App) *cobra.Command {
 	var flags snapshotFlags
+	var stopJobs, cancel bool
 	cmd := &cobra.Command{
 		Use:   "restore <volume> <snapshot>",
 		Short: "Restore a pool volume from a snapshot",
 		Long: `Replace the contents of a pool volume with one of its snapshots, which may be on any of
-its nodes. Stop the jobs that use the volume first.
+its nodes. The volume must be unused, unless --stop-jobs is set: the cluster then stops
+its jobs, and starts them again afterwards.
 
-The current contents are kept as a new snapshot, so you can undo a restore. An interrupted
-restore changes nothing. The replicas follow with their next transfer.
+The current contents are kept as a new snapshot, so you can undo a restore. The cluster
+completes it even if the command is interrupted. The replicas follow with their next
+transfer.
 
-If an allocation writes to several pool volumes, restore the same snapshot of each. Its job
-waits until then.`,
-		Example:    "  drover job stop db && drover volume restore pg before-upgrade && drover job start db",
+If an allocation writes to several pool volumes, --stop-jobs restores all of them.
+Otherwise restore the same snapshot of each. Its job waits until then.
+
+--cancel gives up a restore that is stuck, including that of "drover job revert --data".`,
+		Example:    "  drover volume restore pg before-upgrade --stop-jobs\n  drover volume restore pg --cancel",
 		SuggestFor: []string{"rollback", "revert"},
-		Args:       cli.RangeArgs(2, 2),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cancel {
+				return cli.RangeArgs(1, 1)(cmd, args)
+			}
+			return cli.RangeArgs(2, 2)(cmd, args)
+		},
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			req, err := flags.request(ctx, a, c, args[1], fmt.Sprintf(
-				"Replace the contents of volume %q with snapshot %q? They are kept as a new snapshot.", args[0],
-				args[1]))
+			if cancel {
+				return cancelRestore(ctx, a, c, args[0])
+			}
+
+			question := fmt.Sprintf("Replace the contents of volume %q with snapshot %q? They are kept as a new "+
+				"snapshot.", args[0], args[1])
+			if stopJobs {
+				question += " Its jobs stop meanwhile, and their other pool volumes are restored too."
+			}
+			req, err := flags.request(ctx, a, c, args[1], question)
 			if err != nil {
 				return err
 			}
+
+			req.StopJobs = stopJobs
 			res, err := c.RestoreVolume(ctx, args[0], req, api.WriteOptions{})
 			if err != nil {
 				return err
@@ -222,7 +241,28 @@ waits until then.`,
 		}),
 	}
 	flags.add(a, cmd)
+	cmd.Flags().BoolVar(&stopJobs, "stop-jobs", false, "stop the jobs that use the volume, and start them afterwards")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the volume's restore instead")
 	return cmd
+}
+
+func cancelRestore(ctx context.Context, a *cli.App, c *api.Client, volume string) error {
+	r, err := c.CancelSnapshotRestore(ctx, volume, api.WriteOptions{})
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintln(a.Out, "Canceled the restore.")
+	for _, v := range r.Volumes {
+		if !r.Undecided {
+			fmt.Fprintf(a.Out, "Volume %q has not changed.\n", v.Name)
+			continue
+		}
+		fmt.Fprintf(a.Out, "Volume %q may have been restored, and then has its previous contents in snapshot %q. Its "+
+			"jobs wait until you restore a snapshot, or accept its contents with: %s\n", v.Name, r.Previous,
+			suggest.Command("volume allow-empty", v.Namespace, v.Name))
+	}
+	return nil
 }
 
 func describePrevious(res *api.VolumeReplaced) string {

@@ -1,0 +1,187 @@
+package server
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/snaprestore"
+	"github.com/drover-io/drover/state"
+)
+
+func revertDataHandlers() handlers {
+	return handlers{
+		"job.revert.data":       withBody(revertJobData),
+		"stack.revert.data":     withBody(revertStackData),
+		"volume.restore.read":   respond(readSnapshotRestore),
+		"volume.restore.cancel": respond(cancelSnapshotRestore),
+	}
+}
+
+// dataRevert is a revert with data whose jobs have passed their checks.
+type dataRevert struct {
+	kind    string // "job" or "stack"
+	version uint64
+	jobs    []snaprestore.Revert
+	command func(*state.SnapshotRestore) state.Command
+	applied func() *api.ApplyResponse // describes the write at call.index
+}
+
+func revertJobData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse, error) {
+	return c.revertData(req, func(snap *state.Snapshot) (*dataRevert, error) {
+		old, err := c.job(snap)
+		if err != nil {
+			return nil, err
+		}
+
+		version := req.Version
+		if version == nil {
+			target, _, err := snaprestore.DefaultTarget(snap, old)
+			if err != nil {
+				return nil, err
+			}
+			version = &target.Version
+		}
+
+		spec, warnings, err := revertedSpec(snap, old, *version)
+		if err != nil {
+			return nil, err
+		}
+		cmd, err := c.updateCommand(snap, old, spec, nil)
+		target := snap.JobVersion(old.Namespace, old.ID, *version)
+		if target.CreateIndex != old.CreateIndex {
+			err = api.NewError(api.CodeConflict, "restore a snapshot with `drover volume restore`",
+				"version %d is from before job %s was purged, so its data is unknown", *version, old.ID)
+		}
+
+		return &dataRevert{
+			kind: "job", version: *version, jobs: []snaprestore.Revert{{Job: old, Target: target, Base: target}},
+			command: func(r *state.SnapshotRestore) state.Command {
+				cmd.Restore = r
+				return cmd
+			},
+			applied: func() *api.ApplyResponse {
+				out := c.applyResponse([]state.JobKey{{Namespace: old.Namespace, ID: old.ID}})
+				out.Warnings = warnings
+				return out
+			},
+		}, err
+	})
+}
+
+func revertStackData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse, error) {
+	return c.revertData(req, func(snap *state.Snapshot) (_ *dataRevert, err error) {
+		k := snap.Stack(c.opts.namespace, c.id())
+		if k == nil {
+			return nil, errStackNotFound(c.opts.namespace, c.id())
+		}
+
+		var version, until uint64
+		if req.Version != nil {
+			version = *req.Version
+		} else if version, until, err = snaprestore.DefaultStackTarget(snap, k); err != nil {
+			return nil, err
+		}
+
+		plan, err := c.planStackRevert(snap, &api.StackRevertRequest{Version: version, SkipJobs: true})
+		if err != nil {
+			return nil, err
+		}
+		after, err := tryCommand(snap, plan.cmd)
+		if err != nil {
+			return nil, err
+		}
+
+		return &dataRevert{
+			kind: "stack", version: version, jobs: snaprestore.StackReverts(snap, after, k, version, until),
+			command: func(r *state.SnapshotRestore) state.Command {
+				plan.cmd.Restore = r
+				return plan.cmd
+			},
+			applied: func() *api.ApplyResponse { return c.stackRevertResponse(plan) },
+		}, nil
+	})
+}
+
+// revertData checks the revert that plan returns, and commits it unless the request is a dry run.
+func (c *call) revertData(req *api.DataRevertRequest,
+	plan func(*state.Snapshot) (*dataRevert, error)) (*api.DataRevertResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	if err := c.checkVolumeWrite(snap, c.opts.namespace); err != nil {
+		return nil, err
+	}
+	if first := c.repeatedRevert(snap); first != nil {
+		return first, nil
+	}
+
+	revert, err := plan(snap)
+	if err != nil {
+		return nil, err
+	}
+	r, err := snaprestore.Plan(snap, revert.jobs)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Volumes) == 0 {
+		return nil, snaprestore.ErrNoSnapshot(revert.kind, c.id())
+	}
+
+	r.RequestID, r.Version = c.requestID, revert.version
+	out := &api.DataRevertResponse{Version: revert.version, Restore: *restoreView(snap, r)}
+	if out.Stops, err = c.checkRestore(snap, r); err != nil {
+		return nil, err
+	}
+
+	out.Digest = revert.digest(r, out.Stops)
+	if req.Digest != "" && req.Digest != out.Digest {
+		return nil, api.NewError(api.CodeConflict, "run the command again to see what it would do now",
+			"nothing was reverted, because %s %s, its snapshots or the users of its volumes have changed", revert.kind,
+			c.id())
+	}
+
+	cmd := revert.command(r)
+	if req.DryRun {
+		_, err := tryCommand(snap, cmd)
+		return out, errs.First(c.admit(cmd), err)
+	}
+	if _, err := c.commit(cmd); err != nil {
+		return nil, err
+	}
+
+	snap = c.s.b.State.Snapshot()
+	if started := restoreAt(snap, c.index); started != nil {
+		out.Restore = *restoreView(snap, started)
+	}
+	out.Applied = revert.applied()
+	return out, nil
+}
+
+// digest identifies what a user has confirmed.
+func (d *dataRevert) digest(r *state.SnapshotRestore, stops []state.JobKey) string {
+	h := sha256.New()
+	fmt.Fprintln(h, d.version, r.Volumes, stops)
+	for _, job := range d.jobs {
+		fmt.Fprintln(h, job.Job.ID, job.Job.Version, job.Job.Stop)
+	}
+	return fmt.Sprintf("%.12x", h.Sum(nil))
+}
+
+// repeatedRevert returns the response for a request that has been committed before, or nil.
+func (c *call) repeatedRevert(snap *state.Snapshot) *api.DataRevertResponse {
+	r := findRestore(snap, func(r *state.SnapshotRestore) bool {
+		return r.RequestID == c.requestID && len(r.Jobs) > 0 && r.Jobs[0].Namespace == c.opts.namespace
+	})
+	if r == nil {
+		return nil
+	}
+
+	var jobs []state.JobKey
+	for _, job := range r.Jobs {
+		if !job.Removed {
+			jobs = append(jobs, state.JobKey{Namespace: job.Namespace, ID: job.ID})
+		}
+	}
+	c.index, c.audited = r.CreateIndex, true
+	return &api.DataRevertResponse{Version: r.Version, Restore: *restoreView(snap, r), Applied: c.applyResponse(jobs)}
+}

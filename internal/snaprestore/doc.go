@@ -1,0 +1,9 @@
+// Package snaprestore decides which snapshots a revert with data restores, and when update.revert_data applies. It
+// consists of pure functions of a snapshot of the state.
+//
+// Reverting a job to a version restores each volume as that version last left it: from the first snapshot that a later
+// version has used. A restore records the replaced contents as a snapshot of the reverting version, so the same rule
+// also leads forward again.
+//
+// Package agent/server/internal/restores carries out the resulting state.SnapshotRestore.
+package snaprestore
