@@ -211,7 +211,8 @@ func (c RolloutChange) needsLevel6() bool {
 }
 
 func (c RolloutChange) needsLevel7() bool {
-	return c.Served != nil || (c.Rollout != nil && (c.Rollout.Restarted || c.Rollout.anyServed()))
+	r := c.Rollout
+	return c.Served != nil || c.Restore != nil || (r != nil && (r.Restarted || r.anyServed() || r.mentionsRestore()))
 }
 
 // appliesTo reports whether a job, which may be nil, is as it was when the plan was computed.

@@ -256,7 +256,7 @@ func (t *tx) resume(r *SnapshotRestore, j *Job, ro *Rollout) {
 	ro.Snapshots = slices.DeleteFunc(ro.Snapshots, func(u UpdateSnapshot) bool { return r.Covers(u.Volume) })
 	for _, v := range r.Volumes {
 		ro.Snapshots = append(ro.Snapshots, UpdateSnapshot{Volume: v.Volume, PoolID: v.PoolID, Name: r.KeepAs,
-			ID: v.KeptID, Time: v.KeptTime, AfterStop: true, Used: true})
+			ID: v.KeptID, Time: v.KeptTime, Generation: v.RestoredIn, AfterStop: true, Used: true})
 	}
 
 	if !j.Stop {

@@ -176,7 +176,7 @@ func checkSource(snap *state.Snapshot, v *state.Volume) error {
 	switch {
 	case v == nil || v.Deleted || v.Pool == nil:
 		return errors.New("it is not a pool volume, or has been deleted")
-	case snap.AwaitsRestore(v.Key()) || !snap.VolumeOwner(v.Key()).Pending.IsZero():
+	case snap.CheckNoRestore(v.Key()) != nil || !snap.VolumeOwner(v.Key()).Pending.IsZero():
 		return errors.New("it is being restored")
 	case snap.PrimaryFault(v) != "":
 		return errors.New(snap.PrimaryFault(v))
