@@ -243,7 +243,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 	}
 }
 
-const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped
+const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped Restore
 Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods OneOff Hold ImagePlatforms ScheduleOf
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
@@ -298,8 +298,8 @@ Pod: TemplateHash Checksum FSGroup FSGroupChange RestartPolicy TerminationLogs V
 PodVolume: Name Type SizeMB
 GroupSchedule: Cron TimeZone
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted Snapshots SnapshotGroups LaterSnapshots
-GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted Snapshots SnapshotGroups LaterSnapshots Undone Unrestored
+GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served WasReady
 Predecessor: Group Version Count Successors Removed
 BeforeRun: JobID Done Waiting
 UpdateSnapshot: Volume Name ID Time Unit PoolID Generation AfterStop Error FailingSince Optional Used
@@ -327,7 +327,12 @@ PodVariable: Path Keys Index Adopted Revision
 OneOff: Kind Task Version Services ReadOnly
 HookHold: Hooks Version Count
 ImagePlatforms: Digest Platforms Indexed
-Submission: Source Format Variables VariableFlags`
+Submission: Source Format Variables VariableFlags
+SnapshotRestore: Volumes Jobs KeepAs Automatic Phase Problem Undecided RequestID Version Generation Started CreateIndex ModifyIndex
+RestoredSnapshot: Volume PoolID Name ID Time FromNode RestoredIn KeptID KeptTime
+RevertedJob: Namespace ID UndoneFrom Removed Migrated Prepare KeepGroups
+Preparation: ID Namespace JobID JobVersion TaskGroup Index NodeID Replaces Status CreateIndex ModifyIndex
+PreparationStatus: Ready Error Failed Download`
 
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}

@@ -131,6 +131,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"backup-settings":    "secret",
 		"backups":            "restricted by ACLs",
 		"volume-restores":    "same",
+		"snapshot-restores":  "their volumes change with them",
 		"preparations":       "bookkeeping",
 		"awaited-nodes":      "bookkeeping",
 		"quotas":             "their usage changes with every allocation",
