@@ -1,10 +1,16 @@
 package main
 
 import (
+	"context"
+	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/manifest"
+	"github.com/drover-io/drover/internal/gitapply"
 	"github.com/drover-io/drover/internal/gitfetch"
 	"github.com/drover-io/drover/internal/host/footprint"
 	"github.com/drover-io/drover/internal/host/fsfreeze"
@@ -37,6 +43,9 @@ func runHelper() {
 	if len(os.Args) > 1 && os.Args[1] == gitfetch.Command {
 		os.Exit(gitfetch.Main())
 	}
+	if len(os.Args) > 1 && os.Args[1] == gitapply.Command {
+		os.Exit(gitapply.Serve(applyFromGit))
+	}
 	if len(os.Args) > 1 && os.Args[1] == apart.Command {
 		os.Exit(apart.Main(agent.CheckJob))
 	}
@@ -58,4 +67,12 @@ func runHelper() {
 	if len(os.Args) > 1 && os.Args[1] == edge.Command {
 		os.Exit(edge.Main(os.Args[2:]))
 	}
+}
+
+// applyFromGit runs in the sandbox of gitapply.
+func applyFromGit(req gitapply.Request, out io.Writer) gitapply.Result {
+	a := cli.NewApp(strings.NewReader(""), out, out)
+	a.Address, a.Token = "unix://"+req.Socket, req.Token
+	defer a.EscapeOutput()()
+	return manifest.ApplyFromGit(context.Background(), a, req)
 }

@@ -28,7 +28,7 @@ type Outcome string
 // The outcomes of an apply.
 const (
 	Applied   Outcome = "applied"
-	Unchanged Outcome = "unchanged" // the stack already matches the files
+	Unchanged Outcome = "unchanged" // the stack has no new version; variables may have changed
 	Rejected  Outcome = "rejected"  // the same request would fail again
 	Transient Outcome = "transient" // the same request may succeed later; its jobs may have been registered
 )
@@ -51,7 +51,7 @@ const (
 // relative to the followed directory.
 func CheckArgs(args []string) error {
 	switches := []string{"--prune", "--recursive", "-R", "--update-secrets", "--allow-moves", "--one-group",
-		"--hcl2-strict", "--no-pin", "--pull"}
+		"--hcl2-strict", "--no-pin"}
 	withValue := []string{"--filename", "-f", "--var", "--var-file", "--env-file", "--profile", "--project-name", "-p",
 		"--scale", "--skip", "--host-paths", "--pin"}
 	if len(args) > maxArgs || len(strings.Join(args, "")) > maxArgsBytes {

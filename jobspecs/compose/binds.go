@@ -154,6 +154,9 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 		if p.writable {
 			c.note(at, "what a global service writes to "+p.path+" is lost when its allocation is replaced")
 		}
+	case c.in.SetCommand != "" && c.isRelativeToCheckout(p.path):
+		c.refuse(at, c.portablePath(p.path)+" is outside the project's directory, and no node has it",
+			"move it into the directory, or write the absolute path that it has on the nodes")
 	default:
 		m.source, m.propagation = v.Source, propagation
 		ms.paths = append(ms.paths, m)

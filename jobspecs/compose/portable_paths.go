@@ -41,3 +41,10 @@ func (c *converter) portablePath(name string) string {
 	}
 	return "./" + name
 }
+
+// isRelativeToCheckout reports whether a path outside the project depends on where the project is. portablePaths
+// lacks those of included files, but the checkout of a followed stack has a top-level directory to itself.
+func (c *converter) isRelativeToCheckout(name string) bool {
+	top, _, _ := strings.Cut(strings.TrimPrefix(c.project.WorkingDir, "/"), "/")
+	return !path.IsAbs(c.portablePath(name)) || isOrBelow(name, "/"+top)
+}

@@ -57,3 +57,21 @@ func TestUnattendedStoresItsEnvironment(t *testing.T) {
 		t.Errorf("got the notes:\n%s", notes)
 	}
 }
+
+func TestUnattendedMountsStayInCheckout(t *testing.T) {
+	for keys, refused := range map[string]bool{
+		"volumes: ['../web.conf:/c:ro']":                             true,
+		"volumes: ['../../../../../../../../../etc/web.conf:/c:ro']": true,
+		"init: true\ninclude: [sub/c.yml]":                           true,
+		"volumes: ['./sub/c.yml:/c:ro', '/etc/web.conf:/d:ro']":      false,
+	} {
+		files := map[string]string{
+			"compose.yml": shopWeb + "    " + keys,
+			"sub/c.yml":   "services: {db: {image: db, volumes: ['../../web.conf:/c:ro']}}",
+		}
+		_, err := convertEncrypted(t, files, unattended())
+		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "outside the project's directory")) {
+			t.Errorf("%s: got %v", keys, err)
+		}
+	}
+}

@@ -171,6 +171,9 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if err := o.checkGitRun(a, s); err != nil {
+		return err
+	}
 	if err := o.planConverted(ctx, c, s); err != nil {
 		return err
 	}

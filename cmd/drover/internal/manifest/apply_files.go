@@ -104,7 +104,9 @@ func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, er
 	for _, path := range paths {
 		job, err := o.parseFile(a, path)
 		if err != nil {
-			files.invalid = append(files.invalid, newInvalidFile(path, err, o.file.Diagnostics))
+			invalid := newInvalidFile(path, err, o.file.Diagnostics)
+			invalid.printed = invalid.printed && o.git == nil // `health` shows only the error
+			files.invalid = append(files.invalid, invalid)
 			continue
 		}
 		files.add(jobFile{path, job, o.file.Submission, len(o.file.Diagnostics)})

@@ -29,6 +29,8 @@ const fillPoll = 250 * time.Millisecond
 // quietFillPolls is the number of looks after which the wait is explained.
 const quietFillPolls = 20
 
+var errVolumeNotReady = errors.New("it is not ready")
+
 // filler copies a project's files into its new volumes before its job is registered. The cluster keeps jobs off such a
 // volume until one import is complete, so any apply can continue where another one stopped.
 type filler struct {
@@ -144,7 +146,7 @@ func (f filler) fill(ctx context.Context, fill compose.Fill) error {
 				suggest.Inline("volume delete --force", f.job.Namespace, fill.Volume))
 		}
 		if f.timeout > 0 && time.Now().After(deadline) {
-			return fmt.Errorf("it is not ready after %s; see %s, and apply again", f.timeout, status)
+			return fmt.Errorf("%w after %s; see %s, and apply again", errVolumeNotReady, f.timeout, status)
 		}
 		if err := pause.For(ctx, fillPoll); err != nil {
 			return err
