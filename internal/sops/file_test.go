@@ -110,6 +110,7 @@ func TestErrors(t *testing.T) {
 		"added document":  {tree + "---\na_unencrypted: b\n", "MAC"},
 		"alias":           {"a: &a [*a]\n" + tree, "alias"},
 		"comment as text": {`"": ` + comment + "\n" + tree, "MAC"},
+		"comment in env":  {"=" + ciphertext.FindString(env) + "\n" + env, "MAC"},
 		"long key":        {"? " + strings.Repeat("k", maxPathBytes+1) + "\n: null\n" + tree, "at most"},
 		"long regex":      {env + "sops_encrypted_regex=" + strings.Repeat("a", maxPatternBytes+1), "longer than"},
 		"invalid regex":   {env + "sops_encrypted_regex=(", "regex"},

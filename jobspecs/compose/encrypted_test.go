@@ -113,6 +113,18 @@ configs: {c: {content: "$LINES"}}`}, values},
 	}
 }
 
+func TestPasswordWithAnEncryptedPartIsVersioned(t *testing.T) {
+	files := map[string]string{
+		"a.env": sopsSample(t, "one.env"), "b.env": "DB_PASSWORD=x$A",
+		"compose.yml": shopWeb + "    environment: [DB_PASSWORD]",
+	}
+	both := func(in *Input) { in.EnvFiles = []string{in.Dir + "/a.env", in.Dir + "/b.env"} }
+	r, err := convertEncrypted(t, files, both)
+	if err != nil || storedValues(r.Versioned) != "xsesame1" {
+		t.Errorf("got %v and %+v", err, r)
+	}
+}
+
 func TestJobFileDeclaresOnlyUsedValues(t *testing.T) {
 	files := map[string]string{".env": sopsSample(t, "one.env"), "compose.yml": shopWeb + "    environment: [B]"}
 	r, err := convertEncrypted(t, files, func(in *Input) { in.Apply = false })
