@@ -11,6 +11,7 @@ import (
 // Error codes. Scripts can rely on them, whereas messages may change.
 const (
 	CodeInvalid        = "invalid"            // 400: the request is malformed
+	CodeUnauthorized   = "unauthorized"       // 401: the signature or token of a webhook is wrong
 	CodeForbidden      = "forbidden"          // 403: the caller lacks the capability or claims to be another node
 	CodeNotFound       = "not_found"          // 404: no such job, node or allocation
 	CodeNoRoute        = "no_route"           // 404: no such path
@@ -90,6 +91,8 @@ func (e *Error) Status() int {
 	switch e.Code {
 	case CodeInvalid:
 		return http.StatusBadRequest
+	case CodeUnauthorized:
+		return http.StatusUnauthorized
 	case CodeForbidden:
 		return http.StatusForbidden
 	case CodeNotFound, CodeNoRoute:

@@ -176,6 +176,7 @@ func Routes() []Route {
 		submissionRoutes(),
 		runRoutes(),
 		stackRoutes(),
+		stackSourceRoutes(),
 		deploymentRoutes(),
 		evaluationRoutes(),
 		allocRoutes(),

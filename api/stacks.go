@@ -94,9 +94,11 @@ type StackView struct {
 	Versions    []state.StackVersion // newest first; times in nanoseconds since the Unix epoch
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	Source *StackSourceView `json:",omitempty"` // nil unless the stack follows Git
 }
 
-// StackListItem is an entry in a list of stacks.
+// StackListItem is an entry in a list of stacks. A Git source that has not created its stack yet has the ModifyIndex 0.
 type StackListItem struct {
 	Namespace   string
 	Name        string
@@ -106,6 +108,10 @@ type StackListItem struct {
 	Running     int    // number of those jobs that are running
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// For a stack that follows Git: the commit of the last run, and StackSourceView.Result, "paused" or "retrying".
+	Commit       string `json:",omitempty"`
+	SourceStatus string `json:",omitempty"`
 }
 
 // StackRevertRequest specifies the stack version to revert to.

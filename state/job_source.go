@@ -133,6 +133,9 @@ func (s *Snapshot) StackSources(namespace string) iter.Seq[*StackSource] {
 	return tableOf[StackSource](s).prefixed(rowKey(namespace, ""))
 }
 
+// StackSourcesIndex returns the index of the last change to any source.
+func (s *Snapshot) StackSourcesIndex() uint64 { return changedAt[StackSource](s) }
+
 func (t *tx) putSource(row *StackSource) {
 	tableOf[StackSource](t.next).put(t, row)
 	t.changes.dirty = true // the table has no topic, so this wakes the blocking queries

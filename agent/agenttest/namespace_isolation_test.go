@@ -172,7 +172,7 @@ func (n *neighbors) bodies() map[string][]any {
 
 		"job.parse": nil, "job.convert": nil, "job.generate": nil, "registry.login": nil,
 		"image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil, "ingress.take-ports": nil,
-		"sso.issuer.put": nil, "sso.begin": nil, "sso.finish": nil, "sso.pipeline": nil,
+		"sso.issuer.put": nil, "sso.begin": nil, "sso.finish": nil, "sso.pipeline": nil, "stack.follow": nil,
 	}
 }
 

@@ -54,7 +54,7 @@ func admissions() map[admission]string {
 			volume.restore.cancel
 			csi.volume.deregister csi.volume.delete csi.volume.detach csi.snapshot.create csi.snapshot.delete
 			room search.prefix search.fuzzy login ui.logout acl.token.renew acl.token.link acl.token.exchange
-			sso.begin sso.finish sso.pipeline`,
+			sso.begin sso.finish sso.pipeline stack.sync stack.pause stack.resume stack.webhook`,
 		admitOperators: `acl.policy.put acl.policy.delete acl.role.put acl.role.delete
 			acl.token.create acl.token.update acl.token.revoke acl.user.revoke invitation.create invitation.revoke
 			sso.issuer.put sso.issuer.delete sso.allow sso.deny
@@ -70,7 +70,7 @@ func admissions() map[admission]string {
 			operator.evictions.allow operator.recover operator.snapshot.restore operator.recovery-code.rotate
 			operator.secure operator.keys.rotate operator.keyring.rotate operator.logs.set system.gc
 			upgrade.plan upgrade.upload upgrade.start upgrade.finalize upgrade.rollback
-			region.rename region.pair region.unpair`,
+			region.rename region.pair region.unpair stack.follow stack.unfollow stack.webhook.secret`,
 	}
 }
 

@@ -42,6 +42,13 @@ func auditedObjects() map[string]string {
 		"stack.delete":       "stack default/shop",
 		"stack.revert":       "stack default/shop to version 0",
 
+		"stack.follow":         "stack default/site",
+		"stack.pause":          "stack default/site",
+		"stack.resume":         "stack default/site (resume)",
+		"stack.sync":           "stack default/site",
+		"stack.unfollow":       "stack default/site",
+		"stack.webhook.secret": "stack default/site",
+
 		"alloc.exec":         `alloc ID of job default/web, task "server"`,
 		"alloc.fs.unpack":    `alloc ID of job default/web, task "server", path "/"`,
 		"alloc.port-forward": `alloc ID of job default/web, task "server", port "http"`,
@@ -189,6 +196,7 @@ func unauditedRoutes() map[string]string {
 		"search.prefix":   query,
 		"search.fuzzy":    query,
 		"sso.begin":       "the browser keeps the pending login",
+		"stack.webhook":   "only brings a poll forward",
 	}
 }
 
@@ -203,6 +211,12 @@ func auditCalls() map[string]auditCall {
 		return m.h.as(at, "").ExchangeACLToken(m.h.t.Context(), "link")
 	}
 	return map[string]auditCall{
+		"stack.webhook": func(_ *testing.T, m *audited, at string) error {
+			m.h.follow()
+			m.entries()
+			m.h.raw(at+":4646", http.MethodPost, siteWebhook, signed(m.h.sourceSecrets().WebhookSecret, nil), nil)
+			return nil
+		},
 		"alloc.exec": func(t *testing.T, m *audited, at string) error {
 			req := api.ExecRequest{AllocID: m.alloc, Command: []string{"whoami"}}
 			_, err := m.h.as(at, "ann").Exec(t.Context(), req, api.ExecIO{Stdout: new(strings.Builder)})

@@ -134,6 +134,9 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 	if b.c.rt.Stream {
 		pause = max(pause, streamStallTimeout)
 	}
+	if b.c.rt.Name == "stack.webhook" { // an anonymous sender must not occupy the route for hours
+		left = min(left, b.c.rt.Timeout-time.Since(b.c.start))
+	}
 
 	start := time.Now()
 	deadline := start.Add(min(left, pause))

@@ -33,6 +33,7 @@ func routes() ([]route, error) {
 		submissionHandlers(),
 		dispatchHandlers(),
 		stackHandlers(),
+		stackSourceHandlers(),
 		allocHandlers(),
 		logHandlers(),
 		serviceHandlers(),

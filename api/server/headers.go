@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/forge"
 )
 
 // setHeaders sets the metadata headers of a response.
@@ -41,7 +42,7 @@ func setWithNomadAlias(h http.Header, name, value string) {
 func (c *call) forwardHeaders(t target) http.Header {
 	h := http.Header{}
 	for _, key := range []string{"Content-Type", "Accept", "Accept-Encoding", "If-None-Match", api.HeaderWantDigest,
-		api.HeaderRecovery, api.HeaderCSISecrets} {
+		api.HeaderRecovery, api.HeaderCSISecrets, forge.HeaderSignature, forge.HeaderToken} {
 		if v := c.r.Header.Get(key); v != "" {
 			h.Set(key, v)
 		}

@@ -145,8 +145,12 @@ func TestOpenAPICoversTheTable(t *testing.T) {
 		if r.Request != nil && lookupJSON(op, "requestBody", "content", "application/json", "schema") == nil {
 			t.Errorf("route %s: its body is not described", r.Name)
 		}
+		success := "200"
+		if r.Name == "stack.webhook" {
+			success = "202"
+		}
 		for _, media := range r.Media {
-			if lookupJSON(op, "responses", "200", "content", media) == nil {
+			if lookupJSON(op, "responses", success, "content", media) == nil {
 				t.Errorf("route %s: its %s response is not described", r.Name, media)
 			}
 		}

@@ -22,8 +22,8 @@ func stackHandlers() handlers {
 		"job.apply":       withBody(applyJobs),
 		"job.apply.plan":  withBody(planApply),
 		"job.apply.check": withBody(checkApply),
-		"stack.list":      read(listStacks, watchJobs),
-		"stack.read":      read(readStack, watchJobs),
+		"stack.list":      read(listStacks, watchStacks),
+		"stack.read":      read(readStack, watchStacks),
 		"stack.revert":    withBody(revertStack),
 		"stack.delete":    withBody(deleteStack),
 	}
@@ -171,6 +171,9 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	for i := range out.Jobs {
 		out.Jobs[i].Warnings = notes[i].warnings
 		out.Jobs[i].Pins = notes[i].pins
+	}
+	if cmd.Source == nil && len(out.Jobs) > 0 {
+		out.Jobs[0].Warnings = append(out.Jobs[0].Warnings, overrideWarnings(c.s.b.State.Snapshot(), jobs)...)
 	}
 	for _, s := range cmd.Stops {
 		out.Stopped = append(out.Stopped, state.JobKey{Namespace: s.Namespace, ID: s.ID})
@@ -400,28 +403,6 @@ func (c *call) readableItemNames(snap *state.Snapshot, v *state.Variable) []stri
 	return slices.Sorted(maps.Keys(plain.Items))
 }
 
-func stackKeyOf(k *state.Stack) string { return k.Namespace + "\x00" + k.Name }
-
-func listStacks(c *call, snap *state.Snapshot) ([]api.StackListItem, error) {
-	rows := filtered(snap.StacksByPrefix(c.opts.namespace, c.opts.prefix),
-		func(k *state.Stack) bool { return c.canSee(k.Namespace) })
-	return page(c, rows, stackKeyOf, func(k *state.Stack) api.StackListItem {
-		item := api.StackListItem{
-			Namespace: k.Namespace, Name: k.Name, Version: k.Versions[0].Version,
-			SubmitTime: snap.Date(k.Versions[0].Time), CreateIndex: k.CreateIndex, ModifyIndex: k.ModifyIndex,
-		}
-		for j := range snap.JobsOfStack(k.Namespace, k.Name) {
-			if !j.Stop {
-				item.Jobs++
-			}
-			if !j.Stop && snap.JobStatus(j) == state.JobStatusRunning {
-				item.Running++
-			}
-		}
-		return item
-	})
-}
-
 func errStackNotFound(namespace, name string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover stack list` or GET /v1/stacks",
 		"stack %s not found in namespace %s", name, namespace)
@@ -433,7 +414,8 @@ func readStack(c *call, snap *state.Snapshot) (*api.StackView, error) {
 		return nil, errStackNotFound(c.opts.namespace, c.id())
 	}
 	out := &api.StackView{Namespace: k.Namespace, Name: k.Name, Jobs: []api.JobListItem{},
-		Versions: slices.Clone(k.Versions), CreateIndex: k.CreateIndex, ModifyIndex: k.ModifyIndex}
+		Versions: slices.Clone(k.Versions), CreateIndex: k.CreateIndex, ModifyIndex: k.ModifyIndex,
+		Source: c.sourceView(snap)}
 	for i := range out.Versions {
 		out.Versions[i].Time = snap.Date(out.Versions[i].Time)
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/e2e/csiplugin"
+	"github.com/drover-io/drover/internal/gittools"
 	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
@@ -173,7 +174,7 @@ func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) er
 		opts.ConfineTemplates = false // an idle child process would stop virtual time
 	}
 
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(gittools.NewContext(context.Background(), fakeGit()))
 	a, err := agent.Open(ctx, cfg, opts)
 	if err != nil {
 		cancel()

@@ -82,7 +82,7 @@ func (w *worker) open(snap *state.Snapshot, src *state.StackSource) (gitfetch.Re
 	secrets, err := stacksource.Open(snap, src, w.cfg.Unseal)
 	switch {
 	case errors.Is(err, stacksource.ErrLocked):
-		err = fmt.Errorf("%w; follow the repository again", err)
+		err = fmt.Errorf("%w; unfollow the repository and follow it again", err)
 	case s.Policy == "":
 		err = errors.New("the namespace of the delegated policy was deleted; follow again with --policy")
 	case acl.Policy(snap, s.Policy) == nil:

@@ -215,6 +215,10 @@ func responses(r *api.Route, s *schemas) object {
 		delete(out, "200")
 		out["101"] = object{"description": "the connection was upgraded to a WebSocket"}
 	}
+	if r.Name == "stack.webhook" {
+		delete(out, "200")
+		out["202"] = ok
+	}
 	if r.Method == http.MethodGet && !r.Stream {
 		out["304"] = object{"description": "the response still matches If-None-Match"}
 	}

@@ -56,7 +56,7 @@ func keepList[T any](p *printed, w io.Writer, s Output, l List[T]) error {
 	columns := slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool { return c.Wide && !s.wide() })
 	for _, c := range columns {
 		p.columns = append(p.columns, Column[regionRow]{Header: c.Header, Title: c.Title, DropOrder: c.DropOrder,
-			Cell: func(r regionRow) string { return humanize.OrDash(r.cells[c.Header]) }})
+			Optional: c.Optional, Cell: func(r regionRow) string { return humanize.OrDash(r.cells[c.Header]) }})
 	}
 	for _, x := range l.Items {
 		cells := map[string]string{}

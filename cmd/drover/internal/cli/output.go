@@ -182,6 +182,7 @@ type Column[T any] struct {
 	Header    string
 	Title     string // replaces Header on a terminal
 	Wide      bool   // only shown with -o wide
+	Optional  bool   // only shown if a cell has a value other than "-"
 	DropOrder int    // a narrow terminal drops the highest value first; 0 is never dropped
 	Cell      func(T) string
 	Time      func(T) int64 // replaces Cell with a time in Unix nanoseconds, shown as an age
@@ -230,6 +231,10 @@ func PrintList[T any](w io.Writer, s Output, l List[T]) error {
 
 // WriteTable prints the list as a table. Wide columns are included only if wide is set.
 func (l List[T]) WriteTable(w io.Writer, wide bool) error {
+	l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool {
+		return c.Optional && !slices.ContainsFunc(l.Items, func(x T) bool { return c.Cell(x) != "-" })
+	})
+
 	var headers []string
 	var dropOrder []int
 	for _, c := range l.Columns {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/internal/stacksource"
 )
 
 // NewStackCommand returns the `stack` command.
@@ -24,6 +26,12 @@ func NewStackCommand(a *cli.App) *cobra.Command {
 		newStackStatus(a),
 		newStackRevert(a),
 		newStackDelete(a),
+		newStackFollow(a),
+		newStackSync(a),
+		newStackPause(a),
+		newStackResume(a),
+		newStackWebhook(a),
+		newStackUnfollow(a),
 	), "stacks", "release", "app")
 }
 
@@ -44,6 +52,9 @@ func newStackList(a *cli.App) *cobra.Command {
 			{Header: "Jobs", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Jobs) }},
 			{Header: "Running", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Running) }},
 			{Header: "Applied", Cell: func(stack api.StackListItem) string { return humanize.Time(stack.SubmitTime) }},
+			{Header: "Git", Optional: true, Cell: func(stack api.StackListItem) string {
+				return humanize.OrDash(strings.TrimSpace(stack.SourceStatus + " " + stacksource.Short(stack.Commit)))
+			}},
 		},
 	})
 }
@@ -54,16 +65,19 @@ func newStackStatus(a *cli.App) *cobra.Command {
 	var diff bool
 	cmd := &cobra.Command{
 		Use:        "status <stack>",
-		Short:      "Show the jobs and versions of a stack",
+		Short:      "Show the jobs, versions and Git source of a stack",
 		Example:    "  drover stack status shop\n  drover stack status -p shop   # include the changes in each version",
 		SuggestFor: []string{"info", "describe", "inspect", "show", "history"},
 		Args:       cli.RangeArgs(1, 1),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			stack, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.Stack)
+		RunE: withStack(a, func(ctx context.Context, c *api.Client, name string) error {
+			stack, err := fetchStack(ctx, r, c, name)
 			if err != nil {
 				return err
 			}
 			return s.PrintNamed(a.Out, stack, stack.Name, func(w io.Writer) error {
+				if len(stack.Versions) == 0 {
+					return writeSourceOnly(w, stack.Source)
+				}
 				if err := writeStack(w, stack, renewedJobs(ctx, c, stack)); err != nil || !diff {
 					return err
 				}
@@ -86,6 +100,12 @@ func writeStack(w io.Writer, stack *api.StackView, renewed []string) error {
 		"Applied", humanize.Time(latest.Time)); err != nil {
 		return err
 	}
+	if stack.Source != nil {
+		if err := writeSource(w, stack.Source); err != nil {
+			return err
+		}
+	}
+
 	applied := map[string]uint64{}
 	for _, j := range latest.Jobs {
 		applied[j.ID] = j.Version
@@ -103,9 +123,12 @@ func writeStack(w io.Writer, stack *api.StackView, renewed []string) error {
 	fmt.Fprintln(w, "\nVersions")
 	rows = nil
 	for _, v := range stack.Versions {
+		reason := v.Reason
+		if v.Commit != "" {
+			reason = "commit " + stacksource.Short(v.Commit)
+		}
 		rows = append(rows, []string{strconv.FormatUint(v.Version, 10), humanize.Time(v.Time),
-			strconv.Itoa(len(v.Jobs)),
-			humanize.OrDash(v.Reason)})
+			strconv.Itoa(len(v.Jobs)), humanize.OrDash(reason)})
 	}
 	return cli.WriteTable(w, "Version|Applied|Jobs|Reason", rows)
 }
@@ -154,8 +177,8 @@ Exit codes are the same as for "drover job run".`,
 		Example:    "  drover stack revert shop\n  drover stack revert shop --to 3\n  drover stack revert shop --data",
 		SuggestFor: []string{"rollback", "undo"},
 		Args:       cli.RangeArgs(1, 1),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			stack, _, err := c.Stack(ctx, args[0], api.QueryOptions{})
+		RunE: withStack(a, func(ctx context.Context, c *api.Client, name string) error {
+			stack, _, err := c.Stack(ctx, name, api.QueryOptions{})
 			if err != nil {
 				return err
 			}

@@ -1,0 +1,54 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/stacksource"
+	"github.com/drover-io/drover/state"
+)
+
+func stackKeyOf(k *state.Stack) string { return k.Namespace + "\x00" + k.Name }
+
+// listStacks lists the stacks, and the Git sources that have not created theirs yet.
+func listStacks(c *call, snap *state.Snapshot) ([]api.StackListItem, error) {
+	stacks := slices.Collect(snap.StacksByPrefix(c.opts.namespace, c.opts.prefix))
+	for src := range snap.StackSources(c.opts.namespace) {
+		if strings.HasPrefix(src.Name, c.opts.prefix) && snap.Stack(src.Namespace, src.Name) == nil {
+			stacks = append(stacks, &state.Stack{Namespace: src.Namespace, Name: src.Name})
+		}
+	}
+	slices.SortFunc(stacks, func(a, b *state.Stack) int { return strings.Compare(stackKeyOf(a), stackKeyOf(b)) })
+
+	rows := filtered(slices.Values(stacks), func(k *state.Stack) bool { return c.canSee(k.Namespace) })
+	return page(c, rows, stackKeyOf, func(k *state.Stack) api.StackListItem { return c.stackItem(snap, k) })
+}
+
+func (c *call) stackItem(snap *state.Snapshot, k *state.Stack) api.StackListItem {
+	item := api.StackListItem{
+		Namespace: k.Namespace, Name: k.Name, CreateIndex: k.CreateIndex, ModifyIndex: k.ModifyIndex,
+	}
+	if len(k.Versions) > 0 {
+		item.Version, item.SubmitTime = k.Versions[0].Version, snap.Date(k.Versions[0].Time)
+	}
+	for j := range snap.JobsOfStack(k.Namespace, k.Name) {
+		if !j.Stop {
+			item.Jobs++
+		}
+		if !j.Stop && snap.JobStatus(j) == state.JobStatusRunning {
+			item.Running++
+		}
+	}
+
+	if src := snap.StackSource(k.Namespace, k.Name); src != nil {
+		status := stacksource.StatusOf(snap, src, c.clusterNow(snap), c.s.b.Decider.Explain)
+		item.Commit, item.SourceStatus = status.Commit, string(status.Result)
+		if src.Paused != "" {
+			item.SourceStatus = "paused"
+		} else if src.Failure != nil {
+			item.SourceStatus = "retrying"
+		}
+	}
+	return item
+}
