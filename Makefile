@@ -191,7 +191,7 @@ test-otlp: build ## forward a real agent's task logs to the OpenTelemetry Collec
 
 test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manual on secure clusters (RUN=Procedures/install)
 	@WITH_NGINX=1 WITH_POSTGRES=1 WITH_BUILDAH=1 WITH_DJANGO=1 bash dist/deps.sh
-	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose
+	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose gitea:gitea sops:go-sops
 	@bash dist/peers.sh $(abspath $(PEERS)) rclone:rclone || echo "the backup procedures cannot run without rclone"
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello PEERS_BIN=$(abspath $(PEERS))/bin \
 	  $(GO) test -count=1 -timeout 30m -parallel 4 ./e2e/manual -run '$(RUN)' $(if $(V),-v) -drill

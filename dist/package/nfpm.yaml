@@ -16,9 +16,9 @@ description: |
 
 overrides:
   deb:
-    recommends: [runc, ca-certificates, apparmor, xfsprogs, e2fsprogs, restic (>= 0.14)]
+    recommends: [runc, ca-certificates, apparmor, xfsprogs, e2fsprogs, restic (>= 0.14), git, openssh-client]
   rpm:
-    recommends: [runc, ca-certificates, xfsprogs, e2fsprogs, restic >= 0.14]
+    recommends: [runc, ca-certificates, xfsprogs, e2fsprogs, restic >= 0.14, git-core, openssh-clients]
 
 rpm:
   buildhost: localhost # the default is the host name, which would make the package differ between machines

@@ -48,6 +48,7 @@ func procedures() []procedure {
 		}},
 		{"stateful", stateful, statefulSections},
 		{"own-application", ownApplication, appSections},
+		{"git", deployFromGit, gitSections},
 		{"compose", migrateCompose, []string{composeCheck, composeCopy, composeStart, composeUpdate}},
 		{"tutorial", tutorial, tutorialSections},
 		{"sites", sites, []string{sitesCreate, sitesJob, sitesMore, sitesCheck}},
