@@ -22,6 +22,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/csiplugin"
+	"github.com/drover-io/drover/internal/gittools"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/testing/simnet"
@@ -64,6 +65,8 @@ type Cluster struct {
 	logs  *lockedBuffer
 	admin *simnet.Host
 	acme  config.ACME // of a secure cluster
+
+	git func(*Node) gittools.Tools // replaces git, apply and the forge; may be nil
 }
 
 // Node is a simulated host and the agent that runs on it.
@@ -272,6 +275,9 @@ func (n *Node) TryStart() error {
 	n.cancel = cancel
 	n.done = make(chan error, 1)
 	done := n.done
+	if n.c.git != nil {
+		ctx = gittools.NewContext(ctx, n.c.git(n))
+	}
 	ctx = timeskip.WithReceiver(ctx, func(skip timeskip.Func) { n.skipTime.Store(&skip) })
 	n.wg.Go(func() { done <- a.Run(ctx) })
 	return nil

@@ -1,0 +1,118 @@
+package state
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func newSourceStore(t *testing.T) *testStore {
+	h := newTestStore(t)
+	h.must(RaiseLevel{Term: h.snap().LeadTerm(), Level: MaxLevel})
+	h.must(TurnDataKey{ID: "k", Key: make([]byte, 32)})
+	h.must(h.putSource("default", "shop", SourceSettings{Policy: "developer"}))
+	return h
+}
+
+func (h *testStore) putSource(namespace, name string, settings SourceSettings) PutStackSource {
+	c := PutStackSource{Namespace: namespace, Name: name, Settings: settings, Sealed: []byte("x"), DataKey: "k"}
+	if old := h.snap().StackSource(namespace, name); old != nil {
+		c.SettingsIndex = old.SettingsIndex
+	}
+	return c
+}
+
+func (h *testStore) shopSource() *StackSource { return h.snap().StackSource("default", "shop") }
+
+// sourceApply returns the command with which the source of the stack shop applies a commit.
+func (h *testStore) sourceApply(commit string, count int) ApplyJobs {
+	c := h.applyCommand("shop", []*Job{testJob("web", count)})
+	c.Source = &SourceApply{
+		Term: h.snap().LeadTerm(), SettingsIndex: h.shopSource().SettingsIndex, Run: SourceRun{ID: commit, Commit: commit},
+	}
+	return c
+}
+
+func TestPutStackSource(t *testing.T) {
+	h := newSourceStore(t)
+	stale := h.putSource("default", "shop", SourceSettings{})
+	input := h.shopSource().InputIndex
+	h.must(h.putSource("default", "shop", SourceSettings{Policy: "developer", URL: "other"}))
+	h.mustFail(stale, ErrIndexMismatch)
+	if h.shopSource().InputIndex != input {
+		t.Error("another URL counts as another input of apply")
+	}
+
+	plain := h.putSource("default", "other", SourceSettings{})
+	plain.DataKey = "unknown"
+	h.mustFail(plain, ErrInvalid)
+	if _, err := Encode(h.putSource("default", "large", SourceSettings{URL: strings.Repeat("x", 1<<16)})); err == nil {
+		t.Error("settings of any size are accepted")
+	}
+
+	for i := range maxStackSources - 1 {
+		h.must(h.putSource("default", fmt.Sprint("s", i), SourceSettings{}))
+	}
+	h.mustFail(h.putSource("default", "last", SourceSettings{}), ErrLimit)
+	h.must(h.putSource("default", "shop", SourceSettings{}))
+}
+
+func TestDeletingANamespaceAffectsSources(t *testing.T) {
+	h := newSourceStore(t)
+	h.must(h.putSource("team", "own", SourceSettings{Policy: "developer"}))
+	h.must(h.putSource("default", "shop", SourceSettings{Policy: "developer@team"}))
+	h.must(DeleteNamespace{Name: "team"})
+
+	if own := h.snap().StackSource("team", "own"); own != nil || h.shopSource().Settings.Policy != "" {
+		t.Errorf("a later namespace would inherit %+v or %+v", own, h.shopSource())
+	}
+}
+
+func TestOutdatedRunAppliesNothing(t *testing.T) {
+	h := newSourceStore(t)
+	otherTerm := h.sourceApply("a", 1)
+	otherTerm.Source.Term++
+	h.mustFail(otherTerm, ErrStaleTerm)
+
+	beforePause := h.sourceApply("a", 1)
+	h.must(PauseStackSource{Namespace: "default", Name: "shop"})
+	h.mustFail(h.sourceApply("a", 1), ErrConflict)
+	h.must(PauseStackSource{Namespace: "default", Name: "shop", Resume: true})
+	h.mustFail(beforePause, ErrConflict)
+
+	beforeUnfollow := h.sourceApply("a", 1)
+	h.must(DeleteStackSource{Namespace: "default", Name: "shop"})
+	h.mustFail(beforeUnfollow, ErrNotFound)
+	if got := h.jobSummary("web"); got != "web none" {
+		t.Error(got)
+	}
+}
+
+func TestSourceRetainsWhatItApplied(t *testing.T) {
+	h := newSourceStore(t)
+	h.must(h.sourceApply("a", 1))
+	h.must(h.sourceApply("b", 1))
+	if k, src := h.snap().Stack("default", "shop"), h.shopSource(); k.Versions[0].Commit != "a" ||
+		src.Applied.Commit != "b" {
+		t.Errorf("after a commit that changed no job: %+v and %+v", k.Versions, src.Applied)
+	}
+
+	h.must(RecordStackSource{
+		Term: h.snap().LeadTerm(), Namespace: "default", Name: "shop", SettingsIndex: h.shopSource().SettingsIndex,
+		Run: &SourceRun{ID: "b", Commit: "b", Error: "timeout"},
+	})
+	if !h.shopSource().LastRun.Applied {
+		t.Error("a run whose jobs were stored counts as rejected")
+	}
+
+	for i := range 40 {
+		h.must(h.applyCommand("shop", []*Job{testJob("web", i+2)}))
+	}
+	if h.snap().JobVersion("default", "web", 0) == nil {
+		t.Fatal("the version that drift is measured against was pruned")
+	}
+	h.must(h.sourceApply("c", 1))
+	if h.snap().JobVersion("default", "web", 0) != nil {
+		t.Error("the version of an earlier commit is still retained")
+	}
+}
