@@ -17,7 +17,7 @@ const (
 	Deploying Result = "deploying" // the jobs are stored, and some are not healthy yet
 	Deployed  Result = "deployed"
 	Failed    Result = "failed"   // a deployment failed, or apply failed after it had stored the jobs
-	Replaced  Result = "replaced" // a user changed or stopped a job before its deployment had finished
+	Replaced  Result = "replaced" // a user changed a job during its deployment, or deleted the stack
 )
 
 // Status is the derived state of a source.

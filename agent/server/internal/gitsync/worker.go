@@ -151,8 +151,8 @@ func (w *worker) pollAndRecord(ctx context.Context, force bool) (run *state.Sour
 		w.record(ctx, state.RecordStackSource{Failure: failure})
 		w.failureStoredAt = time.Now()
 	}
-	return nil, api.NewError(api.CodeConflict, "the leader keeps trying; see "+
-		suggest.Inline("stack status", src.Namespace, src.Name), "cannot sync stack %s: %s", src.Name, failure.Error)
+	return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("stack status", src.Namespace, src.Name),
+		"cannot sync stack %s: %s", src.Name, failure.Error)
 }
 
 func (w *worker) commit(ctx context.Context, cmd state.RecordStackSource) error {
