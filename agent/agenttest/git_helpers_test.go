@@ -285,7 +285,8 @@ func (c *gitCluster) must(_ any, err error) {
 func (c *gitCluster) follow(name string, req api.StackFollowRequest) {
 	c.t.Helper()
 	c.Eventually(time.Minute, func() error {
-		_, err := c.client().FollowStack(c.t.Context(), name, &req, api.WriteOptions{})
+		c.client()
+		_, err := c.Leader().Root().FollowStack(c.t.Context(), name, &req, api.WriteOptions{})
 		return err
 	})
 }

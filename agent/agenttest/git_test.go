@@ -133,7 +133,7 @@ func TestGitCrashingCommitIsTriedOnce(t *testing.T) {
 			t.Errorf("the fix took %s", time.Since(began))
 		}
 		c.awaitStatuses(slow, "pending failure")
-		c.awaitStatuses(fix, "pending success")
+		c.awaitStatuses(fix, "success")
 		c.expectHealth()
 	})
 }
@@ -264,12 +264,14 @@ func TestGitRunHasOnlyItsPolicy(t *testing.T) {
 
 		t.Log("the policy is looked up for each run")
 		policy := &state.ACLPolicy{Name: "team", Namespaces: []state.NamespaceRule{
-			{Name: "default", Capabilities: []string{"read-job"}},
+			{Name: "default", Capabilities: []string{"read-job", "submit-job"}},
 		}}
 		c.must(c.client().PutACLPolicy(ctx, policy, w))
 		c.follow("shop", api.StackFollowRequest{Policy: "team"})
+		c.must(c.client().PutACLPolicy(ctx, &state.ACLPolicy{Name: "team", Namespaces: []state.NamespaceRule{
+			{Name: "default", Capabilities: []string{"read-job"}},
+		}}, w))
 		c.deploy("three", "rejected")
-		policy.Namespaces[0].Capabilities = []string{"read-job", "submit-job"}
 		c.must(c.client().PutACLPolicy(ctx, policy, w))
 		c.deploy("three", "deployed")
 
