@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/internal/gitapply"
 	"github.com/drover-io/drover/internal/gitfetch"
 	"github.com/drover-io/drover/internal/stacksource"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -32,6 +33,10 @@ func (w *worker) poll(ctx context.Context, force bool) (_ *state.SourceRun, comm
 		commit, err = w.cfg.Tools.Head(ctx, remote, src.Settings.Branch)
 		return err
 	})
+	if errors.Is(err, gitfetch.ErrHostKeyChanged) {
+		err = fmt.Errorf("%w; if that is expected, run %s", err,
+			suggest.Inline("stack follow --accept-host-key", src.Namespace, src.Name))
+	}
 	if err != nil {
 		return nil, "", err
 	}
