@@ -144,6 +144,8 @@ func (c Config) take(ctx context.Context, snap *state.Snapshot, j *state.Job,
 
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	go c.cancelIfObsolete(ctx, cancel, j, u.Volume) // ends with ctx
+
 	n := snap.Node(v.NodeID)
 	res, err := c.Send(ctx, n, &api.VolumeDataRequest{
 		Key: u.Volume, PoolID: v.Pool.ID, Generation: v.Pool.Generation, Action: api.VolumeUpdateSnapshot,
@@ -169,6 +171,18 @@ func (c Config) take(ctx context.Context, snap *state.Snapshot, j *state.Job,
 		return nil, fmt.Errorf("node %s reported no snapshot", n.Name)
 	}
 	return taken, nil
+}
+
+// cancelIfObsolete ends a request that may be waiting for a dead node, once that is known or the job has changed.
+func (c Config) cancelIfObsolete(ctx context.Context, cancel func(), j *state.Job, volume string) {
+	defer cancel()
+	for pause.For(ctx, time.Second) == nil {
+		snap := c.Store.Snapshot()
+		current := snap.Job(j.Namespace, j.ID)
+		if current == nil || current.Version != j.Version || checkSource(snap, snap.Volume(volume)) != nil {
+			return
+		}
+	}
 }
 
 // checkSource returns why no node can take a snapshot of a volume, which may be nil.
