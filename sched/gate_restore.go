@@ -60,3 +60,10 @@ func (d *jobDiff) revertData() (deferred bool) {
 	d.stops = nil // the stops refer to a version that is no longer current
 	return true
 }
+
+// startedByRestore reports whether the job's last start was the end of a restore. Its slots keep their capacity then.
+func (d *jobDiff) startedByRestore() bool {
+	return slices.ContainsFunc(d.snap.SnapshotRestores(), func(r *state.SnapshotRestore) bool {
+		return r.Phase == state.RestoreDone && r.ModifyIndex == d.job.StartIndex
+	})
+}

@@ -246,9 +246,10 @@ func (j *Job) OrderedDependencies(group string) (out []Dependency) {
 }
 
 // heldVersion returns a version that a group has an allocation of, or nil. The group is healed with it while its update
-// waits for a command, a snapshot, an ordered dependency or a preparation.
+// waits for a command, a snapshot, a restore, an ordered dependency or a preparation.
 func (s *Snapshot) heldVersion(j *Job, g *TaskGroup, version uint64) *Job {
-	held := j.Rollout.AwaitsBefore() || j.Rollout.AwaitsSnapshots()
+	awaitsData := s.RestoreHolding(j) != nil || (j.Rollout != nil && j.Rollout.Unrestored)
+	held := awaitsData || j.Rollout.AwaitsBefore() || j.Rollout.AwaitsSnapshots()
 	if !held && !hasOrder(j.Dependencies(g)) && len(s.Preparations(j)) == 0 {
 		return nil
 	}
