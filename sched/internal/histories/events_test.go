@@ -16,10 +16,10 @@ type event struct {
 	act     func(w *world)
 }
 
-func events() []event { return slices.Concat(edits(), commands(), faults()) }
+func events() []event { return slices.Concat(edits(), commands(), faults(), dataEvents()) }
 
 func edits() []event {
-	running := func(w *world) bool { return !w.app().Stop }
+	running := func(w *world) bool { return !w.app().Stop && !w.isRestoring() }
 	hasCheck := func(w *world) bool { return running(w) && !w.periodic }
 	newImage := func(image string) func(*world, *file) {
 		return func(w *world, f *file) { f.image, f.revision = image, w.nextRevision() }
@@ -71,7 +71,9 @@ func commands() []event {
 			act: func(w *world) { w.decide(state.RegisterJob{Job: w.storedSpec(), Time: w.now}) },
 		},
 		{
-			name: "drain", applies: func(w *world) bool { return w.drainedNode() == nil && w.target() != nil },
+			// The moves of pool volumes are not simulated.
+			name:    "drain",
+			applies: func(w *world) bool { return w.drainedNode() == nil && w.target() != nil && !w.pool },
 			act: func(w *world) {
 				w.decide(state.SetDrain{NodeID: w.target().NodeID, Drain: &state.Drain{}, Time: w.now})
 			},
@@ -132,8 +134,9 @@ func (w *world) submit(f file) {
 }
 
 // storedSpec returns a copy of the current version that can be registered again.
-func (w *world) storedSpec() *state.Job {
-	old := w.app()
+func (w *world) storedSpec() *state.Job { return specOf(w.app()) }
+
+func specOf(old *state.Job) *state.Job {
 	j := *old
 	j.ClearClusterFields()
 	j.Version, j.CreateIndex = old.Version, old.CreateIndex

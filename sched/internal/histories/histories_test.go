@@ -29,7 +29,7 @@ func TestHistories(t *testing.T) {
 	enumerate(t, *lengthFlag)
 }
 
-// These histories are longer than those that TestHistories covers by default.
+// These histories are longer than those that the short tests cover.
 func TestLongHistories(t *testing.T) {
 	for _, history := range []string{
 		"one/full scale-up crash scale-down@1 update-too-large",
@@ -39,6 +39,8 @@ func TestLongHistories(t *testing.T) {
 		"system/full drain@0 node-down@0 update@1 update-too-large",
 		"system/full update-crashing@1 stop@0 start@1 update-too-large",
 		"system/spare update@1 stop@0 start@1 wrong-constraint",
+		"snapshots/full update@2 wrong-check@1 compete",
+		"snapshots/full update stop@0 revert-data",
 	} {
 		if o := replayNamed(t, history); len(o.violations) > 0 {
 			t.Errorf("%s:\n%s", history, o.trace.String())

@@ -33,6 +33,9 @@ func (w *world) key() string {
 	for n := range w.snap.Nodes() {
 		fmt.Fprintln(&k, n.Status, n.Eligibility, n.Drain != nil, w.rivalsOn(n.ID))
 	}
+	if w.pool {
+		k.writeData()
+	}
 	k.writeAllocs()
 	return k.String()
 }

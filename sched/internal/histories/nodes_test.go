@@ -64,6 +64,8 @@ func (w *world) stepNodes() (changed bool, timer int64) {
 
 	if len(report.Nodes) > 0 {
 		w.must(report)
+	} else if w.pool {
+		w.stepPool()
 	}
 	return w.snap != snap, timer
 }

@@ -16,7 +16,7 @@ const maxPause = 8 * time.Second
 // last file was good, the user submits it again.
 func (w world) checkRecovery() {
 	w.logf("repair the faults, and submit a good version")
-	w.revoked, w.repairing = false, true
+	w.revoked, w.poolFull, w.repairing = false, false, true
 	if w.downNode() != nil {
 		w.restoreNode()
 	}
@@ -25,6 +25,13 @@ func (w world) checkRecovery() {
 	}
 	if w.hasRival() {
 		w.scaleRival(0)
+	}
+
+	if w.pool { // a deployment that waits for a snapshot may be about to fail
+		w.stepPool()
+	}
+	if w.isRestoring() { // the job cannot be changed meanwhile
+		w.run(maxPause, nil)
 	}
 
 	f := w.submitted
@@ -107,7 +114,7 @@ func (w *world) recordServing() {
 
 // hasFault reports whether something other than the job file may keep the job from running.
 func (w *world) hasFault() bool {
-	return w.revoked || w.hasRival() || w.downNode() != nil || w.drainedNode() != nil
+	return w.revoked || w.poolFull || w.hasRival() || w.downNode() != nil || w.drainedNode() != nil
 }
 
 // mayFallBack reports whether a version has served that may return by itself. After a stop that takes auto_revert.
@@ -144,7 +151,7 @@ func (w *world) checkRollback() {
 // expectsUpdate reports whether a file that was just submitted must reach all ready replicas, even if a node is down.
 func (w *world) expectsUpdate() bool {
 	needsCanary := w.app().Group(mainGroup).Update.Canary > 0
-	hindered := w.revoked || w.hasRival() || w.drainedNode() != nil
+	hindered := w.revoked || w.poolFull || w.hasRival() || w.drainedNode() != nil
 	return w.submitted.works() && !w.periodic && !needsCanary && !hindered && w.target() != nil
 }
 

@@ -25,6 +25,7 @@ type shape struct {
 
 	volume, staticPort, singleton bool
 	system, periodic              bool
+	pool                          bool   // the volume is a pool volume
 	side                          string // the first image of a second group, if there is one
 
 	spare, full []int // how many allocations fit on each node, with and without spare capacity
@@ -37,6 +38,10 @@ func shapes() []shape {
 		{name: "two", count: 2, spare: []int{2, 2}, full: []int{1, 1}},
 		{name: "three", count: 3, update: revert, spare: []int{2, 2, 2}, full: []int{1, 1, 1}},
 		{name: "volume", count: 1, update: fast, volume: true, spare: []int{2, 1}, full: []int{1, 1}},
+		{
+			name: "snapshots", count: 1, update: fast + "snapshot = [\"data\"]\nrevert_data = true", volume: true,
+			pool: true, full: []int{1, 1},
+		},
 		{name: "port", count: 2, update: revert, staticPort: true, spare: []int{1, 1, 1}, full: []int{2, 2}},
 		{name: "canary", count: 1, update: fast + "canary = 1\nauto_promote = true", spare: []int{2, 2}},
 		{name: "manual-canary", count: 2, update: "canary = 1", spare: []int{2, 2}, full: []int{1, 1}},
@@ -144,7 +149,11 @@ func (s *scenario) groupText(name string, f file) string {
 
 	mount, port, memory := "", "", unitMB
 	if s.volume {
-		b.WriteString("volume \"data\" { source = \"data\" }\n")
+		b.WriteString("volume \"data\" {\nsource = \"data\"\n")
+		if s.pool {
+			b.WriteString("capacity = \"100MiB\"\n")
+		}
+		b.WriteString("}\n")
 		mount = "volume_mount {\nvolume = \"data\"\ndestination = \"/data\"\n}\n"
 	}
 	if s.staticPort {

@@ -84,7 +84,8 @@ func (w *world) isExempt(a *state.Alloc) bool {
 	isDrained := w.snap.Node(a.NodeID).Eligibility != state.NodeEligible
 	checkIsChanged := g.Update.MaxParallel == 0 && !a.TerminalDesired()
 	mustNotMix := g.Update.Recreate && w.isSurplus(a) && isOutdated
-	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged || mustNotMix
+	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged || mustNotMix ||
+		w.isRestoring()
 }
 
 // hasOutlastedGrace reports whether the node of a periodic run has been down for long enough to give it up.
@@ -236,7 +237,8 @@ func (w *world) checkSuccessors() {
 	isStopping := func(a *state.Alloc) bool {
 		return a.TerminalDesired() && !a.TerminalClient() && (isUp(w.snap, a.NodeID) || a.Leased())
 	}
-	stillStopping := slices.ContainsFunc(w.allocs(), isStopping)
+	awaitsData := w.isRestoring() || len(w.snap.DueSnapshots(w.app())) > 0
+	stillStopping := awaitsData || slices.ContainsFunc(w.allocs(), isStopping)
 
 	var open []promise
 	for _, p := range w.promises {

@@ -40,6 +40,7 @@ type world struct {
 	repairing bool // the history has ended, and checkRecovery runs
 
 	ledger
+	disk
 }
 
 // observer receives what happens in a world and in its copies.
@@ -79,9 +80,13 @@ func newWorld(s *scenario, o *observer) world {
 	w.must(state.RaiseLevel{Term: 1, Level: state.MaxLevel, Time: w.now})
 
 	for i, units := range s.capacity {
-		w.must(state.RegisterNode{Node: newNode(i, units), Time: w.now})
+		n := newNode(i, units)
+		if s.pool && n.ID == volumeNode {
+			n.Resources.PoolMB = 1000
+		}
+		w.must(state.RegisterNode{Node: n, Time: w.now})
 	}
-	if s.volume {
+	if s.volume && !s.pool {
 		volume := &state.Volume{Name: "data", Copy: &state.VolumeCopy{NodeID: volumeNode, Dir: "data-1"}}
 		w.must(state.CreateVolume{Volume: volume, Time: w.now})
 		w.must(state.TendVolume{Term: 1, Name: "data", Dir: "data-1", Path: "/volumes/data-1", Time: w.now})
@@ -111,6 +116,9 @@ func (w *world) must(cmd state.Command) any {
 	w.snap = after
 	if w.trace != nil {
 		w.logChanges(before)
+	}
+	if w.pool {
+		w.recordWrites(before)
 	}
 	return result
 }
@@ -224,6 +232,10 @@ func (w *world) describe(snap *state.Snapshot) (lines []string) {
 		line := fmt.Sprintf("job %s v%d (%s)", j.ID, j.Version, programOf(&j.TaskGroups[0]).image)
 		if r := j.Rollout; r != nil {
 			line += strings.TrimRight(", deployment "+r.Status+": "+r.Description, ": ")
+			for _, u := range r.Snapshots {
+				line += fmt.Sprintf(", snapshot %s (%s%s, after stop %t, used %t)", u.Name, u.ID, u.Error, u.AfterStop,
+					u.Used)
+			}
 		}
 		if j.Blocked != nil {
 			line += ", blocked: " + j.Blocked.Reason
