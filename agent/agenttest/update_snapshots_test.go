@@ -273,3 +273,21 @@ func TestUpdateSnapshotsOfAllocsAndTheirReplicas(t *testing.T) {
 		}
 	})
 }
+
+func TestUpdateSnapshotSurvivesCrashes(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(releaseJob("db", "0", "pg"))
+		written := "+0-0"
+		for i := 1; i <= 10; i++ {
+			l.submit(l.via, releaseJob("db", fmt.Sprint(i), "pg"))
+			time.Sleep(time.Duration(i*i) * 3 * time.Millisecond)
+			l.via.Crash()
+			l.via.Restart()
+
+			l.settle("db")
+			l.wantData("pg", fmt.Sprint("update-db-", i), written)
+			written += fmt.Sprintf("+%d-%d", i, i)
+		}
+		l.wantSnapshots("pg", "update-db-10", "update-db-9", "update-db-8")
+	})
+}
