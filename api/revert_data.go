@@ -43,6 +43,7 @@ type RestoredVolumeView struct {
 	Name      string
 	Snapshot  string
 	Time      int64 // at which the snapshot was taken
+	Restored  bool  `json:",omitempty"`
 }
 
 func revertDataRoutes() []Route {

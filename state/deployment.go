@@ -165,8 +165,8 @@ type GroupRollout struct {
 	// Served is set if the group has served with this version although the deployment has not succeeded: all its slots
 	// were healthy or, if it had no stable version, one was. From level 7 on.
 	Served bool `json:",omitempty"`
-	// WasReady is set in a group with UpdateStrategy.RevertData once an allocation of this version has passed its checks
-	// or become healthy. From level 7 on.
+	// WasReady is set in a group with UpdateStrategy.RevertData once an allocation of this version has passed its
+	// checks or become healthy. From level 7 on.
 	WasReady bool `json:",omitempty"`
 }
 

@@ -74,7 +74,8 @@ func (t *tx) noteReady(a *Alloc) {
 	progress := r.Groups[g.Name]
 	progress.WasReady = true
 	r.Groups[g.Name], r.ModifyIndex = progress, t.index
-	if next := t.withRollout(v, r); v == current {
+	next := t.withRollout(v, r)
+	if v == current {
 		t.putJob(next)
 	}
 }

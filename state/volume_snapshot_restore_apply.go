@@ -119,7 +119,8 @@ func (t *tx) editReverted(job RevertedJob, edit func(*Job, *Rollout)) *Job {
 
 	j, ro := *old, cmp.Or(old.Rollout, &Rollout{}).clone()
 	edit(&j, ro)
-	if ro.ModifyIndex = t.index; j.Rollout != nil {
+	ro.ModifyIndex = t.index
+	if j.Rollout != nil {
 		j.Rollout = ro
 	}
 
@@ -263,7 +264,8 @@ func (t *tx) resume(r *SnapshotRestore, j *Job, ro *Rollout) {
 		ro.Status, ro.Description = RolloutRunning, ""
 	}
 	if !r.Automatic { // no slot may fall back to a version that would migrate the data again
-		ro.Fresh, ro.Restarted, ro.Predecessors, ro.Added = true, false, nil, nil
+		ro.Fresh, ro.Restarted = true, false
+		ro.Predecessors, ro.Added = nil, nil
 	}
 	for name, g := range ro.Groups {
 		if !r.Automatic && j.Group(name) != nil {
@@ -323,7 +325,8 @@ func (t *tx) cancelSnapshotRestore(old *SnapshotRestore, reason string, untouche
 
 	for _, job := range r.Jobs {
 		t.editReverted(job, func(_ *Job, ro *Rollout) {
-			if ro.Unrestored = !job.Removed; !ro.Ended() {
+			ro.Unrestored = !job.Removed
+			if !ro.Ended() {
 				ro.Status = RolloutFailed
 				ro.Description = truncate("its data was not restored: "+reason, maxTextBytes)
 			}

@@ -48,6 +48,8 @@ type Options struct {
 	Membership func(i int) *agent.Membership
 	// Alerts makes Cluster.Alerts the webhook of every server.
 	Alerts bool
+	// Latency, if set, is the constant delay of the network that New creates.
+	Latency time.Duration
 }
 
 // Cluster is a set of agents on one in-memory network.
@@ -115,7 +117,7 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 	}
 	c := &Cluster{t: t, dir: dir, opts: o, logs: &lockedBuffer{}, Net: o.Net, Storage: csiplugin.NewMemory()}
 	if c.Net == nil {
-		c.Net = simnet.New(simnet.Options{Seed: o.Seed})
+		c.Net = simnet.New(simnet.Options{Seed: o.Seed, MinLatency: o.Latency, MaxLatency: o.Latency})
 	}
 	c.admin = c.Net.Host("10.0.9.9")
 	if o.Alerts {

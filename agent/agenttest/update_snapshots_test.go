@@ -51,7 +51,11 @@ func (r *releaseRun) write(sign string) {
 }
 
 func withReleaseLog(t *testing.T, workers int, f func(t *testing.T, l *releaseLog)) {
-	inBubble(t, Options{Servers: 1, Clients: workers, Config: serversOnly(1)}, func(t *testing.T, c *Cluster) {
+	withReleaseLogIn(t, Options{Servers: 1, Clients: workers, Config: serversOnly(1)}, f)
+}
+
+func withReleaseLogIn(t *testing.T, o Options, f func(t *testing.T, l *releaseLog)) {
+	inBubble(t, o, func(t *testing.T, c *Cluster) {
 		l := &releaseLog{Cluster: c, via: c.Nodes[0]}
 		for _, n := range c.Nodes {
 			n.Machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) {
@@ -116,6 +120,14 @@ func (l *releaseLog) settle(id string) (r *state.Rollout) {
 // wantData checks the file in a snapshot.
 func (l *releaseLog) wantData(volume, snapshot, want string) {
 	l.t.Helper()
+	if got := l.data(volume, snapshot); got != want {
+		l.t.Errorf("snapshot %q of %s has %q, want %q", snapshot, volume, got, want)
+	}
+}
+
+// data returns the file in a snapshot, or in the volume itself if that is "".
+func (l *releaseLog) data(volume, snapshot string) string {
+	l.t.Helper()
 	archive, err := l.via.API.ExportVolume(l.t.Context(), volume, api.VolumeExportRequest{Snapshot: snapshot},
 		api.QueryOptions{})
 	if err != nil {
@@ -130,9 +142,7 @@ func (l *releaseLog) wantData(volume, snapshot, want string) {
 			got, _ = io.ReadAll(r)
 		}
 	}
-	if string(got) != want {
-		l.t.Errorf("snapshot %q of %s has %q, want %q", snapshot, volume, got, want)
-	}
+	return string(got)
 }
 
 func (l *releaseLog) snapshots(volume string) []api.VolumeSnapshot {

@@ -391,6 +391,12 @@ func (a *agent) Propose(ctx context.Context, cmd state.Command) (any, uint64, er
 	if err, bad := result.(error); bad {
 		return nil, 0, err
 	}
+	if by, ok := cmd.(state.By); ok {
+		cmd = by.Command
+	}
+	if c, ok := cmd.(state.RestoreSnapshots); ok {
+		a.h.finishRestoreLocked(a.store.Snapshot(), c.Restore.Volumes[0].Volume)
+	}
 	return result, index, nil
 }
 

@@ -134,7 +134,8 @@ func (c *call) restoreAndWait(r *state.SnapshotRestore) (*api.VolumeReplaced, er
 		o := snap.VolumeOwner(r.Volumes[0].Volume)
 		switch now := restoreAt(snap, c.index); {
 		case now == nil:
-			return nil, api.NewError(api.CodeUnavailable, "", "a later restore of volume %s has replaced this one", o.Name)
+			return nil, api.NewError(api.CodeUnavailable, "", "a later restore of volume %s has replaced this one",
+				o.Name)
 		case now.Phase == state.RestoreDone:
 			return &api.VolumeReplaced{Previous: now.KeepAs}, nil
 		case now.Phase == state.RestoreCanceled && now.Undecided:
@@ -174,8 +175,9 @@ func restoreView(snap *state.Snapshot, r *state.SnapshotRestore) *api.SnapshotRe
 		Undecided: r.Undecided}
 	for _, v := range r.Volumes {
 		o := snap.VolumeOwner(v.Volume)
-		view.Volumes = append(view.Volumes,
-			api.RestoredVolumeView{Namespace: o.Namespaces()[0], Name: o.Name, Snapshot: v.Name, Time: v.Time})
+		view.Volumes = append(view.Volumes, api.RestoredVolumeView{
+			Namespace: o.Namespaces()[0], Name: o.Name, Snapshot: v.Name, Time: v.Time, Restored: v.RestoredIn != 0,
+		})
 	}
 	return view
 }

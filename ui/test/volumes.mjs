@@ -49,7 +49,7 @@ test("restoring a snapshot stops the job and starts it again", async () => {
   await confirm("Take snapshot");
   const row = page.getByRole("row", { name: "monday manual" }).first();
   await row.getByRole("button", { name: "Restore…" }).click();
-  await dialog().getByText("This stops ledger until the restore has ended.").waitFor();
+  await dialog().getByText("The cluster stops ledger until the restore has ended.").waitFor();
   const [before] = (await volume()).Allocations;
   await confirm("Stop, restore and start");
   await waitUntil("a new allocation runs", async () =>

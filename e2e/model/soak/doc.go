@@ -24,7 +24,7 @@
 //	I31 every node's TCP router uses exactly the ready allocations of its service
 //	I32 every node balances a Fabio route over exactly the ready allocations of the services that share it
 //	I33 a job's action runs, as the job's current version defines it
-//	I21 the replicated volumes have their replica, are of one instant, and have lost only what failovers announced
+//	I21 the replicated volumes have their replica, are of one instant, and lack only what failovers or reverts named
 //	I34 the generated jobs, each of which is edited once in a round, satisfy the rules of the oracle
 //	I39 the OTLP receiver has the lines that running tasks printed before the faults, while it was down
 //	I42 with sites, there is a relay, and every agent reaches every other; I3, I31 and I32 then prefer the node's site

@@ -32,6 +32,8 @@ type ledger struct {
 	failovers map[int64]state.PoolFailover // by date
 	// replicated is an entry that a converged cluster had on a replica, so that no failover may lose it.
 	replicated string
+	// setAside has the entries in the snapshots that reverts with data have named.
+	setAside map[string]bool
 }
 
 type entry struct {
@@ -239,9 +241,9 @@ func (l *ledger) check(entries []entry, stored map[string]bool, asOf time.Time) 
 				e.sent.Before(time.Unix(0, f.LostUntil).Add(dateTolerance))
 		}
 		switch {
-		case !stored[e.name] && !announced:
-			return fmt.Errorf("the ledger has lost entry %s of %s, which none of its failovers announced: %+v", e.name,
-				e.acked.Format(timeLayout), l.failovers)
+		case !stored[e.name] && !announced && !l.setAside[e.name]:
+			return fmt.Errorf("the ledger has lost entry %s of %s, which no revert has set aside and none of its "+
+				"failovers announced: %+v", e.name, e.acked.Format(timeLayout), l.failovers)
 		case stored[e.name] && e.acked.Before(asOf.Add(-dateTolerance)):
 			l.replicated = e.name
 		}

@@ -24,7 +24,7 @@ func operations() []operation {
 		scaleJob, scaleJob, restartJob, restartJob, restartAlloc, revertJob, putSecret, putSecret, purgeSecret,
 		releaseAutoscaled, releaseAutoscaled,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
-		moveLedger, moveLedger,
+		moveLedger, moveLedger, releaseLedger, revertLedgerData, revertLedgerData,
 		breakNamespaceRules, resizeJob, rebalance,
 		useLogin, sendBurst,
 		changeJournal, changeJournal,
@@ -201,25 +201,15 @@ func rebalance(ctx context.Context, m *model, _ *rand.Rand) error {
 // revertJob reverts to a good version from the job's history.
 func revertJob(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.onJob(r, isService, func(j *job) error {
-		var history *api.JobVersionsResponse
-		if err := m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
-			history, _, err = c.JobVersions(ctx, j.id, j.query())
-			return err
-		}); err != nil {
+		to, err := m.pickGoodVersion(ctx, r, j)
+		if to == nil {
 			return err
 		}
-		good := slices.DeleteFunc(history.Versions[1:], func(v *state.Job) bool {
-			s, _ := specOf(v)
-			return v.Stop || s.Broken != ""
-		})
-		if len(good) == 0 {
-			return nil
-		}
-		to := pick(r, good[:min(len(good), 3)])
+
 		s, count := specOf(to)
 		m.log("job revert %s %d: %+v, count %d", j.id, to.Version, s, count)
 		j.budget.lower(count)
-		err := m.write(ctx, j.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		err = m.write(ctx, j.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 			return errOf(c.RevertJob(ctx, j.id, to.Version, nil, w))
 		})
 		if err == nil {
@@ -227,6 +217,26 @@ func revertJob(ctx context.Context, m *model, r *rand.Rand) error {
 		}
 		return err
 	})
+}
+
+// pickGoodVersion returns one of the latest versions before the current one that is not broken, or nil.
+func (m *model) pickGoodVersion(ctx context.Context, r *rand.Rand, j *job) (*state.Job, error) {
+	var history *api.JobVersionsResponse
+	if err := m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
+		history, _, err = c.JobVersions(ctx, j.id, j.query())
+		return err
+	}); err != nil {
+		return nil, err
+	}
+
+	good := slices.DeleteFunc(history.Versions[1:], func(v *state.Job) bool {
+		s, _ := specOf(v)
+		return v.Stop || s.Broken != ""
+	})
+	if len(good) == 0 {
+		return nil, nil
+	}
+	return pick(r, good[:min(len(good), 3)]), nil
 }
 
 func (m *model) putVariable(ctx context.Context, namespace, path string) error {

@@ -20,8 +20,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// pollInterval is the delay between two looks at a restore that waits for allocations or preparations.
-const pollInterval = 100 * time.Millisecond
+const (
+	// pollInterval is the delay between two looks at a restore that waits for allocations or preparations.
+	pollInterval = 100 * time.Millisecond
+	// quietFailures is how many attempts may fail without a record. A node often lags behind by a moment.
+	quietFailures = 3
+)
 
 // Controller carries out the restores during one term. Set all its fields before calling Run.
 type Controller struct {
@@ -61,7 +65,7 @@ func (c *Controller) Run(ctx context.Context) error {
 // follow takes the steps of one restore until it has ended.
 func (c *Controller) follow(ctx context.Context, key string, id uint64) error {
 	backoff := pause.Backoff{Initial: pollInterval, Max: 5 * time.Second}
-	for {
+	for failures := 0; ; {
 		snap := c.Store.Snapshot()
 		r := snap.RestoreOf(key)
 		if r == nil || r.CreateIndex != id {
@@ -78,12 +82,14 @@ func (c *Controller) follow(ctx context.Context, key string, id uint64) error {
 
 		delay := pollInterval
 		if err != nil {
-			next, delay = failure(r, err), backoff.Next()
+			next, delay, failures = failure(r, err), backoff.Next(), failures+1
 		} else if next.Phase != "" {
-			delay = 0
+			delay, failures = 0, 0
+			backoff.Reset()
 		}
 
-		if next.Phase != "" || next.Problem != r.Problem {
+		isNews := next.Problem != r.Problem && (err == nil || failures > quietFailures)
+		if next.Phase != "" || isNews {
 			next.Term, next.Time, next.Phase = c.Term, c.Now(), cmp.Or(next.Phase, r.Phase)
 			next.CreateIndex, next.ModifyIndex = r.CreateIndex, r.ModifyIndex
 			if err := c.Commit(ctx, next); err != nil {
@@ -175,7 +181,8 @@ func preparations(snap *state.Snapshot, r *state.SnapshotRestore) (unready bool,
 			if p.JobVersion != j.Version || n == nil || n.Status == state.NodeStatusDown {
 				continue
 			}
-			if unready = unready || !p.Status.Ready; p.Status.Failed {
+			unready = unready || !p.Status.Ready
+			if p.Status.Failed {
 				failed = p
 			}
 		}
@@ -214,7 +221,8 @@ func (c *Controller) replaceNext(ctx context.Context, snap *state.Snapshot,
 	if err != nil {
 		return next, err
 	}
-	if req.Action = api.VolumeRestoreSnapshot; req.Snapshot != "" {
+	req.Action = api.VolumeRestoreSnapshot
+	if req.Snapshot != "" {
 		_, err = node.NodeVolumeSnapshots(ctx, req)
 	} else {
 		err = c.copyFromNode(ctx, snap, v, node, req)

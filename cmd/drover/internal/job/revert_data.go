@@ -33,7 +33,8 @@ type DataRevert struct {
 }
 
 // Run describes the revert, prompts, starts it and, unless f detaches, waits until the data has been restored.
-func (r *DataRevert) Run(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions) (*api.ApplyResponse, error) {
+func (r *DataRevert) Run(ctx context.Context, a *cli.App, c *api.Client,
+	f *MonitorOptions) (*api.ApplyResponse, error) {
 	w := api.WriteOptions{Namespace: r.Namespace}
 	plan, err := r.Send(ctx, r.Name, api.DataRevertRequest{Version: r.Version, DryRun: true}, w)
 	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
@@ -75,9 +76,11 @@ func (r *DataRevert) confirm(a *cli.App, plan *api.DataRevertResponse) error {
 	}
 	var names []string
 	for _, k := range plan.Stops {
-		if names = append(names, k.ID); k.Namespace != r.Namespace {
-			names[len(names)-1] += " in namespace " + k.Namespace
+		name := k.ID
+		if k.Namespace != r.Namespace {
+			name += " in namespace " + k.Namespace
 		}
+		names = append(names, name)
 	}
 	fmt.Fprintln(a.Out, "Later writes are set aside in a new snapshot, and are not merged.")
 	fmt.Fprintf(a.Out, "These jobs stop meanwhile: %s.\n", cli.OneLine(strings.Join(names, ", ")))
@@ -98,11 +101,11 @@ func followRestore(ctx context.Context, a *cli.App, c *api.Client, r *api.Snapsh
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 
-	first, printed := r.Volumes[0], ""
+	first, printed := r.Volumes[0], map[string]bool{"": true}
 	for r.Phase != state.RestoreDone && r.Phase != state.RestoreCanceled {
-		if r.Problem != "" && r.Problem != printed {
-			printed = r.Problem
-			fmt.Fprintf(a.Out, "Waiting: %s\n", cli.OneLine(printed))
+		if line := cli.OneLine(r.Problem); !printed[line] {
+			printed[line] = true
+			fmt.Fprintln(a.Out, "Waiting:", line)
 		}
 		if pause.For(ctx, restorePollInterval) != nil {
 			return fmt.Errorf("the restore has not finished; the cluster continues it\n  See `drover health`, or "+
@@ -124,8 +127,8 @@ func followRestore(ctx context.Context, a *cli.App, c *api.Client, r *api.Snapsh
 		return fmt.Errorf("the restore was canceled while volumes were being replaced: %s\n  See `drover health`",
 			cli.OneLine(r.Problem))
 	} else if r.Phase == state.RestoreCanceled {
-		return fmt.Errorf("the restore was canceled: %s\n  No volume has changed, and the reverted version does not run",
-			cli.OneLine(r.Problem))
+		return fmt.Errorf("the restore was canceled: %s\n  No volume has changed, and the reverted version does "+
+			"not run", cli.OneLine(r.Problem))
 	}
 	for _, v := range r.Volumes {
 		fmt.Fprintf(a.Out, "Restored volume %q. Its previous contents are in snapshot %q.\n", v.Name, r.Previous)

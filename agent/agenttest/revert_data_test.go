@@ -1,0 +1,374 @@
+package agenttest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func (l *releaseLog) revertData(id string, version ...uint64) (*api.DataRevertResponse, error) {
+	var req api.DataRevertRequest
+	if len(version) > 0 {
+		req.Version = &version[0]
+	}
+	return l.via.API.RevertJobData(l.t.Context(), id, req, api.WriteOptions{})
+}
+
+func (l *releaseLog) mustRevertData(id string, version ...uint64) *api.DataRevertResponse {
+	l.t.Helper()
+	resp, err := l.revertData(id, version...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return resp
+}
+
+func (l *releaseLog) wantRefusal(err error, want string) {
+	l.t.Helper()
+	if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), want) {
+		l.t.Errorf("got %v, want a conflict with %q", err, want)
+	}
+}
+
+// awaitRestore waits until the latest restore of a volume has reached a phase.
+func (l *releaseLog) awaitRestore(volume, phase string) (r *api.SnapshotRestoreView) {
+	l.t.Helper()
+	l.Eventually(15*time.Minute, func() (err error) {
+		r, err = l.via.API.SnapshotRestore(l.t.Context(), volume, api.QueryOptions{})
+		if err == nil && r.Phase != phase {
+			err = fmt.Errorf("the restore is %+v", r)
+		}
+		return err
+	})
+	return r
+}
+
+func (l *releaseLog) primary(volume string) *Node {
+	l.t.Helper()
+	v, _, err := l.via.API.Volume(l.t.Context(), volume, api.QueryOptions{})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return l.Nodes[slices.IndexFunc(l.Nodes, func(n *Node) bool { return n.Name == v.NodeName })]
+}
+
+func TestRevertDataBackAndForth(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(releaseJob("db", "a", "pg", "wal"))
+		_, err := l.revertData("db")
+		l.wantRefusal(err, "has no snapshot to return to")
+		l.deploy(releaseJob("db", "b", "pg", "wal"))
+
+		back := l.mustRevertData("db")
+		l.wantRefusal(l.Run(l.via, releaseJob("db", "c", "pg", "wal")), "its data is being restored")
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+		for _, volume := range []string{"pg", "wal"} {
+			l.wantData(volume, "", "+a-a+a")
+			l.wantData(volume, back.Restore.Previous, "+a-a+b-b")
+		}
+		_, err = l.revertData("db")
+		l.wantRefusal(err, "has already been reverted")
+
+		forth := l.mustRevertData("db", 1)
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+b-b+b")
+		l.wantData("pg", forth.Restore.Previous, "+a-a+a-a")
+	})
+}
+
+func TestRevertDataAfterRollbacks(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(releaseJob("db", "a", "pg"))
+		l.deploy(releaseJob("db", "bad", "pg"))
+		if resp := l.mustRevertData("db"); resp.Version != 0 {
+			t.Errorf("after an automatic rollback, the target is version %d", resp.Version)
+		}
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+a")
+
+		l.deploy(releaseJob("db", "b", "pg"))
+		if _, err := l.via.API.RevertJob(t.Context(), "db", 3, nil, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		l.settle("db")
+		if resp := l.mustRevertData("db"); resp.Version != 3 {
+			t.Errorf("after a revert without the data, the target is version %d", resp.Version)
+		}
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+a-a+a")
+	})
+}
+
+// The migration runs in a job whose replicas reach the database through the network.
+func TestRevertDataStopsTheDatabase(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		web := func(release string) *state.Job {
+			job := releaseJob("web", release)
+			g := &job.TaskGroups[0]
+			g.Count, g.Update.Snapshot = 3, &[]string{"pg"}
+			return job
+		}
+		l.deploy(releaseJob("db", "a", "pg"))
+		l.deploy(web("1"))
+		l.deploy(web("2"))
+
+		resp := l.mustRevertData("web")
+		if got := fmt.Sprint(resp.Stops); got != "[{default db} {default web}]" {
+			t.Errorf("the jobs that stop are %s", got)
+		}
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("web")
+		l.WaitRunning(l.via, "db", 1, time.Minute)
+		l.wantData("pg", "", "+a+a")
+
+		allocs, _ := l.Allocs(l.via, "web")
+		for _, a := range allocs {
+			if a.CreateIndex > resp.Restore.ID && a.JobVersion != 2 {
+				t.Errorf("version %d has run on the restored data", a.JobVersion)
+			}
+		}
+	})
+}
+
+func TestRevertDataIsRefusedBeforeAnythingStops(t *testing.T) {
+	withReleaseLog(t, 2, func(t *testing.T, l *releaseLog) {
+		unguarded := releaseJob("db", "b", "pg")
+		unguarded.TaskGroups[0].Update.Snapshot = nil
+		l.deploy(releaseJob("db", "a", "pg"))
+		l.deploy(unguarded)
+		l.deploy(releaseJob("db", "c", "pg"))
+		l.deploy(releaseJob("db", "d", "pg"))
+
+		_, err := l.revertData("db", 0)
+		l.wantRefusal(err, "version 1 of job \"db\" took no snapshot")
+
+		_, err = l.via.API.DeleteVolumeSnapshot(t.Context(), "pg", api.VolumeSnapshotRequest{Name: "update-db-2"},
+			api.WriteOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = l.revertData("db", 1)
+		l.wantRefusal(err, "does not have snapshot update-db-2")
+		l.wantData("pg", "", "+a-a+b-b+c-c+d")
+
+		l.primary("pg").Die()
+		time.Sleep(time.Minute)
+		_, err = l.revertData("db")
+		l.wantRefusal(err, "its primary node")
+	})
+}
+
+func TestGoingForwardRepeatsTheMigration(t *testing.T) {
+	migrations := map[string]func(j *state.Job, release string){
+		"before_deploy": func(j *state.Job, _ string) {
+			task := &j.TaskGroups[0].Tasks[0]
+			task.BeforeDeploy = &state.BeforeDeploy{Command: "migrate", Timeout: time.Minute}
+			task.Config = map[string]any{"run_for": "30s"} // it outlasts min_healthy_time
+		},
+		"one-shot group": func(j *state.Job, release string) {
+			g := releaseJob("db", release, "pg").TaskGroups[0]
+			g.Name, g.Tasks[0].Config = "migrate", map[string]any{"run_for": "1s"}
+			g.Tasks[0].RestartPolicy.OnFailure = true
+			j.TaskGroups[0].DependsOn = []state.Dependency{
+				{Group: g.Name, Condition: state.DependsCompleted, Ordered: true},
+			}
+			j.TaskGroups = append(j.TaskGroups, g)
+		},
+	}
+	for name, migrate := range migrations {
+		t.Run(name, func(t *testing.T) {
+			withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) { goForward(l, migrate) })
+		})
+	}
+}
+
+func goForward(l *releaseLog, migrate func(j *state.Job, release string)) {
+	l.deploy(releaseJob("db", "a", "pg"))
+	next := releaseJob("db", "b", "pg")
+	migrate(next, "b")
+	l.deploy(next)
+	wantStarts := func(want int) {
+		l.t.Helper()
+		if data := l.data("pg", ""); strings.Count(data, "+b") != want {
+			l.t.Errorf("the volume has %q, want %d starts of b", data, want)
+		}
+	}
+	wantStarts(2)
+
+	l.mustRevertData("db")
+	l.awaitRestore("pg", state.RestoreDone)
+	l.settle("db")
+	wantStarts(0)
+
+	if _, err := l.via.API.RevertJob(l.t.Context(), "db", 1, nil, api.WriteOptions{}); err != nil {
+		l.t.Fatal(err)
+	}
+	l.settle("db")
+	wantStarts(2)
+}
+
+func TestRevertDataKeepsWhatWorksWithoutTheOldImage(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		var digests []string
+		for _, release := range []string{"a", "b"} {
+			res, err := importAs(t, l.via.API, "db:"+release, l.Nodes[1].ID())
+			if err != nil {
+				t.Fatal(err)
+			}
+			digests = append(digests, res.Images[0].Digest)
+
+			job := releaseJob("db", release, "pg")
+			job.TaskGroups[0].Tasks[0].Config = map[string]any{"image": "db:" + release}
+			l.deploy(job)
+		}
+		l.Nodes[1].Machine.LoseImage(digests[0])
+
+		l.mustRevertData("db")
+		if r := l.awaitRestore("pg", state.RestoreCanceled); !strings.Contains(r.Problem, "cannot start") {
+			t.Errorf("the restore is %+v", r)
+		}
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+b")
+	})
+}
+
+func TestStackRevertData(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		apply := func(release string) {
+			req := &api.ApplyRequest{Stack: "shop"}
+			if k, _, err := l.via.API.Stack(t.Context(), "shop", api.QueryOptions{}); err == nil {
+				req.StackModifyIndex = k.ModifyIndex
+			}
+			for _, j := range []*state.Job{releaseJob("db", release, "pg"), releaseJob("cache", "same")} {
+				applied := api.ApplyJob{Job: j}
+				if old, _, err := l.via.API.Job(t.Context(), j.ID, api.QueryOptions{}); err == nil {
+					applied.JobModifyIndex = old.JobModifyIndex
+				}
+				req.Jobs = append(req.Jobs, applied)
+			}
+			if _, err := l.via.API.ApplyJobs(t.Context(), req, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			l.settle("db")
+		}
+		apply("a")
+		apply("bad")
+
+		resp, err := l.via.API.RevertStackData(t.Context(), "shop", api.DataRevertRequest{}, api.WriteOptions{})
+		if err != nil || resp.Version != 0 || fmt.Sprint(resp.Stops) != "[{default db}]" {
+			t.Fatalf("got %+v, %v", resp, err)
+		}
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+a")
+	})
+}
+
+func TestVolumeRestoreStopsAndStartsJobs(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(releaseJob("db", "a", "pg", "wal"))
+		l.deploy(releaseJob("db", "b", "pg", "wal"))
+
+		req := api.VolumeSnapshotRequest{Name: "update-db-1"}
+		_, err := l.via.API.RestoreVolume(t.Context(), "wal", req, api.WriteOptions{})
+		l.wantRefusal(err, "is using volume")
+
+		req.StopJobs = true
+		res, err := l.via.API.RestoreVolume(t.Context(), "wal", req, api.WriteOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.WaitRunning(l.via, "db", 1, time.Minute)
+		for _, volume := range []string{"pg", "wal"} {
+			l.wantData(volume, "", "+a-a+b")
+			l.wantData(volume, res.Previous, "+a-a+b-b")
+		}
+	})
+}
+
+func revertingJob(release string, autoRevert bool) *state.Job {
+	job := releaseJob("db", release, "pg")
+	u := &job.TaskGroups[0].Update
+	u.RevertData, u.AutoRevert, u.NoFallback = true, autoRevert, !autoRevert
+	return job
+}
+
+func TestAutomaticRevertData(t *testing.T) {
+	for _, autoRevert := range []bool{true, false} {
+		t.Run(fmt.Sprint("auto_revert ", autoRevert), func(t *testing.T) {
+			o := Options{Servers: 1, Clients: 1, Config: serversOnly(1), Alerts: true}
+			withReleaseLogIn(t, o, func(t *testing.T, l *releaseLog) {
+				l.deploy(revertingJob("a", autoRevert))
+				l.deploy(revertingJob("bad", autoRevert))
+
+				kept := l.awaitRestore("pg", state.RestoreDone).Previous
+				l.wantData("pg", "", "+a-a+a")
+				if data := l.data("pg", kept); strings.ReplaceAll(data, "+bad", "") != "+a-a" || data == "+a-a" {
+					t.Errorf("the replaced data is %q", data)
+				}
+
+				l.Eventually(5*time.Minute, l.received("rollback", "firing db"))
+				text := fmt.Sprint(l.Alerts.Messages())
+				if !strings.Contains(text, "update-db-1") || !strings.Contains(text, kept) {
+					t.Errorf("the alerts are %s", text)
+				}
+			})
+		})
+	}
+}
+
+func TestAutomaticRevertDataIsNarrow(t *testing.T) {
+	// crashesAfter returns a release that runs for a while. It is ready meanwhile if it has a check.
+	crashesAfter := func(d string, checked bool) *state.Job {
+		job := revertingJob("b", true)
+		task := &job.TaskGroups[0].Tasks[0]
+		task.Config = map[string]any{"run_for": d, "exit_code": 1}
+		if checked {
+			task.Services = []state.Service{{Name: "db", Checks: []state.ServiceCheck{{
+				Name: "up", Type: state.CheckScript, Command: "exit", Args: []string{"0"},
+				Interval: time.Second, Timeout: time.Second,
+			}}}}
+		}
+		return job
+	}
+
+	for name, c := range map[string]struct {
+		release  *state.Job
+		shared   bool
+		restores bool
+	}{
+		"ran without a check": {release: crashesAfter("3s", false), restores: true},
+		"was ready":           {release: crashesAfter("3s", true)},
+		"another writer":      {release: revertingJob("bad", true), shared: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+				l.deploy(revertingJob("a", true))
+				if c.shared {
+					idle := releaseJob("other", "x", "pg")
+					idle.Type, idle.TaskGroups[0].Update = state.JobTypeBatch, state.UpdateStrategy{}
+					idle.TaskGroups[0].Migrate = state.MigrateStrategy{}
+					idle.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
+					l.submit(l.via, idle)
+				}
+				if r := l.deploy(c.release); !r.Failed() {
+					t.Fatalf("the deployment is %+v", r)
+				}
+
+				if data := l.data("pg", ""); strings.Contains(data, "+b") == c.restores {
+					t.Errorf("the volume has %q", data)
+				}
+			})
+		})
+	}
+}
