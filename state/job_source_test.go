@@ -28,7 +28,8 @@ func (h *testStore) shopSource() *StackSource { return h.snap().StackSource("def
 func (h *testStore) sourceApply(commit string, count int) ApplyJobs {
 	c := h.applyCommand("shop", []*Job{testJob("web", count)})
 	c.Source = &SourceApply{
-		Term: h.snap().LeadTerm(), SettingsIndex: h.shopSource().SettingsIndex, Run: SourceRun{ID: commit, Commit: commit},
+		Term: h.snap().LeadTerm(), SettingsIndex: h.shopSource().SettingsIndex,
+		Run: SourceRun{ID: commit, Commit: commit},
 	}
 	return c
 }

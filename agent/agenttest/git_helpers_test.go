@@ -179,7 +179,8 @@ func (g *mockGit) apply(ctx context.Context, n *Node, req gitapply.Request) gita
 	if err == nil {
 		err = run.submit(ctx, job)
 	}
-	if run.stored = true; err == nil {
+	if err == nil {
+		run.stored = true
 		err = during(ctx, run)
 	}
 
@@ -255,7 +256,9 @@ func withFollowedStack(t *testing.T, servers int, f func(t *testing.T, c *gitClu
 		c.WaitReady(time.Minute)
 
 		first := c.git.push(shopFile("one"))
-		c.follow("shop", api.StackFollowRequest{URL: shopRepository, Policy: "developer", StatusToken: new("status-token")})
+		c.follow("shop", api.StackFollowRequest{
+			URL: shopRepository, Policy: "developer", StatusToken: new("status-token"),
+		})
 		c.awaitResult(first, "deployed")
 		c.awaitStatuses(first, "pending success")
 		f(t, c)

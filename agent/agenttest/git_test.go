@@ -393,7 +393,8 @@ func TestGitRunsOneApplyAtATime(t *testing.T) {
 func TestGitDeletedStackReturnsOnlyWithAChange(t *testing.T) {
 	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
 		ctx, w := t.Context(), api.WriteOptions{}
-		if _, err := c.client().DeleteStack(ctx, "shop", &api.StackDeleteRequest{}, w); !errors.Is(err, api.ErrConflict) {
+		_, err := c.client().DeleteStack(ctx, "shop", &api.StackDeleteRequest{}, w)
+		if !errors.Is(err, api.ErrConflict) {
 			t.Fatalf("deleting a followed stack: %v", err)
 		}
 		c.expect("one", 0, 1)

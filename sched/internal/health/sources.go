@@ -40,7 +40,9 @@ func sourceProblem(src *state.StackSource, what, why, advice, verb string) state
 		Kind:    state.ProblemSource,
 		Subject: state.Subject{Type: "stack", ID: src.Name, Name: src.Name, Namespace: src.Namespace},
 		What:    what, Why: why,
-		Suggestions: []state.Suggested{{Text: advice, Command: suggest.Command("stack "+verb, src.Namespace, src.Name)}},
+		Suggestions: []state.Suggested{
+			{Text: advice, Command: suggest.Command("stack "+verb, src.Namespace, src.Name)},
+		},
 	}
 }
 

@@ -137,7 +137,7 @@ func (w *worker) apply(
 
 	ctx, cancel := context.WithCancel(ctx)
 	served := make(chan error, 1)
-	go func() { served <- w.cfg.Serve(ctx, l, access) }()
+	go func() { served <- w.cfg.Serve(ctx, l, access) }() // ends with ctx
 	defer func() {
 		cancel()
 		if err := <-served; err != nil {
