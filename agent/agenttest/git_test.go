@@ -357,6 +357,7 @@ func TestGitHangingRepositoriesDoNotStarveOthers(t *testing.T) {
 		for i := range 12 {
 			c.follow(fmt.Sprint("hanging-", i), api.StackFollowRequest{URL: shopRepository + "2", Policy: "developer"})
 		}
+		time.Sleep(2 * time.Second) // until all are polled
 
 		began := time.Now()
 		c.git.push(shopFile("two"))
