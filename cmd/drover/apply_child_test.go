@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/internal/gitapply"
 )
 
-// applyAsChild applies the temporary directory through an address, as the confined process does. The result must have an
-// outcome, and an error that contains want.
+// applyAsChild applies the temporary directory through an address, as the confined process does. The result must
+// have an outcome, and an error that contains want.
 func (h *storyCluster) applyAsChild(address string, outcome gitapply.Outcome, want string) gitapply.Result {
 	h.t.Helper()
 	var out lockedBuffer

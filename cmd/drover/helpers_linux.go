@@ -37,34 +37,30 @@ func runHelper() {
 	if handled, code := embedded.Main(os.Args); handled {
 		os.Exit(code)
 	}
-	if len(os.Args) > 1 && os.Args[1] == artifacts.Command {
+	if len(os.Args) < 2 {
+		return
+	}
+
+	switch os.Args[1] {
+	case artifacts.Command:
 		os.Exit(artifacts.Main(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == gitfetch.Command {
+	case gitfetch.Command:
 		os.Exit(gitfetch.Main())
-	}
-	if len(os.Args) > 1 && os.Args[1] == gitapply.Command {
+	case gitapply.Command:
 		os.Exit(gitapply.Serve(applyFromGit))
-	}
-	if len(os.Args) > 1 && os.Args[1] == apart.Command {
+	case apart.Command:
 		os.Exit(apart.Main(agent.CheckJob))
-	}
-	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand {
+	case runtime.TemplateCommand:
 		os.Exit(runtime.TemplateMain())
-	}
-	if len(os.Args) > 1 && os.Args[1] == watchdog.Command {
+	case watchdog.Command:
 		os.Exit(watchdog.Main(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == selfupgrade.WatchdogCommand {
+	case selfupgrade.WatchdogCommand:
 		os.Exit(selfupgrade.WatchdogMain(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == sharemount.Command {
+	case sharemount.Command:
 		os.Exit(sharemount.Main())
-	}
-	if len(os.Args) > 1 && os.Args[1] == fsfreeze.Command {
+	case fsfreeze.Command:
 		os.Exit(fsfreeze.Main(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == edge.Command {
+	case edge.Command:
 		os.Exit(edge.Main(os.Args[2:]))
 	}
 }

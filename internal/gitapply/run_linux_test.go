@@ -94,8 +94,8 @@ func newRequest(socket, action string) gitapply.Request {
 	})
 	_ = archive.Close()
 
-	return gitapply.Request{Stack: "shop", Files: files.Bytes(), Socket: socket, Token: "token", AgeIdentity: "identity",
-		Env: map[string]string{"DO": action, "GODEBUG": "inittrace=1"}}
+	return gitapply.Request{Stack: "shop", Files: files.Bytes(), Socket: socket, Token: "token",
+		AgeIdentity: "identity", Env: map[string]string{"DO": action, "GODEBUG": "inittrace=1"}}
 }
 
 // listen returns a socket in a directory that only root can enter.

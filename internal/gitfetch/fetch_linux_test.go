@@ -310,7 +310,8 @@ func TestSSH(t *testing.T) {
 
 	otherKey := remote
 	otherKey.SSHKey, _, _ = gitfetch.NewDeployKey("")
-	if _, err := gitfetch.Head(t.Context(), otherKey, "main"); err == nil || errors.Is(err, gitfetch.ErrHostKeyChanged) {
+	_, err = gitfetch.Head(t.Context(), otherKey, "main")
+	if err == nil || errors.Is(err, gitfetch.ErrHostKeyChanged) {
 		t.Errorf("Head with an unknown key: %v", err)
 	}
 

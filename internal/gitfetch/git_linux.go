@@ -171,7 +171,7 @@ func (g git) fetchTrees(commit string) error {
 	for _, args := range [][]string{
 		create,
 		{"remote", "add", "--", "origin", g.remote.URL},
-		{"fetch", "--quiet", "--depth=1", "--filter=blob:none", "--no-tags", "--no-recurse-submodules", "origin", commit},
+		{"fetch", "--quiet", "--depth=1", "--filter=blob:none", "--no-tags", "origin", commit},
 	} {
 		if _, err := g.run(args...); err != nil {
 			return err

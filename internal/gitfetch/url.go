@@ -39,9 +39,7 @@ var (
 // not quote the URL, which may contain a password.
 func ParseURL(raw string, insecure bool) (URL, error) {
 	invalid := errors.New("invalid repository URL; use https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH")
-	if m := scpLike.FindStringSubmatch(raw); m != nil && !strings.Contains(raw, "://") && m[2] != "file" {
-		raw = "ssh://" + m[1] + m[2] + "/" + strings.TrimPrefix(m[3], "/")
-	}
+	raw = withScheme(raw)
 	parsed, err := url.Parse(raw)
 	if err != nil || len(raw) > maxLength || strings.ContainsAny(raw, "?# ") {
 		return URL{}, invalid
@@ -50,23 +48,37 @@ func ParseURL(raw string, insecure bool) (URL, error) {
 	_, hasPassword := parsed.User.Password()
 	u := URL{Scheme: parsed.Scheme, User: parsed.User.Username(), Host: parsed.Host,
 		Path: strings.TrimSuffix(strings.Trim(parsed.Path, "/"), ".git")}
-	port, _ := strconv.Atoi(cmp.Or(parsed.Port(), "1")) // validHost checks the syntax
 	unencrypted := u.Scheme == "http" || u.Scheme == "git"
 	supported := unencrypted || u.Scheme == "https" || u.Scheme == "ssh"
-	wellFormed := validUser.MatchString(u.User) && validHost.MatchString(u.Host) && validPath.MatchString(u.Path)
 
 	switch {
 	case !supported || !strings.HasPrefix(raw, u.Scheme+"://"):
 		return URL{}, invalid
 	case hasPassword || (parsed.User != nil && u.Scheme != "ssh"):
 		return URL{}, errors.New("the repository URL contains credentials; remove them and use --password-stdin")
-	case !wellFormed || port < 1 || port > 65535:
+	case !u.isWellFormed():
 		return URL{}, invalid
 	case unencrypted && !insecure:
 		return URL{}, fmt.Errorf("%s:// is not encrypted, so others on the network could change what is deployed; "+
 			"use HTTPS or SSH, or add --insecure", u.Scheme)
 	}
 	return u, nil
+}
+
+// withScheme turns USER@HOST:PATH into an ssh:// URL.
+func withScheme(raw string) string {
+	m := scpLike.FindStringSubmatch(raw)
+	if m == nil || strings.Contains(raw, "://") || m[2] == "file" {
+		return raw
+	}
+	return "ssh://" + m[1] + m[2] + "/" + strings.TrimPrefix(m[3], "/")
+}
+
+// isWellFormed reports whether git and ssh take each part literally, and none for a flag.
+func (u URL) isWellFormed() bool {
+	host := url.URL{Host: u.Host}
+	_, err := strconv.ParseUint(cmp.Or(host.Port(), "0"), 10, 16)
+	return err == nil && validUser.MatchString(u.User) && validHost.MatchString(u.Host) && validPath.MatchString(u.Path)
 }
 
 // CheckBranch returns an error if name cannot be the name of a branch.

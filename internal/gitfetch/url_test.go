@@ -9,14 +9,14 @@ import (
 
 func TestParseURL(t *testing.T) {
 	for raw, want := range map[string]gitfetch.URL{
-		"https://a.test/acme/infra.git":               {Scheme: "https", Host: "a.test", Path: "acme/infra"},
-		"https://a.test:3000/a/b/c/":                  {Scheme: "https", Host: "a.test:3000", Path: "a/b/c"},
-		"https://a.test/acme/My%20Shop/_git/x":        {Scheme: "https", Host: "a.test", Path: "acme/My Shop/_git/x"},
-		"git@a.test:acme/infra.git":                   {Scheme: "ssh", User: "git", Host: "a.test", Path: "acme/infra"},
-		"a.test:/srv/infra":                           {Scheme: "ssh", Host: "a.test", Path: "srv/infra"},
-		"git@[2001:db8::1]:~ann/infra":                {Scheme: "ssh", User: "git", Host: "[2001:db8::1]", Path: "~ann/infra"},
-		"ssh://git@a.test:2222/acme/infra.git":        {Scheme: "ssh", User: "git", Host: "a.test:2222", Path: "acme/infra"},
-		"ssh://git@[2001:db8::1]:2222/acme/infra.git": {Scheme: "ssh", User: "git", Host: "[2001:db8::1]:2222", Path: "acme/infra"},
+		"https://a.test/infra.git":        {Scheme: "https", Host: "a.test", Path: "infra"},
+		"https://a.test:3000/a/b/c/":      {Scheme: "https", Host: "a.test:3000", Path: "a/b/c"},
+		"https://a.test/My%20Shop/_git/x": {Scheme: "https", Host: "a.test", Path: "My Shop/_git/x"},
+		"git@a.test:infra.git":            {Scheme: "ssh", User: "git", Host: "a.test", Path: "infra"},
+		"a.test:/srv/infra":               {Scheme: "ssh", Host: "a.test", Path: "srv/infra"},
+		"git@[::1]:~ann/infra":            {Scheme: "ssh", User: "git", Host: "[::1]", Path: "~ann/infra"},
+		"ssh://git@a.test:2222/infra.git": {Scheme: "ssh", User: "git", Host: "a.test:2222", Path: "infra"},
+		"ssh://git@[::1]:2222/infra.git":  {Scheme: "ssh", User: "git", Host: "[::1]:2222", Path: "infra"},
 	} {
 		if got, err := gitfetch.ParseURL(raw, false); err != nil || got != want {
 			t.Errorf("ParseURL(%q) = %+v, %v; want %+v", raw, got, err, want)
