@@ -152,12 +152,14 @@ KUBERNETES_PROGRAMS = kube-apiserver:kubernetes-server=1.34 kubelet:kubernetes-n
 peers: ## install Nomad, Traefik and Prometheus from conda-forge, for tests and benchmarks
 	@bash dist/peers.sh $(abspath $(PEERS))
 
-test-peers: deps-test build peers ## run Nomad's command line, Traefik, Prometheus, HAProxy and nginx against a secure cluster; installs them (RUN=Nomad/access)
-	@WITH_NGINX=1 WITH_HAPROXY=1 bash dist/deps.sh
-	DROVER_BIN=$(CURDIR)/$(BIN)/drover PEERS_BIN=$(abspath $(PEERS))/bin \
-	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/peers -run '$(RUN)'
-
 GITEA = gitea:gitea=1.25.5
+
+test-peers: deps-test build $(BIN)/hello peers ## run Nomad's command line, Traefik, Prometheus, HAProxy, nginx, Gitea, sops and a registry against a secure cluster; installs them (RUN=Nomad/access)
+	@WITH_NGINX=1 WITH_HAPROXY=1 WITH_REGISTRY=1 WITH_SKOPEO=1 bash dist/deps.sh
+	@bash dist/peers.sh $(abspath $(PEERS)) $(GITEA) sops:go-sops
+	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello PEERS_BIN=$(abspath $(PEERS))/bin \
+	  $(GO) test -count=1 -timeout 30m -parallel 4 ./e2e/peers -run '$(RUN)'
+
 .PHONY: test-sso
 
 test-sso: deps-ui build ## sign in with Gitea, in Chromium and on the command line; installs it from conda-forge

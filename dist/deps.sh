@@ -14,6 +14,7 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
   command -v curl >/dev/null || missing+=(curl) # used by the manual's examples
   for tool in git jq openssl rpm zip unzip; do command -v $tool >/dev/null || missing+=($tool); done
+  command -v ssh >/dev/null || missing+=(openssh-client) # for stacks that follow Git
   command -v pgrep >/dev/null || missing+=(procps)
   for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # for completion tests
   [ -e /usr/share/bash-completion/bash_completion ] || missing+=(bash-completion)
@@ -37,8 +38,11 @@ fi
 if [ "${WITH_NGINX:-}" = 1 ]; then
   command -v nginx >/dev/null || missing+=(nginx-light) # the benchmark's baseline
 fi
-if [ "${WITH_REGISTRY:-}" = 1 ]; then # for the drills and bench-deploy
+if [ "${WITH_REGISTRY:-}" = 1 ]; then # for the drills, bench-deploy and test-peers
   command -v docker-registry >/dev/null || missing+=(docker-registry)
+fi
+if [ "${WITH_SKOPEO:-}" = 1 ]; then # for test-peers
+  command -v skopeo >/dev/null || missing+=(skopeo)
 fi
 if [ "${WITH_APPS:-}" = 1 ] || [ "${WITH_KUBERNETES:-}" = 1 ]; then # for test-apps and bench-node
   for tool in containerd iptables openssl; do command -v $tool >/dev/null || missing+=($tool); done
