@@ -173,6 +173,7 @@ type JobListItem struct {
 	ParameterizedJob  bool              `json:",omitempty"`
 	Stack             string            `json:",omitempty"` // the stack that the job belongs to
 	ScheduleOf        string            `json:",omitempty"` // the job whose scheduled group this one runs
+	NewerImages       int               `json:",omitempty"` // the number of images whose tags have moved
 	Standing          state.Standing    // health summary; jobs that need attention sort first
 
 	// Images and Routes have up to 8 entries each. They are set with ?details, if the caller may read the job, and
@@ -189,6 +190,8 @@ type JobView struct {
 	JobSummary        JobSummary
 	NextRuns          []int64 `json:",omitempty"` // as in JobRegisterResponse
 	HasSubmission     bool    `json:",omitempty"` // whether the job's source is stored
+
+	NewerImages []state.NewerImage `json:",omitempty"` // the images whose tags have moved
 }
 
 func jobRoutes() []Route {

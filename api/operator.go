@@ -27,6 +27,8 @@ type SchedulerConfigRequest struct {
 	ModifyIndex                   uint64 `json:",omitempty"`
 	// PreemptionConfig sets which job types may preempt. If it is nil, the setting is unchanged.
 	PreemptionConfig *state.PreemptionConfig `json:",omitempty"`
+	// ImageChecks turns the checks for newer images on or off. If it is nil, the setting is unchanged.
+	ImageChecks *bool `json:",omitempty"`
 }
 
 // SchedulerConfigResponse is the scheduler configuration.

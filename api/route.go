@@ -189,6 +189,7 @@ func Routes() []Route {
 		nodeMetadataRoutes(),
 		nodePoolRoutes(),
 		imageRoutes(),
+		imageUpdateRoutes(),
 		registryRoutes(),
 		volumeRoutes(),
 		revertDataRoutes(),

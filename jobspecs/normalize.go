@@ -66,6 +66,7 @@ func (c *collector) normalize(job *node) {
 		adjustReschedule(g.child("reschedule"), batch)
 		if !batch {
 			stagger(g, system)
+			implyRollback(g.child("update"))
 		}
 		if system {
 			c.rejectMigrate(g)
@@ -201,6 +202,16 @@ func adjustReschedule(n *node, batch bool) {
 		if v, ok := n.schema.attrs["max_delay"].defaultValue(false); ok {
 			n.attrs["max_delay"] = attr{value: v, at: n.attrs["delay_function"].at}
 		}
+	}
+}
+
+// implyRollback makes newer_images = "auto" imply auto_revert and fail_fast. update may be nil.
+func implyRollback(update *node) {
+	if update == nil || update.str("newer_images") != state.NewerImagesAuto {
+		return
+	}
+	for _, name := range []string{"auto_revert", "fail_fast"} {
+		update.attrs[name] = attr{value: true, at: update.attrs["newer_images"].at}
 	}
 }
 

@@ -175,7 +175,10 @@ func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 // shouldRevert reports whether a failed version must be reverted to the last stable one. The resulting version is
 // equivalent to the stable one, so it is never reverted again.
 func (d *jobDiff) shouldRevert() bool {
-	wants := func(g *groupDiff) bool { return !g.retained && g.spec.group.Update.AutoRevert }
+	wants := func(g *groupDiff) bool {
+		isImplied := g.spec.group.Update.NewerImages == state.NewerImagesAuto
+		return !g.retained && g.spec.group.Update.AutoRevert && !(isImplied && d.mayHaveMigrated())
+	}
 	repeats := d.job.AutoReverted() && len(d.job.PodVariables) > 0 // a revert does not restore variables
 	if repeats || !slices.ContainsFunc(d.groups, wants) {
 		return false

@@ -60,6 +60,7 @@ func everyCommand() []Command {
 		SetLogSettings{RequestID: "r", After: 3, Settings: LogSettings{RetentionOff: true}, Time: 16},
 		PutRegistryLogin{Login: RegistryLogin{Namespace: "shop", Host: "ghcr.io", Sealed: []byte("x")}, Time: 16},
 		DeleteRegistryLogin{RequestID: "r", Namespace: "shop", Host: "ghcr.io", Time: 16},
+		RecordImageChecks{Term: 1, Put: []ImageCheck{{Namespace: "shop", Tag: "ghcr.io/a:1", Error: "x"}}, Time: 16},
 		PutStackSource{RequestID: "r", Namespace: "shop", Name: "shop", Sealed: []byte("x"), Time: 16},
 		PauseStackSource{RequestID: "r", Namespace: "shop", Name: "shop", Resume: true, Time: 16},
 		DeleteStackSource{RequestID: "r", Namespace: "shop", Name: "shop", Time: 16},

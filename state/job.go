@@ -130,6 +130,9 @@ type Job struct {
 	ImagePlatforms []ImagePlatforms `json:",omitempty"`
 	// ScheduleOf is the job whose GroupSchedule this periodic job or run is for. Set by the cluster. From level 7 on.
 	ScheduleOf string `json:",omitempty"`
+	// TriedImages lists the digests that the job's tags have had as TAG@DIGEST, newest first, once it has set
+	// NewerImagesAuto. No automatic update repeats one. Set by the cluster. From level 7 on.
+	TriedImages []string `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -367,8 +370,8 @@ type UpdateStrategy struct {
 	// RevertData restores the snapshots of the volumes that the group alone writes to, if the deployment fails before
 	// the new version was ready. From level 7 on.
 	RevertData bool `json:",omitempty"`
-	// NewerImages is what happens when the tag of one of the group's images moves: NewerImagesAuto, NewerImagesNotify or
-	// NewerImagesIgnore. "" means NewerImagesNotify. From level 7 on.
+	// NewerImages is what happens when the tag of one of the group's images moves: NewerImagesAuto, NewerImagesNotify
+	// or NewerImagesIgnore. "" means NewerImagesNotify. From level 7 on.
 	NewerImages string `json:",omitempty"`
 	// ImageAge is how long a tag must have kept its new digest before NewerImagesAuto deploys it. From level 7 on.
 	ImageAge time.Duration `json:",omitempty"`
@@ -474,7 +477,7 @@ func (j *Job) ClearClusterFields() {
 	j.Replaces, j.ReplacedBy, j.Hold = nil, nil, nil
 	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
-	j.ImagePlatforms, j.ScheduleOf = nil, ""
+	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.
@@ -486,18 +489,3 @@ func (j *Job) spec() *Job {
 
 // SpecEqual reports whether two jobs have the same specification, ignoring the fields that the cluster sets.
 func (j *Job) SpecEqual(o *Job) bool { return sameJSON(j.spec(), o.spec()) }
-
-// DriverOf returns the name of the driver that runs a task, which is its key in Node.Drivers.
-func DriverOf(t *Task) string { return CanonicalDriver(t.Driver) }
-
-// CanonicalDriver maps a driver name in a job file to the driver that implements it: docker and podman to containerd,
-// and raw_exec to exec. Other names are returned unchanged.
-func CanonicalDriver(name string) string {
-	switch name {
-	case "docker", "podman":
-		return "containerd"
-	case "raw_exec":
-		return "exec"
-	}
-	return name
-}

@@ -24,6 +24,7 @@ type ApplyJobs struct {
 	Variables []PutVariable `json:",omitempty"`
 
 	Source *SourceApply `json:",omitempty"` // set if the stack's Git source applies; from level 7 on
+	Reason string       `json:",omitempty"` // of the stack's new version; from level 7 on
 }
 
 // AppliedJob is a job to register.
@@ -48,6 +49,7 @@ func (c ApplyJobs) info() commandInfo {
 	level6 = level6 || c.Origins != nil || len(c.Variables) > 0
 	level7 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job != nil && a.Job.hasPlatforms() })
 	level := max(feature.Stacks, needs(4, level4), needs(5, level5), needs(6, level6), needs(7, level7))
+	level = max(level, needs(feature.NewerImages, c.Reason != ""))
 	for _, a := range c.Jobs {
 		level = max(level, needs(feature.Releases, a.Job.usesReleaseFields()))
 		level = max(level, needs(feature.UpdateSnapshots, a.Job.usesUpdateSnapshots()))
@@ -199,7 +201,7 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	if c.Stack != "" {
-		if err := t.versionStack(c.Namespace, c.Stack, ""); err != nil {
+		if err := t.versionStack(c.Namespace, c.Stack, truncate(c.Reason, maxTextBytes)); err != nil {
 			return nil, err
 		}
 	}

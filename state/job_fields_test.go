@@ -40,7 +40,7 @@ var jobFields = []struct {
 	{"Job", 4, setByCluster, "Scaled"},
 	{"Job", 5, setByCluster, "Replaces Cause PurgeIndex"},
 	{"Job", 6, setByCluster, "ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods Hold OneOff"},
-	{"Job", 7, setByCluster, "ImagePlatforms ScheduleOf"},
+	{"Job", 7, setByCluster, "ImagePlatforms ScheduleOf TriedImages"},
 	{"Job", 5, leaderOnly, "Multiregion RegionalCopy"},
 	{"Multiregion", 5, likeParent, "Strategy Regions"},
 	{"MultiregionStrategy", 5, likeParent, "MaxParallel OnFailure"},

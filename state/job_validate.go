@@ -279,6 +279,7 @@ func (j *Job) ValidateScaled(stored *Job) error {
 		v.beforeDeploy(j, g)
 		v.updateSnapshots(j, g)
 		v.schedule(j, g)
+		v.newerImages(j, g)
 		v.scaling(j, g)
 	}
 	if cycle := j.dependencyCycle(func(string) *Job { return nil }, nil); cycle != "" {

@@ -21,6 +21,9 @@ type SchedulerConfig struct {
 	ModifyIndex                   uint64 // Raft index of the last update; see --check-index
 	// PreemptionConfig selects the job types that may preempt. In a command, nil means unchanged. From level 3 on.
 	PreemptionConfig *PreemptionConfig `json:",omitempty"`
+	// ImageChecks is false if the leader must not check for newer images. In a command, nil means unchanged. From level
+	// 7 on.
+	ImageChecks *bool `json:",omitempty"`
 }
 
 // SetSchedulerConfig updates the scheduler configuration.
@@ -33,7 +36,8 @@ type SetSchedulerConfig struct {
 }
 
 func (c SetSchedulerConfig) info() commandInfo {
-	level := max(feature.SchedulerConfig, needs(feature.Preemption, c.Config.PreemptionConfig != nil))
+	level := max(feature.SchedulerConfig, needs(feature.Preemption, c.Config.PreemptionConfig != nil),
+		needs(feature.NewerImages, c.Config.ImageChecks != nil))
 	return commandInfo{
 		kind: "SetSchedulerConfig", level: level, at: c.Time,
 		request: c.RequestID, object: "scheduler configuration",
@@ -60,6 +64,9 @@ func (c SetSchedulerConfig) apply(t *tx) (any, error) {
 	if next.PreemptionConfig == nil {
 		next.PreemptionConfig = old.PreemptionConfig
 	}
+	if next.ImageChecks == nil {
+		next.ImageChecks = old.ImageChecks
+	}
 	if meta.Scheduler != nil && sameJSON(next, old) {
 		return Done{Index: t.index}, nil
 	}
@@ -81,6 +88,11 @@ func checkAlgorithm(name string) error {
 
 // SchedulerConfig returns the operator's scheduler configuration, or nil if none has been set.
 func (s *Snapshot) SchedulerConfig() *SchedulerConfig { return s.meta.Scheduler }
+
+// ChecksImages reports whether the leader checks for newer images, which is the default. c may be nil.
+func (c *SchedulerConfig) ChecksImages() bool {
+	return c == nil || c.ImageChecks == nil || *c.ImageChecks
+}
 
 // poolConfig returns a pool's scheduler overrides, or the zero value if the pool does not exist.
 func (s *Snapshot) poolConfig(pool string) NodePoolSchedulerConfig {

@@ -122,6 +122,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"alert-receivers":    "secret",
 		"upgrade":            "only operators may read it",
 		"tag-digests":        "bookkeeping",
+		"image-checks":       "the jobs change with it",
 		"registry-logins":    "secret",
 		"stack-sources":      "secret",
 		"sso-issuers":        "restricted by ACLs",

@@ -64,6 +64,7 @@ func tables() []anyTable {
 		newTable(ssoIssuerTable()),
 		newTable(stackSourceTable()),
 		newTable(snapshotRestoreTable()),
+		newTable(imageCheckTable()),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -126,6 +127,12 @@ func (o *observation) addEvents(snap *state.Snapshot, date int64) {
 		}
 	}
 
+	if at := imageupdate.LastAnnounced(snap); at != 0 && recent(snap.Date(at)) {
+		if p := newerImagesEvent(snap, at); p != nil {
+			add(p)
+		}
+	}
+
 	for j := range snap.Jobs() {
 		if j.Version == 0 || !recent(snap.Date(j.SubmitTime)) {
 			continue
@@ -181,6 +188,27 @@ func rollbackEvent(snap *state.Snapshot, j *state.Job) *state.Problem {
 		Suggestions: []state.Suggested{
 			{Text: "Compare the versions", Command: suggest.Command("job history --diff", j.Namespace, j.ID)},
 		},
+	}
+}
+
+// newerImagesEvent lists the moved tags that were announced at a cluster time. It returns nil if no job has one.
+func newerImagesEvent(snap *state.Snapshot, at int64) *state.Problem {
+	var found []string
+	for j := range snap.Jobs() {
+		for _, n := range imageupdate.Newer(snap, j) {
+			if imageupdate.CheckOf(snap, n).Announced == at {
+				found = append(found, fmt.Sprintf("%s in job %s/%s", n.Image, n.Namespace, n.JobID))
+			}
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+
+	return &state.Problem{
+		Kind: "newer-images", Since: snap.Date(at), Subject: state.Subject{Type: "cluster", Name: "Cluster"},
+		What: "newer images are available", Why: "These tags have moved: " + strings.Join(found, ", ") + ".",
+		Suggestions: []state.Suggested{{Text: "List them", Command: suggest.Command("image outdated", "*")}},
 	}
 }
 

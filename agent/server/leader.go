@@ -77,7 +77,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	}
 
 	snap := s.store.Snapshot()
-	clock := newClusterClock(snap, s.cfg.Clock())
+	clock, lastEntry := newClusterClock(snap, s.cfg.Clock()), snap.Date(snap.LatestTime())
 	t := &term{
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
 		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024),
@@ -136,6 +136,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.manageBackups(ctx) })
 	g.Go(func() error { return t.manageUpgrades(ctx) })
 	g.Go(func() error { return t.recordTags(ctx) })
+	g.Go(func() error { return t.watchImages(ctx, lastEntry) })
 	g.Go(func() error { return t.followPeers(ctx) })
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)

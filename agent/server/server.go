@@ -32,6 +32,7 @@ import (
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/stacksource"
 	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
@@ -118,7 +119,8 @@ type Server struct {
 	catalog    catalog.Builder
 	term       atomic.Pointer[term] // nil unless this server is the leader
 
-	refresher atomic.Pointer[imageshare.Refresher] // nil until the API server exists
+	refresher    atomic.Pointer[imageshare.Refresher] // nil until the API server exists
+	imageWatcher atomic.Pointer[imageupdate.Watcher]  // likewise
 
 	serveSource stacksource.ServeFunc // set by the API server before this one runs
 

@@ -41,6 +41,7 @@ func auditedObjects() map[string]string {
 		"job.stop":           "job default/web",
 		"job.tag":            `tag "stable" of job default/web`,
 		"job.untag":          `removal of tag "old" of job default/web`,
+		"job.update":         "job default/web",
 		"stack.delete":       "stack default/shop",
 		"stack.revert":       "stack default/shop to version 0",
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,11 +12,15 @@ import (
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/state"
 )
 
 // imageRefreshUser is an optional extension of ImageProtocol.
-type imageRefreshUser interface{ UseImageRefresher(imageshare.Refresher) }
+type imageRefreshUser interface {
+	UseImageRefresher(imageshare.Refresher)
+	UseImageWatcher(imageupdate.Watcher)
+}
 
 // ownCall returns the call for the leader's queries outside a request. Only a job's namespace restricts it.
 func (s *Server) ownCall(ctx context.Context) *call {
@@ -110,11 +115,21 @@ func (s *Server) newestVersion(
 
 	resolver.Describe(ctx, &s.platforms, time.Now(), job)
 	job.DropHooks()
-	job.Reason = "took the newest build of " + pins[0].Image
+	job.Reason = newestReason(pins)
 	return &state.RegisterJob{
 		Job: job, EnforceIndex: true, JobModifyIndex: old.JobModifyIndex, Time: s.b.Now(),
 		Submission: snap.Submission(old.Namespace, old.ID, old.Version),
 	}, pins, warnings, nil
+}
+
+// newestReason returns the Reason of a version that has new digests.
+func newestReason(pins []api.ImagePin) string {
+	var images []string
+	for _, p := range pins {
+		images = append(images, p.Image)
+	}
+	slices.Sort(images)
+	return "took the newest build of " + strings.Join(slices.Compact(images), ", ")
 }
 
 // refreshImages implements imageshare.Refresher.
@@ -149,10 +164,14 @@ func (s *Server) registerNewest(ctx context.Context, key state.JobKey) (warnings
 	if err := s.admitPlatforms(snap, *cmd); err != nil {
 		return warnings, err
 	}
+	return warnings, s.proposeOwn(ctx, *cmd)
+}
 
-	value, _, err := s.b.Writer.Propose(ctx, *cmd)
+// proposeOwn commits a command outside a request.
+func (s *Server) proposeOwn(ctx context.Context, cmd state.Command) error {
+	value, _, err := s.b.Writer.Propose(ctx, cmd)
 	if refused, ok := value.(error); ok {
-		err = refused
+		return refused
 	}
-	return warnings, err
+	return err
 }

@@ -15,12 +15,13 @@ import (
 
 func imageHandlers() handlers {
 	return handlers{
-		"image.list":    read(listImages, watchImages),
-		"image.import":  importImage,
-		"image.layers":  withBody(findStoredLayers),
-		"image.read":    read(readImage, nil),
-		"image.remove":  respond(removeImage),
-		"image.resolve": withBody(resolveImages),
+		"image.list":     read(listImages, watchImages),
+		"image.import":   importImage,
+		"image.layers":   withBody(findStoredLayers),
+		"image.read":     read(readImage, nil),
+		"image.remove":   respond(removeImage),
+		"image.outdated": respond(listOutdated),
+		"image.resolve":  withBody(resolveImages),
 	}
 }
 

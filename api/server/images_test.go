@@ -260,3 +260,18 @@ func (imagesFake) Restore(_ context.Context, _ string, archive io.Reader) error 
 	_, err := io.Copy(io.Discard, archive)
 	return err
 }
+
+// giveOlderBuild pins the job "web" to a digest that the registry has replaced.
+func giveOlderBuild(m *matrix) { olderBuildUpdate(m) }
+
+// olderBuildUpdate is like giveOlderBuild, and returns the request that updates the job.
+func olderBuildUpdate(m *matrix) any {
+	m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+	job := testJob("web", 1)
+	task := &job.TaskGroups[0].Tasks[0]
+	task.Driver, task.Config = "docker", map[string]any{"image": "example.com/web:1@sha256:" + strings.Repeat("0", 64)}
+	stored := m.h.must(state.RegisterJob{Job: job}).(state.RegisterJobResult)
+
+	pin := api.ImagePin{TaskGroup: "web", Task: "server", Image: "example.com/web:1", Digest: testDigest()}
+	return api.JobUpdateRequest{JobID: "web", JobModifyIndex: stored.JobModifyIndex, Pins: []api.ImagePin{pin}}
+}

@@ -33,6 +33,8 @@ func jobHandlers() handlers {
 		"job.scale-status": read(readScaleStatus, watchJob),
 		"advice":           respond(readAdvice),
 		"job.revert":       withBody(revertJob),
+		"job.update":       withBody(updateImages),
+		"job.update.plan":  respond(planImageUpdate),
 		"job.pull":         withBody(pullJob),
 	}
 }

@@ -160,7 +160,10 @@ func commonFixtures() map[string]fixture {
 		"image.resolve": {body: func(*matrix) any {
 			return api.ImageResolveRequest{Images: []api.ImageQuestion{{Image: "app:1"}}}
 		}},
-		"image.blob": {as: "s1", id: imageDigest, unknown: api.CodeInvalid},
+		"image.outdated":  {prepare: giveOlderBuild},
+		"job.update.plan": {prepare: giveOlderBuild, query: "job=web"},
+		"job.update":      {body: olderBuildUpdate},
+		"image.blob":      {as: "s1", id: imageDigest, unknown: api.CodeInvalid},
 		"node-protocol.images.restore": {as: "s1", id: imageDigest, unknown: api.CodeInvalid,
 			body: func(*matrix) any { return []byte("an archive") }},
 		"node-protocol.images": {as: "n1",

@@ -170,6 +170,7 @@ func setSchedulerConfig(c *call, req *api.SchedulerConfigRequest) (*api.Schedule
 			MemoryOversubscriptionEnabled: req.MemoryOversubscriptionEnabled,
 			RejectJobRegistration:         req.RejectJobRegistration,
 			PreemptionConfig:              req.PreemptionConfig,
+			ImageChecks:                   req.ImageChecks,
 		},
 	}
 	if p := req.PreemptionConfig; p != nil && *p == c.s.b.State.Snapshot().Preemption() {

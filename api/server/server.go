@@ -71,7 +71,8 @@ type Server struct {
 	copyMemory           limit.Pool   // bytes of such copies that readers hold
 	polls                api.PollEncoder
 	runChecks            runChecks
-	hops                 hops // requests that are waiting on the leader
+	imageChecks          sync.Mutex // held while rows of state.ImageCheck are read and rewritten
+	hops                 hops       // requests that are waiting on the leader
 	watching             atomic.Bool
 	aclCache             acl.Book
 	clock                followerClock
@@ -133,6 +134,7 @@ func New(b Backend) (*Server, error) {
 	s.local = s.lazyMux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
 	if leader, ok := b.ImageNodes.(imageRefreshUser); ok {
 		leader.UseImageRefresher(s.refreshImages)
+		leader.UseImageWatcher(s.watchTags)
 	}
 	if leader, ok := b.Sources.(sourceAPIUser); ok {
 		leader.UseAPI(s.serveSource)

@@ -208,6 +208,7 @@ func (h *storyCluster) idOf(name string) string {
 // testedElsewhere maps the commands that cannot succeed in a story to the tests that cover them.
 var testedElsewhere = map[string]string{
 	"drover backup cancel":      "the tests of agent/server/internal/offsite",
+	"drover job update":         "TestJobUpdateChangesOnlyTheMovedTag",
 	"drover registry login":     "TestRegistryLogin",
 	"drover registry logout":    "TestRegistryLogin",
 	"drover sso add":            "TestSSOCommands",

@@ -20,6 +20,7 @@ var notRun = map[string]string{
 	"docker compose stop":         "needs Docker; its procedure stops a copy of the project instead",
 	"docker run --rm -v":          "needs Docker; its procedure exports the same kind of archive",
 	"drover registry login":       "needs a registry on the internet; TestRegistryLogin of cmd/drover has its own",
+	"drover job update":           "needs a registry whose tags move; make test-peers has its own",
 	"systemctl reboot":            "needs systemd; make test-vm reboots a node",
 	"drover alert configure":      "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
 	"drover alert test":           "needs a receiver on the internet; alerts.txt of cmd/drover has its own",

@@ -86,6 +86,8 @@ var terms = []term{
 	{regexp.MustCompile(`^update\.fall_back_together$`), KindOther, "rollback with the others", false},
 	{regexp.MustCompile(`^update\.snapshot$`), KindOther, "snapshot before updates", true},
 	{regexp.MustCompile(`^update\.revert_data$`), KindOther, "automatic restore of data", false},
+	{regexp.MustCompile(`^update\.newer_images$`), KindOther, "newer images", false},
+	{regexp.MustCompile(`^update\.image_age$`), KindOther, "wait before an automatic update", false},
 	{regexp.MustCompile(`^volume\.(.+)\.capacity$`), KindOther, "size of volume $1", false},
 	{regexp.MustCompile(`^volume\.(.+)\.replicas$`), KindOther, "replicas of volume $1", false},
 	{sourcePath, KindVolume, "volume", false},

@@ -109,9 +109,10 @@ func ranSince(snap *state.Snapshot, j, stable *state.Job, key string) bool {
 }
 
 // keptGroups returns the groups that have run with their new version and must not return to the old one, because their
-// data is not restored. auto_revert returns all groups.
+// data is not restored. auto_revert returns all groups, unless newer_images implies it.
 func keptGroups(snap *state.Snapshot, j, stable *state.Job, restored []string) (kept []string) {
-	if slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Update.AutoRevert }) {
+	isAuto := func(g state.TaskGroup) bool { return g.Update.NewerImages == state.NewerImagesAuto }
+	if slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Update.AutoRevert && !isAuto(g) }) {
 		return nil
 	}
 
@@ -121,6 +122,9 @@ func keptGroups(snap *state.Snapshot, j, stable *state.Job, restored []string) (
 	}
 	for _, g := range j.TaskGroups {
 		forbidden := (g.Update.NoFallback && !g.Update.FallBackTogether) || g.MayComplete()
+		if isAuto(g) {
+			forbidden = g.KeepsData() || g.MayComplete()
+		}
 		changed := stable.Group(g.Name) != nil && !state.SameWork(stable, j, g.Name)
 		if forbidden && changed && ran[g.Name] && !slices.Contains(restored, g.Name) {
 			kept = append(kept, g.Name)

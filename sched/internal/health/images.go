@@ -5,11 +5,12 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
-// maxImageWarnings limits the jobs whose unverified images are reported.
+// maxImageWarnings limits the jobs that each kind of warning reports.
 const maxImageWarnings = 20
 
 // checkImages reports the jobs that run from invalid or unverified images.
@@ -34,6 +35,23 @@ func (o *overview) checkImages() {
 	}
 	for _, p := range unverified {
 		o.warn(p)
+	}
+}
+
+// checkImageUpdates warns of the jobs that set newer_images = "auto" and cannot be updated.
+func (o *overview) checkImageUpdates() {
+	warnings := 0
+	for j := range o.snap.Jobs() {
+		if !j.UpdatesImages() || !o.visible(j.Namespace) || warnings == maxImageWarnings {
+			continue
+		}
+		if why := imageupdate.Obstacle(o.snap, j, o.out.Now); why != "" {
+			warnings++
+			o.warn(state.Problem{
+				Kind: state.ProblemRegistry, Subject: subjectOf(j), What: "job is not updated automatically", Why: why,
+				Suggestions: []state.Suggested{{Text: "Update it now", Command: jobCommand("update", j)}},
+			})
+		}
 	}
 }
 

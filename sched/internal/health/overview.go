@@ -104,6 +104,7 @@ func (in Input) Overview(
 	o.checkSources()
 	o.checkQuotas()
 	o.checkRegistryLogins()
+	o.checkImageUpdates()
 	o.checkPoolVolumes()
 	o.checkVolumeNames()
 	o.checkRoutes()

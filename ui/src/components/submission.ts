@@ -45,6 +45,7 @@ const nonSpecFields = new Set([
   "AdoptedPods",
   "ImagePlatforms",
   "ScheduleOf",
+  "TriedImages",
   "Hold",
   "OneOff",
   "Origin",

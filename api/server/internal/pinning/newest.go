@@ -1,6 +1,7 @@
 package pinning
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -23,34 +25,79 @@ func (r *Resolver) Newest(
 		return nil, []string{"job registration is paused, so a newer build is not deployed"}, nil
 	}
 
-	tagged, warnings := r.withoutOwnDigests(j, selected)
-	queries := map[queryKey]*query{}
-	tags, err := r.tags(&api.JobPinRequest{}, tagged, queries)
-	if err == nil {
-		err = r.askAll(ctx, queries)
-	}
+	uses, warnings := r.takingNewest(j, selected)
+	queries, err := r.resolveAgain(ctx, uses)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	for _, x := range tags {
-		// A mirror could replace a build by an older one.
-		if x.query != nil && x.query.answer.RegistryError == "" {
-			x.Digest = x.query.answer.Digest
-		}
-		switch current := j.Group(x.TaskGroup).Task(x.Task).ImageDigest(); x.Digest {
-		case current:
+	for i, u := range uses {
+		switch q := queries[i]; q.newest() {
+		case u.Digest:
 		case "":
-			warnings = append(warnings, x.query.warning(current))
+			warnings = append(warnings, q.warning(u.Digest))
 		default:
-			pins = addWithSiblings(pins, j.Group(x.TaskGroup), x.ImagePin)
+			pin := api.ImagePin{Task: u.Task.Name, TaskGroup: u.Group.Name, Digest: q.newest()}
+			pin.Imported = q.answer.Imported
+			pins = addWithSiblings(pins, u.Group, pin)
 		}
 	}
 
-	j.TaskGroups = cloneConfigs(j.TaskGroups)
-	api.ApplyPins(j, pins)
+	SetDigests(j, pins)
 	slices.Sort(warnings)
 	return pins, slices.Compact(warnings), nil
+}
+
+// Check resolves the tags of pinned images again, and returns a result for each.
+func (r *Resolver) Check(ctx context.Context, uses []imageupdate.Use) (results []imageupdate.Result) {
+	var admitted []imageupdate.Use
+	refusals := map[*state.Job]error{}
+	for _, u := range uses {
+		if _, known := refusals[u.Job]; !known {
+			refusals[u.Job] = r.Snapshot.CheckNamespace(u.Job) // as in Pin
+		}
+		if err := refusals[u.Job]; err != nil {
+			results = append(results, imageupdate.Result{Use: u, Error: err.Error()})
+		} else {
+			admitted = append(admitted, u)
+		}
+	}
+
+	queries, _ := r.resolveAgain(ctx, admitted) // a panic is recorded, and leaves its query without an answer
+	for i, u := range admitted {
+		result := imageupdate.Result{Use: u, Newest: queries[i].newest()}
+		if result.Newest == "" {
+			result.Error = cmp.Or(queries[i].reason(), "the registry gave no valid digest")
+		}
+		results = append(results, result)
+	}
+	return results
+}
+
+// resolveAgain returns an answered query for the tag of each use. Equal queries are sent once.
+func (r *Resolver) resolveAgain(ctx context.Context, uses []imageupdate.Use) (answered []*query, _ error) {
+	queries := map[queryKey]*query{}
+	for _, u := range uses {
+		q, err := r.queryFor(u.Job, u.Group, u.Task, u.Image)
+		if img := r.Snapshot.FindImage(state.ImageRef{Name: u.Name}); img != nil {
+			q.answer = api.ImageAnswer{Digest: img.Digest, Imported: true}
+		} else if err != nil {
+			q.answer.Error = err.Error()
+		} else {
+			q = cmp.Or(queries[q.queryKey], q)
+			queries[q.queryKey] = q
+		}
+		answered = append(answered, q)
+	}
+	return answered, r.askAll(ctx, queries)
+}
+
+// newest returns the digest of an answer, or "". That of a mirror could replace a build by an older one.
+func (q *query) newest() string {
+	if q.answer.RegistryError != "" || !state.ValidDigest(q.answer.Digest) {
+		return ""
+	}
+	return q.answer.Digest
 }
 
 // addWithSiblings adds a pin for its task, and for the others in the group that have the same tag and build. Otherwise
@@ -98,63 +145,54 @@ func OutdatedBuilds(snap *state.Snapshot, j *state.Job, selected api.JobPullRequ
 	return slices.Compact(warnings)
 }
 
-// withoutOwnDigests returns a copy of a job in which only the tasks to resolve have an image, without its digest.
-func (r *Resolver) withoutOwnDigests(j *state.Job, selected api.JobPullRequest) (_ *state.Job, warnings []string) {
-	tagged := *j
-	tagged.TaskGroups = cloneConfigs(j.TaskGroups)
-	for i := range tagged.TaskGroups {
-		g := &tagged.TaskGroups[i]
-		for k := range g.Tasks {
-			t := &g.Tasks[k]
-			image, ref := imageOf(t)
-			tag, _, _ := strings.Cut(image, "@")
-			delete(t.Config, "image")
-
-			if !takesNewest(selected, g, t) || ref.Name == "" || ref.Digest == "" {
-				continue
-			}
-			switch source := r.sourceWith(j, g.Name, t.Name, ref.Digest); {
-			case source == nil:
-				warnings = append(warnings, fmt.Sprintf("image %s keeps its digest %s, because the job was submitted "+
-					"with it, and without a job file", tag, state.ShortDigest(ref.Digest)))
-			case !namesDigest(source, ref.Digest):
-				t.Config["image"] = tag
-			}
-		}
-	}
-	return &tagged, warnings
-}
-
-// sourceWith returns the file of the newest version of a job in which a task has a digest, or nil. Versions that the
-// cluster has created may have no file.
-func (r *Resolver) sourceWith(j *state.Job, group, task, digest string) *state.Submission {
-	for _, v := range r.Snapshot.JobVersions(j.Namespace, j.ID) {
-		g := v.Group(group)
-		if v.CreateIndex != j.CreateIndex || g == nil || g.Task(task) == nil || g.Task(task).ImageDigest() != digest {
+// takingNewest returns the selected tasks that ask for the newest build, and whose digest the cluster has chosen.
+func (r *Resolver) takingNewest(j *state.Job, selected api.JobPullRequest) (uses []imageupdate.Use, warnings []string) {
+	for _, u := range imageupdate.Pinned(j) {
+		if !takesNewest(selected, u.Group, u.Task) {
 			continue
 		}
-		if source := r.Snapshot.Submission(v.Namespace, v.ID, v.Version); source != nil {
-			return source
+
+		switch source := u.Source(r.Snapshot); {
+		case source == nil:
+			warnings = append(warnings, fmt.Sprintf("image %s keeps its digest %s, because the job was submitted "+
+				"with it, and without a job file", u.Image, state.ShortDigest(u.Digest)))
+		case !imageupdate.NamesDigest(source, u.Digest):
+			uses = append(uses, u)
 		}
 	}
-	return nil
+	return uses, warnings
 }
 
-// namesDigest reports whether a user has written a digest, which then stays.
-func namesDigest(source *state.Submission, digest string) bool {
-	_, digits, _ := strings.Cut(digest, ":")
-	texts := append(slices.Collect(maps.Values(source.VariableFlags)), source.Source, source.Variables)
-	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, digits) })
+// keepIfTried replaces the digest of a resolved tag by the stored one, if a job with automatic updates has had it
+// before. Submitting the job's file then undoes no rollback. A request for a single task asks for the current build.
+func keepIfTried(req *api.JobPinRequest, stored, j *state.Job, pin *api.ImagePin) (warnings []string) {
+	automatic := j.Group(pin.TaskGroup).Update.NewerImages == state.NewerImagesAuto
+	if !automatic || req.Task != "" || pin.Imported || pin.Unchanged || stored == nil || stored.Stop {
+		return nil
+	}
+
+	ref, _ := state.ParseImage(pin.Image) // it has been resolved
+	current, _ := storedDigest(stored, *pin)
+	if current == "" || current == pin.Digest || !imageupdate.Tried(stored, ref.Name, pin.Digest) {
+		return nil
+	}
+
+	warning := fmt.Sprintf("image %s keeps its digest %s, because job %q has tried the tag's current build before; to "+
+		"deploy that again, run %s", pin.Image, state.ShortDigest(current), j.ID,
+		suggest.Inline("job update", j.Namespace, j.ID))
+	pin.Digest = current
+	return []string{warning}
 }
 
-// cloneConfigs returns groups in which the configs of tasks may be changed.
-func cloneConfigs(groups []state.TaskGroup) []state.TaskGroup {
-	groups = slices.Clone(groups)
-	for i := range groups {
-		groups[i].Tasks = slices.Clone(groups[i].Tasks)
-		for k := range groups[i].Tasks {
-			groups[i].Tasks[k].Config = maps.Clone(groups[i].Tasks[k].Config)
+// SetDigests applies pins to j, a shallow copy of a stored job.
+func SetDigests(j *state.Job, pins []api.ImagePin) {
+	j.TaskGroups = slices.Clone(j.TaskGroups)
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		g.Tasks = slices.Clone(g.Tasks)
+		for k := range g.Tasks {
+			g.Tasks[k].Config = maps.Clone(g.Tasks[k].Config)
 		}
 	}
-	return groups
+	api.ApplyPins(j, pins)
 }

@@ -25,7 +25,8 @@ func (r *Resolver) Resolve(ctx context.Context, tag imageshare.TaskImage) images
 // queryFor returns a query for an image with the credentials of a task, or else the stored login of its namespace.
 func (r *Resolver) queryFor(j *state.Job, g *state.TaskGroup, t *state.Task, image string) (*query, error) {
 	auth, complete := r.auth(j, g, t)
-	q := &query{queryKey: queryKey{image: image, auth: auth, incomplete: !complete}, job: j, group: g}
+	key := queryKey{namespace: j.Namespace, image: image, auth: auth, incomplete: !complete}
+	q := &query{queryKey: key, job: j, group: g}
 	if !auth.Empty() {
 		return q, nil
 	}

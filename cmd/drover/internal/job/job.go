@@ -29,6 +29,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newJobHistory(a),
 		newJobTag(a),
 		newJobPromote(a),
+		newJobUpdate(a),
 		newJobRevert(a),
 		newJobAllocs(a),
 		newJobLogs(a),

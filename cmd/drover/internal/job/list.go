@@ -66,7 +66,12 @@ func jobList(allNamespaces bool) cli.List[api.JobListItem] {
 			{Header: "Restarts", Cell: func(j api.JobListItem) string {
 				return strconv.Itoa(sumGroups(j.JobSummary, func(g api.GroupSummary) int { return g.Restarts }))
 			}},
-			{Header: "Condition", Cell: func(j api.JobListItem) string { return formatCondition(j.JobSummary) }},
+			{Header: "Condition", Cell: func(j api.JobListItem) string {
+				if j.NewerImages > 0 {
+					return formatCondition(j.JobSummary) + "; newer image available"
+				}
+				return formatCondition(j.JobSummary)
+			}},
 		},
 	}
 }

@@ -212,6 +212,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	}
 	if !o.short {
 		problems.WriteOfJob(w, st.Namespace, st.Health)
+		writeNewerImages(w, st.NewerImages)
 	}
 	if o.short || st.StartsRuns() {
 		return nil

@@ -53,6 +53,7 @@ func writeSchedulerConfig(w io.Writer, c *state.SchedulerConfig) error {
 		"Memory Oversubscription", strconv.FormatBool(c.MemoryOversubscriptionEnabled),
 		"Reject Job Registration", strconv.FormatBool(c.RejectJobRegistration),
 		"Preemption", job.FormatPreemption(c.PreemptionConfig),
+		"Image Checks", strconv.FormatBool(c.ChecksImages()),
 		"Modify Index", strconv.FormatUint(c.ModifyIndex, 10),
 	)
 }
@@ -61,6 +62,7 @@ func newSchedulerSet(a *cli.App) *cobra.Command {
 	var req api.SchedulerConfigRequest
 	var check cli.OptionalUint
 	var preempt job.PreemptionFlags
+	var imageChecks bool
 	cmd := &cobra.Command{
 		Use:   "set-config",
 		Short: "Update the scheduler configuration",
@@ -83,7 +85,7 @@ priority is at least 10 lower. By default, only system jobs preempt.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			changed := cmd.Flags().Changed
 			if !changed("scheduler-algorithm") && !changed("memory-oversubscription") &&
-				!changed("reject-job-registration") && !preempt.Changed(changed) {
+				!changed("reject-job-registration") && !changed("image-checks") && !preempt.Changed(changed) {
 				return errors.New("nothing to set: use a flag such as --scheduler-algorithm")
 			}
 			c, err := a.Client()
@@ -104,6 +106,9 @@ priority is at least 10 lower. By default, only system jobs preempt.`,
 			if !changed("reject-job-registration") {
 				req.RejectJobRegistration = current.RejectJobRegistration
 			}
+			if changed("image-checks") {
+				req.ImageChecks = &imageChecks
+			}
 			req.PreemptionConfig = preempt.Apply(current.PreemptionConfig, changed)
 			cas := check.Or(current.ModifyIndex) // check-and-set, so that a concurrent update is not overwritten
 			if _, err := c.SetSchedulerConfig(cmd.Context(), req, &cas, api.WriteOptions{}); err != nil {
@@ -118,6 +123,7 @@ priority is at least 10 lower. By default, only system jobs preempt.`,
 	fs.BoolVar(&req.MemoryOversubscriptionEnabled, "memory-oversubscription", false,
 		"allow tasks to use memory up to their memory_max")
 	fs.BoolVar(&req.RejectJobRegistration, "reject-job-registration", false, "reject new and changed jobs")
+	fs.BoolVar(&imageChecks, "image-checks", true, "check registries for newer images, and allow automatic updates")
 	preempt.AddFlags(fs)
 	fs.Var(&check, "check-index", "update only if the configuration has this modify `index`")
 	cli.CompleteFlag(cmd, "scheduler-algorithm", []string{state.AlgorithmBinPack, state.AlgorithmSpread})

@@ -20,9 +20,9 @@ import (
 
 // NewImageCommand returns the `image` command.
 func NewImageCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("image", "Manage images that are imported without a registry",
+	return cli.SuggestFor(cli.NewGroupCommand("image", "Manage imported images, and find newer images in registries",
 		"  docker save app:1 | drover image import -\n  drover image list",
-		newImageImport(a), newImageList(a), newImageInfo(a), newImageRemove(a), newImagePrune(a)),
+		newImageImport(a), newImageList(a), newImageInfo(a), newImageRemove(a), newImagePrune(a), newImageOutdated(a)),
 		"images")
 }
 

@@ -23,6 +23,7 @@ func changes() []change {
 		{"pod", 3, 1, (*editor).makePod},
 		{"on-failure", 3, 1, func(e *editor) { toggle(&e.group.OnFailure); e.group.AutoRevert = true }},
 		{"before", 6, 1, func(e *editor) { toggle(&e.job.Before) }},
+		{"newer-images", 2, 1, func(e *editor) { e.job.NewerImages = oneOf(e, "auto", "ignore", "") }},
 		{"multiregion", 2, 1, func(e *editor) { toggle(&e.job.Multiregion) }},
 	}...)
 }

@@ -17,6 +17,8 @@ type Job struct {
 
 	Multiregion bool // the only region is the cluster's own, and sets the lowest count
 	Before      bool // see BeforeTask
+
+	NewerImages string // of all groups, which share their image
 }
 
 // Group is a task group.

@@ -130,6 +130,8 @@ func (f *file) update(g *Group) {
 	f.lineIf(g.OnFailure, "no_fallback = true")
 	f.lineIf(g.AutoRevert, "auto_revert = true")
 	f.snapshots(g)
+	f.lineIf(f.job.NewerImages != "", "newer_images = %q", f.job.NewerImages)
+	f.lineIf(f.job.NewerImages == "auto", `image_age = "72h"`)
 	f.line("}")
 }
 

@@ -11,6 +11,7 @@ func (j *Job) adjust() {
 		if j.PerNode() {
 			g.Count = 1
 		}
+		g.AutoRevert = g.AutoRevert || j.NewerImages == "auto"
 		if j.Batch() {
 			g.Update, g.AutoRevert = NoUpdateBlock, false
 		}
@@ -63,6 +64,10 @@ func (g *Group) validNetwork() bool {
 }
 
 func (g *Group) validUpdate(j *Job) bool {
+	if j.NewerImages == "auto" && (j.Batch() || len(g.Volumes) > 0) {
+		return false
+	}
+
 	switch g.Update {
 	case Canary, BlueGreen:
 		return j.PerNode() || !g.HasStaticPort() // a canary runs beside the old allocations

@@ -1,0 +1,157 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/fake"
+)
+
+const otherTag = "example.com/db:1"
+
+// twoGroups returns a job whose group app runs example.com/app:1, and whose group db runs otherTag.
+func twoGroups(appUpdate, dbUpdate string) string {
+	group := func(name, image, update string) string {
+		return fmt.Sprintf(`
+  group %q {
+    update {
+      %s
+    }
+    task "t" {
+      driver = "fake"
+      config { image = %q }
+    }
+  }
+`, name, update, image)
+	}
+	return `job "shop" {` + group("app", "example.com/app:1", appUpdate) + group("db", otherTag, dbUpdate) + "}"
+}
+
+func (h *storyCluster) allocOfGroup(job, group string) (id string) {
+	h.t.Helper()
+	allocs, _, err := h.api.JobAllocations(h.t.Context(), job, api.QueryOptions{})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	for _, a := range allocs {
+		if a.TaskGroup == group && a.DesiredStatus == "run" {
+			id += a.ID
+		}
+	}
+	return id
+}
+
+func TestJobUpdateChangesOnlyTheMovedTag(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("1")
+		h.machine.Publish(otherTag, buildDigest("7"))
+		file := h.file("shop.hcl", twoGroups("", ""))
+		h.must("apply", "-f", file, "--stack", "shop", "--yes")
+		h.must("job", "scale", "shop", "app", "2")
+		db := h.allocOfGroup("shop", "db")
+		h.wantOutput("image outdated", 0, "No job has a tag that has moved")
+		h.wantOutput("job update shop", 0, "already has the newest builds")
+
+		h.push("2")
+		h.wantOutput("image outdated", 0, "shop", "example.com/app:1", "22222222", "manual")
+		h.wantOutput("job status", 0, "newer image available")
+		h.wantOutput("job status shop", 0, "Newer Images", "drover job update shop")
+		h.pipe("n\n", "job update shop", 1, "nothing was updated")
+		h.wantDigests("shop", "17")
+
+		h.pipe("y\n", "job update shop", 0, `Group "db": 1 unchanged`)
+		h.wantDigests("shop", "27")
+		h.waitAllocs("shop", 3, "running")
+		h.wantOutput("job inspect --hcl shop", 0, `image = "example.com/app:1"`)
+		h.wantOutput("stack status shop", 0, "took the newest build of example.com/app:1")
+		if out := h.must("job", "status"); strings.Contains(out, "newer") {
+			t.Errorf("the notice remains:\n%s", out)
+		}
+
+		h.must("stack", "revert", "shop", "--yes")
+		h.wantDigests("shop", "17")
+		h.must("job", "update", "shop", "--yes")
+		app := h.allocOfGroup("shop", "app")
+		h.must("apply", "-f", file, "--stack", "shop", "--yes")
+		if app != h.allocOfGroup("shop", "app") || db != h.allocOfGroup("shop", "db") {
+			t.Error("a group was replaced although its image is unchanged")
+		}
+
+		h.stopRegistry()
+		h.wantOutput("image outdated", 1, "unknown", "could not be checked: the registry is down")
+		h.wantOutput("job update shop --yes", 1, "may not be up to date", "the registry is down")
+		h.must("job", "stop", "shop")
+		h.wantOutput("job update shop --yes", 1, "is stopped")
+	})
+}
+
+func TestJobUpdateRefusesAnOutdatedPlan(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.push("1")
+		h.must("job", "run", h.file("web.hcl", `job "web" {`+pullingGroup("g", "", false)+"}"))
+		h.push("2")
+		plan, err := h.api.PlanJobUpdate(t.Context(), "web", api.QueryOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		update := func(index uint64, pin api.ImagePin) error {
+			req := &api.JobUpdateRequest{JobID: "web", JobModifyIndex: index, Pins: []api.ImagePin{pin}}
+			_, err := h.api.UpdateJob(t.Context(), req, api.WriteOptions{})
+			return err
+		}
+
+		foreign := plan.Pins[0]
+		foreign.Image = otherTag
+		if err := update(plan.JobModifyIndex, foreign); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("another image: %v, want a conflict", err)
+		}
+		h.must("job", "scale", "web", "2")
+		if err := update(plan.JobModifyIndex, plan.Pins[0]); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("a changed job: %v, want a conflict", err)
+		}
+		h.wantDigests("web", "1")
+	})
+}
+
+type quietProgram struct{}
+
+func (quietProgram) Signal(syscall.Signal) {}
+func (quietProgram) Close()                {}
+
+func TestAutoOverridesNoFallbackOnlyInItsGroup(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) {
+			if strings.HasSuffix(fmt.Sprint(spec.Config["image"]), "0") {
+				return nil, errors.New("crashed")
+			}
+			return quietProgram{}, nil
+		})
+		h.push("1")
+		h.machine.Publish(otherTag, buildDigest("7"))
+		const asInCompose = "no_fallback = true\nmax_surge = 0\n"
+		h.must("job", "run", h.file("shop.hcl", twoGroups(asInCompose+`newer_images = "auto"`, asInCompose)))
+		time.Sleep(time.Minute)
+
+		h.push("0")
+		h.must("image", "outdated")
+		time.Sleep(4 * time.Minute)
+		h.wantDigests("shop", "17")
+		h.wantOutput("job status shop", 0, "v1 failed, rolled back", "tried before")
+		h.wantOutput("audit", 0, "image-update")
+
+		// The database may have migrated its data.
+		h.machine.Publish(otherTag, buildDigest("8"))
+		h.wantOutput("job update shop --yes", 1)
+		time.Sleep(2 * time.Minute)
+		h.wantDigests("shop", "08")
+	})
+}

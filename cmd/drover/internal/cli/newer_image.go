@@ -1,0 +1,19 @@
+package cli
+
+import (
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// FormatImageUpdate describes how a job gets a newer image.
+func FormatImageUpdate(n state.NewerImage) string {
+	switch {
+	case n.Tried:
+		return "manual (tried before)"
+	case n.Refusal != "":
+		return "refused (see drover health)"
+	case n.UpdateAt != 0:
+		return "automatic, from " + humanize.Time(n.UpdateAt)
+	}
+	return "manual"
+}

@@ -1,0 +1,128 @@
+package imageupdate
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/task/imagevolume"
+	"github.com/drover-io/drover/state"
+)
+
+// Actor identifies automatic updates in job versions and in the audit log.
+const Actor = "image-update"
+
+const (
+	// maxTurn is how long an update delays those of other jobs. It may be paused, or wait for a promotion.
+	maxTurn = time.Hour
+	// warnAfter is how long the checks of a tag fail before that is reported.
+	warnAfter = 48 * time.Hour
+)
+
+// Tried reports whether a job has had a digest for a tag, which is a state.ImageRef.Name.
+func Tried(j *state.Job, tag, digest string) bool {
+	return slices.Contains(j.TriedImages, tag+"@"+digest)
+}
+
+// longestAge returns the image_age that applies to a tag. Its groups are updated together.
+func longestAge(uses []Use, tag string) (age time.Duration) {
+	for _, u := range uses {
+		if u.Name == tag {
+			age = max(age, u.Group.Update.ImageAge)
+		}
+	}
+	return age
+}
+
+// laterBy adds a duration to a date, without overflowing.
+func laterBy(date int64, d time.Duration) int64 { return date + min(int64(d), math.MaxInt64-date) }
+
+// Due returns the newer images to which a job may be updated automatically at a date.
+func Due(snap *state.Snapshot, j *state.Job, date int64) []state.NewerImage {
+	due := slices.DeleteFunc(Newer(snap, j), func(n state.NewerImage) bool {
+		return n.UpdateAt == 0 || n.UpdateAt > date || n.Error != ""
+	})
+	if len(due) == 0 {
+		return nil
+	}
+
+	source := snap.StackSource(j.Namespace, j.Stack)
+	if paused := source != nil && source.Paused != ""; paused || !healthy(snap, j) {
+		return nil
+	}
+
+	kept := tagsWithImageVolume(snap, j)
+	return slices.DeleteFunc(due, func(n state.NewerImage) bool { return slices.Contains(kept, CheckOf(snap, n).Tag) })
+}
+
+// healthy reports whether a job has a finished deployment that works, to which a failed update can return.
+func healthy(snap *state.Snapshot, j *state.Job) bool {
+	r := j.Rollout
+	if r == nil || !r.Ended() || r.Failed() || snap.StableVersion(j, "") == nil {
+		return false
+	}
+
+	c := jobcondition.Of(snap, j)
+	settled := c.Code == state.JobIsServing || c.Code == state.JobIsSleeping || c.Code == state.JobIsRolledBack
+	return settled && c.Ready >= c.Wanted
+}
+
+// inProgress reports whether an automatic update of a job is being deployed or rolled back.
+func inProgress(snap *state.Snapshot, j *state.Job, date int64) bool {
+	deploying := !j.Stop && j.Rollout != nil && !j.Rollout.Ended()
+	recent := time.Duration(date-snap.Date(j.SubmitTime)) < maxTurn
+	return deploying && recent && (j.SubmittedBy == Actor || j.AutoReverted())
+}
+
+// tagsWithImageVolume returns the tags of the groups that keep data in the VOLUME of an image. No snapshot covers it.
+func tagsWithImageVolume(snap *state.Snapshot, j *state.Job) (tags []string) {
+	groups := map[string]bool{}
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.IsToRun() && imagevolume.Kept(a) {
+			groups[a.TaskGroup] = true
+		}
+	}
+
+	for _, u := range Pinned(j) {
+		if groups[u.Group.Name] {
+			tags = append(tags, u.Name)
+		}
+	}
+	return tags
+}
+
+// Obstacle returns why a job with automatic updates will get none until a user acts, or "".
+func Obstacle(snap *state.Snapshot, j *state.Job, date int64) string {
+	if j.Stop || snap.Passive() || !snap.SchedulerConfig().ChecksImages() {
+		return ""
+	}
+
+	uses := slices.DeleteFunc(Followed(snap, j), func(u Use) bool { return !u.automatic() })
+	if len(uses) == 0 {
+		return "Its images are imported, not pinned, or named with a digest, so no tag is checked. Deploy it with " +
+			"the tag of a registry, or remove newer_images."
+	}
+
+	kept := tagsWithImageVolume(snap, j)
+	for _, u := range uses {
+		if slices.Contains(kept, u.Name) {
+			return fmt.Sprintf("A group with image %s keeps data in a VOLUME of an image, which a rollback cannot "+
+				"restore. Mount a pool volume at that path, and set revert_data.", u.Image)
+		}
+
+		row := snap.ImageCheck(j.Namespace, u.Name)
+		if row != nil && row.Error != "" && time.Duration(date-snap.Date(row.FailingSince)) >= warnAfter {
+			return sentence.From(fmt.Sprintf("image %s could not be checked for two days: %s", u.Image, row.Error))
+		}
+	}
+
+	for _, n := range Newer(snap, j) {
+		if n.Refusal != "" {
+			return sentence.From(fmt.Sprintf("the newer build of image %s was refused: %s", n.Image, n.Refusal))
+		}
+	}
+	return ""
+}
