@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 
 	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/testing/need"
@@ -57,7 +58,7 @@ const giteaAPI = `curl -u acme:correct-horse https://git.example.com/api/v1/`
 func deployFromGit(l *lab, _ section) {
 	n1 := withGitea(l)
 	importRealNginx(n1, "1.28")
-	importRealNginx(n1, "1.29")
+	importRealNginx(n1, "1.29", "/bin/sh")
 	serves := func(version string) {
 		n1.shows(l.fill("curl -m 5 -H 'Host: shop.internal' 10.0.0.1"), "^"+version+"$")
 		n1.shows(`drover stack status shop`, "^Result += deployed$")
@@ -99,8 +100,11 @@ func deployFromGit(l *lab, _ section) {
 	status := giteaAPI + "repos/acme/infra/commits/$(git rev-parse HEAD)/status"
 	n1.shows(status, `"state":"success"`)
 	key := n1.sh("sops decrypt shop/app.env | cut -d= -f2")
-	n1.sh("! (drover job inspect --namespace shop shop; drover stack status shop --json) | grep " + key)
-	n1.shows("drover exec --namespace shop shop -- sh -c 'echo $SESSION_KEY'", "^"+key+"$")
+	out := n1.sh("drover job inspect --namespace shop shop && drover stack status shop")
+	if strings.Contains(out, key) {
+		l.t.Errorf("the secret is visible:\n%s", out)
+	}
+	n1.shows("drover exec --namespace shop shop -- /bin/sh -c 'echo $SESSION_KEY'", "^"+key+"$")
 
 	n1.sh("echo '    portz: [80]' >>shop/compose.yml && git commit -am Break && git push origin HEAD:main")
 	n1.shows(status, `"state":"failure"`)

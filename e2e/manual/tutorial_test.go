@@ -74,7 +74,7 @@ func useTestCA(members []*machine, host string) {
 }
 
 // importRealNginx imports a stand-in for the image nginx:tag, whose index page contains the tag.
-func importRealNginx(m *machine, tag string) {
+func importRealNginx(m *machine, tag string, hostPaths ...string) {
 	nginx, err := exec.LookPath("nginx")
 	m.lab.check(err)
 	m.importStandIn("nginx:"+tag, image.Config{
@@ -85,5 +85,5 @@ func importRealNginx(m *machine, tag string) {
 			"/usr/share/nginx/html/index.html": tag + "\n",
 			"/var/lib/nginx/.keep":             "",
 		},
-	}, nginx)
+	}, append(hostPaths, nginx)...)
 }

@@ -123,7 +123,8 @@ func (o *followOptions) buildRequest(a *cli.App, cmd *cobra.Command, args []stri
 	if path, isFile := strings.CutPrefix(o.statusToken, "@"); isFile || path == "-" {
 		o.statusToken = read("--status-token", path)
 	}
-	if o.req.CACert = ifGiven(cmd, "git-ca-cert", ""); o.caFile != "" {
+	o.req.CACert = ifGiven(cmd, "git-ca-cert", "")
+	if o.caFile != "" {
 		o.req.CACert = new(read("--git-ca-cert", o.caFile))
 	}
 
