@@ -201,6 +201,11 @@ func (r mockRun) submit(ctx context.Context, job *state.Job) error {
 	}
 	if j, _, err := r.client.Job(ctx, job.ID, q); err == nil {
 		req.Jobs[0].JobModifyIndex = j.JobModifyIndex
+		if image, ok := j.TaskGroups[0].Tasks[0].Config["image"]; ok { // as with --pin=keep
+			job.TaskGroups[0].Tasks[0].Config["image"] = image
+		}
+	} else if pins, err := r.client.PinJobs(ctx, &api.JobPinRequest{Jobs: []*state.Job{job}}); err == nil {
+		api.ApplyPins(job, pins.Pins[0])
 	}
 	_, err := r.client.ApplyJobs(ctx, &req, api.WriteOptions{})
 	return err

@@ -138,7 +138,9 @@ func (y *simulatedYear) checkTasks(context.Context, *Node) error {
 				return fmt.Errorf("Y3: %s is drained, but runs a task", n.Name)
 			}
 			spec, _ := n.Machine.Spec(id)
-			got = append(got, spec.Env["NOMAD_JOB_ID"]+"@"+spec.Env["VERSION"])
+			if job := spec.Env["NOMAD_JOB_ID"]; job != "shop" { // see checkDeployedOnce
+				got = append(got, job+"@"+spec.Env["VERSION"])
+			}
 		}
 	}
 

@@ -36,7 +36,7 @@ func TestSimulatedYear(t *testing.T) {
 				time.Sleep(time.Until(time.Date(2027, 1, 1+y.rand.IntN(365), 9, 0, 0, 0, time.UTC)))
 				ca.date.Store(y.now().Unix())
 
-				y.c = newSecureCluster(t, func(first *Node) { first.c.acme = ca.settings })
+				y.c = newSecureCluster(t, func(first *Node) { first.c.acme, first.c.git = ca.settings, y.stack.git.tools })
 				defer y.c.Close()
 				y.c.joinAll()
 				y.run()
@@ -57,6 +57,7 @@ type simulatedYear struct {
 	misled  atomic.Int64 // nanoseconds by which the clocks of all servers are wrong
 
 	runs      *runLedger
+	stack     yearStack
 	version   int               // of the job web
 	drained   *Node             // may be nil
 	outvoted  *Node             // the only server with a wrong clock; may be nil
@@ -69,10 +70,13 @@ type simulatedYear struct {
 func (y *simulatedYear) run() {
 	y.began = y.now()
 	y.createObjects()
+	y.followStack()
 
 	for _, event := range y.plan() {
 		y.deploy()
+		y.pushChanges()
 		y.pass(day + time.Duration(y.rand.Int64N(int64(day))))
+		y.awaitChanges()
 		y.runs.setBroken("backup", y.rand.IntN(3) == 0)
 		y.runs.setBroken("cleanup", y.rand.IntN(3) == 0)
 
@@ -80,10 +84,12 @@ func (y *simulatedYear) run() {
 		y.pass(day)
 		y.pass(week - y.now().Sub(y.began)%week)
 		y.must(nil, y.checkKept())
+		y.checkDeployedOnce()
 		y.measure()
 	}
 
 	y.checkGrowth()
+	y.checkAllDeployed()
 	y.startStoppedJobs()
 	y.logf("%d runs and %d certificates, in %s of virtual time", y.runs.count(), y.ca.serials.Load(),
 		(time.Since(y.began) - powerOutage).Round(time.Second))
