@@ -39,7 +39,8 @@ func (y *simulatedYear) followStack() {
 // pushChanges moves the tag and changes the directory, except in every third week.
 func (y *simulatedYear) pushChanges() {
 	s := &y.stack
-	if s.week++; s.week%3 == 0 {
+	s.week++
+	if s.week%3 == 0 {
 		s.git.pushUnrelated()
 		return
 	}

@@ -36,7 +36,9 @@ func TestSimulatedYear(t *testing.T) {
 				time.Sleep(time.Until(time.Date(2027, 1, 1+y.rand.IntN(365), 9, 0, 0, 0, time.UTC)))
 				ca.date.Store(y.now().Unix())
 
-				y.c = newSecureCluster(t, func(first *Node) { first.c.acme, first.c.git = ca.settings, y.stack.git.tools })
+				y.c = newSecureCluster(t, func(first *Node) {
+					first.c.acme, first.c.git = ca.settings, y.stack.git.tools
+				})
 				defer y.c.Close()
 				y.c.joinAll()
 				y.run()
