@@ -121,6 +121,16 @@ func TestRevertDataContinuesAfterAFailover(t *testing.T) {
 				l.settle("db")
 				l.wantRestored("pg", kept)
 				l.wantRestored("wal", kept)
+
+				// The former primary may have another snapshot of that name.
+				primary.Restart()
+				l.Eventually(5*time.Minute, func() error {
+					v, _, err := l.via.API.Volume(t.Context(), "pg", api.QueryOptions{})
+					if err == nil && !slices.ContainsFunc(v.Pool.Replicas(), v.Pool.Current) {
+						err = fmt.Errorf("the members are %+v", v.Pool.Members)
+					}
+					return err
+				})
 			})
 		})
 	}

@@ -84,6 +84,25 @@ func TestRevertDataBackAndForth(t *testing.T) {
 	})
 }
 
+func TestRevertDataPastVersionsThatNeededNoSnapshot(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		withWeb := func(release, web string) *state.Job {
+			job, g := releaseJob("db", release, "pg", "wal"), releaseJob("db", web).TaskGroups[0]
+			g.Name = "web"
+			job.TaskGroups = append(job.TaskGroups, g)
+			return job
+		}
+		l.deploy(withWeb("a", "1"))
+		l.deploy(withWeb("a", "2"))
+		l.deploy(withWeb("b", "2"))
+
+		l.mustRevertData("db", 0)
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+		l.wantData("wal", "", "+a-a+a")
+	})
+}
+
 func TestRevertDataAfterRollbacks(t *testing.T) {
 	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
 		l.deploy(releaseJob("db", "a", "pg"))
@@ -150,7 +169,7 @@ func TestRevertDataIsRefusedBeforeAnythingStops(t *testing.T) {
 		l.deploy(releaseJob("db", "d", "pg"))
 
 		_, err := l.revertData("db", 0)
-		l.wantRefusal(err, "version 1 of job \"db\" took no snapshot")
+		l.wantRefusal(err, "version 1 took no snapshot")
 
 		_, err = l.via.API.DeleteVolumeSnapshot(t.Context(), "pg", api.VolumeSnapshotRequest{Name: "update-db-2"},
 			api.WriteOptions{})

@@ -252,12 +252,17 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.V
 		return nil, err
 	}
 	if err := snap.CheckNoRestore(v.Key()); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("replace the contents of volume %q: %w", v.Name, err)
 	}
 	if moving(v) {
 		return nil, api.NewError(api.CodeConflict, "try again after the move", "volume %s is being moved", c.id())
 	}
-	if err := c.checkUnused(snap, v.Key(), v.NodeID, ""); err != nil {
+
+	var alternative string
+	if from.Name != "" && min(snap.Level(), on.node.Level) >= feature.UpdateSnapshots {
+		alternative = ", or use --stop-jobs"
+	}
+	if err := c.checkUnused(snap, v.Key(), v.NodeID, alternative); err != nil {
 		return nil, err
 	}
 

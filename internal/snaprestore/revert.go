@@ -86,11 +86,12 @@ func restored(u state.UpdateSnapshot) state.RestoredSnapshot {
 func (r Revert) check(snap *state.Snapshot, u state.UpdateSnapshot) error {
 	o, v := snap.VolumeOwner(u.Volume), snap.Volume(u.Volume)
 	refuse := func(why string) error {
-		return fmt.Errorf("%s, so its earlier data is unknown; choose a later version, or a snapshot from %s: %w", why,
-			suggest.Inline("volume snapshot list", o.Namespace, o.Name), state.ErrConflict)
+		return fmt.Errorf("revert job %q: %s, so its earlier data is unknown; choose a later version, or a "+
+			"snapshot from %s: %w", r.Job.ID, why, suggest.Inline("volume snapshot list", o.Namespace, o.Name),
+			state.ErrConflict)
 	}
 	if !u.Taken() {
-		return refuse(fmt.Sprintf("a rollback of job %q proceeded without a snapshot of volume %q", r.Job.ID, o.Name))
+		return refuse(fmt.Sprintf("a rollback proceeded without a snapshot of volume %q", o.Name))
 	}
 	if r.Base == nil || v == nil {
 		return nil
@@ -105,19 +106,26 @@ func (r Revert) check(snap *state.Snapshot, u state.UpdateSnapshot) error {
 		}
 
 		neverRan := d.Rollout.Unrestored || d.Job.JobModifyIndex < v.CreateIndex
-		lists := slices.ContainsFunc(d.Job.TaskGroups, func(g state.TaskGroup) bool {
-			return slices.Contains(g.Update.SnapshotVolumes(), o.Name)
-		})
-		unguarded := !lists && len(d.Rollout.Snapshots) == 0 && !SameTasks(d.Job, r.Base)
+		unguarded := !SameTasks(d.Job, r.Base) && !r.guards(snap, d.Job, u)
 		if d.Job.Version > r.Base.Version && unguarded && !neverRan {
-			return refuse(fmt.Sprintf("version %d of job %q took no snapshot of volume %q", d.Job.Version, r.Job.ID,
-				o.Name))
+			return refuse(fmt.Sprintf("version %d took no snapshot of volume %q", d.Job.Version, o.Name))
 		}
 		if records(d.Rollout.LaterSnapshots) {
 			break
 		}
 	}
 	return nil
+}
+
+// guards reports whether a version lists a volume of a snapshot's unit. If it has used no snapshot, it has then left
+// the volume alone.
+func (r Revert) guards(snap *state.Snapshot, version *state.Job, u state.UpdateSnapshot) bool {
+	return slices.ContainsFunc(r.snapshots(snap), func(other state.UpdateSnapshot) bool {
+		isListed := func(use state.VolumeUse) bool {
+			return snap.VolumeKey(version.Namespace, use.Name, false) == other.Volume
+		}
+		return other.Time == u.Time && slices.ContainsFunc(version.SnapshotUses(), isListed)
+	})
 }
 
 // job returns the job's entry in the restore. Each changed group is prepared on the node that ran it last.

@@ -36,8 +36,8 @@ func DefaultTarget(snap *state.Snapshot, j *state.Job) (target, next *state.Job,
 			return d.Job, all[i-1].Job, nil
 		case update != nil || stepsBack || !slices.ContainsFunc(d.Rollout.Snapshots, used):
 		case d.Rollout.Undone: // a repeated command must not discard more
-			return nil, nil, fmt.Errorf("version %d of job %q %w; to restore again, name the version to return to: %w",
-				d.Job.Version, j.ID, errUndone, state.ErrConflict)
+			return nil, nil, fmt.Errorf("revert job %q: version %d %w; to restore again, name the version to return "+
+				"to: %w", j.ID, d.Job.Version, errUndone, state.ErrConflict)
 		default:
 			update = d
 		}
@@ -46,7 +46,7 @@ func DefaultTarget(snap *state.Snapshot, j *state.Job) (target, next *state.Job,
 	if update == nil {
 		return nil, nil, ErrNoSnapshot("job", j.ID)
 	}
-	return nil, nil, fmt.Errorf("no version of job %q before version %d is known to have served; name one of the "+
+	return nil, nil, fmt.Errorf("revert job %q: no version before %d is known to have served; name one of the "+
 		"versions that %s lists: %w", j.ID, update.Job.Version, history, state.ErrConflict)
 }
 
@@ -82,14 +82,14 @@ func DefaultStackTarget(snap *state.Snapshot, k *state.Stack) (version, until ui
 			return v.Version, until, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("no version of stack %q has version %d of job %q, which served before the latest update; "+
-		"name one with --to: %w", k.Name, base.Version, base.ID, state.ErrConflict)
+	return 0, 0, fmt.Errorf("revert stack %q: none of its versions has version %d of job %q, which served before the "+
+		"latest update; name one with --to: %w", k.Name, base.Version, base.ID, state.ErrConflict)
 }
 
 // ErrNoSnapshot returns the error for a job or stack that has no data to revert.
 func ErrNoSnapshot(kind, name string) error {
-	return fmt.Errorf("%s %q has no snapshot to return to, because no update in question has run with pool volumes in "+
-		"update.snapshot; revert it without --data: %w", kind, name, state.ErrConflict)
+	return fmt.Errorf("revert %s %q: it has no snapshot to return to, because no later version has run with pool "+
+		"volumes in update.snapshot; revert it without --data: %w", kind, name, state.ErrConflict)
 }
 
 func used(u state.UpdateSnapshot) bool { return u.Used }
@@ -103,8 +103,8 @@ func served(r *state.Rollout) bool {
 	return r.Worked
 }
 
-// SameTasks reports whether two versions of a job have the same groups and tasks.
+// SameTasks reports whether two versions of a job have the same groups and tasks, apart from their sizes.
 func SameTasks(a, b *state.Job) bool {
-	differs := func(g state.TaskGroup) bool { return !state.SameWork(a, b, g.Name) }
+	differs := func(g state.TaskGroup) bool { return !state.SameWork(a, b, g.Name) && !state.Resizable(a, b, g.Name) }
 	return len(a.TaskGroups) == len(b.TaskGroups) && !slices.ContainsFunc(a.TaskGroups, differs)
 }

@@ -24,7 +24,7 @@ func operations() []operation {
 		scaleJob, scaleJob, restartJob, restartJob, restartAlloc, revertJob, putSecret, putSecret, purgeSecret,
 		releaseAutoscaled, releaseAutoscaled,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
-		moveLedger, moveLedger, releaseLedger, revertLedgerData, revertLedgerData,
+		moveLedger, moveLedger, releaseLedger, releaseLedger, revertLedgerData, revertLedgerData, revertLedgerData,
 		breakNamespaceRules, resizeJob, rebalance,
 		useLogin, sendBurst,
 		changeJournal, changeJournal,

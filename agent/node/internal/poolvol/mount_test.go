@@ -2,6 +2,7 @@ package poolvol
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"sync"
@@ -182,4 +183,22 @@ func TestDamagedListOfUsesIsNotEmpty(t *testing.T) {
 	if _, err := Open(t.Context(), n.cfg); err == nil {
 		t.Error("opened without knowing which volumes are in use")
 	}
+}
+
+func TestVolumeIsNeitherMountedNorReplicatedDuringARestore(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		for _, restore := range []uint64{0, 7} {
+			n := idlePrimary(t)
+			n.edit(func(v *volume) { v.assignment.Restore = restore })
+
+			calls := n.changes()
+			check(t, calls["WithPrimary"]())
+			sendErr := n.SendDelta(n.ctx, testID, &api.PoolDeltaRequest{Receiver: "b", Generation: 1}, io.Discard)
+			for _, err := range []error{sendErr, calls["Mount"]()} {
+				if (err == nil) != (restore == 0) {
+					t.Errorf("restore %d: got %v", restore, err)
+				}
+			}
+		}
+	})
 }
