@@ -14,13 +14,14 @@ export function Restore({ volume: v, snapshot: s }: { volume: VolumeView; snapsh
   const names = jobs.map((j) => j.JobID).join(", ");
   const node = s.NodeIDs?.length === 1 ? s.NodeIDs[0] : undefined; // another node may have one of the same name
 
-  const run = () =>
-    request(volumePath(v.Name, namespaceOf(v), "/restore"), {
+  const run = async () => {
+    await request(volumePath(v.Name, namespaceOf(v), "/restore"), {
       method: "PUT",
       headers: { "Content-Type": "application/json" },
       body: JSON.stringify({ Name: s.Name, NodeID: node, StopJobs: inUse || undefined }),
       signal: new AbortController().signal, // copying the data has no time limit
     });
+  };
 
   const options = flags({ namespace: namespaceOf(v) !== "default" && namespaceOf(v) }) + (inUse ? " --stop-jobs" : "");
   return (
