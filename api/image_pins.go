@@ -23,7 +23,7 @@ type ImagePin struct {
 	Imported  bool // resolved from an imported image instead of a registry
 	Kept      bool `json:",omitempty"` // taken from the stored job, because the tag could not be resolved
 	Mirrored  bool `json:",omitempty"` // resolved by a mirror, because the registry failed
-	Unchanged bool `json:",omitempty"` // taken from a stored job because of PinKeep
+	Unchanged bool `json:",omitempty"` // taken from a stored job, because of PinKeep or Job.TriedImages
 }
 
 // KeepsImages reports whether a node can store imported images.

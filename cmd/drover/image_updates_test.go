@@ -126,24 +126,92 @@ type quietProgram struct{}
 func (quietProgram) Signal(syscall.Signal) {}
 func (quietProgram) Close()                {}
 
+// crashingCluster returns a cluster with the builds 1 and 7 for twoGroups, in which build 0 exits at once.
+func crashingCluster(t *testing.T) *storyCluster {
+	h := newStoryCluster(t).ready()
+	h.machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) {
+		if strings.HasSuffix(fmt.Sprint(spec.Config["image"]), "0") {
+			return nil, errors.New("crashed")
+		}
+		return quietProgram{}, nil
+	})
+	h.push("1")
+	h.machine.Publish(otherTag, buildDigest("7"))
+	return h
+}
+
+// awaitAutomaticUpdate moves the tag of the group app, and waits until a deployment and its rollback would have ended.
+func (h *storyCluster) awaitAutomaticUpdate(digit string) {
+	h.push(digit)
+	h.must("image", "outdated")
+	time.Sleep(4 * time.Minute)
+}
+
+func TestAutomaticUpdateDoesNotRevertOntoMigratedData(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		const auto = "newer_images = \"auto\"\n"
+		text := twoGroups(auto, auto+"revert_data = true\nsnapshot = [\"data\"]\nmin_healthy_time = \"0s\"")
+		text = strings.Replace(text, `group "db" {`, `group "db" {
+    volume "data" {
+      type     = "host"
+      source   = "data"
+      capacity = "64MiB"
+    }`, 1)
+		text = strings.Replace(text, `config { image = "`+otherTag, `volume_mount {
+        volume      = "data"
+        destination = "/data"
+      }
+      config { image = "`+otherTag, 1)
+		h.must("job", "run", h.file("shop.hcl", text))
+		time.Sleep(time.Minute)
+
+		h.machine.Publish(otherTag, buildDigest("8"))
+		h.awaitAutomaticUpdate("0")
+		h.wantOutput("job status shop", 0, "v1 failed")
+		h.wantDigests("shop", "08")
+	})
+}
+
+func TestStackRevertSkipsAFailedUpdate(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		h.must("apply", "-f", h.file("shop.hcl", twoGroups(`newer_images = "auto"`, "")), "--stack", "shop", "--yes")
+		time.Sleep(time.Minute)
+		h.awaitAutomaticUpdate("0")
+		h.awaitAutomaticUpdate("2")
+		h.wantDigests("shop", "27")
+
+		h.must("stack", "revert", "shop", "--yes")
+		time.Sleep(4 * time.Minute)
+		h.wantDigests("shop", "17")
+	})
+}
+
+func TestJobUpdateReachesScheduledGroups(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		scheduled := strings.Replace(pullingGroup("report", "", false), "task ",
+			"count = 0\nschedule { cron = \"@daily\" }\ntask ", 1)
+		h.must("job", "run", h.file("web.hcl", `job "web" {`+pullingGroup("g", "", false)+scheduled+"}"))
+		time.Sleep(time.Minute)
+
+		h.push("2")
+		h.wantOutput("job update web-report --yes", 1, "drover job update web")
+		h.must("job", "update", "web", "--yes")
+		time.Sleep(time.Minute)
+		h.wantDigests("web-report", "2")
+	})
+}
+
 func TestAutoOverridesNoFallbackOnlyInItsGroup(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t).ready()
-		h.machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) {
-			if strings.HasSuffix(fmt.Sprint(spec.Config["image"]), "0") {
-				return nil, errors.New("crashed")
-			}
-			return quietProgram{}, nil
-		})
-		h.push("1")
-		h.machine.Publish(otherTag, buildDigest("7"))
+		h := crashingCluster(t)
 		const asInCompose = "no_fallback = true\nmax_surge = 0\n"
 		h.must("job", "run", h.file("shop.hcl", twoGroups(asInCompose+`newer_images = "auto"`, asInCompose)))
 		time.Sleep(time.Minute)
 
-		h.push("0")
-		h.must("image", "outdated")
-		time.Sleep(4 * time.Minute)
+		h.awaitAutomaticUpdate("0")
 		h.wantDigests("shop", "17")
 		h.wantOutput("job status shop", 0, "v1 failed, rolled back", "tried before")
 		h.wantOutput("audit", 0, "image-update")

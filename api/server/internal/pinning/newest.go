@@ -180,7 +180,7 @@ func keepIfTried(req *api.JobPinRequest, stored, j *state.Job, pin *api.ImagePin
 	warning := fmt.Sprintf("image %s keeps its digest %s, because job %q has tried the tag's current build before; to "+
 		"deploy that again, run %s", pin.Image, state.ShortDigest(current), j.ID,
 		suggest.Inline("job update", j.Namespace, j.ID))
-	pin.Digest = current
+	pin.Digest, pin.Unchanged = current, true
 	return []string{warning}
 }
 

@@ -45,7 +45,8 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 	}
 }
 
-// previousVersion returns the version that a stack is reverted to by default. It skips releases that did not succeed.
+// previousVersion returns the version that a stack is reverted to by default. It skips the releases and the
+// automatic updates that did not succeed.
 func previousVersion(ctx context.Context, c *api.Client, stack *api.StackView) (*uint64, error) {
 	unreleased := map[state.StackJob]bool{}
 	for _, j := range stack.Jobs {
@@ -58,8 +59,8 @@ func previousVersion(ctx context.Context, c *api.Client, stack *api.StackView) (
 			return nil, err
 		}
 		for _, v := range history.Versions {
-			r := v.Rollout
-			if verdict.IsRelease(v) && r != nil && r.Status != state.RolloutSuccessful && !r.Proven {
+			r, mayBeSkipped := v.Rollout, verdict.IsRelease(v) || v.UpdatesImages()
+			if mayBeSkipped && r != nil && r.Status != state.RolloutSuccessful && !r.Proven {
 				unreleased[state.StackJob{ID: v.ID, Version: v.Version}] = true
 			}
 		}
