@@ -94,7 +94,7 @@ func (c *converter) namedVolume(at, key string) *volume {
 
 	switch _, isPool := c.pools[v.name]; {
 	case isPool:
-		v.create = true // so that adding or removing the capacity of a pool volume restarts nothing
+		v.create = true // so that adding or removing the capacity of a pool volume restarts no writer
 	case v.kind != "":
 	case bool(config.External):
 		v.perNode = v.name
