@@ -49,7 +49,7 @@ deps-nginx:
 deps: ## install missing Debian packages that the demo and the tests need
 	@bash dist/deps.sh
 
-demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a database's node, reboot it, scale under load (KEEP=1, DRIVER=exec)
+demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a database's node, reboot it, undo a migration, scale under load (KEEP=1, DRIVER=exec)
 	@$(BUILD) -o $(BIN)/demo ./e2e/demo
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
@@ -71,7 +71,7 @@ test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make
 	@$(TESTRUN) rest
 
 # One at a time, because the drills need an idle machine.
-SUITES ?= test-cli test-peers test-sso test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
+SUITES ?= test-cli test-peers test-sso test-data test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
 .PHONY: test-release vulncheck
 
 test-release: ## run the suites that CI leaves out, except the virtual machines, and list those that fail (SUITES="soak drills")
@@ -187,6 +187,13 @@ endif
 	DROVER_BIN=$(abspath $(BIN))/drover PEERS_BIN=$(abspath $(PEERS))/bin APPS_LAYER=$(abspath $(APPS_CACHE))/layer.tar.gz \
 	  APPS_RUN='$(RUN)' APPS_SEED='$(SEED)' APPS_SEQUENCES='$(SEQUENCES)' \
 	  $(GO) test -count=1 -timeout 60m -parallel 8 -v ./e2e/apps
+
+.PHONY: test-data
+
+test-data: deps-test deps-postgres build $(BIN)/hello ## undo migrations of PostgreSQL and SQLite, also while the CLI, the leader or a node dies (RUN=RevertDataFaults)
+	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose
+	DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello PEERS_BIN=$(abspath $(PEERS))/bin DATA_SUITE=1 \
+	  CI=true $(GO) test -count=1 -timeout 40m -v ./e2e -run '$(or $(RUN),RevertData)'
 
 test-otlp: build ## forward a real agent's task logs to the OpenTelemetry Collector's OTLP receiver
 	cd e2e/otlp && DROVER_BIN=$(CURDIR)/$(BIN)/drover $(GO) test -count=1 ./...

@@ -27,6 +27,7 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v musl-gcc >/dev/null || missing+=(musl-tools) # tests DNS lookups with Alpine's resolver
   command -v busybox >/dev/null || missing+=(busybox-static) # for the images of the Kubernetes tests
   command -v redis-server >/dev/null || missing+=(redis-server)
+  command -v sqlite3 >/dev/null || missing+=(sqlite3)
   command -v gcc >/dev/null || missing+=(gcc libc6-dev) # the race detector needs cgo
 fi
 if [ "${WITH_UI:-}" = 1 ]; then

@@ -1,7 +1,8 @@
 // Package e2e contains the end-to-end tests. They run real agents and containers on simulated machines (see package
 // testbed), which they kill, reboot and fill up. Each test is a scenario on one cluster, with subtests that build on
 // each other. The tests require permission to create namespaces, and those with containers require root. Tests that
-// cannot run are skipped. `make test` runs only TestSmoke.
+// cannot run are skipped. `make test` runs only TestSmoke. The longer tests that restore data run only in
+// `make test-data`.
 //
 // The clusters are secure, except in TestOpenCluster.
 //
