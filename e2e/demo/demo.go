@@ -45,7 +45,7 @@ func run(ctx context.Context, o options, namespaces error) (err error) {
 		err = errors.Join(err, d.cleanUp())
 	}()
 	for _, step := range []func(context.Context) error{d.createCluster, d.runJob, d.deployBrokenVersion, d.killAgent,
-		d.killNode, d.showIngress, d.rebootNode, d.scaleUnderLoad} {
+		d.killNode, d.showIngress, d.rebootNode, d.undoMigration, d.scaleUnderLoad} {
 		if err := step(ctx); err != nil {
 			quote(testbed.LogTails(d.dir, 25))
 			return err
@@ -69,7 +69,7 @@ func quote(text string) {
 
 func (d *demo) printIntro(namespaces error) {
 	fmt.Println("Drover demo: run a job on a three-node cluster, deploy a version that crashes,")
-	fmt.Println("             kill an agent, power off the node of a database, and reboot it.")
+	fmt.Println("             kill an agent, power off the node of a database, reboot it, and undo a migration.")
 	if d.hasIngress() {
 		fmt.Println("             Then watch a service grow under load.")
 	}

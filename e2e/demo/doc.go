@@ -5,6 +5,7 @@
 // and how long it took. The exit code is 0 only if every step succeeded.
 //
 // As root, the demo also runs the host's PostgreSQL on the node that is powered off, and queries it after the failover.
+// It later releases a migration that drops a column, and restores that with `drover job revert --data`.
 //
 // Nodes are namespaces on this host (see package testbed). They run containers when the demo runs as root, and native
 // processes with DRIVER=exec or as another user. Where namespaces are not available, the agents share the loopback
