@@ -11,12 +11,12 @@ import (
 const pooledProject = `name: shop
 services:
   db: {image: db, restart: always, volumes: [data:/data]}
-  migrate: {image: app, depends_on: [db]}
+  migrate: {image: migrations, volumes: [cache:/cache], depends_on: [db]}
   web:
     image: app
     restart: always
     depends_on: {migrate: {condition: service_completed_successfully}}
-    volumes: [files:/files, cache:/cache]
+    volumes: [files:/files]
     x-drover: {revert_data: true, newer_images: auto, image_age: 720h}
   static: {image: nginx, volumes: ["files:/srv:ro"]}
   dump: {image: db, depends_on: [db], volumes: [data:/data], x-drover: {schedule: "@daily"}}
@@ -46,7 +46,7 @@ func TestPoolVolumes(t *testing.T) {
 			t.Errorf("%s has the volume %+v", name, v)
 		}
 	}
-	if v := j.Group("web").Volumes["shop_cache"]; v.ConfiguresPool() {
+	if v := j.Group("migrate").Volumes["shop_cache"]; !v.Create || v.ConfiguresPool() {
 		t.Errorf("a volume without x-drover is %+v", v)
 	}
 	if static := j.Group("static"); static.Writes("uploads") || static.Volumes["uploads"].CapacityMB != 16 {
