@@ -212,6 +212,23 @@ func TestPasswordStaysWithItsHost(t *testing.T) {
 	}
 }
 
+func TestRedirectCannotLeaveHTTPS(t *testing.T) {
+	r := newRepo(t)
+	plain := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("git followed a redirect to HTTP")
+	}))
+	defer plain.Close()
+	redirect := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		http.Redirect(w, req, plain.URL+req.URL.RequestURI(), http.StatusFound)
+	}))
+	defer redirect.Close()
+
+	r.URL = redirect.URL + "/infra"
+	if _, err := gitfetch.Head(t.Context(), r.Remote, "main"); err == nil {
+		t.Error("Head succeeded")
+	}
+}
+
 func TestCancelKillsGit(t *testing.T) {
 	need.Root(t)
 	need.Program(t, "git")
