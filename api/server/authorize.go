@@ -23,6 +23,8 @@ type grant struct {
 	open         bool            // the cluster has no access control
 	invalidToken bool            // the caller sent an invalid token
 
+	run string // names the apply of a stack that follows Git, and its policy
+
 	workload    *identity.Workload // the task whose identity the caller sent
 	identityErr error              // why that identity is invalid
 }
@@ -301,11 +303,9 @@ func (c *call) permissionDenied(need api.Capability, namespace string) *api.Erro
 		return api.NewError(api.CodeForbidden, "attach a policy to its job with `drover acl policy apply --job`",
 			"permission denied: %s %s requires %s%s, which %s lacks", c.rt.Method, c.rt.Path, need, where,
 			c.grant.workload.Name())
-	case c.caller.source != nil:
-		next = "a stack that follows Git has only the policy that `drover stack follow --policy` names"
 	case c.grant.node != "":
 		next = "root on a worker can only manage that node: use sudo on a server, or `drover login`"
-	case c.grant.token == nil:
+	case c.grant.token == nil && c.grant.run == "":
 		next = "the request has no token: set DROVER_TOKEN, use sudo on a server, or run `drover login`"
 	}
 	if t := c.grant.token; t != nil && len(t.Policies) == 1 && api.PolicyScope(t.Policies[0]) != "" {
@@ -321,7 +321,7 @@ func (c *call) permissionDenied(need api.Capability, namespace string) *api.Erro
 func (g *grant) name() string {
 	t := g.token
 	if t == nil {
-		return "nobody"
+		return cmp.Or(g.run, "nobody")
 	}
 	id := t.AccessorID
 	if t.Owner != nil {

@@ -77,7 +77,8 @@ func (s *Server) serveSource(ctx context.Context, l net.Listener, access *stacks
 func sourceGrant(snap *state.Snapshot, access *stacksource.Access) grant {
 	if src := access.Source(snap); src != nil {
 		if policy := acl.Policy(snap, src.Settings.Policy); policy != nil {
-			return grant{Rights: acl.Of(policy)}
+			name := access.Actor() + " with " + src.Settings.Policy + " (set by `drover stack follow --policy`)"
+			return grant{Rights: acl.Of(policy), run: name}
 		}
 	}
 	return grant{Rights: &acl.Rights{}, invalidToken: true}
