@@ -46,7 +46,7 @@ func TestEncryptedProject(t *testing.T) {
 		h.shopFile("compose.yml", fmt.Sprintf("services:\n  web: {image: %s, environment: [A]}\n"+
 			"  db: {image: %[1]s, command: serve $B}", kubeImage))
 		h.shopFile(".env", sopsSample(t, "one.env"))
-		h.pipe("", apply, 1, "set SOPS_AGE_KEY or SOPS_AGE_KEY_FILE")
+		h.pipe("", apply+" --dry-run", 0, "SOPS_AGE_KEY_FILE")
 
 		// A run from Git uses only its own key.
 		h.saveAgeKey()
@@ -75,13 +75,51 @@ func TestEncryptedProject(t *testing.T) {
 	})
 }
 
+func TestCiphertextReplacesNoValue(t *testing.T) {
+	for name, keys := range map[string]string{
+		"env_file": "env_file: .env", "visible": "environment: [A]", "password": "environment: {DB_PASSWORD: $A}",
+		"command": "command: serve $A",
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				h := newStoryCluster(t).ready()
+				const apply = "apply -f $TMP/shop"
+				h.shopFile("compose.yml", "services: {web: {image: "+kubeImage+", "+keys+"}}")
+				h.shopFile(".env", sopsSample(t, "one.env"))
+				h.pipe("", apply, 0, "is not decrypted")
+				h.pipe("", apply, 0, "unchanged")
+
+				h.saveAgeKey()
+				h.pipe("", apply, 0, "")
+				h.file("sops/age/keys.txt", "")
+				h.pipe("", apply, 1, "services would get ciphertext")
+				h.wantJobs("default/shop:1")
+			})
+		})
+	}
+}
+
+func TestMountedEnvFileChangesWithoutKey(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.shopFile("compose.yml", "services: {web: {image: "+kubeImage+", volumes: ['./.env:/a:ro', './b:/b:ro']}}")
+		h.shopFile("b", sopsSample(t, "all.yaml"))
+		for _, sample := range []string{"one.env", "two.env"} {
+			h.shopFile(".env", sopsSample(t, sample))
+			h.pipe("", "apply -f $TMP/shop", 0, "")
+		}
+		h.applyAsLeader(manifest.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "")
+	})
+}
+
 func TestEncryptedManifests(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		apply := "apply -f $TMP/shop --stack shop " + h.secretFor("--policy", "developer")
 		h.shopFile("web.yaml", kubeWorkload("Deployment", "web"))
 		h.shopFile("secret.yaml", sopsSample(t, "secret-one.yaml"))
-		h.pipe("", apply, 1, "no age key decrypts")
+		h.pipe("", apply+" --dry-run", 0, "no age key decrypts")
+		h.applyAsLeader(manifest.GitRun{}, false, "no age key decrypts")
 		h.wantJobs("")
 
 		h.saveAgeKey()
@@ -92,7 +130,10 @@ func TestEncryptedManifests(t *testing.T) {
 		h.wantJobs("default/web:0")
 
 		h.shopFile("secret.yaml", sopsSample(t, "secret-two.yaml"))
-		h.pipe("", apply, 0, "password changed")
+		h.pipe("", apply, 0, "keeps the stored value of password")
+		h.pipe("", "apply -f $TMP/shop --stack shop "+h.secretFor("--policy", "deployer"), 0, "is kept without")
+		h.wantJobs("default/web:0")
+		h.applyAsLeader(manifest.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "password changed")
 		h.wantLogin(map[string]string{"password": "sesame2"})
 		h.wantJobs("default/web:1")
 		h.wantNothingRevealed("web")

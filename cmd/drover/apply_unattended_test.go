@@ -25,14 +25,17 @@ func (h *storyCluster) shopFile(name, text string) {
 }
 
 // applyAsLeader applies the directory shop as for a commit, and checks the outcome like pipe.
-func (h *storyCluster) applyAsLeader(run manifest.GitRun, succeeds bool, want string) (warnings string) {
+func (h *storyCluster) applyAsLeader(run manifest.GitRun, succeeds bool, want string, flags ...string) (
+	warnings string,
+) {
 	h.t.Helper()
 	var out lockedBuffer
 	a := h.app(strings.NewReader(""), &out, &out)
 	root := newRootWith(a, manifest.NewGitApplyCommand(a, &run))
 	defer releaseCommands(root)
 
-	root.SetArgs([]string{"apply", "-f", filepath.Join(h.tmp, "shop"), "--stack", "shop", "--yes", "--prune"})
+	args := []string{"apply", "-f", filepath.Join(h.tmp, "shop"), "--stack", "shop", "--yes", "--prune"}
+	root.SetArgs(append(args, flags...))
 	err := root.ExecuteContext(h.t.Context())
 	got := fmt.Sprint(out.String(), err, run.Warnings)
 	if (err == nil) != succeeds || !strings.Contains(got, want) || strings.Contains(got, "sesame") {
@@ -167,6 +170,9 @@ func TestApplyFromGit(t *testing.T) {
 		h.shopFile("web.hcl", fmt.Sprintf(job, `file("one.env")`))
 		h.applyAsLeader(run, false, "job files do not decrypt them")
 		h.pipe("", "apply -f $TMP/shop --dry-run", 0, "job files do not decrypt them")
+
+		h.shopFile("web.hcl", "variable \"a\" {}\n"+fmt.Sprintf(job, `file(var.a)`))
+		h.applyAsLeader(manifest.GitRun{}, false, "[redacted]", "--var", "a=sesame")
 
 		h.shopFile("web.hcl", fmt.Sprintf(job, `env("MODE")`))
 		h.applyAsLeader(manifest.GitRun{Env: map[string]string{"MODE": "fast"}}, true, `Stopping job "shop"`)

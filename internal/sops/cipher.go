@@ -80,12 +80,13 @@ func (k *Keys) newDecrypter(meta metadata) (*decrypter, error) {
 	pattern, encrypts := meta.keyPattern()
 	switch {
 	case meta.MAC == "" || meta.LastModified == "":
-		return nil, errNoMetadata
+		return nil, noKeyError{errNoMetadata}
 	case len(meta.KeyGroups) > 0:
-		return nil, errors.New("the key groups of SOPS are not supported; list all age recipients in one group")
+		return nil, noKeyError{errors.New("the key groups of SOPS are not supported; list all age recipients in " +
+			"one group")}
 	case len(meta.Age) == 0:
-		return nil, errors.New("the file has no age recipient, and PGP, KMS and Vault keys are not supported; " +
-			k.advice)
+		return nil, noKeyError{errors.New("the file has no age recipient, and PGP, KMS and Vault keys are not " +
+			"supported; " + k.advice)}
 	case len(meta.Age) > maxRecipients:
 		return nil, fmt.Errorf("the file has more than %d age recipients", maxRecipients)
 	case len(pattern) > maxPatternBytes:

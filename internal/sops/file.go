@@ -27,6 +27,16 @@ var (
 // lost its metadata still counts.
 func IsEncrypted(text []byte) bool { return ciphertext.Match(hcltext.ToUTF8(text)) }
 
+// EnvCiphertexts returns the encrypted values of an env file, without those in comments.
+func EnvCiphertexts(text []byte) (values []string) {
+	for line := range strings.Lines(string(hcltext.ToUTF8(text))) {
+		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
+			values = append(values, ciphertext.FindAllString(line, -1)...)
+		}
+	}
+	return values
+}
+
 // IsYAML reports whether an encrypted file has the metadata of the YAML format.
 func IsYAML(text []byte) bool {
 	return bytes.Contains(append([]byte("\n"), hcltext.ToUTF8(text)...), []byte("\nsops:"))

@@ -28,6 +28,10 @@ func GenerateKey() (identity, recipient string, err error) {
 
 // Keys is a source of age identities. Its files are read only when something is decrypted.
 type Keys struct {
+	// Recipient is set for the key of a stack that follows a repository. No user sees the notes of its runs, so a file
+	// that it cannot decrypt is an error.
+	Recipient string
+
 	text   string
 	files  []string
 	advice string // for a file that no identity decrypts
@@ -39,7 +43,8 @@ func ClusterKey(identity string) *Keys {
 	if key, err := age.ParseX25519Identity(strings.TrimSpace(identity)); err == nil {
 		recipient = key.Recipient().String()
 	}
-	return &Keys{text: identity, advice: "add " + recipient + " to .sops.yaml, and run `sops updatekeys` on the file"}
+	advice := "add " + recipient + " to .sops.yaml, and run `sops updatekeys` on the file"
+	return &Keys{Recipient: recipient, text: identity, advice: advice}
 }
 
 // UserKeys returns the identities in the places where sops looks for them.
@@ -107,6 +112,11 @@ func (k *Keys) dataKey(recipients []recipient) ([]byte, error) {
 			return key, nil
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("no age key decrypts the file, which is encrypted for %s; %s",
-		strings.Join(names, ", "), k.advice), readErr)
+	return nil, noKeyError{errors.Join(fmt.Errorf("no age key decrypts the file, which is encrypted for %s; %s",
+		strings.Join(names, ", "), k.advice), readErr)}
 }
+
+type noKeyError struct{ error }
+
+// LacksKey reports whether decrypting failed before the values were checked, because no key fits the file.
+func LacksKey(err error) bool { return errors.As(err, new(noKeyError)) }

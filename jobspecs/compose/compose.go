@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/hcltext"
-	"github.com/drover-io/drover/internal/sops"
 )
 
 // Source is the content of a Compose file and its name for errors.
@@ -51,8 +50,10 @@ type Input struct {
 
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 
-	// Decrypt returns the plain text of an env file or a secret that SOPS has encrypted. Without it, those are errors.
+	// Decrypt returns the plain text of an env file or a secret that SOPS has encrypted. Without it, no key fits.
 	Decrypt func(name string, text []byte) ([]byte, error)
+	// Recipient is the age recipient of a followed stack. A secret that is encrypted for it needs the key decrypt.
+	Recipient string
 	// SetCommand is the command that adds to Environ, if that is a cluster variable. An unset variable is then an
 	// error, and the environments of services get these values like passwords.
 	SetCommand string
@@ -80,6 +81,8 @@ type Result struct {
 	// does the same for the environment of each service.
 	Unset      map[string]string
 	Incomplete map[string]map[string]string
+	// Undecrypted lists the values of the encrypted env files that were read without a key.
+	Undecrypted []string
 	// OptionalEnvFiles lists the entries of env_file that are not required.
 	OptionalEnvFiles []OptionalEnvFile
 
@@ -143,7 +146,6 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	for _, name := range names {
 		c.files[name] = c.embeddedFiles(p.Services[name])
 		c.withEncrypted[name] = c.insertsEncrypted(p.Services[name])
-		c.checkEncryptedMounts(p.Services[name])
 	}
 	c.findLinks(names)
 	c.findGuards()
@@ -158,9 +160,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 	c.noteProject()
 	c.noteVisible(top)
 	job := top.Bytes()
-	if sops.IsEncrypted(job) { // as from extends or label_file, which the library reads
-		c.refuse("services", "a value is encrypted with SOPS", "move it to an encrypted env file")
-	}
+	undecrypted := c.noteUndecrypted(job)
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
 		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
 		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
-		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(),
+		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(), Undecrypted: undecrypted,
 	}
 	if !in.Apply {
 		r.Vars = v.secrets

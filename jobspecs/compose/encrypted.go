@@ -1,10 +1,9 @@
 package compose
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
-	"os"
-	"path"
 	"slices"
 	"strings"
 
@@ -29,8 +28,48 @@ func (v *variables) decrypted(file Source) ([]byte, error) {
 	return v.decrypt(file.Name, file.Text)
 }
 
-// readEncryptedEnv returns the values of an encrypted env file. References are resolved by lookup, and then in earlier.
+// undecryptedFile is an encrypted env file that is read like a plain one.
+type undecryptedFile struct {
+	cause  error
+	values []string
+}
+
+// readEncryptedEnv returns the values of an encrypted env file, or nil if the file is to be read like a plain one.
+// References are resolved by lookup, and then in earlier.
 func (v *variables) readEncryptedEnv(file Source, format string, earlier types.Mapping, lookup dotenv.LookupFn) (
+	types.Mapping, error,
+) {
+	values := sops.EnvCiphertexts(file.Text)
+	if len(values) == 0 {
+		return nil, nil
+	}
+
+	own, err := v.decryptEnv(file, format, earlier, lookup)
+	if err == nil {
+		return own, nil
+	}
+
+	// The project may not need the file, as under `sops exec-env`. Only the dotenv format can be read without a key.
+	isDotenv := !sops.IsYAML(file.Text) && !bytes.HasPrefix(file.Text, []byte("{"))
+	if v.unattended || !isDotenv || !(v.decrypt == nil || sops.LacksKey(err) || v.isOverridden(file)) {
+		return nil, err
+	}
+	v.undecrypted[file.Name] = undecryptedFile{cause: err, values: values}
+	return nil, nil
+}
+
+// isOverridden reports whether the environment of the process sets all variables of an encrypted env file.
+func (v *variables) isOverridden(file Source) bool {
+	for name, isPublic := range unencryptedNames(file.Text) {
+		_, isSet := v.environ[name]
+		if !isPublic && !isSet && !strings.HasPrefix(name, "sops_") {
+			return false
+		}
+	}
+	return true
+}
+
+func (v *variables) decryptEnv(file Source, format string, earlier types.Mapping, lookup dotenv.LookupFn) (
 	types.Mapping, error,
 ) {
 	if sops.IsYAML(file.Text) {
@@ -155,47 +194,44 @@ func (c *converter) dropUnusedValues() {
 	maps.DeleteFunc(c.variables.secrets, func(name, _ string) bool { return unused[placeholder(name)] })
 }
 
-// isEncryptedFile reports whether a path is an encrypted file of the project.
-func (c *converter) isEncryptedFile(name string) bool {
-	if name == "" || path.IsAbs(c.projectPath(name)) {
-		return false
-	}
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > sops.MaxBytes {
+// isDecrypted reports whether a secret is an encrypted file with the key decrypt. Other files arrive as they are,
+// because the service may decrypt them.
+func (c *converter) isDecrypted(name string, o types.FileObjectConfig) bool {
+	at, written, requested := "secrets."+name, o.Extensions[extensionKey], false
+	c.decodeExtension(at+"."+extensionKey, written, map[string]any{"decrypt": &requested}, "decrypt: true")
+
+	text, _ := readSecret(o.File) // the file's user reports the error
+	if !sops.IsEncrypted(text) {
 		return false
 	}
 
-	text, _ := os.ReadFile(name) // the file's user reports the error
-	return sops.IsEncrypted(text)
+	const advice = "to have it decrypted, add x-drover: {decrypt: true} to the secret"
+	switch keys, _ := written.(map[string]any); {
+	case keys["decrypt"] != nil:
+	case c.in.Recipient != "" && bytes.Contains(text, []byte(c.in.Recipient)):
+		c.refuse(at, "its file is encrypted for the stack's key, but the service would get it encrypted", advice)
+	default:
+		c.note(at, "its file stays encrypted with SOPS; "+advice)
+	}
+	return requested
 }
 
-// checkEncryptedMounts refuses the encrypted files that a service would get as they are. A directory may have them for
-// a service that decrypts them.
-func (c *converter) checkEncryptedMounts(s types.ServiceConfig) {
-	check := func(key, source string) {
-		if c.isEncryptedFile(source) {
-			c.refuseToApply(s.Name+"."+key, c.projectPath(source)+" is encrypted with SOPS", "it is not decrypted",
-				"to have it decrypted, list it in the service's secrets; to keep it encrypted, use its directory")
-		}
+// noteUndecrypted reports the env files that were read without a key, and returns their encrypted values.
+func (c *converter) noteUndecrypted(job []byte) (values []string) {
+	for _, name := range sorted(c.variables.undecrypted) {
+		file := c.variables.undecrypted[name]
+		c.note(c.envFileName(types.EnvFile{Path: name}), "is not decrypted, so a service that uses its values gets "+
+			"ciphertext: "+strings.TrimPrefix(file.cause.Error(), name+": "))
+		values = append(values, file.values...)
 	}
 
-	for _, v := range s.Volumes {
-		if v.Type == types.VolumeTypeBind {
-			check("volumes", v.Source)
-		}
+	const problem, advice = "a value stays encrypted with SOPS", "to have it decrypted, move it to an env file"
+	switch {
+	case len(values) > 0 || !sops.IsEncrypted(job):
+	case c.variables.unattended: // as from extends or label_file, which the library reads
+		c.refuse("services", problem, advice)
+	default:
+		c.note("services", problem+"; "+advice)
 	}
-	for _, config := range s.Configs {
-		check("configs", c.project.Configs[config.Source].File)
-	}
-	if s.Build != nil {
-		for _, secret := range s.Build.Secrets {
-			check("build.secrets", c.project.Secrets[secret.Source].File)
-		}
-	}
-
-	for _, f := range c.files[s.Name] {
-		if f.dir && slices.ContainsFunc(f.texts, func(text string) bool { return sops.IsEncrypted([]byte(text)) }) {
-			c.note(s.Name+"."+f.key, "the SOPS files in "+f.path+" stay encrypted; to have one decrypted, list it "+
-				"in secrets")
-		}
-	}
+	return values
 }

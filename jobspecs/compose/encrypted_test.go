@@ -88,7 +88,8 @@ configs: {c: {content: "$LINES"}}`}, values},
 		}, "sesame $2 # x"},
 		"secrets": {map[string]string{
 			".env": one, "s.yaml": sopsSample(t, "suffix.yaml"),
-			"compose.yml": shopWeb + "    secrets: [a, b]\nsecrets: {a: {file: s.yaml}, b: {environment: B}}",
+			"compose.yml": shopWeb + "    secrets: [a, b]\n" +
+				"secrets: {a: {file: s.yaml, x-drover: {decrypt: true}}, b: {environment: B}}",
 		}, sopsSample(t, "suffix.yaml.plain") + "|sesame2"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -146,11 +147,11 @@ func TestEncryptionLeavesOtherServicesAlone(t *testing.T) {
 func TestEncryptedInputThatIsRefused(t *testing.T) {
 	one := sopsSample(t, "one.env")
 	value := strings.TrimPrefix(strings.Fields(one)[0], "A=")
+	const decrypted = "secrets: [s]\nsecrets: {s: {file: e, x-drover: {decrypt: true}}}"
 
 	for name, tt := range map[string]struct{ file, text, keys, want string }{
 		"deleted line":   {".env", one[strings.Index(one, "B="):], "", "does not match its MAC"},
-		"no metadata":    {"e", one[:strings.Index(one, "sops_")], "env_file: e", "metadata is missing"},
-		"other key":      {"e", sopsSample(t, "foreign.env"), "secrets: [s]\nsecrets: {s: {file: e}}", "no age key"},
+		"other key":      {"e", sopsSample(t, "foreign.env"), decrypted, "no age key"},
 		"YAML":           {"e", sopsSample(t, "all.yaml"), "env_file: e", "--input-type dotenv"},
 		"dollar sign":    {".env", sopsSample(t, "unset.env"), "", "single quotes"},
 		"profiles":       {".env", sopsSample(t, "profiles.env"), "", "COMPOSE_PROFILES is encrypted"},
@@ -158,9 +159,7 @@ func TestEncryptedInputThatIsRefused(t *testing.T) {
 		"network":        {".env", one, "networks: [n]\nnetworks: {n: {name: $A}}", "${A} is encrypted"},
 		"host":           {".env", one, "x-drover: {hosts: [$A], port: 80}", "visible in the job"},
 		"key with type":  {".env", one, "mem_limit: $A", "leave it unencrypted"},
-		"mount":          {"e", one, "volumes: ['./e:/e:ro']", "e is encrypted with SOPS"},
-		"config":         {"e", one, "configs: [c]\nconfigs: {c: {file: e}}", "e is encrypted with SOPS"},
-		"extends":        {"e", "services: {b: {user: '" + value + "'}}", "extends: {file: e, service: b}", "SOPS"},
+		"misspelled key": {"e", one, strings.Replace(decrypted, "decrypt", "decript", 1), "unknown key"},
 		"a Compose file": {"e", "", "command: ['" + value + "']\nsops: {}", "cannot be encrypted"},
 	} {
 		_, err := convertEncrypted(t, map[string]string{tt.file: tt.text, "compose.yml": shopWeb + "    " + tt.keys})
@@ -176,8 +175,53 @@ func TestEncryptedInputThatIsRefused(t *testing.T) {
 	if _, _, err := ReadEnv([]Source{{Name: "e", Text: []byte(one)}}, nil); err == nil {
 		t.Error("ReadEnv returns ciphertext")
 	}
-	r, err := convertEncrypted(t, map[string]string{"d/e": one, "compose.yml": shopWeb + "    volumes: ['./d:/d:ro']"})
-	if err != nil || !strings.Contains(notesText(r), "stay encrypted") {
-		t.Errorf("a mounted directory: got %v and %+v", err, r)
+}
+
+func TestInputThatStaysEncrypted(t *testing.T) {
+	one, foreign := sopsSample(t, "one.env"), sopsSample(t, "foreign.env")
+	value := strings.TrimPrefix(strings.Fields(one)[0], "A=")
+	_, identity, _ := strings.Cut(sopsSample(t, "keys.txt"), "AGE-SECRET-KEY-")
+	keys := sops.ClusterKey("AGE-SECRET-KEY-" + identity)
+	const secret = "secrets: [s]\nsecrets: {s: {file: e}}"
+	base := "services: {b: {user: '" + value + "'}}"
+	declined := strings.Replace(secret, "e}", "e, x-drover: {decrypt: false}}", 1)
+
+	// A run from Git succeeds if refusal is empty.
+	for name, tt := range map[string]struct{ file, text, keys, note, refusal string }{
+		"mount":          {"e", one, "volumes: ['./e:/e:ro']", "", ""},
+		"config":         {"e", one, "configs: [c]\nconfigs: {c: {file: e}}", "", ""},
+		"secret":         {"e", one, secret, "x-drover: {decrypt: true}", "x-drover: {decrypt: true}"},
+		"declined":       {"e", one, declined, "", ""},
+		"foreign secret": {"e", foreign, secret, "x-drover: {decrypt: true}", ""},
+		"comment":        {".env", "# A=" + value, "", "", ""},
+		"no key":         {".env", foreign, "", "is not decrypted", "no age key"},
+		"no metadata":    {"e", "A=" + value, "env_file: e", "is not decrypted", "metadata is missing"},
+		"extends":        {"e", base, "extends: {file: e, service: b}", "SOPS", "SOPS"},
+	} {
+		files := map[string]string{tt.file: tt.text, "compose.yml": shopWeb + "    " + tt.keys}
+		r, err := convertEncrypted(t, files)
+		if err != nil || !strings.Contains(notesText(r), tt.note) {
+			t.Fatalf("%s: got %v and %+v, want the note %q", name, err, r, tt.note)
+		}
+		if strings.HasPrefix(tt.keys, "secrets") && storedValues(r.Secrets) != tt.text {
+			t.Errorf("%s: the service gets %v and %v", name, r.Secrets, r.Versioned)
+		}
+
+		_, err = convertEncrypted(t, files, func(in *Input) { in.SetCommand, in.Recipient = "set", keys.Recipient })
+		if (err == nil) != (tt.refusal == "") || !strings.Contains(fmt.Sprint(err), tt.refusal) {
+			t.Errorf("%s from Git: got %v, want %q", name, err, tt.refusal)
+		}
+	}
+}
+
+// Unlike Compose, `sops exec-env` gives a dollar sign no meaning.
+func TestEnvironmentOverridesAnEncryptedFile(t *testing.T) {
+	text := sopsSample(t, "unset.env")
+	name, _, _ := strings.Cut(text, "=")
+	files := map[string]string{".env": text, "compose.yml": shopWeb + "    environment: [" + name + "]"}
+
+	r, err := convertEncrypted(t, files, func(in *Input) { in.Environ = []string{name + "=given"} })
+	if err != nil || !strings.Contains(fmt.Sprint(string(r.Job), r.Secrets), "given") {
+		t.Errorf("got %v and %+v", err, r)
 	}
 }

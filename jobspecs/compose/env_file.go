@@ -29,6 +29,10 @@ func ReadEnv(files []Source, environ []string) (env map[string]string, warnings 
 
 	env = map[string]string{}
 	for _, f := range files {
+		if len(sops.EnvCiphertexts(f.Text)) > 0 {
+			return nil, nil, fmt.Errorf("%s: the file is encrypted with SOPS; decrypt it first", f.Name)
+		}
+
 		log.Reset()
 		if err := f.readEnv("", env, types.NewMapping(environ).Resolve); err != nil {
 			return nil, nil, err
@@ -56,10 +60,6 @@ func normalizeEnv(saved []byte) []byte {
 // readEnv adds the values of an env file to env. References are resolved by lookup, and then in env.
 func (s Source) readEnv(format string, env map[string]string, lookup dotenv.LookupFn) error {
 	text, inserted := normalizeEnv(s.Text), 0
-	if sops.IsEncrypted(text) {
-		return fmt.Errorf("%s: the file is encrypted with SOPS; decrypt it first", s.Name)
-	}
-
 	limited := func(name string) (string, bool) {
 		value, found := lookup(name)
 		if inserted += len(cmp.Or(value, env[name])); inserted > maxInsertedBytes {

@@ -11,8 +11,6 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
-
-	"github.com/drover-io/drover/internal/sops"
 )
 
 // gaps records the values that lack a part because a variable is not set. The values of its maps name that variable.
@@ -69,11 +67,11 @@ func (v *variables) readEnvFiles(files []types.EnvFile, start types.Mapping, loo
 		}
 
 		source := Source{Name: f.Path, Text: text}
-		if sops.IsEncrypted(text) {
-			own, err := v.readEncryptedEnv(source, f.Format, env, lookup)
-			if err != nil {
-				return nil, nil, err
-			}
+		own, err := v.readEncryptedEnv(source, f.Format, env, lookup)
+		if err != nil {
+			return nil, nil, err
+		}
+		if own != nil {
 			maps.Copy(env, own)
 			maps.Copy(marked, own)
 			continue

@@ -136,15 +136,16 @@ func (c *converter) checkNeeds(at string, x *extension) {
 	}
 }
 
-// checkExtensions refuses x-drover anywhere but directly in a service or a volume, and reports what may be a
+// checkExtensions refuses x-drover anywhere but directly in a service, a volume or a secret, and reports what may be a
 // misspelling of it.
 func (c *converter) checkExtensions(at string, all types.Extensions, section string) {
-	isAllowed := section == "services" || section == "volumes"
+	isAllowed := section == "services" || section == "volumes" || section == "secrets"
 	for _, key := range sorted(all) {
 		at := strings.TrimPrefix(keyPath(at, key), "services.")
 		switch {
 		case key == extensionKey && !isAllowed:
-			c.refuse(at, "unknown key", "put it directly below a service or a volume, or give an anchor another name")
+			c.refuse(at, "unknown key", "put it directly below a service, a volume or a secret, or give an anchor "+
+				"another name")
 		case key != extensionKey && isAllowed && nearest.Name(key, []string{extensionKey}) != "":
 			c.note(at, "is ignored; did you mean "+extensionKey+"?")
 		}

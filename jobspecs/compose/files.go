@@ -98,9 +98,10 @@ func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig
 		f.perms = fmt.Sprintf("%04o", int64(*r.Mode))
 	}
 	perms := f.perms
+	decrypts := kind == "secrets" && c.isDecrypted(r.Source, o)
 	switch {
-	case kind == "secrets" && (c.in.Apply || c.isEncryptedFile(o.File)):
-		f.data = c.storeSecret(service, r.Source, o)
+	case decrypts, kind == "secrets" && c.in.Apply:
+		f.data = c.storeSecret(service, r.Source, o, decrypts)
 	case o.Environment != "" && c.project.Environment[o.Environment] != "":
 		f.texts = []string{c.variables.mark(o.Environment, c.project.Environment[o.Environment])}
 	case o.Content != "":

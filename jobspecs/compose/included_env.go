@@ -13,10 +13,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
-	"go.yaml.in/yaml/v3"
-
-	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/values"
+	"go.yaml.in/yaml/v3"
 )
 
 // The library reads the env files of included projects itself. So they are checked with readEnv first, and those that
@@ -118,14 +116,14 @@ func (e *includedEnv) prepareEntry(entry *yaml.Node, dir string, env types.Mappi
 // read adds the values of an env file to own, and returns the text for the library. In that of an encrypted file, the
 // secrets are placeholders, so none is written to a disk.
 func (e *includedEnv) read(file Source, own, env types.Mapping) (text []byte, err error) {
-	if !sops.IsEncrypted(file.Text) {
+	values, err := e.variables.readEncryptedEnv(file, "", own, env.Resolve)
+	if values == nil && err == nil {
 		if e.variables.unattended {
 			e.variables.require(file.Name, file.unsetReferences("", own, env.Resolve)...)
 		}
 		return normalizeEnv(file.Text), file.readEnv("", own, env.Resolve)
 	}
 
-	values, err := e.variables.readEncryptedEnv(file, "", own, env.Resolve)
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", "$$")
 	for name, value := range values {
 		own[name] = value

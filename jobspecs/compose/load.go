@@ -103,7 +103,8 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 // files.
 func (in Input) environment(v *variables) (types.Mapping, error) {
 	v.decrypt, v.unattended = in.Decrypt, in.SetCommand != ""
-	env := types.NewMapping(in.Environ)
+	v.environ = types.NewMapping(in.Environ)
+	env := v.environ.Clone()
 	fromFiles, err := v.readProjectEnv(env, in.envFiles())
 	if err != nil {
 		return nil, err

@@ -14,7 +14,6 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
-	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
@@ -38,7 +37,7 @@ func (c *converter) storeFile(at, path, content string) string {
 }
 
 // storeSecret stores an entry of the top-level key secrets, and returns the template that renders it.
-func (c *converter) storeSecret(service, name string, o types.FileObjectConfig) string {
+func (c *converter) storeSecret(service, name string, o types.FileObjectConfig, decrypts bool) string {
 	at := "secrets." + name
 	store := func(content string, encrypted bool) string {
 		return c.storeFile(at, c.secretPath(service, encrypted, "secrets", name), content)
@@ -56,13 +55,12 @@ func (c *converter) storeSecret(service, name string, o types.FileObjectConfig) 
 			c.refuse(at, err.Error(), "name a file that you can read")
 		}
 
-		encrypted := sops.IsEncrypted(content)
-		if encrypted {
+		if decrypts {
 			if content, err = c.variables.decrypted(Source{Name: o.File, Text: content}); err != nil {
 				c.refuse(at, err.Error(), "the secret cannot be stored")
 			}
 		}
-		return store(string(content), encrypted)
+		return store(string(content), decrypts)
 	case o.Environment != "":
 		value, found := c.project.Environment[o.Environment]
 		if o.Content != "" { // an included project has its own environment

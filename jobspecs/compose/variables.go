@@ -29,6 +29,9 @@ type variables struct {
 	decrypt   func(name string, text []byte) ([]byte, error)
 	encrypted map[string]bool // the placeholders whose values, or parts of them, were encrypted
 
+	environ     types.Mapping              // of the process
+	undecrypted map[string]undecryptedFile // by path
+
 	unattended bool               // see Input.SetCommand
 	missing    map[string]string  // see require
 	stored     map[string]bool    // see findStored
@@ -42,7 +45,7 @@ func newVariables(apply bool) *variables {
 		expanded: map[string]bool{}, imported: map[[2]string]bool{}, paths: portablePaths{},
 		fromFile: map[[2]string]bool{}, inserted: map[string]string{}, gaps: newGaps(),
 		encrypted: map[string]bool{}, missing: map[string]string{}, stored: map[string]bool{},
-		withStored: map[string]bool{}, private: map[[2]string]bool{},
+		withStored: map[string]bool{}, private: map[[2]string]bool{}, undecrypted: map[string]undecryptedFile{},
 	}
 }
 

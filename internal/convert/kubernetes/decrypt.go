@@ -18,12 +18,17 @@ func (c *converter) needsKey(o *object) bool {
 }
 
 // decrypt returns the objects of an encrypted file. Only Secrets and ConfigMaps may have encrypted values, because
-// theirs are stored as variables.
-func (c *converter) decrypt(file position, text []byte) (objects []*object) {
+// theirs are stored as variables. If the user cannot decrypt the file, it returns encrypted, for omitEncrypted.
+func (c *converter) decrypt(file position, text []byte, encrypted []*object) (objects []*object) {
 	file.line = 0
 	documents, err := c.in.Keys.DecryptDocuments(text)
-	if err != nil {
-		c.fail(file, "cannot decrypt it: "+err.Error(), "to do without it, leave it out or --skip its objects")
+	switch {
+	case err == nil:
+	case c.in.Keys.Recipient == "" && (sops.LacksKey(err) || isJoined(encrypted)):
+		c.notes.Add(file.object.file, "is not decrypted: "+err.Error())
+		return encrypted
+	default:
+		c.fail(file, "cannot decrypt it: "+err.Error(), "to do without it, leave it out")
 		return nil
 	}
 
@@ -41,6 +46,12 @@ func (c *converter) decrypt(file position, text []byte) (objects []*object) {
 			"Secret, and encrypt only those with --encrypted-regex '^(data|stringData)$'")
 		return true
 	})
+}
+
+// isJoined reports whether objects come from several files, as in the output of Kustomize. No MAC covers them all.
+func isJoined(objects []*object) bool {
+	mac := func(o *object) string { return textAt(o.root.node, "sops", "mac") }
+	return slices.ContainsFunc(objects, func(o *object) bool { return mac(o) != mac(objects[0]) })
 }
 
 // decryptedConfigMaps returns the variables of the ConfigMaps that were encrypted. Jobs read them like Secrets.

@@ -79,3 +79,24 @@ func TestEncryptedFilesThatAreRefused(t *testing.T) {
 		t.Errorf("skipped objects need a key: %v", err)
 	}
 }
+
+func TestUserWithoutKeyOmitsEncryptedObjects(t *testing.T) {
+	const namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"
+	key, secret := sopsSample(t, "keys.txt"), sopsSample(t, "secret-one.yaml")
+	for name, tt := range map[string]struct{ text, key, want string }{
+		"no key":           {secret, "", "is not decrypted: no age key"},
+		"wholly encrypted": {sopsSample(t, "secret-whole.yaml"), "", "is not decrypted: no age key"},
+		"only PGP":         {strings.ReplaceAll(secret, " age:", " pgp:"), key, "is not decrypted"},
+		"joined files":     {secret + "---\n" + namespace, key, "is not decrypted"},
+		"deleted document": {secret[:strings.Index(secret, "\n---\n")], key, "cannot decrypt it"},
+	} {
+		env := map[string]string{"SOPS_AGE_KEY": tt.key, "XDG_CONFIG_HOME": t.TempDir()}
+		keys := sops.UserKeys(func(name string) string { return env[name] })
+		pod := `{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: c, image: "i:1"}]}}`
+
+		r, err := Convert(Input{Files: []Source{{"p.yaml", []byte(pod)}, {"s.yaml", []byte(tt.text)}}, Keys: keys})
+		if got := output(r, err); !strings.Contains(got, tt.want) || (err == nil && len(r.Variables) > 0) {
+			t.Errorf("%s: want %q, got %s", name, tt.want, got)
+		}
+	}
+}

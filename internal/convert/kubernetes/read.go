@@ -113,7 +113,7 @@ func (c *converter) readFile(file position, text []byte) (objects []*object) {
 		objects = c.appendObjects(objects, file.object.file, n, nil)
 	}
 	if c.in.Keys != nil && !file.object.failed && slices.ContainsFunc(objects, c.needsKey) {
-		return c.decrypt(file, text)
+		return c.decrypt(file, text, objects)
 	}
 	return objects
 }

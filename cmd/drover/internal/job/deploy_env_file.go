@@ -30,7 +30,7 @@ func (o *deployOptions) readEnvFiles(a *cli.App) error {
 	var files []compose.Source
 	for _, name := range o.envFiles {
 		text, err := readEnvFile(a.In, name)
-		if err == nil && sops.IsEncrypted(text) {
+		if err == nil && len(sops.EnvCiphertexts(text)) > 0 {
 			text, err = sops.UserKeys(a.Getenv).Decrypt(name, text)
 		}
 		if err != nil {

@@ -12,12 +12,15 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
 )
 
 // undoTimeout limits the time for restoring variables after a failed apply.
 const undoTimeout = 30 * time.Second
+
+var errDenied = errors.New("permission denied")
 
 // secretChange is what an apply does to the variable of a Kubernetes Secret or a Compose project.
 type secretChange struct {
@@ -28,7 +31,8 @@ type secretChange struct {
 	compared        bool     // before is from compare, and lacks the items that the input lacks
 	others          []string // the names of those items
 	compose         bool
-	decrypted       bool // like a project's, its values follow the file
+	decrypted       bool // in a run from Git, its values follow the file like a project's
+	fromGit         bool
 	mayRead         bool
 	attached        bool   // the request that applies the jobs writes it
 	readVersion     uint64 // of an unreadable or compared variable
@@ -65,11 +69,18 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 	}
 
 	for _, s := range all {
-		if err := s.plan(ctx, c, o.updateSecrets || s.decrypted); err != nil {
+		s.fromGit = o.git != nil
+		update := o.updateSecrets || (s.decrypted && s.fromGit)
+		err := s.plan(ctx, c, update)
+
+		// A pipeline that has the key may leave it to another token to import the Secret.
+		if s.decrypted && !update && errors.Is(err, errDenied) {
+			s.unreadable, s.before, s.after = true, nil, nil
+		} else if err != nil {
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
 	}
-	if err := o.checkUnset(all); err != nil {
+	if err := errs.First(o.checkUnset(all), o.checkUndecrypted(all)); err != nil {
 		return all, err
 	}
 	return all, o.checkOptional(ctx, c, all)
@@ -166,16 +177,19 @@ func (s *secretChange) read(ctx context.Context, c *api.Client) (err error) {
 }
 
 func (s *secretChange) denied(action string) error {
-	if s.compose && s.compared && s.readIndex > 0 {
-		return fmt.Errorf("permission denied: the token may not write %s, which differs from the project: %s\n  Apply "+
-			"the change with a token that may list and write the variables below compose/", s, s.summary())
+	switch {
+	case s.fromGit:
+		return fmt.Errorf("%w: the stack's policy may not %s %s\n  Run `drover stack follow` with a --policy that may "+
+			"list and write it, such as developer", errDenied, action, s)
+	case s.compose && s.compared && s.readIndex > 0:
+		return fmt.Errorf("%w: the token may not write %s, which differs from the project: %s\n  Apply the change "+
+			"with a token that may list and write the variables below compose/", errDenied, s, s.summary())
+	case s.compose:
+		return fmt.Errorf("%w: the token may not %s %s\n  Use a token that may list and write the variables below "+
+			"compose/", errDenied, action, s)
 	}
-	if s.compose {
-		return fmt.Errorf("permission denied: the token may not %s %s\n  Use a token that may list and write the "+
-			"variables below compose/", action, s)
-	}
-	return fmt.Errorf("permission denied: the token may not %s %s\n  Use a token that may list and write it, or add "+
-		"--skip Secret/%s", action, s, strings.TrimPrefix(s.path, "secrets/"))
+	return fmt.Errorf("%w: the token may not %s %s\n  Use a token that may list and write it, or add --skip Secret/%s",
+		errDenied, action, s, strings.TrimPrefix(s.path, "secrets/"))
 }
 
 // differences returns the sorted names of the items that differ.
@@ -254,7 +268,7 @@ func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 
-	var errs []error
+	var failed []error
 	for _, s := range all {
 		var err error
 		w := api.WriteOptions{Namespace: s.namespace}
@@ -268,10 +282,10 @@ func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
 			_, err = c.PutVariable(ctx, s.path, s.before, &s.writtenIndex, w)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s was written, and undoing that failed: %w", s, err))
+			failed = append(failed, fmt.Errorf("%s was written, and undoing that failed: %w", s, err))
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(failed...)
 }
 
 // abandon handles the failure to register a set whose Secrets have been written. It restores the variables unless jobs

@@ -28,16 +28,18 @@ type GitRun struct {
 	Warnings []string // set by the command: the changes in the commit that do not take effect
 
 	secrets *redact.Set
+	cmd     *cobra.Command
 }
 
 // NewGitApplyCommand returns the `apply` command with the stricter rules for a run from Git.
 func NewGitApplyCommand(a *cli.App, run *GitRun) *cobra.Command {
 	cmd := newApplyCommand(a, run)
+	run.cmd = cmd
 	_ = cmd.Flags().Lookup("pin").Value.Set(api.PinKeep) // cannot fail for a string
 	return cmd
 }
 
-// applyFromGit is apply with the environment of o.git, whose values it hides in the output and the error.
+// applyFromGit is apply with the environment of o.git, whose values it hides like those of --var.
 func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
 	if o.stack == "" {
 		return errors.New("missing --stack, without which --prune would stop the jobs of no stack")
@@ -47,6 +49,11 @@ func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
 	for name, value := range o.git.Env {
 		o.git.secrets.Add(value)
 		o.file.Environ = append(o.file.Environ, name+"="+value)
+	}
+	vars, _ := o.git.cmd.Flags().GetStringArray("var") // the flag exists
+	for _, assignment := range vars {
+		_, value, _ := strings.Cut(assignment, "=")
+		o.git.secrets.Add(value)
 	}
 
 	out, errOut := a.Out, a.Err
@@ -60,7 +67,7 @@ func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
 	return redactedError{err, o.git.hide(err.Error())}
 }
 
-// hide replaces the values of the environment in a text.
+// hide replaces the values of the environment and of --var in a text.
 func (r *GitRun) hide(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) { // the set truncates a long text

@@ -59,7 +59,7 @@ func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compo
 	in := compose.Input{
 		Dir: ".", Environ: found.environ, EnvFiles: o.envFiles, Profiles: o.profiles, OneGroup: o.oneGroup,
 		HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(), Scale: map[string]int{},
-		Decrypt: found.keys.Decrypt,
+		Decrypt: found.keys.Decrypt, Recipient: found.keys.Recipient,
 	}
 	if !slices.Contains([]string{"", "volumes", "node"}, o.hostPaths) {
 		return in, fmt.Errorf("invalid --host-paths %q: use volumes or node", o.hostPaths)
