@@ -201,7 +201,8 @@ func TestGitRunOfADeposedLeaderChangesNothing(t *testing.T) {
 
 		c.awaitResult(commit, "deployed")
 		c.expect("two", 1, 3)
-		if <-written == nil || <-written == nil || c.Leader().snapshot().Variable("default", "late") != nil {
+		first, second := <-written, <-written
+		if first == nil || second == nil || c.Leader().snapshot().Variable("default", "late") != nil {
 			t.Error("the former leader's run wrote a variable")
 		}
 	})
