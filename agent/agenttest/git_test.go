@@ -328,7 +328,7 @@ func TestGitFailuresAreRetried(t *testing.T) {
 		c.awaitResult(first, "deployed")
 		time.Sleep(twoPolls)
 		c.expect("one", 2, applies+1)
-		c.expectHealth()
+		c.expectHealth("was applied with warnings. Apply was interrupted")
 	})
 }
 

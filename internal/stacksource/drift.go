@@ -24,6 +24,10 @@ func Drift(snap *state.Snapshot, src *state.StackSource) (changes []string) {
 		known[m.id] = true
 		if m.change != "" {
 			changes = append(changes, fmt.Sprintf("job %q %s", m.id, m.change))
+			continue
+		}
+		for _, id := range stoppedSchedules(snap, m.current) {
+			changes = append(changes, fmt.Sprintf("job %q was stopped", id))
 		}
 	}
 	for j := range snap.JobsOfStack(src.Namespace, src.Name) {
@@ -32,6 +36,24 @@ func Drift(snap *state.Snapshot, src *state.StackSource) (changes []string) {
 		}
 	}
 	return changes
+}
+
+// stoppedSchedules returns the jobs for the scheduled groups of j that a user has stopped. j may be nil.
+func stoppedSchedules(snap *state.Snapshot, j *state.Job) (ids []string) {
+	// The schedules follow a version only once it is deployed.
+	if j == nil || (j.Rollout != nil && j.Rollout.Status != state.RolloutSuccessful) {
+		return nil
+	}
+
+	for _, g := range j.TaskGroups {
+		if g.Schedule == nil {
+			continue
+		}
+		if periodic := snap.Job(j.Namespace, j.ScheduleID(g.Name)); periodic != nil && periodic.Stop {
+			ids = append(ids, periodic.ID)
+		}
+	}
+	return ids
 }
 
 // member is a job that a source has applied.

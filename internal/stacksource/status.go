@@ -3,6 +3,7 @@ package stacksource
 import (
 	"fmt"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
@@ -24,7 +25,7 @@ const (
 type Status struct {
 	Commit string // of the last run; "" if there is none
 	Result Result
-	Reason string   // explains every Result but Waiting and Deployed
+	Reason string   // explains the Result; with Deployed, it names a job that has crashed since
 	Drift  []string // see Drift
 }
 
@@ -50,6 +51,8 @@ func StatusOf(snap *state.Snapshot, src *state.StackSource, now int64, explain v
 		for _, m := range members(snap, src) {
 			if result, reason := m.result(snap, now, explain); severity[result] > severity[s.Result] {
 				s.Result, s.Reason = result, fmt.Sprintf("job %q: %s", m.id, reason)
+			} else if s.Reason == "" && m.crashes(snap) {
+				s.Reason = fmt.Sprintf("job %q keeps crashing", m.id)
 			}
 		}
 	}
@@ -80,8 +83,30 @@ func (m *member) result(snap *state.Snapshot, now int64, explain verdict.Explain
 	case state.VerdictFailed, state.VerdictAllocsFailed, state.VerdictNotReady, state.VerdictInterrupted:
 		return Failed, v.Reason
 	default:
+		if m.crashes(snap) { // the deployment fails only at its deadline
+			return Failed, "it keeps crashing"
+		}
 		return Deploying, v.Reason
 	}
+}
+
+// crashLoopRestarts exceeds the restarts of a task that only waits briefly for another.
+const crashLoopRestarts = 3
+
+// crashes reports whether an allocation of the applied version is in a crash loop.
+func (m *member) crashes(snap *state.Snapshot) bool {
+	if m.applied == nil || m.applied != m.current || m.current.Stop {
+		return false
+	}
+
+	for a := range snap.AllocsByJob(m.current.Namespace, m.id) {
+		isCurrent := a.JobVersion == m.current.Version && !a.TerminalClient()
+		if isCurrent && a.TaskStates.Restarts() >= crashLoopRestarts &&
+			jobcondition.FaultOf(a) == state.AllocTaskFailed {
+			return true
+		}
+	}
+	return false
 }
 
 // CommitOf returns the commit that created a version of a job, or "" if none did or the stack no longer records it.

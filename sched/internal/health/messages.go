@@ -44,6 +44,7 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 		p.Suggestions = []state.Suggested{{Text: "See why", Command: jobCommand("why", j)}}
 		return p
 	}
+	p.What += o.ofCommit(j, counts.worst.JobVersion)
 	p.AllocID, p.NodeIDs = counts.worst.ID, o.nodesOf(counts.affected)
 	p.Why, p.Tail = o.diagnose(counts.worst, counts.worstCondition)
 	if !o.lost[counts.worst.NodeID] {

@@ -59,6 +59,10 @@ func (o *overview) checkSource(src *state.StackSource) {
 		}
 		p := sourceProblem(src, what, oneSentence(run.Error), "See the output of apply", "status")
 		p.Since = run.Time
+		p.Suggestions = append(p.Suggestions, state.Suggested{
+			Text:    "If the cause was outside the repository and is fixed, try again",
+			Command: suggest.Command("stack sync", src.Namespace, src.Name),
+		})
 		o.add(p)
 	}
 
@@ -86,9 +90,14 @@ func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) 
 		if more := len(drift) - maxNamed; more > 0 {
 			drift = append(drift[:maxNamed], fmt.Sprintf("and %d more", more))
 		}
-		why := sentence.From(strings.Join(drift, ", ")) + " The next change of the directory undoes this."
+		why := sentence.From(strings.Join(drift, ", ")) + " The next change of the directory applies its files again."
 		out = append(out, sourceProblem(src, "differs from commit "+stacksource.Short(src.Applied.Commit), why,
 			"Apply the newest commit now", "sync"))
+	}
+
+	if run := src.LastRun; run != nil && run.Applied && len(run.Warnings) > 0 {
+		out = append(out, sourceProblem(src, "commit "+stacksource.Short(run.Commit)+" was applied with warnings",
+			oneSentence(strings.Join(run.Warnings, "; ")), "See all warnings", "status"))
 	}
 
 	if r := src.Report; r != nil && r.Error != "" && src.Settings.CommitStatus {
