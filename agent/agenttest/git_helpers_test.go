@@ -36,6 +36,8 @@ type mockGit struct {
 	applies  []string // the job files
 	statuses []string // "COMMIT STATE"
 
+	result *gitapply.Result // replaces the outcome of apply, which then sends no jobs
+
 	// during is called before and after apply sends the jobs. An error is transient.
 	during func(ctx context.Context, run mockRun) error
 }
@@ -163,7 +165,11 @@ func socketClient(n *Node, socket, token string) *api.Client {
 func (g *mockGit) apply(ctx context.Context, n *Node, req gitapply.Request) gitapply.Result {
 	file := strings.ReplaceAll(string(req.Files), "$COLOR", req.Env["COLOR"])
 	var during func(context.Context, mockRun) error
-	g.locked(func() { g.applies, during = append(g.applies, file), g.during })
+	var result *gitapply.Result
+	g.locked(func() { g.applies, during, result = append(g.applies, file), g.during, g.result })
+	if result != nil {
+		return *result
+	}
 	if during == nil {
 		during = func(context.Context, mockRun) error { return nil }
 	}

@@ -13,6 +13,7 @@ const Command = "git-apply"
 type Request struct {
 	Stack     string
 	Namespace string
+	Directory string            // name of the followed directory in a clone
 	Args      []string          // further flags of apply, see CheckArgs
 	Files     []byte            `json:"-"` // a tar archive, from gitfetch.Fetch
 	Env       map[string]string // what the files can interpolate
@@ -38,6 +39,7 @@ type Result struct {
 	Outcome      Outcome
 	StackVersion uint64 // if the outcome is Applied or Unchanged
 	Error        string // if the outcome is Rejected or Transient
+	Unplaced     bool   // the error is that the available nodes cannot run a service
 	Warnings     []string
 	Output       string // the end of what apply printed
 }

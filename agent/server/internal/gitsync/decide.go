@@ -1,6 +1,7 @@
 package gitsync
 
 import (
+	"path"
 	"strings"
 
 	"github.com/drover-io/drover/internal/forge"
@@ -40,6 +41,38 @@ func sameInputs(last, next *state.SourceRun) bool {
 // sameCommit reports whether next would repeat last, so that the commit need not be fetched.
 func sameCommit(last, next *state.SourceRun) bool {
 	return sameInputs(last, next) && last.Commit == next.Commit
+}
+
+// directoryName returns the name that the followed directory has in a clone.
+func directoryName(s *state.SourceSettings) string {
+	clone := strings.TrimSuffix(path.Base(strings.ReplaceAll(s.URL, ":", "/")), ".git")
+	return path.Base(path.Join(clone, s.Path))
+}
+
+// mustWait reports whether a rejection may be due to a state of the cluster that will pass: the stack's data is being
+// restored, or a service has no place while one of the stack's nodes, or every node, is unavailable.
+func mustWait(snap *state.Snapshot, src *state.StackSource, res gitapply.Result) bool {
+	if res.Outcome != gitapply.Rejected {
+		return false
+	}
+
+	for j := range snap.JobsOfStack(src.Namespace, src.Name) {
+		if snap.RestoreHolding(j) != nil {
+			return true
+		}
+		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+			if n := snap.Node(a.NodeID); res.Unplaced && n != nil && !n.Removed() && !n.TakesWork() {
+				return true
+			}
+		}
+	}
+
+	for n := range snap.Nodes() {
+		if n.TakesWork() {
+			return false
+		}
+	}
+	return res.Unplaced
 }
 
 // finish adds the result of apply to a run. stored means that its jobs were committed. It returns false if the run has
@@ -89,6 +122,9 @@ func nextStatus(src *state.StackSource, status stacksource.Status) (_ forge.Stat
 		next.State, next.Description = forge.Pending, "Deploying"
 	case stacksource.Deployed:
 		next.State, next.Description = forge.Success, "Deployed"
+		if len(run.Warnings) > 0 {
+			next.Description = "Deployed, but " + run.Warnings[0]
+		}
 	}
 
 	// A job that is restarted after a failure must not make the status alternate.

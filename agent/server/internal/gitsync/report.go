@@ -11,7 +11,11 @@ import (
 // report posts the next status that the forge lacks. It returns whether another may follow soon.
 func (w *worker) report(ctx context.Context) (again bool) {
 	snap, src := w.source()
-	if src == nil || isSettled(src) {
+	if src == nil {
+		return false
+	}
+	w.notePending(src, src.Report)
+	if isSettled(src) {
 		return false
 	}
 	if !w.reportRetry.isDue() {
@@ -28,6 +32,8 @@ func (w *worker) report(ctx context.Context) (again bool) {
 	err := w.post(ctx, snap, src, next)
 	if err != nil {
 		report.Error = head(err.Error(), maxWarning)
+	} else {
+		w.notePending(src, report)
 	}
 
 	// A report without a state is sent again. Its error is stored only once.
@@ -43,6 +49,33 @@ func (w *worker) report(ctx context.Context) (again bool) {
 		w.reportRetry.delay()
 	}
 	return true
+}
+
+// notePending updates w.pending from a status that was sent, which may be nil.
+func (w *worker) notePending(src *state.StackSource, sent *state.SourceReport) {
+	switch {
+	case sent == nil || sent.Error != "": // the forge shows what it did before
+	case sent.State == string(forge.Pending) && src.Settings.CommitStatus:
+		w.pending = new(*src)
+		w.pending.Report = sent
+	default:
+		w.pending = nil
+	}
+}
+
+// closePending replaces the pending status of a source that was removed, which would otherwise stay forever. It tries
+// once, because the credentials are no longer stored.
+func (w *worker) closePending() {
+	snap, src := w.cfg.Snapshot(), w.pending
+	if src == nil || w.ctx.Err() != nil || !isActive(snap, src) || snap.StackSource(src.Namespace, src.Name) != nil {
+		return
+	}
+
+	status := forge.Status{Commit: src.Report.Commit, State: forge.Failure,
+		Description: "The stack stopped following the repository during the deployment"}
+	if err := w.post(w.ctx, snap, src, status); err != nil {
+		w.cfg.Logger.Warn("cannot post the last commit status", "stack", src.Name, "error", err)
+	}
 }
 
 func (w *worker) post(ctx context.Context, snap *state.Snapshot, src *state.StackSource, status forge.Status) error {

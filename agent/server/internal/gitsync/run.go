@@ -76,6 +76,11 @@ func (w *worker) poll(ctx context.Context, force bool) (_ *state.SourceRun, comm
 	res := gitapply.Result{Outcome: gitapply.Rejected, Error: fmt.Sprint(err)}
 	if err == nil {
 		res = w.apply(ctx, snap, run, gitapply.Request{Files: checkout.Files, AgeIdentity: secrets.AgeIdentity})
+
+		// The obstacle may have begun or ended during the run.
+		if mustWait(snap, src, res) || mustWait(w.cfg.Snapshot(), src, res) {
+			res.Outcome = gitapply.Transient
+		}
 	}
 	stored, err := w.store(ctx, run, res)
 	return stored, commit, err
@@ -133,6 +138,7 @@ func (w *worker) apply(
 		SourceApply: state.SourceApply{Term: w.cfg.Term, SettingsIndex: src.SettingsIndex, Run: run},
 	}
 	req.Stack, req.Namespace, req.Args = src.Name, src.Namespace, src.Settings.Args
+	req.Directory = directoryName(&src.Settings)
 	req.Socket, req.Token = l.Addr().String(), access.Token
 
 	ctx, cancel := context.WithCancel(ctx)

@@ -37,6 +37,7 @@ type worker struct {
 	applyRetry      retry
 	reportRetry     retry
 	failureStoredAt time.Time
+	pending         *state.StackSource // the source with the pending Report that the forge shows, if it shows one
 }
 
 // outcome is the result of a sync.
@@ -65,6 +66,7 @@ func (c *Controller) start(src *state.StackSource) *worker {
 	c.running.Go(func() {
 		defer close(w.done)
 		w.loop(ctx)
+		w.closePending()
 	})
 	return w
 }

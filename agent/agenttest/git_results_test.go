@@ -1,0 +1,141 @@
+package agenttest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/gitapply"
+	"github.com/drover-io/drover/state"
+)
+
+func (g *mockGit) setResult(res *gitapply.Result) { g.locked(func() { g.result = res }) }
+
+func TestGitCommitWaitsForAnUnavailableNode(t *testing.T) {
+	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
+		unplaced := &gitapply.Result{Outcome: gitapply.Rejected, Error: "fits on no node", Unplaced: true}
+		c.git.setResult(unplaced)
+		c.deploy("large", "rejected")
+
+		setEligibility := func(eligibility string) {
+			for n := range c.Leader().snapshot().Nodes() {
+				c.must(c.Leader().Root().SetEligibility(t.Context(), n.ID, eligibility, api.WriteOptions{}))
+			}
+		}
+		setEligibility(state.NodeIneligible)
+		c.git.setResult(&gitapply.Result{Outcome: gitapply.Rejected, Error: "unknown key"})
+		c.deploy("invalid", "rejected")
+
+		c.git.setResult(unplaced)
+		two := c.git.push(shopFile("two"))
+		if _, err := c.sync(); err == nil || !strings.Contains(err.Error(), "fits on no node") {
+			t.Fatalf("sync returned %v", err)
+		}
+		setEligibility(state.NodeEligible)
+		c.git.setResult(nil)
+		c.awaitResult(two, "deployed")
+		c.awaitStatuses(two, "pending success")
+	})
+}
+
+func TestGitCommitWaitsForARestore(t *testing.T) {
+	withSteadyNetwork(t, 1, 1, func(t *testing.T, l *releaseLog) {
+		c := &gitCluster{l.Cluster, &mockGit{}}
+		l.git = c.git.tools
+		l.via.Crash()
+		l.via.Restart()
+		l.WaitReady(time.Minute)
+
+		req := &api.ApplyRequest{Stack: "shop", Namespace: api.DefaultNamespace,
+			Jobs: []api.ApplyJob{{Job: slowJob("a", "pg")}}}
+		c.must(c.client().ApplyJobs(t.Context(), req, api.WriteOptions{}))
+		l.settle("db")
+		l.deploy(slowJob("b", "pg"))
+
+		c.git.setResult(&gitapply.Result{Outcome: gitapply.Rejected, Error: "refused"})
+		first := c.git.push(shopFile("one"))
+		c.follow("shop", api.StackFollowRequest{URL: shopRepository, Policy: "developer"})
+		c.awaitResult(first, "rejected")
+
+		l.mustRevertData("db")
+		two := c.git.push(shopFile("two"))
+		if run, err := c.sync(); err == nil {
+			t.Fatalf("the run %+v is final", run)
+		}
+		c.awaitResult(two, "rejected")
+	})
+}
+
+func TestGitWarningsOfARunAreInHealth(t *testing.T) {
+	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
+		c.git.setResult(&gitapply.Result{Outcome: gitapply.Applied, Warnings: []string{"web is not built"}})
+		two := c.deploy("two", "deployed")
+		c.expectHealth("warning shop: commit " + two[:7] + " was applied with warnings. Web is not built")
+	})
+}
+
+func TestGitCrashLoopFailsBeforeTheDeadline(t *testing.T) {
+	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
+		crash := c.git.push(strings.NewReplacer("= true", "= false", `group "main" {`, `group "main" {
+    restart {
+      attempts = 1000
+      interval = "1h"
+      delay    = "2s"
+    }`).Replace(shopFile("crash")))
+		c.must(c.sync())
+		c.awaitResult(crash, "failed")
+		c.awaitStatuses(crash, "pending failure")
+		if reason := c.source().Reason; !strings.Contains(reason, "keeps crashing") {
+			t.Errorf("got the reason %q", reason)
+		}
+
+		c.Eventually(time.Minute, func() error {
+			o, err := c.client().Overview(t.Context())
+			c.must(nil, err)
+			for _, p := range o.Problems {
+				if p.Kind == state.ProblemFailing && strings.Contains(p.What, "(commit "+crash[:7]+")") {
+					return nil
+				}
+			}
+			return fmt.Errorf("no problem names the commit: %+v", o.Problems)
+		})
+
+		fix := c.deploy("fix", "deployed")
+		c.awaitStatuses(fix, "pending success")
+	})
+}
+
+func TestGitUnfollowingEndsAPendingStatus(t *testing.T) {
+	for version, want := range map[string]string{"slow": "pending failure", "two": "pending success"} {
+		t.Run(version, func(t *testing.T) {
+			withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
+				commit := c.deploy(version, "deploying")
+				time.Sleep(time.Minute)
+				c.must(c.Leader().Root().UnfollowStack(t.Context(), "shop", api.WriteOptions{}))
+				time.Sleep(10 * time.Second)
+				c.awaitStatuses(commit, want)
+			})
+		})
+	}
+}
+
+func TestGitStoppedScheduleIsDrift(t *testing.T) {
+	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
+		commit := c.git.push(strings.Replace(shopFile("two"), `group "main" {`, `group "backup" {
+    count = 0
+    schedule { cron = "0 3 * * *" }
+    task "backup" { driver = "fake" }
+  }
+  group "main" {`, 1))
+		c.must(c.sync())
+		c.awaitResult(commit, "deployed")
+		c.expectHealth()
+
+		c.must(c.client().StopJob(t.Context(), "shop-backup", false, api.WriteOptions{}))
+		c.expectHealth(`Job "shop-backup" was stopped`)
+		c.must(c.sync())
+		c.expectHealth()
+	})
+}
