@@ -157,12 +157,31 @@ func followStack(c *call, req *api.StackFollowRequest) (*api.StackFollowResponse
 				"different keys", other.Name, other.Namespace))
 		}
 	}
+	if index == 0 {
+		warnings = append(warnings, c.warnOfNamesakes(snap)...)
+	}
 
 	view, err := readStackSource(c, c.s.b.State.Snapshot())
 	if err != nil {
 		return nil, err
 	}
 	return &api.StackFollowResponse{Source: *view, Warnings: warnings}, nil
+}
+
+// warnOfNamesakes names the stacks of other namespaces that the user may have meant to follow instead of a new one.
+func (c *call) warnOfNamesakes(snap *state.Snapshot) (warnings []string) {
+	if snap.Stack(c.opts.namespace, c.id()) != nil {
+		return nil
+	}
+
+	for k := range snap.StacksByPrefix(api.AllNamespaces, c.id()) {
+		if k.Name == c.id() && snap.StackSource(k.Namespace, k.Name) == nil {
+			warnings = append(warnings, fmt.Sprintf("this creates a second stack %s, with empty volumes; to follow "+
+				"the one in namespace %s instead, run %s, and follow with --policy POLICY@%[2]s", k.Name, k.Namespace,
+				c.command("stack unfollow", k.Name)))
+		}
+	}
+	return warnings
 }
 
 // checkDelegation returns an error unless a policy can apply a stack in a namespace.

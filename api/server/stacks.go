@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
@@ -209,7 +210,8 @@ func tryCommand(snap *state.Snapshot, cmd state.Command) (*state.Snapshot, error
 func applyError(err error) error {
 	switch {
 	case errors.Is(err, state.ErrIndexMismatch):
-		return api.NewError(api.CodeConflict, "review what changed, then apply again", "%s", trimErrorKind(err))
+		return withCause(cause.IndexMismatch,
+			api.NewError(api.CodeConflict, "review what changed, then apply again", "%s", trimErrorKind(err)))
 	case errors.Is(err, state.ErrLimit):
 		return api.NewError(api.CodeTooLarge, "apply the jobs in several batches", "%s",
 			strings.TrimSuffix(err.Error(), ": "+state.ErrLimit.Error()))

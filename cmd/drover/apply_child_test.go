@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/manifest"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/gitapply"
 )
 
@@ -40,16 +41,27 @@ func TestApplyFromGitOutcomes(t *testing.T) {
 			if conflicts.Add(-1) < 0 {
 				return nil
 			}
-			return api.ErrConflict
+			return &api.Error{Code: api.CodeConflict, Message: "conflict", Cause: cause.IndexMismatch}
 		})
 		h.file("db.yaml", kubeWorkload("Deployment", "db"))
 		conflicts.Store(100)
-		h.applyAsChild(contested, gitapply.Rejected, "conflict")
+		h.applyAsChild(contested, gitapply.Transient, "conflict")
 		conflicts.Store(1)
 		if res := h.applyAsChild(contested, gitapply.Applied, ""); res.StackVersion != 1 {
 			t.Errorf("got version %d, want 1", res.StackVersion)
 		}
 
+		var refusals atomic.Int32
+		refusing := h.intercept("/v1/jobs/apply", func() *api.Error {
+			refusals.Add(1)
+			return api.ErrConflict
+		})
+		h.applyAsChild(refusing, gitapply.Rejected, "conflict")
+		if refusals.Load() != 1 {
+			t.Errorf("a permanent conflict was tried %d times", refusals.Load())
+		}
+
+		h.tmp = t.TempDir()
 		h.file("job.hcl", `job "web" { }`)
 		h.applyAsChild("", gitapply.Rejected, "has no group")
 	})

@@ -140,8 +140,7 @@ func TestEncryptedManifests(t *testing.T) {
 
 		// A plain Secret may have been generated, so it replaces nothing.
 		h.shopFile("secret.yaml", kubeSecret("password: other")+kubeConfigMap("a"))
-		if got := h.applyAsLeader(manifest.GitRun{}, true, ""); !strings.Contains(got, "keeps the stored value") {
-			t.Errorf("got the warnings %q", got)
-		}
+		h.applyAsLeader(manifest.GitRun{}, false, "differs from its Secret in password")
+		h.wantLogin(map[string]string{"password": "sesame2"})
 	})
 }

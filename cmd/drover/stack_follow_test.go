@@ -74,7 +74,14 @@ func TestStackFollow(t *testing.T) {
 		// A stack of the selected or the default namespace takes precedence.
 		h.pipe("", "stack pause shop --namespace default", 1, "does not follow")
 		h.pipe("{name: shop, services: {web: {image: "+kubeImage+"}}}", "apply -f -", 0, "")
-		h.pipe("", "stack unfollow shop", 1, "does not follow")
+		h.pipe("", "stack status shop", 0, "default")
+
+		// Only the followed stack can be meant by these commands.
+		h.pipe("", "stack pause shop", 0, "Using namespace shop")
+		h.pipe("", "stack resume shop", 0, "Using namespace shop")
+
+		h.pipe("{name: two, services: {two: {image: "+kubeImage+"}}}", "apply -f -", 0, "")
+		h.pipe("", "stack follow two https://git.test/two.git --policy developer@shop", 0, "a second stack two")
 
 		h.pipe("{name: shop, services: {web: {image: "+kubeImage+"}}}", "apply -f - --namespace shop", 0,
 			"the next commit to its directory overrides this apply")

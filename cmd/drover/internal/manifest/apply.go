@@ -32,6 +32,7 @@ type applyOptions struct {
 	stack     string
 	flags     *pflag.FlagSet
 	git       *GitRun // nil unless the leader runs the command
+	skipped   skippedFiles
 
 	skip          []string
 	updateSecrets bool
@@ -171,7 +172,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	if err := o.checkGitRun(a, s); err != nil {
+	if err := o.checkGitRun(ctx, a, c, s); err != nil {
 		return err
 	}
 	if err := o.planConverted(ctx, c, s); err != nil {

@@ -95,6 +95,9 @@ func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, er
 	if err != nil {
 		return nil, err
 	}
+	if err := o.findSkipped(in); err != nil {
+		return nil, err
+	}
 	for _, path := range paths {
 		if data := peek(path); data != nil && len(paths) > 1 {
 			names := jobspecs.InputVariables(jobspecs.Source{Name: path, Data: data})

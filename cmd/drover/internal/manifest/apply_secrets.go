@@ -27,6 +27,7 @@ type secretChange struct {
 	namespace, path string
 	before, after   map[string]string
 	kept            []string // items that the manifest would change or remove
+	contested       []string // those of them that it would change
 	unreadable      bool     // the variable exists, and the token may only list it
 	compared        bool     // before is from compare, and lacks the items that the input lacks
 	others          []string // the names of those items
@@ -136,9 +137,9 @@ func (s *secretChange) keepUnused() {
 // keepStored reduces the change to adding keys.
 func (s *secretChange) keepStored() {
 	_, changed, removed := s.differences()
-	s.kept = slices.DeleteFunc(append(changed, removed...), func(name string) bool {
-		return name == varitem.Placeholder
-	})
+	isPlaceholder := func(name string) bool { return name == varitem.Placeholder }
+	s.kept = slices.DeleteFunc(slices.Concat(changed, removed), isPlaceholder)
+	s.contested = slices.DeleteFunc(changed, isPlaceholder)
 
 	maps.DeleteFunc(s.after, func(name, _ string) bool { return hasKey(s.before, name) })
 	maps.Copy(s.after, s.before)

@@ -121,7 +121,7 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
 		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission})
 	}
-	return s, nil
+	return s, o.checkSkipped(ctx, c, s)
 }
 
 // addPruned adds the jobs in list that have no file to s.Stops. Child jobs are skipped because they belong to their
@@ -255,7 +255,6 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
-	o.warnOfKeptItems(s.secrets)
 	o.printVersioned(a.Out, "was")
 	s.printImages(a.Out)
 	o.pruneCopies(ctx, a, c)

@@ -24,6 +24,7 @@ import (
 type GitRun struct {
 	Env         map[string]string // the items of stacks/NAME/env, which replace the environment of the process
 	AgeIdentity string            // the only key for encrypted files; may be empty
+	Directory   string            // see gitapply.Request
 
 	Warnings []string // set by the command: the changes in the commit that do not take effect
 
@@ -45,6 +46,7 @@ func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
 		return errors.New("missing --stack, without which --prune would stop the jobs of no stack")
 	}
 
+	o.build.never = true
 	o.git.secrets, o.file.Environ = &redact.Set{}, []string{}
 	for name, value := range o.git.Env {
 		o.git.secrets.Add(value)
@@ -132,14 +134,26 @@ func (r *GitRun) addWarning(text string) {
 	}
 }
 
-// warnOfKeptItems tells a followed stack about the changed Secrets that secretChanges.print has reported.
-func (o *applyOptions) warnOfKeptItems(secrets secretChanges) {
+// checkSecrets rejects a Secret whose values would not replace the stored ones. It does nothing if r is nil.
+func (r *GitRun) checkSecrets(secrets secretChanges) error {
+	if r == nil {
+		return nil
+	}
+
 	for _, s := range secrets {
-		if len(s.kept) > 0 {
-			o.git.addWarning(fmt.Sprintf("%s keeps the stored value of %s; to replace it, encrypt the Secret with "+
-				"SOPS, or add --update-secrets", s, strings.Join(s.kept, ", ")))
+		switch {
+		case len(s.contested) > 0:
+			return fmt.Errorf("nothing was applied because %s differs from its Secret in %s\n  To replace the stored "+
+				"values, encrypt the Secret with SOPS, or follow with `-- --update-secrets`. To keep them, follow "+
+				"with `-- --skip Secret/%s`", s, strings.Join(s.contested, ", "), filepath.Base(s.path))
+		case len(s.kept) > 0: // a user may have added them
+			r.addWarning(fmt.Sprintf("%s keeps %s, which its Secret lacks; to remove such items, follow with "+
+				"`-- --update-secrets`", s, strings.Join(s.kept, ", ")))
+		case s.unreadable && !s.compose:
+			r.addWarning(fmt.Sprintf("%s is not updated, because the stack's policy may not read it", s))
 		}
 	}
+	return nil
 }
 
 // checkCiphertext reports a job file that has copied encrypted values into its job, as with file(). Outside Git that is
@@ -190,7 +204,7 @@ func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *ap
 			continue
 		}
 		o.warn(a, fmt.Sprintf("%s has changed, but volume %q was filled only once and keeps its files; if its "+
-			"services only read them, add :ro to the mounts", fill.Source, fill.Volume))
+			"services only read them, add :ro to the mounts", o.inProject(fill.Source), fill.Volume))
 	}
 
 	source.Source += seedsComment
@@ -198,4 +212,13 @@ func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *ap
 		source.Source += " " + volume + "=" + seeds[volume]
 	}
 	source.Source += "\n"
+}
+
+// inProject returns an absolute path relative to the project, because the place of the checkout means nothing to users.
+func (o *applyOptions) inProject(path string) string {
+	dir, _ := filepath.Abs(o.projectInput.Dir) // the conversion has reported the error
+	if rel, err := filepath.Rel(dir, path); err == nil {
+		return rel
+	}
+	return path
 }

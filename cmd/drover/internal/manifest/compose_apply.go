@@ -189,7 +189,7 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	}
 
 	o.warnOfPostponed(a.Err)
-	o.warnOfMounts(a.Err)
+	o.warnOfMounts(a)
 	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).submission)
 	return o.planVersioned(ctx, c, o.projectFile(files).submission)
 }

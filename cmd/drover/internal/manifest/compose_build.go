@@ -81,7 +81,10 @@ func (o *applyOptions) buildProject(ctx context.Context, a *cli.App) error {
 	}
 
 	if o.build.never {
-		return keepBuilds(ctx, c, builds, current)
+		if err := keepBuilds(ctx, c, builds, current); err != nil || o.git == nil {
+			return err
+		}
+		return o.checkUnbuilt(ctx, a, c, builds)
 	}
 	for _, b := range builds {
 		if !b.Pushes() {
@@ -117,6 +120,24 @@ func keepBuilds(ctx context.Context, c *api.Client, builds []*builder.Build, cur
 		} else if missing {
 			setImage(b, current[b.Tasks[i].Task.Name])
 		}
+	}
+	return nil
+}
+
+// checkUnbuilt warns that a run from Git builds nothing, and rejects a service that has no image without a build.
+func (o *applyOptions) checkUnbuilt(ctx context.Context, a *cli.App, c *api.Client, builds []*builder.Build) error {
+	for _, b := range builds {
+		image, _ := b.Tasks[0].Task.TaskImage()
+		if !b.Named && !builder.Generated(image) {
+			if missing, err := isMissing(ctx, c, b); err != nil {
+				return err
+			} else if missing {
+				return fmt.Errorf("nothing was applied because service %q has no image, and the cluster builds none\n"+
+					"  Push the image to a registry, and name it with `image`", b.Service)
+			}
+		}
+		o.warn(a, fmt.Sprintf("service %q is not built, so changes of its source files have no effect; it runs %s",
+			b.Service, image))
 	}
 	return nil
 }

@@ -40,12 +40,13 @@ type filler struct {
 	job     *state.Job
 	nodes   map[string]string // see planCopies
 	timeout time.Duration     // for the wait for a node or another apply
+	fromGit bool              // the files have no owners
 }
 
-// fills omits those that only add owners if these mean nothing to containers, as with Docker Desktop.
+// fills omits those that only add owners if these mean nothing to containers, as with Docker Desktop and Git.
 func (o *applyOptions) fills() []compose.Fill {
 	return slices.DeleteFunc(slices.Clone(o.project.Fills), func(f compose.Fill) bool {
-		return f.InJob && runtime.GOOS != "linux"
+		return f.InJob && (runtime.GOOS != "linux" || o.git != nil)
 	})
 }
 
@@ -55,7 +56,8 @@ func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Clien
 		return nil
 	}
 
-	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, nodes: o.copyNodes, timeout: o.timeout}
+	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, nodes: o.copyNodes, timeout: o.timeout,
+		fromGit: o.git != nil}
 	for _, fill := range o.fills() {
 		switch err := f.fill(ctx, fill); {
 		case fill.InJob && errors.Is(err, api.ErrForbidden):
@@ -194,8 +196,8 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 				alloc.WriteReasons(f.a.Err, g.Reasons)
 			}
 		}
-		return false, errors.New("no node can run all services that are connected to it by volumes; check their " +
-			"resources, ports and constraints")
+		return false, placementError{errors.New("no node can run all services that are connected to it by volumes; " +
+			"check their resources, ports and constraints")}
 	case isNew:
 		req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: nodeID, Unfilled: true}
 		_, err = f.c.CreateVolume(ctx, req, api.WriteOptions{Namespace: f.job.Namespace})
@@ -210,10 +212,15 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 }
 
 func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err error) {
+	var owner *fileOwner
+	if f.fromGit {
+		owner = writerOf(f.job, fill.Volume)
+	}
+
 	r, w := io.Pipe()
 	packed := make(chan error, 1)
 	go func() { // ends when r is closed
-		err := pack(w, fill)
+		err := pack(w, fill, owner)
 		w.CloseWithError(err)
 		packed <- err
 	}()

@@ -15,6 +15,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// placementError is a refusal that depends on which nodes are available.
+type placementError struct{ error }
+
 // checkFit refuses an edit of a Compose project after which a running service would fit on no node. It warns of other
 // services that fit nowhere, and of moves.
 func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
@@ -56,7 +59,7 @@ func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, 
 		return err
 	}
 	if err := o.checkMoves(view, settled); err != nil {
-		return err
+		return placementError{err}
 	}
 
 	if !o.wait && !o.dryRun { // both report them anyway
@@ -286,7 +289,7 @@ func (m volumeMap) unplaced(j *state.Job, g state.GroupExplanation, subject stri
 				m.moveCommands(j, names, "NODE")
 		}
 	}
-	return errors.New(text)
+	return placementError{errors.New(text)}
 }
 
 // moveCommands returns the commands that move volumes, each on a new line. A directory must not be in use.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strings"
@@ -111,20 +110,20 @@ func rendersFiles(t *state.Task, source string) bool {
 }
 
 // warnOfMounts names the mounts that do not get the project's files, and the volumes that are no longer mounted.
-func (o *applyOptions) warnOfMounts(w io.Writer) {
+func (o *applyOptions) warnOfMounts(a *cli.App) {
 	for _, m := range o.project.Mounts {
 		switch {
 		case m.State == compose.CopyKept && m.Empty:
-			fmt.Fprintf(w, "Warning: %s is missing or empty, so service %q keeps the files that it has in %s.\n",
-				m.Path, m.Service, m.Target)
+			o.warn(a, fmt.Sprintf("%s is missing or empty, so service %q keeps the files that it has in %s",
+				m.Path, m.Service, m.Target))
 		case m.State == compose.CopyNotMade:
-			fmt.Fprintf(w, "Warning: edits in %s do not reach service %q, because the token may not create volumes.\n",
-				m.Path, m.Service)
+			o.warn(a, fmt.Sprintf("edits in %s do not reach service %q, because the token may not create volumes",
+				m.Path, m.Service))
 		}
 	}
 
 	if o.storedProject != nil {
-		warnOfDroppedVolumes(w, o.storedProject, o.projectJob)
+		warnOfDroppedVolumes(a.Err, o.storedProject, o.projectJob)
 	}
 }
 

@@ -10,16 +10,38 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/task/copyrecord"
 	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/state"
 )
+
+type fileOwner struct{ uid, gid int }
+
+// writerOf returns the first numeric user other than root with which a job mounts a volume for writing, or nil.
+func writerOf(j *state.Job, volume string) *fileOwner {
+	for _, g := range j.TaskGroups {
+		writes := func(m state.VolumeMount) bool { return g.Volumes[m.Volume].Source == volume && !m.ReadOnly }
+		for _, t := range g.Tasks {
+			user, group, _ := strings.Cut(t.User, ":")
+			if uid, err := strconv.Atoi(user); err == nil && uid > 0 && slices.ContainsFunc(t.VolumeMounts, writes) {
+				gid, _ := strconv.Atoi(group) // without a numeric group, the files keep root's
+				return &fileOwner{uid, gid}
+			}
+		}
+	}
+	return nil
+}
 
 // pack writes the contents of a directory, or a single file, as a tar archive with owners, modes and times. It follows
 // no link but the source, and omits sockets and devices. After an error the archive is incomplete.
-func pack(w io.Writer, fill compose.Fill) error {
+// owner replaces the owners unless it is nil.
+func pack(w io.Writer, fill compose.Fill, owner *fileOwner) error {
 	root, err := filepath.EvalSymlinks(fill.Source)
 	if err != nil {
 		return err
@@ -36,7 +58,7 @@ func pack(w io.Writer, fill compose.Fill) error {
 		if err != nil || rel == copyrecord.Name { // the directory may have been exported from a volume
 			return err
 		}
-		return packEntry(archive, links, name, path.Join(fill.Path, filepath.ToSlash(rel)))
+		return packEntry(archive, links, name, path.Join(fill.Path, filepath.ToSlash(rel)), owner)
 	})
 	if err == nil && len(fill.Copied) > 0 {
 		err = packRecord(archive, fill.Copied)
@@ -48,7 +70,7 @@ func pack(w io.Writer, fill compose.Fill) error {
 }
 
 // packEntry adds a file. links has the first name of each file, by hardLinkID.
-func packEntry(archive *tar.Writer, links map[string]string, name, as string) error {
+func packEntry(archive *tar.Writer, links map[string]string, name, as string, owner *fileOwner) error {
 	var link string
 	info, err := os.Lstat(name)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
@@ -63,6 +85,10 @@ func packEntry(archive *tar.Writer, links map[string]string, name, as string) er
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	header.Name = as
+	if owner != nil {
+		header.Uid, header.Gid = owner.uid, owner.gid
+		header.Uname, header.Gname = "", ""
+	}
 	if id := hardLinkID(info); links[id] != "" {
 		header.Typeflag, header.Linkname, header.Size = tar.TypeLink, links[id], 0
 	} else if id != "" {

@@ -18,7 +18,8 @@ func TestPack(t *testing.T) {
 	var packed bytes.Buffer
 	dir := t.TempDir()
 	fill := compose.Fill{Source: dir, Path: "wiki.js", Copied: map[string]string{"wiki.js/a": "1"}}
-	err := errors.Join(os.WriteFile(dir+"/a", []byte("1"), 0o644), os.Link(dir+"/a", dir+"/b"), pack(&packed, fill))
+	err := errors.Join(os.WriteFile(dir+"/a", []byte("1"), 0o644), os.Link(dir+"/a", dir+"/b"),
+		pack(&packed, fill, nil))
 	if err != nil {
 		t.Fatal(err)
 	}

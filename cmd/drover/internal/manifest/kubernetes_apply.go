@@ -90,6 +90,9 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if err := o.git.checkSecrets(secrets); err != nil {
+		return err
+	}
 
 	if !o.dryRun {
 		if err := secrets.write(ctx, c); err != nil {

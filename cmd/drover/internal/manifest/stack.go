@@ -69,7 +69,7 @@ func newStackStatus(a *cli.App) *cobra.Command {
 		Example:    "  drover stack status shop\n  drover stack status -p shop   # include the changes in each version",
 		SuggestFor: []string{"info", "describe", "inspect", "show", "history"},
 		Args:       cli.RangeArgs(1, 1),
-		RunE: withStack(a, func(ctx context.Context, c *api.Client, name string) error {
+		RunE: withStack(a, false, func(ctx context.Context, c *api.Client, name string) error {
 			stack, err := fetchStack(ctx, r, c, name)
 			if err != nil {
 				return err
@@ -177,7 +177,7 @@ Exit codes are the same as for "drover job run".`,
 		Example:    "  drover stack revert shop\n  drover stack revert shop --to 3\n  drover stack revert shop --data",
 		SuggestFor: []string{"rollback", "undo"},
 		Args:       cli.RangeArgs(1, 1),
-		RunE: withStack(a, func(ctx context.Context, c *api.Client, name string) error {
+		RunE: withStack(a, false, func(ctx context.Context, c *api.Client, name string) error {
 			stack, _, err := c.Stack(ctx, name, api.QueryOptions{})
 			if err != nil {
 				return err

@@ -142,7 +142,7 @@ func (o *followOptions) run(ctx context.Context, a *cli.App, name string) error 
 	}
 	namespace := cmp.Or(a.Namespace, api.PolicyScope(o.req.Policy))
 	if namespace == "" {
-		namespace = followedElsewhere(ctx, a, c, name)
+		namespace = followedElsewhere(ctx, a, c, name, o.req.URL == "")
 	}
 
 	resp, err := c.FollowStack(ctx, name, &o.req, api.WriteOptions{Namespace: namespace})

@@ -20,8 +20,8 @@ type stackAction func(ctx context.Context, c *api.Client, name string) error
 
 // followedElsewhere returns the namespace of the only stack with this name that follows Git, because a policy such as
 // developer@shop puts it there without --namespace. It returns "" if the user has selected a namespace, or if the
-// default one has the stack.
-func followedElsewhere(ctx context.Context, a *cli.App, c *api.Client, name string) string {
+// default one has the stack. With needsSource, a stack there counts only if it follows Git.
+func followedElsewhere(ctx context.Context, a *cli.App, c *api.Client, name string, needsSource bool) string {
 	if a.CurrentNamespace() != "" {
 		return ""
 	}
@@ -29,7 +29,7 @@ func followedElsewhere(ctx context.Context, a *cli.App, c *api.Client, name stri
 	// After an error, the command continues in the default namespace.
 	stacks, _, _ := api.All(ctx, c.Stacks, api.QueryOptions{Namespace: api.AllNamespaces, Prefix: name})
 	stacks = slices.DeleteFunc(stacks, func(k api.StackListItem) bool {
-		return k.Name != name || (k.SourceStatus == "" && k.Namespace != api.DefaultNamespace)
+		return k.Name != name || (k.SourceStatus == "" && (needsSource || k.Namespace != api.DefaultNamespace))
 	})
 	if len(stacks) != 1 || stacks[0].Namespace == api.DefaultNamespace {
 		return ""
@@ -38,13 +38,13 @@ func followedElsewhere(ctx context.Context, a *cli.App, c *api.Client, name stri
 }
 
 // withStack returns a RunE that calls do, and again in the namespace of followedElsewhere if the stack is not found.
-func withStack(a *cli.App, do stackAction) func(*cobra.Command, []string) error {
+func withStack(a *cli.App, needsSource bool, do stackAction) func(*cobra.Command, []string) error {
 	return a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 		err := do(ctx, c, args[0])
 		if !cli.IsNotFound(err) {
 			return err
 		}
-		namespace := followedElsewhere(ctx, a, c, args[0])
+		namespace := followedElsewhere(ctx, a, c, args[0], needsSource)
 		if namespace == "" {
 			return err
 		}
@@ -61,7 +61,7 @@ func withStack(a *cli.App, do stackAction) func(*cobra.Command, []string) error 
 // sourceCommand completes a command that acts on the Git source of a stack.
 func sourceCommand(a *cli.App, cmd *cobra.Command, do stackAction) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = cli.RangeArgs(1, 1), completeStacks(a)
-	cmd.RunE = withStack(a, func(ctx context.Context, c *api.Client, name string) error {
+	cmd.RunE = withStack(a, true, func(ctx context.Context, c *api.Client, name string) error {
 		return explainOldServers(do(ctx, c, name))
 	})
 	return cmd
