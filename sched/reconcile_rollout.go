@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
 )
 
@@ -175,10 +176,7 @@ func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 // shouldRevert reports whether a failed version must be reverted to the last stable one. The resulting version is
 // equivalent to the stable one, so it is never reverted again.
 func (d *jobDiff) shouldRevert() bool {
-	wants := func(g *groupDiff) bool {
-		isImplied := g.spec.group.Update.NewerImages == state.NewerImagesAuto
-		return !g.retained && g.spec.group.Update.AutoRevert && !(isImplied && d.mayHaveMigrated())
-	}
+	wants := func(g *groupDiff) bool { return !g.retained && g.spec.group.Update.AutoRevert }
 	repeats := d.job.AutoReverted() && len(d.job.PodVariables) > 0 // a revert does not restore variables
 	if repeats || !slices.ContainsFunc(d.groups, wants) {
 		return false
@@ -186,7 +184,7 @@ func (d *jobDiff) shouldRevert() bool {
 
 	// The job is reverted as a whole, so this may be another version than a group's fallback.
 	stable := d.snap.StableVersion(d.job, "")
-	if stable == nil {
+	if stable == nil || len(snaprestore.KeptGroups(d.snap, d.job, stable, nil)) > 0 {
 		return false
 	}
 

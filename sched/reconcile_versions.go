@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
@@ -163,32 +163,8 @@ func (g *groupDiff) mayStay(d *jobDiff, s *slot) bool {
 // or repeat work that it has completed.
 func (g *groupDiff) forbidsFallback() bool {
 	group := g.spec.group
-	return group.Update.NoFallback || g.revertsData || group.Pod != nil || group.MayComplete() || g.migratesUnattended()
-}
-
-// migratesUnattended reports whether the desired version is an automatic update of a group that keeps data. Only
-// revert_data may then bring back the old version.
-func (g *groupDiff) migratesUnattended() bool {
-	return g.spec.job.SubmittedBy == imageupdate.Actor && g.spec.group.KeepsData()
-}
-
-// mayHaveMigrated reports whether the deployment has placed a group whose stable version must not meet newer data. The
-// auto_revert that newer_images = "auto" implies overrides no_fallback only in groups with that setting and no data.
-func (d *jobDiff) mayHaveMigrated() bool {
-	stable := d.snap.StableVersion(d.job, "")
-	for a := range d.allocs() {
-		g := d.job.Group(a.TaskGroup)
-		if g == nil || stable == nil || !d.runsVersion(a, d.job) || d.equivalent(stable, d.job, g.Name) {
-			continue
-		}
-
-		hasData, automatic := g.KeepsData() || imagevolume.Kept(a), g.Update.NewerImages == state.NewerImagesAuto
-		forbids := g.Update.NoFallback || d.job.SubmittedBy == imageupdate.Actor
-		if forbids && (hasData || !automatic) {
-			return true
-		}
-	}
-	return false
+	forbidden := group.Update.NoFallback || g.revertsData || group.Pod != nil || group.MayComplete()
+	return forbidden || snaprestore.Irreversible(g.spec.job, group)
 }
 
 // mayFallBack reports whether a slot may run the fallback.

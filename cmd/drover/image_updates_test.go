@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -147,29 +148,123 @@ func (h *storyCluster) awaitAutomaticUpdate(digit string) {
 	time.Sleep(4 * time.Minute)
 }
 
-func TestAutomaticUpdateDoesNotRevertOntoMigratedData(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		h := crashingCluster(t)
-		const auto = "newer_images = \"auto\"\n"
-		text := twoGroups(auto, auto+"revert_data = true\nsnapshot = [\"data\"]\nmin_healthy_time = \"0s\"")
-		text = strings.Replace(text, `group "db" {`, `group "db" {
+// withVolume lets the group db of twoGroups write to the pool volume "data".
+func withVolume(text string) string {
+	text = strings.Replace(text, `group "db" {`, `group "db" {
     volume "data" {
       type     = "host"
       source   = "data"
       capacity = "64MiB"
     }`, 1)
-		text = strings.Replace(text, `config { image = "`+otherTag, `volume_mount {
+	return strings.Replace(text, `config { image = "`+otherTag, `volume_mount {
         volume      = "data"
         destination = "/data"
       }
       config { image = "`+otherTag, 1)
-		h.must("job", "run", h.file("shop.hcl", text))
+}
+
+const (
+	autoImages = "newer_images = \"auto\"\n"
+	autoData   = autoImages + "revert_data = true\nsnapshot = [\"data\"]\nmin_healthy_time = \"0s\""
+)
+
+func TestAutomaticUpdateDoesNotRevertOntoMigratedData(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		h.must("job", "run", h.file("shop.hcl", withVolume(twoGroups(autoImages, autoData))))
 		time.Sleep(time.Minute)
 
 		h.machine.Publish(otherTag, buildDigest("8"))
 		h.awaitAutomaticUpdate("0")
 		h.wantOutput("job status shop", 0, "v1 failed")
 		h.wantDigests("shop", "08")
+
+		// Nor does a user's change that fails as well, even with auto_revert in the other group.
+		for _, update := range []string{autoImages + "max_surge = 0", "auto_revert = true\nfail_fast = true"} {
+			h.wantOutput("job run "+h.file("shop.hcl", withVolume(twoGroups(update, autoData))), 1)
+			time.Sleep(2 * time.Minute)
+			h.wantDigests("shop", "08")
+		}
+	})
+}
+
+func TestSecondWriterHoldsAutomaticUpdates(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		h.must("job", "run", h.file("shop.hcl", withVolume(twoGroups("", autoData))))
+		backup := strings.Replace(withVolume(twoGroups("", "")), `"shop"`, `"backup"`, 1)
+		h.must("job", "run", "--detach", h.file("backup.hcl", backup))
+		h.must("job", "stop", "backup")
+		time.Sleep(time.Minute)
+
+		h.machine.Publish(otherTag, buildDigest("8"))
+		h.awaitAutomaticUpdate("1")
+		h.wantDigests("shop", "17")
+		h.wantOutput("health", 0, "not updated automatically", `"backup"`)
+
+		h.must("job", "stop", "--purge", "backup")
+		time.Sleep(4 * time.Minute)
+		h.wantDigests("shop", "18")
+	})
+}
+
+func TestFailedUpdateDoesNotRepeatTheOldMigration(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		var mu sync.Mutex
+		var migrations, served string // builds
+		h.machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			image := fmt.Sprint(spec.Config["image"])
+			switch build := image[len(image)-1:]; {
+			case spec.Env["MIGRATES"] != "":
+				migrations += build
+				time.AfterFunc(time.Second, func() { _ = h.machine.Exit(spec.ID, runtime.Exit{}) })
+			case build == "0":
+				return nil, errors.New("crashed")
+			default:
+				served += build
+			}
+			return quietProgram{}, nil
+		})
+
+		// These are the settings of a Compose project.
+		h.push("1")
+		h.must("job", "run", h.file("shop.hcl", `job "shop" {
+  update {
+    newer_images = "auto"
+    no_fallback  = true
+    max_surge    = 0
+  }
+  group "migrate" {
+    restart { on_failure = true }
+    task "t" {
+      driver = "fake"
+      config { image = "example.com/app:1" }
+      env { MIGRATES = "1" }
+    }
+  }
+  group "web" {
+    update { fall_back_together = true }
+    depends_on {
+      group     = "migrate"
+      condition = "completed"
+    }
+    task "t" {
+      driver = "fake"
+      config { image = "example.com/app:1" }
+    }
+  }
+}`))
+		time.Sleep(time.Minute)
+		h.awaitAutomaticUpdate("0")
+
+		mu.Lock()
+		defer mu.Unlock()
+		if migrations != "10" || served != "11" {
+			t.Errorf("the builds %s have migrated and %s have served, want 10 and 11", migrations, served)
+		}
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
@@ -54,8 +55,9 @@ func Due(snap *state.Snapshot, j *state.Job, date int64) []state.NewerImage {
 		return nil
 	}
 
-	kept := tagsWithImageVolume(snap, j)
-	return slices.DeleteFunc(due, func(n state.NewerImage) bool { return slices.Contains(kept, CheckOf(snap, n).Tag) })
+	return slices.DeleteFunc(due, func(n state.NewerImage) bool {
+		return unrestorable(snap, j, CheckOf(snap, n).Tag) != ""
+	})
 }
 
 // healthy reports whether a job has a finished deployment that works, to which a failed update can return.
@@ -77,21 +79,31 @@ func inProgress(snap *state.Snapshot, j *state.Job, date int64) bool {
 	return deploying && recent && (j.SubmittedBy == Actor || j.AutoReverted())
 }
 
-// tagsWithImageVolume returns the tags of the groups that keep data in the VOLUME of an image. No snapshot covers it.
-func tagsWithImageVolume(snap *state.Snapshot, j *state.Job) (tags []string) {
-	groups := map[string]bool{}
-	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		if a.IsToRun() && imagevolume.Kept(a) {
-			groups[a.TaskGroup] = true
-		}
-	}
-
+// unrestorable returns why a rollback could not restore the data of the groups that have a tag, or "". Validation has
+// refused the causes that the job alone shows.
+func unrestorable(snap *state.Snapshot, j *state.Job, tag string) string {
 	for _, u := range Pinned(j) {
-		if groups[u.Group.Name] {
-			tags = append(tags, u.Name)
+		if u.Name != tag {
+			continue
+		}
+
+		if volume, other := snaprestore.SharedVolume(snap, j, u.Group); other != nil {
+			writer := "a job of another namespace"
+			if other.Namespace == j.Namespace {
+				writer = fmt.Sprintf("job %q", other.ID)
+			}
+			return fmt.Sprintf("A rollback cannot restore volume %q, because %s also writes to it. Make the volume "+
+				"read_only there, or purge that job.", volume, writer)
+		}
+
+		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+			if a.TaskGroup == u.Group.Name && a.IsToRun() && imagevolume.Kept(a) {
+				return fmt.Sprintf("A group with image %s keeps data in a VOLUME of an image, which a rollback cannot "+
+					"restore. Mount a pool volume at that path, and set revert_data.", u.Image)
+			}
 		}
 	}
-	return tags
+	return ""
 }
 
 // Obstacle returns why a job with automatic updates will get none until a user acts, or "".
@@ -106,11 +118,9 @@ func Obstacle(snap *state.Snapshot, j *state.Job, date int64) string {
 			"the tag of a registry, or remove newer_images."
 	}
 
-	kept := tagsWithImageVolume(snap, j)
 	for _, u := range uses {
-		if slices.Contains(kept, u.Name) {
-			return fmt.Sprintf("A group with image %s keeps data in a VOLUME of an image, which a rollback cannot "+
-				"restore. Mount a pool volume at that path, and set revert_data.", u.Image)
+		if why := unrestorable(snap, j, u.Name); why != "" {
+			return why
 		}
 
 		row := snap.ImageCheck(j.Namespace, u.Name)

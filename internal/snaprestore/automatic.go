@@ -34,7 +34,7 @@ func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, gr
 
 	r.Jobs = []state.RevertedJob{{
 		Namespace: j.Namespace, ID: j.ID, UndoneFrom: stable.Version + 1, Migrated: true,
-		KeepGroups: keptGroups(snap, j, stable, groups),
+		KeepGroups: KeptGroups(snap, j, stable, groups),
 	}}
 	return r, groups
 }
@@ -67,21 +67,39 @@ func ownSnapshots(snap *state.Snapshot, j, stable *state.Job, group string) (vol
 }
 
 // writesAlone reports whether a group of a job writes to a volume, and no other group of any job can.
-func writesAlone(snap *state.Snapshot, j *state.Job, group, key string) (writes bool) {
+func writesAlone(snap *state.Snapshot, j *state.Job, group, key string) bool {
+	return writesTo(snap, j, j.Group(group), key) && otherWriter(snap, j, group, key) == nil
+}
+
+// SharedVolume returns a volume that a group writes to and that revert_data does not restore, with the job whose group
+// also writes to it. other is nil if there is none.
+func SharedVolume(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) (name string, other *state.Job) {
+	for _, r := range j.VolumeRequests(g) {
+		if r.ReadOnly || r.At != "" {
+			continue
+		}
+		for _, name := range r.Names(g.MaxCount()) {
+			if other := otherWriter(snap, j, g.Name, snap.VolumeKey(j.Namespace, name, r.Named())); other != nil {
+				return name, other
+			}
+		}
+	}
+	return "", nil
+}
+
+// otherWriter returns a job in which another group than the given one can write to a volume, or nil.
+func otherWriter(snap *state.Snapshot, j *state.Job, group, key string) *state.Job {
 	for other := range snap.Jobs() {
 		finished := other.ParentID != "" && snap.JobStatus(other) == state.JobStatusDead
 		for i := range other.TaskGroups {
 			g := &other.TaskGroups[i]
-			if finished || other.Purge || !writesTo(snap, other, g, key) {
-				continue
+			isOwn := other.Namespace == j.Namespace && other.ID == j.ID && g.Name == group
+			if !finished && !other.Purge && !isOwn && writesTo(snap, other, g, key) {
+				return other
 			}
-			if other.Namespace != j.Namespace || other.ID != j.ID || g.Name != group {
-				return false
-			}
-			writes = true
 		}
 	}
-	return writes
+	return nil
 }
 
 func writesTo(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, key string) bool {
@@ -106,29 +124,4 @@ func ranSince(snap *state.Snapshot, j, stable *state.Job, key string) bool {
 		}
 	}
 	return firstNew != 0 && lastOld > firstNew
-}
-
-// keptGroups returns the groups that have run with their new version and must not return to the old one, because their
-// data is not restored. auto_revert returns all groups, unless newer_images implies it.
-func keptGroups(snap *state.Snapshot, j, stable *state.Job, restored []string) (kept []string) {
-	isAuto := func(g state.TaskGroup) bool { return g.Update.NewerImages == state.NewerImagesAuto }
-	if slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Update.AutoRevert && !isAuto(g) }) {
-		return nil
-	}
-
-	ran := map[string]bool{}
-	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		ran[a.TaskGroup] = ran[a.TaskGroup] || a.JobVersion > stable.Version
-	}
-	for _, g := range j.TaskGroups {
-		forbidden := (g.Update.NoFallback && !g.Update.FallBackTogether) || g.MayComplete()
-		if isAuto(g) {
-			forbidden = g.KeepsData() || g.MayComplete()
-		}
-		changed := stable.Group(g.Name) != nil && !state.SameWork(stable, j, g.Name)
-		if forbidden && changed && ran[g.Name] && !slices.Contains(restored, g.Name) {
-			kept = append(kept, g.Name)
-		}
-	}
-	return kept
 }

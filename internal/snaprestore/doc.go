@@ -5,5 +5,7 @@
 // version has used. A restore records the replaced contents as a snapshot of the reverting version, so the same rule
 // also leads forward again.
 //
+// Irreversible and KeptGroups decide whether old code may return without its data, for every kind of rollback.
+//
 // Package agent/server/internal/restores carries out the resulting state.SnapshotRestore.
 package snaprestore

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -94,7 +95,7 @@ func versionOf(snap *state.Snapshot, j *state.Job, group string) *state.Job {
 	}
 
 	// The current version may have changed the group's data.
-	forbidsFallback := g.Update.NoFallback || g.Pod != nil || g.MayComplete()
+	forbidsFallback := g.Update.NoFallback || g.Pod != nil || g.MayComplete() || snaprestore.Irreversible(j, g)
 	if g.Update.FallBackTogether && !hasImageVolumes(lastAlloc(snap, j, group)) {
 		forbidsFallback = false
 	}
