@@ -25,8 +25,9 @@ func TestGitCommitWaitsForAnUnavailableNode(t *testing.T) {
 			}
 		}
 		setEligibility(state.NodeIneligible)
-		c.git.setResult(&gitapply.Result{Outcome: gitapply.Rejected, Error: "unknown key"})
+		c.git.setResult(&gitapply.Result{Outcome: gitapply.Rejected, Error: "unknown key\n  Remove it"})
 		c.deploy("invalid", "rejected")
+		c.expectHealth("Unknown key; Remove it.")
 
 		c.git.setResult(unplaced)
 		two := c.git.push(shopFile("two"))

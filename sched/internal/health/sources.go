@@ -48,6 +48,7 @@ func sourceProblem(src *state.StackSource, what, why, advice, verb string) state
 
 // oneSentence puts the start of an error on one line.
 func oneSentence(text string) string {
+	text = strings.NewReplacer(":\n", ": ", ".\n", ". ", "\n", "; ").Replace(strings.TrimSpace(text))
 	return sentence.From(fmt.Sprintf("%.*s", maxSourceError, strings.Join(strings.Fields(text), " ")))
 }
 
