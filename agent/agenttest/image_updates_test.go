@@ -232,7 +232,6 @@ func TestCrashingImageIsTriedOnce(t *testing.T) {
 
 		w.electAnother()
 		w.advance(7 * time.Hour)
-		w.deploy("shop", autoUpdate)
 		w.want("shop", "1 broken 1")
 
 		w.pushImage(movingTag, "2")

@@ -318,3 +318,15 @@ func TestAutoOverridesNoFallbackOnlyInItsGroup(t *testing.T) {
 		h.wantDigests("shop", "08")
 	})
 }
+
+func TestSubmissionDeploysADigestThatWasTried(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		file := h.file("shop.hcl", twoGroups(autoImages, ""))
+		for _, build := range []string{"1", "2", "1"} {
+			h.push(build)
+			h.must("job", "run", "--pin=required", file)
+			h.wantDigests("shop", build+"7")
+		}
+	})
+}

@@ -209,7 +209,7 @@ services:
 	c.push("web:main", "", "HELLO_CRASH=1ms")
 	c.drover(true, "image outdated", "web:main")
 	c.awaitOutput("job status shop", "v2 failed, rolled back", "tried before")
-	c.drover(true, apply, "has tried the tag's current build before")
+	c.drover(true, apply+" --pin=keep")
 
 	c.push("web:main", "s390x", "HELLO_VERSION=4")
 	c.drover(true, "image outdated", "web:main")

@@ -163,27 +163,6 @@ func (r *Resolver) takingNewest(j *state.Job, selected api.JobPullRequest) (uses
 	return uses, warnings
 }
 
-// keepIfTried replaces the digest of a resolved tag by the stored one, if a job with automatic updates has had it
-// before. Submitting the job's file then undoes no rollback. A request for a single task asks for the current build.
-func keepIfTried(req *api.JobPinRequest, stored, j *state.Job, pin *api.ImagePin) (warnings []string) {
-	automatic := j.Group(pin.TaskGroup).Update.NewerImages == state.NewerImagesAuto
-	if !automatic || req.Task != "" || pin.Imported || pin.Unchanged || stored == nil || stored.Stop {
-		return nil
-	}
-
-	ref, _ := state.ParseImage(pin.Image) // it has been resolved
-	current, _ := storedDigest(stored, *pin)
-	if current == "" || current == pin.Digest || !imageupdate.Tried(stored, ref.Name, pin.Digest) {
-		return nil
-	}
-
-	warning := fmt.Sprintf("image %s keeps its digest %s, because job %q has tried the tag's current build before; to "+
-		"deploy that again, run %s", pin.Image, state.ShortDigest(current), j.ID,
-		suggest.Inline("job update", j.Namespace, j.ID))
-	pin.Digest, pin.Unchanged = current, true
-	return []string{warning}
-}
-
 // SetDigests applies pins to j, a shallow copy of a stored job.
 func SetDigests(j *state.Job, pins []api.ImagePin) {
 	j.TaskGroups = slices.Clone(j.TaskGroups)

@@ -209,7 +209,6 @@ func (r *Resolver) decide(
 				"serves it without; if the login has expired, repeat %s", q.image, q.loginCommand()))
 		}
 		if x.Digest != "" {
-			warnings = append(warnings, keepIfTried(req, stored, j, &x.ImagePin)...)
 			warnings = append(warnings, r.keepPodDigest(req, j, &x.ImagePin)...)
 			if x.Digest != "" {
 				pins = append(pins, x.ImagePin)
