@@ -274,7 +274,8 @@ func TestStackRevertSkipsAFailedUpdate(t *testing.T) {
 		h.must("apply", "-f", h.file("shop.hcl", twoGroups(`newer_images = "auto"`, "")), "--stack", "shop", "--yes")
 		time.Sleep(time.Minute)
 		h.awaitAutomaticUpdate("0")
-		h.awaitAutomaticUpdate("2")
+		h.push("2")
+		h.must("job", "update", "shop", "--yes")
 		h.wantDigests("shop", "27")
 
 		h.must("stack", "revert", "shop", "--yes")
@@ -328,5 +329,22 @@ func TestSubmissionDeploysADigestThatWasTried(t *testing.T) {
 			h.must("job", "run", "--pin=required", file)
 			h.wantDigests("shop", build+"7")
 		}
+	})
+}
+
+func TestStackRevertAfterAnAutomaticUpdateNeedsAVersion(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		h.must("apply", "-f", h.file("shop.hcl", withVolume(twoGroups("", autoData))), "--stack", "shop", "--yes")
+		time.Sleep(time.Minute)
+		h.machine.Publish(otherTag, buildDigest("8"))
+		h.awaitAutomaticUpdate("1")
+
+		h.wantOutput("stack revert shop --yes", 1, "version 1 is an automatic update", "--to 0")
+		h.wantOutput("stack revert shop --data --yes", 1, "version 1 is an automatic update")
+		h.wantDigests("shop", "18")
+
+		h.wantOutput("stack revert shop --to 0 --yes", 0, `group "db" of job "shop" gets another image`, "--data")
+		h.wantDigests("shop", "17")
 	})
 }

@@ -72,6 +72,17 @@ func (d *Difference) WriteRevert(w io.Writer) (listed bool) {
 	return len(changes) > 0
 }
 
+// WarnOfNewerData names the groups with revert_data whose image a revert changes. Without --data they keep their data.
+func (d *Difference) WarnOfNewerData(w io.Writer) {
+	for _, g := range d.before.TaskGroups {
+		changesImage := func(c jobchange.Change) bool { return c.Group == g.Name && c.Kind == jobchange.KindImage }
+		if g.Update.RevertData && g.KeepsData() && slices.ContainsFunc(d.Settings, changesImage) {
+			fmt.Fprintf(w, "Warning: group %q of job %q gets another image, which may not read its current data. To "+
+				"restore the data too, revert with --data.\n", g.Name, d.before.ID)
+		}
+	}
+}
+
 // ConfirmRevert prompts if the user can see both the list and the question. It reports whether it has prompted.
 func ConfirmRevert(a *cli.App, kind, name string, version uint64) (prompted bool, err error) {
 	if !cli.IsTerminal(a.In) || !cli.IsTerminal(a.Out) || !cli.IsTerminal(a.Err) {

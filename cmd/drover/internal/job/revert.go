@@ -66,7 +66,7 @@ prompts, unless --yes is set. Interrupting it does not stop the restore.`,
 				return err
 			}
 
-			if prompted, err := confirmJobRevert(ctx, a, c, job, to.Version, yes); err != nil {
+			if prompted, err := confirmJobRevert(ctx, a, c, job, to.Version, yes, false); err != nil {
 				return err
 			} else if prompted { // the answer applies to the listed changes
 				started, prior.Value = time.Now(), cmp.Or(prior.Value, &job.Version)
@@ -113,7 +113,7 @@ func revertJobData(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOpt
 		if prior != nil && *prior != now.Version {
 			return fmt.Errorf("job %s is at version %d, not %d", job.ID, now.Version, *prior)
 		}
-		_, err = confirmJobRevert(ctx, a, c, job, to, true)
+		_, err = confirmJobRevert(ctx, a, c, job, to, true, true)
 		return err
 	}
 
@@ -125,7 +125,7 @@ func revertJobData(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOpt
 }
 
 func confirmJobRevert(
-	ctx context.Context, a *cli.App, c *api.Client, job api.JobListItem, to uint64, yes bool,
+	ctx context.Context, a *cli.App, c *api.Client, job api.JobListItem, to uint64, yes, withData bool,
 ) (prompted bool, err error) {
 	if to == job.Version { // the revert reports it
 		return false, nil
@@ -135,7 +135,12 @@ func confirmJobRevert(
 	if err != nil {
 		return false, err
 	}
-	if listed := d.WriteRevert(a.Out); !listed || yes {
+
+	listed := d.WriteRevert(a.Out)
+	if !withData {
+		d.WarnOfNewerData(a.Err)
+	}
+	if !listed || yes {
 		return false, nil
 	}
 	return ConfirmRevert(a, "job", job.ID, to)

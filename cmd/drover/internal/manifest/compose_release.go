@@ -9,6 +9,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/health/verdict"
+	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -43,6 +45,36 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 		fmt.Fprintln(a.Out, "Services without data return to the previous release, if there is one. To return all "+
 			"services, run:", a.CommandLine("stack revert", j.Namespace, o.stack))
 	}
+}
+
+// checkDefaultRevert refuses to choose a version if the newest one is an automatic update. The user may not know of it,
+// and mean the release before it.
+func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView) error {
+	if len(stack.Versions) < 2 || stack.Versions[0].Reason == "" {
+		return nil
+	}
+
+	newest, previous := stack.Versions[0], stack.Versions[1]
+	for _, member := range newest.Jobs {
+		exists := slices.ContainsFunc(stack.Jobs, func(j api.JobListItem) bool { return j.ID == member.ID })
+		if !exists || slices.Contains(previous.Jobs, member) {
+			continue
+		}
+
+		history, _, err := c.JobVersions(ctx, member.ID, api.QueryOptions{Namespace: stack.Namespace})
+		if err != nil {
+			return err
+		}
+		for _, v := range history.Versions {
+			if v.Version == member.Version && v.SubmittedBy == imageupdate.Actor {
+				return fmt.Errorf("cannot choose a version of stack %q: version %d is an automatic update (%s)\n"+
+					"  To undo only that update, pass --to %d. An earlier version undoes it too; list them with %s",
+					stack.Name, newest.Version, cli.OneLine(newest.Reason), previous.Version,
+					suggest.Inline("stack status", stack.Namespace, stack.Name))
+			}
+		}
+	}
+	return nil
 }
 
 // previousVersion returns the version that a stack is reverted to by default. It skips the releases and the

@@ -182,6 +182,11 @@ Exit codes are the same as for "drover job run".`,
 			if err != nil {
 				return err
 			}
+			if to.Value == nil {
+				if err := checkDefaultRevert(ctx, c, stack); err != nil {
+					return err
+				}
+			}
 			if data {
 				return revertStackData(ctx, a, c, &f, stack, to.Value, yes)
 			}
@@ -194,7 +199,7 @@ Exit codes are the same as for "drover job run".`,
 					return err
 				}
 			}
-			if err := confirmRevert(ctx, a, c, stack, *to.Value, yes); err != nil {
+			if err := confirmRevert(ctx, a, c, stack, *to.Value, yes, false); err != nil {
 				return err
 			}
 
@@ -224,7 +229,7 @@ func revertStackData(ctx context.Context, a *cli.App, c *api.Client, f *job.Moni
 		Kind: "stack", Namespace: stack.Namespace, Name: stack.Name, Version: to, Yes: yes, Send: c.RevertStackData,
 		Describe: func(version uint64) error {
 			to = &version
-			return confirmRevert(ctx, a, c, stack, version, true)
+			return confirmRevert(ctx, a, c, stack, version, true, true)
 		},
 	}
 	applied, err := revert.Run(ctx, a, c, f)

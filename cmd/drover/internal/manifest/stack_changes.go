@@ -48,7 +48,9 @@ func writeStackChanges(ctx context.Context, w io.Writer, c *api.Client, stack *a
 }
 
 // confirmRevert lists what reverting a stack changes besides images, and prompts on a terminal.
-func confirmRevert(ctx context.Context, a *cli.App, c *api.Client, stack *api.StackView, to uint64, yes bool) error {
+func confirmRevert(
+	ctx context.Context, a *cli.App, c *api.Client, stack *api.StackView, to uint64, yes, withData bool,
+) error {
 	i := slices.IndexFunc(stack.Versions, func(v state.StackVersion) bool { return v.Version == to })
 	if i < 0 { // the revert reports it
 		return nil
@@ -71,6 +73,9 @@ func confirmRevert(ctx context.Context, a *cli.App, c *api.Client, stack *api.St
 			listed = true
 		} else if !d.IsKubernetesJob() {
 			listed = d.WriteRevert(a.Out) || listed
+			if !withData {
+				d.WarnOfNewerData(a.Err)
+			}
 		}
 	}
 	if !listed || yes {
