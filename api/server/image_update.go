@@ -67,6 +67,10 @@ func planImageUpdate(c *call) (*api.JobPlanResponse, error) {
 		return nil, api.NewError(api.CodeConflict, "check the registry and the namespace's login, and try again",
 			"job %q may not be up to date: %s", old.ID, strings.Join(out.Warnings, "; "))
 	}
+	if len(out.Pins) == 0 && old.Rollout.Failed() {
+		return nil, api.NewError(api.CodeConflict, "see "+jobCommand("status", old)+"; to retry, deploy the job again",
+			"job %q has no newer builds, and the deployment of its version %d has failed", old.ID, old.Version)
+	}
 	if len(out.Pins) == 0 {
 		return out, nil
 	}

@@ -348,3 +348,16 @@ func TestStackRevertAfterAnAutomaticUpdateNeedsAVersion(t *testing.T) {
 		h.wantDigests("shop", "17")
 	})
 }
+
+func TestRepeatedJobUpdateReportsTheFailure(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		h.must("job", "run", h.file("shop.hcl", twoGroups("", "")))
+		h.push("0")
+		h.must("job", "update", "shop", "--yes", "--detach")
+		h.wantOutput("job update shop --yes", 1, "already has the newest builds")
+
+		time.Sleep(15 * time.Minute)
+		h.wantOutput("job update shop --yes", 1, "version 1 has failed")
+	})
+}

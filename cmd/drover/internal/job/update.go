@@ -39,7 +39,7 @@ To change other settings, use "drover deploy", "drover job run" or "drover apply
 			}
 			if len(plan.Pins) == 0 {
 				fmt.Fprintf(a.Out, "Job %q already has the newest builds of its tags.\n", job.ID)
-				return nil
+				return monitorUnfinished(ctx, a, c, &f, job)
 			}
 
 			if err := new(planOptions).writePlan(a.Out, plan); err != nil {
@@ -65,6 +65,18 @@ To change other settings, use "drover deploy", "drover job run" or "drover apply
 	f.AddFlags(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not prompt")
 	return cmd
+}
+
+// monitorUnfinished follows a deployment in progress, so that a repeated command ends like the one that started it.
+func monitorUnfinished(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions, job api.JobListItem) error {
+	j, _, err := c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
+	if err != nil || j.Rollout == nil || (j.Rollout.Ended() && !j.Rollout.Failed()) {
+		return err
+	}
+
+	resp := &api.JobRegisterResponse{}
+	resp.Namespace, resp.ID, resp.Version, resp.JobModifyIndex = j.Namespace, j.ID, j.Version, j.JobModifyIndex
+	return f.Monitor(ctx, a, c, resp, time.Now())
 }
 
 // writeNewerImages prints the notice of `job status` about tags that have moved.
