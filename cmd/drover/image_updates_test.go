@@ -176,7 +176,7 @@ func TestAutomaticUpdateDoesNotRevertOntoMigratedData(t *testing.T) {
 
 		h.machine.Publish(otherTag, buildDigest("8"))
 		h.awaitAutomaticUpdate("0")
-		h.wantOutput("job status shop", 0, "v1 failed")
+		h.wantOutput("job status shop", 0, "v1 failed", "drover job revert --data shop")
 		h.wantDigests("shop", "08")
 
 		// Nor does a user's change that fails as well, even with auto_revert in the other group.
@@ -201,6 +201,7 @@ func TestSecondWriterHoldsAutomaticUpdates(t *testing.T) {
 		h.awaitAutomaticUpdate("1")
 		h.wantDigests("shop", "17")
 		h.wantOutput("health", 0, "not updated automatically", `"backup"`)
+		h.wantOutput("image outdated", 0, "automatic, due")
 
 		h.must("job", "stop", "--purge", "backup")
 		time.Sleep(4 * time.Minute)

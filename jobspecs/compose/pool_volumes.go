@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/values"
+
+	"github.com/drover-io/drover/state"
 )
 
 // The limits of a volume block.
@@ -161,7 +163,11 @@ func (c *converter) updateSettings(g *group, b *body) {
 
 	volumes := c.snapshotVolumes(g)
 	writesAlone := func(name string) bool { return !c.hasOtherWriter(g, name) }
+	writesData := slices.ContainsFunc(g.services, (*service).writesData)
 	switch {
+	case !x.revertData && x.newerImages == state.NewerImagesAuto && writesData:
+		c.refuse(at+".newer_images", "the old image would start on migrated data after a failed update",
+			"set revert_data: true, and add x-drover: {capacity: 10GiB} to each volume that the service writes to")
 	case !x.revertData:
 	case g.isScheduled():
 		c.refuse(at+".revert_data", "has no effect on a scheduled service", "remove it")

@@ -114,7 +114,8 @@ func TestInvalidPoolVolume(t *testing.T) {
 		{"x-drover: {newer_images: [auto]}", pool, "2: a.x-drover.newer_images: invalid value"},
 		{"x-drover: {newer_images: auto, image_age: 3d}", pool, "2: a.x-drover.image_age: invalid value"},
 		{"x-drover: {image_age: 1h}", pool, "2: a.x-drover.image_age: has no effect without newer_images"},
-		{"x-drover: {newer_images: auto}}\n  b: {image: x, network_mode: 'service:a'", "",
+		{"x-drover: {newer_images: auto}", pool, "2: a.x-drover.newer_images: the old image would start on migrated"},
+		{"x-drover: {newer_images: ignore}}\n  b: {image: x, network_mode: 'service:a'", "",
 			"3: b.x-drover: the service is updated together with a"},
 	} {
 		text := "services:\n  a: {image: x, volumes: ['vol:/v'], " + c.service + "}\n" +

@@ -49,7 +49,6 @@ func (o *overview) checkImageUpdates() {
 			warnings++
 			o.warn(state.Problem{
 				Kind: state.ProblemRegistry, Subject: subjectOf(j), What: "job is not updated automatically", Why: why,
-				Suggestions: []state.Suggested{{Text: "Update it now", Command: jobCommand("update", j)}},
 			})
 		}
 	}

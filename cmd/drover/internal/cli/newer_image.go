@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"time"
+
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
@@ -12,6 +14,10 @@ func FormatImageUpdate(n state.NewerImage) string {
 		return "manual (tried before)"
 	case n.Refusal != "":
 		return "refused (see drover health)"
+	case n.Error != "":
+		return "none (the last check failed)"
+	case n.UpdateAt != 0 && n.UpdateAt <= time.Now().UnixNano():
+		return "automatic, due (unless unhealthy or paused)"
 	case n.UpdateAt != 0:
 		return "automatic, from " + humanize.Time(n.UpdateAt)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,5 +91,7 @@ func writeNewerImages(w io.Writer, newer []state.NewerImage) {
 		fmt.Fprintf(w, "  %s (%s => %s) since %s; update: %s\n", n.Image, state.ShortDigest(n.Digest),
 			state.ShortDigest(n.Newest), humanize.Time(n.Since), cli.FormatImageUpdate(n))
 	}
-	fmt.Fprintf(w, "  To update now: %s\n", suggest.Command("job update", newer[0].Namespace, newer[0].JobID))
+	if slices.ContainsFunc(newer, func(n state.NewerImage) bool { return n.Error == "" }) {
+		fmt.Fprintf(w, "  To update now: %s\n", suggest.Command("job update", newer[0].Namespace, newer[0].JobID))
+	}
 }
