@@ -360,5 +360,11 @@ func TestImageChecksCanBeTurnedOff(t *testing.T) {
 		if n := w.job("shop").NewerImages; len(n) > 0 || w.queries.Load() > 0 {
 			t.Errorf("%d queries, and the newer images %+v", w.queries.Load(), n)
 		}
+
+		w.setScheduler(api.SchedulerConfigRequest{ImageChecks: new(true)})
+		time.Sleep(time.Minute)
+		w.advance(7 * time.Hour)
+		w.advance(time.Hour)
+		w.want("shop", "1 2")
 	})
 }

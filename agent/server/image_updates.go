@@ -6,6 +6,7 @@ import (
 	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
 
 // UseImageWatcher sets the function with which the leader checks for newer images.
@@ -15,10 +16,30 @@ func (s *Server) UseImageWatcher(watch imageupdate.Watcher) { s.imageWatcher.Sto
 func (t *term) watchImages(ctx context.Context, lastEntry int64) error {
 	schedule := imageupdate.NewSchedule(lastEntry, t.date().UnixNano())
 	for pause.Aligned(ctx, imageupdate.Tick) == nil {
+		if t.awaitTags(ctx) {
+			schedule = imageupdate.NewSchedule(0, t.date().UnixNano())
+			continue
+		}
+
 		if watch := t.s.imageWatcher.Load(); watch != nil {
 			err := panics.FromContext(ctx).Do(panics.API, func() error { return (*watch)(ctx, schedule) })
 			t.observe(ctx, "check for newer images", err)
 		}
 	}
 	return ctx.Err()
+}
+
+// awaitTags reports whether there was nothing to check. It has then waited for a change that may have ended that.
+func (t *term) awaitTags(ctx context.Context) (wasIdle bool) {
+	changes := t.s.store.Watch(state.KeyJobs(), state.KeyImages(), state.KeyMeta())
+	defer changes.Stop()
+	if !imageupdate.Idle(t.s.store.Snapshot()) {
+		return false
+	}
+
+	select {
+	case <-changes.C():
+	case <-ctx.Done():
+	}
+	return true
 }

@@ -138,6 +138,19 @@ func TestNextJob(t *testing.T) {
 	})
 }
 
+func TestIdle(t *testing.T) {
+	pinned := func(c *st.Cluster) { follows(c.Job) }
+	st.Check(t, nil, func(c *st.Cluster) bool { return Idle(c.Snapshot()) }, st.Cases[bool]{
+		true: {
+			"no pinned tag": setImage(tag),
+			"ignored":       st.All(pinned, func(c *st.Cluster) { c.Job.TaskGroups[0].Update.NewerImages = "ignore" }),
+			"passive":       movedAnd(st.Passive),
+			"older servers": st.All(pinned, func(c *st.Cluster) { c.Level = 6 }),
+		},
+		false: {"pinned tag": pinned, "a row to delete": image(tag)},
+	})
+}
+
 func TestPostpone(t *testing.T) {
 	c, s := st.New(t, moved(nil)), new(Schedule)
 	s.Postpone(c.Job, c.Now)

@@ -7,11 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
 const (
-	// Tick is how often the leader calls its Watcher.
+	// Tick is how often the leader calls its Watcher, unless it is Idle.
 	Tick = 30 * time.Second
 	// checkInterval is the time between two checks of a namespace.
 	checkInterval = 6 * time.Hour
@@ -25,6 +26,27 @@ const (
 
 // Watcher does the checks, notifications and updates that are due.
 type Watcher func(context.Context, *Schedule) error
+
+// Idle reports whether a Watcher has nothing to check and no row to delete. Only a change to the jobs, the imported
+// images or the cluster's settings ends that.
+func Idle(snap *state.Snapshot) bool {
+	if snap.Passive() || snap.Level() < feature.NewerImages {
+		return true
+	}
+	for range snap.ImageChecks() {
+		return false
+	}
+	if !snap.SchedulerConfig().ChecksImages() {
+		return true
+	}
+
+	for j := range snap.Jobs() {
+		if len(Followed(snap, j)) > 0 {
+			return false
+		}
+	}
+	return true
+}
 
 // Schedule is what a leader remembers between the calls of its Watcher. Each namespace is checked at four fixed times
 // of the day, so a check without news need not be stored, and elections do not postpone the next one.
