@@ -368,3 +368,23 @@ func TestImageChecksCanBeTurnedOff(t *testing.T) {
 		w.want("shop", "1 2")
 	})
 }
+
+func TestCheckThatRunsOutOfTimeIsNotStored(t *testing.T) {
+	withMovingTag(t, 1, func(t *testing.T, w *tagWatch) {
+		w.deploy("shop", "")
+		w.pushImage(movingTag, "2")
+		w.advance(7 * time.Hour)
+
+		w.onQuery.Store(new(func() error {
+			time.Sleep(26 * time.Second)
+			return errors.New("no response")
+		}))
+		found, err := w.Leader().API.OutdatedImages(t.Context(), api.QueryOptions{})
+		if err != nil || len(found) != 1 || !strings.Contains(found[0].Error, "ran out") {
+			t.Errorf("found %+v, %v", found, err)
+		}
+		if n := w.job("shop").NewerImages; len(n) != 1 || n[0].Error != "" {
+			t.Errorf("stored %+v", n)
+		}
+	})
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
@@ -13,8 +15,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checksPerCommit keeps a state.RecordImageChecks below the size limit of a command.
-const checksPerCommit = 50
+const (
+	// checksPerCommit keeps a state.RecordImageChecks below the size limit of a command.
+	checksPerCommit = 50
+	// readerCheckInterval is the least time between two of the readerChecks of a namespace.
+	readerCheckInterval = time.Minute
+)
 
 // listOutdated checks the tags of the jobs that the caller may read. It records the results like a scheduled check.
 func listOutdated(c *call) ([]state.NewerImage, error) {
@@ -30,12 +36,20 @@ func listOutdated(c *call) ([]state.NewerImage, error) {
 	}
 
 	var uses []imageupdate.Use
+	mayQuery := map[string]bool{} // by namespace
 	for j := range c.visibleJobs(snap) {
-		uses = append(uses, imageupdate.Followed(snap, j)...)
+		if _, known := mayQuery[j.Namespace]; !known {
+			mayQuery[j.Namespace] = c.grant.Allows(api.CapSubmitJob, j.Namespace) || c.s.readerChecks.take(j.Namespace)
+		}
+		if mayQuery[j.Namespace] {
+			uses = append(uses, imageupdate.Followed(snap, j)...)
+		}
 	}
+
 	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
 	defer cancel()
-	if err := c.s.recordResults(c.ctx, c.s.ownResolver(ctx, snap).Check(ctx, uses)); err != nil {
+	results := c.s.ownResolver(ctx, snap).Check(ctx, uses)
+	if err := c.s.recordResults(c.ctx, results); err != nil {
 		return nil, err
 	}
 
@@ -44,7 +58,40 @@ func listOutdated(c *call) ([]state.NewerImage, error) {
 		out = append(out, imageupdate.NewerOrUnchecked(checked, j)...)
 	}
 	c.index = checked.Index()
-	return out, nil
+	return withCutOff(out, results), nil
+}
+
+// withCutOff adds the results that were not recorded to a list of findings.
+func withCutOff(found []state.NewerImage, results []imageupdate.Result) []state.NewerImage {
+	for _, r := range results {
+		if !r.CutOff {
+			continue
+		}
+
+		i := slices.IndexFunc(found, func(n state.NewerImage) bool {
+			return n.Namespace == r.Job.Namespace && n.JobID == r.Job.ID && n.Image == r.Image
+		})
+		if i < 0 {
+			i = len(found)
+			found = append(found, state.NewerImage{
+				Namespace: r.Job.Namespace, JobID: r.Job.ID, Image: r.Image, Digest: r.Digest,
+			})
+		}
+		found[i].Error = r.Error
+	}
+	return found
+}
+
+// readerChecks limits the checks for callers who may only read, so that they cannot use up the quota of a login.
+type readerChecks struct{ recent sync.Map } // a set of namespaces
+
+// take reports whether a namespace may be checked now. Otherwise its rows are at most readerCheckInterval old.
+func (r *readerChecks) take(namespace string) bool {
+	_, isRecent := r.recent.LoadOrStore(namespace, true)
+	if !isRecent {
+		time.AfterFunc(readerCheckInterval, func() { r.recent.Delete(namespace) })
+	}
+	return !isRecent
 }
 
 // watchTags implements imageupdate.Watcher.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -41,5 +42,18 @@ func TestWhenTheLeaderQueriesRegistries(t *testing.T) {
 			"older servers": func(c *statetest.Cluster) { c.Level = 6 },
 			"no pinned tag": func(c *statetest.Cluster) { c.Job.TaskGroups[0].Tasks[0].Config["image"] = "app:1" },
 		},
+	})
+}
+
+func TestReadersCheckANamespaceOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r readerChecks
+		if !r.take("a") || r.take("a") || !r.take("b") {
+			t.Error("each namespace is not checked exactly once")
+		}
+		time.Sleep(readerCheckInterval + time.Second)
+		if !r.take("a") {
+			t.Error("the limit does not end")
+		}
 	})
 }

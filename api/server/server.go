@@ -71,6 +71,7 @@ type Server struct {
 	copyMemory           limit.Pool   // bytes of such copies that readers hold
 	polls                api.PollEncoder
 	runChecks            runChecks
+	readerChecks         readerChecks
 	imageChecks          sync.Mutex // held while rows of state.ImageCheck are read and rewritten
 	hops                 hops       // requests that are waiting on the leader
 	watching             atomic.Bool

@@ -24,6 +24,7 @@ const (
 type Result struct {
 	Use
 	Newest, Error string
+	CutOff        bool // the check ran out of time, which need not be a fault of this registry
 }
 
 // Record returns the rows that change with the results of a check at a cluster time. The results must cover all
@@ -36,6 +37,10 @@ func Record(snap *state.Snapshot, results []Result, now int64) (rows []state.Ima
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(byTag)) {
+		if slices.ContainsFunc(byTag[key], func(r Result) bool { return r.CutOff }) {
+			continue
+		}
+
 		namespace, tag, _ := strings.Cut(key, " ")
 		old := cmp.Or(snap.ImageCheck(namespace, tag), &state.ImageCheck{Namespace: namespace, Tag: tag})
 		if row := withResults(*old, byTag[key], now); !reflect.DeepEqual(&row, old) {

@@ -7,11 +7,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -63,15 +66,40 @@ func (r *Resolver) Check(ctx context.Context, uses []imageupdate.Use) (results [
 		}
 	}
 
-	queries, _ := r.resolveAgain(ctx, admitted) // a panic is recorded, and leaves its query without an answer
+	limited := *r
+	limited.Query = stopAtRateLimit(r.Query)
+	queries, _ := limited.resolveAgain(ctx, admitted) // a panic is recorded, and leaves its query without an answer
 	for i, u := range admitted {
-		result := imageupdate.Result{Use: u, Newest: queries[i].newest()}
-		if result.Newest == "" {
+		result := imageupdate.Result{Use: u, Newest: queries[i].newest(), CutOff: queries[i].cutOff}
+		if result.CutOff {
+			result.Error = "the time for the check ran out, because this or another registry does not respond"
+		} else if result.Newest == "" {
 			result.Error = cmp.Or(queries[i].reason(), "the registry gave no valid digest")
 		}
 		results = append(results, result)
 	}
 	return results
+}
+
+// queryFunc is the type of Resolver.Query.
+type queryFunc = func(context.Context, *state.Job, *state.TaskGroup, api.ImageQuestion) api.ImageAnswer
+
+// stopAtRateLimit returns a function that sends no more queries with the credentials that a registry has rate limited.
+func stopAtRateLimit(send queryFunc) queryFunc {
+	var limited sync.Map // a set of namespace, registry and credentials
+	return func(ctx context.Context, j *state.Job, g *state.TaskGroup, q api.ImageQuestion) api.ImageAnswer {
+		key := fmt.Sprintln(j.Namespace, taskconfig.RegistryOf(q.Image), q.Auth)
+		if _, found := limited.Load(key); found {
+			const refusal = "not queried, because the registry has rate limited another query of this check"
+			return api.ImageAnswer{Image: q.Image, Error: refusal, Cause: cause.RateLimited}
+		}
+
+		answer := send(ctx, j, g, q)
+		if answer.Cause == cause.RateLimited {
+			limited.Store(key, true)
+		}
+		return answer
+	}
 }
 
 // resolveAgain returns an answered query for the tag of each use. Equal queries are sent once.

@@ -51,6 +51,7 @@ type query struct {
 	platforms    bool // it asks for the platforms of a pinned image
 	loginRefused bool // the tag was resolved without auth
 	withheld     bool // auth is incomplete, and no variable could be read for it
+	cutOff       bool // the caller's time ran out before there was an answer
 }
 
 // tag is a task whose image has no digest.
@@ -110,6 +111,7 @@ func (r *Resolver) askAll(ctx context.Context, queries map[queryKey]*query) erro
 		g.Go(func() error {
 			return panics.FromContext(ctx).Do(panics.API, func() error {
 				r.ask(ctx, q)
+				q.cutOff = ctx.Err() != nil && q.answer.Digest == ""
 				return nil
 			})
 		})
