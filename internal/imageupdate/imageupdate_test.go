@@ -142,7 +142,7 @@ func TestIdle(t *testing.T) {
 	pinned := func(c *st.Cluster) { follows(c.Job) }
 	st.Check(t, nil, func(c *st.Cluster) bool { return Idle(c.Snapshot()) }, st.Cases[bool]{
 		true: {
-			"no pinned tag": setImage(tag),
+			"no pinned tag": st.All(pinned, setImage(tag)),
 			"ignored":       st.All(pinned, func(c *st.Cluster) { c.Job.TaskGroups[0].Update.NewerImages = "ignore" }),
 			"passive":       movedAnd(st.Passive),
 			"older servers": st.All(pinned, func(c *st.Cluster) { c.Level = 6 }),

@@ -40,6 +40,25 @@ func Pinned(j *state.Job) (uses []Use) {
 	return uses
 }
 
+// WithoutDigests returns a copy of a job whose images are reduced to their tags.
+func WithoutDigests(j *state.Job) *state.Job {
+	bare := *j
+	bare.TaskGroups = slices.Clone(j.TaskGroups)
+	for i := range bare.TaskGroups {
+		g := &bare.TaskGroups[i]
+		g.Tasks = slices.Clone(g.Tasks)
+		for k := range g.Tasks {
+			t := &g.Tasks[k]
+			image, _ := t.TaskImage()
+			if ref, _ := state.ParseImage(taskconfig.ImageName(image)); ref.Name != "" {
+				t.Config = maps.Clone(t.Config)
+				t.Config["image"] = ref.Name
+			}
+		}
+	}
+	return &bare
+}
+
 // Followed returns the tasks of a job whose tags are checked for newer images.
 func Followed(snap *state.Snapshot, j *state.Job) []Use {
 	return slices.DeleteFunc(Pinned(j), func(u Use) bool { return !u.followed(snap) })

@@ -2,10 +2,8 @@ package stacksource
 
 import (
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/state"
 )
 
@@ -97,25 +95,8 @@ func (m *member) describeChange() string {
 		return "was replaced"
 	case is == was, is.AutoReverted() && is.Version == was.Version+1:
 		return ""
-	case withoutDigests(was).SpecEqual(withoutDigests(is)):
+	case imageupdate.WithoutDigests(was).SpecEqual(imageupdate.WithoutDigests(is)):
 		return ""
 	}
 	return "was changed"
-}
-
-func withoutDigests(j *state.Job) *state.Job {
-	bare := *j
-	bare.TaskGroups = slices.Clone(j.TaskGroups)
-	for i := range bare.TaskGroups {
-		g := &bare.TaskGroups[i]
-		g.Tasks = slices.Clone(g.Tasks)
-		for k := range g.Tasks {
-			t := &g.Tasks[k]
-			if image, ok := t.TaskImage(); ok {
-				t.Config = maps.Clone(t.Config)
-				t.Config["image"], _, _ = strings.Cut(image, "@")
-			}
-		}
-	}
-	return &bare
 }

@@ -2,11 +2,11 @@ package pinning
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -48,21 +48,11 @@ func sameTemplate(stored, j *state.Job, g *state.TaskGroup) bool {
 	if before := stored.Group(g.Name); before.Pod != nil {
 		return before.Pod.TemplateHash == g.Pod.TemplateHash
 	}
-	return state.SameWork(withoutDigests(stored, g.Name), withoutDigests(j, g.Name), g.Name)
-}
 
-// withoutDigests returns a job with only one of its groups, whose images are reduced to their tags.
-func withoutDigests(j *state.Job, group string) *state.Job {
-	g := *j.Group(group)
-	g.Tasks = slices.Clone(g.Tasks)
-	for i := range g.Tasks {
-		t := &g.Tasks[i]
-		if _, ref := imageOf(t); ref.Name != "" {
-			t.Config = maps.Clone(t.Config)
-			t.Config["image"] = ref.Name
-		}
+	groupOnly := func(j *state.Job) *state.Job {
+		return imageupdate.WithoutDigests(&state.Job{Meta: j.Meta, TaskGroups: []state.TaskGroup{*j.Group(g.Name)}})
 	}
-	return &state.Job{Meta: j.Meta, TaskGroups: []state.TaskGroup{g}}
+	return state.SameWork(groupOnly(stored), groupOnly(j), g.Name)
 }
 
 // keepPodDigest replaces the digest of a resolved tag by PodDigest, and returns a warning if they differ. A request for
