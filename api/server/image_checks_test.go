@@ -4,12 +4,12 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -46,7 +46,7 @@ func TestWhenTheLeaderQueriesRegistries(t *testing.T) {
 }
 
 func TestReadersCheckANamespaceOnceAMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var r readerChecks
 		if !r.take("a") || r.take("a") || !r.take("b") {
 			t.Error("each namespace is not checked exactly once")

@@ -76,7 +76,8 @@ func monitorUnfinished(ctx context.Context, a *cli.App, c *api.Client, f *Monito
 	}
 
 	resp := &api.JobRegisterResponse{}
-	resp.Namespace, resp.ID, resp.Version, resp.JobModifyIndex = j.Namespace, j.ID, j.Version, j.JobModifyIndex
+	resp.Namespace, resp.ID = j.Namespace, j.ID
+	resp.Version, resp.JobModifyIndex = j.Version, j.JobModifyIndex
 	return f.Monitor(ctx, a, c, resp, time.Now())
 }
 
