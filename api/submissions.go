@@ -125,7 +125,7 @@ func submissionRoutes() []Route {
 		{
 			Name: "job.generate", Method: put, Path: "/v1/jobs/generate",
 			Capability: CapParseJob, Scope: ScopeNamespace,
-			Where: Here, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 1 << 20,
+			Where: AnyServer, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 1 << 20,
 			Request:  reflect.TypeFor[deploy.JobGenerateRequest](),
 			Response: reflect.TypeFor[deploy.JobGenerateResponse](),
 			Doc:      "write the job file for a container, or change settings of a given job; nothing is registered",

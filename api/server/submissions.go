@@ -102,6 +102,7 @@ func generateJob(c *call, req *deploy.JobGenerateRequest) (*deploy.JobGenerateRe
 	}
 
 	req.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
+	req.Unpooled = c.isUnpooled(req)
 	out, err := c.s.b.GenerateJob(c.ctx, req)
 	if err != nil || req.Job == nil || req.Settings.Image == "" {
 		return out, err
@@ -112,6 +113,22 @@ func generateJob(c *call, req *deploy.JobGenerateRequest) (*deploy.JobGenerateRe
 		out.Warnings = append(out.Warnings, n.Message)
 	}
 	return out, err
+}
+
+// isUnpooled reports whether the volume that a request adds exists, and is not a pool volume.
+func (c *call) isUnpooled(req *deploy.JobGenerateRequest) bool {
+	namespace := req.Namespace
+	if req.Job != nil {
+		namespace = cmp.Or(req.Job.Namespace, namespace)
+	}
+	if req.Settings.Volume == "" || !c.grant.Allows(api.CapParseJob, namespace) {
+		return false
+	}
+
+	snap := c.s.b.State.Snapshot()
+	key := snap.VolumeKey(namespace, req.VolumeName(), false)
+	v := snap.Volume(key)
+	return snap.VolumeExists(key) && (v == nil || v.Pool == nil)
 }
 
 // jobFileError returns the API error for a job file with errors.

@@ -35,7 +35,27 @@ func fakeConvertCompose(_ context.Context, req *api.JobConvertRequest) (*api.Job
 
 func fakeGenerateJob(_ context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
 	req.Job = nil // there is no image to pin
-	return &deploy.JobGenerateResponse{Job: testJob(req.Name, 1)}, nil
+	out := &deploy.JobGenerateResponse{Job: testJob(req.Name, 1)}
+	if req.Unpooled {
+		out.Warnings = []string{"unpooled"}
+	}
+	return out, nil
+}
+
+func TestGenerateJobLooksUpTheVolume(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		newMatrix(h)
+		dir := &state.VolumeCopy{NodeID: "n1", Dir: "d"}
+		h.must(state.CreateVolume{Volume: &state.Volume{Name: "old-data", Copy: dir}})
+
+		for name, want := range map[string]bool{"old": true, "new": false} {
+			body := `{"Name":"` + name + `","Settings":{"Volume":"/data"}}`
+			res, data := h.raw("s1:4646", "PUT", "/v1/jobs/generate", map[string][]string{}, []byte(body))
+			if res.StatusCode != 200 || strings.Contains(string(data), "unpooled") != want {
+				t.Errorf("%s: %s: %s", name, res.Status, data)
+			}
+		}
+	})
 }
 
 // fakeParseFile parses "job NAME".

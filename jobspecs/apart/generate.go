@@ -17,7 +17,7 @@ type generated struct {
 func Generate(
 	ctx context.Context, r *deploy.JobGenerateRequest,
 ) (result *deploy.JobGenerateResponse, problem string, err error) {
-	out, err := runChild[generated](ctx, request{Generate: r})
+	out, err := runChild[generated](ctx, request{Generate: r, Unpooled: r.Unpooled})
 	if err != nil {
 		return nil, "", err
 	}

@@ -61,6 +61,7 @@ type request struct {
 	Compose   *ComposeRequest            `json:",omitempty"`
 	Manifests *ManifestRequest           `json:",omitempty"`
 	Generate  *deploy.JobGenerateRequest `json:",omitempty"`
+	Unpooled  bool                       `json:",omitempty"` // of Generate, whose encoding omits it
 }
 
 // Parse parses a job file in a child process.
@@ -129,6 +130,7 @@ func Main(check jobspecs.Check) int {
 	case o.Manifests != nil:
 		result = o.Manifests.convert(check)
 	case o.Generate != nil:
+		o.Generate.Unpooled = o.Unpooled
 		result = generate(o.Generate, check)
 	default:
 		result = o.parse(check)

@@ -68,7 +68,8 @@ type JobGenerateRequest struct {
 	Level     int `json:",omitempty"` // the cluster's feature level; the agent sets it
 
 	// Unpooled means that the volume of Settings.Volume exists and is not a pool volume, so that it has no snapshots.
-	Unpooled bool `json:",omitempty"`
+	// It is not part of the API: the server looks it up.
+	Unpooled bool `json:"-"`
 
 	Job        *state.Job        `json:",omitempty"` // the existing job, as read from the cluster
 	Submission *state.Submission `json:",omitempty"` // its source, if that is stored
