@@ -2,6 +2,7 @@ package job
 
 import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
@@ -13,6 +14,10 @@ func (m *versionMonitor) printSnapshots(r *state.Rollout) {
 	}
 
 	for _, u := range r.Snapshots {
+		if undoname.IsComplete(u.Name) { // a restore has kept the replaced data, and is reported separately
+			continue
+		}
+
 		waits := !u.Taken() && u.Error == ""
 		if text := cli.OneLine(verdict.OfSnapshot(u)); !waits && m.firstReport("snapshot "+u.Volume, text) {
 			_ = m.printf("  %5.1fs  %s\n", m.elapsed(), text)

@@ -261,9 +261,12 @@ func (w *jobWatcher) printAllocs(allocs []api.AllocListItem) {
 	})
 	for _, x := range allocs {
 		status := x.DesiredStatus + " " + x.ClientStatus
+		stopping := x.DesiredStatus != state.DesiredRun && isActive(x)
+		if stopping { // a task that crashes meanwhile alternates between pending and running
+			status = describeAlloc(x)
+		}
 		old, known := w.statuses[x.ID]
 		w.statuses[x.ID] = status
-		stopping := x.DesiredStatus != state.DesiredRun && isActive(x)
 		quiet := !known && x.CreateIndex < w.changeIndex && !stopping
 		w.printEvents(x, quiet)
 		abnormal := x.ClientStatus == state.ClientFailed || x.ClientStatus == state.ClientLost ||
