@@ -1,7 +1,9 @@
 package sched
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
@@ -9,6 +11,9 @@ import (
 
 // A user reverts a job with its data. The old version must not start on the newer data, and no job may start on a
 // volume while the leader replaces its contents. The restore itself stops the allocations (state.SnapshotRestore).
+
+// writerPatience is how long after a restore a reverted job waits for the other jobs that write to the volumes.
+const writerPatience = 5 * time.Minute
 
 // gateRestore delays the groups of a reverted job, and those that mount a volume that is being restored.
 func gateRestore(d *jobDiff) {
@@ -21,6 +26,11 @@ func gateRestore(d *jobDiff) {
 	automatic, protected := snaprestore.Automatic(d.snap, d.job)
 	d.automaticRestore = automatic
 
+	removed := d.restore != nil && slices.ContainsFunc(d.restore.Jobs, func(r state.RevertedJob) bool {
+		return r.Removed && r.ID == d.job.ID
+	})
+	writer := d.unreadyWriter()
+
 	w := wait{reason: "waits for its data to be restored"}
 	for _, g := range d.groups {
 		g.revertsData = slices.Contains(protected, g.spec.group.Name)
@@ -28,13 +38,30 @@ func gateRestore(d *jobDiff) {
 		case (d.restore.Blocks() && !d.restore.Automatic) || g.mountsRestored(d):
 			g.waits.add(waitToRestore, w)
 			d.retryAlways = true
+		case g.retained && automatic != nil && d.job.Rollout.Failed(): // under its old name, see revertData
+			g.waits.add(waitToRestore, w)
+		case removed: // it has no new version, and runs until the restore stops it
+			d.retryAlways = true
 		case d.restore != nil:
 			g.waits.add(waitToRun, w)
 			d.retryAlways = true
 		case unrestored:
 			g.waits.add(waitToRun, wait{reason: "does not run, because its data was not restored"})
+		case writer != nil && !g.started:
+			g.waits.add(waitToRestore, wait{reason: fmt.Sprintf("waits for job %s to be ready", writer.ID)})
+			d.retryAlways = true
 		}
 	}
+}
+
+// unreadyWriter returns a job, such as a database, that must be ready before the job starts on restored data, or nil.
+func (d *jobDiff) unreadyWriter() *state.Job {
+	r := d.startingRestore()
+	unstarted := func(g *groupDiff) bool { return !g.started && len(g.slots) > 0 }
+	if r == nil || !slices.ContainsFunc(d.groups, unstarted) || d.hasLasted(r.Completed, writerPatience) {
+		return nil
+	}
+	return snaprestore.UnreadyWriter(d.snap, r, d.job)
 }
 
 // mountsRestored reports whether a restore keeps the whole group from starting. With per_alloc it concerns only single
@@ -61,9 +88,26 @@ func (d *jobDiff) revertData() (deferred bool) {
 	return true
 }
 
-// startedByRestore reports whether the job's last start was the end of a restore. Its slots keep their capacity then.
-func (d *jobDiff) startedByRestore() bool {
-	return slices.ContainsFunc(d.snap.SnapshotRestores(), func(r *state.SnapshotRestore) bool {
-		return r.Phase == state.RestoreDone && r.ModifyIndex == d.job.StartIndex
-	})
+// explainUnrestored adds to the failure of a deployment why update.revert_data does not undo it.
+func (d *jobDiff) explainUnrestored() {
+	fails := d.rollout != nil && d.rollout.Rollout.Failed() && !d.job.Rollout.Failed()
+	if !fails {
+		return
+	}
+	if obstacle := snaprestore.Obstacle(d.snap, d.job); obstacle != "" {
+		d.rollout.Rollout.Description += "; " + obstacle
+	}
+}
+
+// startingRestore returns the restore whose end was the job's last start, or nil. Its slots keep their capacity then.
+func (d *jobDiff) startingRestore() *state.SnapshotRestore {
+	if d.job.StartIndex == 0 {
+		return nil
+	}
+	for _, r := range d.snap.SnapshotRestores() {
+		if r.Phase == state.RestoreDone && r.ModifyIndex == d.job.StartIndex {
+			return r
+		}
+	}
+	return nil
 }

@@ -114,10 +114,22 @@ func revertDataWarnings(j *state.Job) (out []string) {
 			isListed := func(name string) bool { return slices.Contains(g.Update.SnapshotVolumes(), name) }
 			return !r.ReadOnly && slices.ContainsFunc(append(r.Names(g.Count), r.Source), isListed)
 		}
-		if g.Update.RevertData && !slices.ContainsFunc(j.VolumeRequests(g), writesListed) {
-			out = append(out, fmt.Sprintf("group %q: revert_data has no effect, because the group writes to none "+
-				"of the volumes in update.snapshot; use `drover job revert --data` to restore them", g.Name))
+
+		var reason string
+		switch before, _ := j.BeforeTask(); {
+		case !g.Update.RevertData:
+			continue
+		case !slices.ContainsFunc(j.VolumeRequests(g), writesListed):
+			reason = "the group writes to none of the volumes in update.snapshot"
+		case g.Update.Canary > 0:
+			reason = "the old version keeps writing while canaries run"
+		case before != nil && !slices.Contains(neededByBefore(j), g.Name):
+			reason = "the old version keeps writing while the before_deploy command runs, unless the job is stopped"
+		default:
+			continue
 		}
+		out = append(out, fmt.Sprintf("group %q: revert_data has no effect, because %s; after a failure, use `drover "+
+			"job revert --data`", g.Name, reason))
 	}
 	return out
 }

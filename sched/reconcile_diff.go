@@ -189,7 +189,9 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		}
 	}
 
-	if d.deferred = d.advanceRollout(); d.deferred {
+	d.deferred = d.advanceRollout()
+	d.explainUnrestored()
+	if d.deferred {
 		d.stops = slices.DeleteFunc(d.stops, d.conflictsWithRollout)
 	} else {
 		for _, g := range d.groups {

@@ -343,7 +343,7 @@ func (rs *reserver) addEmpty(g *reservedGroup, s *slotAllocs, prepared bool) {
 // wasReleased reports whether a slot gave up its capacity with its last allocation, although it exists again or still.
 func (rs *reserver) wasReleased(last *state.Alloc) bool {
 	why := last.StopCause().Code
-	beforeStart := last.TerminalDesired() && last.ModifyIndex < rs.job.StartIndex && !rs.startedByRestore()
+	beforeStart := last.TerminalDesired() && last.ModifyIndex < rs.job.StartIndex && rs.startingRestore() == nil
 	return beforeStart || why == cause.JobStopped || why == cause.CountLowered ||
 		last.DesiredStatus == state.DesiredEvict
 }

@@ -413,9 +413,10 @@ func (c RevertStack) apply(t *tx) (any, error) {
 			member.Version)})
 	}
 	var stops []JobAt
+	var removed []*Job
 	for j := range t.next.JobsOfStack(c.Namespace, c.Name) {
 		if (!j.Stop || j.PruneWaits()) && !wanted[j.ID] && j.ScheduleOf == "" {
-			stops = append(stops, JobAt{Namespace: j.Namespace, ID: j.ID})
+			stops, removed = append(stops, JobAt{Namespace: j.Namespace, ID: j.ID}), append(removed, j)
 		}
 	}
 	if err := t.replaceJobs(c.Name, jobs, stops); err != nil {
@@ -426,6 +427,9 @@ func (c RevertStack) apply(t *tx) (any, error) {
 	}
 	if err := t.versionStack(c.Namespace, c.Name, fmt.Sprintf("reverted to version %d", c.Version)); err != nil {
 		return nil, err
+	}
+	if c.Restore != nil {
+		t.postponeStops(removed)
 	}
 	return Done{Index: t.index}, nil
 }

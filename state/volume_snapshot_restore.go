@@ -34,6 +34,7 @@ type SnapshotRestore struct {
 	Version    uint64 `json:",omitempty"` // of the job or stack that a user has reverted to
 	Generation uint64 `json:",omitempty"` // Snapshot.Generation when it started
 	Started    int64  `json:",omitempty"` // cluster time
+	Completed  int64  `json:",omitempty"` // cluster time at which it became RestoreDone
 
 	CreateIndex uint64 // identifies it
 	ModifyIndex uint64
@@ -60,7 +61,7 @@ type RevertedJob struct {
 	Namespace  string
 	ID         string
 	UndoneFrom uint64 `json:",omitempty"` // the first version whose changes to the data are undone
-	Removed    bool   `json:",omitempty"` // the revert of its stack stops it
+	Removed    bool   `json:",omitempty"` // the revert of its stack stops it once the data is back
 	Migrated   bool   `json:",omitempty"` // the BeforeDeploy command of its new version has run on the restored data
 	// Prepare lists what nodes must fetch before anything stops. The cluster sets the version.
 	Prepare []Preparation `json:",omitempty"`
@@ -73,7 +74,7 @@ func snapshotRestoreTable() tableSpec[SnapshotRestore] {
 		name: "snapshot-restores", key: (*SnapshotRestore).rowKey,
 		backup:  backupPlain, // the leader cancels those of another generation
 		indexes: func(r *SnapshotRestore) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
-		times:   func(r *SnapshotRestore) []int64 { return []int64{r.Started} },
+		times:   func(r *SnapshotRestore) []int64 { return []int64{r.Started, r.Completed} },
 		commands: []commandKind{
 			command[RestoreSnapshots](), command[AdvanceSnapshotRestore](), command[CancelSnapshotRestore](),
 		},

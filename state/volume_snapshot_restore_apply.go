@@ -220,6 +220,7 @@ func (t *tx) endSnapshotRestore(old, ended *SnapshotRestore) {
 }
 
 func (t *tx) completeSnapshotRestore(old, r *SnapshotRestore) {
+	r.Completed = t.now
 	t.endSnapshotRestore(old, r)
 	for _, v := range r.Volumes {
 		t.setPending(v.Volume, PendingRestore{})
@@ -229,9 +230,43 @@ func (t *tx) completeSnapshotRestore(old, r *SnapshotRestore) {
 	for _, job := range r.Jobs {
 		t.markUndone(job)
 		if job.Removed {
+			_, _ = StopJob{Namespace: job.Namespace, JobID: job.ID}.stop(t) // it fails only for a purged job
 			t.editReverted(job, func(_ *Job, ro *Rollout) { ro.Undone = true })
 		} else if j := t.editReverted(job, func(j *Job, ro *Rollout) { t.resume(r, j, ro) }); j != nil {
 			t.releaseResults(r, j)
+			t.syncSchedules(j.Namespace, j.ID) // stops them until this version is released
+		}
+	}
+	t.stopUndoneRuns(r)
+}
+
+// stopUndoneRuns stops the runs and one-off jobs of the reverted jobs that would otherwise start again with their own
+// copy of the undone code.
+func (t *tx) stopUndoneRuns(r *SnapshotRestore) {
+	if r.Automatic || len(r.Jobs) == 0 {
+		return
+	}
+
+	for _, run := range slices.Collect(t.next.JobsByPrefix(r.Jobs[0].Namespace, "")) {
+		parent := t.next.Job(run.Namespace, run.ParentID)
+		if parent == nil || run.Stop || !t.next.reverts(r, run) || !t.next.RunActive(run) {
+			continue
+		}
+		if parent.Stop || !sameJSON(run.TaskGroups, parent.TaskGroups) {
+			_, _ = StopJob{Namespace: run.Namespace, JobID: run.ID}.stop(t) // it fails only for a purged job
+		}
+	}
+}
+
+// postponeStops undoes the stops of a stack's revert, which its restore repeats when it completes. The jobs then keep
+// running while it is prepared, and return if it is canceled. before has their rows from before the revert.
+func (t *tx) postponeStops(before []*Job) {
+	for _, old := range before {
+		if !old.Stop && t.next.RestoreHolding(old) != nil {
+			j := *old
+			j.ReplacedBy = t.next.Job(j.Namespace, j.ID).ReplacedBy // its routes take precedence over theirs
+			t.putJob(&j)
+			t.syncSchedules(j.Namespace, j.ID)
 		}
 	}
 }
@@ -324,8 +359,11 @@ func (t *tx) cancelSnapshotRestore(old *SnapshotRestore, reason string, untouche
 	}
 
 	for _, job := range r.Jobs {
+		if job.Removed {
+			continue
+		}
 		t.editReverted(job, func(_ *Job, ro *Rollout) {
-			ro.Unrestored = !job.Removed
+			ro.Unrestored = true
 			if !ro.Ended() {
 				ro.Status = RolloutFailed
 				ro.Description = truncate("its data was not restored: "+reason, maxTextBytes)

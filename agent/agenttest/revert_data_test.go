@@ -263,25 +263,8 @@ func TestRevertDataKeepsWhatWorksWithoutTheOldImage(t *testing.T) {
 
 func TestStackRevertData(t *testing.T) {
 	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
-		apply := func(release string) {
-			req := &api.ApplyRequest{Stack: "shop"}
-			if k, _, err := l.via.API.Stack(t.Context(), "shop", api.QueryOptions{}); err == nil {
-				req.StackModifyIndex = k.ModifyIndex
-			}
-			for _, j := range []*state.Job{releaseJob("db", release, "pg"), releaseJob("cache", "same")} {
-				applied := api.ApplyJob{Job: j}
-				if old, _, err := l.via.API.Job(t.Context(), j.ID, api.QueryOptions{}); err == nil {
-					applied.JobModifyIndex = old.JobModifyIndex
-				}
-				req.Jobs = append(req.Jobs, applied)
-			}
-			if _, err := l.via.API.ApplyJobs(t.Context(), req, api.WriteOptions{}); err != nil {
-				t.Fatal(err)
-			}
-			l.settle("db")
-		}
-		apply("a")
-		apply("bad")
+		l.applyStack(releaseJob("db", "a", "pg"), releaseJob("cache", "same"))
+		l.applyStack(releaseJob("db", "bad", "pg"), releaseJob("cache", "same"))
 
 		resp, err := l.via.API.RevertStackData(t.Context(), "shop", api.DataRevertRequest{}, api.WriteOptions{})
 		if err != nil || resp.Version != 0 || fmt.Sprint(resp.Stops) != "[{default db}]" {
@@ -361,14 +344,19 @@ func TestAutomaticRevertDataIsNarrow(t *testing.T) {
 		return job
 	}
 
+	migrating := revertingJob("bad", true)
+	migrating.TaskGroups[0].Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate", Timeout: time.Minute}
+
 	for name, c := range map[string]struct {
 		release  *state.Job
 		shared   bool
 		restores bool
+		obstacle string
 	}{
 		"ran without a check": {release: crashesAfter("3s", false), restores: true},
-		"was ready":           {release: crashesAfter("3s", true)},
-		"another writer":      {release: revertingJob("bad", true), shared: true},
+		"was ready":           {release: crashesAfter("3s", true), obstacle: "version 1 has been ready"},
+		"another writer":      {release: revertingJob("bad", true), shared: true, obstacle: "another group also"},
+		"before_deploy":       {release: migrating, obstacle: "that its snapshot lacks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
@@ -380,7 +368,9 @@ func TestAutomaticRevertDataIsNarrow(t *testing.T) {
 					idle.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
 					l.submit(l.via, idle)
 				}
-				if r := l.deploy(c.release); !r.Failed() {
+				r := l.deploy(c.release)
+				explained := strings.Contains(r.Description, "revert_data does not apply")
+				if !r.Failed() || explained == c.restores || !strings.Contains(r.Description, c.obstacle) {
 					t.Fatalf("the deployment is %+v", r)
 				}
 
@@ -390,4 +380,44 @@ func TestAutomaticRevertDataIsNarrow(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAutomaticRevertDataAfterARename(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		renamed := revertingJob("bad", false)
+		renamed.TaskGroups[0].Name = "renamed"
+		l.deploy(revertingJob("a", false))
+		l.submit(l.via, renamed)
+
+		kept := l.awaitRestore("pg", state.RestoreDone).Previous
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+a")
+		if data := l.data("pg", kept); strings.Count(data, "+a") != 1 {
+			t.Errorf("the old version has run on the newer data: %q", data)
+		}
+	})
+}
+
+func TestIneffectiveRevertDataIsReported(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		for want, edit := range map[string]func(g *state.TaskGroup){
+			"":         func(*state.TaskGroup) {},
+			"canaries": func(g *state.TaskGroup) { g.Update.Canary = 1 },
+			"before_deploy": func(g *state.TaskGroup) {
+				g.Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate", Timeout: time.Minute}
+			},
+		} {
+			job := revertingJob("a", true)
+			edit(&job.TaskGroups[0])
+			resp, err := l.via.API.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			got := strings.Join(resp.Warnings, "\n")
+			if strings.Contains(got, "revert_data has no effect") != (want != "") || !strings.Contains(got, want) {
+				t.Errorf("the warnings are %q, want %q", got, want)
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package snaprestore
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -24,7 +25,7 @@ func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, gr
 
 	r = &state.SnapshotRestore{Automatic: true}
 	for _, g := range j.TaskGroups {
-		if volumes := ownSnapshots(snap, j, stable, g.Name); len(volumes) > 0 {
+		if volumes, _ := ownSnapshots(snap, j, stable, g.Name); len(volumes) > 0 {
 			r.Volumes, groups = append(r.Volumes, volumes...), append(groups, g.Name)
 		}
 	}
@@ -39,36 +40,82 @@ func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, gr
 	return r, groups
 }
 
-// ownSnapshots returns the snapshots of the volumes that only a group writes to, if it has not been ready since.
-func ownSnapshots(snap *state.Snapshot, j, stable *state.Job, group string) (volumes []state.RestoredSnapshot) {
-	if stable.Group(group) == nil || state.SameWork(stable, j, group) {
-		return nil
+// Obstacle returns why update.revert_data does not restore the data that a failing version may have changed, or "".
+func Obstacle(snap *state.Snapshot, j *state.Job) string {
+	stable := snap.StableVersion(j, "")
+	if stable == nil || j.AutoReverted() {
+		return ""
 	}
-	for d := range snap.Deployments(j) {
-		g := d.Job.Group(group)
-		neverReady := g != nil && g.Update.RevertData && !d.Rollout.Groups[group].WasReady
-		if d.Job.Version > stable.Version && !neverReady {
-			return nil
+
+	for _, g := range j.TaskGroups {
+		if !g.Update.RevertData {
+			continue
 		}
+		if _, obstacle := ownSnapshots(snap, j, stable, g.Name); obstacle != "" {
+			return fmt.Sprintf("revert_data does not apply to group %q, because %s", g.Name, obstacle)
+		}
+	}
+	return ""
+}
+
+// ownSnapshots returns the snapshots of the volumes that only a group writes to, if it has not been ready since.
+// Otherwise it returns why not, unless there is nothing to restore. The group may have had another name.
+func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
+	group string) (volumes []state.RestoredSnapshot, obstacle string) {
+	g := j.Group(group)
+	if !g.Update.RevertData || (stable.Group(group) != nil && state.SameWork(stable, j, group)) {
+		return nil, ""
 	}
 
 	for _, u := range snap.SnapshotsAfter(j, stable.Version) {
-		switch v := snap.Volume(u.Volume); {
-		case !u.Used || !writesAlone(snap, j, group, u.Volume):
-		case v == nil || v.Deleted || v.Pool == nil || v.Pool.ID != u.PoolID:
-			return nil
-		case !u.Taken() || !u.AfterStop || ranSince(snap, j, stable, u.Volume):
-			return nil // the other volumes of the group would not match this one
-		default:
+		if !u.Used || !writesTo(snap, j, g, u.Volume) {
+			continue
+		}
+
+		_, name := state.SplitVolumeKey(u.Volume)
+		if otherWriter(snap, j, group, u.Volume) != nil {
+			obstacle = fmt.Sprintf("another group also writes to volume %q", name)
+		} else if flaw := snapshotFlaw(snap, j, stable, u); flaw != "" {
+			return nil, fmt.Sprintf("volume %q %s", name, flaw) // the group's other volumes would not match this one
+		} else {
 			volumes = append(volumes, restored(u))
 		}
 	}
-	return volumes
+	if len(volumes) == 0 {
+		return nil, obstacle
+	}
+
+	if obstacle = mayHaveServed(snap, j, stable, group); obstacle != "" {
+		return nil, obstacle
+	}
+	return volumes, ""
 }
 
-// writesAlone reports whether a group of a job writes to a volume, and no other group of any job can.
-func writesAlone(snap *state.Snapshot, j *state.Job, group, key string) bool {
-	return writesTo(snap, j, j.Group(group), key) && otherWriter(snap, j, group, key) == nil
+// snapshotFlaw describes a volume whose snapshot may lack writes of the stable version, or returns "".
+func snapshotFlaw(snap *state.Snapshot, j, stable *state.Job, u state.UpdateSnapshot) string {
+	switch v := snap.Volume(u.Volume); {
+	case v == nil || v.Deleted || v.Pool == nil || v.Pool.ID != u.PoolID:
+		return "has been deleted since its snapshot"
+	case !u.Taken():
+		return "has no snapshot"
+	case !u.AfterStop || ranSince(snap, j, stable, u.Volume):
+		return "may have writes of the old version that its snapshot lacks"
+	}
+	return ""
+}
+
+// mayHaveServed returns why a group may have acknowledged writes since the stable version, or "".
+func mayHaveServed(snap *state.Snapshot, j, stable *state.Job, group string) string {
+	for d := range snap.Deployments(j) {
+		switch g := d.Job.Group(group); {
+		case d.Job.Version <= stable.Version:
+		case g == nil || !g.Update.RevertData:
+			return fmt.Sprintf("version %d did not set it", d.Job.Version)
+		case d.Rollout.Groups[group].WasReady:
+			return fmt.Sprintf("version %d has been ready, and may have acknowledged writes", d.Job.Version)
+		}
+	}
+	return ""
 }
 
 // SharedVolume returns a volume that a group writes to and that revert_data does not restore, with the job whose group
