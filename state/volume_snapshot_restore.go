@@ -170,11 +170,6 @@ func (s *Snapshot) StoppedByRestore(r *SnapshotRestore) (allocs []*Alloc) {
 
 // CheckSnapshotRestore returns why the volumes of a restore that has not started cannot be restored now, or nil.
 func (s *Snapshot) CheckSnapshotRestore(r *SnapshotRestore) error {
-	if s.Passive() {
-		return fmt.Errorf("restore a snapshot: the cluster is passive, and changes no volume before `drover backup "+
-			"resume`: %w", ErrConflict)
-	}
-
 	for _, restored := range r.Volumes {
 		err := s.CheckNoRestore(restored.Volume)
 		switch v := s.Volume(restored.Volume); {

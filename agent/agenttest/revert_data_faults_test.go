@@ -184,3 +184,21 @@ func cancelStuckRestore(l *releaseLog, step string, undecided bool) {
 		l.t.Errorf("the volume has %q, and only release b may run on it", data)
 	}
 }
+
+func TestRestoreFromABackupIsCanceled(t *testing.T) {
+	withSteadyNetwork(t, 1, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(slowJob("a", "pg"))
+		l.deploy(slowJob("b", "pg"))
+		l.mustRevertData("db")
+		l.awaitStep("stopping")
+		backup := l.backup(l.via)
+		l.awaitRestore("pg", state.RestoreDone)
+		l.settle("db")
+
+		// The restore in the backup would set aside the writes since.
+		l.restore(l.via, backup)
+		if r := l.awaitRestore("pg", state.RestoreCanceled); !strings.Contains(r.Problem, "from a backup") {
+			t.Errorf("got %+v", r)
+		}
+	})
+}

@@ -149,7 +149,7 @@ func (c *Controller) step(ctx context.Context, snap *state.Snapshot,
 	stopping := snap.StoppedByRestore(r)
 
 	switch {
-	case r.Generation != snap.Generation() || snap.Passive():
+	case r.Generation != snap.Generation():
 		next.Phase, next.Problem = state.RestoreCanceled, "the cluster's state was restored from a backup"
 	case r.Phase == state.RestorePreparing && failed != nil:
 		next.Phase = state.RestoreCanceled
