@@ -46,7 +46,7 @@ func gateRestore(d *jobDiff) {
 			g.waits.add(waitToRun, w)
 			d.retryAlways = true
 		case unrestored:
-			g.waits.add(waitToRun, wait{reason: "does not run, because its data was not restored"})
+			g.waits.add(waitToRun, wait{reason: "keeps its previous version, because its data was not restored"})
 		case writer != nil && !g.started:
 			g.waits.add(waitToRestore, wait{reason: fmt.Sprintf("waits for job %s to be ready", writer.ID)})
 			d.retryAlways = true
@@ -110,4 +110,15 @@ func (d *jobDiff) startingRestore() *state.SnapshotRestore {
 		}
 	}
 	return nil
+}
+
+// precedesUnrestored reports whether the job's restore was canceled, and an allocation has the version that it would
+// have undone. Only that version can run on the data, even if its node was lost before the restore started.
+func (d *jobDiff) precedesUnrestored(a *state.Alloc) bool {
+	for _, v := range d.snap.JobVersions(d.job.Namespace, d.job.ID) {
+		if v.Rollout == nil || !v.Rollout.Unrestored {
+			return v.Version != d.job.Version && !v.Stop && d.runsVersion(a, v)
+		}
+	}
+	return false
 }

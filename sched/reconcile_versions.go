@@ -201,7 +201,7 @@ func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
 	}
 
 	v, stoppedEarlier := d.versionOf(a), a.TerminalDesired() && a.DesiredTime < d.job.SubmitTime
-	if stoppedEarlier || v == nil || v.CreateIndex != d.job.CreateIndex {
+	if (stoppedEarlier && !d.precedesUnrestored(a)) || v == nil || v.CreateIndex != d.job.CreateIndex {
 		return nil
 	}
 	return versionSpec(d.snap, d.job, v, a.TaskGroup)

@@ -202,3 +202,29 @@ func TestRestoreFromABackupIsCanceled(t *testing.T) {
 		}
 	})
 }
+
+// The node dies before a good version is ready, and the replica lacks the snapshot.
+func TestFailedVersionReturnsIfAFailoverHasLostItsSnapshot(t *testing.T) {
+	replicated := func(release string) *state.Job {
+		job := revertingJob(release, false)
+		g := &job.TaskGroups[0]
+		r := g.Volumes["pg"]
+		r.Replicas = 1
+		g.Singleton, g.Volumes["pg"], g.Update.MinHealthyTime = true, r, 10*time.Second
+		return job
+	}
+
+	withSteadyNetwork(t, 1, 2, func(t *testing.T, l *releaseLog) {
+		l.deploy(replicated("a"))
+		time.Sleep(time.Minute)
+		l.submit(l.via, replicated("b"))
+		time.Sleep(3 * time.Second)
+		l.primary("pg").Die()
+
+		l.awaitRestore("pg", state.RestoreCanceled)
+		l.WaitRunning(l.via, "db", 1, 5*time.Minute)
+		if data := l.data("pg", ""); !strings.HasSuffix(data, "+b") {
+			t.Errorf("the volume has %q", data)
+		}
+	})
+}
