@@ -35,6 +35,8 @@ type SnapshotRestoreView struct {
 	Volumes  []RestoredVolumeView
 	// Undecided is set if a canceled restore may have replaced volumes, whose jobs then wait for a user.
 	Undecided bool `json:",omitempty"`
+	// Repeat is the command that starts it again, if it reverts jobs.
+	Repeat string `json:",omitempty"`
 }
 
 // RestoredVolumeView is one volume of a SnapshotRestoreView.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/snaprestore"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -82,6 +83,7 @@ func (d *jobDiff) revertData() (deferred bool) {
 		return false
 	}
 
+	d.automaticRestore.Repeat = suggest.Command("job revert --data", d.job.Namespace, d.job.ID)
 	d.rollout = d.rolloutChange(*d.job.Rollout)
 	d.rollout.Revert, d.rollout.Restore = true, d.automaticRestore
 	d.stops = nil // the stops refer to a version that is no longer current

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -25,6 +26,8 @@ type PendingRestore struct {
 	// KeepAs names the snapshot that will keep the current contents of a pool volume. The volumes of a unit get the
 	// same name only for contents that match. If it is "", the node chooses one.
 	KeepAs string `json:",omitempty"`
+	// Repeat is set if a SnapshotRestore was canceled halfway. It is the command that starts it again. From level 7 on.
+	Repeat string `json:",omitempty"`
 }
 
 // IsZero reports whether no restore is pending.
@@ -45,7 +48,7 @@ func (o *VolumeOwner) PendingCommand() string {
 	if p.Backup != "" {
 		return restoreCommand(o.Namespace, o.Name, p.Backup, p.SavedOn)
 	}
-	return suggest.Command("volume restore", o.Namespace, o.Name, p.Snapshot)
+	return cmp.Or(p.Repeat, suggest.Command("volume restore", o.Namespace, o.Name, p.Snapshot))
 }
 
 // pendingTrouble explains VolumeOwner.Pending and SnapshotRestore.Blocks, or returns nil.
@@ -56,6 +59,10 @@ func (s *Snapshot) pendingTrouble(key, nodeID string) *VolumeTrouble {
 	}
 	if !o.pendingOn(nodeID) {
 		return nil
+	}
+	if o.Pending.Repeat != "" {
+		return &VolumeTrouble{fmt.Sprintf("the restore of volume %q was canceled halfway", o.Name),
+			"repeat it: " + o.Pending.Repeat}
 	}
 	if o.Pending.Unmatched {
 		return &VolumeTrouble{fmt.Sprintf("volume %q is from another time than the others of its allocation", o.Name),

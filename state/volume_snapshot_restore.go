@@ -26,6 +26,8 @@ type SnapshotRestore struct {
 	KeepAs string `json:",omitempty"`
 	// Automatic is set for update.revert_data. Only the users of the volumes then stop.
 	Automatic bool `json:",omitempty"`
+	// Repeat is the command that reverts Jobs again. Restoring only the volumes would run newer code on older data.
+	Repeat string `json:",omitempty"`
 
 	Phase      string `json:",omitempty"`
 	Problem    string `json:",omitempty"` // why the last attempt failed, or why it was canceled

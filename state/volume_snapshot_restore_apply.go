@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // RestoreSnapshots starts a SnapshotRestore that reverts no job. See RegisterJob and RevertStack for those that do.
@@ -355,7 +356,9 @@ func (t *tx) cancelSnapshotRestore(old *SnapshotRestore, reason string, untouche
 			continue
 		}
 		t.outdateCopies(v.Volume)
-		t.setPending(v.Volume, PendingRestore{Snapshot: v.Name, KeepAs: r.KeepAs})
+		o := t.next.VolumeOwner(v.Volume)
+		repeat := cmp.Or(r.Repeat, suggest.Command("volume restore", o.Namespace, o.Name, v.Name))
+		t.setPending(v.Volume, PendingRestore{Snapshot: v.Name, KeepAs: r.KeepAs, Repeat: repeat})
 	}
 
 	for _, job := range r.Jobs {

@@ -174,6 +174,10 @@ func cancelStuckRestore(l *releaseLog, step string, undecided bool) {
 	if undecided {
 		time.Sleep(time.Minute)
 		l.WaitRunning(l.via, "db", 0, 0)
+		o, err := c.Overview(ctx)
+		if err != nil || !strings.Contains(fmt.Sprint(o.Problems), "drover job revert --data db") {
+			l.t.Errorf("got %+v, %v", o, err)
+		}
 		if _, err := c.AllowEmptyVolume(ctx, "pg", api.WriteOptions{}); err != nil {
 			l.t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/snaprestore"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -127,7 +128,7 @@ func (c *call) revertData(req *api.DataRevertRequest,
 		return nil, snaprestore.ErrNoSnapshot(revert.kind, c.id())
 	}
 
-	r.RequestID, r.Version = c.requestID, revert.version
+	r.RequestID, r.Version, r.Repeat = c.requestID, revert.version, c.revertCommand(revert.kind, req.Version)
 	out := &api.DataRevertResponse{Version: revert.version, Restore: *restoreView(snap, r)}
 	if out.Stops, err = c.checkRestore(snap, r); err != nil {
 		return nil, err
@@ -155,6 +156,17 @@ func (c *call) revertData(req *api.DataRevertRequest,
 	}
 	out.Applied = revert.applied()
 	return out, nil
+}
+
+// revertCommand returns the command line of a revert with data. version may be nil.
+func (c *call) revertCommand(kind string, version *uint64) string {
+	verb, args := kind+" revert --data", []string{c.id()}
+	if version != nil && kind == "stack" {
+		verb += fmt.Sprint(" --to ", *version)
+	} else if version != nil {
+		args = append(args, fmt.Sprint(*version))
+	}
+	return suggest.Command(verb, c.opts.namespace, args...)
 }
 
 // digest identifies what a user has confirmed.

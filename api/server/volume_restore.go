@@ -172,7 +172,7 @@ func restoreAt(snap *state.Snapshot, index uint64) *state.SnapshotRestore {
 
 func restoreView(snap *state.Snapshot, r *state.SnapshotRestore) *api.SnapshotRestoreView {
 	view := &api.SnapshotRestoreView{ID: r.CreateIndex, Phase: r.Phase, Problem: r.Problem, Previous: r.KeepAs,
-		Undecided: r.Undecided}
+		Undecided: r.Undecided, Repeat: r.Repeat}
 	for _, v := range r.Volumes {
 		o := snap.VolumeOwner(v.Volume)
 		view.Volumes = append(view.Volumes, api.RestoredVolumeView{

@@ -97,6 +97,12 @@ func (i inspector) inspectPending(o *state.VolumeOwner) {
 		return
 	}
 
+	if o.Pending.Repeat != "" {
+		i.problem("volume's restore was canceled halfway", "Its contents may have been replaced, so no job may use it.",
+			state.Suggested{Text: "Repeat the restore", Command: o.Pending.Repeat},
+			i.suggest("If the version that ran last can use the contents, keep them", "allow-empty"))
+		return
+	}
 	if o.Pending.Unmatched {
 		i.problem("volume is from another time than the others of its allocation",
 			"No backup or snapshot of it is known to match them, so no job may use it.",

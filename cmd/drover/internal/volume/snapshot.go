@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -258,8 +259,9 @@ func cancelRestore(ctx context.Context, a *cli.App, c *api.Client, volume string
 			fmt.Fprintf(a.Out, "Volume %q has not changed.\n", v.Name)
 			continue
 		}
+		repeat := cmp.Or(cli.OneLine(r.Repeat), suggest.Command("volume restore", v.Namespace, v.Name, v.Snapshot))
 		fmt.Fprintf(a.Out, "Volume %q may have been restored, and then has its previous contents in snapshot %q. Its "+
-			"jobs wait until you restore a snapshot, or accept its contents with: %s\n", v.Name, r.Previous,
+			"jobs wait until you run `%s`, or accept its contents with: %s\n", v.Name, r.Previous, repeat,
 			suggest.Command("volume allow-empty", v.Namespace, v.Name))
 	}
 	return nil
