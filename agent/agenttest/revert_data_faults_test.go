@@ -230,5 +230,8 @@ func TestFailedVersionReturnsIfAFailoverHasLostItsSnapshot(t *testing.T) {
 		if data := l.data("pg", ""); !strings.HasSuffix(data, "+b") {
 			t.Errorf("the volume has %q", data)
 		}
+		if o, err := l.via.API.Overview(t.Context()); err != nil || strings.Contains(fmt.Sprint(o), "was rolled back") {
+			t.Errorf("got %+v, %v", o, err)
+		}
 	})
 }

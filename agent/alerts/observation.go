@@ -178,12 +178,14 @@ func rollbackEvent(snap *state.Snapshot, j *state.Job) *state.Problem {
 		why += " Reason: " + strings.TrimSuffix(failed.Rollout.Description, ".") + "."
 	}
 
+	what := "job was rolled back automatically"
 	if j.Rollout != nil && j.Rollout.Unrestored {
+		what = "job could not be rolled back"
 		why += " The restored version does not run, because " + j.Rollout.Description + "."
 	}
 
 	return &state.Problem{
-		Kind: "rollback", Since: snap.Date(j.SubmitTime), What: "job was rolled back automatically", Why: why,
+		Kind: "rollback", Since: snap.Date(j.SubmitTime), What: what, Why: why,
 		Subject: state.Subject{Type: "job", ID: j.ID, Name: j.ID, Namespace: j.Namespace},
 		Suggestions: []state.Suggested{
 			{Text: "Compare the versions", Command: suggest.Command("job history --diff", j.Namespace, j.ID)},

@@ -59,7 +59,8 @@ func (o *overview) warnOfSlowUpdate(j *state.Job, slow []*state.Alloc) {
 
 // warnOfRollback reports a job whose previous version has failed and was rolled back.
 func (o *overview) warnOfRollback(j *state.Job) {
-	if !j.AutoReverted() || o.rollbacks == maxUpdateWarnings {
+	unrestored := j.Rollout != nil && j.Rollout.Unrestored // reported as a failed deployment
+	if !j.AutoReverted() || unrestored || o.rollbacks == maxUpdateWarnings {
 		return
 	}
 	o.rollbacks++

@@ -150,6 +150,9 @@ func (m *versionMonitor) printDataAdvice(ctx context.Context) {
 	failed := resp.Versions[i]
 	usable := func(u state.UpdateSnapshot) bool { return u.Used && u.Taken() }
 	switch r := failed.Rollout; {
+	case i > 0 && resp.Versions[0].Rollout != nil && resp.Versions[0].Rollout.Unrestored:
+		_ = m.printf("The rollback has failed, and version %d stays, because %s.\n", failed.Version,
+			cli.OneLine(resp.Versions[0].Rollout.Description))
 	case r.Undone:
 		_ = m.printf("Version %d: %s.\n", resp.Versions[0].Version, cli.OneLine(resp.Versions[0].Reason))
 	case !r.Fresh && slices.ContainsFunc(r.Snapshots, usable):
