@@ -3,8 +3,10 @@ package pool
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // Restore replaces the contents of an unmounted volume with those of a snapshot. It first keeps the present contents
@@ -98,5 +100,15 @@ func (p *Pool) CheckRestore(ctx context.Context, id, name string, earlier []stri
 	if err != nil {
 		return err
 	}
-	return p.admitReplaced(ctx, dir, name, earlier, func() error { return nil })
+
+	// A restore may exceed the budget, but it cannot create its files on a full disk.
+	return p.admitReplaced(ctx, dir, name, earlier, func() error {
+		t, err := newTempImage(dir)
+		if err == nil {
+			t.discard()
+		} else if errors.Is(err, syscall.ENOSPC) {
+			return fmt.Errorf("%w: its disk is full", ErrNoSpace)
+		}
+		return err
+	})
 }
