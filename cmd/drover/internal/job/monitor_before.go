@@ -42,10 +42,11 @@ func (m *versionMonitor) awaitsBefore() bool {
 	return verdict.AwaitsBefore(m.job)
 }
 
-// scalesOldVersion reports whether the change scales a group that serves until the command succeeds, and whether that
-// group has reached its count.
+// scalesOldVersion reports whether the change scales a group that serves until the command succeeds or its data is
+// restored, and whether that group has reached its count.
 func (m *versionMonitor) scalesOldVersion() (scales, done bool) {
-	if m.scale == nil || !m.job.Rollout.AwaitsBefore() || !m.replacesOlderVersion() {
+	r := m.job.Rollout
+	if m.scale == nil || !m.replacesOlderVersion() || !(r.AwaitsBefore() || r.Unrestored) {
 		return false, false
 	}
 	g, count := cmp.Or(m.job.Group(m.scale.Target["Group"]), &m.job.TaskGroups[0]), *m.scale.Count

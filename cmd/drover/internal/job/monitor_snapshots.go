@@ -19,7 +19,10 @@ func (m *versionMonitor) printSnapshots(r *state.Rollout) {
 		}
 
 		waits := !u.Taken() && u.Error == ""
-		if text := cli.OneLine(verdict.OfSnapshot(u)); !waits && m.firstReport("snapshot "+u.Volume, text) {
+		if waits || undoname.IsComplete(u.Name) { // a restore reports the snapshot of the contents that it replaces
+			continue
+		}
+		if text := cli.OneLine(verdict.OfSnapshot(u)); m.firstReport("snapshot "+u.Volume, text) {
 			_ = m.printf("  %5.1fs  %s\n", m.elapsed(), text)
 		}
 	}

@@ -78,7 +78,9 @@ func (m *versionMonitor) run(ctx context.Context) error {
 		m.followDownloads()
 		m.printDependencyWait()
 		m.printPaused()
-		if scales, done := m.scalesOldVersion(); done {
+		if scales, done := m.scalesOldVersion(); done && m.job.Rollout.Unrestored {
+			return m.printf("Scaled the previous version, because the data was not restored.\n")
+		} else if done {
 			return m.printf("Scaled the previous version, because the before_deploy command has not succeeded.\n")
 		} else if scales || m.awaitsBefore() {
 			wait = beforePollInterval

@@ -19,6 +19,8 @@ const (
 	restorePollInterval = 250 * time.Millisecond
 	// restoreWait is how long a command follows a restore unless --timeout is set. It includes downloads of images.
 	restoreWait = 15 * time.Minute
+	// restoreQuietTime is how long nodes may prepare a restore before the command mentions it.
+	restoreQuietTime = 3 * time.Second
 )
 
 // DataRevert is the revert of a job or a stack together with its data.
@@ -39,6 +41,9 @@ func (r *DataRevert) Run(ctx context.Context, a *cli.App, c *api.Client,
 	plan, err := r.Send(ctx, r.Name, api.DataRevertRequest{Version: r.Version, DryRun: true}, w)
 	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
 		return nil, errors.New("the servers are too old for --data\n  Upgrade them with `drover upgrade`")
+	} else if errors.Is(err, api.ErrUnknownOutcome) { // a dry run writes nothing
+		return nil, errors.New("the leader or a volume's node did not respond, and nothing was reverted\n  See " +
+			"`drover node status`")
 	} else if err != nil {
 		return nil, err
 	}
@@ -102,8 +107,12 @@ func followRestore(ctx context.Context, a *cli.App, c *api.Client, r *api.Snapsh
 	defer cancel()
 
 	first, printed := r.Volumes[0], map[string]bool{"": true}
-	for r.Phase != state.RestoreDone && r.Phase != state.RestoreCanceled {
-		if line := cli.OneLine(r.Problem); !printed[line] {
+	for start := time.Now(); r.Phase != state.RestoreDone && r.Phase != state.RestoreCanceled; {
+		line := cli.OneLine(r.Problem)
+		if line == "" && r.Phase == state.RestorePreparing && time.Since(start) > restoreQuietTime {
+			line = "nodes are fetching the images of the reverted version, and nothing has stopped"
+		}
+		if !printed[line] {
 			printed[line] = true
 			fmt.Fprintln(a.Out, "Waiting:", line)
 		}
