@@ -35,7 +35,15 @@ func forecastOutcome(snap *state.Snapshot, job, old *state.Job, now int64, algor
 	if job.Stop || !slices.ContainsFunc(job.TaskGroups, followsDocker) {
 		return nil
 	}
+	return runForecast(snap, job, old, now, algorithm)
+}
 
+// Forecast predicts the end of the deployment of a job that has replaced old in snap. It returns nil if it cannot.
+func (o Options) Forecast(snap *state.Snapshot, job, old *state.Job, now int64) *state.PlanOutcome {
+	return runForecast(snap, job, old, now, o.orDefault().Algorithm)
+}
+
+func runForecast(snap *state.Snapshot, job, old *state.Job, now int64, algorithm Algorithm) *state.PlanOutcome {
 	f := forecast{old: old, start: snap, algorithm: algorithm, now: now, surged: map[string]map[int]*state.Node{}}
 	for range maxForecastPasses {
 		p := newDryPass(snap, now, algorithm)

@@ -235,3 +235,31 @@ func TestFailedVersionReturnsIfAFailoverHasLostItsSnapshot(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreStopsNoJobThatCannotStartAgain(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		ctx, c, w := t.Context(), l.via.API, api.WriteOptions{}
+		l.deploy(releaseJob("db", "a", "pg"))
+		node, _, err := c.Node(ctx, l.primary("pg").ID(), api.QueryOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		large := func(job *state.Job) *state.Job {
+			job.TaskGroups[0].Tasks[0].Resources.MemoryMB = node.Resources.MemoryMB * 6 / 10
+			return job
+		}
+
+		l.deploy(large(releaseJob("db", "b", "pg")))
+		l.deploy(releaseJob("db", "c", "pg"))
+		l.deploy(large(releaseJob("other", "a")))
+		_, err = l.revertData("db")
+		l.wantRefusal(err, "could not start again")
+
+		if _, err := c.SetEligibility(ctx, node.ID, state.NodeIneligible, w); err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.RestoreVolume(ctx, "pg", api.VolumeSnapshotRequest{Name: "update-db-1", StopJobs: true}, w)
+		l.wantRefusal(err, "accepts no new allocations")
+		l.wantData("pg", "", "+a-a+b-b+c")
+	})
+}

@@ -333,7 +333,7 @@ func (s *Server) Decider() apiserver.Decider {
 		Warnings: s.jobWarnings, Caveats: sched.Caveats, Overview: s.overview, Standings: sched.Standings,
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
 		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume, Orphans: s.orphans,
-		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll, ExplainTo: sched.ExplainTo,
+		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll, Forecast: opts.Forecast, ExplainTo: sched.ExplainTo,
 		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain, PlanRebalance: opts.PlanRebalance,
 	}
 }

@@ -11,6 +11,8 @@ type Decider struct {
 	Plan func(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView
 	// PlanApply returns what an apply would do, with one view per job, or the error that would reject it.
 	PlanApply func(snap *state.Snapshot, cmd state.ApplyJobs, now int64) ([]*state.PlanView, error)
+	// Forecast returns how the deployment of a job that has replaced old in snap would end, or nil. Optional.
+	Forecast func(snap *state.Snapshot, job, old *state.Job, now int64) *state.PlanOutcome
 	// Prerequisites returns what a set of jobs needs that the cluster lacks. itemNames returns the names of a
 	// variable's items, or nil if the caller may not read them. Prerequisites is optional.
 	Prerequisites func(snap *state.Snapshot, jobs []*state.Job,

@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
@@ -134,6 +135,10 @@ func (c *call) revertData(req *api.DataRevertRequest,
 		return nil, err
 	}
 
+	if err := c.checkRevertFits(snap, revert); err != nil {
+		return nil, err
+	}
+
 	out.Digest = revert.digest(r, out.Stops)
 	if req.Digest != "" && req.Digest != out.Digest {
 		return nil, api.NewError(api.CodeConflict, "run the command again to see what it would do now",
@@ -156,6 +161,30 @@ func (c *call) revertData(req *api.DataRevertRequest,
 	}
 	out.Applied = revert.applied()
 	return out, nil
+}
+
+// checkRevertFits refuses to stop a service whose reverted version would find no node.
+func (c *call) checkRevertFits(snap *state.Snapshot, revert *dataRevert) error {
+	after, err := tryCommand(snap, revert.command(nil))
+	if err != nil || c.s.b.Decider.Forecast == nil {
+		return err
+	}
+
+	for _, job := range revert.jobs {
+		old, next := job.Job, after.Job(job.Job.Namespace, job.Job.ID)
+		if old.Type != state.JobTypeService || old.Stop || next == nil || next.Stop {
+			continue
+		}
+
+		outcome := c.s.b.Decider.Forecast(after, next, old, c.s.b.Now())
+		if outcome != nil && len(outcome.Unplaced) > 0 {
+			why := strings.TrimSuffix(describeUnplaced(outcome.Unplaced[0]), ".")
+			return api.NewError(api.CodeConflict, "make room for it or, to revert anyway, first run "+
+				suggest.Inline("job stop", old.Namespace, old.ID),
+				"nothing was reverted, because job %s could not start again. %s", old.ID, why)
+		}
+	}
+	return nil
 }
 
 // revertCommand returns the command line of a revert with data. version may be nil.

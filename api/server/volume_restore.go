@@ -34,7 +34,19 @@ func (c *call) checkRestore(snap *state.Snapshot, r *state.SnapshotRestore) (sto
 			return nil, err
 		}
 	}
-	return stops, c.checkRestorable(snap, r)
+	if err := c.checkRestorable(snap, r); err != nil {
+		return nil, err
+	}
+
+	for _, restored := range r.Volumes {
+		v := snap.Volume(restored.Volume)
+		if n := snap.Node(v.NodeID); !n.TakesWork() && len(snap.PrimaryUsers(v)) > 0 {
+			return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("node status", "", n.Name)+", or stop "+
+				"the jobs first", "the jobs of volume %s could not start again, because node %s accepts no new "+
+				"allocations", v.Name, n.Name)
+		}
+	}
+	return stops, nil
 }
 
 // checkRestorable has the primary nodes confirm that they can restore the volumes.
