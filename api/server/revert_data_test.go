@@ -103,6 +103,16 @@ func TestRevertDataPermissions(t *testing.T) {
 		check("storage", api.ErrForbidden)
 		check("own", nil)
 
+		// Another namespace has its data on the volume.
+		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other"}})
+		h.must(state.ShareVolume{Key: "notes", Namespaces: []string{"other"}})
+		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "team",
+			Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite}}}})
+		h.token("team")
+		check("team", api.ErrForbidden)
+		h.must(state.ShareVolume{Key: "notes", Namespaces: []string{"other"}, Revoke: true})
+		check("team", nil)
+
 		// A job of another namespace would have to stop.
 		backup := testJob("backup", 1)
 		backup.Namespace, backup.Type = "other", state.JobTypeBatch
