@@ -166,7 +166,7 @@ func (s *Snapshot) CoversRequest(r *VolumeRestore, now int64) bool {
 	return running || recent && r.For != r.Key
 }
 
-// NoteReplacement precedes and follows the restore of a pool volume's snapshot, and follows an import.
+// NoteReplacement follows an import. Below level 7 it also precedes and follows the restore of a snapshot.
 type NoteReplacement struct {
 	Pending  map[string]PendingRestore `json:",omitempty"` // the new values of VolumeOwner.Pending, by key
 	Replaced string                    `json:",omitempty"` // key of the volume whose replicas have former contents
@@ -178,21 +178,25 @@ func (c NoteReplacement) info() commandInfo {
 }
 
 func (c NoteReplacement) apply(t *tx) (any, error) {
-	for _, key := range sortedKeys(c.Pending) {
+	t.noteReplacement(c.Pending, c.Replaced)
+	return Done{Index: t.index}, nil
+}
+
+func (t *tx) noteReplacement(pending map[string]PendingRestore, replaced string) {
+	for _, key := range sortedKeys(pending) {
 		v := t.next.Volume(key)
 		deleted := !t.next.VolumeExists(key) || v != nil && v.Deleted
 		if !deleted && !t.next.restoreRequested(key) {
-			t.setPending(key, c.Pending[key])
+			t.setPending(key, pending[key])
 		}
 	}
 
-	if old := tableOf[VolumeRestore](t.next).get(rowKey(c.Replaced, "")); old != nil && old.For != "" {
+	if old := tableOf[VolumeRestore](t.next).get(rowKey(replaced, "")); old != nil && old.For != "" {
 		r := *old
 		r.For = ""
 		t.putRestore(&r)
 	}
-	t.outdateCopies(c.Replaced)
-	return Done{Index: t.index}, nil
+	t.outdateCopies(replaced)
 }
 
 func (t *tx) outdateCopies(key string) {

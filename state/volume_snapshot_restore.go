@@ -24,6 +24,9 @@ type SnapshotRestore struct {
 	Jobs    []RevertedJob `json:",omitempty"` // their new versions run only on the restored data
 	// KeepAs names the snapshots that keep the replaced contents. The cluster chooses it if it is empty.
 	KeepAs string `json:",omitempty"`
+	// Pending has the values that VolumeOwner.Pending gets once a volume may have been replaced, by key. It holds the
+	// jobs of a unit that is restored one volume at a time.
+	Pending map[string]PendingRestore `json:",omitempty"`
 	// Automatic is set for update.revert_data. Only the users of the volumes then stop.
 	Automatic bool `json:",omitempty"`
 	// Repeat is the command that reverts Jobs again. Restoring only the volumes would run newer code on older data.

@@ -225,7 +225,7 @@ func (t *tx) completeSnapshotRestore(old, r *SnapshotRestore) {
 	t.endSnapshotRestore(old, r)
 	for _, v := range r.Volumes {
 		t.setPending(v.Volume, PendingRestore{})
-		t.outdateCopies(v.Volume)
+		t.noteReplacement(r.Pending, v.Volume)
 	}
 
 	for _, job := range r.Jobs {
@@ -355,7 +355,7 @@ func (t *tx) cancelSnapshotRestore(old *SnapshotRestore, reason string, untouche
 		if !r.Undecided || t.next.Volume(v.Volume) == nil {
 			continue
 		}
-		t.outdateCopies(v.Volume)
+		t.noteReplacement(r.Pending, v.Volume)
 		o := t.next.VolumeOwner(v.Volume)
 		repeat := cmp.Or(r.Repeat, suggest.Command("volume restore", o.Namespace, o.Name, v.Name))
 		t.setPending(v.Volume, PendingRestore{Snapshot: v.Name, KeepAs: r.KeepAs, Repeat: repeat})

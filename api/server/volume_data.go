@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
@@ -242,11 +241,8 @@ func deleteVolumeSnapshot(c *call) (*api.VolumeSnapshot, error) {
 	return s, err
 }
 
-// replaceContents calls replace for a volume's primary node if the volume is unused and not moving. The node checks
-// that again.
-func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
-	replace func(*volumeNode) (*api.VolumeReplaced, error)) (*api.VolumeReplaced, error) {
-	moving := func(v *state.Volume) bool { return v.Copy != nil || v.Pool != nil && v.Pool.Move != nil }
+// checkReplaceable returns the primary node of a volume that is unused and not moving. alternative extends the advice.
+func (c *call) checkReplaceable(snap *state.Snapshot, v *state.Volume, alternative string) (*volumeNode, error) {
 	on, err := c.volumeOn(snap, v.Key(), v, v.NodeID)
 	if err != nil {
 		return nil, err
@@ -254,15 +250,17 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.V
 	if err := snap.CheckNoRestore(v.Key()); err != nil {
 		return nil, fmt.Errorf("replace the contents of volume %q: %w", v.Name, err)
 	}
-	if moving(v) {
+	if v.Copy != nil || v.Pool != nil && v.Pool.Move != nil {
 		return nil, api.NewError(api.CodeConflict, "try again after the move", "volume %s is being moved", c.id())
 	}
+	return on, c.checkUnused(snap, v.Key(), v.NodeID, alternative)
+}
 
-	var alternative string
-	if from.Name != "" && min(snap.Level(), on.node.Level) >= feature.UpdateSnapshots {
-		alternative = ", or use --stop-jobs"
-	}
-	if err := c.checkUnused(snap, v.Key(), v.NodeID, alternative); err != nil {
+// replaceContents calls replace for a volume's primary node if checkReplaceable allows it. The node checks that again.
+func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
+	replace func(*volumeNode) (*api.VolumeReplaced, error)) (*api.VolumeReplaced, error) {
+	on, err := c.checkReplaceable(snap, v, "")
+	if err != nil {
 		return nil, err
 	}
 
@@ -295,24 +293,14 @@ func restoreVolume(c *call, req *api.VolumeSnapshotRequest) (*api.VolumeReplaced
 		return nil, err
 	}
 
-	// Below level 7, the request itself has the node restore the volume, which must be unused.
-	n := snap.Node(v.NodeID)
-	byLeader := n != nil && min(snap.Level(), n.Level) >= feature.UpdateSnapshots
-	if byLeader && req.StopJobs {
-		return c.restoreUnit(snap, v, s)
+	if n := snap.Node(v.NodeID); n != nil && min(snap.Level(), n.Level) >= feature.UpdateSnapshots {
+		res, err := c.restoreByLeader(snap, v, s, req.StopJobs)
+		c.auditVolume(v.Key(), s.Name, err)
+		return res, err
 	}
 
+	// Below level 7, the request itself has the node restore the volume, which must be unused.
 	return c.replaceContents(snap, v, *s, func(primary *volumeNode) (*api.VolumeReplaced, error) {
-		if byLeader {
-			r := &state.SnapshotRestore{Volumes: []state.RestoredSnapshot{restoredSnapshot(v, s)}}
-			if undoname.IsComplete(primary.req.KeepAs) { // the volumes of a unit share it
-				r.KeepAs = primary.req.KeepAs
-			}
-			if err := c.checkRestorable(snap, r); err != nil {
-				return nil, err
-			}
-			return c.restoreAndWait(r)
-		}
 		if !slices.Contains(s.NodeIDs, v.NodeID) {
 			return c.restoreFromNode(snap, v, s, primary)
 		}

@@ -87,6 +87,7 @@ func restoreWarning(snap *state.Snapshot, v *state.Volume, snapshot string) stri
 // replacementPlan has the values of VolumeOwner.Pending, by key, around the replacement of one volume's contents.
 type replacementPlan struct {
 	before, during, after map[string]state.PendingRestore
+	keepAs                string // the name that the unit's volumes share for their replaced contents, if any
 }
 
 // planReplacement makes the volumes of a unit wait for the snapshot that v is restored from. lacks
@@ -132,7 +133,7 @@ func planReplacement(snap *state.Snapshot, unit []string, v *state.Volume, snaps
 func (p replacementPlan) check(snap *state.Snapshot, v *state.Volume) error {
 	for _, key := range slices.Sorted(maps.Keys(p.during)) {
 		o := snap.VolumeOwner(key)
-		if len(snap.VolumeUsersOn(key, v.NodeID)) > 0 || snap.AwaitsRestore(key) {
+		if len(snap.VolumeUsersOn(key, v.NodeID)) > 0 || snap.AwaitsRestore(key) || snap.RestoreOf(key) != nil {
 			status := suggest.Inline("volume status", v.Namespace, o.Name)
 			return api.NewError(api.CodeConflict, "stop its jobs; see "+status,
 				"volume %s must be restored together with %s, but is in use", o.Name, v.Name)
@@ -166,6 +167,23 @@ func (c *call) lacksSnapshot(snap *state.Snapshot, key string, other api.VolumeS
 	return listed && !slices.ContainsFunc(all.Snapshots, matches)
 }
 
+// lockUnit plans the replacement of one volume's contents, and delays those of the rest of its unit until unlock is
+// called. Concurrent restores of different snapshots would each release their own volume. unlock is never nil.
+func (c *call) lockUnit(v *state.Volume, from api.VolumeSnapshot) (plan replacementPlan, unlock func(), err error) {
+	unit, unlock := unitToRestore(c.s.b.State.Snapshot(), v, from.Name), func() {}
+	if len(unit) > 0 {
+		if unlock, err = c.s.snapshotRestores.LockContext(c.ctx, v.Namespace+"/"+v.NodeID); err != nil {
+			return plan, func() {}, err
+		}
+	}
+
+	snap := c.s.b.State.Snapshot()
+	lacks := func(key string) bool { return c.lacksSnapshot(snap, key, from) }
+	plan = planReplacement(snap, unit, v, from.Name, c.s.b.Now(), lacks)
+	plan.keepAs = cmp.Or(plan.during[v.Key()].KeepAs, snap.VolumeOwner(v.Key()).Pending.KeepAs)
+	return plan, unlock, plan.check(snap, v)
+}
+
 // recordReplacement calls replace with VolumeDataRequest.KeepAs. It keeps jobs off a pool volume's unit until all of it
 // is restored, and failovers off the replicas that have the former contents. from is zero for an import.
 func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
@@ -178,26 +196,16 @@ func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, from api
 		return replace(keepAs)
 	}
 
-	unit := unitToRestore(snap, v, from.Name)
-	if len(unit) > 0 { // concurrent restores of different snapshots would each release their own volume
-		unlock, err := c.s.snapshotRestores.LockContext(c.ctx, v.Namespace+"/"+v.NodeID)
-		if err != nil {
-			return err
-		}
-		defer unlock()
-		snap = c.s.b.State.Snapshot()
-	}
-
-	lacks := func(key string) bool { return c.lacksSnapshot(snap, key, from) }
-	plan := planReplacement(snap, unit, v, from.Name, c.s.b.Now(), lacks)
-	if err := plan.check(snap, v); err != nil {
+	plan, unlock, err := c.lockUnit(v, from)
+	defer unlock()
+	if err != nil {
 		return err
 	}
 	if err := c.noteReplacement(plan.during, ""); err != nil {
 		return err
 	}
 
-	err := replace(cmp.Or(plan.during[v.Key()].KeepAs, snap.VolumeOwner(v.Key()).Pending.KeepAs, keepAs))
+	err = replace(cmp.Or(plan.keepAs, keepAs))
 	switch {
 	case leavesUnchanged(err):
 		return errs.First(err, c.noteReplacement(plan.before, ""))

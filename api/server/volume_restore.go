@@ -3,12 +3,12 @@ package server
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/suggest"
@@ -58,13 +58,9 @@ func (c *call) checkRestorable(snap *state.Snapshot, r *state.SnapshotRestore) e
 	var earlier []string
 	for _, restored := range r.Volumes {
 		v := snap.Volume(restored.Volume)
-		status := suggest.Inline("volume status", v.Namespace, v.Name)
-		if n := snap.Node(v.NodeID); n == nil || n.Status != state.NodeStatusReady {
-			return api.NewError(api.CodeConflict, "see "+status, "cannot restore volume %s: %s", v.Name,
-				snap.PrimaryFault(v))
-		} else if n.Level < feature.UpdateSnapshots {
-			return api.NewError(api.CodeConflict, "upgrade it", "the agent of node %s is too old to restore volume %s",
-				n.Name, v.Name)
+		if err := snaprestore.CheckPrimary(snap, v); err != nil {
+			return api.NewError(api.CodeConflict, "see "+suggest.Inline("volume status", v.Namespace, v.Name),
+				"%s", err)
 		}
 
 		on, err := c.volumeOn(snap, v.Key(), v, v.NodeID)
@@ -99,9 +95,40 @@ func restoredSnapshot(v *state.Volume, s *api.VolumeSnapshot) state.RestoredSnap
 	return restored
 }
 
-// restoreUnit restores a volume and those that are written together with it, while their jobs are stopped.
-func (c *call) restoreUnit(snap *state.Snapshot, v *state.Volume, s *api.VolumeSnapshot) (*api.VolumeReplaced, error) {
+// restoreByLeader restores a snapshot. With stopJobs it includes the volumes that are written together with v.
+// Otherwise v must be unused, and their jobs wait until each of them has been restored.
+func (c *call) restoreByLeader(snap *state.Snapshot, v *state.Volume, s *api.VolumeSnapshot,
+	stopJobs bool) (*api.VolumeReplaced, error) {
 	r := &state.SnapshotRestore{Volumes: []state.RestoredSnapshot{restoredSnapshot(v, s)}}
+	var notes []string
+	var err error
+	if stopJobs {
+		notes, err = c.includeUnit(snap, r, v, s)
+	} else if _, err = c.checkReplaceable(snap, v, ", or use --stop-jobs"); err == nil {
+		plan, unlock, refusal := c.lockUnit(v, *s)
+		defer unlock()
+		if err = refusal; err == nil {
+			maps.Copy(plan.during, plan.after)
+			r.Pending, r.KeepAs = plan.during, plan.keepAs
+			err = c.checkRestorable(snap, r)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	res, err := c.restoreAndWait(r)
+	if err != nil {
+		return nil, err
+	}
+	left := restoreWarning(c.s.b.State.Snapshot(), v, s.Name)
+	res.Warning = strings.TrimSpace(strings.Join(append(notes, left), "\n"))
+	return res, nil
+}
+
+// includeUnit adds the volumes that are written together with v to its restore, checks it, and describes them.
+func (c *call) includeUnit(snap *state.Snapshot, r *state.SnapshotRestore, v *state.Volume,
+	s *api.VolumeSnapshot) ([]string, error) {
 	var others []string
 	for _, key := range unitToRestore(snap, v, s.Name) {
 		other, o := snap.Volume(key), snap.VolumeOwner(key)
@@ -122,17 +149,8 @@ func (c *call) restoreUnit(snap *state.Snapshot, v *state.Volume, s *api.VolumeS
 		others = append(others, fmt.Sprintf("volume %s of the same allocation was restored too", o.Name))
 	}
 
-	if _, err := c.checkRestore(snap, r); err != nil {
-		return nil, err
-	}
-	res, err := c.restoreAndWait(r)
-	if err != nil {
-		return nil, err
-	}
-
-	left := restoreWarning(c.s.b.State.Snapshot(), v, s.Name)
-	res.Warning = strings.TrimSpace(strings.Join(append(others, left), "\n"))
-	return res, nil
+	_, err := c.checkRestore(snap, r)
+	return others, err
 }
 
 // restoreAndWait has the leader carry out a restore that reverts no job. It continues if the request ends.

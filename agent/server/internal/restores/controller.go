@@ -14,9 +14,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
 )
 
@@ -274,14 +274,11 @@ func (c *Controller) primary(snap *state.Snapshot, r *state.SnapshotRestore,
 		return nil, nil, fmt.Errorf("volume %s no longer exists", restored.Volume)
 	}
 
-	n := snap.Node(v.NodeID)
-	switch {
-	case n == nil || n.Status != state.NodeStatusReady:
-		return nil, nil, fmt.Errorf("volume %s is unavailable, because %s", v.Name, snap.PrimaryFault(v))
-	case n.Level < feature.UpdateSnapshots:
-		return nil, nil, fmt.Errorf("the agent of node %s is too old to restore volume %s", n.Name, v.Name)
+	if err := snaprestore.CheckPrimary(snap, v); err != nil {
+		return nil, nil, err
 	}
 
+	n := snap.Node(v.NodeID)
 	req := &api.VolumeDataRequest{Key: v.Key(), PoolID: restored.PoolID, Generation: v.Pool.Generation,
 		KeepAs: r.KeepAs, Restore: r.CreateIndex}
 	if cmp.Or(restored.FromNode, n.ID) == n.ID {
