@@ -62,7 +62,11 @@ func (d *jobDiff) unreadyWriter() *state.Job {
 	if r == nil || !slices.ContainsFunc(d.groups, unstarted) || d.hasLasted(r.Completed, writerPatience) {
 		return nil
 	}
-	return snaprestore.UnreadyWriter(d.snap, r, d.job)
+
+	// A database may open its port, and pass a TCP check, before it accepts queries.
+	return snaprestore.UnreadyWriter(d.snap, r, d.job, func(a *state.Alloc, g *state.TaskGroup) bool {
+		return d.hasLasted(a.ClientModifyTime, g.Update.MinHealthyTime)
+	})
 }
 
 // mountsRestored reports whether a restore keeps the whole group from starting. With per_alloc it concerns only single

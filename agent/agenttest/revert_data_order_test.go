@@ -86,11 +86,12 @@ func TestUndoneRunsDoNotTouchRestoredData(t *testing.T) {
 	})
 }
 
-// slowDatabase returns a job that is ready only half a minute after its start.
+// slowDatabase returns a job that is ready half a minute after its start, and healthy 10 seconds later.
 func slowDatabase(release string) *state.Job {
 	job := releaseJob("db", release, "pg")
 	g := &job.TaskGroups[0]
 	g.Update.HealthyDeadline, g.Update.ProgressDeadline = 5*time.Minute, 10*time.Minute
+	g.Update.MinHealthyTime = 10 * time.Second
 	g.Tasks[0].Config = map[string]any{"start_block_for": "30s"}
 	return job
 }
@@ -124,7 +125,7 @@ func TestRevertedJobStartsAfterItsDatabase(t *testing.T) {
 				l.settle("web")
 				l.WaitRunning(l.via, "db", 1, time.Minute)
 				delay := l.startedAfter("web", "db")
-				if (delay >= 30*time.Second) != c.waits || delay.Abs() > time.Minute {
+				if (delay >= 40*time.Second) != c.waits || delay.Abs() > time.Minute {
 					t.Errorf("web has started %s after db", delay)
 				}
 			})

@@ -7,8 +7,10 @@ import (
 )
 
 // UnreadyWriter returns a service that writes to a volume of a completed restore and is not ready yet, and that the
-// reverted job j should start after. It returns nil if there is none.
-func UnreadyWriter(snap *state.Snapshot, r *state.SnapshotRestore, j *state.Job) *state.Job {
+// reverted job j should start after. It returns nil if there is none. settled reports whether a ready allocation has
+// been so for long enough.
+func UnreadyWriter(snap *state.Snapshot, r *state.SnapshotRestore, j *state.Job,
+	settled func(*state.Alloc, *state.TaskGroup) bool) *state.Job {
 	for other := range snap.Jobs() {
 		if other.Stop || other.Type != state.JobTypeService {
 			continue
@@ -20,7 +22,7 @@ func UnreadyWriter(snap *state.Snapshot, r *state.SnapshotRestore, j *state.Job)
 				return writesTo(snap, other, g, v.Volume) && !jobWritesTo(snap, j, v.Volume)
 			}
 			needed := other.CountInForce(g) > 0 && !g.MayComplete() && slices.ContainsFunc(r.Volumes, serves)
-			if needed && !isReady(snap, other, g) && follows(snap, r, j, other) {
+			if needed && !isReady(snap, other, g, settled) && follows(snap, r, j, other) {
 				return other
 			}
 		}
@@ -57,9 +59,10 @@ func jobWritesTo(snap *state.Snapshot, j *state.Job, key string) bool {
 	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return writesTo(snap, j, &g, key) })
 }
 
-func isReady(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) bool {
+func isReady(snap *state.Snapshot, j *state.Job, g *state.TaskGroup,
+	settled func(*state.Alloc, *state.TaskGroup) bool) bool {
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		if a.TaskGroup == g.Name && snap.Ready(a) {
+		if a.TaskGroup == g.Name && snap.Ready(a) && settled(a, g) {
 			return true
 		}
 	}
