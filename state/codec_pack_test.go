@@ -328,11 +328,12 @@ OneOff: Kind Task Version Services ReadOnly
 HookHold: Hooks Version Count
 ImagePlatforms: Digest Platforms Indexed
 Submission: Source Format Variables VariableFlags
-SnapshotRestore: Volumes Jobs KeepAs Automatic Phase Problem Undecided RequestID Version Generation Started CreateIndex ModifyIndex
+SnapshotRestore: Volumes Jobs KeepAs Pending Automatic Repeat Phase Problem Undecided RequestID Version Generation Started Completed CreateIndex ModifyIndex
 RestoredSnapshot: Volume PoolID Name ID Time FromNode RestoredIn KeptID KeptTime
 RevertedJob: Namespace ID UndoneFrom Removed Migrated Prepare KeepGroups
 Preparation: ID Namespace JobID JobVersion TaskGroup Index NodeID Replaces Status CreateIndex ModifyIndex
-PreparationStatus: Ready Error Failed Download`
+PreparationStatus: Ready Error Failed Download
+PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat`
 
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}
