@@ -22,6 +22,7 @@ type DataRevertResponse struct {
 	Digest  string
 	Restore SnapshotRestoreView
 	Stops   []state.JobKey `json:",omitempty"` // the jobs that do not run during the restore
+	Notes   []string       `json:",omitempty"` // sentences on the undone versions, and on other jobs that lose writes
 	Applied *ApplyResponse `json:",omitempty"` // nil for a dry run
 }
 

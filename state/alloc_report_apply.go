@@ -173,6 +173,7 @@ func (t *tx) applyReportedState(nr *NodeReport, id idKey, s reportedState) bool 
 	t.finishResize(&a)
 	t.replaceAlloc(serial, old, &a)
 	t.noteReady(&a)
+	t.noteServing(&a)
 	return true
 }
 

@@ -149,6 +149,8 @@ type Rollout struct {
 	Undone bool `json:",omitempty"`
 	// Unrestored is set if the restore that the version waited for was canceled. It then never runs. From level 7 on.
 	Unrestored bool `json:",omitempty"`
+	// Latest describes the latest update of the job, as of this version. It is never modified. From level 7 on.
+	Latest *LatestUpdate `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.
@@ -313,6 +315,7 @@ func (t *tx) endRollout(j *Job, status, description string) {
 	r := j.Rollout.clone()
 	r.Status = status
 	r.Description = description
+	r.Latest = t.next.observeUpdate(j)
 	r.ModifyIndex = t.index
 	j.Rollout = r
 	t.saveRollout(j)

@@ -245,7 +245,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	j.Rollout.Fresh, j.Rollout.Restarted = old.Rollout.Fresh, old.Rollout.Restarted
 	j.Rollout.Predecessors, j.Rollout.Added = old.Rollout.Predecessors, old.Rollout.Added
 	j.Rollout.Snapshots, j.Rollout.LaterSnapshots = old.Rollout.Snapshots, old.Rollout.LaterSnapshots
-	j.Rollout.SnapshotGroups = old.Rollout.SnapshotGroups
+	j.Rollout.SnapshotGroups, j.Rollout.Latest = old.Rollout.SnapshotGroups, old.Rollout.Latest
 	j.Rollout.ModifyIndex = t.index
 	for i := range j.TaskGroups {
 		if name := j.TaskGroups[i].Name; j.Rollout.Groups[name].Promoted && !old.Rollout.Groups[name].Promoted {
@@ -259,6 +259,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 		j.Rollout.useAllSnapshots()
 	}
 	if j.Rollout.Ended() {
+		j.Rollout.Latest = t.next.observeUpdate(&j)
 		t.saveRollout(&j)
 	}
 	if j.Rollout.succeeded() && len(j.Rollout.Predecessors) > 0 {

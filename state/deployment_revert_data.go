@@ -40,7 +40,7 @@ func (r *Rollout) mentionsRestore() bool {
 			return true
 		}
 	}
-	return r.Undone || r.Unrestored
+	return r.Undone || r.Unrestored || r.Latest != nil
 }
 
 // noteReady sets GroupRollout.WasReady for the version of an allocation that its node has just reported.

@@ -304,6 +304,7 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	t.beginRollout(old, &j, scales)
 	t.planBefore(old, spec, &j, scales)
 	t.planSnapshots(old, spec, &j, scales)
+	t.planLatestUpdate(old, spec, &j, scales)
 	t.planPredecessors(old, &j)
 	if scales && j.Rollout != nil && old != nil && old.Rollout != nil {
 		j.Rollout.Unrestored = old.Rollout.Unrestored

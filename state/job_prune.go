@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 // pruneVersions deletes old versions of a job. It retains the current, recent, stable and tagged versions of an
 // existing job, and any version that an allocation or stack refers to.
 func (t *tx) pruneVersions(namespace, id string) {
@@ -13,7 +15,8 @@ func (t *tx) pruneVersions(namespace, id string) {
 		used[v] = true
 	}
 	if j != nil {
-		for _, v := range append(t.next.rollbackTargets(versions), t.next.stableVersions(j)...) {
+		needed := slices.Concat(t.next.rollbackTargets(versions), t.next.stableVersions(j), j.updateVersions())
+		for _, v := range needed {
 			used[v] = true
 		}
 		for _, v := range versions {

@@ -228,6 +228,7 @@ func (t *tx) completeSnapshotRestore(old, r *SnapshotRestore) {
 		t.noteReplacement(r.Pending, v.Volume)
 	}
 
+	t.noteRestored(r)
 	for _, job := range r.Jobs {
 		t.markUndone(job)
 		if job.Removed {

@@ -74,7 +74,7 @@ func TestRevertDataBackAndForth(t *testing.T) {
 			l.wantData(volume, back.Restore.Previous, "+a-a+b-b")
 		}
 		_, err = l.revertData("db")
-		l.wantRefusal(err, "has already been reverted")
+		l.wantRefusal(err, "has already been restored")
 
 		forth := l.mustRevertData("db", 1)
 		l.awaitRestore("pg", state.RestoreDone)

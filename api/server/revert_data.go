@@ -2,11 +2,15 @@ package server
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -23,7 +27,6 @@ func revertDataHandlers() handlers {
 
 // dataRevert is a revert with data whose jobs have passed their checks.
 type dataRevert struct {
-	kind    string // "job" or "stack"
 	version uint64
 	jobs    []snaprestore.Revert
 	command func(*state.SnapshotRestore) state.Command
@@ -31,19 +34,18 @@ type dataRevert struct {
 }
 
 func revertJobData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse, error) {
-	return c.revertData(req, func(snap *state.Snapshot) (*dataRevert, error) {
+	return c.revertData(req, "job", func(snap *state.Snapshot, version *uint64) (*dataRevert, error) {
 		old, err := c.job(snap)
 		if err != nil {
 			return nil, err
 		}
 
-		version := req.Version
+		revert := snaprestore.Revert{Job: old}
 		if version == nil {
-			target, _, err := snaprestore.DefaultTarget(snap, old)
-			if err != nil {
+			if revert, err = snaprestore.Default(snap, old); err != nil {
 				return nil, err
 			}
-			version = &target.Version
+			version = &revert.Target.Version
 		}
 
 		spec, warnings, err := revertedSpec(snap, old, *version)
@@ -52,13 +54,14 @@ func revertJobData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse
 		}
 		cmd, err := c.updateCommand(snap, old, spec, nil)
 		target := snap.JobVersion(old.Namespace, old.ID, *version)
+		revert.Target, revert.Base = target, target
 		if target.CreateIndex != old.CreateIndex {
 			err = api.NewError(api.CodeConflict, "restore a snapshot with `drover volume restore`",
 				"version %d is from before job %s was purged, so its data is unknown", *version, old.ID)
 		}
 
 		return &dataRevert{
-			kind: "job", version: *version, jobs: []snaprestore.Revert{{Job: old, Target: target, Base: target}},
+			version: *version, jobs: []snaprestore.Revert{revert},
 			command: func(r *state.SnapshotRestore) state.Command {
 				cmd.Restore = r
 				return cmd
@@ -73,15 +76,15 @@ func revertJobData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse
 }
 
 func revertStackData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse, error) {
-	return c.revertData(req, func(snap *state.Snapshot) (_ *dataRevert, err error) {
+	return c.revertData(req, "stack", func(snap *state.Snapshot, to *uint64) (_ *dataRevert, err error) {
 		k := snap.Stack(c.opts.namespace, c.id())
 		if k == nil {
 			return nil, errStackNotFound(c.opts.namespace, c.id())
 		}
 
 		var version, until uint64
-		if req.Version != nil {
-			version = *req.Version
+		if to != nil {
+			version = *to
 		} else if version, until, err = snaprestore.DefaultStackTarget(snap, k); err != nil {
 			return nil, err
 		}
@@ -96,7 +99,7 @@ func revertStackData(c *call, req *api.DataRevertRequest) (*api.DataRevertRespon
 		}
 
 		return &dataRevert{
-			kind: "stack", version: version, jobs: snaprestore.StackReverts(snap, after, k, version, until),
+			version: version, jobs: snaprestore.StackReverts(snap, after, k, version, until),
 			command: func(r *state.SnapshotRestore) state.Command {
 				plan.cmd.Restore = r
 				return plan.cmd
@@ -106,9 +109,12 @@ func revertStackData(c *call, req *api.DataRevertRequest) (*api.DataRevertRespon
 	})
 }
 
-// revertData checks the revert that plan returns, and commits it unless the request is a dry run.
-func (c *call) revertData(req *api.DataRevertRequest,
-	plan func(*state.Snapshot) (*dataRevert, error)) (*api.DataRevertResponse, error) {
+// revertPlanner returns the revert to a version, or the default one if that is nil.
+type revertPlanner func(snap *state.Snapshot, version *uint64) (*dataRevert, error)
+
+// revertData checks the revert of a "job" or a "stack", and commits it unless the request is a dry run.
+func (c *call) revertData(req *api.DataRevertRequest, kind string,
+	plan revertPlanner) (*api.DataRevertResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	if err := c.checkVolumeWrite(snap, c.opts.namespace); err != nil {
 		return nil, err
@@ -117,8 +123,11 @@ func (c *call) revertData(req *api.DataRevertRequest,
 		return first, nil
 	}
 
-	revert, err := plan(snap)
-	if err != nil {
+	revert, err := plan(snap, req.Version)
+	if why, ok := errors.AsType[snaprestore.NoDefault](err); ok {
+		choices := c.revertChoices(snap, kind, plan)
+		return nil, api.NewError(api.CodeConflict, choices, "revert %s %q: %s", kind, c.id(), why)
+	} else if err != nil {
 		return nil, err
 	}
 	r, err := snaprestore.Plan(snap, revert.jobs)
@@ -126,11 +135,12 @@ func (c *call) revertData(req *api.DataRevertRequest,
 		return nil, err
 	}
 	if len(r.Volumes) == 0 {
-		return nil, snaprestore.ErrNoSnapshot(revert.kind, c.id())
+		return nil, snaprestore.ErrNoSnapshot(kind, c.id())
 	}
 
-	r.RequestID, r.Version, r.Repeat = c.requestID, revert.version, c.revertCommand(revert.kind, req.Version)
+	r.RequestID, r.Version, r.Repeat = c.requestID, revert.version, c.revertCommand(kind, req.Version)
 	out := &api.DataRevertResponse{Version: revert.version, Restore: *restoreView(snap, r)}
+	out.Notes = snaprestore.Notes(snap, revert.jobs, r)
 	if out.Stops, err = c.checkRestore(snap, r); err != nil {
 		return nil, err
 	}
@@ -142,8 +152,7 @@ func (c *call) revertData(req *api.DataRevertRequest,
 	out.Digest = revert.digest(r, out.Stops)
 	if req.Digest != "" && req.Digest != out.Digest {
 		return nil, api.NewError(api.CodeConflict, "run the command again to see what it would do now",
-			"nothing was reverted, because %s %s, its snapshots or the users of its volumes have changed", revert.kind,
-			c.id())
+			"nothing was reverted, because %s %s, its snapshots or the users of its volumes have changed", kind, c.id())
 	}
 
 	cmd := revert.command(r)
@@ -196,6 +205,66 @@ func (c *call) revertCommand(kind string, version *uint64) string {
 		args = append(args, fmt.Sprint(*version))
 	}
 	return suggest.Command(verb, c.opts.namespace, args...)
+}
+
+// maxRevertChoices limits the commands in a refusal.
+const maxRevertChoices = 4
+
+// revertChoices returns the commands that name a version to revert to, each with the age of its data. It leaves out
+// the versions that have failed, and those that would be refused.
+func (c *call) revertChoices(snap *state.Snapshot, kind string, plan revertPlanner) string {
+	var versions []uint64
+	if kind == "stack" {
+		for _, v := range snap.Stack(c.opts.namespace, c.id()).Versions {
+			versions = append(versions, v.Version)
+		}
+	} else {
+		for _, v := range snap.JobVersions(c.opts.namespace, c.id()) {
+			versions = append(versions, v.Version)
+		}
+	}
+
+	var lines []string
+	listed := map[string]bool{}
+	failed := func(r snaprestore.Revert) bool { return r.Target != nil && r.Target.Rollout.Failed() }
+	for _, version := range versions {
+		revert, err := plan(snap, &version)
+		if err != nil || slices.ContainsFunc(revert.jobs, failed) {
+			continue
+		}
+		r, err := snaprestore.Plan(snap, revert.jobs)
+		if err != nil || len(r.Volumes) == 0 || listed[r.Volumes[0].ID] {
+			continue
+		}
+
+		v := r.Volumes[0]
+		listed[v.ID] = true
+		if c.checkRestorable(snap, r) != nil { // retention may have deleted the snapshot
+			continue
+		}
+
+		age := describeSnapshotAge(time.Duration(snap.Date(c.s.b.Now()) - v.Time))
+		lines = append(lines, fmt.Sprintf("\n  %s  # snapshot %s, %s old", c.revertCommand(kind, &version), v.Name, age))
+		if len(lines) == maxRevertChoices {
+			break
+		}
+	}
+
+	if len(lines) == 0 {
+		return "name a version, or revert it without --data"
+	}
+	return "to restore other data, name its version:" + strings.Join(lines, "")
+}
+
+func describeSnapshotAge(age time.Duration) string {
+	switch day := 24 * time.Hour; {
+	case age < time.Minute:
+		return "less than 1m"
+	case age < 2*day:
+		return sentence.Duration(age.Truncate(time.Minute))
+	default:
+		return fmt.Sprintf("%d days", age/day)
+	}
 }
 
 // digest identifies what a user has confirmed.

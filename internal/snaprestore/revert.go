@@ -16,6 +16,15 @@ type Revert struct {
 	Target *state.Job // nil if the revert of its stack stops it
 	// Base is the version whose data returns. It is nil if the job did not exist then.
 	Base *state.Job
+	// First is the first version whose changes to the data are undone. If it is 0, that is the one after Base.
+	First uint64
+}
+
+func (r Revert) first() uint64 {
+	if r.Base == nil {
+		return 0
+	}
+	return cmp.Or(r.First, r.Base.Version+1)
 }
 
 // StackReverts returns the jobs that take part in reverting a stack to a version. after is the state that results from
@@ -35,6 +44,9 @@ func StackReverts(snap, after *state.Snapshot, k *state.Stack, version, until ui
 				r.Base = d.Job
 				break
 			}
+			if until != 0 {
+				r.First = d.Job.Version
+			}
 		}
 
 		changes := next.JobModifyIndex == after.Index()
@@ -48,7 +60,7 @@ func StackReverts(snap, after *state.Snapshot, k *state.Stack, version, until ui
 // snapshots returns the snapshots that have the volumes as r.Base left them.
 func (r Revert) snapshots(snap *state.Snapshot) (all []state.UpdateSnapshot) {
 	if r.Base != nil {
-		all = snap.SnapshotsAfter(r.Job, r.Base.Version)
+		all = snap.SnapshotsAfter(r.Job, r.first()-1)
 	} else if known := slices.Collect(snap.Deployments(r.Job)); len(known) > 0 {
 		first := known[len(known)-1]
 		all = slices.Concat(first.Rollout.Snapshots, snap.SnapshotsAfter(r.Job, first.Job.Version))
@@ -106,8 +118,8 @@ func (r Revert) check(snap *state.Snapshot, u state.UpdateSnapshot) error {
 		}
 
 		neverRan := d.Rollout.Unrestored || d.Job.JobModifyIndex < v.CreateIndex
-		unguarded := !SameTasks(d.Job, r.Base) && !r.guards(snap, d.Job, u)
-		if d.Job.Version > r.Base.Version && unguarded && !neverRan {
+		unguarded := !state.SameCode(d.Job, r.Base) && !r.guards(snap, d.Job, u)
+		if d.Job.Version >= r.first() && unguarded && !neverRan {
 			return refuse(fmt.Sprintf("version %d took no snapshot of volume %q", d.Job.Version, o.Name))
 		}
 		if records(d.Rollout.LaterSnapshots) {
@@ -130,10 +142,7 @@ func (r Revert) guards(snap *state.Snapshot, version *state.Job, u state.UpdateS
 
 // job returns the job's entry in the restore. Each changed group is prepared on the node that ran it last.
 func (r Revert) job(snap *state.Snapshot) state.RevertedJob {
-	job := state.RevertedJob{Namespace: r.Job.Namespace, ID: r.Job.ID, Removed: r.Target == nil}
-	if r.Base != nil {
-		job.UndoneFrom = r.Base.Version + 1
-	}
+	job := state.RevertedJob{Namespace: r.Job.Namespace, ID: r.Job.ID, Removed: r.Target == nil, UndoneFrom: r.first()}
 	if job.Removed {
 		return job
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
 )
 
@@ -72,6 +73,9 @@ func (o *overview) warnOfRollback(j *state.Job) {
 	}
 	if failed := o.snap.JobVersion(j.Namespace, j.ID, j.Version-1); failed != nil && failed.Rollout.Failed() {
 		p.Why = sentence.From(failed.Rollout.Description)
+		if failed.Rollout.Undone { // the reason names the snapshots
+			p.Why += " " + sentence.From(j.Reason)
+		}
 	}
 	o.warn(p)
 }
@@ -84,11 +88,15 @@ func (o *overview) deploymentCode(j *state.Job) state.JobConditionCode {
 	return jobcondition.Of(o.snap, j).Code
 }
 
-// addJobConditions adds the condition of its job to each problem of a job.
+// addJobConditions adds the condition of its job to each problem of a job, and the commands that undo a failed
+// migration.
 func (o *overview) addJobConditions(problems []state.Problem) {
 	for i, p := range problems {
 		if j := o.snap.Job(p.Subject.Namespace, p.Subject.ID); j != nil && p.Subject.Type == "job" {
 			problems[i].JobCondition = jobcondition.Of(o.snap, j)
+			if o.snap.RestoreHolding(j) == nil {
+				problems[i].Suggestions = slices.Concat(p.Suggestions, snaprestore.Advice(j, snaprestore.Command))
+			}
 		}
 	}
 }

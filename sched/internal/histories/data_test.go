@@ -164,15 +164,15 @@ func (w *world) dataRevert() *state.RegisterJob {
 		return nil
 	}
 
-	target, _, err := snaprestore.DefaultTarget(w.snap, w.app())
+	revert, err := snaprestore.Default(w.snap, w.app())
 	if err != nil {
 		return nil
 	}
-	r, err := snaprestore.Plan(w.snap, []snaprestore.Revert{{Job: w.app(), Target: target, Base: target}})
+	r, err := snaprestore.Plan(w.snap, []snaprestore.Revert{revert})
 	if err != nil || len(r.Volumes) == 0 {
 		return nil
 	}
-	return &state.RegisterJob{Job: specOf(target), Restore: r, Time: w.now}
+	return &state.RegisterJob{Job: specOf(revert.Target), Restore: r, Time: w.now}
 }
 
 func (w *world) isRestoring() bool { return w.snap.RestoreOf(poolVolume) != nil }

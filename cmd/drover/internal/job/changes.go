@@ -62,7 +62,8 @@ func (d *Difference) WriteRevert(w io.Writer) (listed bool) {
 
 	changes := slices.DeleteFunc(slices.Clone(d.Settings), func(c jobchange.Change) bool {
 		g := d.before.Group(c.Group)
-		keepsData := g != nil && g.KeepsData() // its older image may not read the newer data
+		// Its older image may not read the newer data.
+		keepsData := g != nil && (g.KeepsData() || len(g.Update.SnapshotVolumes()) > 0)
 		return (c.Kind == jobchange.KindImage && !keepsData) || (c.Kind == jobchange.KindCount && keepsCount(c.Group))
 	})
 	if len(changes) > 0 {

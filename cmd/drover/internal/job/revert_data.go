@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
 )
 
@@ -77,8 +77,13 @@ func (r *DataRevert) confirm(a *cli.App, plan *api.DataRevertResponse) error {
 	}
 
 	for _, v := range plan.Restore.Volumes {
-		fmt.Fprintf(a.Out, "Volume %q returns to snapshot %q of %s.\n", v.Name, v.Snapshot, humanize.Time(v.Time))
+		fmt.Fprintf(a.Out, "Volume %q returns to snapshot %q of %s (%s).\n", v.Name, v.Snapshot, humanize.Time(v.Time),
+			humanize.Ago(v.Time, time.Now()))
 	}
+	for _, note := range plan.Notes {
+		fmt.Fprintln(a.Out, cli.OneLine(note))
+	}
+
 	var names []string
 	for _, k := range plan.Stops {
 		name := k.ID
@@ -157,19 +162,14 @@ func (m *versionMonitor) printDataAdvice(ctx context.Context) {
 	}
 
 	failed := resp.Versions[i]
-	usable := func(u state.UpdateSnapshot) bool { return u.Used && u.Taken() }
 	switch r := failed.Rollout; {
 	case i > 0 && resp.Versions[0].Rollout != nil && resp.Versions[0].Rollout.Unrestored:
 		_ = m.printf("The rollback has failed, and version %d stays, because %s.\n", failed.Version,
 			cli.OneLine(resp.Versions[0].Rollout.Description))
 	case r.Undone:
 		_ = m.printf("Version %d: %s.\n", resp.Versions[0].Version, cli.OneLine(resp.Versions[0].Reason))
-	case !r.Fresh && slices.ContainsFunc(r.Snapshots, usable):
-		command := m.commandLine("job revert --data")
-		if m.job.Stack != "" {
-			command = m.app.CommandLine("stack revert --data", m.namespace, m.job.Stack)
-		}
-		_ = m.printf("Version %d may have changed the data. To return to the data from before it, run: %s\n",
-			failed.Version, command)
+	}
+	for _, s := range snaprestore.Advice(resp.Versions[0], m.app.CommandLine) {
+		_ = m.printf("%s: %s\n", s.Text, cli.OneLine(s.Command))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -40,6 +41,9 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 	j, _, err := c.Job(ctx, o.projectJob.ID, api.QueryOptions{Namespace: o.projectJob.Namespace})
 	if err != nil || j.Version == o.storedProject.Version { // the apply's own error is the one to report
 		return
+	}
+	if len(snaprestore.Advice(j.Job, a.CommandLine)) > 0 {
+		return // a revert without the data would start the old code on migrated data
 	}
 	if r := j.Rollout; r.Failed() && !r.Fresh && !r.AwaitsBefore() && !r.AwaitsSnapshots() {
 		fmt.Fprintln(a.Out, "Services without data return to the previous release, if there is one. To return all "+
