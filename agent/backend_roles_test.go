@@ -17,7 +17,7 @@ func TestBackendIsComplete(t *testing.T) {
 	serverOnly := strings.Fields(`State Writer Operator Recovery Nodes Servers Trust Audit Alerts Decider CSISnapshots
 		ImageNodes Seal Unseal ExplainName Meets CheckJob RaisesLevel Issuer CheckQuorum Responds ScalingLoad SyncPool
 		RenewSingletons Wake Catalog Advice StoreLogs LogCopies Backups BackupGateway Upgrades Calls Regions
-		Render Date SuggestedRenewal`)
+		Render Date SuggestedRenewal Sources`)
 	clientOnly := strings.Fields(`Owner Inside Images Volumes VolumeData NodeLevel SendPoolDelta CallCSI Load Usage
 		VolumeBackups`)
 

@@ -405,10 +405,11 @@ func conditionIsTrue(ctx context.Context, o *outcome) error {
 	})
 }
 
-// isRolledBack reports whether the job's version is the result of an automatic rollback.
+// isRolledBack reports whether the job's version is the result of an automatic rollback that no user has accepted, by
+// running the same job again.
 func (t *trial) isRolledBack() bool {
 	i := t.taken - 1
-	for i > 0 && t.versions[i-1] == t.versions[i] {
+	for i > 0 && t.versions[i-1] == t.versions[i] && t.steps[i].Action != jobgen.Run {
 		i--
 	}
 	return t.steps[i].Action == jobgen.Break

@@ -12,6 +12,7 @@ func setSnapshots(e *editor) {
 	}
 	toggle(&e.group.Snapshots)
 	e.group.RevertData = oneOf(e, false, true)
+	e.group.AutoRevert = e.group.AutoRevert || e.group.RevertData
 }
 
 func (f *file) snapshots(g *Group) {
@@ -21,5 +22,7 @@ func (f *file) snapshots(g *Group) {
 	}
 
 	f.line(`snapshot = ["%s"]`, strings.Join(listed, `", "`))
-	f.lineIf(g.RevertData, "revert_data = true")
+
+	// Without auto_revert, a failed version would be rolled back only if it has started and was never ready.
+	f.lineIf(g.RevertData && g.AutoRevert, "revert_data = true")
 }
