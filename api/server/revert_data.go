@@ -244,7 +244,8 @@ func (c *call) revertChoices(snap *state.Snapshot, kind string, plan revertPlann
 		}
 
 		age := describeSnapshotAge(time.Duration(snap.Date(c.s.b.Now()) - v.Time))
-		lines = append(lines, fmt.Sprintf("\n  %s  # snapshot %s, %s old", c.revertCommand(kind, &version), v.Name, age))
+		lines = append(lines, fmt.Sprintf("\n  %s  # snapshot %s, %s old", c.revertCommand(kind, &version),
+			v.Name, age))
 		if len(lines) == maxRevertChoices {
 			break
 		}
