@@ -113,6 +113,7 @@ type VolumeDataRequest struct {
 	Deployment string `json:",omitempty"` // a deployment's snapshot replaces its earlier one
 	Index      uint64 `json:",omitempty"` // the Raft index at which the leader decided to take it
 	Keep       string `json:",omitempty"` // names of the job's snapshots, the most valuable first, separated by spaces
+	Except     string `json:",omitempty"` // IDs of the volumes whose snapshots must stay, separated by spaces
 }
 
 func (r *VolumeDataRequest) query() url.Values {

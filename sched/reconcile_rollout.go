@@ -44,7 +44,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 func (d *jobDiff) advanceRunning(current *state.Rollout) (deferred bool) {
 	// Every group records its progress. The first one that fails gives the deployment its description.
 	next, groups := *current, d.rolloutGroups()
-	done := allDone(groups) && !current.AwaitsBefore() && !current.AwaitsSnapshots()
+	done := allDone(groups) && !current.AwaitsBefore() && !current.AwaitsSnapshots() && !current.RetakesSnapshots()
 	for i := range groups {
 		w := &groups[i]
 		w.rollout.Served = !done && w.serves(d)

@@ -302,7 +302,7 @@ Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors 
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served WasReady
 Predecessor: Group Version Count Successors Removed
 BeforeRun: JobID Done Waiting
-UpdateSnapshot: Volume Name ID Time Unit PoolID Generation AfterStop Error FailingSince Optional Used
+UpdateSnapshot: Volume Name ID Time Unit PoolID Generation AfterStop Error FailingSince Optional Used Retaking
 LatestUpdate: Version Index First Target Earlier Ambiguous Ran Served PartlyServed RolledBack Restored
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled

@@ -220,6 +220,9 @@ func (c *RolloutChange) appliesTo(j *Job) bool {
 	if j == nil || j.Stop || j.Rollout == nil || c.Rollout == nil {
 		return false
 	}
+	if c.Rollout.succeeded() && j.Rollout.RetakesSnapshots() { // success would make those snapshots final
+		return false
+	}
 	return j.JobModifyIndex == c.JobModifyIndex && j.Rollout.ModifyIndex == c.ModifyIndex
 }
 

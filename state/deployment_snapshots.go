@@ -26,6 +26,9 @@ type UpdateSnapshot struct {
 	Optional bool `json:",omitempty"`
 	// Used is set once the version has started something that may change the volume. The snapshot is then final.
 	Used bool `json:",omitempty"`
+	// Retaking is set before a node receives a request to replace the snapshot, and until the result is recorded. The
+	// version must not use it meanwhile, even if the reason for the request has passed.
+	Retaking bool `json:",omitempty"`
 }
 
 // Taken reports whether the snapshot has been taken. The pool may have deleted it since.
@@ -41,14 +44,19 @@ func (r *Rollout) AwaitsSnapshots() bool {
 	return r != nil && slices.ContainsFunc(r.Snapshots, UpdateSnapshot.Awaited)
 }
 
+// RetakesSnapshots reports whether a node may be replacing one of the snapshots. r may be nil.
+func (r *Rollout) RetakesSnapshots() bool {
+	return r != nil && slices.ContainsFunc(r.Snapshots, func(u UpdateSnapshot) bool { return u.Retaking })
+}
+
 // DueSnapshots returns the snapshots that the leader should take now for a job's deployment.
 func (s *Snapshot) DueSnapshots(j *Job) (due []UpdateSnapshot) {
-	if j.Rollout == nil || j.Rollout.Ended() || j.Stop {
+	if j.Rollout == nil || j.Stop {
 		return nil
 	}
 
 	for _, u := range j.Rollout.Snapshots {
-		if u.Awaited() || s.needsRetake(j.Rollout, u) {
+		if (u.Awaited() && !j.Rollout.Ended()) || s.needsRetake(j.Rollout, u) {
 			due = append(due, u)
 		}
 	}
@@ -58,6 +66,9 @@ func (s *Snapshot) DueSnapshots(j *Job) (due []UpdateSnapshot) {
 // needsRetake reports whether a snapshot that the version has not used yet should be replaced. The first one is taken
 // while the older version serves, so that a failure costs no availability. It lacks the writes until that one's stop.
 func (s *Snapshot) needsRetake(r *Rollout, u UpdateSnapshot) bool {
+	if u.Retaking {
+		return true
+	}
 	if !u.Taken() || u.Used || r.Ended() {
 		return false
 	}
@@ -69,7 +80,9 @@ func (s *Snapshot) needsRetake(r *Rollout, u UpdateSnapshot) bool {
 	if v.Pool.Generation != u.Generation { // the new primary may not have it
 		return true
 	}
-	return !u.AfterStop && !slices.ContainsFunc(r.unitOf(u), s.hasWriter)
+
+	// With an error, a rollback has tried already.
+	return !u.AfterStop && u.Error == "" && !slices.ContainsFunc(r.unitOf(u), s.hasWriter)
 }
 
 // unitOf returns the keys of the volumes whose snapshots are of the same instant as u.

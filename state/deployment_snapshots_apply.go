@@ -124,7 +124,7 @@ func (s *Snapshot) mayHaveData(key string) bool {
 	return s.VolumeExists(key)
 }
 
-// RecordSnapshots stores the result of an attempt to take the snapshot of a volume for a deployment.
+// RecordSnapshots stores the result of an attempt to take the snapshot of a volume for a deployment, or announces one.
 type RecordSnapshots struct {
 	Term       uint64
 	Namespace  string
@@ -134,6 +134,9 @@ type RecordSnapshots struct {
 	Taken      []UpdateSnapshot `json:",omitempty"` // of all volumes of its unit
 	Error      string           `json:",omitempty"`
 	Time       int64
+
+	Retake bool `json:",omitempty"` // there is no result yet; it sets Retaking for the volume's unit
+	Intact bool `json:",omitempty"` // despite Error, the unit has its snapshots, and no request can replace them
 }
 
 func (c RecordSnapshots) info() commandInfo {
@@ -149,11 +152,20 @@ func (c RecordSnapshots) apply(t *tx) (any, error) {
 	all := slices.Clone(old.Rollout.Snapshots)
 	requested := &all[indexOfSnapshot(all, c.Volume)]
 	optional := requested.Optional
-	if c.Error != "" { // the node may have deleted the earlier snapshot
+	switch {
+	case c.Retake, c.Intact && optional:
+		unit := old.Rollout.unitOf(*requested)
+		for i, u := range all {
+			if u.Taken() && !u.Used && slices.Contains(unit, u.Volume) {
+				all[i].Retaking, all[i].Error = c.Retake, truncate(c.Error, maxTextBytes)
+			}
+		}
+	case c.Error != "": // the request may have replaced the earlier snapshot, or may still do so
 		if requested.Error == "" {
 			requested.FailingSince = t.now
 		}
-		requested.ID, requested.Time, requested.AfterStop = "", 0, false
+		requested.ID, requested.Time = "", 0
+		requested.AfterStop, requested.Retaking = false, false
 		requested.Error = truncate(c.Error, maxTextBytes)
 	}
 

@@ -117,7 +117,6 @@ func TestRevertedJobStartsAfterItsDatabase(t *testing.T) {
 					l.applyStack(db, web)
 				}
 				apply("1", "a")
-				apply("1", c.database)
 				apply("2", c.database)
 
 				l.revertStackData()

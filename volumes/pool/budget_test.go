@@ -140,6 +140,8 @@ func TestOnlyRecoveryExceedsBudget(t *testing.T) {
 	p.snapshot("auto", Scheduled)
 	_, err := p.Snapshot(ctx, vol, Snapshot{Name: "second"})
 	wantErr(t, err, ErrNoSpace)
+	_, err = p.Snapshot(ctx, vol, Snapshot{Name: "first", Replace: true}) // which stays, and is restored below
+	wantErr(t, err, ErrNoSpace)
 	check(t, p.Unmount(ctx, vol))
 	wantErr(t, p.Replace(ctx, vol, nil, nil), ErrNoSpace)
 	wantErr(t, p.Restore(ctx, vol, "first", "before"), ErrNoSpace)

@@ -52,6 +52,9 @@ type Snapshot struct {
 	// Deployment identifies the deployment for which it was taken, and Index orders that one's requests.
 	Deployment string `json:",omitempty"`
 	Index      uint64 `json:",omitempty"`
+
+	// Replace makes a new snapshot take the place of one with its name, which is deleted only once the image is ready.
+	Replace bool `json:"-"`
 }
 
 // SortTime returns a time that increases with each snapshot of a schedule, even if the clock does not.
@@ -159,6 +162,11 @@ func (p *Pool) commitSnapshot(dir, image string, s Snapshot) (Snapshot, error) {
 
 // describeLocked stores the description of a new snapshot, which has no effect until its image exists.
 func (p *Pool) describeLocked(dir string, s Snapshot) (Snapshot, error) {
+	if s.Replace {
+		if err := p.deleteLocked(dir, s.Name, false); err != nil && !errors.Is(err, ErrNotFound) {
+			return s, err
+		}
+	}
 	if err := checkUnused(dir, s.Name); err != nil {
 		return s, err
 	}
@@ -203,8 +211,11 @@ func checkUnused(dir, name string) error {
 func (p *Pool) Snapshot(ctx context.Context, id string, s Snapshot) (Snapshot, error) {
 	defer p.locks.Lock(id)()
 	dir, image, err := p.live(ctx, id)
+	if err == nil && !s.Replace {
+		err = checkUnused(dir, s.Name)
+	}
 	if err == nil {
-		err = errors.Join(checkUnused(dir, s.Name), p.checkHeadroom(ctx))
+		err = p.checkHeadroom(ctx)
 	}
 	if err != nil {
 		return s, err

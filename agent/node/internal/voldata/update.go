@@ -18,6 +18,8 @@ const keepUpdateSnapshots = 3
 // takeForUpdate takes the snapshots of a unit for a deployment, and then deletes the job's surplus ones.
 func (m *Manager) takeForUpdate(ctx context.Context, req *api.VolumeDataRequest) (out []api.VolumeSnapshot, err error) {
 	err = m.Pools.WithUnit(req.PoolID, req.Generation, func(ids []string) error {
+		except := strings.Fields(req.Except)
+		ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(except, id) })
 		taken, err := m.replaceUpdateSnapshots(ctx, req, ids)
 		if err != nil {
 			return err
@@ -62,29 +64,29 @@ func (m *Manager) replaceUpdateSnapshots(ctx context.Context, req *api.VolumeDat
 		return earlier, nil
 	}
 
+	// The name may belong to a user, to a purged job or to a job in another namespace.
+	name := numbered(req.Snapshot, others)
+	taken, err := p.SnapshotAll(ctx, ids, pool.Snapshot{
+		Name: name, Kind: pool.Scheduled, Schedule: "updates of " + req.Job,
+		Deployment: req.Deployment, Index: req.Index,
+		Replace: slices.ContainsFunc(earlier, func(s pool.Snapshot) bool { return s.Name == name }),
+	})
+
 	for i, s := range earlier {
-		if s.Name == "" {
-			continue
-		}
-		if err := p.DeleteSnapshot(ctx, ids[i], s.Name); err != nil && !errors.Is(err, pool.ErrNotFound) {
-			return nil, err
+		if err == nil && s.Name != "" && s.Name != name {
+			err = p.DeleteSnapshot(ctx, ids[i], s.Name)
 		}
 	}
-
-	// The name may belong to a user, to a purged job or to a job in another namespace.
-	return p.SnapshotAll(ctx, ids, pool.Snapshot{
-		Name: numbered(req.Snapshot, others), Kind: pool.Scheduled, Schedule: "updates of " + req.Job,
-		Deployment: req.Deployment, Index: req.Index,
-	})
+	return taken, err
 }
 
 // pruneUpdateSnapshots deletes those of a job's snapshots that the newest one makes surplus. Names that come first in
-// keep are deleted last, and the others from the oldest on.
+// keep are deleted last, and the others from the oldest on. A late request spares those of later requests.
 func (m *Manager) pruneUpdateSnapshots(ctx context.Context, id string, newest pool.Snapshot, keep []string) error {
 	p := m.Pools.Pool()
 	v, err := p.Volume(ctx, id)
 	older := slices.DeleteFunc(byTime(v.Snapshots), func(s pool.Snapshot) bool {
-		return s.Kind != pool.Scheduled || s.Schedule != newest.Schedule || s.ID == newest.ID
+		return s.Kind != pool.Scheduled || s.Schedule != newest.Schedule || s.ID == newest.ID || s.Index > newest.Index
 	})
 
 	rank := func(s pool.Snapshot) int {

@@ -78,3 +78,23 @@ func TestUpdatesDeleteOnlyTheSnapshotsOfTheirJob(t *testing.T) {
 		}
 	})
 }
+
+func TestRequestsSpareTheSnapshotsThatVersionsRelyOn(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		m := newManager(t)
+		for _, version := range []int{1, 2, 4} {
+			takeUpdate(t, m, updateRequest("default/web", version, version))
+		}
+
+		late := updateRequest("default/web", 3, 3)
+		late.Keep = "update-web-2 update-web-1"
+		takeUpdate(t, m, late)
+		wantSnapshots(t, m, "b", 4)
+
+		partial := updateRequest("default/web", 4, 5)
+		partial.Except = "b"
+		if taken, err := m.Snapshots(t.Context(), partial); err != nil || len(taken) != 1 || taken[0].PoolID != "a" {
+			t.Errorf("got %+v (%v), want only a snapshot of a", taken, err)
+		}
+	})
+}

@@ -25,6 +25,8 @@ const (
 	idleFactor = 10
 )
 
+var errNoResponse = errors.New("did not respond")
+
 // Config connects the loop to the leader of one term.
 type Config struct {
 	Store  *state.Store
@@ -68,8 +70,12 @@ func Run(ctx context.Context, cfg Config) error {
 
 // mayNeedSnapshots reports whether snapshots of a job, which may be nil, are due or can become so.
 func mayNeedSnapshots(j *state.Job) bool {
-	isOpen := func(u state.UpdateSnapshot) bool { return !u.Used }
-	return j != nil && j.Rollout != nil && !j.Rollout.Ended() && slices.ContainsFunc(j.Rollout.Snapshots, isOpen)
+	if j == nil || j.Rollout == nil {
+		return false
+	}
+
+	isOpen := func(u state.UpdateSnapshot) bool { return u.Retaking || (!u.Used && !j.Rollout.Ended()) }
+	return slices.ContainsFunc(j.Rollout.Snapshots, isOpen)
 }
 
 // follow takes the snapshots of one job as they become due. When no more can, it sends the job's key to ended.
@@ -111,6 +117,15 @@ func (c Config) follow(ctx context.Context, key state.JobKey, ended chan<- state
 func (c Config) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job, u state.UpdateSnapshot) error {
 	cmd := state.RecordSnapshots{Term: c.Term, Namespace: j.Namespace, JobID: j.ID, JobVersion: j.Version,
 		Volume: u.Volume}
+
+	if isSettled(u) && checkSource(snap, snap.Volume(u.Volume)) == nil {
+		var err error
+		if snap, err = c.announce(ctx, cmd); snap == nil {
+			return err
+		}
+		j = snap.Job(j.Namespace, j.ID)
+	}
+
 	taken, err := c.take(ctx, snap, j, u)
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -119,9 +134,10 @@ func (c Config) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job,
 	cmd.Taken, cmd.Time = taken, c.Now()
 	if err != nil {
 		cmd.Error = fmt.Sprintf("%.300s", err)
+		cmd.Intact = u.Optional && c.isIntact(ctx, snap, j, u, err)
 	}
 
-	if err == nil || cmd.Error != u.Error {
+	if u.Taken() || err == nil || cmd.Error != u.Error {
 		c.Log.Info("requested a snapshot for an update", "namespace", j.Namespace, "job", j.ID, "version", j.Version,
 			"volume", u.Volume, "error", err)
 		if err := c.Commit(ctx, cmd); err != nil {
@@ -132,6 +148,63 @@ func (c Config) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job,
 		return nil
 	}
 	return pause.For(ctx, retryInterval)
+}
+
+// isSettled reports whether a snapshot exists that no request can replace, so that the version may use it at any time.
+func isSettled(u state.UpdateSnapshot) bool { return u.Taken() && !u.Retaking }
+
+// announce commits that a snapshot will be replaced. The version could otherwise start while the request is under way,
+// if another job begins to write to the volume. It returns the new state, or nil if the request must not be sent.
+func (c Config) announce(ctx context.Context, cmd state.RecordSnapshots) (*state.Snapshot, error) {
+	cmd.Retake, cmd.Time = true, c.Now()
+	if err := c.Commit(ctx, cmd); err != nil {
+		return nil, fmt.Errorf("announce the snapshot of volume %s: %w", cmd.Volume, err)
+	}
+
+	snap := c.Store.Snapshot()
+	j := snap.Job(cmd.Namespace, cmd.JobID)
+	isAnnounced := func(u state.UpdateSnapshot) bool { return u.Volume == cmd.Volume && u.Retaking }
+	if j == nil || j.Version != cmd.JobVersion || !slices.ContainsFunc(snap.DueSnapshots(j), isAnnounced) {
+		return nil, nil
+	}
+	return snap, nil
+}
+
+// isIntact reports whether u, as it was before an attempt that has failed with err, is certain to remain on its node.
+func (c Config) isIntact(ctx context.Context, snap *state.Snapshot, j *state.Job, u state.UpdateSnapshot,
+	err error) bool {
+	v := snap.Volume(u.Volume)
+	samePrimary := v != nil && v.Pool != nil && v.Pool.Generation == u.Generation
+	mayArriveLate := !isSettled(u) || errors.Is(err, errNoResponse)
+	return samePrimary && !mayArriveLate && c.hasEarlier(ctx, snap, j)
+}
+
+// hasEarlier reports whether the nodes still have the snapshots that a failed request was to replace.
+func (c Config) hasEarlier(ctx context.Context, snap *state.Snapshot, j *state.Job) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	return !slices.ContainsFunc(j.Rollout.Snapshots, func(u state.UpdateSnapshot) (missing bool) {
+		v := snap.Volume(u.Volume)
+		if !u.Retaking || checkSource(snap, v) != nil {
+			return u.Retaking
+		}
+
+		req := &api.VolumeDataRequest{Key: u.Volume, PoolID: u.PoolID, Action: api.VolumeListSnapshots}
+		res, err := c.Send(ctx, snap.Node(v.NodeID), req)
+		isRecorded := func(s api.VolumeSnapshot) bool { return s.ID == u.ID }
+		return err != nil || !slices.ContainsFunc(res.Snapshots, isRecorded)
+	})
+}
+
+// settledVolumes returns the pool IDs of the volumes whose snapshots a request must not replace.
+func settledVolumes(r *state.Rollout) (ids []string) {
+	for _, u := range r.Snapshots {
+		if isSettled(u) {
+			ids = append(ids, u.PoolID)
+		}
+	}
+	return ids
 }
 
 // take returns the snapshots that the primary node has taken of the unit of u's volume.
@@ -152,6 +225,7 @@ func (c Config) take(ctx context.Context, snap *state.Snapshot, j *state.Job,
 		Snapshot: u.Name, Job: j.Namespace + "/" + j.ID, Index: snap.Index(),
 		Deployment: fmt.Sprintf("%s %d %d", j.DeploymentID(), j.SubmitTime, snap.Generation()),
 		Keep:       strings.Join(mostValuable(snap, j, u.Volume), " "),
+		Except:     strings.Join(settledVolumes(j.Rollout), " "),
 	})
 	if err != nil {
 		return nil, explain(err, n)
@@ -203,7 +277,7 @@ func explain(err error, n *state.Node) error {
 	var refusal *api.Error
 	switch {
 	case errors.Is(err, api.ErrUnreachable), !errors.As(err, &refusal):
-		return fmt.Errorf("node %s did not respond", n.Name)
+		return fmt.Errorf("node %s %w", n.Name, errNoResponse)
 	case refusal.Code == api.CodeInvalid, refusal.Code == api.CodeNoRoute: // it does not know the action
 		return fmt.Errorf("the agent of node %s is too old for this, so upgrade it", n.Name)
 	}
