@@ -178,6 +178,9 @@ func cancelStuckRestore(l *releaseLog, step string, undecided bool) {
 		if err != nil || !strings.Contains(fmt.Sprint(o.Problems), "drover job revert --data db") {
 			l.t.Errorf("got %+v, %v", o, err)
 		}
+		if _, err := c.RevertJobData(ctx, "db", api.DataRevertRequest{DryRun: true}, api.WriteOptions{}); err != nil {
+			l.t.Errorf("the suggested command is refused: %v", err)
+		}
 		if _, err := c.AllowEmptyVolume(ctx, "pg", api.WriteOptions{}); err != nil {
 			l.t.Fatal(err)
 		}

@@ -145,7 +145,7 @@ func (c *call) revertData(req *api.DataRevertRequest, kind string,
 		return nil, err
 	}
 
-	if err := c.checkRevertFits(snap, revert); err != nil {
+	if err := c.checkRevertFits(snap, revert, r); err != nil {
 		return nil, err
 	}
 
@@ -173,7 +173,13 @@ func (c *call) revertData(req *api.DataRevertRequest, kind string,
 }
 
 // checkRevertFits refuses to stop a service whose reverted version would find no node.
-func (c *call) checkRevertFits(snap *state.Snapshot, revert *dataRevert) error {
+func (c *call) checkRevertFits(snap *state.Snapshot, revert *dataRevert, r *state.SnapshotRestore) error {
+	// No job may use a volume that a canceled restore has left undecided, and only this restore ends that.
+	undecided := func(v state.RestoredSnapshot) bool { return !snap.VolumeOwner(v.Volume).Pending.IsZero() }
+	if slices.ContainsFunc(r.Volumes, undecided) {
+		return nil
+	}
+
 	after, err := tryCommand(snap, revert.command(nil))
 	if err != nil || c.s.b.Decider.Forecast == nil {
 		return err

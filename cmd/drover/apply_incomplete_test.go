@@ -39,6 +39,9 @@ func TestAnotherFormatStopsNothing(t *testing.T) {
 
 				h.shopFile(c.added, files[c.added])
 				h.applyAsLeader(manifest.GitRun{}, false, c.first+" would be skipped")
+				if c.added == "web.yaml" {
+					h.applyAsLeader(manifest.GitRun{}, false, "manifest "+filepath.Join(h.tmp, "shop", "web.yaml"))
+				}
 				h.pipe("", "apply -f $TMP/shop --stack shop --prune --yes", 1, c.first+" is skipped")
 				h.wantJobs("default/" + c.job + ":0")
 

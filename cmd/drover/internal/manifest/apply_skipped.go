@@ -44,9 +44,13 @@ func (o *applyOptions) findSkipped(in *inputs) error {
 	}
 
 	if name := cmp.Or(o.skipped.compose, o.skipped.manifest); name != "" && o.git != nil {
-		return fmt.Errorf("nothing was applied because %s would be skipped in favor of files of another format\n"+
+		preferred := "the job files"
+		if i := slices.IndexFunc(in.manifests, isManifestFile); i >= 0 {
+			preferred = "the Kubernetes manifest " + in.manifests[i]
+		}
+		return fmt.Errorf("nothing was applied because %s would be skipped in favor of %s\n"+
 			"  Keep each format in a separate directory, and name each after the -- of `drover stack follow`, as in "+
-			"`-- -f . -f jobs`. To omit a file, name only the others", name)
+			"`-- -f . -f jobs`. To omit a file, name all the others", name, preferred)
 	}
 	return nil
 }
