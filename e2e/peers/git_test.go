@@ -278,6 +278,7 @@ func (c *gitCluster) testStaysInCheckout(t *testing.T) {
 			refuses("app/compose.yml", web(", env_file: ["+dir+"/file.env]"))
 			refuses("app/compose.yml", web("")+"include: ["+dir+"/compose.yml]\n")
 			refuses("app/compose.yml", web(", extends: {service: other, file: "+dir+"/compose.yml}"))
+			gitCheck(t, os.Remove(filepath.Join(s.dir, "app/compose.yml"))) // a directory has one format
 			refuses("app/job.hcl", c.jobFile("escape", "web", `file("`+dir+`/file.env")`, ""))
 			if !filepath.IsAbs(dir) { // an absolute path is on the node, whose settings decide
 				refuses("app/compose.yml", web(", volumes: ['"+dir+"/file.env:/file:ro']"))

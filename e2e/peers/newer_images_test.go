@@ -188,6 +188,7 @@ services:
     restart: always
 `, c.registry))
 	c.drover(true, apply)
+	c.awaitOutput("job status shop", "serving v0") // the node has finished pulling
 	db := c.allocs("db")
 
 	c.takeRequests()
