@@ -61,7 +61,7 @@ func newGit(r Remote) (git, error) {
 		return git{}, err
 	}
 
-	// A redirect may lead to HTTPS, but not away from it.
+	// The server may redirect to HTTPS, but not from HTTPS to another protocol.
 	env := append(os.Environ(), "HOME="+sandbox.Dir, "TMPDIR="+sandbox.Dir, "LC_ALL=C", "GIT_CONFIG_NOSYSTEM=1",
 		"GIT_TERMINAL_PROMPT=0", "GIT_LITERAL_PATHSPECS=1", "GIT_ALLOW_PROTOCOL=https:"+u.Scheme,
 		"GIT_SSH_COMMAND="+sshCommand)

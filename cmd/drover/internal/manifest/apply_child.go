@@ -176,7 +176,7 @@ func (o *applyOptions) checkProjectName(ctx context.Context, c *api.Client, s *j
 			return err
 		case found && isMember:
 			return fmt.Errorf("nothing was applied because project %q would start without the volumes of the "+
-				"stack's project %q\n  To keep them, set `name: %[2]s` in the Compose file. To start anew, first "+
+				"stack's project %q\n  To keep them, set `name: %[2]s` in the Compose file. To start over, first "+
 				"run %s", name, j.ID, suggest.Inline("job stop", j.Namespace, j.ID))
 		case found:
 			return fmt.Errorf("nothing was applied because project %q would be a second copy of project %q, with "+
