@@ -188,7 +188,7 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 	if img.Labels()[labelDamaged] != "" {
 		return nil, s.verifyBlobs(ctx, img)
 	}
-	if ok, err := img.IsUnpacked(ctx, s.snapshotter); err == nil && ok {
+	if ok, err := s.keepUnpacked(ctx, img); err == nil && ok {
 		return img, nil
 	}
 

@@ -30,6 +30,7 @@ func TestImages(t *testing.T) {
 	withBothDaemons(t, func(t *testing.T, h *host) {
 		runParallel(t, h, map[string]func(*testing.T, *host){
 			"files":            testImageFiles,
+			"killed unpack":    testInterruptedUnpack,
 			"registry":         testRegistry,
 			"busy registry":    testBusyRegistry,
 			"truncated bodies": testTruncatedBodies,
