@@ -35,6 +35,7 @@ const EventsPage = page(async () => (await import("./pages/events")).EventsPage)
 const SettingsPage = page(async () => (await import("./pages/settings")).SettingsPage);
 const ServicePage = page(async () => (await import("./pages/service")).ServicePage);
 const VolumePage = page(async () => (await import("./pages/volume")).VolumePage);
+const ApplicationPage = page(async () => (await import("./pages/application")).ApplicationPage);
 const JobPage = page(async () => (await import("./pages/job")).JobPage);
 const LogsPage = page(async () => (await import("./pages/logs")).LogsPage);
 const VariablePage = page(async () => (await import("./pages/variable")).VariablePage);
@@ -72,6 +73,7 @@ export const routes: Route[] = [
   { path: "settings", title: "Settings", page: SettingsPage, icon: "settings", key: ",", footer: true },
   { path: "services", hasID: true, title: "Service", page: ServicePage },
   { path: "volumes", hasID: true, title: "Volume", page: VolumePage },
+  { path: "applications", hasID: true, title: "Application", page: ApplicationPage },
   { path: "jobs", hasID: true, title: "Job", page: JobPage },
   { path: "logs", hasID: true, title: "Logs", page: LogsPage },
   { path: "variables", hasID: true, title: "Variable", page: VariablePage },
