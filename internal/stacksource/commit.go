@@ -1,0 +1,50 @@
+package stacksource
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/state"
+)
+
+// RunningCommit returns the commit that a stack's jobs come from. After a revert or an automatic rollback, that is not
+// the one that the source has applied last.
+func RunningCommit(snap *state.Snapshot, src *state.StackSource) string {
+	k := snap.Stack(src.Namespace, src.Name)
+	if k == nil || src.Applied == nil {
+		return ""
+	}
+
+	applied := append([]state.StackVersion{*src.Applied}, k.Versions...)
+	return cmp.Or(MatchingCommit(snap, k.Namespace, CurrentJobs(snap, k), applied),
+		MatchingCommit(snap, k.Namespace, k.Versions[0].Jobs, applied), src.Applied.Commit)
+}
+
+// CurrentJobs returns the jobs that a new version of the stack would record.
+func CurrentJobs(snap *state.Snapshot, k *state.Stack) (jobs []state.StackJob) {
+	for j := range snap.JobsOfStack(k.Namespace, k.Name) {
+		if !j.Stop && j.ScheduleOf == "" {
+			jobs = append(jobs, state.StackJob{ID: j.ID, Version: j.Version})
+		}
+	}
+	return jobs
+}
+
+// MatchingCommit returns the commit of the first stack version that specifies the same as jobs, or "".
+func MatchingCommit(snap *state.Snapshot, namespace string, jobs []state.StackJob, all []state.StackVersion) string {
+	same := func(a, b state.StackJob) bool {
+		if a == b || a.ID != b.ID {
+			return a == b
+		}
+		x, y := snap.JobVersion(namespace, a.ID, a.Version), snap.JobVersion(namespace, b.ID, b.Version)
+		return x != nil && y != nil && imageupdate.WithoutDigests(x).SpecEqual(imageupdate.WithoutDigests(y))
+	}
+
+	for _, v := range all {
+		if v.Commit != "" && slices.EqualFunc(jobs, v.Jobs, same) {
+			return v.Commit
+		}
+	}
+	return ""
+}
