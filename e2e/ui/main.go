@@ -8,9 +8,12 @@ import (
 	"flag"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,6 +22,8 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/gitapply"
+	"github.com/drover-io/drover/internal/gitfetch"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
@@ -27,31 +32,54 @@ import (
 )
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == apart.Command { // an agent runs this binary to parse a job file
-		os.Exit(apart.Main(agent.CheckJob))
+	if len(os.Args) > 1 {
+		runHelper(os.Args[1])
 	}
+
 	files := flag.String("files", "", "directory to serve the UI from (default: the embedded UI)")
 	names := flag.String("agents", "n1,n2,n3", "comma-separated agent names; every agent is a server")
 	open := flag.Bool("open", false, "create an open cluster instead of a secure one")
 	region := flag.String("region", "", "name of the cluster's region")
+	simulate := flag.Bool("containers", false, "also simulate containers and their registry")
 	flag.Parse()
-	if err := run(*files, *region, *open, strings.Split(*names, ",")); err != nil {
+
+	c := &cluster{files: *files, region: *region, open: *open}
+	if *simulate {
+		web := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		c.network, c.registry = loopback{web.Listener.Addr().String()}, &registry{pushes: map[string]int{}}
+	}
+	if err := c.run(strings.Split(*names, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "ui:", err)
 		os.Exit(1)
 	}
 }
 
-func run(files, region string, open bool, names []string) error {
-	dir, err := os.MkdirTemp("", "drover-ui-")
-	if err != nil {
+// runHelper runs one of an agent's helper processes and exits, if the command names one.
+func runHelper(command string) {
+	switch command {
+	case apart.Command:
+		os.Exit(apart.Main(agent.CheckJob))
+	case gitfetch.Command:
+		os.Exit(gitfetch.Main())
+	case gitapply.Command: // only the CLI can apply files
+		self, err := os.Executable()
+		if err == nil {
+			err = syscall.Exec(filepath.Join(filepath.Dir(self), "drover"), os.Args, nil)
+		}
+		fmt.Fprintln(os.Stderr, "ui: run the drover binary next to this program:", err)
+		os.Exit(1)
+	}
+}
+
+func (c *cluster) run(names []string) (err error) {
+	if c.dir, err = os.MkdirTemp("", "drover-ui-"); err != nil {
 		return err
 	}
-	c := &cluster{files: files, region: region, dir: dir, open: open}
 	err = c.create(names)
 	if err == nil {
 		err = c.runCommands()
 	}
-	return errors.Join(err, c.close(), os.RemoveAll(dir))
+	return errors.Join(err, c.close(), os.RemoveAll(c.dir))
 }
 
 // cluster is a set of agents that run in this process.
@@ -62,6 +90,10 @@ type cluster struct {
 	open   bool
 	token  string // management token; empty in an open cluster
 	agents []*member
+
+	// These are nil unless containers are simulated.
+	network  agent.Network
+	registry *registry
 }
 
 // member is an agent and its fake machine, which survives restarts of the agent.
@@ -126,7 +158,7 @@ func (c *cluster) config(name string, ports []int) config.Config {
 func (c *cluster) add(cfg config.Config, membership *agent.Membership) (*member, error) {
 	a := &member{name: cfg.Name, cfg: cfg, machine: fake.NewMachine(), membership: membership}
 	c.agents = append(c.agents, a)
-	return a, a.start(c.files)
+	return a, c.start(a)
 }
 
 // join adds an agent as `drover join` does.
@@ -189,12 +221,18 @@ func (c *cluster) waitReady() error {
 	return err
 }
 
-func (m *member) start(files string) error {
+func (c *cluster) start(m *member) error {
 	driver := fake.New(m.machine)
 	opts := agent.Options{Version: "test", Membership: m.membership, Drivers: map[string]runtime.Driver{"fake": driver}}
-	if files != "" {
-		opts.UI = os.DirFS(files)
+	if c.files != "" {
+		opts.UI = os.DirFS(c.files)
 	}
+	if c.registry != nil {
+		scripted := withRegistry{driver, c.registry}
+		opts.Network = c.network
+		opts.Drivers = map[string]runtime.Driver{"fake": scripted, "containerd": containers{scripted}}
+	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ag, err := agent.Open(ctx, m.cfg, opts)
 	if err != nil {
@@ -226,6 +264,9 @@ func (c *cluster) runCommands() error {
 				return err
 			}
 		}
+		if verb == "push" && c.registry != nil {
+			c.registry.push(name)
+		}
 		for _, a := range c.agents {
 			if a.name != name {
 				continue
@@ -235,7 +276,7 @@ func (c *cluster) runCommands() error {
 			case verb == "stop" && a.stop != nil:
 				err = a.stop()
 			case verb == "start" && a.stop == nil:
-				err = a.start(c.files)
+				err = c.start(a)
 			}
 			if err != nil {
 				return err

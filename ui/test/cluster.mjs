@@ -10,8 +10,14 @@ const dist = fileURLToPath(new URL("../dist", import.meta.url));
 export const tokens = new Map();
 
 /** Starts a secure or an open cluster. Its agents serve the latest build of the UI from dist. */
-export async function startCluster({ names = ["ams-01", "ams-02", "fra-01"], open = false, region = "" } = {}) {
+export async function startCluster({
+  names = ["ams-01", "ams-02", "fra-01"],
+  open = false,
+  region = "",
+  containers = false,
+} = {}) {
   const args = ["--files", dist, "--agents", names.join(","), `--open=${open}`, `--region=${region}`];
+  if (containers) args.push("--containers");
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const urls = {};
