@@ -177,6 +177,7 @@ func Routes() []Route {
 		runRoutes(),
 		stackRoutes(),
 		stackSourceRoutes(),
+		applicationRoutes(),
 		deploymentRoutes(),
 		evaluationRoutes(),
 		allocRoutes(),

@@ -79,6 +79,8 @@ const rootTypes = [
   "ApplyCheckAnswer",
   "ApplyPlanAnswer",
   "StackListItem",
+  "ApplicationListItem",
+  "ApplicationView",
   "JobConvertAnswer",
   "JobGenerateAnswer",
   "JobGenerateRequest",

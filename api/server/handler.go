@@ -34,6 +34,7 @@ func routes() ([]route, error) {
 		dispatchHandlers(),
 		stackHandlers(),
 		stackSourceHandlers(),
+		applicationHandlers(),
 		allocHandlers(),
 		logHandlers(),
 		serviceHandlers(),
@@ -127,7 +128,9 @@ func read[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c
 		return fn(c, snap)
 	})
 	return func(c *call) error {
-		if c.rt.List && watch != nil && c.acceptsGzip() && c.canSeeAll() {
+		// Lists of jobs and applications have further fields for a caller who may read the jobs.
+		lacksDetails := c.rt.Capability == api.CapListJobs && !c.grant.Everywhere(api.CapReadJob)
+		if c.rt.List && watch != nil && c.acceptsGzip() && c.canSeeAll() && !lacksDetails {
 			return cached(c)
 		}
 		return plain(c)

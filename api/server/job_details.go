@@ -20,20 +20,29 @@ func (c *call) addJobDetails(snap *state.Snapshot, items []api.JobListItem) {
 		}
 	}
 
+	for key, routes := range c.jobRoutes(snap, func(key state.JobKey) bool { return readable[key] != nil }) {
+		readable[key].Routes = routes[:min(len(routes), maxJobDetails)]
+	}
+}
+
+// jobRoutes returns the routes of the selected jobs in the request's namespace. A stopped job has none.
+func (c *call) jobRoutes(snap *state.Snapshot, selected func(state.JobKey) bool) map[state.JobKey][]state.IngressRoute {
+	routes := map[state.JobKey][]state.IngressRoute{}
 	routing := snap.Routing(snap.Lent(), c.canSee)
 	for s := range snap.ServiceNames(c.opts.namespace, "") {
 		for _, id := range s.Jobs {
-			item := readable[state.JobKey{Namespace: s.Namespace, ID: id}]
-			if item == nil || item.Stop {
+			key := state.JobKey{Namespace: s.Namespace, ID: id}
+			if !selected(key) || snap.Job(s.Namespace, id).Stop {
 				continue
 			}
 			for _, r := range routing.ServiceRoutes(s, snap.Offers(s.Namespace, s.Name)) {
-				if r.BelongsTo(id) && !r.Route.SendsOn() && len(item.Routes) < maxJobDetails {
-					item.Routes = append(item.Routes, r)
+				if r.BelongsTo(id) && !r.Route.SendsOn() {
+					routes[key] = append(routes[key], r)
 				}
 			}
 		}
 	}
+	return routes
 }
 
 func imagesOf(job *state.Job) (images []string) {

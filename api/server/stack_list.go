@@ -42,13 +42,19 @@ func (c *call) stackItem(snap *state.Snapshot, k *state.Stack) api.StackListItem
 	}
 
 	if src := snap.StackSource(k.Namespace, k.Name); src != nil {
-		status := stacksource.StatusOf(snap, src, c.clusterNow(snap), c.s.b.Decider.Explain)
-		item.Commit, item.SourceStatus = status.Commit, string(status.Result)
-		if src.Paused != "" {
-			item.SourceStatus = "paused"
-		} else if src.Failure != nil {
-			item.SourceStatus = "retrying"
-		}
+		item.Commit, item.SourceStatus = c.sourceStatus(snap, src)
 	}
 	return item
+}
+
+// sourceStatus returns the commit of a source's last run, and its status in lists.
+func (c *call) sourceStatus(snap *state.Snapshot, src *state.StackSource) (commit, status string) {
+	s := stacksource.StatusOf(snap, src, c.clusterNow(snap), c.s.b.Decider.Explain)
+	switch {
+	case src.Paused != "":
+		return s.Commit, "paused"
+	case src.Failure != nil:
+		return s.Commit, "retrying"
+	}
+	return s.Commit, string(s.Result)
 }

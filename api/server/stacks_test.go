@@ -20,10 +20,11 @@ func (fixtureSets) Stacks() map[string]fixture {
 		return "shop"
 	}
 	return map[string]fixture{
-		"job.apply":       {body: apply},
-		"job.apply.plan":  {body: apply},
-		"job.apply.check": {body: apply},
-		"stack.read":      {id: shop, unknown: api.CodeNotFound},
+		"job.apply":        {body: apply},
+		"job.apply.plan":   {body: apply},
+		"job.apply.check":  {body: apply},
+		"stack.read":       {id: shop, unknown: api.CodeNotFound},
+		"application.read": {id: shop, unknown: api.CodeNotFound},
 		"stack.delete": {id: shop, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.StackDeleteRequest{} }},
 		"stack.revert": {id: shop, unknown: api.CodeNotFound,

@@ -2,6 +2,7 @@ package stacksource
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/health/verdict"
@@ -31,6 +32,19 @@ type Status struct {
 
 // Short abbreviates a commit ID.
 func Short(commit string) string { return commit[:min(7, len(commit))] }
+
+// failureGrace is how long a source may fail before that is a problem.
+const failureGrace = 10 * time.Minute
+
+// RunFailed reports whether apply has rejected the last commit, or has ended with an error.
+func RunFailed(src *state.StackSource) bool {
+	return src.LastRun != nil && (!src.LastRun.Applied || src.LastRun.Error != "")
+}
+
+// KeepsFailing reports whether the leader has retried a source for too long at the cluster time now.
+func KeepsFailing(src *state.StackSource, now int64) bool {
+	return src.Failure != nil && now-src.Failure.Since >= int64(failureGrace)
+}
 
 // StatusOf returns the status of a source at the cluster time now.
 func StatusOf(snap *state.Snapshot, src *state.StackSource, now int64, explain verdict.Explainer) Status {

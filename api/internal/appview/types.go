@@ -17,29 +17,33 @@ const (
 	FromGit        ApplicationOrigin = "git"
 )
 
-// ApplicationListItem is an entry in a list of applications.
-type ApplicationListItem struct {
+// ApplicationSummary holds the fields by which a list of applications can be filtered and sorted.
+type ApplicationSummary struct {
 	ID        string // Name, after JobPrefix if that alone would select another application
 	Name      string
 	Namespace string
 	IsStack   bool     // Name is that of a stack or Git source, and not that of a job
-	Jobs      []string // IDs, without runs and one-off jobs
+	Jobs      []string // IDs, without runs, one-off jobs and the jobs that an apply has removed
 
-	State state.Standing // the most urgent of its jobs, their last runs and its Git source
-	// StateJob is the job that determines State, and Condition is that job's. Both are empty if the source does.
-	StateJob  string              `json:",omitempty"`
-	Condition *state.JobCondition `json:",omitempty"`
-	Ready     int                 // replicas of all processes
-	Wanted    int
+	State    state.Standing // the most urgent of its jobs and its Git source
+	StateJob string         `json:",omitempty"` // the job that determines State; empty if the source does
 
-	Release      *uint64 `json:",omitempty"` // the version of the stack or job; nil until a source has created the stack
-	DeployTime   int64   `json:",omitempty"`
-	SourceStatus string  `json:",omitempty"` // as in a list of stacks
-	NewerImages  int     `json:",omitempty"` // the number of images whose tags have moved
+	Release     *uint64 `json:",omitempty"` // the version of the stack or job; nil until a source has created the stack
+	DeployTime  int64   `json:",omitempty"` // of the newest version of its jobs
+	NewerImages int     `json:",omitempty"` // the number of images whose tags have moved
+}
+
+// ApplicationListItem is an entry in a list of applications.
+type ApplicationListItem struct {
+	ApplicationSummary
+	Condition    *state.JobCondition `json:",omitempty"` // of StateJob
+	Ready        int                 // replicas of its service and system jobs
+	Wanted       int
+	SourceStatus string `json:",omitempty"` // as in a list of stacks
 
 	// The other fields are set if the caller may read the jobs.
 	Origin     ApplicationOrigin    `json:",omitempty"`
-	Commit     string               `json:",omitempty"` // that the source has applied, or the images were built from
+	Commit     string               `json:",omitempty"` // abbreviated; from the source, or else from the builds
 	DeployedBy string               `json:",omitempty"` // as Job.SubmittedBy
 	Routes     []state.IngressRoute `json:",omitempty"`
 }
@@ -54,7 +58,7 @@ type ApplicationView struct {
 
 // ApplicationProcess is a group of a job that has allocations, and not runs.
 type ApplicationProcess struct {
-	Name       string // the group's, or the job's if it has no other group; unique among processes
+	Name       string // the group's name, the job's if it has one group, or JOB/GROUP if that is ambiguous
 	Job        string
 	JobType    string
 	Group      string
@@ -86,9 +90,9 @@ type ApplicationCommand struct {
 
 // ApplicationRun is a run of an ApplicationCommand.
 type ApplicationRun struct {
-	Job    string `json:",omitempty"`
+	Job    string
 	Time   int64  // at which it was launched
-	Result string // "running", "succeeded" or "failed"
+	Result string // "running", "succeeded", "failed", or "stopped" if a user has dismissed it
 }
 
 // ApplicationVolume is a volume that a process or command mounts.

@@ -8,6 +8,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// Header starts every generated job file.
+const Header = "// Written by `drover deploy`, which keeps your edits once you have run this file.\n"
+
 // TLSManual is the value of JobSettings.TLS for the certificates in the agents' configuration.
 const TLSManual = "manual"
 

@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/stacksource"
@@ -12,8 +11,6 @@ import (
 )
 
 const (
-	// sourceGrace is how long a source may fail before that is a problem.
-	sourceGrace = 10 * time.Minute
 	// maxSourceWarnings limits the warnings about sources.
 	maxSourceWarnings = 20
 	// maxSourceError limits an error in a problem, in characters. `drover stack status` shows all of it.
@@ -53,7 +50,7 @@ func oneSentence(text string) string {
 }
 
 func (o *overview) checkSource(src *state.StackSource) {
-	if run := src.LastRun; run != nil && (!run.Applied || run.Error != "") {
+	if run := src.LastRun; stacksource.RunFailed(src) {
 		what := "commit " + stacksource.Short(run.Commit) + " was not applied"
 		if run.Applied {
 			what = "commit " + stacksource.Short(run.Commit) + " was applied with an error"
@@ -67,7 +64,7 @@ func (o *overview) checkSource(src *state.StackSource) {
 		o.add(p)
 	}
 
-	if f := src.Failure; f != nil && !o.within(f.Since, sourceGrace) {
+	if f := src.Failure; stacksource.KeepsFailing(src, o.now) {
 		what := "cannot sync with its Git repository"
 		if f.Commit != "" {
 			what = "commit " + stacksource.Short(f.Commit) + " cannot be applied yet"

@@ -60,6 +60,7 @@ func commonParameters() map[string]queryParameter {
 		"since":         {text, "only newer entries: a duration such as 5m, or a time such as 2026-01-02T15:04:05Z"},
 		"consistent":    {flag, "have the leader confirm its leadership before responding"},
 		"details":       {flag, "include each job's images and ingress routes"},
+		"search":        {text, "only those with this text in a name, namespace, job ID, image or host name"},
 		"copies":        {number, "number of nodes that store the image"},
 		"debug":         {number, "format of a profile: 0 is binary, 1 and 2 are text"},
 		"diff_tag":      {text, "compare every version with the one that has this tag"},

@@ -16,10 +16,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// header starts every generated file.
-const header = "// Written by `drover deploy`, which keeps your edits once you have run this file.\n"
-
-const skeleton = header + `job %[1]q {%[2]s
+const skeleton = deploy.Header + `job %[1]q {%[2]s
   group %[1]q {
     count = 1
 
@@ -174,7 +171,7 @@ func (e *editor) refuse(format string, args ...any) error {
 
 // selectTask finds the task that the settings name, or else the generated task or the job's only main task.
 func (e *editor) selectTask(source *state.Submission) error {
-	generated := source != nil && strings.HasPrefix(source.Source, header)
+	generated := source != nil && strings.HasPrefix(source.Source, deploy.Header)
 	own := e.job.Group(e.job.ID)
 	if generated && e.Group+e.Task == "" && own != nil && own.Task(e.job.ID) != nil {
 		e.Group, e.Task = e.job.ID, e.job.ID

@@ -1,0 +1,26 @@
+package api
+
+import (
+	"reflect"
+
+	"github.com/drover-io/drover/api/internal/appview"
+)
+
+// applicationRoutes returns the routes of applications. They serve the web UI, and have no client methods.
+func applicationRoutes() []Route {
+	return []Route{
+		{
+			Name: "application.list", Method: get, Path: "/v1/applications",
+			Capability: CapListJobs, Scope: ScopeFilter, Where: AtLeader, Stale: true, Blocking: true, List: true,
+			Query:    []string{"search"},
+			Response: reflect.TypeFor[[]appview.ApplicationListItem](),
+			Doc:      "list stacks, and jobs outside any stack, the most urgent first",
+		},
+		{
+			Name: "application.read", Method: get, Path: "/v1/application/{id}",
+			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true,
+			Response: reflect.TypeFor[appview.ApplicationView](),
+			Doc:      "read an application with its processes, scheduled commands and volumes",
+		},
+	}
+}
