@@ -33,6 +33,8 @@ fi
 if [ "${WITH_UI:-}" = 1 ]; then
   command -v chromium >/dev/null || missing+=(chromium)
   command -v pebble >/dev/null || missing+=(pebble)
+  command -v git >/dev/null || missing+=(git)
+  command -v busybox >/dev/null || missing+=(busybox-static) # the shell of the test's image
   command -v node >/dev/null || missing+=(nodejs)
   command -v npm >/dev/null || missing+=(npm)
 fi

@@ -181,7 +181,6 @@ export async function startApplications(applications = healthy, options = {}) {
 
   try {
     for (const Name of ["shop", "staging"]) await call(cluster.url, "PUT", `/v1/namespace/${Name}`, { Name });
-    await workspace.drover("operator network set-config --encryption off"); // simulated nodes have no WireGuard
     const users = {
       developer: await workspace.token("developer", "developer@shop"),
       ci: await workspace.token("ci", "ci@shop", "ci@staging"),

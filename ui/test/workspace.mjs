@@ -40,7 +40,7 @@ function gitServer(root) {
 /** Creates a workspace for the cluster at url. Its repository is served at an address that the servers can reach. */
 export async function openWorkspace(url, host = "127.0.0.1") {
   const dir = mkdtempSync(join(tmpdir(), "drover-workspace-"));
-  const env = { PATH: process.env.PATH, HOME: dir, DROVER_ADDR: url };
+  const env = { PATH: process.env.PATH, HOME: dir, DROVER_ADDR: url, SSL_CERT_FILE: process.env.SSL_CERT_FILE };
   const git = (...args) =>
     run("git", ["-c", "user.name=ci", "-c", "user.email=ci@example.com", ...args], { env, cwd: join(dir, "infra") });
 

@@ -8,6 +8,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -17,6 +18,34 @@ func main() {
 	if os.Getenv("GUESTBOOK_VERSION") == "2" && os.Getenv("DATABASE_URL") == "" {
 		log.Fatal("version 2 requires DATABASE_URL")
 	}
+
+	switch strings.Join(os.Args[1:], " ") {
+	case "worker":
+		work()
+	case "report":
+		report()
+	default:
+		serve()
+	}
+}
+
+// work logs a line every second.
+func work() {
+	for range time.Tick(time.Second) {
+		log.Print("checked the entries for spam")
+	}
+}
+
+// report prints the number of entries.
+func report() {
+	entries, err := os.ReadFile(entriesFile)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("entries in the report:", strings.Count(string(entries), "\n"))
+}
+
+func serve() {
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", handler(show))
 	mux.Handle("POST /{$}", handler(sign))
@@ -40,6 +69,7 @@ func show(w http.ResponseWriter, _ *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("X-Version", os.Getenv("GUESTBOOK_VERSION"))
 	_, err = fmt.Fprintf(w, "%s\n%s", os.Getenv("GREETING"), entries)
 	return err
 }

@@ -16,6 +16,8 @@ import (
 	"slices"
 	"time"
 
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/volumes/pool"
@@ -74,9 +76,14 @@ func run(drover, guestbook string, command []string) (err error) {
 	ca := &testbed.ACME{Dir: dir, Env: []string{"PEBBLE_WFE_NONCEREJECT=0"}}
 	o := testbed.Options{
 		Dir: dir, Drover: drover, Servers: 1, Driver: testbed.DriverContainerd,
-		ConfigFor: func(host net.IP) string { return agentConfig + ca.AgentConfig(host) },
+		ConfigFor: func(host net.IP) string { return agentConfig + ca.AgentConfig(host) + registryConfig(host) },
 	}
 	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+		stop, err := serveRegistry(ctx, bed.Wire.HostIP(), guestbook)
+		if err != nil {
+			return fmt.Errorf("start the registry: %w", err)
+		}
+		defer stop()
 		return runNextTo(ctx, bed, ca, command)
 	})
 }
@@ -95,6 +102,7 @@ func disableIPv6() error {
 func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *testbed.ACME, command []string) error {
 	node, rootFile := bed.Nodes[0], filepath.Join(bed.Dir, "root.pem")
 	ca.Names.Store("shop.test.", node.IP)
+	ca.Names.Store("www.shop.test.", node.IP)
 	defer ca.Stop()
 	root, err := ca.Start(ctx, bed.Wire.HostIP(), time.Minute)
 	if err := errors.Join(err, os.WriteFile(rootFile, root, 0o600)); err != nil {
@@ -104,7 +112,11 @@ func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *testbed.ACME, comm
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
-	cmd.Env = slices.Concat(os.Environ(), node.Env(), []string{"IMAGES=" + bed.Dir, "ACME_ROOT=" + rootFile})
+	cmd.Env = slices.Concat(os.Environ(), node.Env(), []string{
+		"IMAGES=" + bed.Dir, "ACME_ROOT=" + rootFile,
+		"REGISTRY=" + registryAddr(bed.Wire.HostIP()),
+		"NODE_OPTIONS=--use-openssl-ca", // makes Node read SSL_CERT_FILE
+	})
 	if err := cmd.Run(); err != nil {
 		log, readErr := os.ReadFile(filepath.Join(node.Dir, "agent.log"))
 		log = regexp.MustCompile(`.*\[DEBUG\].*\n`).ReplaceAll(log, nil)
@@ -116,10 +128,22 @@ func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *testbed.ACME, comm
 
 func tail(text []byte) []byte { return text[max(0, len(text)-3000):] }
 
+// buildImage returns an image of the guestbook that also has a shell.
+func buildImage(program, version string) (v1.Image, error) {
+	img, err := image.Build(program, image.Config{
+		Env:   []string{"PATH=/bin", "GUESTBOOK_VERSION=" + version},
+		Links: map[string]string{"/bin/sh": "busybox"},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return image.AddHostFiles(img, "/bin/busybox")
+}
+
 // writeImages writes the archives of both versions of the guestbook.
 func writeImages(program, dir string) error {
 	for _, version := range []string{"1", "2"} {
-		img, err := image.Build(program, image.Config{Env: []string{"GUESTBOOK_VERSION=" + version}})
+		img, err := buildImage(program, version)
 		if err != nil {
 			return err
 		}
