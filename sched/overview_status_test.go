@@ -49,3 +49,17 @@ func TestStandings(t *testing.T) {
 	w.status("n2", state.NodeStatusDisconnected)
 	expect("unreachable nodes", map[string]state.Standing{"web": state.StandingMissing, "big": state.StandingStopped})
 }
+
+func TestStandingOfAPeriodicJobFollowsItsLastRun(t *testing.T) {
+	w := newKeptWorld(t, nightly)
+	for _, night := range []struct {
+		status string
+		want   state.Standing
+	}{{state.ClientFailed, state.StandingFailing}, {state.ClientComplete, state.StandingScheduled}} {
+		w.reportJob(w.nextNight(), night.status)
+
+		if got := Standings(w.snap(), w.now)(w.snap().Job("default", "web")); got != night.want {
+			t.Errorf("after a %s run: got %q, want %q", night.status, got, night.want)
+		}
+	}
+}

@@ -1,6 +1,9 @@
 package health
 
-import "github.com/drover-io/drover/state"
+import (
+	"github.com/drover-io/drover/internal/health/jobcondition"
+	"github.com/drover-io/drover/state"
+)
 
 // Standings returns a function that computes the summary status of a job.
 func (in Input) Standings() func(j *state.Job) state.Standing {
@@ -11,6 +14,8 @@ func (o *overview) jobStatus(j *state.Job) state.Standing {
 	switch {
 	case j.Stop:
 		return state.StandingStopped
+	case j.StartsRuns() && jobcondition.Of(o.snap, j).Code == state.JobRunFailing:
+		return state.StandingFailing
 	case j.StartsRuns():
 		return state.StandingScheduled
 	}
