@@ -18,6 +18,9 @@ type VariableMetadata struct {
 	ModifyTime  int64
 
 	Lock *VariableLock `json:",omitempty"` // set while the variable is locked
+
+	// CurrentEnvFile is set in a list if the variable is an env file that the newest version of a job reads.
+	CurrentEnvFile bool `json:",omitempty"`
 }
 
 // VariableLock is a lease on a variable. While it is held, a write must have its ID.

@@ -96,6 +96,38 @@ func (c *call) pruneEnvFiles(snap *state.Snapshot) (kept []*state.Variable, err 
 	return kept, nil
 }
 
+// currentEnvFiles returns a function that reports whether the newest version of a job names an env file. The job need
+// not be the one in the path, because a project's scheduled services are separate jobs.
+func currentEnvFiles(snap *state.Snapshot) func(*state.Variable) bool {
+	named := map[string]map[string]bool{} // by namespace
+	return func(v *state.Variable) bool {
+		if !storedEnvFile.MatchString(v.Path) {
+			return false
+		}
+
+		if named[v.Namespace] == nil {
+			named[v.Namespace] = namedEnvFiles(snap, v.Namespace)
+		}
+		return named[v.Namespace][v.Path]
+	}
+}
+
+// namedEnvFiles returns the paths of the env files that the jobs of a namespace name. It ignores runs.
+func namedEnvFiles(snap *state.Snapshot, namespace string) map[string]bool {
+	paths := map[string]bool{}
+	for j := range snap.JobsByPrefix(namespace, "") {
+		if j.ParentID != "" {
+			continue
+		}
+		for _, text := range variableTexts(j) {
+			for _, path := range storedEnvFile.FindAllString(text, -1) {
+				paths[path] = true
+			}
+		}
+	}
+	return paths
+}
+
 // namesVariable reports whether path is in a job's variableTexts.
 func namesVariable(j *state.Job, path string) bool {
 	return slices.ContainsFunc(variableTexts(j), func(text string) bool { return strings.Contains(text, path) })

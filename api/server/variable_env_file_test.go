@@ -66,6 +66,16 @@ func TestEnvFilesFollowJobVersions(t *testing.T) {
 			t.Errorf("reading the unused variable: got %v, want it deleted", err)
 		}
 
+		listed, _, err := h.asRoot("s1").Variables(ctx, api.QueryOptions{})
+		if err != nil || len(listed) == 0 {
+			t.Fatalf("listing variables: got %v, %v", listed, err)
+		}
+		for _, v := range listed {
+			if got, want := v.CurrentEnvFile, v.Path == current || v.Path == copied; got != want {
+				t.Errorf("%s is current: got %t, want %t", v.Path, got, want)
+			}
+		}
+
 		everywhere := api.WriteOptions{Namespace: api.AllNamespaces}
 		_, err = h.asRoot("s1").StoreEnvFile(ctx, "shop", map[string]string{"A": "old"}, everywhere)
 		wantCode(t, err, api.CodeInvalid)

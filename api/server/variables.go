@@ -85,10 +85,12 @@ func listVariables(c *call, snap *state.Snapshot) ([]api.VariableMetadata, error
 	rows := filtered(snap.Variables(c.opts.namespace, c.opts.prefix), func(v *state.Variable) bool {
 		return c.grant.Variable(v.Namespace, v.Path, state.VariableList)
 	})
+	isCurrent := currentEnvFiles(snap)
+
 	return page(c, rows, func(v *state.Variable) string { return v.Namespace + "\x00" + v.Path },
 		func(v *state.Variable) api.VariableMetadata {
 			view := variableView(snap, v)
-			view.Lock = c.lockView(snap, v, "")
+			view.Lock, view.CurrentEnvFile = c.lockView(snap, v, ""), isCurrent(v)
 			return view
 		})
 }
