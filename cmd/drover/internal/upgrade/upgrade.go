@@ -121,6 +121,7 @@ func run(ctx context.Context, a *cli.App, c *api.Client, o options) error {
 	if len(plan.Errors) > 0 {
 		return errors.New("the upgrade cannot start:" + bullets(plan.Errors))
 	}
+	writeNotices(ctx, a.Out, c)
 
 	if needed, err := isNeeded(ctx, c, plan); err != nil {
 		return err

@@ -148,7 +148,8 @@ func TestCommands(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			ok, down := []any{struct{}{}}, state.Problem{Subject: state.Subject{Name: "web"}, What: "is down"}
 			s := script{plan: planned(api.UpgradeNow), start: ok, start + "/finalize": ok, start + "/rollback": ok,
-				"GET /v1/overview": {state.Overview{Problems: []state.Problem{down}}}}
+				"GET /v1/overview":      {state.Overview{Problems: []state.Problem{down}}},
+				"GET /v1/status/access": {api.AccessInfo{Level: state.MaxLevel}}}
 			maps.Copy(s, tt.script)
 
 			simtime.Test(t, func(t *testing.T) {
