@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The newest release is enough, because each was compared with the one before it. See also "Renamed Go identifiers" in
-# docs/operate/upgrading-steps.md.
+# docs/reference/upgrading-older.md.
 [ $# -gt 0 ] || set -- 1b5315fa
 # Constants whose value may increase from one release to the next.
 growing="./state.MaxLevel ./state.FormatVersion"

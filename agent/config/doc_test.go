@@ -65,7 +65,7 @@ func TestReloadableKeysExist(t *testing.T) {
 const reloadProse = `
 ## Devices
 
-` + "`client { device \"vendor/type/name\" { … } }`" + ` blocks [declare devices](../operate/operations.md#devices) that the
+` + "`client { device \"vendor/type/name\" { … } }`" + ` blocks [declare devices](devices.md#detected-and-declared-devices) that the
 agent does not detect.
 
 ## Certificates

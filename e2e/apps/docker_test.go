@@ -55,7 +55,7 @@ type platform struct {
 
 func TestDocker(t *testing.T) {
 	all := selected(t, "docker", projects())
-	manual, err := os.ReadFile("../../docs/migrate/compose-differences.md")
+	manual, err := os.ReadFile("../../docs/reference/compose-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	appWrite    = "own-application.md: Write the application"
+	appWrite    = "example-application.md: Write the application"
 	appDescribe = "own-application.md: Describe it"
 	appRelease  = "own-application.md: Release it"
 	appLook     = "own-application.md: Look around"
-	appMigrate  = "own-application.md: Change the schema"
-	appFail     = "own-application.md: When a migration fails"
-	appRollBack = "own-application.md: Roll back"
-	appUndo     = "own-application.md: Undo a migration"
-	appRemove   = "own-application.md: Remove everything"
+	appMigrate  = "change-an-application.md: Change the schema"
+	appFail     = "change-an-application.md: When a migration fails"
+	appRollBack = "change-an-application.md: Roll back"
+	appUndo     = "change-an-application.md: Undo a migration"
+	appRemove   = "change-an-application.md: Remove everything"
 	appWorkflow = "deploy-from-ci.md: The workflow"
 )
 
@@ -36,7 +36,7 @@ const (
 	appAllocs = `drover ps notes -t '{{if eq .DesiredStatus "run"}}{{.ID}}{{end}}' | sort | xargs`
 )
 
-// ownApplication follows own-application.md and deploy-from-ci.md with Buildah, and the host's Django and PostgreSQL.
+// ownApplication follows own-application.md and the guides after it with Buildah, and the host's Django and PostgreSQL.
 func ownApplication(l *lab, _ section) {
 	dir, python := postgresDir(l), djangoFiles(l)
 	compose := cmp.Or(os.Getenv("PEERS_BIN"), "/usr/bin") + "/docker-compose"

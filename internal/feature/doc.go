@@ -18,7 +18,7 @@
 //     until the level rises.
 //  5. If stored rows must change when the level rises, extend migrate in state/store_meta.go.
 //  6. List the level in sched/filter_agent_test.go. Name it in docs/operate/upgrading.md, and describe what changes for
-//     operators in docs/operate/upgrading-steps.md.
+//     operators in docs/operate/upgrading-steps.md and internal/upgrade/notice.
 //
 // After a release, update the level above and TestReleasedLevelsGainNoJobFields in package state, and follow the
 // checklist in dist/README.md, which records the release's logs.
