@@ -13,7 +13,7 @@ import { openPalette, Palette } from "./components/palette";
 import { PassiveNotice } from "./components/passivenotice";
 import { installShortcuts } from "./shortcuts";
 import { downloadFailure, authenticate, shareToken, useSelf } from "./auth";
-import { installRouter, currentLocation } from "./router";
+import { installRouter, currentLocation, parseNamespacedID } from "./router";
 import { matchRoute, routes } from "./routes";
 import { Nav } from "./nav";
 import { allRegions, region } from "./region";
@@ -165,11 +165,17 @@ function NotFound() {
       <b>Page not found: {currentLocation.value.path.join("/")}</b>
       The link may be from another version of Drover. Go to the{" "}
       <a href="./">
-        <u>overview</u>
+        <u>applications</u>
       </a>
       .
     </div>
   );
+}
+
+/** Names the object of a page in the title of its tab: "shop", or "shop (staging)". */
+function objectTitle(id: string): string {
+  const { name, namespace } = parseNamespacedID(id);
+  return name.replace(/^job:/, "").slice(0, 60) + (namespace === "default" ? "" : ` (${namespace})`);
 }
 
 function App() {
@@ -180,7 +186,7 @@ function App() {
   const problems = rootProblems(visibleProblems(data)).length;
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
-    const subject = route?.hasID ? path[1]!.split("@")[0]!.slice(0, 60) : route?.path ? route.title : "";
+    const subject = route?.hasID ? objectTitle(path[1]!) : route?.path ? route.title : "";
     const state = data ? (problems ? pluralize(problems, "problem") : "Healthy") : "";
     document.title = [subject || state, clusterName(data?.Cluster.Name), "Drover"].filter(Boolean).join(" · ");
   }, [path.join("/"), problems, data?.Cluster.Name]);

@@ -5,15 +5,20 @@ import { Icon } from "./components/icons";
 import { formatCount, shortID } from "./format";
 import { rootProblems, visibleProblems } from "./overview";
 import { region } from "./region";
-import { currentLocation } from "./router";
+import { currentLocation, getParam } from "./router";
 import { groups, type Route, routes } from "./routes";
 import type { Overview } from "./types";
 
-const isCurrent = (r: Route) => (currentLocation.value.path[0] ?? "") === r.path;
+function isCurrent(r: Route): boolean {
+  const [first = "", id] = currentLocation.value.path;
+  const deploying = id ? first === "jobs" && id === "run" && !getParam("job") : first === "deploy";
+  const belowFirstPage = first === "applications" || deploying;
+  return r.path === (belowFirstPage ? "" : first);
+}
 
 function NavLink({ route: r, data }: { route: Route; data?: Overview }) {
   const problems = r.path === "" ? rootProblems(visibleProblems(data)).length : 0;
-  const count = { jobs: data?.Jobs, clients: data?.Nodes.Total }[r.path];
+  const count = r.path === "clients" ? data?.Nodes.Total : undefined;
   return (
     <a href={r.path || "./"} aria-current={isCurrent(r) ? "page" : undefined}>
       <Icon name={r.icon!} />

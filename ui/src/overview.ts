@@ -1,5 +1,6 @@
 // The cluster overview. The navigation and all pages share one query for their counts and problems.
 import { signal } from "@preact/signals";
+import { useSelf } from "./auth";
 import { useQuery } from "./live";
 import { perRegion } from "./region";
 import type { Overview, Problem } from "./types";
@@ -31,11 +32,18 @@ export function selectNamespace(name: string) {
   }
 }
 
-/** Returns the problems of the selected namespace and the cluster-wide problems. */
-export function visibleProblems(o: Overview | undefined): Problem[] {
-  const ns = namespace.value;
-  return (o?.Problems ?? []).filter((p) => ns === "*" || !p.Subject.Namespace || p.Subject.Namespace === ns);
+/** Returns the namespace for new objects: the selected one, or else one that the user has access to. */
+export function useTargetNamespace(): string {
+  const own = useSelf().data?.Namespaces ?? [];
+  if (namespace.value !== "*") return namespace.value;
+  return own.includes("default") ? "default" : (own[0] ?? "default");
 }
+
+/** Reports whether a problem concerns the selected namespace or the whole cluster. */
+export const inSelectedNamespace = ({ Subject: s }: Problem) =>
+  !s.Namespace || ["*", s.Namespace].includes(namespace.value);
+
+export const visibleProblems = (o: Overview | undefined): Problem[] => (o?.Problems ?? []).filter(inSelectedNamespace);
 
 /** Returns the problems that are not consequences of another one in the list. */
 export function rootProblems(problems: Problem[]): Problem[] {

@@ -8,7 +8,7 @@ import { OverviewPage } from "./pages/overview";
 type Page = ComponentType<{ id: string }>;
 
 /** The headings of the navigation, in order. */
-export const groups = ["Workloads", "Data", "Cluster", "Access"] as const;
+export const groups = ["Network", "Data", "Cluster", "Access"] as const;
 
 export interface Route {
   path: string; // the first segment below /ui/, or the whole path
@@ -39,7 +39,7 @@ const ApplicationPage = page(async () => (await import("./pages/application")).A
 const JobPage = page(async () => (await import("./pages/job")).JobPage);
 const LogsPage = page(async () => (await import("./pages/logs")).LogsPage);
 const VariablePage = page(async () => (await import("./pages/variable")).VariablePage);
-const EditPage = page(async () => (await import("./pages/edit")).EditPage);
+const JobFilePage = page(async () => (await import("./pages/deploy")).JobFilePage);
 const AllocPage = page(async () => (await import("./pages/alloc")).AllocPage);
 const DeployPage = page(async () => (await import("./pages/deploy")).DeployPage);
 const ChangePage = page(async () => (await import("./pages/change")).ChangePage);
@@ -55,14 +55,14 @@ const AuditPage = page(async () => (await import("./pages/audit")).AuditPage);
 const NodePage = page(async () => (await import("./pages/node")).NodePage);
 
 export const routes: Route[] = [
-  { path: "", title: "Overview", page: OverviewPage, icon: "overview", key: "o", tab: true },
-  { path: "jobs", title: "Jobs", page: JobsPage, icon: "jobs", group: "Workloads", key: "j", tab: true },
-  { path: "services", title: "Services", page: ServicesPage, icon: "services", group: "Workloads", key: "v" },
-  { path: "ingress", title: "Ingress", page: IngressPage, icon: "ingress", group: "Workloads", key: "i" },
+  { path: "", title: "Applications", page: OverviewPage, icon: "overview", key: "o", tab: true },
+  { path: "ingress", title: "Ingress", page: IngressPage, icon: "ingress", group: "Network", key: "i" },
+  { path: "services", title: "Services", page: ServicesPage, icon: "services", group: "Network", key: "v" },
   { path: "variables", title: "Variables", page: VariablesPage, icon: "variables", group: "Data", key: "a" },
   { path: "volumes", title: "Volumes", page: VolumesPage, icon: "volumes", group: "Data", key: "d" },
   { path: "images", title: "Images", page: ImagesPage, icon: "images", group: "Data", capability: "image:read" },
   { path: "backups", title: "Backups", page: BackupsPage, icon: "backups", group: "Data" },
+  { path: "jobs", title: "Jobs", page: JobsPage, icon: "jobs", group: "Cluster", key: "j", tab: true },
   { path: "clients", title: "Nodes", page: NodesPage, icon: "nodes", group: "Cluster", key: "n", tab: true },
   { path: "servers", title: "Servers", page: ServersPage, icon: "servers", group: "Cluster", key: "s" },
   { path: "events", title: "Events", page: EventsPage, icon: "events", group: "Cluster", key: "e", tab: true },
@@ -73,12 +73,13 @@ export const routes: Route[] = [
   { path: "settings", title: "Settings", page: SettingsPage, icon: "settings", key: ",", footer: true },
   { path: "services", hasID: true, title: "Service", page: ServicePage },
   { path: "volumes", hasID: true, title: "Volume", page: VolumePage },
+  { path: "applications", title: "Applications", page: OverviewPage },
   { path: "applications", hasID: true, title: "Application", page: ApplicationPage },
   { path: "jobs", hasID: true, title: "Job", page: JobPage },
   { path: "logs", hasID: true, title: "Logs", page: LogsPage },
   { path: "variables", hasID: true, title: "Variable", page: VariablePage },
-  { path: "jobs/run", title: "Run job", key: "r", page: EditPage },
-  { path: "deploy", title: "Deploy something", key: "p", page: DeployPage },
+  { path: "deploy", title: "Deploy", key: "p", page: DeployPage },
+  { path: "jobs/run", title: "Deploy a job file", key: "r", page: JobFilePage },
   { path: "deploy", hasID: true, title: "Edit job", page: ChangePage },
   { path: "images", hasID: true, title: "Image", page: ImagePage },
   { path: "namespaces", hasID: true, title: "Namespace", page: NamespacePage },

@@ -78,7 +78,7 @@ describe("a cluster that requires tokens", () => {
         urls.filter((url) => new URL(url).search.includes(once)),
         [],
       );
-      if (first) await page.getByRole("link", { name: "Run job" }).waitFor();
+      if (first) await page.getByRole("link", { name: "Deploy", exact: true }).waitFor();
       await context.close();
     }
   });

@@ -28,7 +28,7 @@ describe("an empty cluster", () => {
 
   test("a node joins with the command from the dialog, which shows it arriving", async () => {
     await page.goto(`${cluster.url}/ui/`);
-    await page.getByRole("link", { name: "Deploy something" }).waitFor();
+    await page.getByRole("link", { name: "Deploy", exact: true }).waitFor();
     await audit("overview-empty");
     await page.goto(`${cluster.url}/ui/clients`);
     await button("Add a node…").click();
@@ -74,7 +74,7 @@ describe("an empty cluster", () => {
     await button("Run").waitFor();
     assert.deepEqual(await call(cluster.url, "GET", "/v1/vars"), []);
     await button("Run").click();
-    await page.waitForURL(/jobs\/shop@default/);
+    await page.waitForURL(/applications\/.*shop@default/);
 
     const job = await call(cluster.url, "GET", "/v1/job/shop");
     assert.deepEqual(job.TaskGroups[0].Tasks[0].Env, { MOTTO: setting, DB_PASSWORD: "${secret.app.DB_PASSWORD}" });
@@ -118,7 +118,7 @@ describe("an empty cluster", () => {
     await page.getByText("The job shop already exists").waitFor();
 
     await call(cluster.url, "PUT", "/v1/var/nomad/jobs/store", { Items: { KEY: "kept" } });
-    await field("Job name").fill("store");
+    await field("Application name").fill("store");
     await button("Add a secret").click();
     await field("Secret name").fill("OTHER");
     await button("Review and plan").click();
@@ -128,7 +128,7 @@ describe("an empty cluster", () => {
   test("a Compose file becomes a job, with notes about what differs", async () => {
     const compose = `services:\n  web:\n    image: ${image}\n    environment:\n      MODE: \${MODE}\n`;
     await button("A Compose file").click();
-    await field("Job name").fill("blog");
+    await field("Application name").fill("blog");
     await field("Contents of compose.yml").fill(`${compose}    env_file: web.env\n`);
     await button("Convert and plan").click();
     await page.getByText("web.env_file refers to another file").waitFor();
@@ -140,7 +140,7 @@ describe("an empty cluster", () => {
     await button("Run").waitFor();
     await audit("deploy-review");
     await button("Run").click();
-    await page.waitForURL(/jobs\/blog@default/);
+    await page.waitForURL(/applications\/.*blog@default/);
     assert.equal((await call(cluster.url, "GET", "/v1/job/blog")).TaskGroups[0].Tasks[0].Config.image, image);
   });
 

@@ -20,14 +20,16 @@ const button = (name) => page.getByRole("button", { name, exact: true });
 
 test("a job is written, planned and run; editing it again shows the original source", async () => {
   await open("jobs");
-  await page.getByRole("link", { name: "Run job" }).click();
+  await page.getByRole("link", { name: "Deploy", exact: true }).click();
+  await button("A job file").click();
   await page.getByRole("button", { name: "Web server" }).click();
   await expectText("nginx:1.29", ".code");
   await editor().fill(source(2));
   await button("Plan").click();
   await expectText("2 allocations will be placed.");
   await button("Run").click();
-  await page.getByRole("heading", { name: "shop" }).waitFor();
+  await page.waitForURL(/applications\/.*shop@default/);
+  await open("jobs/shop@default");
   await page.getByRole("link", { name: "Edit" }).click();
   await page.getByRole("heading", { name: "Edit shop" }).waitFor();
   assert.equal(await editor().inputValue(), source(2));

@@ -94,8 +94,8 @@ describe("a team runs a site without the CLI", () => {
   });
 
   step("an image becomes an HTTPS site with a secret and a volume", async () => {
-    await goTo("Overview");
-    await follow("Deploy something");
+    await goTo("Applications");
+    await follow("Deploy");
     await field("Image").fill("guestbook:1");
     await field("Port").fill("8080");
     await field("Host name").fill("shop.test");
@@ -140,7 +140,7 @@ describe("a team runs a site without the CLI", () => {
     await press("Plan");
     await press("Run");
     await page.waitForURL(/jobs\/guestbook@default/);
-    await goTo("Overview");
+    await goTo("Applications");
     await see("version 2 requires DATABASE_URL");
     assert.match(await visit(), /^50\d /);
   });
@@ -254,7 +254,7 @@ describe("a team runs a site without the CLI", () => {
       ),
     );
     for (const [path, text] of [
-      ["", /allocations? (on|ready)/],
+      ["", /applications? on/],
       ["images", "guestbook:1"],
       ["images/guestbook:1", "guestbook-1.tar"],
       ["deploy", "Deploying requires submit-job"],

@@ -83,7 +83,7 @@ describe("Kubernetes manifests", () => {
 
   test("become a stack, and the value of a Secret appears nowhere", async () => {
     await field("Skip").fill("shareProcessNamespace");
-    await field("Stack").fill("shop");
+    await field("Application name").fill("shop");
     const response = page.waitForResponse(/jobs\/convert/);
     await button("Convert and plan").click();
     const conversion = await (await response).json();
@@ -99,7 +99,8 @@ describe("Kubernetes manifests", () => {
     await (await popup).close();
 
     await button("Run 2 jobs").click();
-    await page.getByRole("link", { name: "web-admin", exact: true }).waitFor();
+    await page.waitForURL(/applications\//);
+    await page.getByRole("heading", { level: 1, name: "shop" }).waitFor();
     const { Source } = await get("/v1/job/web/submission");
     assert.equal(Source, conversion.Jobs.find((j) => j.Name === "web").JobHCL);
     assert.deepEqual(await get("/v1/vars"), []);
@@ -111,10 +112,11 @@ describe("Kubernetes manifests", () => {
     const unchanged = secret + deployment("web", "shareProcessNamespace: true");
     await field("Manifests").fill(unchanged + deployment("web-admin").replace("PASSWORD", "KEY"));
     await field("Skip").fill("shareProcessNamespace");
-    await field("Stack").fill("shop");
+    await field("Application name").fill("shop");
     await button("Convert and plan").click();
     await button("Run 2 jobs").click();
-    await page.getByRole("link", { name: "web-admin", exact: true }).waitFor();
+    await page.waitForURL(/applications\//);
+    await page.getByRole("heading", { level: 1, name: "shop" }).waitFor();
 
     const { Jobs } = await get("/v1/stack/shop");
     assert.deepEqual(Object.fromEntries(Jobs.map((j) => [j.ID, j.Version])), { web: 0, "web-admin": 1 });

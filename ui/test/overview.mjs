@@ -6,13 +6,14 @@ import { call, runJob, waitUntil } from "./cluster.mjs";
 
 test("the overview lists problems with their causes", async () => {
   await open("");
-  await expectText(/problems?, 3 jobs affected/);
+  await expectText(/problems?, 3 applications affected/);
+  await expectText("panic: dial tcp 10.0.4.7:5432: connect: connection refused");
+  for (const details of await page.getByRole("button", { name: "Details" }).all()) await details.click();
   await page.getByRole("list", { name: "Consequences" }).getByText("invoices has no endpoints").first().waitFor();
   await expectText(/Check "alive" is failing on/);
-  await expectText("3 of 3 allocations cannot be placed");
+  await expectText("3 of 3 replicas cannot be placed");
   await expectText(/Closest fit/);
-  await page.getByRole("region", { name: "Jobs" }).getByRole("link", { name: "cache" }).waitFor();
-  await expectText("panic: dial tcp 10.0.4.7:5432: connect: connection refused");
+  await page.getByRole("region", { name: "Applications" }).getByRole("link", { name: "cache" }).waitFor();
   await page.getByRole("link", { name: "View placement failures" }).click();
   await expectText("Placement failures");
   await page.getByRole("link", { name: "Edit and plan" }).click();
@@ -23,7 +24,6 @@ test("the overview lists problems with their causes", async () => {
 test("the overview of a namespace without problems is healthy", async () => {
   await open("");
   await page.getByLabel("Namespace").selectOption("office");
-  await expectText("Cluster is healthy");
   await expectText("No problems");
   await page.getByLabel("Namespace").selectOption("*");
   await expectText(/problems?, /);
@@ -32,7 +32,7 @@ test("the overview of a namespace without problems is healthy", async () => {
 test("a resolved problem disappears and new jobs appear without a reload", async () => {
   await open("");
   await runJob(cluster.url, "checkout", { count: 3, memory: 64 });
-  await expectText(/2 problems, 2 jobs affected/);
+  await expectText(/2 problems, 2 applications affected/);
   await page.getByRole("link", { name: /^Jobs/ }).first().click();
   await expectText("unhealthy first");
   await runJob(cluster.url, "brand-new", {});
@@ -44,10 +44,7 @@ test("a favourite job appears on the overview", async () => {
   await page.getByRole("button", { name: "More actions" }).click();
   await page.getByRole("button", { name: "Favorite", exact: true }).click();
   await open("");
-  await page
-    .getByRole("region", { name: /Favorites/ })
-    .getByRole("link", { name: "search" })
-    .waitFor();
+  await page.getByRole("row", { name: /^search default Favorite/ }).waitFor();
 });
 
 test("Ctrl-K finds an allocation by an ID prefix, without a mouse", async () => {
@@ -81,7 +78,7 @@ test("a job can be stopped with the keyboard alone", async () => {
   await page.keyboard.press("Enter");
   await expectText("stopped", ".title");
   await page.keyboard.press("?");
-  await expectText("Jump to any job, allocation, node or page", "dialog[open]");
+  await expectText("Jump to any application, job, node or page", "dialog[open]");
   await page.keyboard.press("Escape");
 });
 

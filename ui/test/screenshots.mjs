@@ -41,7 +41,7 @@ export const readySelectors = {
 export const subjects = {
   "site-usage": "section[aria-label=Usage]",
   "job-advice": ".advice",
-  "overview-sleeping": "section[aria-label=Sleeping]",
+  "overview-sleeping": "section[aria-label=Applications]",
 };
 
 /** Returns the paths of the pages to capture, by screenshot name. */

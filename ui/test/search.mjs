@@ -11,8 +11,8 @@ test("the search finds host names, images, variables and short IDs", async () =>
   const [deployment] = await call(cluster.url, "GET", "/v1/job/web/deployments");
   await open("");
   for (const [text, option, heading] of [
-    ["https://SHOP.example.com/cart?id=1", "shop.example.com host of service web", "web"],
-    ["thumbnailer:3", "ghcr.io/acme/thumbnailer:3.2 image of job thumbs", "thumbs"],
+    ["https://SHOP.example.com/cart?id=1", "shop.example.com host of application web", "web"],
+    ["thumbnailer:3", "ghcr.io/acme/thumbnailer:3.2 image of thumbs in default", "thumbs"],
     [node.ID.slice(0, 8), `node ${node.Name}`, node.Name],
     [deployment.ID.slice(0, 8), "deployment of web", "web"],
     ["shop/d", "shop/db variable in default", "shop/db"],

@@ -2,6 +2,7 @@
 // and run in this order. journey.mjs runs separately, next to a real machine, and regions.mjs and sso.mjs with the CLI.
 import "./allpages.mjs";
 import "./overview.mjs";
+import "./firstpage.mjs";
 import "./alerts.mjs";
 import "./services.mjs";
 import "./ingress.mjs";

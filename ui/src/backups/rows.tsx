@@ -1,7 +1,6 @@
 // Parts that the tables of the backups page share.
 import { useState } from "preact/hooks";
-import { type Column, Table } from "../components/table";
-import { Pager, pageSize } from "../manage/list";
+import { type Column, Pager, pageSize, Table } from "../components/table";
 
 /** Shows a list that the server returns whole, a page at a time. */
 export function Rows<T>(p: { columns: Column<T>[]; rows: T[]; id: (row: T) => string; empty?: string }) {

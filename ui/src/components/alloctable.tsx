@@ -116,6 +116,7 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
                 <a class="name" href={allocURL(a.ID)}>
                   {on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}
                 </a>
+                {on === "node" && a.Namespace !== "default" && <small> {a.Namespace}</small>}
                 <small class="wide"> {shortID(a.ID)}</small>{" "}
                 {a.Canary && a.DesiredStatus === "run" && <span class="tag">canary</span>}
               </td>

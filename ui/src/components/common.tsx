@@ -34,6 +34,10 @@ export function Ago({ at, prefix = "" }: { at: number; prefix?: string }) {
   );
 }
 
+/** Names a namespace in a table cell on phones, where its column is hidden. It omits the default namespace. */
+export const NarrowNamespace = ({ name = "default" }: { name?: string }) =>
+  name === "default" ? null : <small class="narrow"> {name}</small>;
+
 /** Shows an error and the suggested next step in place of content that failed to load. */
 export function ErrorPanel({ error }: { error: ApiError }) {
   return (

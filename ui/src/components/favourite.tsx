@@ -1,4 +1,4 @@
-// Adds a job to the favourites that the overview shows in this browser, or removes it.
+// Adds an application or job to the favorites, which the first page lists first in this browser, or removes it.
 import { setFavourite, favourites } from "../preferences";
 import { jobID } from "./jobtable";
 
@@ -8,7 +8,7 @@ export function FavouriteButton({ job }: { job: { Namespace: string; ID: string 
     <button
       class="btn"
       aria-pressed={isFavourite}
-      title="Show this job on the overview"
+      title="Keep at the top of the applications"
       onClick={() => setFavourite(jobID(job), !isFavourite)}
     >
       <span aria-hidden="true">{isFavourite ? "★" : "☆"}</span> Favorite

@@ -1,5 +1,6 @@
 // Status icons and navigation icons. Each state has a distinct shape, so states never differ by color alone.
 import type { ComponentChildren } from "preact";
+import type { JobCondition } from "../types";
 
 export type State = "running" | "pending" | "failed" | "lost" | "unknown" | "complete" | "blocked" | "sleeping";
 
@@ -46,6 +47,18 @@ export function StatusIcon({ state, color = state }: { state: State; color?: Sta
     </svg>
   );
 }
+
+const severityIcons: Record<string, State> = { ok: "running", info: "pending", warning: "blocked", error: "failed" };
+
+/** The icons of the conditions whose severity does not determine them. */
+const conditionIcons: Record<string, State> = {
+  sleeping: "sleeping",
+  scaled_to_zero: "complete",
+  complete: "complete",
+  stopped: "complete",
+};
+
+export const conditionIcon = (c: JobCondition): State => conditionIcons[c.Code] ?? severityIcons[c.Severity] ?? "unknown";
 
 /** A status icon with its label. */
 export function Status({ state, children }: { state: State; children?: ComponentChildren }) {

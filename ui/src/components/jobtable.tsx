@@ -1,26 +1,12 @@
 // The job table, and the display status of a job.
-import { filterString, query } from "../api";
-import { useQuery } from "../live";
+import { query } from "../api";
 import { worstJobProblem } from "../overview";
 import { jobURL } from "../router";
-import type { GroupSummary, JobListItem, JobRef, Overview, Problem } from "../types";
+import type { GroupSummary, JobListItem, Overview, Problem } from "../types";
 import { pluralize } from "../format";
 import { Ago, AllocStrip } from "./common";
-import { Status, type State } from "./icons";
+import { conditionIcon, Status, type State } from "./icons";
 import { type Column, Table } from "./table";
-
-const maxFilterLength = 1_000; // maximum length of a filter expression
-
-/** Returns the referenced jobs, or as many of them as fit in one filter expression. */
-export function useJobs(refs: JobRef[]): JobListItem[] {
-  let filter = "";
-  for (const r of refs) {
-    const term = `(ID == ${filterString(r.ID)} and Namespace == ${filterString(r.Namespace)})`;
-    if (filter.length + term.length < maxFilterLength) filter += filter ? ` or ${term}` : term;
-  }
-  const path = filter ? query("v1/jobs", { stale: true, namespace: "*", sort: "Standing", filter }) : null;
-  return useQuery<JobListItem[]>(path).data ?? [];
-}
 
 /**
  * Counts a group's desired allocations by current state. Failed allocations that have been replaced are not counted.
@@ -85,16 +71,6 @@ function jobAllocStates(job: JobListItem, problem?: Problem): [State, number][] 
   return [...sum];
 }
 
-const severityIcons: Record<string, State> = { ok: "running", info: "pending", warning: "blocked", error: "failed" };
-
-/** The icons of the conditions whose severity does not determine them. */
-const conditionIcons: Record<string, State> = {
-  sleeping: "sleeping",
-  scaled_to_zero: "complete",
-  complete: "complete",
-  stopped: "complete",
-};
-
 /** Returns the icon and label of a job's condition. */
 export function jobStatus(job: JobListItem, problem?: Problem): { state: State; label: string } {
   const c = job.JobSummary.Condition;
@@ -105,7 +81,7 @@ export function jobStatus(job: JobListItem, problem?: Problem): { state: State; 
     if (problem.Subject.Type !== "job") return { state: "blocked", label: `${c.Summary}; ${problem.Title}` };
     if (problem.JobCondition?.Code === c.Code) return { state: "blocked", label: `${c.Summary}; ${problem.What}` };
   }
-  return { state: conditionIcons[c.Code] ?? severityIcons[c.Severity] ?? "unknown", label: c.Summary };
+  return { state: conditionIcon(c), label: c.Summary };
 }
 
 /**
@@ -125,7 +101,7 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
           <a class="name" href={base + jobURL(job.ID, job.Namespace)}>
             {job.ParentID ? job.ID : job.Name}
           </a>
-          {showNamespace && <small class="wide"> {job.Namespace}</small>}
+          {showNamespace && <small> {job.Namespace}</small>}
         </>
       ),
     },

@@ -34,7 +34,10 @@ async function search(text: string): Promise<{ hits: SearchResult[]; error?: str
   if (text.length < 2) return { hits: pages };
   try {
     const { hits, error } = await (await import("./search")).searchCluster(text);
-    return { hits: [...pages, ...hits], error };
+    // An application comes before a page whose title only contains the text.
+    const apps = hits.filter((h) => h.url.startsWith("applications/") && h.name.startsWith(text));
+    const named = pages.filter((h) => h.name.toLowerCase() === text.toLowerCase());
+    return { hits: [...new Set([...named, ...apps, ...pages, ...hits])], error };
   } catch (e) {
     return { hits: pages, error: (e as Error).message };
   }

@@ -1,8 +1,10 @@
 // A problem with its cause, the last output of its task, and suggested fixes.
+import { useState } from "preact/hooks";
+import { applicationOfJob, applicationURL, hasJob } from "../apps/application";
 import { useMissingPermission } from "../auth";
 import { useOverview } from "../overview";
 import { allocURL, editJobURL, jobURL, nodeURL, serviceURL } from "../router";
-import type { Problem } from "../types";
+import type { ApplicationListItem, JobRef, Problem } from "../types";
 import { Ago } from "./common";
 import { StatusIcon, type State } from "./icons";
 import { inRegion, withCheckDisplayNames } from "../format";
@@ -31,6 +33,7 @@ export const problemKey = (p: Problem) => p.ID ?? [p.Kind, p.Subject.Namespace, 
 
 export function subjectURL(s: Problem["Subject"]): string | undefined {
   if (s.Type === "job") return jobURL(s.ID, s.Namespace ?? "");
+  if (s.Type === "stack") return applicationURL({ ID: s.ID, Namespace: s.Namespace ?? "" });
   if (s.Type === "service") return serviceURL(s.ID, s.Namespace ?? "");
   if (s.Type === "volume") return `volumes/${encodeURIComponent(s.ID)}@${encodeURIComponent(s.Namespace ?? "")}`;
   if (s.Type === "site") return "clients";
@@ -47,38 +50,68 @@ const kindPages: Record<string, string> = {
   voters: "servers",
 };
 
-const openLabels: Record<string, string> = { node: "View allocations", unplaced: "View placement failures" };
+const openLabels: Record<string, string> = {
+  node: "View allocations",
+  stack: "View application",
+  unplaced: "View placement failures",
+};
 
-/** Renders a problem. Set onSubjectPage on the page of the problem's subject, and warning if nothing has failed. */
+/** The applications that are loaded. If a problem is given these, it names applications instead of jobs. */
+type Applications = ApplicationListItem[];
+
+const parentOf = (job: string) => job.replace(/\/(periodic|dispatch)-.*/, "");
+
+/** Returns the name and URL of a job's application. If that is not loaded, the job's name stands in for it. */
+export function applicationLink(job: JobRef, apps: Applications) {
+  const app = apps.find((a) => hasJob(a, job.ID, job.Namespace));
+  const id = parentOf(job.ID);
+  return { name: app?.Name ?? id, url: applicationURL(app ?? applicationOfJob(id, job.Namespace)) };
+}
+
+/**
+ * Renders a problem. Set onSubjectPage on the page of the problem's subject, and warning if nothing has failed. A
+ * compact problem shows only the start of its cause until the user opens it.
+ */
 export function ProblemItem({
   problem: p,
   onSubjectPage,
   warning,
+  compact,
+  apps,
   consequences = [],
 }: {
   problem: Problem;
   onSubjectPage?: boolean;
   warning?: boolean;
+  compact?: boolean;
+  apps?: Applications;
   consequences?: Problem[];
 }) {
+  const [expanded, setExpanded] = useState(false);
+  const open = expanded || !compact;
   const s = p.Subject;
   const page = subjectURL(s) ? undefined : kindPages[p.Kind];
   const url = page ?? subjectURL(s);
   const cause = useOverview().data?.Problems?.find((x) => p.Cause && x.ID === p.Cause);
   return (
-    <li class="problem">
+    <li class={compact ? "problem compact" : "problem"}>
       <StatusIcon state={warning ? "blocked" : problemIcon(p)} />
-      <h2>{onSubjectPage ? p.What[0]!.toUpperCase() + p.What.slice(1) : <Title problem={p} />}</h2>
+      <h2>{onSubjectPage ? p.What[0]!.toUpperCase() + p.What.slice(1) : <Title problem={p} apps={apps} />}</h2>
       {p.Since ? <Ago at={p.Since} prefix="for " /> : <span />}
+      {compact && (
+        <button type="button" class="link" aria-expanded={open} onClick={() => setExpanded(!open)}>
+          Details
+        </button>
+      )}
       {cause && (
         <p class="cause">
-          Cause: <Title problem={cause} />
+          Cause: <Title problem={cause} apps={apps} />
         </p>
       )}
-      <Details problem={p} linked={url && !cause ? p.AllocID : undefined} />
-      {s.Type !== "job" && <AffectedJobs problem={p} />}
-      {consequences.length > 0 && <Consequences problems={consequences} />}
-      {url && !cause && (p.AllocID || p.Kind === "unplaced" || !onSubjectPage) && (
+      {open ? <Details problem={p} linked={url && !cause ? p.AllocID : undefined} /> : <Excerpt problem={p} />}
+      {!["job", "stack"].includes(s.Type) && <Affected problem={p} apps={apps} />}
+      {open && consequences.length > 0 && <Consequences problems={consequences} apps={apps} />}
+      {open && url && !cause && (p.AllocID || p.Kind === "unplaced" || !onSubjectPage) && (
         <div class="buttons">
           {p.AllocID && (
             <a class="btn" href={allocURL(p.AllocID)}>
@@ -98,34 +131,64 @@ export function ProblemItem({
 }
 
 /** The headline of a problem. Set base to link to the pages of another region. */
-export function Title({ problem: p, base }: { problem: Problem; base?: string }) {
-  const url = (base ?? "") + (subjectURL(p.Subject) ?? "");
-  const name = p.Subject.Name || p.Subject.ID;
+export function Title({ problem: p, base = "", apps }: { problem: Problem; base?: string; apps?: Applications }) {
+  const { ID, Namespace = "", Type } = p.Subject;
+  const name = p.Subject.Name || ID;
   const title = p.Title ?? `${name}: ${p.What}`;
   const at = ` ${title}`.indexOf(` ${name}`);
   if (at < 0) return <>{title}</>;
+
+  const rest = title.slice(at + name.length);
+  if (apps && Type === "job") {
+    const app = applicationLink({ ID, Namespace }, apps);
+    const job = parentOf(ID);
+    const part = job.startsWith(`${app.name}-`) ? job.slice(app.name.length + 1) : job;
+    return (
+      <>
+        <a href={base + app.url}>{app.name}</a>
+        <span>{(job === app.name ? "" : ` / ${part}`) + rest.replace(/ allocation(s?) /, " replica$1 ")}</span>
+      </>
+    );
+  }
+
+  const url = base + (subjectURL(p.Subject) ?? "");
   return (
     <>
       {title.slice(0, at)}
       {url ? <a href={url}>{name}</a> : name}
-      <span>{title.slice(at + name.length)}</span>
+      <span>{rest}</span>
     </>
   );
 }
 
-function AffectedJobs({ problem: p }: { problem: Problem }) {
+function Affected({ problem: p, apps }: { problem: Problem; apps?: Applications }) {
   if (!p.Jobs?.length) return null;
+
+  const links = new Map<string, string>();
+  const oneNamespace = new Set([...p.Jobs, ...(apps ?? [])].map((x) => x.Namespace)).size === 1;
+  for (const j of p.Jobs) {
+    const { name, url } = apps ? applicationLink(j, apps) : { name: j.ID, url: jobURL(j.ID, j.Namespace) };
+    links.set(url, oneNamespace || j.Namespace === "default" ? name : `${name} (${j.Namespace})`);
+  }
   return (
     <p class="cause">
       Affects{" "}
-      {p.Jobs.map((j, i) => [
+      {[...links].map(([url, name], i) => [
         i > 0 && ", ",
-        <a class="link" href={jobURL(j.ID, j.Namespace)}>
-          {j.ID}
+        <a class="link" href={url}>
+          {name}
         </a>,
       ])}
       {p.MoreJobs ? ` and ${p.MoreJobs} more` : ""}.
     </p>
+  );
+}
+
+/** The cause of a problem in one line. A task's last output is more telling than its exit code. */
+function Excerpt({ problem: p }: { problem: Problem }) {
+  const output = p.Tail?.filter((line) => line.trim()).at(-1);
+  return (
+    <p class="cause excerpt">{output ? <code class="mono">{output}</code> : withCheckDisplayNames(p.Why ?? "")}</p>
   );
 }
 
@@ -161,13 +224,13 @@ function Details({ problem: p, linked }: { problem: Problem; linked?: string }) 
   );
 }
 
-function Consequences({ problems }: { problems: Problem[] }) {
+function Consequences({ problems, apps }: { problems: Problem[]; apps?: Applications }) {
   return (
     <ul class="consequences" aria-label="Consequences">
       {problems.map((p) => (
         <li key={problemKey(p)}>
           <h3>
-            <Title problem={p} />
+            <Title problem={p} apps={apps} />
           </h3>
           <Details problem={p} />
         </li>

@@ -1,10 +1,11 @@
 // Searches the cluster for the command palette.
 import { filterString, query, read, write } from "../api";
+import { applicationOfJob, applicationURL } from "../apps/application";
 import { missingPermission } from "../auth";
 import { shortID } from "../format";
 import { routeHosts } from "../jobs/urls";
 import { allocURL, jobURL, nodeURL, serviceURL, variableURL } from "../router";
-import type { ACLSelf, DeploymentView, FuzzySearchAnswer, IngressRoute, NodeListItem } from "../types";
+import type { ACLSelf, ApplicationListItem, DeploymentView, FuzzySearchAnswer, NodeListItem } from "../types";
 import type { AllocListItem, ServicesOfNamespace, VariableMetadata, VolumeView } from "../types";
 
 export interface SearchResult {
@@ -24,6 +25,26 @@ async function list<T>(path: string, params: Record<string, string>): Promise<T[
 
 const contains = (field: string, text: string) => ({ filter: `${field} contains ${filterString(text)}` });
 
+const hostOf = (text: string) =>
+  text
+    .toLowerCase()
+    .replace(/^https?:\/\//, "")
+    .split(/[/:?#]/)[0]!;
+
+/** Finds applications by name or host name. The text may be a pasted URL. */
+async function applications(text: string): Promise<SearchResult[]> {
+  const search = hostOf(text);
+  const apps = search.length < 2 ? [] : await list<ApplicationListItem>("v1/applications", { search });
+  return apps.map((app) => {
+    const host = (app.Routes ?? []).flatMap(routeHosts).find((name) => name.includes(search));
+    const url = applicationURL(app);
+    if (!host || app.Name.toLowerCase().includes(search)) {
+      return { name: app.Name, detail: `application in ${app.Namespace}`, url };
+    }
+    return { name: host, detail: `host of application ${app.Name} in ${app.Namespace}`, url };
+  });
+}
+
 async function byName(text: string): Promise<SearchResult[]> {
   const { Matches } = await write<FuzzySearchAnswer>("v1/search/fuzzy?stale&namespace=*", { Text: text });
   const matches = (kind: string, max = perKind) =>
@@ -37,8 +58,8 @@ async function byName(text: string): Promise<SearchResult[]> {
     ...matches("nodes").map(({ name, scope }) => ({ name, detail: "node", url: nodeURL(scope[0]!) })),
     ...matches("images").map(({ name, scope }) => ({
       name,
-      detail: `image of job ${scope[1]}`,
-      url: jobURL(scope[1]!, scope[0]!),
+      detail: `image of ${scope[1]} in ${scope[0]}`,
+      url: applicationURL(applicationOfJob(scope[1]!, scope[0]!)),
     })),
     ...matches("allocs").map(({ name, scope }) => ({
       name,
@@ -46,26 +67,6 @@ async function byName(text: string): Promise<SearchResult[]> {
       url: allocURL(scope[1]!),
     })),
   ];
-}
-
-/** Finds the services of a host name, which may be part of a pasted URL. */
-async function byHost(text: string): Promise<SearchResult[]> {
-  const host = text
-    .toLowerCase()
-    .replace(/^https?:\/\//, "")
-    .split(/[/:?#]/)[0]!;
-  if (host.length < 2) return [];
-  const routes = await list<IngressRoute>("v1/ingress", contains("Route.Rule", host));
-  return routes.flatMap((r) =>
-    routeHosts(r)
-      .filter((name) => name.includes(host))
-      .slice(0, perKind)
-      .map((name) => ({
-        name,
-        detail: `host of service ${r.ServiceName}`,
-        url: serviceURL(r.ServiceName, r.Namespace),
-      })),
-  );
 }
 
 /** Returns the searches that apply to a text, in the order of their results, each with the capability that it needs. */
@@ -98,6 +99,7 @@ function searches(text: string): [capability: string, search: () => Promise<Sear
       url: variableURL(v.Path, v.Namespace),
     }));
   return [
+    ["status", () => applications(text)],
     ["status", () => byName(text)],
     ["read-job", byID<AllocListItem>("v1/allocations", (a) => [`allocation ${a.Name}`, allocURL(a.ID)])],
     ["node:read", byID<NodeListItem>("v1/nodes", (n) => [`node ${n.Name}`, nodeURL(n.ID)])],
@@ -105,7 +107,6 @@ function searches(text: string): [capability: string, search: () => Promise<Sear
       "read-job",
       byID<DeploymentView>("v1/deployments", (d) => [`deployment of ${d.JobID}`, jobURL(d.JobID, d.Namespace)]),
     ],
-    ["read-job", () => byHost(text)],
     ["read-job", services],
     ["volume:read", volumes],
     ["variables", variables],

@@ -5,7 +5,7 @@ export const openShortcutHelp = () => document.querySelector<HTMLDialogElement>(
 
 export function ShortcutHelp({ routes }: { routes: { title: string; key?: string }[] }) {
   const shortcuts: [string, string][] = [
-    ["Ctrl K", "Jump to any job, allocation, node or page"],
+    ["Ctrl K", "Jump to any application, job, node or page"],
     ["/", "Search on this page"],
     ["j", "Next row"],
     ["k", "Previous row"],

@@ -1,6 +1,7 @@
 // Tables. For long lists the server sorts, filters and paginates, and only the rows near the viewport are rendered.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { formatCount } from "../format";
 import { useQuery } from "../live";
 import { getParam, setParam } from "../router";
 import { ErrorPanel } from "./common";
@@ -82,7 +83,25 @@ export function Table<T>({ columns, rows, id }: { columns: Column<T>[]; rows: T[
   );
 }
 
-const pageSize = 100; // rows per page
+export const pageSize = 50;
+
+export function Pager(p: { page: number; total: number; set: (page: number) => void }) {
+  if (p.total <= pageSize) return null;
+  const last = Math.min(p.total, (p.page + 1) * pageSize);
+  return (
+    <p class="summary pager">
+      {formatCount(p.page * pageSize + 1)}–{formatCount(last)} of {formatCount(p.total)}
+      <button class="btn" disabled={p.page === 0} onClick={() => p.set(p.page - 1)}>
+        Previous
+      </button>
+      <button class="btn" disabled={last === p.total} onClick={() => p.set(p.page + 1)}>
+        Next
+      </button>
+    </p>
+  );
+}
+
+const batchSize = 100; // rows per request
 
 /**
  * A virtualized table of a server-side list. The path holds the filters, and the sort order is kept in the page URL.
@@ -101,7 +120,7 @@ export function PagedTable<T>(p: {
   const sort = getParam("sort") || p.defaultSort;
   const [top, setTop] = useState(0); // index of the first of the two loaded pages
   const page = (n: number) =>
-    `${p.path}&${new URLSearchParams({ sort, per_page: String(pageSize), next_token: String(n * pageSize) })}`;
+    `${p.path}&${new URLSearchParams({ sort, per_page: String(batchSize), next_token: String(n * batchSize) })}`;
   const rowsOf = p.rowsOf ?? ((x) => x as T[]);
   const firstPage = useQuery<unknown>(page(top));
   const last = useRef(firstPage);
@@ -109,15 +128,15 @@ export function PagedTable<T>(p: {
   if (firstPage.data || firstPage.error) last.current = firstPage;
   const first = !firstPage.data && top === 0 ? last.current : firstPage;
   const total = first.total ?? last.current.total ?? 0;
-  const secondPage = useQuery<unknown>(total > (top + 1) * pageSize ? page(top + 1) : null);
+  const secondPage = useQuery<unknown>(total > (top + 1) * batchSize ? page(top + 1) : null);
   const body = useRef<HTMLTableSectionElement>(null);
-  const pages = Math.ceil(total / pageSize);
+  const pages = Math.ceil(total / batchSize);
   useEffect(() => {
     const onScroll = () => {
       const b = body.current;
       if (!b) return;
       const above = rowsAbove(b);
-      setTop(Math.max(0, Math.min(pages - 2, Math.floor((above - pageSize / 4) / pageSize))));
+      setTop(Math.max(0, Math.min(pages - 2, Math.floor((above - batchSize / 4) / batchSize))));
     };
     onScroll();
     // The page scrolls, or <main> on phones.
@@ -136,9 +155,9 @@ export function PagedTable<T>(p: {
       </section>
     );
   const rendered = [first, secondPage].flatMap((v, i) => {
-    const rowCount = Math.max(0, Math.min(pageSize, total - (top + i) * pageSize));
+    const rowCount = Math.max(0, Math.min(batchSize, total - (top + i) * batchSize));
     return v.data ? (
-      rowsOf(v.data).map((r, k) => <Row key={p.id(r)} row={r} columns={p.columns} index={(top + i) * pageSize + k} />)
+      rowsOf(v.data).map((r, k) => <Row key={p.id(r)} row={r} columns={p.columns} index={(top + i) * batchSize + k} />)
     ) : (
       <Spacer key={i} rows={rowCount} body={body} />
     );
@@ -149,9 +168,9 @@ export function PagedTable<T>(p: {
         <Widths columns={p.columns} />
         <Head columns={p.columns} sort={sort} />
         <tbody ref={body}>
-          <Spacer key="before" rows={top * pageSize} body={body} />
+          <Spacer key="before" rows={top * batchSize} body={body} />
           {rendered}
-          <Spacer key="after" rows={Math.max(0, total - (top + 2) * pageSize)} body={body} />
+          <Spacer key="after" rows={Math.max(0, total - (top + 2) * batchSize)} body={body} />
         </tbody>
       </table>
     </section>

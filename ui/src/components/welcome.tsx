@@ -1,6 +1,7 @@
-// The first steps, which the overview of a cluster without jobs offers.
+// The first steps, which the first page offers while there are no applications.
 import { AddNode } from "../manage/addnode";
-import { useCan, useTargetNamespace } from "../manage/form";
+import { useCan } from "../manage/form";
+import { useTargetNamespace } from "../overview";
 
 export function Welcome() {
   const mayDeploy = useCan("submit-job", useTargetNamespace());
@@ -8,12 +9,12 @@ export function Welcome() {
     <section class="panel empty" aria-label="Get started">
       <b>Nothing runs here yet</b>
       {mayDeploy
-        ? "Go from an image, a Compose file or manifests to a running site, with HTTPS, secrets and a volume."
-        : "Jobs appear here once someone deploys them."}
+        ? "Go from an image, a Compose file, manifests or a job file to a running site, with HTTPS, secrets and a volume."
+        : "Applications appear here once someone deploys them."}
       <div class="buttons">
         {mayDeploy && (
           <a class="btn primary" href="deploy">
-            Deploy something
+            Deploy
           </a>
         )}
         <AddNode />

@@ -33,7 +33,7 @@ export function ComposeForm(props: {
       <Panel title="Compose">
         <form class="entries inset" onSubmit={submit}>
           <TextField
-            label="Job name"
+            label="Application name"
             hint="Unless the file sets a name."
             problem={nameProblem(v.name)}
             {...bind("name")}

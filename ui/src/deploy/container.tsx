@@ -65,7 +65,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
 
   const nameField = (
     <TextField
-      label="Job name"
+      label="Application name"
       placeholder={nameFromImage(v.image.trim())}
       hint={same?.length ? `The job ${name} exists. ${nameTakenAdvice}` : undefined}
       problem={tried && nameProblem(name)}

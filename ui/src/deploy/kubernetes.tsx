@@ -2,13 +2,14 @@
 // in memory only.
 import { useState } from "preact/hooks";
 import { type ApiError, query, write } from "../api";
+import { applicationOfJob, applicationURL } from "../apps/application";
 import { Panel } from "../components/common";
 import { Plan } from "../components/plan";
 import { capitalize, inRegion, pluralize } from "../format";
 import { refresh } from "../live";
 import { ErrorLine, flags, TextField, useForm, useTask } from "../manage/form";
 import { namespace as selectedNamespace, selectNamespace } from "../overview";
-import { jobURL, navigate, variableURL } from "../router";
+import { navigate, variableURL } from "../router";
 import type { ConvertedSecret, JobConvertAnswer, Prerequisite } from "../types";
 import { ConversionNotes } from "./compose";
 import { type JobSet, planJobSet } from "./jobset";
@@ -20,6 +21,7 @@ metadata:
 
 interface Converted {
   conversion: JobConvertAnswer;
+  stack: string;
   set?: JobSet; // undefined if there are no workloads
 }
 
@@ -34,7 +36,7 @@ export function ManifestForm({ namespace, pasted }: { namespace: string; pasted:
       const request = { Manifests: v.text, Skip: v.skip };
       const conversion = await write<JobConvertAnswer>(query("v1/jobs/convert", { namespace }), request);
       const set = conversion.Jobs && (await planJobSet(conversion.Jobs, conversion.Manifests, v.stack.trim()));
-      setConverted({ conversion, set });
+      setConverted({ conversion, set, stack: v.stack.trim() });
       document.querySelector("main")?.scrollTo(0, 0);
       scrollTo(0, 0);
     });
@@ -46,7 +48,11 @@ export function ManifestForm({ namespace, pasted }: { namespace: string; pasted:
       <Panel title="Kubernetes">
         <form class="entries inset" onSubmit={submit}>
           <TextField label="Manifests" hint="YAML or JSON." rows={18} placeholder={example} {...bind("text")} />
-          <TextField label="Stack" hint="Optional. The jobs of a stack can be reverted together." {...bind("stack")} />
+          <TextField
+            label="Application name"
+            hint="Optional. With a name, the workloads form a stack, and are released and rolled back together."
+            {...bind("stack")}
+          />
           <TextField
             label="Skip"
             hint="Optional. Objects (KIND/NAME) and fields to omit, separated by spaces, as with --skip."
@@ -94,14 +100,16 @@ function Problems({ error }: { error?: ApiError }) {
   );
 }
 
-function Review({ conversion, set, back }: Converted & { back: () => void }) {
+function Review({ conversion, set, stack, back }: Converted & { back: () => void }) {
   const { busy, error, start } = useTask();
   const jobs = conversion.Jobs ?? [];
 
   const run = async () => {
     await set!.apply();
     if (jobs.some((j) => j.Namespace !== selectedNamespace.value)) selectNamespace("*");
-    navigate(jobs.length === 1 ? jobURL(jobs[0]!.Name, jobs[0]!.Namespace) : "jobs");
+    // Outside a stack, each job is an application.
+    const { Name, Namespace } = jobs[0]!;
+    navigate(stack || jobs.length === 1 ? applicationURL(applicationOfJob(Name, Namespace)) : "./");
     refresh();
   };
 

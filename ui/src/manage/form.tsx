@@ -7,19 +7,11 @@ import { ApiError } from "../api";
 import { missingPermission, useSelf } from "../auth";
 import { capitalize, inRegion, shellQuote } from "../format";
 import { refresh } from "../live";
-import { namespace } from "../overview";
 
 /** Reports whether the user is known to have a capability. */
 export function useCan(capability: string, ns?: string): boolean {
   const { data: self } = useSelf(ns);
   return self !== undefined && missingPermission(self, capability) === "";
-}
-
-/** Returns the namespace for new objects: the selected one, or else one that the user has access to. */
-export function useTargetNamespace(): string {
-  const own = useSelf().data?.Namespaces ?? [];
-  if (namespace.value !== "*") return namespace.value;
-  return own.includes("default") ? "default" : (own[0] ?? "default");
 }
 
 /** Formats flags for a command line. It omits those without a value. */

@@ -3,29 +3,11 @@ import "./manage.css";
 import { type ComponentChildren, Fragment } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { filterString } from "../api";
-import { type Column, Table } from "../components/table";
-import { formatCount, formatDate, formatDuration } from "../format";
+import { type Column, Pager, pageSize, Table } from "../components/table";
+import { formatDate, formatDuration } from "../format";
 import { now, useQuery } from "../live";
 import { getParam, setParam } from "../router";
 import { ErrorLine } from "./form";
-
-export const pageSize = 50;
-
-export function Pager(p: { page: number; total: number; set: (page: number) => void }) {
-  if (p.total <= pageSize) return null;
-  const last = Math.min(p.total, (p.page + 1) * pageSize);
-  return (
-    <p class="summary pager">
-      {formatCount(p.page * pageSize + 1)}–{formatCount(last)} of {formatCount(p.total)}
-      <button class="btn" disabled={p.page === 0} onClick={() => p.set(p.page - 1)}>
-        Previous
-      </button>
-      <button class="btn" disabled={last === p.total} onClick={() => p.set(p.page + 1)}>
-        Next
-      </button>
-    </p>
-  );
-}
 
 /** The rows of a list route. The path must have a query string with a sort order. */
 export function List<T>(p: { path: string; columns: Column<T>[]; id: (row: T) => string; empty: ComponentChildren }) {

@@ -5,9 +5,9 @@ import { Action } from "../components/dialog";
 import type { Column } from "../components/table";
 import { shellQuote } from "../format";
 import { namespaceFlag } from "../jobs/address";
-import { namespace } from "../overview";
+import { namespace, useTargetNamespace } from "../overview";
 import type { RegistryLoginAnswer, RegistryLoginView } from "../types";
-import { DialogButton, DialogForm, flags, TextField, useCan, useForm, useTargetNamespace } from "./form";
+import { DialogButton, DialogForm, flags, TextField, useCan, useForm } from "./form";
 import { actionColumn, List } from "./list";
 
 const loginPath = (host: string, ns: string) => query(`v1/registry/${encodeURIComponent(host)}`, { namespace: ns });

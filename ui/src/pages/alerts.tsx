@@ -4,11 +4,11 @@ import { request, write } from "../api";
 import { Ago, ErrorPanel, Panel, Summary } from "../components/common";
 import { Action } from "../components/dialog";
 import { type State, Status } from "../components/icons";
-import { type Column, Table } from "../components/table";
+import { type Column, Pager, pageSize, Table } from "../components/table";
 import { capitalize } from "../format";
 import { useQuery } from "../live";
 import { DialogButton, DialogForm, ErrorLine, TextField, useCan, useTask } from "../manage/form";
-import { Pager, pageSize, Properties } from "../manage/list";
+import { Properties } from "../manage/list";
 import type { Alert, AlertReceiver, AlertSettings, AlertTestAnswer } from "../types";
 
 const settingsPath = "v1/alerts/settings";

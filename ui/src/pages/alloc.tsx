@@ -45,6 +45,7 @@ function Allocation({ id }: { id: string }) {
         <li>
           <JobLink object={a} />
         </li>
+        <li>{a.Namespace}</li>
       </ul>
       <div class="title">
         <h1>{a.Name}</h1>

@@ -5,11 +5,11 @@ import { formatAction } from "../auditaction";
 import { useMissingPermission, useSelf } from "../auth";
 import { ErrorPanel, Summary } from "../components/common";
 import { Status } from "../components/icons";
-import { type Column, Table } from "../components/table";
+import { type Column, Pager, pageSize, Table } from "../components/table";
 import { capitalize, formatCount, pluralize, shortID } from "../format";
 import { useQuery } from "../live";
 import { CheckField } from "../manage/form";
-import { Pager, pageSize, Search } from "../manage/list";
+import { Search } from "../manage/list";
 import { getParam, jobURL, setParam } from "../router";
 import type { AuditLine, AuditLog } from "../types";
 

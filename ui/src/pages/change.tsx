@@ -54,6 +54,7 @@ export function ChangePage({ id }: { id: string }) {
         <li>
           <a href={jobURL(name, namespace)}>{name}</a>
         </li>
+        <li>{namespace}</li>
       </ul>
       <div class="title">
         <h1>Edit {name}</h1>

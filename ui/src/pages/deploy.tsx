@@ -1,5 +1,5 @@
-// Deploys an image or a Compose file: a form generates a job file, which the editor then plans and runs.
-// Kubernetes manifests become several jobs, and have their own review.
+// The one page that creates applications. For an image or a Compose file, a form generates a job file, which the editor
+// then plans and runs. Kubernetes manifests become several jobs, and have their own review.
 import "../deploy/deploy.css";
 import { useState } from "preact/hooks";
 import { useMissingPermission, useSelf } from "../auth";
@@ -7,22 +7,25 @@ import { ComposeForm, ConversionNotes } from "../deploy/compose";
 import { ContainerForm } from "../deploy/container";
 import { ManifestForm } from "../deploy/kubernetes";
 import type { Proposal } from "../deploy/proposal";
-import { useTargetNamespace } from "../manage/form";
+import { useTargetNamespace } from "../overview";
 import { getParam, setParam } from "../router";
-import { JobEditor } from "./edit";
+import { EditPage, JobEditor } from "./edit";
 
-export function DeployPage() {
+const sources = { image: "An image", compose: "A Compose file", kubernetes: "Kubernetes manifests", job: "A job file" };
+
+/** The page at Nomad's URL for job files. With ?job, it edits an existing job. */
+export const JobFilePage = () => (getParam("job") ? <EditPage /> : <DeployPage initial="job" />);
+
+export function DeployPage({ initial = "image" }: { id?: string; initial?: string }) {
   const namespace = useTargetNamespace();
   const { data: self } = useSelf(namespace);
   const denied = useMissingPermission("submit-job", namespace);
   const [proposal, setProposal] = useState<Proposal>();
-  const compose = getParam("from") === "compose";
-  const kubernetes = getParam("from") === "kubernetes";
-  const image = !compose && !kubernetes;
+  const from = Object.hasOwn(sources, getParam("from")) ? getParam("from") : initial;
   const [pasted, setPasted] = useState("");
-  const showManifests = (text: string) => {
+  const select = (source: string, text = "") => {
     setPasted(text);
-    setParam("from", "kubernetes");
+    setParam("from", source);
   };
   const propose = (p: Proposal) => {
     setProposal(p);
@@ -35,33 +38,29 @@ export function DeployPage() {
       <div hidden={proposal !== undefined}>
         <ul class="crumbs">
           <li>
-            <a href="jobs">Jobs</a>
+            <a href="./">Applications</a>
           </li>
         </ul>
         <div class="title">
-          <h1>Deploy something</h1>
+          <h1>Deploy</h1>
           <p>in namespace {namespace}. Nothing runs before you have seen the plan.</p>
         </div>
         {denied && <p class="panel empty">Deploying {denied}.</p>}
         {self && !denied && (
           <>
             <div class="deploy-sources">
-              <button class="btn" aria-pressed={image} onClick={() => setParam("from", "")}>
-                An image
-              </button>
-              <button class="btn" aria-pressed={compose} onClick={() => setParam("from", "compose")}>
-                A Compose file
-              </button>
-              <button class="btn" aria-pressed={kubernetes} onClick={() => showManifests("")}>
-                Kubernetes manifests
-              </button>
-              <a class="btn" href="jobs/run">
-                A job file
-              </a>
+              {Object.entries(sources).map(([source, label]) => (
+                <button key={source} class="btn" aria-pressed={source === from} onClick={() => select(source)}>
+                  {label}
+                </button>
+              ))}
             </div>
-            {image && <ContainerForm namespace={namespace} propose={propose} />}
-            {compose && <ComposeForm namespace={namespace} propose={propose} onManifest={showManifests} />}
-            {kubernetes && <ManifestForm namespace={namespace} pasted={pasted} />}
+            {from === "image" && <ContainerForm namespace={namespace} propose={propose} />}
+            {from === "compose" && (
+              <ComposeForm namespace={namespace} propose={propose} onManifest={(text) => select("kubernetes", text)} />
+            )}
+            {from === "kubernetes" && <ManifestForm namespace={namespace} pasted={pasted} />}
+            {from === "job" && <EditPage />}
           </>
         )}
       </div>

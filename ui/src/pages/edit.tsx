@@ -2,6 +2,7 @@ import "./edit.css";
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, query, write } from "../api";
+import { applicationOfJob, applicationURL } from "../apps/application";
 import { refresh, useQuery } from "../live";
 import { useMissingPermission } from "../auth";
 import { inRegion } from "../format";
@@ -15,7 +16,8 @@ import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersions
 import { isManifest } from "../deploy/detect";
 import { pinImages } from "../deploy/pin";
 import type { Proposal } from "../deploy/proposal";
-import { toApiError, useTargetNamespace } from "../manage/form";
+import { toApiError } from "../manage/form";
+import { useTargetNamespace } from "../overview";
 import { examples } from "./examples";
 
 /** Milliseconds after the last keystroke until the text is validated. */
@@ -161,12 +163,11 @@ export function JobEditor(p: {
         throw e;
       });
       save(null);
-      navigate(jobURL(res.ID, res.Namespace));
+      navigate(draft.base ? jobURL(res.ID, res.Namespace) : applicationURL(applicationOfJob(res.ID, res.Namespace)));
       refresh();
     });
   const base = draft.base;
   const denied = useMissingPermission("submit-job", namespace);
-  const title = base ? `Edit ${base.id}` : generated ? "Review and run" : "Run job";
   const conflict = planned && base && planned.job.ID === base.id && planned.view.JobModifyIndex !== base.index;
   const set = (update: Partial<Draft>) => {
     setDraft({ ...draft, ...update });
@@ -180,20 +181,8 @@ export function JobEditor(p: {
   const notesFor = (file: string) => notes.filter((n) => n.Text === file);
   return (
     <>
-      <ul class="crumbs">
-        <li>
-          <a href="jobs">Jobs</a>
-        </li>
-        {base && (
-          <li>
-            <a href={jobURL(base.id, base.namespace)}>{base.id}</a>
-          </li>
-        )}
-      </ul>
-      <div class="title">
-        <h1>{title}</h1>
-        <p>{base ? `version ${base.version}` : `in namespace ${namespace}, unless the file names another`}</p>
-      </div>
+      {/* A new job file is one input of the Deploy page, which has a heading. */}
+      {(base || generated) && <Heading base={base} namespace={namespace} />}
       <div class="editor-layout" onKeyDown={onKeyDown}>
         <div class="stack">
           <Panel
@@ -295,6 +284,26 @@ export function JobEditor(p: {
   );
 }
 
+function Heading({ base, namespace }: { base: Draft["base"]; namespace: string }) {
+  return (
+    <>
+      <ul class="crumbs">
+        <li>{base ? <a href="jobs">Jobs</a> : <a href="./">Applications</a>}</li>
+        {base && (
+          <li>
+            <a href={jobURL(base.id, base.namespace)}>{base.id}</a>
+          </li>
+        )}
+        <li>{namespace}</li>
+      </ul>
+      <div class="title">
+        <h1>{base ? `Edit ${base.id}` : "Review and run"}</h1>
+        <p>{base ? `version ${base.version}` : `in namespace ${namespace}, unless the file names another`}</p>
+      </div>
+    </>
+  );
+}
+
 function PlanOutput(p: {
   planned: PlanResult;
   outdated: boolean;
@@ -358,7 +367,7 @@ function EditConflict(p: {
 
 function Examples({ onSelect }: { onSelect: (source: string) => void }) {
   return (
-    <Panel title="Start from an example" end={<a href="deploy">From an image, Compose or Kubernetes</a>}>
+    <Panel title="Start from an example">
       <ul class="examples">
         {examples.map((e) => (
           <li key={e.name}>

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { filterString, query } from "../api";
 import { namespace } from "../overview";
 import { ActivityChart } from "../components/activity";
-import { Panel } from "../components/common";
+import { Panel, NarrowNamespace } from "../components/common";
 import { Status } from "../components/icons";
 import { type Column, PagedTable } from "../components/table";
 import { getParam, setParam, allocURL, eventsURL, jobURL, nodeURL } from "../router";
@@ -40,7 +40,7 @@ const columns: Column<EventItem>[] = [
       const url = subjectURL(e);
       const message = withCheckDisplayNames(e.Summary ?? e.Text); // an older server sends no summary
       const text = url ? <a href={url}>{message}</a> : message;
-      return e.Bad ? <Status state="failed">{text}</Status> : text;
+      return [e.Bad ? <Status state="failed">{text}</Status> : text, <NarrowNamespace name={e.Namespace} />];
     },
   },
   { title: "Namespace", sortBy: "Namespace", class: "wide dim", width: "140px", cell: (e) => e.Namespace },

@@ -12,9 +12,9 @@ import { maxLines, maxNodes, type Traffic, useTraffic } from "../ingress/traffic
 import { formatLatency, formatRate, formatShare, LatestRequests, TrafficSummary } from "../ingress/trafficpanels";
 import { useCertificateState, useRouteJob } from "../ingress/uncertified";
 import { useQuery } from "../live";
-import { flags, useCan, useTargetNamespace } from "../manage/form";
+import { flags, useCan } from "../manage/form";
 import { actionColumn, List, Search, searchFilter, Until } from "../manage/list";
-import { namespace } from "../overview";
+import { namespace, useTargetNamespace } from "../overview";
 import { getParam, parseNamespacedID, serviceURL, setParam } from "../router";
 import type { Certificate, IngressAddress, IngressRoute, NodeListItem } from "../types";
 
@@ -106,7 +106,7 @@ export function IngressPage() {
                   {total === 0 && mayDeploy && (
                     <div class="buttons">
                       <a class="btn primary" href="deploy">
-                        Deploy something
+                        Deploy
                       </a>
                     </div>
                   )}
@@ -167,6 +167,7 @@ function RouteName({ route }: { route: IngressRoute }) {
       {!url && route.Route.Entry && <small>Entry point {route.Route.Entry}</small>}
       <small class="narrow">
         to <a href={serviceURL(route.ServiceName, route.Namespace)}>{route.ServiceName}</a>
+        {route.Namespace !== "default" && ` in ${route.Namespace}`}
       </small>
       {notes.map((note) => (
         <small key={note}>{capitalize(note)}</small>

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { ApiError, filterString, query, request } from "../api";
 import { namespace, useOverview } from "../overview";
 import { Action } from "../components/dialog";
-import { useMissingPermission } from "../auth";
+import { DeployButton } from "../deploy/button";
 import { namespaceFlag } from "../jobs/address";
 import { Options } from "../components/menu";
 import { useCertificateState } from "../ingress/uncertified";
@@ -60,9 +60,6 @@ export function JobsPage() {
   const showNamespace = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
   const parent = getParam("parent") ? parseNamespacedID(getParam("parent")) : undefined;
   const columns = jobColumns(overview, showNamespace);
-  // A user of a single namespace has no selector, and sees that namespace as "*".
-  const only = overview?.Namespaces?.length === 1 ? overview.Namespaces[0] : undefined;
-  const readOnly = useMissingPermission("submit-job", only ?? namespace.value) !== "";
   const selectColumn: Column<JobListItem> = {
     title: "Select",
     hideTitle: true,
@@ -102,16 +99,7 @@ export function JobsPage() {
             {getParam("sort") ? "" : ", unhealthy first"}
           </p>
         )}
-        {!readOnly && (
-          <div class="buttons actions">
-            <a class="btn" href="jobs/run">
-              Run job
-            </a>
-            <a class="btn primary" href="deploy">
-              Deploy something
-            </a>
-          </div>
-        )}
+        <DeployButton />
       </div>
       <div class="toolbar">
         <input
@@ -216,7 +204,7 @@ function Empty({ unfiltered }: { unfiltered: boolean }) {
     <div class="empty">
       <b>{unfiltered ? "No jobs yet" : "No matching jobs"}</b>
       {unfiltered ? (
-        "Deploy an image, a Compose file or Kubernetes manifests, or run a job file."
+        "Each application that you deploy runs as one or more jobs."
       ) : (
         <div class="buttons">
           <button

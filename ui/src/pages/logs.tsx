@@ -114,6 +114,7 @@ export function LogsPage({ id }: { id: string }) {
         <li>
           <a href={jobURL(name, namespace)}>{name}</a>
         </li>
+        <li>{namespace}</li>
       </ul>
       <div class="title">
         <h1>Logs of {job.Name}</h1>

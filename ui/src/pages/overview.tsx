@@ -1,160 +1,131 @@
-import { query } from "../api";
-import { useQuery } from "../live";
-import { favourites } from "../preferences";
-import { namespace, rootProblems, visibleProblems, useOverview } from "../overview";
+// The first page: problems, if there are any, then the applications, and then the cluster.
+import { useState } from "preact/hooks";
+import { applicationURL, useApplications } from "../apps/application";
+import { ApplicationList, useApplicationRows } from "../apps/list";
+import { inSelectedNamespace, namespace, rootProblems, visibleProblems, useOverview } from "../overview";
 import { ActivityChart } from "../components/activity";
 import { UsageBar, Panel, Summary, ErrorPanel } from "../components/common";
-import { jobID, JobTable, useJobs } from "../components/jobtable";
 import { StatusIcon } from "../components/icons";
 import { lazy } from "../components/lazy";
-import { ProblemItem, problemKey } from "../components/problem";
+import { applicationLink, ProblemItem, problemKey } from "../components/problem";
 import { UpgradeNotice } from "../components/upgradenotice";
+import { DeployButton } from "../deploy/button";
 import { Peers } from "../regions/peers";
 import { eventsURL } from "../router";
-import type { JobListItem, Overview, Problem } from "../types";
-import { formatCount, pluralize, formatMiB, formatMHz } from "../format";
+import type { ApplicationListItem, Overview, Problem } from "../types";
+import { formatList, pluralize, formatMiB, formatMHz } from "../format";
 
 const Welcome = lazy(async () => (await import("../components/welcome")).Welcome);
 
 export function OverviewPage() {
   const { data, error } = useOverview();
-  if (!data) return error ? <ErrorPanel error={error} /> : null;
+  const rows = useApplicationRows();
+  // The most urgent applications, whatever the list shows. They give their names to the problems.
+  const { data: urgent = [], total } = useApplications({ namespace: namespace.value });
+  if (!data || !rows) return error ? <ErrorPanel error={error} /> : null;
+
   const problems = visibleProblems(data);
   return (
     <>
-      <Headline data={data} problems={problems} />
+      <Headline data={data} problems={problems} apps={urgent} total={total} />
       <UpgradeNotice />
-      <div class="cols">
-        <div class="stack">
-          {data.Jobs === 0 && <Welcome />}
-          <section class="panel" aria-label="Problems">
-            {problems.length > 0 ? (
-              <ul>
-                {rootProblems(problems).map((p) => (
-                  <ProblemItem
-                    key={problemKey(p)}
-                    problem={p}
-                    consequences={problems.filter((x) => x.Cause && x.Cause === p.ID)}
-                  />
-                ))}
-                {data.More ? (
-                  <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li>
-                ) : null}
-              </ul>
-            ) : (
-              <div class="no-problems">
-                <StatusIcon state="complete" color="running" />
-                <p class="dim">
-                  <b>No problems</b>
-                  {data.Jobs > 0 ? "No job needs attention." : "No node or server needs attention."}
-                </p>
-              </div>
-            )}
-          </section>
-          {data.Warnings && (
-            <Panel title="Warnings">
-              <ul>
-                {data.Warnings.map((p) => (
-                  <ProblemItem key={problemKey(p)} problem={p} warning />
-                ))}
-              </ul>
-            </Panel>
-          )}
-          <Panel title="Last hour" note="changes above the line, failures below" end={<a href="events">Events</a>}>
-            <ActivityChart params={{ namespace: namespace.value }} barURL={eventsURL} />
-          </Panel>
-          <WatchedJobs data={data} />
-          <Jobs data={data} />
-          <SleepingJobs data={data} />
-        </div>
-        <div class="stack">
+      <div class="stack">
+        <Problems data={data} problems={problems} apps={urgent} />
+        {total === 0 ? <Welcome /> : <ApplicationList rows={rows} />}
+        <div class="cols">
           <Capacity data={data} />
-          <Servers data={data} />
-          <Peers />
+          <div class="stack">
+            <Servers data={data} />
+            <Peers />
+          </div>
         </div>
+        <Panel title="Last hour" note="changes above the line, failures below" end={<a href="events">Events</a>}>
+          <ActivityChart params={{ namespace: namespace.value }} barURL={eventsURL} />
+        </Panel>
       </div>
     </>
   );
 }
 
-function Headline({ data, problems }: { data: Overview; problems: Problem[] }) {
-  const a = data.Allocs;
-  const jobs = new Set(
-    problems
-      .flatMap((p) => (p.Subject.Type === "job" ? [{ Namespace: "", ...p.Subject }] : (p.Jobs ?? [])))
-      .filter((j) => ["*", j.Namespace].includes(namespace.value))
-      .map(jobID),
-  );
-  const affected = jobs.size > 0 ? `, ${pluralize(jobs.size, "job")} affected` : "";
-  const starting = namespace.value === "*" && a.Running < a.Wanted; // the counts cover all namespaces
+interface Health {
+  data: Overview;
+  problems: Problem[];
+  apps: ApplicationListItem[];
+}
+
+function countAffected(problems: Problem[], apps: ApplicationListItem[]): number {
+  const urls = problems.flatMap(({ Subject: { Type, ID, Namespace = "" }, Jobs = [] }) => {
+    if (Type === "stack") return applicationURL({ ID, Namespace });
+    return (Type === "job" ? [{ ID, Namespace }] : Jobs)
+      .filter((job) => ["*", job.Namespace].includes(namespace.value))
+      .map((job) => applicationLink(job, apps).url);
+  });
+  return new Set(urls).size;
+}
+
+function headline({ problems, apps }: Health): string {
+  if (problems.length > 0) {
+    const affected = countAffected(problems, apps);
+    const count = pluralize(rootProblems(problems).length, "problem");
+    return affected > 0 ? `${count}, ${pluralize(affected, "application")} affected` : count;
+  }
+
+  const deploying = apps.filter((app) => ["rollout", "starting"].includes(app.State)).map((app) => app.Name);
+  return deploying.length > 0 ? `Starting ${formatList([...new Set(deploying)], 2)}` : "No problems";
+}
+
+function Headline(p: Health & { total?: number }) {
+  const place = namespace.value === "*" ? `on ${pluralize(p.data.Nodes.Ready, "node")}` : `in ${namespace.value}`;
   return (
     <div class="title headline">
-      <h1>
-        {problems.length > 0
-          ? pluralize(rootProblems(problems).length, "problem") + affected
-          : starting
-            ? "Starting"
-            : "Cluster is healthy"}
-      </h1>
-      <p>
-        {a.Wanted === a.Running
-          ? `${pluralize(a.Running, "allocation")} on ${pluralize(data.Nodes.Ready, "node")}.`
-          : `${formatCount(a.Running)} of ${pluralize(a.Wanted, "allocation")} ready.`}
-        {a.Pending > 0 && ` ${formatCount(a.Pending)} ${a.Pending === 1 ? "is" : "are"} starting.`}
-      </p>
+      <h1>{headline(p)}</h1>
+      {!!p.total && <p>{`${pluralize(p.total, "application")} ${place}`}</p>}
+      {p.total !== 0 && <DeployButton />}
     </div>
   );
 }
 
-/** Lists the jobs that are being deployed and the user's favourites. */
-function WatchedJobs({ data }: { data: Overview }) {
-  const favouriteRefs = favourites().map((p) => ({
-    Namespace: p.slice(0, p.indexOf("/")),
-    ID: p.slice(p.indexOf("/") + 1),
-  }));
-  const deploying = data.Rollouts ?? [];
-  const jobs = useJobs([...deploying, ...favouriteRefs.filter((p) => !deploying.some((r) => jobID(r) === jobID(p)))]);
-  if (jobs.length === 0) return null;
-  const title = [deploying.length > 0 && "Active deployments", favouriteRefs.length > 0 && "Favorites"]
-    .filter(Boolean)
-    .join(" · ");
+/** The number of problems and warnings that leaves room for the applications on the first screen. */
+const maxShown = 3;
+
+function Problems({ data, problems, apps }: Health) {
+  const [showAll, setShowAll] = useState(false);
+  const roots = rootProblems(problems);
+  const warnings = (data.Warnings ?? []).filter(inSelectedNamespace);
+  const all = [...roots, ...warnings];
+  if (all.length === 0) return null;
+
+  const shown = showAll ? all : all.slice(0, maxShown);
+  const hidden = (list: Problem[], noun: string) => {
+    const count = list.filter((p) => !shown.includes(p)).length;
+    return count > 0 ? [pluralize(count, noun)] : [];
+  };
+  const more = [...hidden(roots, "more problem"), ...hidden(warnings, "more warning")];
   return (
-    <Panel title={title} end={<a href="jobs">All {pluralize(data.Jobs, "job")}</a>}>
-      <JobTable jobs={jobs} overview={data} />
-    </Panel>
-  );
-}
-
-const maxJobs = 8;
-
-function Jobs({ data }: { data: Overview }) {
-  const filter = 'ParentID == ""';
-  const params = { stale: true, namespace: namespace.value, sort: "Standing", per_page: maxJobs, filter };
-  const { data: jobs, total = 0 } = useQuery<JobListItem[]>(query("v1/jobs", params), 30_000, 3_000);
-  if (!jobs?.length) return null;
-  return (
-    <Panel title="Jobs" end={total > jobs.length && <a href="jobs">All {pluralize(total, "job")}</a>}>
-      <JobTable jobs={jobs} overview={data} />
-    </Panel>
-  );
-}
-
-const maxSleeping = 5;
-
-/** Lists the jobs that have a group that is scaled to zero. */
-function SleepingJobs({ data }: { data: Overview }) {
-  const filter = "any JobSummary.Summary as _, group { group.Sleeping == true }";
-  const params = { stale: true, namespace: namespace.value, sort: "Name", per_page: maxSleeping, filter };
-  const { data: jobs, total = 0 } = useQuery<JobListItem[]>(query("v1/jobs", params), 30_000, 5_000);
-  if (!jobs?.length) return null;
-  return (
-    <Panel
-      title="Sleeping"
-      note="scaled to zero until a request arrives"
-      end={total > jobs.length && `first ${jobs.length} of ${formatCount(total)}`}
-    >
-      <JobTable jobs={jobs} overview={data} />
-    </Panel>
+    <section class="panel" aria-label={roots.length > 0 ? "Problems" : "Warnings"}>
+      <ul>
+        {shown.map((p) => (
+          <ProblemItem
+            key={problemKey(p)}
+            problem={p}
+            compact
+            apps={apps}
+            warning={warnings.includes(p)}
+            consequences={problems.filter((x) => x.Cause && x.Cause === p.ID)}
+          />
+        ))}
+        {data.More && more.length === 0 ? (
+          <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li>
+        ) : null}
+        {all.length > maxShown && (
+          <li class="summary">
+            <button type="button" class="link" aria-expanded={showAll} onClick={() => setShowAll(!showAll)}>
+              {showAll ? "Show fewer" : `Show ${formatList(more)}`}
+            </button>
+          </li>
+        )}
+      </ul>
+    </section>
   );
 }
 
@@ -188,12 +159,12 @@ function Capacity({ data }: { data: Overview }) {
         <Summary state={n > 0 && !fragile ? "complete" : "blocked"}>
           {n > 0 ? (
             <>
-              <b>Spare memory for {pluralize(n, "node failure")}.</b> The remaining nodes can hold all
-              allocations{fragile && ", but none can move if a server fails"}.
+              <b>Spare memory for {pluralize(n, "node failure")}.</b> The remaining nodes can run all
+              applications{fragile && ", but none can move if a server fails"}.
             </>
           ) : (
             <>
-              <b>No spare capacity.</b> If a node fails, the others do not have enough memory for its allocations.
+              <b>No spare capacity.</b> If a node fails, the others do not have enough memory for what it runs.
             </>
           )}
         </Summary>

@@ -64,7 +64,7 @@ export function ServicesPage() {
           <a class="name" href={serviceURL(s.ServiceName, s.Namespace)}>
             {s.ServiceName}
           </a>
-          {showNamespace && <small class="wide"> {s.Namespace}</small>}
+          {showNamespace && <small> {s.Namespace}</small>}
         </>
       ),
     },

@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { type ApiError, filterString, query, read } from "../api";
 import { missingPermission, useSelf } from "../auth";
 import { namespace } from "../overview";
+import { NarrowNamespace } from "../components/common";
 import { type Column, PagedTable } from "../components/table";
 import { getParam, setParam, variableURL } from "../router";
 import type { VariableMetadata } from "../types";
@@ -11,18 +12,26 @@ import { formatAge, pluralize, formatDate } from "../format";
 import { NoAccess } from "../variables/common";
 import { NewVariable } from "../variables/form";
 
-const columns: Column<VariableMetadata>[] = [
-  {
-    title: "Path",
-    sortBy: "Path",
-    cell: (v) => (
+/** Matches the paths at which deployments store env files. Each change of a value gets a new path. */
+const envFilePath = /^nomad\/jobs\/(.+)\/env-file\/(v-[a-z2-7]{10})$/;
+
+function VariableName({ variable: v }: { variable: VariableMetadata }) {
+  const [, app, id] = envFilePath.exec(v.Path) ?? [];
+  return (
+    <>
       <a class="name" href={variableURL(v.Path, v.Namespace)}>
-        {v.Path}
+        {app ? `Env file of ${app}` : v.Path}
       </a>
-    ),
-  },
+      <NarrowNamespace name={v.Namespace} />
+      {app && <small class="wide"> {id}</small>} {v.CurrentEnvFile && <span class="tag">current</span>}
+    </>
+  );
+}
+
+const columns: Column<VariableMetadata>[] = [
+  { title: "Path", sortBy: "Path", tooltip: (v) => v.Path, cell: (v) => <VariableName variable={v} /> },
   { title: "Namespace", sortBy: "Namespace", class: "wide", width: "20%", cell: (v) => v.Namespace },
-  { title: "Version", class: "num", width: "88px", cell: (v) => v.Version },
+  { title: "Version", class: "wide num", width: "88px", cell: (v) => v.Version },
   {
     title: "Updated",
     sortBy: "-ModifyTime",
@@ -95,7 +104,7 @@ export function VariablesPage() {
       </div>
       <PagedTable<VariableMetadata>
         label="Variables"
-        defaultSort="Path"
+        defaultSort="Namespace"
         columns={columns}
         onTotal={setTotal}
         id={(v) => `${v.Namespace}/${v.Path}`}

@@ -95,7 +95,7 @@ function ProblemSummary({ problem: p, base }: { problem: Problem; base: string }
     <li class="problem">
       <StatusIcon state={problemIcon(p)} />
       <h2>
-        <Title problem={p} base={base} />
+        <Title problem={p} base={base} apps={[]} />
       </h2>
       {p.Since ? <Ago at={p.Since} prefix="for " /> : <span />}
       <p class="cause">{withCheckDisplayNames(p.Why)}</p>

@@ -1,5 +1,6 @@
 // Names, URLs and table columns that the views of volumes share.
 import { query } from "../api";
+import { NarrowNamespace } from "../components/common";
 import { Status, type State } from "../components/icons";
 import type { Column } from "../components/table";
 import { formatBytes, formatMiB } from "../format";
@@ -48,9 +49,12 @@ export const volumeColumns = {
     sortBy: "Name",
     tooltip: (v) => v.Name,
     cell: (v) => (
-      <a class="name" href={volumeURL(v)}>
-        {v.Name}
-      </a>
+      <>
+        <a class="name" href={volumeURL(v)}>
+          {v.Name}
+        </a>
+        <NarrowNamespace name={v.Namespace} />
+      </>
     ),
   },
   status: { title: "Status", sortBy: "Status", width: "170px", cell: (v) => <VolumeStatus volume={v} /> },
