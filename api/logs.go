@@ -37,6 +37,8 @@ type LogLine struct {
 	Incomplete bool `json:",omitempty"`
 	// Copied is set with a Note that announces a server's copy of the logs of a node.
 	Copied bool `json:",omitempty"`
+	// Job is the ID of the allocation's job. It is set only in a stream of several jobs or of runs.
+	Job string `json:",omitempty"`
 }
 
 // JobLogsRequest selects the logs of a job to merge into one stream.
@@ -92,10 +94,11 @@ func logRoutes() []Route {
 			Name: "job.logs", Method: get, Path: "/v1/job/{id}/logs",
 			Capability: CapReadLogs, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Stream: true,
 			Query: []string{"task", "type", "follow", "offset", "tail", "origin", "since", "previous", "group", "alloc",
-				"all", "match", "plain", "changed_after"},
+				"all", "match", "plain", "changed_after", "with", "recent"},
 			Media: []string{MediaLines, "text/plain"}, Response: reflect.TypeFor[LogLine](),
 			Doc: "stream the merged logs of a job's allocations as newline-delimited JSON or plain text; ?match=text " +
-				"or ?match=/regexp/ filters the lines",
+				"or ?match=/regexp/ filters the lines; ?with=JOB adds other jobs; ?recent adds the jobs' " +
+				"active and last three runs, and the last allocation of each group that has none running",
 		},
 		{
 			Name: "node-protocol.logs", Method: put, Path: "/v1/node-protocol/logs", Peer: PeerServer,

@@ -35,6 +35,7 @@ const (
 type jobLogs struct {
 	call  *call
 	req   *api.JobLogsRequest
+	scope logScope
 	state State
 	nodes *api.Client // client for the peer listener of any agent
 	out   *logWriter
@@ -52,6 +53,7 @@ type jobLogs struct {
 // logName is the label of an allocation's lines.
 type logName struct {
 	alloc     string
+	job       string
 	multiTask bool // the allocation has several tasks, so the task name is appended
 }
 
@@ -115,7 +117,7 @@ func (j *jobLogs) fixed() bool { return len(j.req.Allocs) > 0 && j.req.After == 
 
 // finished reports whether no more lines can arrive.
 func (j *jobLogs) finished() bool {
-	if j.parts > 0 || len(j.failed) > 0 {
+	if j.parts > 0 || len(j.failed) > 0 || j.scope.merges() {
 		return false
 	}
 	snap := j.state.Snapshot()
@@ -165,15 +167,17 @@ func (j *jobLogs) open(ctx context.Context, first bool) (parts []*nodeLogs) {
 // choose selects the allocations that have not been seen yet. While following, it includes every new allocation,
 // however short-lived.
 func (j *jobLogs) choose(snap *state.Snapshot, first bool) (chosen []*state.Alloc) {
-	for a := range snap.AllocsByJob(j.req.Namespace, j.req.JobID) {
+	allocs, last := j.scope.allocs(snap, first)
+	for _, a := range allocs {
 		if _, known := j.known[a.ID]; known || a.TaskStates.Len() == 0 {
 			continue
 		}
-		if !j.wants(snap, a, first) || isPurged(snap, a) || j.req.Group != "" && a.TaskGroup != j.req.Group {
+		wanted := j.wants(snap, a, first) || (last[a.ID] && !j.fixed())
+		if !wanted || isPurged(snap, a) || j.req.Group != "" && a.TaskGroup != j.req.Group {
 			j.known[a.ID] = logName{}
 			continue
 		}
-		j.known[a.ID] = logName{fmt.Sprintf("%s[%d]", a.TaskGroup, a.Index), a.TaskStates.Len() > 1}
+		j.known[a.ID] = logName{fmt.Sprintf("%s[%d]", a.TaskGroup, a.Index), a.JobID, a.TaskStates.Len() > 1}
 		chosen = append(chosen, a)
 	}
 	slices.SortFunc(chosen, func(a, b *state.Alloc) int {
@@ -325,7 +329,7 @@ func (j *jobLogs) sendBacklog(ctx context.Context, parts []*nodeLogs) error {
 
 // follow sends new lines until the set of allocations may have changed.
 func (j *jobLogs) follow(ctx context.Context) error {
-	w := j.state.Watch(state.KeyJobAllocs(j.req.Namespace, j.req.JobID), state.KeyJob(j.req.Namespace, j.req.JobID))
+	w := j.state.Watch(j.scope.keys(j.state.Snapshot())...)
 	defer w.Stop()
 	j.open(ctx, false)
 	for {
@@ -386,6 +390,9 @@ func (j *jobLogs) send(p *nodeLogs, line api.LogLine) error {
 	line.Name = name.alloc
 	if name.multiTask {
 		line.Name += " " + line.Task
+	}
+	if j.scope.merges() {
+		line.Job = name.job
 	}
 	return j.out.add(line)
 }

@@ -141,8 +141,13 @@ func readJobLogs(c *call) error {
 		LogsRequest: p.logs(), Namespace: c.opts.namespace, JobID: c.id(), Group: c.query.Get("group"),
 		Allocs: c.query["alloc"], All: p.flag("all"), Match: c.query["match"], After: p.uint("changed_after"),
 	}
+	snap, with := c.s.b.State.Snapshot(), c.query["with"]
+	scope := logScope{req.Namespace, append([]string{req.JobID}, with...), p.flag("recent"), snap.Index()}
 	if p.err != nil {
 		return p.err
+	}
+	if len(with) > maxLogJobs {
+		return api.NewError(api.CodeInvalid, "", "with names %d jobs, the limit is %d", len(with), maxLogJobs)
 	}
 	if !c.query.Has("type") {
 		req.Type = "" // both stdout and stderr
@@ -150,8 +155,10 @@ func readJobLogs(c *call) error {
 	if _, err := req.Matcher(); err != nil {
 		return err
 	}
-	if c.s.b.State.Snapshot().Job(req.Namespace, req.JobID) == nil {
-		return errJobNotFound(req.Namespace, req.JobID)
+	for _, id := range scope.ids {
+		if snap.Job(req.Namespace, id) == nil {
+			return errJobNotFound(req.Namespace, id)
+		}
 	}
 	ctx, cancel := c.untilShutdown()
 	defer cancel()
@@ -160,7 +167,7 @@ func readJobLogs(c *call) error {
 		return err
 	}
 	j := &jobLogs{
-		call: c, req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
+		call: c, req: req, scope: scope, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
 		offsets:     map[stream]int64{},
 		unreachable: map[string]bool{}, events: make(chan logEvent, maxPendingLogEvents),
 	}
