@@ -9,6 +9,8 @@ export interface LogSource {
   namespace: string;
   allocs?: string[]; // if omitted: all running allocations, and those that start later
   all?: boolean; // include stopped allocations
+  with?: string[]; // other jobs of the namespace
+  recent?: boolean; // include recent runs, and the last allocation of each group that has none running
   group?: string;
   task?: string;
   streams: number; // approximate number of log streams, among which the initial tail is divided
@@ -38,6 +40,7 @@ export function logsPath(
     namespace: source.namespace,
     stale: true,
     all: source.all,
+    recent: source.recent,
     group: source.group,
     task: source.task,
     type: filter.type,
@@ -45,8 +48,8 @@ export function logsPath(
     since: filter.from ? new Date(filter.from).toISOString() : "",
     ...extra,
   });
-  const lists = [...(source.allocs ?? []).map((id) => ["alloc", id]), ...filter.match.map((m) => ["match", m])];
-  return path + lists.map(([name, value]) => `&${name}=${encodeURIComponent(value!)}`).join("");
+  const lists = Object.entries({ alloc: source.allocs, with: source.with, match: filter.match });
+  return path + lists.flatMap(([name, list]) => (list ?? []).map((v) => `&${name}=${encodeURIComponent(v)}`)).join("");
 }
 
 /**
@@ -140,6 +143,7 @@ const emptyLine: LogLine = {
   Approximate: false,
   Incomplete: false,
   Copied: false,
+  Job: "",
 };
 
 const whenVisible = () =>

@@ -9,6 +9,7 @@ import "./ingress.mjs";
 import "./edit.mjs";
 import "./job.mjs";
 import "./jobpage.mjs";
+import "./application.mjs";
 import "./change.mjs";
 import "./variables.mjs";
 import "./logspage.mjs";

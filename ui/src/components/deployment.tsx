@@ -15,7 +15,7 @@ const updateDeployment = (d: DeploymentView, verb: string, body?: object) =>
   write(query(`v1/deployment/${verb}/${d.ID}`, { namespace: d.Namespace }), body);
 
 /** Renders an active deployment, or a failed one that has not recovered. */
-export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; allocs: JobAllocs }) {
+export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; allocs: JobAllocs; of: string }) {
   const { deployment: d, job, allocs } = p;
   const verdict = verdictOf(d);
   const active = isActive(verdict);
@@ -31,7 +31,7 @@ export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; a
   };
   const canaries = groups.filter(([, g]) => g.DesiredCanaries > 0 && !g.Promoted);
   return (
-    <Panel title="Deployment" note={`version ${d.JobVersion}${verdict.Code === "paused" ? ", paused" : ""}`}>
+    <Panel title={`Deployment${p.of}`} note={`version ${d.JobVersion}${verdict.Code === "paused" ? ", paused" : ""}`}>
       <table>
         <colgroup>
           <col style={{ width: "22%" }} />

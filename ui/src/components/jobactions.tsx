@@ -1,14 +1,14 @@
 // Actions on a job.
 import { ApiError, query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
-import { jobPath, namespaceFlag } from "../jobs/address";
+import { jobCommand, jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";
 import { editableTasks } from "../deploy/existing";
 import { ChangeImageTag } from "../deploy/imagetag";
 import { RollBack } from "../jobs/revert";
 import { routeTargets, useJobServices } from "../jobs/urls";
 import { navigate, editJobURL, jobFormURL, jobURL, logsURL } from "../router";
-import type { AllocListItem, DeploymentView, DispatchAnswer, JobView } from "../types";
+import type { AllocListItem, DeploymentView, DispatchAnswer, JobRef, JobView } from "../types";
 import { formatList, pluralize, shellQuote } from "../format";
 import { Action } from "./dialog";
 import { FavouriteButton } from "./favourite";
@@ -33,22 +33,14 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
         </a>
       )}
       {job.Version > 0 && <RollBack job={job} deployments={deployments} />}
-      {!job.Stop && job.ParameterizedJob && <Dispatch job={job} />}
+      {!job.Stop && job.ParameterizedJob && <Dispatch job={job} primary />}
       {!job.Stop && job.Periodic && (
-        <Action
-          label="Run now"
+        <RunNow
+          job={job}
+          name={job.Name}
           primary={!job.ParameterizedJob}
-          capability="dispatch-job"
-          namespace={job.Namespace}
-          title={`Run ${job.Name} now?`}
-          command={`drover job periodic force${flag} ${shellQuote(job.ID)}`}
-          run={async () => {
-            const run = await write<DispatchAnswer>(jobPath(job, "/periodic/force"));
-            navigate(jobURL(run.DispatchedJobID, run.Namespace));
-          }}
-        >
-          This starts an additional run. The schedule is not affected.
-        </Action>
+          onRun={(run) => navigate(jobURL(run, job.Namespace))}
+        />
       )}
       {job.Stop && !job.ReplacedBy?.length ? (
         <Action
@@ -122,6 +114,23 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
         <FavouriteButton job={job} />
       </MoreActions>
     </div>
+  );
+}
+
+/** Starts a run of a periodic job. onRun receives the ID of the run. */
+export function RunNow(p: { job: JobRef; name: string; primary?: boolean; onRun: (id: string) => void }) {
+  return (
+    <Action
+      label="Run now"
+      primary={p.primary}
+      capability="dispatch-job"
+      namespace={p.job.Namespace}
+      title={`Run ${p.name} now?`}
+      command={jobCommand("periodic force", p.job)}
+      run={async () => p.onRun((await write<DispatchAnswer>(jobPath(p.job, "/periodic/force"))).DispatchedJobID)}
+    >
+      This starts an additional run. The schedule is not affected.
+    </Action>
   );
 }
 

@@ -1,5 +1,6 @@
 // A log viewer that merges the logs of a job's allocations into one stream, which can be searched while it is followed.
 import "./logs.css";
+import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError, apiBase, query } from "../api";
 import { type LogSource, logsPath, maxLines, readLogs, type LogFilter } from "../logreader";
@@ -34,22 +35,29 @@ const defaults: LogSettings = {
   raw: false,
 };
 
+interface LogsProps {
+  source: LogSource;
+  title?: string;
+  note?: string;
+  nameOf?: (l: LogLine) => string; // replaces the label of each line
+  children?: ComponentChildren; // controls that select the source
+}
+
 /** The logs as a panel of another page. */
-export function Logs(p: { source: LogSource; title?: string; note?: string }) {
+export function Logs(p: LogsProps) {
   const [settings, setSettings] = useState(defaults);
   const onChange = (update: Partial<LogSettings>) => setSettings((old) => ({ ...old, ...update }));
   return <LogViewer {...p} settings={settings} onChange={onChange} />;
 }
 
-export function LogViewer(p: {
-  source: LogSource;
-  title?: string;
-  note?: string;
+interface LogViewerProps extends LogsProps {
   settings: LogSettings;
   onChange: (update: Partial<LogSettings>) => void;
   moment?: string; // the lineID of a line to scroll to
   fullPage?: boolean;
-}) {
+}
+
+export function LogViewer(p: LogViewerProps) {
   const { source, settings: s, title = "Logs" } = p;
   const [typed, setTyped] = useState(s.search);
   const [paused, setPaused] = useState(false);
@@ -92,8 +100,9 @@ export function LogViewer(p: {
         <span class="end" role="status">
           {statusText(filter, paused, log)}
         </span>
-        {!p.fullPage && <a href={query(pageURL, { alloc, ...s, from: s.from || "" })}>Full page</a>}
+        {!p.fullPage && !source.recent && <a href={query(pageURL, { alloc, ...s, from: s.from || "" })}>Full page</a>}
       </div>
+      {p.children}
       <div class="toolbar">
         <input
           class="field"
@@ -154,7 +163,9 @@ export function LogViewer(p: {
           raw: s.raw,
           search: s.search,
           moment: p.moment ?? "",
-          pageURL,
+          job: source.job,
+          namespace: source.namespace,
+          nameOf: p.nameOf,
         }}
         nowrap={s.nowrap}
         log={log}
@@ -335,7 +346,9 @@ interface LineStyle {
   raw: boolean;
   search: string;
   moment: string;
-  pageURL: string;
+  job: string;
+  namespace: string;
+  nameOf?: (l: LogLine) => string;
 }
 
 const lineID = (l: LogLine) => `${shortID(l.Alloc)}.${l.Task}.${l.Stream}.${l.Offset}`;
@@ -343,8 +356,8 @@ const lineID = (l: LogLine) => `${shortID(l.Alloc)}.${l.Task}.${l.Stream}.${l.Of
 const sourceColours = ["blue", "magenta", "green", "yellow", "cyan"];
 
 /** Returns a colour for an allocation that its replacement inherits and that differs from its neighbours'. */
-const colourOf = (l: LogLine) =>
-  sourceColours[[...l.Name].reduce((sum, c) => sum + c.charCodeAt(0), 0) % sourceColours.length];
+const colourOf = (name: string) =>
+  sourceColours[[...name].reduce((sum, c) => sum + c.charCodeAt(0), 0) % sourceColours.length];
 
 /** A block of lines, which re-renders only when its lines or their style change. */
 function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
@@ -361,7 +374,8 @@ function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
             );
           const { text, error } = formatLine(l.Line, style.raw, pattern);
           const linked = lineID(l) === style.moment;
-          const link = query(style.pageURL, { at: Math.floor(l.Time / 1e6), line: lineID(l) });
+          const name = style.nameOf?.(l) ?? l.Name;
+          const link = query(logsURL(l.Job || style.job, style.namespace), { at: Math.floor(l.Time / 1e6), line: lineID(l) });
           const date = dateFormat.format(l.Time / 1e6);
           const caveat = l.Approximate ? ". The time is approximate: the agent was down or outdated." : "";
           return (
@@ -373,8 +387,8 @@ function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
               {style.label === "task" ? (
                 l.Name.includes(" ") && <b>{l.Task}</b>
               ) : (
-                <b class={`ansi-${colourOf(l)}`}>
-                  {l.Name}
+                <b class={`ansi-${colourOf(name)}`}>
+                  {name}
                   {style.label === "id" && <small> {shortID(l.Alloc)}</small>}
                 </b>
               )}

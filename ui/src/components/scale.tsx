@@ -1,46 +1,54 @@
 // Manual scaling of a task group.
 import { useState } from "preact/hooks";
 import { write } from "../api";
-import type { JobView, TaskGroup } from "../types";
+import type { JobRef, JobView, TaskGroup } from "../types";
 import { formatCount, shellQuote } from "../format";
 import { Action } from "./dialog";
-import { jobPath, namespaceFlag } from "../jobs/address";
+import { jobCommand, jobPath, useJob } from "../jobs/address";
 import { PlanPreview } from "./plan";
 import { jobSpec } from "./submission";
 
 /** Reports whether the autoscaler sets the count of a group. */
 export const isAutomatic = (g: TaskGroup) => Boolean(g.Scaling?.Enabled && g.Scaling.Policy);
 
-const scaleCommand = (job: JobView, group: TaskGroup, count: number | string) =>
-  `drover job scale${namespaceFlag(job.Namespace)} ${shellQuote(job.ID)} ${shellQuote(group.Name)} ${count}`;
+const scaleCommand = (job: JobRef, group: string, count: number | string) =>
+  `${jobCommand("scale", job)} ${shellQuote(group)} ${count}`;
 
-/** Changes the count of a group. */
-export function Scale({ job, group }: { job: JobView; group: TaskGroup }) {
+/** Changes the count of a group. It reads the job only while the dialog is open. */
+export function Scale(p: { job: JobRef; group: string; title?: string }) {
+  const [open, setOpen] = useState(false);
+  const { data: job, error } = useJob(open ? p.job : null);
+  const group = job?.TaskGroups?.find((g) => g.Name === p.group);
   const [entered, setEntered] = useState<number>();
-  const count = entered ?? group.Count; // the autoscaler may change it while the dialog is open
-  const bounds = group.Scaling;
+  const count = entered ?? group?.Count ?? NaN; // the autoscaler may change it while the dialog is open
+  const bounds = group?.Scaling;
   const valid = Number.isInteger(count) && count >= (bounds?.Min ?? 0) && count <= (bounds?.Max ?? Infinity);
-  const changed = valid && count !== group.Count;
+  const changed = job && group && valid && count !== group.Count;
   return (
     <Action
       label="Scale"
       capability="scale-job"
-      namespace={job.Namespace}
-      title={`Scale group ${group.Name}`}
-      ready={changed}
-      command={scaleCommand(job, group, valid ? count : "…")}
-      onOpen={() => setEntered(undefined)}
-      run={() => write(jobPath(job, "/scale"), { Count: count, Target: { Group: group.Name } })}
+      namespace={p.job.Namespace}
+      title={p.title ?? `Scale group ${p.group}`}
+      ready={Boolean(changed)}
+      command={scaleCommand(p.job, p.group, valid ? count : "…")}
+      onOpen={() => {
+        setEntered(undefined);
+        setOpen(true);
+      }}
+      onClose={() => setOpen(false)}
+      run={() => write(jobPath(p.job, "/scale"), { Count: count, Target: { Group: p.group } })}
     >
+      {error && <p class="failed">{error.message}</p>}
       <label class="form-row">
-        <span>Count (currently {group.Count})</span>
+        <span>Count (currently {group?.Count ?? "…"})</span>
         <input
           class="field"
           type="number"
           min={bounds?.Min ?? 0}
           max={bounds?.Max}
-          aria-invalid={!valid}
-          value={count}
+          aria-invalid={group && !valid}
+          value={Number.isNaN(count) ? undefined : count}
           onInput={(e) => setEntered(e.currentTarget.valueAsNumber)}
         />
       </label>
@@ -81,7 +89,7 @@ export function ResumeAutoscaling({ job, group }: { job: JobView; group: TaskGro
       capability="scale-job"
       namespace={job.Namespace}
       title={`Resume autoscaling of group ${group.Name}?`}
-      command={scaleCommand(job, group, "auto")}
+      command={scaleCommand(job, group.Name, "auto")}
       run={() => write(jobPath(job, "/scale"), { Auto: true, Target: { Group: group.Name } })}
     >
       This ends the override. The count follows the load again, within the bounds of the scaling block.

@@ -10,10 +10,12 @@ import { inRegion, shortID } from "../format";
 /** Splits a command line into arguments, honoring quotes. */
 const splitArgs = (text: string) => [...text.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map((m) => m[1] ?? m[2] ?? m[3]!);
 
-export function TerminalPanel({ alloc }: { alloc: AllocView }) {
+/** Opens a shell in mainTask, or else in the first running task. */
+export function TerminalPanel({ alloc, mainTask }: { alloc: AllocView; mainTask?: string }) {
   const states = alloc.TaskStates ?? {};
   const tasks = Object.keys(states).sort();
-  const [task, setTask] = useState(tasks.find((t) => states[t]!.State === "running") ?? tasks[0] ?? "");
+  const running = tasks.filter((t) => states[t]!.State === "running");
+  const [task, setTask] = useState(running.find((t) => t === mainTask) ?? running[0] ?? tasks[0] ?? "");
   const [command, setCommand] = useState("");
   const [run, setRun] = useState({ n: 0, command: "" });
   const [status, setStatus] = useState<TerminalStatus>({});

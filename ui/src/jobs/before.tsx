@@ -8,7 +8,7 @@ import type { JobView } from "../types";
 import { useJobAllocs } from "./allocs";
 import { useVersions } from "./revert";
 
-export function BeforeCommand({ job }: { job: JobView }) {
+export function BeforeCommand({ job, of }: { job: JobView; of: string }) {
   const previous = useVersions(job)?.Versions?.find((v) => v.Version < job.Version && v.Rollout?.Status === "failed");
   const version = job.JobSummary.Condition?.Code === "rolled_back" ? previous : job;
   const noLogs = useMissingPermission("read-logs", job.Namespace);
@@ -22,7 +22,7 @@ export function BeforeCommand({ job }: { job: JobView }) {
   return (
     <div class="before">
       <Panel
-        title="Before deployment"
+        title={`Before deployment${of}`}
         note={`version ${version!.Version}`}
         end={run.JobID && <a href={jobURL(run.JobID, job.Namespace)}>View run</a>}
       >
@@ -30,14 +30,15 @@ export function BeforeCommand({ job }: { job: JobView }) {
         <Summary state={failed ? "failed" : "pending"}>
           {failed ? capitalize(rollout.Description || "the deployment failed") : progress}
         </Summary>
-        {run.JobID && !noLogs && <Output key={run.JobID} run={run.JobID} namespace={job.Namespace} />}
+        {run.JobID && !noLogs && <Output key={run.JobID} run={run.JobID} namespace={job.Namespace} of={of} />}
       </Panel>
     </div>
   );
 }
 
-function Output({ run, namespace }: { run: string; namespace: string }) {
+function Output({ run, namespace, of }: { run: string; namespace: string; of: string }) {
   const allocs = useJobAllocs(run, namespace).items.filter((a) => a.ClientStatus !== "pending");
   if (allocs.length === 0) return null;
-  return <Logs title="Output" source={{ job: run, namespace, allocs: allocs.map((a) => a.ID), streams: 2 }} />;
+  const source = { job: run, namespace, allocs: allocs.map((a) => a.ID), streams: 2 };
+  return <Logs title={`Output${of}`} source={source} />;
 }

@@ -9,7 +9,7 @@ import type { DispatchAnswer, JobView } from "../types";
 
 const maxPayload = 16 * 1024;
 
-export function Dispatch({ job }: { job: JobView }) {
+export function Dispatch({ job, primary }: { job: JobView; primary?: boolean }) {
   const config = job.ParameterizedJob!;
   const required = config.MetaRequired ?? [];
   const names = [...required, ...(config.MetaOptional ?? [])];
@@ -32,7 +32,7 @@ export function Dispatch({ job }: { job: JobView }) {
   return (
     <Action
       label="Dispatch"
-      primary
+      primary={primary}
       capability="dispatch-job"
       namespace={job.Namespace}
       title={`Dispatch ${job.Name}`}

@@ -10,7 +10,8 @@ import type { AllocView, JobView } from "../types";
 import type { Failure } from "./lastfailure";
 
 /** Shows a failure with the task's last output. Only a current failure is coloured. */
-export function JobFailure({ job, failure, current }: { job: JobView; failure: Failure; current: boolean }) {
+export function JobFailure(p: { job: JobView; failure: Failure; current: boolean; of?: string }) {
+  const { job, failure, current, of = "" } = p;
   const { alloc: a, task, event } = failure;
   const exited = event.Type === "Terminated";
   // Lists omit the output. The previous allocation's output stays on screen while that of another one loads.
@@ -21,9 +22,9 @@ export function JobFailure({ job, failure, current }: { job: JobView; failure: F
   const output = [...(crash?.Stdout ?? []), ...(crash?.Stderr ?? [])];
   const version = a.JobVersion === job.Version ? "" : `, version ${a.JobVersion}`;
   return (
-    <section class="panel failure" aria-label="Last failure">
+    <section class="panel failure" aria-label={`Last failure${of}`}>
       <div class="head">
-        <h2>Last failure</h2>
+        <h2>Last failure{of}</h2>
         <span class="dim">
           <Ago at={event.Time} /> ago{version}
         </span>

@@ -24,7 +24,8 @@ export function useJobProblems(ID: string, Namespace: string): FoundProblems | u
 }
 
 /** Lists problems and warnings. Set hideOutput if the page already has the output of the failed task. */
-export function Problems({ job, found, hideOutput }: { job: JobView; found: FoundProblems; hideOutput: boolean }) {
+export function Problems(props: { job: JobView; found: FoundProblems; hideOutput: boolean; of: string }) {
+  const { job, found, hideOutput, of } = props;
   // These kinds are shown in the deployment and scaling panels.
   const all = [...(found.Problems ?? []), ...(found.Warnings ?? [])].filter(
     (p) => !["promote", "scaling"].includes(p.Kind),
@@ -33,7 +34,7 @@ export function Problems({ job, found, hideOutput }: { job: JobView; found: Foun
   if (roots.length === 0 && !found.unread) return null;
 
   return (
-    <section class="panel" aria-label="Problem">
+    <section class="panel" aria-label={`Problem${of}`}>
       <ul>
         {roots.map((p) => {
           const own = p.Subject.Type === "job" && p.Subject.ID === job.ID;
@@ -41,7 +42,7 @@ export function Problems({ job, found, hideOutput }: { job: JobView; found: Foun
             <ProblemItem
               key={problemKey(p)}
               problem={{ ...p, Jobs: undefined, Tail: own && hideOutput ? undefined : p.Tail }}
-              onSubjectPage={own}
+              onSubjectPage={own && !of}
               warning={found.Warnings?.includes(p)}
               consequences={all.filter((x) => x.Cause && x.Cause === p.ID)}
             />

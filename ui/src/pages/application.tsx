@@ -1,8 +1,15 @@
 // The page of an application: its header and tabs.
-import { type ApplicationTab, applicationURL, useApplication } from "../apps/application";
-import { ErrorPanel } from "../components/common";
+import "./application.css";
+import { Restart, Start, Stop, useApplicationJobs } from "../apps/actions";
+import { type ApplicationTab, applicationAddresses, applicationURL, useApplication } from "../apps/application";
+import { OverviewTab } from "../apps/overview";
+import { ShellLink, ShellTab } from "../apps/shell";
+import { Update } from "../apps/update";
+import { Ago, ErrorPanel } from "../components/common";
+import { FavouriteButton } from "../components/favourite";
 import { lazy } from "../components/lazy";
 import { currentLocation, parseNamespacedID } from "../router";
+import type { ApplicationView } from "../types";
 
 const SettingsTab = lazy(async () => (await import("../apps/settings")).SettingsTab);
 const ReleasesTab = lazy(async () => (await import("../apps/releases")).ReleasesTab);
@@ -15,17 +22,40 @@ const tabs: [ApplicationTab | undefined, string][] = [
   ["data", "Data"],
 ];
 
+const maxAddresses = 2;
+
 /** The id has the form "shop@default". */
 export function ApplicationPage({ id }: { id: string }) {
   const { name, namespace } = parseNamespacedID(id);
   const { data: app, error } = useApplication({ ID: name, Namespace: namespace });
-  if (!app) return error ? <ErrorPanel error={error} /> : <p class="dim">Loading…</p>;
+  const jobs = useApplicationJobs(app);
+  if (!app && error) return <ErrorPanel error={error} />;
+  if (!app || !jobs) return <p class="dim">Loading…</p>;
 
-  const tab = tabs.find(([part]) => part === currentLocation.value.path[2])?.[0];
+  const segment = currentLocation.value.path[2];
+  const tab = segment === "shell" ? segment : tabs.find(([part]) => part === segment)?.[0];
   return (
     <>
-      <div class="title">
+      <ul class="crumbs">
+        <li>
+          <a href="./">Applications</a>
+        </li>
+        <li>Namespace {app.Namespace}</li>
+      </ul>
+      <div class="title app-title">
         <h1>{app.Name}</h1>
+        <p>
+          {app.State}
+        </p>
+        <Facts app={app} />
+        <div class="buttons actions">
+          <Update app={app} jobs={jobs} />
+          <Start app={app} jobs={jobs} />
+          <ShellLink app={app} />
+          <Restart app={app} jobs={jobs} />
+          <Stop app={app} jobs={jobs} />
+          <FavouriteButton job={app} />
+        </div>
       </div>
       <nav class="tabs" aria-label="Application">
         {tabs.map(([part, title]) => (
@@ -33,10 +63,54 @@ export function ApplicationPage({ id }: { id: string }) {
             {title}
           </a>
         ))}
+        {tab === "shell" && (
+          <a href={location.href} aria-current="page">
+            Shell
+          </a>
+        )}
       </nav>
+      {tab === undefined && <OverviewTab app={app} jobs={jobs} />}
       {tab === "settings" && <SettingsTab app={app} />}
       {tab === "releases" && <ReleasesTab app={app} />}
       {tab === "data" && <DataTab app={app} />}
+      {tab === "shell" && <ShellTab app={app} />}
     </>
+  );
+}
+
+/** Shows where the application is served, and which release runs. */
+function Facts({ app }: { app: ApplicationView }) {
+  const addresses = applicationAddresses(app);
+  const user = app.DeployedBy?.replace(/ \([\da-f]{8}\)$/, ""); // the ID of the token looks like a commit
+  return (
+    <ul class="app-facts" aria-label="Address and release">
+      {addresses.slice(0, maxAddresses).map((t) => (
+        <li key={t.label}>
+          {t.href ? (
+            <a href={t.href} target="_blank" rel="noopener noreferrer">
+              {t.label}
+            </a>
+          ) : (
+            t.label
+          )}
+        </li>
+      ))}
+      {addresses.length > maxAddresses && (
+        <li>
+          <a href={applicationURL(app, "settings")}>{addresses.length - maxAddresses} more</a>
+        </li>
+      )}
+      {app.Release != null && <li>Release v{app.Release}</li>}
+      {app.Commit && (
+        <li>
+          Commit <span class="mono">{app.Commit}</span>
+        </li>
+      )}
+      {app.DeployTime ? (
+        <li title={app.DeployedBy}>
+          Deployed <Ago at={app.DeployTime} /> ago{user && ` by ${user}`}
+        </li>
+      ) : null}
+    </ul>
   );
 }

@@ -1,5 +1,6 @@
 import "./job.css";
 import { filterString, query } from "../api";
+import { applicationOfJob, applicationURL } from "../apps/application";
 import { useMissingPermission } from "../auth";
 import { useQuery } from "../live";
 import { useOverview } from "../overview";
@@ -10,19 +11,15 @@ import { JobTable, countByState, jobStatus } from "../components/jobtable";
 import { lazy } from "../components/lazy";
 import { Logs } from "../components/logs";
 import { Status } from "../components/icons";
-import { PlacementFailures } from "../components/placementfailures";
-import { DeploymentPanel } from "../components/deployment";
 import { Scale } from "../components/scale";
 import { StaleVariables } from "../components/stalevariables";
 import { Versions } from "../components/versions";
-import { type JobAllocs, useJobAllocs } from "../jobs/allocs";
-import { BeforeCommand } from "../jobs/before";
+import type { JobAllocs } from "../jobs/allocs";
+import { Attention, useJobState } from "../jobs/attention";
 import { JobFailure } from "../jobs/failure";
-import { findLastFailure } from "../jobs/lastfailure";
-import { Problems, useJobProblems } from "../jobs/problems";
 import { JobSummary } from "../jobs/summary";
 import { parseNamespacedID, jobURL } from "../router";
-import type { AllocListItem, DeploymentView, Explanation, JobListItem, JobView, Overview } from "../types";
+import type { AllocListItem, JobListItem, JobView, Overview } from "../types";
 import { formatCount, pluralize, formatMiB } from "../format";
 
 const Scaling = lazy(async () => (await import("../components/scaling")).Scaling);
@@ -35,54 +32,44 @@ const maxRuns = 20;
 /** The job page. The id has Nomad's form, "web@default". */
 export function JobPage({ id }: { id: string }) {
   const { name, namespace } = parseNamespacedID(id);
-  const path = (tail = "") => query(`v1/job/${encodeURIComponent(name)}${tail}`, { namespace, stale: true });
   const { data: overview } = useOverview();
-  const { data: job, error } = useQuery<JobView>(path());
-  const allocs = useJobAllocs(name, namespace);
-  const { data: deployments } = useQuery<DeploymentView[]>(path("/deployments"));
+  const { state: loaded, error } = useJobState({ ID: name, Namespace: namespace });
   const noLogs = useMissingPermission("read-logs", namespace);
-  const found = useJobProblems(name, namespace);
-  if (!job && error) return <ErrorPanel error={error} />;
-  // These decide which panels come first, so a page without them would move.
-  if (!job || !found || allocs.loading) return <p class="dim">Loading…</p>;
+  if (!loaded) return error ? <ErrorPanel error={error} /> : <p class="dim">Loading…</p>;
 
-  const problems = found.Problems ?? [];
+  const { job, allocs, found, deployments, failure, failing } = loaded;
   const scaled = (job.TaskGroups ?? []).filter((g) => g.Scaling || g.Tasks?.some((t) => t.ScalingPolicies));
-  const { state, label } = jobStatus(job as never, problems[0]);
-  const deployment = deployments?.find((d) => d.JobVersion === job.Version);
-  const failure = findLastFailure(allocs.items);
-  // A failure is explained next to the problem that it causes. Afterwards it is history, and follows the logs.
-  const failing = problems.some((p) => p.AllocID) || deployment?.Status === "failed";
-  const lastFailure = failure && <JobFailure job={job} failure={failure} current={failing} />;
+  const { state, label } = jobStatus(job as never, found.Problems?.[0]);
   return (
     <>
       <ul class="crumbs">
         <li>
-          <a href="jobs">Jobs</a>
+          <a href="./">Applications</a>
+        </li>
+        <li>Namespace {namespace}</li>
+        <li>
+          <a href={applicationURL(applicationOfJob(name, namespace))}>
+            {job.Stack || job.ScheduleOf || job.ParentID || job.ID}
+          </a>
         </li>
         {job.ParentID && (
           <li>
-            <a href={jobURL(job.ParentID, namespace)}>{job.ParentID}</a>
+            <a href={jobURL(job.ParentID, namespace)}>Job {job.ParentID}</a>
           </li>
         )}
-        <li>{namespace}</li>
+        <li>{job.ParentID ? "Run" : "Job"}</li>
       </ul>
       <div class="title">
         <h1>{job.Name}</h1>
         <p>
           <Status state={state}>{label}</Status>
         </p>
-        <JobActions job={job} deployments={deployments ?? []} />
+        <JobActions job={job} deployments={deployments} />
       </div>
       <div class="cols job">
         <div class="stack">
           <div class="stack lead">
-            <Problems job={job} found={found} hideOutput={Boolean(failing && failure)} />
-            <BeforeCommand job={job} />
-            {failing && lastFailure}
-            {job.Blocked && <Unplaced path={path("/why")} />}
-            {mayHoldAllocs(job) && <Waiting path={path("/why")} />}
-            {deployment && !job.Stop && <DeploymentPanel deployment={deployment} job={job} allocs={allocs} />}
+            <Attention state={loaded} />
             {(job.Periodic || job.ParameterizedJob) && <Runs job={job} overview={overview} />}
             {allocs.items.length > 0 && !noLogs && <JobLogs job={job} allocs={allocs.items} />}
           </div>
@@ -92,12 +79,12 @@ export function JobPage({ id }: { id: string }) {
           {job.TaskGroups?.some((g) => g.Volumes) && <JobVolumes job={job} />}
           <StaleVariables job={job} />
           <Warnings allocs={allocs.items} />
-          {!failing && lastFailure}
+          {!failing && failure && <JobFailure job={job} failure={failure} current={false} />}
           {allocs.items.length > 0 && <JobCharts job={job} />}
         </div>
         <div class="stack">
           <JobSummary job={job} allocs={allocs.items} hosts={found} />
-          <Versions job={job} deployments={deployments ?? []} />
+          <Versions job={job} deployments={deployments} />
           <JobDetails job={job} />
           {job.Status !== "dead" && <Advice job={job} />}
         </div>
@@ -117,45 +104,6 @@ function Warnings({ allocs }: { allocs: AllocListItem[] }) {
   return warnings.length > 0 ? (
     <Panel title="Warnings">
       {[...new Set(warnings)].map((w) => (
-        <p key={w} class="empty wrap">
-          {w}
-        </p>
-      ))}
-    </Panel>
-  ) : null;
-}
-
-/** Lists the reasons why allocations cannot be placed. */
-function Unplaced({ path }: { path: string }) {
-  const { data } = useQuery<Explanation>(path);
-  const groups = (data?.Groups ?? []).filter((g) => g.Unplaced > 0);
-  return groups.length > 0 ? (
-    <Panel title="Placement failures">
-      <PlacementFailures groups={groups} />
-    </Panel>
-  ) : null;
-}
-
-/** Reports whether a singleton or ordered group lacks allocations, which may be waiting for others. */
-function mayHoldAllocs(job: JobView) {
-  return (
-    !job.Stop &&
-    (job.TaskGroups ?? []).some((g) => {
-      const s = job.JobSummary.Summary?.[g.Name];
-      return (g.Singleton || g.Ordered) && s && s.Ready < s.Wanted;
-    })
-  );
-}
-
-/** Lists what allocations are waiting for although nodes could run them. */
-function Waiting({ path }: { path: string }) {
-  const { data } = useQuery<Explanation>(path);
-  const waits = (data?.Groups ?? [])
-    .filter((g) => g.Unplaced === 0)
-    .flatMap((g) => (g.Waits ?? []).map((w) => `Group ${g.TaskGroup} ${w}`));
-  return waits.length > 0 ? (
-    <Panel title="Waiting">
-      {waits.map((w) => (
         <p key={w} class="empty wrap">
           {w}
         </p>
@@ -239,7 +187,7 @@ function Groups({ job }: { job: JobView }) {
                   </>
                 )}
                 <td class="wide num dim">{formatMiB(memory)}</td>
-                <td class="num">{!system && !job.Stop && <Scale job={job} group={g} />}</td>
+                <td class="num">{!system && !job.Stop && <Scale job={job} group={g.Name} />}</td>
               </tr>
             );
           })}
