@@ -116,7 +116,7 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 			}
 			for _, path := range []string{"/v1/jobs/statuses", "/v1/allocations", "/v1/deployments",
 				"/v1/events", "/v1/event/stream?follow=false", "/v1/services", "/v1/namespaces", "/v1/stacks",
-				"/v1/overview"} {
+				"/v1/applications", "/v1/overview"} {
 				if path != "/v1/overview" {
 					path = withParam(path, "namespace=*")
 				}

@@ -28,7 +28,8 @@ func applicationHandlers() handlers {
 func (c *call) applicationReader(snap *state.Snapshot) *applications.Reader {
 	now := c.clusterNow(snap)
 	return &applications.Reader{
-		Snap: snap, Now: now, Date: c.s.date(), Standing: c.s.b.Decider.Standings(snap, now), Counts: Summarize,
+		Snap: snap, Now: now, Standing: c.s.b.Decider.Standings(snap, now), Counts: Summarize,
+		NextRuns: func(j *state.Job) []int64 { return nextRuns(j, c.s.date()) },
 	}
 }
 
@@ -119,7 +120,9 @@ func (c *call) routesOfApplications(
 	return routes
 }
 
-func (c *call) applicationItems(r *applications.Reader, apps []*applications.Application) []appview.ApplicationListItem {
+func (c *call) applicationItems(
+	r *applications.Reader, apps []*applications.Application,
+) []appview.ApplicationListItem {
 	routes := c.routesOfApplications(r.Snap, apps)
 	items := make([]appview.ApplicationListItem, len(apps))
 	for i, a := range apps {

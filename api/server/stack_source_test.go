@@ -150,7 +150,9 @@ func TestSourceReadsRevealNoSecrets(t *testing.T) {
 		h.must(state.ApplyJobs{Namespace: "default", Stack: "site", Jobs: []state.AppliedJob{{Job: testJob("db", 1)}}})
 		secrets := h.sourceSecrets()
 
-		for _, path := range []string{"/v1/stacks", "/v1/stack/site", "/v1/stack/site/source"} {
+		for _, path := range []string{
+			"/v1/stacks", "/v1/stack/site", "/v1/stack/site/source", "/v1/applications", "/v1/application/site",
+		} {
 			_, data := h.raw("s1:4646", http.MethodGet, path, http.Header{api.TokenHeader: {"developer"}}, nil)
 			if !strings.Contains(string(data), "waiting") {
 				t.Errorf("%s lacks the source: %s", path, data)

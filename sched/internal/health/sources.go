@@ -50,7 +50,8 @@ func oneSentence(text string) string {
 }
 
 func (o *overview) checkSource(src *state.StackSource) {
-	if run := src.LastRun; stacksource.RunFailed(src) {
+	if stacksource.RunFailed(src) {
+		run := src.LastRun
 		what := "commit " + stacksource.Short(run.Commit) + " was not applied"
 		if run.Applied {
 			what = "commit " + stacksource.Short(run.Commit) + " was applied with an error"
@@ -64,7 +65,8 @@ func (o *overview) checkSource(src *state.StackSource) {
 		o.add(p)
 	}
 
-	if f := src.Failure; stacksource.KeepsFailing(src, o.now) {
+	if stacksource.KeepsFailing(src, o.now) {
+		f := src.Failure
 		what := "cannot sync with its Git repository"
 		if f.Commit != "" {
 			what = "commit " + stacksource.Short(f.Commit) + " cannot be applied yet"

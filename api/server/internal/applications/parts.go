@@ -119,7 +119,12 @@ func (r *Reader) groupStanding(j *state.Job, g *state.TaskGroup, ofJob state.Sta
 // isRollingOut reports whether a group has canaries, or allocations that the current version has yet to replace.
 func (r *Reader) isRollingOut(j *state.Job, g *state.TaskGroup) bool {
 	for a := range r.Snap.AllocsByJob(j.Namespace, j.ID) {
-		if a.TaskGroup == g.Name && r.Snap.Live(a) && (a.Canary || a.JobVersion != j.Version) {
+		if a.TaskGroup != g.Name || !r.Snap.Live(a) {
+			continue
+		}
+
+		from := r.Snap.JobVersion(j.Namespace, j.ID, a.JobVersion)
+		if a.Canary || from == nil || !r.Snap.Equivalent(from, j, g.Name) {
 			return true
 		}
 	}
@@ -161,8 +166,8 @@ func (r *Reader) command(name string, j *state.Job, g *state.TaskGroup) appview.
 			c.Schedule = []string{p.Spec}
 		}
 	}
-	if next := j.Next(r.Date, 1); len(next) > 0 {
-		c.NextRun = next[0].UnixNano()
+	if next := r.NextRuns(j); len(next) > 0 {
+		c.NextRun = next[0]
 	}
 	return c
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/internal/appview"
@@ -21,8 +20,8 @@ import (
 type Reader struct {
 	Snap     *state.Snapshot
 	Now      int64 // cluster time
-	Date     time.Time
 	Standing func(*state.Job) state.Standing
+	NextRuns func(*state.Job) []int64
 	Counts   func(*state.Snapshot, *state.Job) api.JobSummary
 }
 
