@@ -140,7 +140,7 @@ func (s *search) bestSource(byNode map[int][]*state.Alloc, to int) (from int, re
 // improvement compares two nodes for an allocation as if it were not placed yet. It returns the main advantage of the
 // node at position to, or "" if that node is not clearly better.
 func (s *search) improvement(a *state.Alloc, from, to int) string {
-	used := allocResources(&a.Resources)
+	used, fitBeside := allocResources(&a.Resources), s.scoreOf(fitScorer{}, from)
 	s.layout.add(a.TaskGroup, from, -1)
 	s.addFree(from, used)
 	defer func() {
@@ -157,7 +157,9 @@ func (s *search) improvement(a *state.Alloc, from, to int) string {
 			best, bestGain = sc, gain
 		}
 	}
-	// The total must improve too, or a replacement that starts after the stop would return to the same node.
+
+	// The total must improve too, or the replacement would get the same node, before or after the stop.
+	total -= max(0, fitBeside-s.scoreOf(fitScorer{}, from))
 	if total <= 0 || s.balanceScore(to)-s.balanceScore(from) < minRebalanceGain*s.spec.fitWeight() {
 		return ""
 	}

@@ -79,6 +79,40 @@ func TestRebalanceEvensOutLoadOnlyWithSpreadAlgorithm(t *testing.T) {
 	}
 }
 
+// Bin packing favors the node of the old allocation while that still runs, so its replacement would start there.
+func TestRebalanceOmitsMoveToSameNode(t *testing.T) {
+	w := newWorld(t, Options{})
+	inZone := func(zone string) func(*state.Node) {
+		return func(n *state.Node) { n.Meta = map[string]string{"zone": zone} }
+	}
+	w.node("old", inZone("a"))
+	w.register(job("j0", replicas(3), func(j *state.Job) {
+		j.Spreads = []state.Spread{{Attribute: "${meta.zone}", Weight: 50}}
+	}))
+	w.register(job("j1", replicas(3)))
+	w.register(job("j2", replicas(3)))
+	w.settle()
+	w.node("new0", inZone("b"))
+	w.node("new1", inZone("b"))
+	w.rebalanceAll(Options{}, 9)
+}
+
+// rebalanceAll performs the first move of each plan, until there is none.
+func (w *world) rebalanceAll(opts Options, allocs int) {
+	var history []string
+	for plan := w.planRebalance(opts); len(plan.Moves) > 0; plan = w.planRebalance(opts) {
+		move := plan.Moves[0]
+		if history = append(history, describeRebalance(plan)[0]); len(history) > 2*allocs {
+			w.t.Fatalf("rebalancing does not end:\n%s", strings.Join(history, "\n"))
+		}
+		w.must(state.StopAlloc{AllocID: move.AllocID, Time: w.now})
+		w.settle()
+		if a := w.latest(move.Name); a.ID == move.AllocID || a.NodeID == move.FromID {
+			w.t.Fatalf("after %q, the allocation is on %s", history, a.NodeName)
+		}
+	}
+}
+
 // TestRebalanceConverges checks that each move takes an allocation off its node, and that repeated rebalancing ends.
 func TestRebalanceConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -102,17 +136,6 @@ func TestRebalanceConverges(t *testing.T) {
 		}
 		w.settle()
 		addNodes("new")
-		var history []string
-		for plan := w.planRebalance(opts); len(plan.Moves) > 0; plan = w.planRebalance(opts) {
-			move := plan.Moves[0]
-			if history = append(history, describeRebalance(plan)[0]); len(history) > 2*allocs {
-				t.Fatalf("rebalancing does not end:\n%s", strings.Join(history, "\n"))
-			}
-			w.must(state.StopAlloc{AllocID: move.AllocID, Time: w.now})
-			w.settle()
-			if a := w.latest(move.Name); a.ID == move.AllocID || a.NodeID == move.FromID {
-				t.Fatalf("after %q, the allocation is on %s", history, a.NodeName)
-			}
-		}
+		w.rebalanceAll(opts, allocs)
 	})
 }
