@@ -52,6 +52,18 @@ func checkQuota(t *rapid.T, before, after *state.Snapshot) {
 	}
 }
 
+func TestQuotaIsSetWhileDataNodeIsDown(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("a")
+	w.register(job("db", func(j *state.Job) { j.TaskGroups[0].EphemeralDisk.Sticky = true }))
+	w.settle()
+	w.status("a", state.NodeStatusDown)
+	w.converge()
+
+	w.setQuota(state.QuotaResources{Allocations: 1})
+	checkCachedReservations(w)
+}
+
 // TestUpdateFillsQuota updates a job that uses all of its quota, while a job of higher priority waits for the same
 // quota. The deployment finishes, the quota holds, and no more allocations are unavailable than the job allows.
 func TestUpdateFillsQuota(t *testing.T) {

@@ -59,7 +59,7 @@ func reservationsOf(snap *state.Snapshot, job *state.Job, planned *plannedStops)
 	// Most jobs are spared the scan of their allocations.
 	rows := snap.Preparations(job)
 	hasEnded := snap.AllocsOver(keyOf(job)) > 0 && (!state.RunsToEnd(job.Type) || batchMayReserve(job))
-	if !hasEnded && !mayLoseQuota(snap, job) && !mayRollBack(job) && len(rows) == 0 && planned == nil {
+	if !hasEnded && !mayLoseQuota(job) && !mayRollBack(job) && len(rows) == 0 && planned == nil {
 		return jobReservations{}
 	}
 
@@ -79,15 +79,14 @@ func reservationsOf(snap *state.Snapshot, job *state.Job, planned *plannedStops)
 }
 
 // batchMayReserve reports whether a batch job has been updated or has data.
-func batchMayReserve(job *state.Job) bool {
-	return job.Version > 0 || slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool { return g.KeepsData() })
-}
+func batchMayReserve(job *state.Job) bool { return job.Version > 0 || keepsData(job) }
 
-// mayLoseQuota reports whether a service has data and a quota. An allocation on a down node does not count as ended,
-// but frees its quota.
-func mayLoseQuota(snap *state.Snapshot, job *state.Job) bool {
-	hasData := slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool { return g.KeepsData() })
-	return hasData && job.Type == state.JobTypeService && snap.QuotaOf(job.Namespace) != nil
+// mayLoseQuota reports whether a service has data. An allocation on a down node does not count as ended, but frees its
+// quota. The namespace may get one later, which does not update the cached reservations.
+func mayLoseQuota(job *state.Job) bool { return job.Type == state.JobTypeService && keepsData(job) }
+
+func keepsData(job *state.Job) bool {
+	return slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool { return g.KeepsData() })
 }
 
 func mayRollBack(job *state.Job) bool {
