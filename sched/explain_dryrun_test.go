@@ -39,7 +39,7 @@ func TestDryRunAll(t *testing.T) {
 	}
 }
 
-// A rescheduled canary waits while the other allocation of its slot uses the preparation. It replaces nothing.
+// A rescheduled canary waits while the other allocation of its slot uses the preparation. A dry run replaces both.
 func TestDryRunWhileRescheduledCanaryWaits(t *testing.T) {
 	w := newPreparingWorld(t, func(_ *state.Job, g *state.TaskGroup) { g.Update.Canary = 1 })
 	w.deploy("v2")
@@ -47,7 +47,7 @@ func TestDryRunWhileRescheduledCanaryWaits(t *testing.T) {
 		w.must(state.StopAlloc{AllocID: id, PrepareFirst: true, Time: w.now})
 	}
 
-	if got := DryRun(w.snap(), w.renamed("web", "web"), w.now).Groups[0]; got.Held != 1 || got.Replace != 1 {
-		t.Errorf("got %+v, want the canary placed later and the other allocation replaced", got)
+	if got := DryRun(w.snap(), w.renamed("web", "web"), w.now).Groups[0]; got.Held != 0 || got.Replace != 2 {
+		t.Errorf("got %+v, want the canary and the other allocation replaced", got)
 	}
 }

@@ -28,6 +28,5 @@ func gates() []gate {
 		{requests: gateSingleton},
 		{requests: gateRenamedGroup},
 		{stops: gateRenamedJobStops, requests: gateRenamedJob},
-		{stops: gateRescheduledCanary},
 	}
 }

@@ -31,6 +31,15 @@ type preparations struct {
 
 // gatePreparation delays the requests that stop an allocation in the same step, until they are prepared.
 func gatePreparation(p *pass, out *outcome, g *groupOutcome) {
+	// A slot has one preparation, which its canary gets last.
+	g.delayRequests(waitForTurn, "", func(r request) bool {
+		if !r.canary || r.kind != requestOutdated || !p.needsPreparation(out.diff, &r, r.stop) {
+			return false
+		}
+		s := &g.slots[r.index]
+		return s.stopping != nil || slices.ContainsFunc(s.live, g.isReplacing)
+	})
+
 	var updates []request
 	for _, r := range g.requests {
 		if r.kind == requestOutdated && p.needsPreparation(out.diff, &r, r.stop) {
@@ -56,10 +65,11 @@ func gatePreparation(p *pass, out *outcome, g *groupOutcome) {
 	}
 
 	// With these settings, not even an empty slot gets the new version early.
-	allWait := g.waits.has(waitForPreparation) && (g.spec.group.Update.Recreate || out.diff.job.AllAtOnce)
-	g.delayRequests(waitForTurn, "", func(r request) bool {
-		return allWait || (r.kind == requestOutdated && unready[r.index])
-	})
+	if g.waits.has(waitForPreparation) && (g.spec.group.Update.Recreate || out.diff.job.AllAtOnce) {
+		row := g.unprepared(out.diff)
+		g.delayUpdate(out.diff, row != nil && row.Status.Error != "")
+	}
+	g.delayRequests(waitForTurn, "", func(r request) bool { return r.kind == requestOutdated && unready[r.index] })
 }
 
 // loadPreparations reads the group's preparations.

@@ -1,6 +1,10 @@
 package sched
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
 
 // A user sets update.recreate, because two versions of the application must never run at the same time. All old
 // allocations stop together, if the new ones then fit, and those start once the old ones have exited.
@@ -20,14 +24,14 @@ func gateRecreate(p *pass, out *outcome, g *groupOutcome) {
 	// Another node can prepare a replacement only once that fits there, which may take the resources of the surplus.
 	moves := func(r request) bool { return out.diff.stopsWorking(&r) && g.mustMove(&r) }
 	if g.isShrinking() && !p.builder.unlimited && slices.ContainsFunc(g.requests, moves) {
-		g.delayRequests(waitForTurn, "", func(request) bool { return true })
+		g.delayUpdate(out.diff, false)
 		return
 	}
 
 	unfit := p.unfitAfterRecreate(out.diff, g)
 	g.delayRequests(waitForCapacity, "", func(r request) bool { return unfit[r.index] })
 	if slices.ContainsFunc(g.unplaced(), func(w wait) bool { return out.diff.stopsWorking(&w.request) }) {
-		g.delayRequests(waitForTurn, "", func(request) bool { return true })
+		g.delayUpdate(out.diff, true)
 		return
 	}
 
@@ -39,6 +43,23 @@ func gateRecreate(p *pass, out *outcome, g *groupOutcome) {
 		}
 	}
 	g.requests = nil
+}
+
+// delayUpdate delays the group's requests, except those that heal an empty slot with the only version that runs. If the
+// update is stuck, every empty slot that may fall back gets that version.
+func (g *groupDiff) delayUpdate(d *jobDiff, isStuck bool) {
+	older := g.olderSpec()
+	isOther := func(a *state.Alloc) bool { return !d.sameTasks(a, older.job) }
+	mayHeal := older != nil && !g.anyLive(isOther) && !d.stopsOtherVersion(older)
+	for i := range g.requests {
+		if r := &g.requests[i]; mayHeal && isStuck && r.mayFallBack {
+			r.spec, r.event = older, state.RescheduleEvent{}
+		}
+	}
+
+	g.delayRequests(waitForTurn, "", func(r request) bool {
+		return !mayHeal || r.spec != older || r.kind != requestMissing
+	})
 }
 
 // stopsWorking reports whether a request stops an allocation that takes traffic and could continue to.

@@ -111,6 +111,9 @@ func (g *groupDiff) mayOvertake(d *jobDiff, a, better *state.Alloc) bool {
 	return mayWork && v != nil && d.runsVersion(better, v)
 }
 
+// hasDuplicate reports whether mayOvertake keeps a second allocation in the slot, which leaves no place for a third.
+func (m *replacement) hasDuplicate() bool { return len(m.live) > 1 }
+
 // isStranded reports whether a slot was not emptied by the current version, and the last pass found no node for it. It
 // says nothing about that version, so an update continues without it. An ordered group keeps a quorum, and waits.
 func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {

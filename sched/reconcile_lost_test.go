@@ -52,6 +52,19 @@ func TestRebootedOriginalDoesNotDisplaceItsReplacement(t *testing.T) {
 	w.wantToRun("once one is ready", map[*state.Alloc]bool{original: false, replacement: true})
 }
 
+func TestUpdateAddsNoThirdAllocation(t *testing.T) {
+	w, original, replacement := replacedAfterLoss(t)
+	w.rejoin(original.NodeID)
+	w.register(checkedJob(1, func(j *state.Job) {
+		j.TaskGroups[0].Update.MaxParallel, j.TaskGroups[0].Tasks[0].Env = 2, map[string]string{"VERSION": "2"}
+	}))
+
+	if _, result, _ := w.pass(); len(result.Dropped) > 0 {
+		t.Fatalf("the plan was rejected: %+v", result.Dropped)
+	}
+	w.wantToRun("before the node reports", map[*state.Alloc]bool{original: true, replacement: true})
+}
+
 func TestUpdateKeepsLostOriginal(t *testing.T) {
 	w, original, _ := replacedAfterLoss(t)
 	w.register(checkedJob(1, func(j *state.Job) { j.TaskGroups[0].Tasks[0].Env = map[string]string{"VERSION": "2"} }))

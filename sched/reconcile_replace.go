@@ -28,13 +28,14 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 		surge, strictSurge, maxUnavailable := g.limits(rep)
 
 		// The new allocation starts first if the strategy allows that and a node has the capacity.
-		if g.surge < surge && !full[rep.to] {
+		maySurge := g.surge < surge && !rep.hasDuplicate()
+		if maySurge && !full[rep.to] {
 			if p.placeSurge(out, g, rep) {
 				continue
 			}
 			full[rep.to] = true
 		}
-		if g.surge >= surge {
+		if !maySurge {
 			maxUnavailable -= surge // these replacements are already in progress and start first
 		}
 		terms := stopTerms{surge: surge, maxUnavailable: maxUnavailable, strictSurge: strictSurge, full: full[rep.to]}

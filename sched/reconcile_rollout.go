@@ -212,7 +212,8 @@ type groupProgress struct {
 }
 
 func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
-	progress.done = g.system == nil || len(g.system.unmatched) == 0
+	fitsNowhere := g.system != nil && len(g.slots) == 0 && len(g.system.full) > 0
+	progress.done = !fitsNowhere
 	for i := range g.slots {
 		sl := &g.slots[i]
 		if progress.observeResult(g.result(d, sl)) {

@@ -117,7 +117,7 @@ func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
 		return !g.waits.has(waitToAdvance)
 	}
 	together := m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive && !m.passesImageVolumes()
-	return together || state.RunsToEnd(d.job.Type)
+	return (together && !m.hasDuplicate()) || state.RunsToEnd(d.job.Type)
 }
 
 // immediateRequest returns the request that stops the old allocation in the same step.
@@ -161,20 +161,8 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		if c := s.canary; c != nil {
-			var reason stopReason
-			switch {
-			case i >= desired || !d.runsVersion(c, d.job):
-				reason = because("no longer a canary")
-			case !d.unreachable[c]:
-				reason = d.migrationReason(c, g.spec)
-			}
-			if !reason.stops() {
-				d.live = append(d.live, c)
-				continue
-			}
-			d.addStop(c, reason)
-			s.canary = nil
+		if s.canary != nil && g.keepsCanary(d, s, i < desired) {
+			continue
 		}
 		switch {
 		case i < desired && !g.waits.has(waitToRun) && g.status == state.RolloutRunning:
@@ -183,6 +171,31 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 			d.addStop(s.terminalCanary, because("no longer a canary"))
 		}
 	}
+}
+
+// keepsCanary reports whether a slot's canary stays, and otherwise stops it. One that must move stays until its
+// replacement can start.
+func (g *groupDiff) keepsCanary(d *jobDiff, s *slot, isDesired bool) bool {
+	c, reason := s.canary, because("no longer a canary")
+	isCurrent := isDesired && d.runsVersion(c, d.job)
+	if isCurrent {
+		reason = d.migrationReason(c, g.spec)
+	}
+
+	switch {
+	case isCurrent && (!reason.stops() || d.unreachable[c]):
+	case isCurrent && !g.waits.has(waitToRun):
+		g.requests = append(g.requests, request{
+			index: s.index, spec: g.spec, canary: true, kind: requestOutdated, stop: c, description: reason,
+		})
+	default:
+		d.addStop(c, reason)
+		s.canary = nil
+		return false
+	}
+
+	d.live = append(d.live, c)
+	return true
 }
 
 // pruneSlot leaves two allocations in a slot, apart from mayOvertake, or one if the up-to-date allocation is

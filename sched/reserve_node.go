@@ -153,10 +153,21 @@ func (n *candidateNode) grants(spec *groupSpec) []grant {
 	return all
 }
 
-// versionsAgainst returns the versions whose needs the allocations of spec must respect. A rollback also frees what the
-// job's own groups have taken, and they may need that to complete the deployment.
+// keepsFallbackFrom reports whether the allocations of spec must leave room for the fallback. A rollback also frees
+// what the job's own groups have taken, and they may need that to complete the deployment. It does not free what they
+// take for the fallback itself, with which an empty slot is healed first.
+func (r *slotReservation) keepsFallbackFrom(spec *groupSpec) bool {
+	if r.fallback == nil {
+		return false
+	}
+
+	isOwn := spec != nil && keyOf(spec.job) == r.slot.job
+	return !isOwn || (r.next != nil && spec.job.Version == r.fallback.job.Version)
+}
+
+// versionsAgainst returns the versions whose needs the allocations of spec must respect.
 func (r *slotReservation) versionsAgainst(spec *groupSpec) (versions []*groupSpec) {
-	if r.fallback != nil && (spec == nil || keyOf(spec.job) != r.slot.job) {
+	if r.keepsFallbackFrom(spec) {
 		versions = append(versions, r.fallback)
 	}
 	if r.next != nil {

@@ -72,7 +72,7 @@ func (q *jobQuota) addWithheld(amount state.QuotaAmount, spec *groupSpec, index 
 		if slices.ContainsFunc(q.pass.capacity.reserved.bySlot[g.slot], isEmpty) {
 			amount = addAmount(amount, g.forNext)
 		}
-		if keyOf(spec.job) != g.slot.job { // see versionsAgainst
+		if g.keepsFallbackFrom(spec) {
 			amount = addAmount(amount, g.forFallback)
 		}
 	}

@@ -41,6 +41,18 @@ func TestLongHistories(t *testing.T) {
 		"system/spare update@1 stop@0 start@1 wrong-constraint",
 		"snapshots/full update@2 wrong-check@1 compete",
 		"snapshots/full update stop@0 revert-data",
+		"no-deployment/spare update-unpreparable scale-down node-down@0",
+		"no-deployment/spare scale-up@0 node-down@0 change-check update",
+		"no-deployment/spare crash crash@0 scale-down drain",
+		"no-deployment/spare scale-up@0 node-down scale-down change-check",
+		"recreate/full scale-down@0 node-down@0 update@1",
+		"recreate/full scale-up crash scale-down@1 update-unpreparable",
+		"recreate/full scale-up crash scale-down@1 update-too-large",
+		"recreate/full drain node-down@0 update@1 node-up",
+		"manual-canary/full scale-down@0 update crash@0 drain",
+		"three/full update@1 node-down@0 update-too-large update",
+		"two/full scale-up update@1 update-too-large@1 update",
+		"system/full update@1 update-too-large@1 stop@0 start",
 	} {
 		if o := replayNamed(t, history); len(o.violations) > 0 {
 			t.Errorf("%s:\n%s", history, o.trace.String())

@@ -72,7 +72,8 @@ func (w *world) runsExactly(j *state.Job) bool {
 		if a.TerminalClient() || !isUp(w.snap, a.NodeID) {
 			continue
 		}
-		if !isReady(w.snap, a) || a.Canary || w.programOf(a) != programOf(j.Group(a.TaskGroup)) {
+		hasSlot := !a.Canary && (w.system || a.Index < j.Group(a.TaskGroup).Count)
+		if !hasSlot || !isReady(w.snap, a) || w.programOf(a) != programOf(j.Group(a.TaskGroup)) {
 			return false
 		}
 		perGroup[a.TaskGroup]++

@@ -62,13 +62,13 @@ func (w *world) checkStops(before *state.Snapshot) {
 		if a == old || !isIntact(before, old) || isIntact(w.snap, a) {
 			continue
 		}
-		if w.isExempt(a) || w.isCovered(a) {
+		if w.isExempt(a) || w.isCovered(a) || w.wasNotNeeded(before, a) {
 			continue
 		}
 
 		if isUp(w.snap, a.NodeID) {
 			w.checkStopFirst(before, a)
-		} else if !w.singleton && !w.hasOutlastedGrace(a) && !w.isSurplus(a) {
+		} else if !w.singleton && !w.hasOutlastedGrace(a) && !w.isSurplus(a) && !w.mustNotMix(a) {
 			w.abandoned = append(slices.Clip(w.abandoned), a.ID)
 		}
 	}
@@ -83,9 +83,26 @@ func (w *world) isExempt(a *state.Alloc) bool {
 	canaryIsOver := a.Canary && (j.Rollout.Ended() || isOutdated)
 	isDrained := w.snap.Node(a.NodeID).Eligibility != state.NodeEligible
 	checkIsChanged := g.Update.MaxParallel == 0 && !a.TerminalDesired()
-	mustNotMix := g.Update.Recreate && w.isSurplus(a) && isOutdated
-	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged || mustNotMix ||
-		w.isRestoring()
+	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged ||
+		(w.mustNotMix(a) && w.isSurplus(a)) || w.isRestoring()
+}
+
+// mustNotMix reports whether an allocation may not run together with the job's current version.
+func (w *world) mustNotMix(a *state.Alloc) bool {
+	g := w.snap.Job(namespace, a.JobID).Group(a.TaskGroup)
+	return g.Update.Recreate && w.programOf(a) != programOf(g)
+}
+
+// wasNotNeeded reports whether an allocation is surplus, and each remaining index was ready before its stop. The same
+// plan may begin to update those, which is checked separately.
+func (w *world) wasNotNeeded(before *state.Snapshot, a *state.Alloc) bool {
+	ready := map[int]bool{}
+	for _, b := range w.allocsIn(before) {
+		if sameGroup(a, b) && !w.isSurplus(b) && isReady(before, b) {
+			ready[b.Index] = true
+		}
+	}
+	return w.isSurplus(a) && len(ready) == w.wanted(a.TaskGroup)
 }
 
 // hasOutlastedGrace reports whether the node of a periodic run has been down for long enough to give it up.
