@@ -4,22 +4,17 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
 
 // A quota is never exceeded, not even during a deployment. The scheduler treats a full quota like a full cluster: a
 // replacement that cannot start alongside its predecessor starts after the predecessor has stopped. Until then the
-// freed amount is reserved, so that a blocked job in the same namespace cannot take it. So is the quota for every
-// reservation on a node (reserve_quota.go).
+// slot's reservation keeps the freed amount from blocked jobs in the same namespace (reserve_quota.go).
 
 // quotaLedger tracks the usage of a quota, including the placements of the current pass.
 type quotaLedger struct {
-	usage    *state.QuotaUsage
-	reserved map[jobGroup]state.QuotaAmount // for replacements of stopped allocations
-	total    state.QuotaAmount              // the sum of reserved
-	grants   []quotaGrant                   // in addition, see reserve_quota.go
+	usage  *state.QuotaUsage
+	grants []quotaGrant
 }
 
 // jobGroup identifies a group of a job.
@@ -29,28 +24,24 @@ type jobGroup struct {
 }
 
 func newQuotaLedger(snap *state.Snapshot, q *state.Quota, onNodes fleetReservations) *quotaLedger {
-	l := &quotaLedger{usage: snap.QuotaUsage(q), reserved: map[jobGroup]state.QuotaAmount{}}
-	bySlot := map[slotKey]state.QuotaAmount{}
+	l := &quotaLedger{usage: snap.QuotaUsage(q)}
 	var slots []*slotReservation
+	canaries := map[slotKey]state.QuotaAmount{} // each may have taken the quota of its slot
 	for key := range snap.QuotaJobs(q) {
-		slots = append(slots, onNodes.byJob[key].all...)
-		for _, a := range awaitingReplacement(snap, key) {
-			group := jobGroup{key, a.TaskGroup}
-			amount := l.usage.AmountOf(&a.Resources)
-			bySlot[slotKey{group, a.Index}] = slices.Clone(amount)
-			l.reserved[group] = addAmount(l.reserved[group], amount)
-			l.total = addAmount(l.total, amount)
-			if job := snap.Job(key.Namespace, key.ID); job.Group(a.TaskGroup) == nil {
-				// Any group may have displaced the allocation.
-				for i := range job.TaskGroups {
-					group.name = job.TaskGroups[i].Name
-					l.reserved[group] = addAmount(l.reserved[group], amount)
-				}
+		own := onNodes.byJob[key].all
+		if len(own) == 0 {
+			continue
+		}
+
+		slots = append(slots, own...)
+		for a := range snap.AllocsByJob(key.Namespace, key.ID) {
+			if a.Canary && snap.Live(a) {
+				canaries[slotKey{jobGroup{key, a.TaskGroup}, a.Index}] = l.usage.AmountOf(&a.Resources)
 			}
 		}
 	}
 
-	l.grant(snap, slots, bySlot)
+	l.grant(snap, slots, canaries)
 	return l
 }
 
@@ -63,32 +54,6 @@ func addAmount(a, b state.QuotaAmount) state.QuotaAmount {
 		a[i] += n
 	}
 	return a
-}
-
-// awaitingReplacement returns the allocations of a job that the scheduler has stopped, that have exited, and whose
-// slots are still empty.
-func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc {
-	job := snap.Job(key.Namespace, key.ID)
-	if job == nil || job.Stop || state.RunsToEnd(job.Type) || snap.AllocsOver(key) == 0 {
-		return nil
-	}
-	job = snap.WithRetainedGroups(job)
-	last := map[order.Slot]*state.Alloc{}
-	taken := map[order.Slot]bool{}
-	for a := range snap.AllocsByJob(key.Namespace, key.ID) {
-		k := order.SlotOf(a)
-		last[k], taken[k] = a, taken[k] || snap.Holds(a)
-	}
-	var out []*state.Alloc
-	for k, a := range last {
-		why := a.StopCause().Code
-		unwanted := why == cause.JobStopped || why == cause.CountLowered
-		withdrawn := job.AddsSuccessor(a.TaskGroup) && job.Rollout.Failed() // its predecessors need the quota
-		if !taken[k] && a.DesiredStatus == state.DesiredStop && !unwanted && !withdrawn && snap.WantsSlot(job, a) {
-			out = append(out, a)
-		}
-	}
-	return out
 }
 
 // jobQuota applies a quota to one job. A nil jobQuota allows everything.
@@ -149,15 +114,11 @@ func (q *jobQuota) shortage(spec *groupSpec, index int, n *state.Node,
 		return short, false
 	}
 	u := q.usage()
-	var freed, reserved state.QuotaAmount
+	var freed state.QuotaAmount
 	if replaced != nil && q.pass.snap.Holds(replaced) {
 		freed = u.AmountOf(&replaced.Resources)
 	}
-	// Groups with a reservation ignore the reservations of other groups, which prevents deadlock.
-	if freed == nil && q.ledger.reserved[jobGroup{keyOf(q.job), spec.group.Name}] == nil {
-		reserved = slices.Clone(q.ledger.total)
-	}
-	reserved = q.addWithheld(reserved, spec, index)
+	reserved := q.withheld(spec, index)
 
 	for i, needs := range q.amount(spec, n) {
 		line := u.Lines[i]
@@ -205,7 +166,7 @@ func (q *jobQuota) allowsResize(a *state.Alloc, to *groupSpec, r *state.Resize) 
 		return true
 	}
 	u := q.usage()
-	reserved := q.addWithheld(slices.Clone(q.ledger.total), to, a.Index)
+	reserved := q.withheld(to, a.Index)
 	for i, more := range u.Growth(a, r) {
 		line := u.Lines[i]
 		line.Used += amountAt(q.extra, i) + amountAt(reserved, i)

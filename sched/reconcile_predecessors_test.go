@@ -205,8 +205,8 @@ func TestFailedRenameReservesNoQuota(t *testing.T) {
 	s.steer("fail", "web")
 	s.run("play 4s")
 
-	if got := awaitingReplacement(s.w.snap(), jobOf(s.w.latest("web.b[0]"))); len(got) > 0 {
-		t.Errorf("quota is reserved for %s", got[0].Name)
+	if got := describeReservations(newFleet(s.w.snap())); len(got) > 0 {
+		t.Errorf("got the reservations %q, want none", got)
 	}
 }
 

@@ -17,9 +17,9 @@ type quotaGrant struct {
 }
 
 // grant divides the rest of the quota among reservations. Each version gets all that it needs or nothing, so the grants
-// always fit together. has holds what the slots have reserved already, and is modified.
+// always fit together. has holds what the slots use already, apart from the holders, and is modified.
 func (l *quotaLedger) grant(snap *state.Snapshot, all []*slotReservation, has map[slotKey]state.QuotaAmount) {
-	taken := slices.Clone(l.total)
+	var taken state.QuotaAmount
 	extend := func(r *slotReservation, spec *groupSpec) state.QuotaAmount {
 		more := l.lacks(snap, r, spec, has[r.slot])
 		for i, n := range more {
@@ -60,8 +60,8 @@ func (l *quotaLedger) lacks(snap *state.Snapshot, r *slotReservation, spec *grou
 	return more
 }
 
-// addWithheld adds the grants that an index of a group may not use to an amount, which may be nil.
-func (q *jobQuota) addWithheld(amount state.QuotaAmount, spec *groupSpec, index int) state.QuotaAmount {
+// withheld returns the sum of the grants that an index of a group may not use, or nil.
+func (q *jobQuota) withheld(spec *groupSpec, index int) (amount state.QuotaAmount) {
 	isEmpty := func(r *slotReservation) bool { return r.next != nil }
 	for _, g := range q.ledger.grants {
 		if g.isFor(spec, index) {
