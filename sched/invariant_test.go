@@ -375,6 +375,9 @@ func (h *history) checkConverges(opts Options) {
 		allocs, victims := len(plan.Updates), 0
 		for _, r := range plan.Records {
 			allocs += len(r.Index)
+			if r.JobVersion != nil { // the next plan tries to update what got an older version
+				extraPasses++
+			}
 			for _, refs := range r.Evict {
 				victims += len(refs)
 			}
@@ -555,7 +558,8 @@ func (h *history) checkRepeatable() {
 }
 
 // checkDryRun fails if a dry run predicted other numbers than the real pass produced. It skips cases in which the
-// plan's size limit or other jobs affect the result.
+// plan's size limit or other jobs affect the result, and those in which the dry run omits a fallback to show why the
+// new version does not fit (placeFallbacks).
 func (h *history) checkDryRun(view *state.PlanView, cmds []state.Command, j *state.Job) {
 	if h.w.cur.opts.PlanCopies < 50 {
 		return
@@ -568,6 +572,11 @@ func (h *history) checkDryRun(view *state.PlanView, cmds []state.Command, j *sta
 					return
 				}
 				continue
+			}
+
+			isUnplaced := func(g state.GroupPlan) bool { return g.TaskGroup == r.TaskGroup && g.Unplaced > 0 }
+			if r.JobVersion != nil && slices.ContainsFunc(view.Groups, isUnplaced) {
+				return
 			}
 			for c := range r.Index {
 				if r.Node[c] >= 0 {

@@ -226,7 +226,7 @@ func (q requeueSet) eachWaitingForQuota(snap *state.Snapshot, since uint64, yiel
 // the last available allocation. It reports whether the canary will fit.
 func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool {
 	q := out.layout.quota
-	if q == nil || g.system != nil {
+	if q == nil || g.system != nil || r.kind != requestMissing {
 		return false
 	}
 	s := &g.slots[r.index]

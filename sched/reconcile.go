@@ -368,7 +368,7 @@ func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 			g.waits.delay(waitForStop, "", r)
 		case missing && r.stopping != nil && g.canWaitFor(r.spec, r.stopping, p.salt):
 			g.waits.delay(waitForStop, "", r)
-		case missing && r.canary && p.freeQuotaForCanary(out, g, r):
+		case r.canary && p.freeQuotaForCanary(out, g, r):
 		case missing && !r.canary && p.replaceSpare(out, g, r):
 		case outdated && p.stopHelps(g, r.replacement(), r.spec.exclusive):
 			// A full node cannot run both, but the replacement fits once the old allocation has stopped.

@@ -117,8 +117,8 @@ func (m *replacement) hasDuplicate() bool { return len(m.live) > 1 }
 // isStranded reports whether a slot was not emptied by the current version, and the last pass found no node for it. It
 // says nothing about that version, so an update continues without it. An ordered group keeps a quorum, and waits.
 func (g *groupDiff) isStranded(d *jobDiff, s *slot) bool {
-	b := d.job.Blocked
-	if b == nil || len(s.live) > 0 || g.system != nil || g.spec.group.Ordered || b.Groups[g.spec.group.Name] == 0 {
+	b, isService := d.job.Blocked, d.job.Type == state.JobTypeService
+	if b == nil || len(s.live) > 0 || !isService || g.spec.group.Ordered || b.Groups[g.spec.group.Name] == 0 {
 		return false
 	}
 

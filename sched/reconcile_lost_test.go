@@ -110,3 +110,22 @@ func TestFirstDeploymentWaitsForEverySlot(t *testing.T) {
 	w.allHealthy()
 	w.wantRolloutAfter(time.Second, state.RolloutRunning, "")
 }
+
+// A slot of a batch job is never stranded. It would be tried in addition to the max_parallel others.
+func TestBlockedBatchUpdateCountsMaxParallel(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("a")
+	batch := func(j *state.Job) { j.Type, j.TaskGroups[0].MaxParallel = state.JobTypeBatch, 1 }
+	w.register(job("sum", batch))
+	w.converge()
+	w.report(w.latest("sum.sum[0]"), state.ClientComplete)
+
+	w.register(job("sum", batch, replicas(3), func(j *state.Job) {
+		task := &j.TaskGroups[0].Tasks[0]
+		task.Env, task.Resources.MemoryMB = map[string]string{"VERSION": "2"}, 1<<20
+	}))
+	w.converge()
+	if got := w.snap().Job("default", "sum").Blocked; got == nil || got.Groups["sum"] != 1 {
+		t.Errorf("got %+v, want one blocked allocation", got)
+	}
+}

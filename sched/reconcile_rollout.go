@@ -212,8 +212,7 @@ type groupProgress struct {
 }
 
 func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
-	fitsNowhere := g.system != nil && len(g.slots) == 0 && len(g.system.full) > 0
-	progress.done = !fitsNowhere
+	progress.done = len(g.slots) > 0 || g.desiredCount() == 0 // a system group has no slot on a full node
 	for i := range g.slots {
 		sl := &g.slots[i]
 		if progress.observeResult(g.result(d, sl)) {
