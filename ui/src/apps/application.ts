@@ -12,7 +12,7 @@ export interface ApplicationRef {
   Namespace: string;
 }
 
-/** Refers to the application that a job belongs to. The job may be a run, and the result's ID is not the canonical one. */
+/** Refers to the application that a job or run belongs to. The application's own ID may differ. */
 export const applicationOfJob = (id: string, namespace: string): ApplicationRef => ({
   ID: `job:${id}`,
   Namespace: namespace,
