@@ -130,6 +130,13 @@ func submissionRoutes() []Route {
 			Response: reflect.TypeFor[deploy.JobGenerateResponse](),
 			Doc:      "write the job file for a container, or change settings of a given job; nothing is registered",
 		},
+		{
+			Name: "job.setting", Method: put, Path: "/v1/jobs/setting/{id}",
+			Capability: CapSubmitJob, Scope: ScopeNamespace,
+			Where: AtLeader, Write: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 1 << 20,
+			Request: reflect.TypeFor[deploy.SettingChange](), Response: reflect.TypeFor[JobRegisterResponse](),
+			Doc: "deploy a job with one host name or environment variable added, changed or removed",
+		},
 	}
 }
 

@@ -30,6 +30,8 @@ const rootTypes = [
   "JobParseAnswer",
   "JobRegisterAnswer",
   "JobSubmission",
+  "EnvFileValue",
+  "SettingChange",
   "DeploymentView",
   "DispatchAnswer",
   "Topology",

@@ -40,7 +40,7 @@ const (
 func admissions() map[admission]string {
 	return map[admission]string{
 		admitJobs: `job.register job.start job.scale job.revert job.dispatch job.periodic.force job.apply stack.revert
-			job.exec.start job.pull job.update job.env.set job.revert.data stack.revert.data`,
+			job.exec.start job.pull job.update job.env.set job.setting job.revert.data stack.revert.data`,
 		admitVolumes: `volume.create volume.move volume.update volume.convert volume.assign volume.adopt
 			csi.volume.create csi.volume.register backup.restore`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,

@@ -37,6 +37,7 @@ func auditedObjects() map[string]string {
 		"job.revert.data":    "job default/notes (with data)",
 		"stack.revert.data":  "stack default/notes to version 0 (with data)",
 		"job.scale":          "job default/web (scale)",
+		"job.setting":        "job default/web",
 		"job.start":          "job default/web",
 		"job.stop":           "job default/web",
 		"job.tag":            `tag "stable" of job default/web`,

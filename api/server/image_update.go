@@ -129,18 +129,25 @@ func (s *Server) imageUpdate(snap *state.Snapshot, old *state.Job, pins []api.Im
 	pinning.SetDigests(job, pins)
 	job.Reason = newestReason(pins)
 
+	cmd := s.nextVersion(snap, old, job, snap.Submission(old.Namespace, old.ID, old.Version))
+	if cmd.Stack != "" {
+		cmd.Reason = fmt.Sprintf("job %q %s", old.ID, job.Reason)
+	}
+	return cmd
+}
+
+// nextVersion returns the command that replaces a stored job with an edited copy, as a version of its stack.
+func (s *Server) nextVersion(snap *state.Snapshot, old, job *state.Job, source *state.Submission) state.ApplyJobs {
 	// The deployment would wait forever for a hook that has been deleted since it completed.
 	isGone := func(d state.Dependency) bool { return d.IsHook(job) && snap.Job(job.Namespace, d.Job) == nil }
 	job.DependsOn = slices.DeleteFunc(slices.Clone(job.DependsOn), isGone)
 
-	source := snap.Submission(old.Namespace, old.ID, old.Version)
 	cmd := state.ApplyJobs{
 		Jobs:      []state.AppliedJob{{Job: job, JobModifyIndex: old.JobModifyIndex, Submission: source}},
 		Namespace: old.Namespace, Time: s.b.Now(),
 	}
 	if stack := snap.Stack(old.Namespace, old.Stack); stack != nil {
 		cmd.Stack, cmd.StackModifyIndex = stack.Name, stack.ModifyIndex
-		cmd.Reason = fmt.Sprintf("job %q %s", old.ID, job.Reason)
 	}
 	return cmd
 }

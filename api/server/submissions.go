@@ -15,6 +15,7 @@ func submissionHandlers() handlers {
 		"job.parse":      withBody(parseJobFile),
 		"job.convert":    withBody(convertCompose),
 		"job.generate":   withBody(generateJob),
+		"job.setting":    withBody(changeSetting),
 	}
 }
 
@@ -104,7 +105,7 @@ func generateJob(c *call, req *deploy.JobGenerateRequest) (*deploy.JobGenerateRe
 	req.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
 	req.Unpooled = c.isUnpooled(req)
 	out, err := c.s.b.GenerateJob(c.ctx, req)
-	if err != nil || req.Job == nil || req.Settings.Image == "" {
+	if err != nil || req.Job == nil || req.Settings.Image == "" || req.Change != nil {
 		return out, err
 	}
 

@@ -19,6 +19,10 @@ func (fixtureSets) Submissions() map[string]fixture {
 			m.h.must(state.RegisterJob{Job: testJob("web", 7), Submission: testText("job {}")})
 			return "web"
 		}, unknown: api.CodeNotFound},
+		"job.setting": {id: jobID, unknown: api.CodeNotFound, prepare: giveEnvFile, body: func(m *matrix) any {
+			index := m.h.snapshot().Job("default", "web").JobModifyIndex
+			return deploy.SettingChange{Group: "web", AddHost: "web.test", JobModifyIndex: index}
+		}},
 		"job.parse":    {body: func(*matrix) any { return api.JobParseRequest{JobHCL: "job web"} }},
 		"job.generate": {body: func(*matrix) any { return deploy.JobGenerateRequest{Name: "web"} }},
 		"job.convert":  {body: func(*matrix) any { return api.JobConvertRequest{Compose: "services:", Name: "web"} }},
@@ -34,6 +38,10 @@ func fakeConvertCompose(_ context.Context, req *api.JobConvertRequest) (*api.Job
 }
 
 func fakeGenerateJob(_ context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
+	if req.Change != nil {
+		return &deploy.JobGenerateResponse{Job: testJob(req.Job.ID, 9)}, nil
+	}
+
 	req.Job = nil // there is no image to pin
 	out := &deploy.JobGenerateResponse{Job: testJob(req.Name, 1)}
 	if req.Unpooled {

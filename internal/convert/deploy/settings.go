@@ -80,6 +80,8 @@ type JobGenerateRequest struct {
 
 	// Versions are the stored versions of Job, newest first. They matter only after an automatic rollback.
 	Versions []*state.Job `json:",omitempty"`
+
+	Change *SettingChange `json:",omitempty"` // is made instead of Settings
 }
 
 // VolumeName returns the name that the volume of Settings.Volume has if it is added to the job.

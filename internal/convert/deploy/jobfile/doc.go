@@ -6,5 +6,7 @@
 // Some jobs have no file that can be edited: it is not stored, is JSON, or needs inputs that only its author has. Their
 // image, count, resources and environment are changed in the job itself, and the result has no source.
 //
+// A deploy.SettingChange works for any job: it is made in the job and, if possible, in its file.
+//
 // The package does no I/O. Agents call it in the child process of jobspecs/apart, because it reads untrusted HCL.
 package jobfile

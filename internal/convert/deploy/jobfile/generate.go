@@ -88,6 +88,9 @@ const editedDigest = "edited"
 
 // Generate returns the job that req describes. It does not modify req.
 func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateResponse, error) {
+	if req.Change != nil {
+		return changeSetting(req, parse)
+	}
 	if err := validate(&req); err != nil {
 		return nil, err
 	}
@@ -270,23 +273,10 @@ func (e *editor) editFile(source *state.Submission) (*state.Job, *state.Submissi
 // open reads a job's file for editing. It writes the current counts and resources into it, and verifies that it
 // differs from the job in nothing else.
 func (e *editor) open(source *state.Submission) (*hclwrite.File, error) {
-	if source == nil {
-		return nil, uneditable("its job file is not stored")
-	}
-	declared, err := e.parse(source)
+	file, declared, err := e.load(source)
 	if err != nil {
-		return nil, uneditable("its job file needs files or input variables that are not stored")
+		return nil, err
 	}
-	file, diags := hclwrite.ParseConfig([]byte(source.Source), "", hcl.InitialPos)
-	if diags.HasErrors() {
-		return nil, uneditable("its job file is JSON or uses an older HCL syntax")
-	}
-
-	i := slices.IndexFunc(file.Body().Blocks(), func(b *hclwrite.Block) bool { return b.Type() == "job" })
-	if i < 0 {
-		return nil, uneditable("its job file has no job block")
-	}
-	e.jobBlock = block{file.Body().Blocks()[i], e}
 	e.groupBlock = e.jobBlock.existing("group", e.group.Name)
 	e.taskBlock = e.groupBlock.existing("task", e.task.Name)
 
@@ -296,6 +286,28 @@ func (e *editor) open(source *state.Submission) (*hclwrite.File, error) {
 		return nil, uneditable("its stored job file differs from the job in " + diff[0].Path)
 	}
 	return file, e.err
+}
+
+// load parses a job's file, sets e.jobBlock, and returns the job that the file declares.
+func (e *editor) load(source *state.Submission) (*hclwrite.File, *state.Job, error) {
+	if source == nil {
+		return nil, nil, uneditable("its job file is not stored")
+	}
+	declared, err := e.parse(source)
+	if err != nil {
+		return nil, nil, uneditable("its job file needs files or input variables that are not stored")
+	}
+	file, diags := hclwrite.ParseConfig([]byte(source.Source), "", hcl.InitialPos)
+	if diags.HasErrors() {
+		return nil, nil, uneditable("its job file is JSON or uses an older HCL syntax")
+	}
+
+	i := slices.IndexFunc(file.Body().Blocks(), func(b *hclwrite.Block) bool { return b.Type() == "job" })
+	if i < 0 {
+		return nil, nil, uneditable("its job file has no job block")
+	}
+	e.jobBlock = block{file.Body().Blocks()[i], e}
+	return file, declared, nil
 }
 
 func (e *editor) editTask() {

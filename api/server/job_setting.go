@@ -1,0 +1,124 @@
+package server
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/state"
+)
+
+// maxSettingTasks limits the tasks of one change, each of which may get another env file.
+const maxSettingTasks = 100
+
+// changeSetting registers a version of a job that differs in one host name or environment variable.
+func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse, error) {
+	if c.s.b.GenerateJob == nil {
+		return nil, api.NewError(api.CodeUnavailable, "", "this agent does not change job files")
+	}
+
+	snap := c.s.b.State.Snapshot()
+	old, err := c.job(snap)
+	if err != nil {
+		return nil, err
+	}
+	if err := errs.First(c.checkControl(snap, old), checkSetting(old, req), c.checkRedeployable(snap, old)); err != nil {
+		return nil, err
+	}
+	if req.EnvFiles, err = c.storeChangedEnvFiles(snap, old, req); err != nil {
+		return nil, err
+	}
+
+	source := snap.Submission(old.Namespace, old.ID, old.Version)
+	edited, err := c.s.b.GenerateJob(c.ctx, &deploy.JobGenerateRequest{Job: old, Submission: source, Change: req})
+	if err != nil {
+		return nil, err
+	}
+	text, _ := json.Marshal(edited.Job) // it was decoded from JSON
+	job, _, err := c.parseJob(text, old.ID)
+	if err != nil {
+		return nil, err
+	}
+
+	source, notes := storableSubmission(edited.Submission)
+	cmd := c.s.nextVersion(snap, old, job, source)
+	cmd.RequestID = c.requestID
+	if _, err := c.commit(cmd); err != nil {
+		return nil, applyError(err)
+	}
+
+	out := &c.applyResponse([]state.JobKey{{Namespace: old.Namespace, ID: old.ID}}).Jobs[0]
+	out.Warnings = append(edited.Warnings, notes...)
+	return out, nil
+}
+
+func checkSetting(job *state.Job, req *deploy.SettingChange) error {
+	names := slices.DeleteFunc([]string{req.AddHost, req.RemoveHost, req.SetEnv, req.RemoveEnv},
+		func(name string) bool { return name == "" })
+	isEnv := req.SetEnv+req.RemoveEnv != ""
+
+	switch {
+	case len(names) != 1 || (req.Secret && req.SetEnv == ""):
+		return api.NewError(api.CodeInvalid, "", "set exactly one of AddHost, RemoveHost, SetEnv and RemoveEnv")
+	case isEnv && (len(req.Tasks) == 0 || len(req.Tasks) > maxSettingTasks):
+		return api.NewError(api.CodeInvalid, "", "Tasks must have 1 to %d entries", maxSettingTasks)
+	case req.JobModifyIndex != job.JobModifyIndex:
+		return api.NewError(api.CodeConflict, "review what changed, and try again",
+			"job %q was changed in the meantime", job.ID)
+	case !job.Stop && !imageupdate.Updatable(job):
+		return api.NewError(api.CodeConflict, "change it where it is defined",
+			"job %q runs to completion or belongs to another job, so its settings cannot be changed", job.ID)
+	}
+	return nil
+}
+
+// storeChangedEnvFiles stores copies of the env files that gain or lose an item, and returns their paths by task. It
+// takes a secret's value out of the request.
+func (c *call) storeChangedEnvFiles(snap *state.Snapshot, job *state.Job, req *deploy.SettingChange) (
+	map[string]string, error,
+) {
+	if !req.Secret && req.RemoveEnv == "" {
+		return nil, nil
+	}
+	files, err := c.envFilesOf(snap, job)
+	if err != nil {
+		return nil, err
+	}
+
+	paths, name := map[string]string{}, cmp.Or(req.SetEnv, req.RemoveEnv)
+	for _, task := range req.Tasks {
+		f := envFile{items: map[string]string{}}
+		if i := slices.IndexFunc(files, func(f envFile) bool { return f.taskName() == task }); i >= 0 {
+			f = files[i]
+		}
+
+		items := maps.Clone(f.items)
+		if _, stored := items[name]; req.Secret {
+			items[name] = req.Value
+		} else if stored && f.passesAll {
+			delete(items, name)
+		} else { // it is in the env block
+			continue
+		}
+
+		paths[task] = ""
+		if len(items) > 0 {
+			stored, err := storeEnvFile(c, &api.Variable{Items: items})
+			if err != nil {
+				return nil, err
+			}
+			c.audit("variable "+job.Namespace+"/"+stored.Path, nil)
+			paths[task] = stored.Path
+		}
+	}
+
+	if req.Secret {
+		req.Value = ""
+	}
+	return paths, nil
+}
